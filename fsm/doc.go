@@ -24,7 +24,8 @@
 //	                errors.go: texts of error replies; args.go, strict.go: reading arguments
 //	what handlers   call.go: ReadCall and WriteCall, looking keys up, announcing changes; living.go: hashes without the fields
 //	  work with     that have expired; rand.go, sample.go: random choices; bitfield.go, partial_sort.go: algorithms; wait.go: what a blocking command waits for;
-//	                wait_ahead.go: who is served in the entry of the push; pop_first.go: commands that take from the first of several keys
+//	                wait_ahead.go: who is served in the entry of the push; wait_place.go: the place of a command that waits in several groups;
+//	                pop_first.go: commands that take from the first of several keys
 //	                read_steps.go: reads of large values that let writes pass
 //	machine         machine.go: the state; connect.go: its parts; unit.go: commands of one client in one piece; apply.go: runs entries;
 //	                serve.go: runs reads and answers those who wait; watch.go: WATCH; warm.go: looks keys up ahead;

@@ -37,8 +37,9 @@ func (b *Blocked) At(key string) Op {
 }
 
 // LineUp gives a watch with a Place that among the waiters for its keys. From then on it doesn't break because these change.
-func (wt *WaitingClients) LineUp(w *Watch) {
-	s := wt.waiters
+func (wt *WaitingClients) LineUp(w *Watch) { wt.waiters.lineUp(w) }
+
+func (s *Waiters) lineUp(w *Watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.waiter = &Waiter{Client: w.Place.Client, set: s, at: w.Place.At, wait: Wait{Kind: w.Place.Kind}, cmd: placeCommand, state: stateWaiting, turn: w.Place.Turn}

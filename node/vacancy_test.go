@@ -261,7 +261,6 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 			t.Errorf("%q is taken", req)
 		}
 	}
-	n.opt.Announced = nil
 	for what, req := range map[string]string{
 		"a node that was recovered": with(func(c *vacancyCall) { c.Place.Node = n.ID() }),
 		"a minority":                with(func(c *vacancyCall) { c.Majority = false }),

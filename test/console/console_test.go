@@ -47,7 +47,7 @@ func TestConsole(t *testing.T) {
 	t.Run("roles", func(t *testing.T) { b.look(t, all) })
 	b.clean()
 	b.buttons(all, secret)
-	b.clean("406", "401", "409") // of what can't be, and while a password or the database changes
+	b.clean("406", "401", "409", "404") // of what can't be, while a password or the database changes, and of one that has just been deleted
 	b.forget(all)
 	b.clean("401") // of who has to log in again
 }
@@ -204,6 +204,8 @@ func (b *browser) begin(m *machine, who, secret string) {
 	b.says("Log in")
 	b.fill("E-mail", who, "Password", secret)
 	b.press("Log in")
+	// Chromium ends its connections when another test's machines come or go: people press again.
+	b.until("there is an answer", `quorate.says("doesn’t answer") ? (quorate.press("Log in"), false) : !document.querySelector("input[type=password]") || quorate.says("o role of")`)
 }
 
 // login is begin for who may see the first page.
