@@ -3,6 +3,7 @@ package fsm
 import (
 	"container/list"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -89,6 +90,7 @@ func (wt *WaitingClients) review() {
 			if w.turn != nil {
 				continue // its watch breaks
 			}
+			w.locate()
 			slot := wt.m.unserved(w.slot, w.slots)
 			if w.state != stateWaiting || slot < 0 {
 				continue
@@ -288,7 +290,26 @@ func supply(e *keyspace.Entry) int {
 
 // unit is the waiter's command, to be run again on the key it is served with.
 func (w *Waiter) unit() *Unit {
-	return &Unit{Ops: []Op{{Cmd: w.cmd, Args: w.argsFor(w.on), DB: w.db, Slot: w.slot, Across: w.slots, Before: w.Before}}, Reply: &w.reply, Client: w.Client, Waiter: w}
+	op := Op{Cmd: w.cmd, Args: w.argsFor(w.on), DB: w.db, Slot: w.slot, Across: w.slots, Before: w.Before}
+	if w.wait.Only != nil {
+		op.Slot = int(hashslot.Of([]byte(w.on.key))) // that is its first key now, by which the other replicas go
+	}
+	return &Unit{Ops: []Op{op}, Reply: &w.reply, Client: w.Client, Waiter: w}
+}
+
+// locate notes the slots of a waiter's keys if they are several. Nobody has said so of a command that was sent when the server had one group.
+func (w *Waiter) locate() {
+	if w.slots != nil {
+		return
+	}
+	keys, _ := w.cmd.AppendKeys(nil, w.args)
+	all := make([]uint16, len(keys))
+	for i, at := range keys {
+		all[i] = hashslot.Of(w.args[at])
+	}
+	if slices.Sort(all); len(all) > 1 && all[0] != all[len(all)-1] {
+		w.slots = slices.Compact(all)
+	}
 }
 
 // argsFor returns the arguments with which the command looks at one of its keys.

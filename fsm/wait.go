@@ -290,6 +290,9 @@ func (s *Waiters) add(w *Waiter, c *ReadCall, cmd *Command, wait *Wait) {
 	for i, a := range args {
 		w.args[i] = append([]byte(nil), a...)
 	}
+	if c.m.owned != nil {
+		w.locate()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := map[string]bool{}

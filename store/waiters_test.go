@@ -12,6 +12,8 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -105,4 +107,43 @@ func TestPushesToWaiters(t *testing.T) {
 		}
 		do(nil, "FLUSHALL")
 	}
+}
+
+// TestWaitersFromBeforeShards: commands that began to wait on a server with one group came without their slots. When it has several they are served with
+// any of their keys, as the other replicas serve them, and sent away when one of their keys leaves.
+func TestWaitersFromBeforeShards(t *testing.T) {
+	files, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
+	must(t, err)
+	addr, mem := raft.NewInmemTransport("")
+	g, err := OpenGroup(GroupOptions{Machine: fsm.Options{Databases: 1}, SnapshotBytes: 1 << 40, Level: func() rules.Level { return rules.Newest },
+		Replica: ReplicaOptions{Group: 1, NodeID: "a", Files: files, Transport: lonely{mem}, Logger: hclog.NewNullLogger()}})
+	must(t, err)
+	t.Cleanup(func() { g.Close() })
+	must(t, g.Bootstrap([]raft.Server{{ID: "a", Address: addr}}))
+	waitUntil(t, "the group serves", func() bool { return g.Serving() != 0 })
+	do := func(line string) *fsm.Waiter {
+		u := &fsm.Unit{Reply: &resp.Writer{Proto: 2}, Waiter: &fsm.Waiter{}, Ops: []fsm.Op{opOf(line)}}
+		u.Ops[0].Slot = -1
+		must(t, g.Do(u))
+		return u.Waiter
+	}
+	ends := func(w *fsm.Waiter, want string) {
+		t.Helper()
+		waitUntil(t, "the wait ends with "+want, w.Ended)
+		if _, reply, err := w.Result(); !strings.HasPrefix(string(reply), want) || err != nil {
+			t.Errorf("it ends with %q, %v, want %q", reply, err, want)
+		}
+	}
+	second, far, target := do("BRPOP urgent usual 0"), do("BRPOP urgent far 0"), do("BLMOVE jobs far LEFT LEFT 0")
+
+	var slots fsm.SlotSet
+	slots.Add(0, hashslot.Count-1)
+	must(t, g.Propose(&fsm.Unit{Ops: fsm.Own(&slots, 1)}))
+	do("LPUSH usual job")
+	ends(second, "*2\r\n$5\r\nusual\r\n$3\r\njob\r\n")
+
+	slots.Remove(hashslot.Of([]byte("far")))
+	must(t, g.Propose(&fsm.Unit{Ops: fsm.Own(&slots, 2)}))
+	ends(far, "-")
+	ends(target, "-")
 }
