@@ -25,7 +25,6 @@ type info struct {
 	replyBuf        int
 	used            time.Time
 	waiting         bool // for input
-	held            int  // bytes that a quiet session could give back
 }
 
 // sums are what CLIENT LIST counts since the session began.
@@ -37,15 +36,11 @@ type sums struct {
 // library is what CLIENT SETINFO has set. RESET leaves it alone: the program is the same.
 type library struct{ name, version string }
 
-// opSize is about what one step of a unit takes.
-const opSize = 128
-
 // publish copies the session's state to where other goroutines may look.
 func (s *Session) publish(waiting bool) {
 	i := info{name: s.name, cmd: s.last, flags: s.flags(), db: s.db, multi: -1, resp: s.out.Proto,
 		qbuf: len(s.in.buf), qbufFree: cap(s.in.buf) - len(s.in.buf), replyBuf: cap(s.out.Buf), argvMem: s.batch.unitBytes, used: s.used, waiting: waiting,
-		redirect: s.tracking.redirection(), watched: len(s.multi.watch.names), received: s.sum.received, ran: s.sum.commands,
-		held: cap(s.in.buf) + cap(s.in.args)*24 + cap(s.out.Buf) + cap(s.side.Buf) + cap(s.unit.Ops)*opSize}
+		redirect: s.tracking.redirection(), watched: len(s.multi.watch.names), received: s.sum.received, ran: s.sum.commands}
 	if s.redirects {
 		i.capa = knownCapa
 	}

@@ -253,7 +253,7 @@ func TestBigArgumentIsNotQuadratic(t *testing.T) {
 		t.Errorf("an empty buffer keeps %d bytes", total.Load())
 	}
 	in.shrink()
-	if total.Load() != smallInput {
+	if total.Load() != 0 {
 		t.Errorf("a quiet buffer keeps %d bytes", total.Load())
 	}
 	in.release()

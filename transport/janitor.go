@@ -11,7 +11,7 @@ import (
 
 // The janitor looks at all sessions once a second, so that sessions need no
 // timers: it closes idle clients and those that leave too much unread, and
-// wakes up sessions that have been quiet for a while to give memory back.
+// wakes up sessions that have been quiet for a while to give memory back, their goroutines' too (nonblock.Park).
 
 const (
 	janitorEvery = time.Second
@@ -70,7 +70,7 @@ func (s janitor) tidy(now time.Time) {
 			continue
 		}
 		c.mu.Lock()
-		quiet, waiting, held := now.Sub(c.info.used), c.info.waiting, c.info.held
+		quiet, waiting := now.Sub(c.info.used), c.info.waiting
 		listens := strings.ContainsAny(c.info.flags, "OPS") // never idle, as in Redis
 		c.mu.Unlock()
 		switch {
@@ -78,7 +78,7 @@ func (s janitor) tidy(now time.Time) {
 		case idle > 0 && quiet >= idle && !listens && !c.auth.operator:
 			s.log.Debug("closing idle client", "client", c.addr)
 			c.kill()
-		case quiet >= shrinkAfter && held > 2*smallInput:
+		case quiet >= shrinkAfter && !c.quiet.Swap(true):
 			c.conn.SetReadDeadline(time.Unix(1, 0)) // long past: its read returns at once
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	smallInput  = 2 << 10  // what an idle connection holds
+	smallInput  = 2 << 10  // what a connection holds at first
 	usualInput  = 64 << 10 // up to here a buffer grows because reads fill it
 	muchInput   = 16 << 10 // a read of so much is worth another that may find nothing
 	keepInput   = 1 << 20  // larger buffers are given back as soon as they are empty
@@ -82,8 +82,9 @@ func (in *input) grow(limit, totalLimit int64) error {
 	if want := in.frame.wants(); size > keepInput && want > int64(len(in.buf)) {
 		size = min(size, want)
 	}
-	size = min(size, limit+1) // one more, to notice when it is reached
-	if totalLimit > 0 && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
+	size = min(size, limit+1)                   // one more, to notice when it is reached
+	rested := in.buf != nil && cap(in.buf) == 0 // it gets back what it has given up when it was idle
+	if totalLimit > 0 && !rested && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
 		return errTotalInput
 	}
 	if size > largeData && size > in.large && in.share.b != nil {
@@ -133,9 +134,9 @@ func (in *input) giveBack() {
 // shrink gives back what an idle connection doesn't need.
 func (in *input) shrink() {
 	in.compact()
-	in.args = nil
-	if len(in.buf) == 0 && cap(in.buf) > smallInput {
-		in.resize(smallInput)
+	in.args, in.last, in.sent = nil, nil, nil
+	if len(in.buf) == 0 {
+		in.resize(0)
 		in.full = false
 	}
 }

@@ -250,15 +250,36 @@ func (s *Server) accept(conn net.Conn) {
 		return
 	}
 	s.wg.Add(1)
-	// Owned by Server. Stops when its connection closes; Close closes it and waits.
+	// Owned by Server, as are those that go on after the session was parked. Stops when its connection closes; Close closes it and waits.
 	go func() {
-		defer s.wg.Done()
-		defer s.sessions.remove(c)
-		defer s.maintenance.forget(c)
 		if s.greet(c) {
-			c.serve()
+			attendant{s, c}.attend()
+		} else {
+			attendant{s, c}.leave()
 		}
 	}()
+}
+
+// attendant is who serves a session: a goroutine while something happens, and none while the client is idle.
+type attendant struct {
+	srv     *Server
+	session *Session
+}
+
+// attend serves the session until it ends or is parked.
+func (a attendant) attend() {
+	for idle := a.session.serve(); idle; idle = a.session.serve() {
+		if nonblock.Park(a.session.conn, a.attend) {
+			return
+		}
+	}
+	a.leave()
+}
+
+func (a attendant) leave() {
+	a.srv.maintenance.forget(a.session)
+	a.srv.sessions.remove(a.session)
+	a.srv.wg.Done()
 }
 
 // refuse sends the client the reason and closes. A client that doesn't read

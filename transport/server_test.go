@@ -148,7 +148,7 @@ func TestGetAllocatesNothing(t *testing.T) {
 	}{{"session", answering{}}, {"with machine", newFakeGroup(fsm.Options{})}} {
 		s := loopSession(t, c.g, getPipeline)
 		round := func() {
-			if !s.read() || !s.round() {
+			if came, _ := s.read(); !came || !s.round() {
 				t.Fatal("the session ended")
 			}
 		}

@@ -70,6 +70,7 @@ type Session struct {
 	errors    int64 // error replies of the session's own commands
 
 	// Shared with other goroutines.
+	quiet     atomic.Bool              // the janitor has found it idle, and nothing has come since
 	killed    atomic.Bool              // close as soon as possible
 	retired   atomic.Bool              // close behind the running command: see Retire
 	gone      atomic.Bool              // the client takes no replies any more: writes that it has sent still run
@@ -148,19 +149,26 @@ func (s *Session) Server() *Server { return s.srv }
 // serve runs the session until the connection ends. With each read and each write others that are ready get their turn
 // (nonblock.Together): a client that is answered at longer intervals than the others falls asleep between them, and to wake it takes
 // longer than all the rest of a read. After an answer the next commands are there more often than not, so that the poller isn't needed.
-func (s *Session) serve() {
-	defer s.close()
+//
+// It also returns when the client has been idle for a while, and says so: then the session is open, and it is to be called again.
+func (s *Session) serve() (idle bool) {
+	defer func() {
+		if !idle {
+			s.close()
+		}
+	}()
 	for !s.ending && !s.killed.Load() {
-		if !s.read() {
-			return
+		if came, idle := s.read(); !came {
+			return idle
 		}
 		if !s.round() {
-			return
+			return false
 		}
 	}
 	if s.relayed != nil {
 		s.relay()
 	}
+	return false
 }
 
 // inputLimit returns how much may be in the input buffer.
@@ -171,8 +179,8 @@ func (s *Session) inputLimit() int64 {
 	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
 }
 
-// read waits for input. False means that the connection is done for.
-func (s *Session) read() bool {
+// read waits for input. Without any the connection is done for, or idle.
+func (s *Session) read() (came, idle bool) {
 	for {
 		gone := s.gone.Load()
 		n, err := s.in.fill(s.conn, !gone, s.inputLimit(), s.srv.opts.Limits.TotalInput.Load())
@@ -180,29 +188,34 @@ func (s *Session) read() bool {
 			s.sum.received += int64(n)
 			s.counts.input.Add(int64(n))
 			s.counts.reads.Add(1)
-			return true
+			if s.quiet.Load() {
+				s.quiet.Store(false)
+			}
+			return true, false
 		}
 		switch {
 		case s.killed.Load(), gone && err == nil:
-			return false
+			return false, false
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The janitor's way to say that the connection is idle.
+			// The way of others to have the session look: the janitor says by it that the connection is idle.
 			s.in.shrink()
 			s.unit.Ops, s.out.Buf, s.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
 			s.pushes.rest()
 			if s.srv.closing.Load() || s.retired.Load() {
-				return false
+				return false, false
 			}
-			s.publish(true)
+			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 {
+				return false, true
+			}
 		case errors.Is(err, errNoTurn): // it was closed, or the server ends
-			return false
+			return false, false
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.srv.log.Warn("closing client", "client", s.addr, "reason", err)
 			s.counts.limited[overInput].Add(1)
-			return false
+			return false, false
 		case err != nil:
-			return false
+			return false, false
 		}
 	}
 }

@@ -239,7 +239,7 @@ func TestIdleTimeoutAndShrinking(t *testing.T) {
 	c.do("set k "+strings.Repeat("v", 60000), "+OK\r\n")
 	eventually(t, "published", func() bool {
 		janitor{s}.tidy(time.Now().Add(shrinkAfter))
-		return s.Stats().InputBuffers == smallInput
+		return s.Stats().InputBuffers <= smallInput
 	})
 	c.do("get nokey", "$-1\r\n")
 	s.Limits().IdleTimeout.Store(5)

@@ -11,6 +11,9 @@ func Conn(c net.Conn) net.Conn { return c }
 // Together returns c, too.
 func Together(c net.Conn) net.Conn { return c }
 
+// Park returns false: a goroutine has to wait for c.
+func Park(net.Conn, func()) bool { return false }
+
 // WriteBuffers writes all pieces to c and consumes them.
 func WriteBuffers(c net.Conn, b *net.Buffers) error {
 	_, err := b.WriteTo(c)

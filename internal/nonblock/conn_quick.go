@@ -53,7 +53,8 @@ type conn struct {
 	*net.TCPConn
 	raw     syscall.RawConn
 	in, out half
-	pieces  *pieces // nil before the first WriteBuffers; guarded by out.mu
+	pieces  *pieces                 // nil before the first WriteBuffers; guarded by out.mu
+	parking atomic.Pointer[parking] // nil: it isn't parked
 }
 
 // half is one direction.

@@ -329,3 +329,43 @@ func TestEnded(t *testing.T) {
 		}
 	}
 }
+
+// TestPark: whatever would end a read resumes a parked connection, once, and it can be read as before.
+func TestPark(t *testing.T) {
+	for name, wake := range map[string]func(c, other net.Conn) error{
+		"input":      func(_, other net.Conn) error { _, err := other.Write([]byte("x")); return err },
+		"its end":    func(_, other net.Conn) error { return other.Close() },
+		"Close":      func(c, _ net.Conn) error { return c.Close() },
+		"a deadline": func(c, _ net.Conn) error { return c.SetReadDeadline(time.Unix(1, 0)) },
+	} {
+		for _, before := range []bool{false, true} {
+			c, other := pairOf(t, Together)
+			resumed := make(chan struct{})
+			if !Park(c, func() { close(resumed) }) {
+				t.Skip("connections aren't parked here")
+			}
+			if err := c.SetReadDeadline(time.Time{}); err != nil {
+				t.Fatal(err)
+			}
+			<-resumed
+			resumed = make(chan struct{})
+			parked := before || Park(c, func() { close(resumed) })
+			if err := wake(c, other); err != nil {
+				t.Fatal(err)
+			}
+			if before {
+				parked = Park(c, func() { close(resumed) })
+			}
+			if parked {
+				select {
+				case <-resumed:
+				case <-time.After(time.Minute):
+					t.Fatalf("%s (before it is parked: %v) doesn't resume it", name, before)
+				}
+			}
+			if n, err := c.Read(make([]byte, 9)); (n == 1 && err == nil) != (name == "input") {
+				t.Errorf("%s: a read has %d bytes, %v", name, n, err)
+			}
+		}
+	}
+}
