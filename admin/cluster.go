@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -236,16 +237,12 @@ func (cc *ClusterCommands) nodesText(tls, unused, times bool) string {
 // ownedSlots returns the slots of each node as CLUSTER NODES has them: those that it serves, and those of a group that has had no leader yet
 // and is to be led by it. redis-cli --cluster create asks for them as soon as the nodes have met, and ends with an error if some are missing.
 func ownedSlots(m *slots.Map) map[string][]slots.Range {
-	owned := m.ByLeader()
-	for _, g := range m.Groups {
-		if id := g.Preferred; m.Nodes[g.Leader] == nil && m.Nodes[id] != nil {
-			owned[id] = slots.RangesWhere(func(slot int) bool {
-				serving := m.Serving(slot)
-				return serving != nil && (serving.Leader == id || serving.Preferred == id && m.Nodes[serving.Leader] == nil)
-			})
+	return m.By(func(g *slots.Group) string {
+		if n := cmp.Or(m.Nodes[g.Leader], m.Nodes[g.Preferred]); n != nil {
+			return n.ID
 		}
-	}
-	return owned
+		return ""
+	})
 }
 
 // nodeText describes a node as CLUSTER NODES does, but for its slots. A ping is under way from when a node was last heard of until it is

@@ -43,6 +43,9 @@ type nodesState struct {
 	marks string
 }
 
+// manyNodes is from where on the file is written once a second at the most: both its length and the changes grow with the nodes.
+const manyNodes = 16
+
 // KeepNodesFile keeps cluster-config-file up to date until stop closes.
 func (cc *ClusterCommands) KeepNodesFile(stop <-chan struct{}) {
 	if !cc.a.Node.Router.Cluster() {
@@ -57,6 +60,9 @@ func (cc *ClusterCommands) KeepNodesFile(stop <-chan struct{}) {
 			f.problem = ""
 		}
 		next, changed := cc.a.Node.Pace.Next(nodesFileEvery, time.Second)
+		if len(cc.a.Node.Map().Nodes) > manyNodes {
+			next, changed = time.After(time.Second), nil
+		}
 		select {
 		case <-next:
 		case <-changed:

@@ -27,6 +27,9 @@ func (a *Admin) groupFigures() []groupFigures {
 	if c := a.Node.Control(); c != nil {
 		out = append(out, replicaFigures(0, c))
 	}
+	if r := a.Node.PlainReplica(); r != nil && len(a.Node.Groups()) == 0 { // of a witness
+		out = append(out, replicaFigures(r.ID(), r))
+	}
 	for id, g := range a.Node.Groups() {
 		f := replicaFigures(id, g.Replica)
 		f.LogBytes = float64(g.Snapshots.Persistence().LogBytes)

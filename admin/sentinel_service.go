@@ -142,7 +142,7 @@ func (s *service) view() (sentinelView, bool) {
 		v.configured(s.started)
 		return v, v.master.node != nil
 	}
-	if v.alone && v.master.down.IsZero() && !n.Self().Witness {
+	if v.alone && v.master.down.IsZero() && !n.Placement.Witness() {
 		v.master.down = v.now // whether it still leads isn't known
 	}
 	return v, true
@@ -181,9 +181,9 @@ func (v *sentinelView) replicas() (found []sentinelPeer) {
 // configuration of applications names, or the other nodes where there are none.
 func (v *sentinelView) otherSentinels() (found []sentinelPeer) {
 	all := append([]sentinelPeer{v.master}, v.others...)
-	watched := slices.ContainsFunc(all, func(p sentinelPeer) bool { return p.node.Witness })
+	watched := slices.ContainsFunc(all, func(p sentinelPeer) bool { return p.node.Sentinel() })
 	for _, p := range all {
-		if p.node.ID != v.self && p.Port != 0 && p.node.Witness == watched {
+		if p.node.ID != v.self && p.Port != 0 && p.node.Sentinel() == watched {
 			found = append(found, p)
 		}
 	}

@@ -21,7 +21,7 @@ var nodeDirectives = []string{
 	"cluster-announce-ip", "cluster-announce-hostname", "cluster-announce-port", "cluster-announce-tls-port", "cluster-announce-bus-port",
 	"replica-announce-ip", "replica-announce-port", "replica-announced", "availability-zone",
 	// What it does as a replica.
-	"replica-read-only", "replica-serve-stale-data", "replica-priority",
+	"replica-read-only", "replica-serve-stale-data", "replica-priority", "quorate-witness",
 	// Its files. Append-only files are a copy of the data, which one node may keep for all.
 	"dir", "dbfilename", "appendonly", "aof-load-truncated", "auto-aof-rewrite-percentage", "auto-aof-rewrite-min-size",
 	// What the machine allows: descriptors, disk space, the kernel's judgement.

@@ -135,6 +135,7 @@ type Settings struct {
 	ReplicaServeStale bool
 	ReplicaPriority   int64
 	ReplicaAnnounced  bool
+	Witness           bool
 	ReplicaAnnounceIP string
 
 	// Encodings of small values.
@@ -160,6 +161,7 @@ type Settings struct {
 	SentinelNames   []string  // by which clients that use Sentinel know the nodes; none: any name
 	Sentinel        *Sentinel // what a Sentinel watches; nil in other processes
 	InitialGroups   int64
+	SlowDisk        int64  // ms
 	PeerPort        int64  // see EffectivePeerPort
 	MetricsPort     int64  // see EffectiveMetricsPort
 	OperatorSocket  string // see Path

@@ -30,12 +30,9 @@ type Addresses struct {
 func (ad *Addresses) addressLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	s := &search{ad: ad, reached: map[string]bool{}}
+	s := newSearch(ad)
 	for {
-		rarely := 5 * time.Second // whoever gets another address loses its connections, which stirs
-		if !s.look(ctx) {
-			rarely = askEvery
-		}
+		rarely := s.look(ctx)
 		ad.rename(s)
 		ad.reportAddress(ctx, s)
 		next, changed := ad.n.Pace.Next(min(rarely, time.Second), rarely)
@@ -78,6 +75,9 @@ func (ad *Addresses) rename(s *search) {
 // called returns the node as it presents itself if it has an address and the operator says nothing else.
 func (c *core) called(as Address) slots.Node {
 	self := slots.Node{ID: c.ID(), Host: as.Host, Port: as.Port, PeerPort: as.PeerPort, Witness: c.opt.Witness}
+	if c.wantsToWitness() {
+		self.Witness, self.Serves = true, true
+	}
 	if c.opt.Announced == nil {
 		return self
 	}
@@ -115,7 +115,7 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	}
 	if rules.OrFirst(m.Level).Has(rules.NodeAddresses) {
 		self.Keep(known)
-		if self.Replica, self.Witness = known.Replica, known.Witness; self != *known {
+		if self.Replica, self.Witness, self.Serves = known.Replica, known.Witness, known.Serves; self != *known {
 			ad.n.report(ctx, slots.Change{Address: &self})
 		}
 		return

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/quorate/quorate/node/datadir"
 
 	"github.com/quorate/quorate/slots"
@@ -36,7 +38,7 @@ type book struct {
 	mu    sync.Mutex
 	names map[string]string   // by ID, a name that leads to a node, with its port: what the map says, for when it can't be read; replaced, never changed
 	said  map[string]string   // by ID, where a member says that it is
-	all   map[string][]string // by ID, every place at which it has answered at the last look; the lists never change
+	all   map[string][]string // by ID, every place at which it has answered when it was last asked; the lists never change
 	hints map[string][]string // by ID, where others have found members that are missing here, and nodes with the ID of this one
 }
 
@@ -55,7 +57,7 @@ func (ad *Addresses) openBook() {
 			names[id] = e.Name
 		}
 	}
-	ad.book.names, ad.book.said = names, map[string]string{}
+	ad.book.names, ad.book.said, ad.book.all, ad.book.hints = names, map[string]string{}, map[string][]string{}, map[string][]string{}
 	ad.book.found.Store(&found)
 }
 
@@ -103,12 +105,25 @@ func (ad *Addresses) knownName(id string) string {
 
 // heard notes where a node says that it is.
 func (ad *Addresses) heard(id string, self *slots.Node) {
-	if self == nil || self.Host == "" || self.PeerPort == 0 || id == ad.n.ID() || ad.members()[id] == nil {
+	if self == nil || self.Host == "" || self.PeerPort == 0 || id == ad.n.ID() || !ad.isMember(id) {
 		return
 	}
 	if addr := self.PeerAddr(); ad.book.says(id, addr) && ad.whereIs(id, "") != addr {
 		ad.Renamed() // wakes the loop that looks
 	}
+}
+
+// isMember reports whether members has a node.
+func (ad *Addresses) isMember(id string) bool {
+	if ad.n.Map().Nodes[id] != nil {
+		return true
+	}
+	c := ad.n.Control()
+	if c == nil {
+		return false
+	}
+	leader, _ := c.Leader()
+	return leader == "" && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
 // members returns the other members of the cluster, by ID, with the addresses that are written down for them.
@@ -151,15 +166,19 @@ func nameOf(node *slots.Node) string {
 	return net.JoinHostPort(node.Hostname, strconv.Itoa(node.PeerPort))
 }
 
-// answer hears who asks, and returns the members that this node is connected with, and where those have answered that he looks for.
+// answer hears who asks, and returns where those have answered that he looks for. Who doesn't say where he is himself gets the members that this node is
+// connected with instead.
 func (ad *Addresses) answer(from string, who helloRequest) (up []string, found map[string][]string) {
-	ad.heard(from, who.Self)
+	if who.Self != nil {
+		ad.heard(from, who.Self)
+		return nil, ad.book.answeredAt(who.Find)
+	}
 	for id := range ad.n.Map().Nodes {
 		if id != ad.n.ID() && ad.n.mux.Up(id) {
 			up = append(up, id)
 		}
 	}
-	return up, ad.book.answeredAt(who.Find)
+	return up, nil
 }
 
 // hintsFor returns where others have found a node.
@@ -205,7 +224,7 @@ func (b *book) places(id string) placesOf {
 	return placesOf{b.said[id], slices.Clone(b.hints[id])}
 }
 
-// answeredAt returns where nodes have answered at the last look, those that have.
+// answeredAt returns where nodes have answered when they were last asked, those that have.
 func (b *book) answeredAt(ids []string) map[string][]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -222,7 +241,9 @@ func (b *book) answeredAt(ids []string) map[string][]string {
 func (b *book) looked(at map[string][]string, members map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.all = at
+	maps.Copy(b.all, at)
+	maps.DeleteFunc(b.all, func(id string, _ []string) bool { return members[id] == nil })
+	maps.DeleteFunc(b.hints, func(_ string, at []string) bool { return len(at) == 0 })
 	maps.DeleteFunc(b.said, func(id, _ string) bool { return members[id] == nil })
 }
 
@@ -230,5 +251,5 @@ func (b *book) looked(at map[string][]string, members map[string][]string) {
 func (b *book) hear(hints map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.hints = hints
+	maps.Copy(b.hints, hints)
 }

@@ -9,69 +9,155 @@ import (
 	"time"
 )
 
+// A look asks a bounded number of questions, however large the cluster is (turns.go): of the members that are missing or have said that they are elsewhere,
+// and of the others those whose turn it is. Who has been missing for long is asked for more rarely. When it comes back it asks the others itself.
+
+const (
+	soughtAtOnce = 16 // members that a look searches for, and entries of the list of initial nodes that it tries
+	othersAtOnce = 4  // members that it asks besides
+
+	lookEvery   = 5 * time.Second // while nobody is missing: whoever gets another address loses its connections, which stirs
+	seekLongest = 2 * time.Second // between two searches for the same member
+)
+
 // search looks for the other nodes. It belongs to one goroutine.
 type search struct {
 	ad      *Addresses
-	reached map[string]bool // members that have answered at the last look
-	entry   Address         // of this node in the list of initial nodes, if it was found
+	members map[string]*sought
+	asked   turns             // members
+	tried   turns             // entries of the list of initial nodes
+	leadsTo map[string]string // who has answered at these
+	entry   Address           // of this node in that list, if it was found
 
 	moved    time.Time // since when the map has an old address that it can't change
 	reported bool      // and that was logged
 }
 
-// look asks once, and reports whether all members have answered and this node knows its entry.
-func (s *search) look(ctx context.Context) bool {
+// sought is what a search knows of a member.
+type sought struct {
+	missing time.Time // since when it hasn't answered; zero: it has at its last turn
+	said    string    // where it had said that it is by then
+}
+
+// pause returns how long it is from one search for a missing member to the next.
+func (m *sought) pause() time.Duration {
+	return min(max(time.Since(m.missing)/5, askEvery), seekLongest)
+}
+
+func newSearch(ad *Addresses) *search { return &search{ad: ad, members: map[string]*sought{}} }
+
+// look asks once, and returns when it is time for the next look.
+func (s *search) look(ctx context.Context) time.Duration {
 	ad := s.ad
 	members := ad.members()
-	all := s.entry != (Address{}) && len(members) > 0
-	places := map[string]bool{}
-	var missing []string
-	for id, known := range members {
-		places[ad.whereIs(id, known[0])] = true
+	chosen, missing := s.choose(members)
+	places := s.entries(len(missing) > 0 || len(members) == 0)
+	for _, id := range chosen {
+		places[ad.whereIs(id, members[id][0])] = true
 		more := ad.book.places(id)
-		if more.said != "" {
+		if s.members[id].said = more.said; more.said != "" {
 			places[more.said] = true
 		}
-		if !s.reached[id] {
-			all = false
-			missing = append(missing, id)
-			for _, addr := range append(known, more.hints...) {
+		if slices.Contains(missing, id) {
+			for _, addr := range append(members[id], more.hints...) {
 				places[addr] = true
 			}
 		}
 	}
-	for _, a := range ad.n.opt.InitialNodes {
-		if !all || a == s.entry {
-			places[a.PeerAddr()] = true
-		}
-	}
 	answers, _ := ad.askAll(ctx, places, missing)
 	s.entry = ad.entryIn(answers, s.entry)
+	s.note(members, chosen, answers)
+	next := lookEvery
+	for _, m := range s.members {
+		if !m.missing.IsZero() {
+			next = min(next, m.pause())
+		}
+	}
+	return next
+}
+
+// choose returns the members that a look asks, and those of them that are missing.
+func (s *search) choose(members map[string][]string) (chosen, missing []string) {
+	maps.DeleteFunc(s.members, func(id string, _ *sought) bool { return members[id] == nil })
+	s.asked.keep(func(id string) bool { return members[id] != nil })
+	var moved, others []string
+	for id := range members {
+		m := s.members[id]
+		if m == nil {
+			m = &sought{missing: time.Now()}
+			s.members[id] = m
+		}
+		if m.missing.IsZero() && !s.ad.n.mux.Up(id) {
+			m.missing = time.Now()
+		}
+		switch said := s.ad.book.places(id).said; {
+		case !m.missing.IsZero():
+			if missing = append(missing, id); said != m.said || s.ad.n.mux.Up(id) {
+				delete(s.asked, id) // it is back
+			}
+		case said != m.said && said != s.ad.whereIs(id, ""):
+			moved = append(moved, id)
+		default:
+			others = append(others, id)
+		}
+	}
+	missing = s.asked.next(missing, soughtAtOnce, func(id string) time.Duration { return s.members[id].pause() / 2 })
+	return slices.Concat(missing, s.asked.next(moved, soughtAtOnce, nil), s.asked.next(others, othersAtOnce, nil)), missing
+}
+
+// entries returns the entries of the list of initial nodes at which a look asks: this node's own, and if somebody is sought some at which no member has
+// answered that is there. The first look asks at all: until it has found its own, a node may call itself otherwise than the others know it.
+func (s *search) entries(seeking bool) map[string]bool {
+	places, most := map[string]bool{}, soughtAtOnce
+	if s.leadsTo == nil {
+		s.leadsTo, most = map[string]string{}, len(s.ad.n.opt.InitialNodes)
+	}
+	var open []string
+	for _, a := range s.ad.n.opt.InitialNodes {
+		addr := a.PeerAddr()
+		switch m := s.members[s.leadsTo[addr]]; {
+		case s.leadsTo[addr] == s.ad.n.ID():
+			places[addr] = true
+		case (seeking || s.entry == (Address{})) && (m == nil || !m.missing.IsZero() || len(s.members) <= othersAtOnce):
+			open = append(open, addr)
+		}
+	}
+	for _, addr := range s.tried.next(open, most, nil) {
+		places[addr] = true
+	}
+	return places
+}
+
+// note enters the answers into the book.
+func (s *search) note(members map[string][]string, asked []string, answers map[string]hello) {
+	ad := s.ad
+	for _, a := range ad.n.opt.InitialNodes {
+		if h, ok := answers[a.PeerAddr()]; ok {
+			s.leadsTo[a.PeerAddr()] = h.Node
+		}
+	}
 	at := map[string][]string{}
+	for _, id := range asked {
+		at[id] = nil
+	}
 	for addr, h := range answers {
-		at[h.Node] = append(at[h.Node], addr)
+		// One that is there and wasn't asked for stays where it is.
+		if m := s.members[h.Node]; m != nil && (!m.missing.IsZero() || slices.Contains(asked, h.Node)) {
+			at[h.Node] = append(at[h.Node], addr)
+		}
+	}
+	found := maps.Clone(*ad.book.found.Load())
+	maps.DeleteFunc(found, func(id, _ string) bool { return members[id] == nil })
+	for id := range at {
+		switch m, addr := s.members[id], whereFound(answers, id, ad.whereIs(id, members[id][0])); {
+		case addr != "":
+			found[id], m.missing = addr, time.Time{}
+		case m.missing.IsZero():
+			m.missing = time.Now()
+		}
 	}
 	ad.book.looked(at, members)
-	found := map[string]string{}
-	all = true
-	for id, known := range members {
-		before := ad.whereIs(id, known[0])
-		addr := whereFound(answers, id, before)
-		s.reached[id] = addr != ""
-		if addr == "" {
-			all, addr = false, (*ad.book.found.Load())[id]
-		}
-		if addr != "" {
-			found[id] = addr
-		}
-	}
-	for id := range s.reached {
-		if members[id] == nil {
-			delete(s.reached, id)
-		}
-	}
 	ad.keepBook(found, ad.names(members))
-	return all
 }
 
 // names returns the names of the members: those of the map, and for whom it doesn't name yet those from before.
@@ -134,16 +220,19 @@ func (s *search) elsewhere() string {
 	return ""
 }
 
+// perQuestion is how much longer it may take to ask many for each of them, and how much later they are asked again.
+const perQuestion = 10 * time.Millisecond
+
 // maxHints is how many places another node may name for one that is missing.
 const maxHints = 4
 
 // askAll asks at all places at once who is there, and says where this node is. errs has why there was no answer,
 // and the book where others have found this node and those that are missing.
 func (ad *Addresses) askAll(ctx context.Context, places map[string]bool, missing []string) (answers map[string]hello, errs map[string]error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Second+time.Duration(len(places))*perQuestion)
 	defer cancel()
 	self := ad.n.Self()
-	find := append(missing, self.ID)
+	find := append(slices.Clip(missing), self.ID)
 	answers, errs = map[string]hello{}, map[string]error{}
 	var mu sync.Mutex // guards both
 	var wg sync.WaitGroup
@@ -163,6 +252,9 @@ func (ad *Addresses) askAll(ctx context.Context, places map[string]bool, missing
 	}
 	wg.Wait()
 	hints := map[string][]string{}
+	for _, id := range find {
+		hints[id] = nil
+	}
 	for _, h := range answers {
 		ad.heard(h.Node, h.Self)
 		for _, id := range find {

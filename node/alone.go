@@ -49,7 +49,7 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 			"\"quorate recover\" makes a new server of what this one has")
 	}
 	self := r.n.Self()
-	self.Replica, self.Witness = false, false
+	self.Replica, self.Witness, self.Serves = false, false, false
 	m, err := slots.Found(datadir.NewID(), []*slots.Node{&self}, 1)
 	if err != nil {
 		return err

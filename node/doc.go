@@ -32,7 +32,7 @@
 //
 //	this node       node.go: opens and closes it; core.go: what its parts stand on; identity.go: who it is; connect.go: its parts; life.go:
 //	                begins anew by another identity; change.go, insist.go: has the slot map changed; reconcile.go: the loop that makes it what
-//	                the map says; services.go: what nodes ask each other; ask.go; late_link.go: Raft's link before there is a port; place.go:
+//	                the map says; services.go: what nodes ask each other; ask.go; turns.go: whom, of many; late_link.go: Raft's link before there is a port; place.go:
 //	                several servers in one directory; first_start.go: a new node on a full disk
 //	coming together form.go: a new cluster; meet*.go, meetings.go: CLUSTER MEET; merge.go, depart.go: two clusters that meet; join.go: a server
 //	                becomes another one's replica; enter.go: the last step of all of these; visitor.go: how a node speaks with another cluster
@@ -42,13 +42,13 @@
 //	                replicas and nodes that never come back; remove_settled.go: when the next one may go; vacancy.go, vacancy_take.go,
 //	                vacancy_plain.go: a new node takes a lost one's place; displaced.go: another cluster serves instead; replica.go, primary.go,
 //	                successor.go, alone.go: pairs
-//	members         members.go, placing.go: who has a replica; voters.go, votes.go: who votes; witness*.go: nodes without data; redundancy.go:
+//	members         members.go, placing.go: who has a replica; voters.go, votes.go: who votes; witness*.go: nodes without data in memory; redundancy*.go:
 //	                whether one can be missed; failure_detector.go, last_contact.go: which nodes have failed; silence.go: after what time;
 //	                majority.go: what is missing for a majority; regroup.go, regroup_plan.go: groups go on without theirs
 //	leaders         router.go: which group serves a slot, and where; leaders.go, leader_hint.go: who leads; ask_leader.go: questions to them;
 //	                succession.go: after a leader's end; handover.go, failover.go, takeover.go: planned changes; leader_return.go: a leader that
 //	                is back; coverage.go: whether all slots are served
-//	full disks      fulldisk.go: a node whose disk is full leads nothing
+//	full disks      fulldisk.go: a node whose disk is full leads nothing; slowdisk.go: nor does one whose disk is much slower than others
 //	memory          maxmemory.go: what a group may take of its node's
 //	slots           slots.go, assign.go, assigned.go, released.go: what operators say; moves.go, moves_progress.go: moves with their keys;
 //	                shift.go, shift_serve.go: one part of a move; settle.go: what is left after it

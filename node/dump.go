@@ -149,6 +149,9 @@ func (fl *Files) complete() (groups []*store.Group, err error) {
 			ids = append(ids, id)
 		}
 	}
+	if fl.n.witnesses() && !fl.n.opt.Witness {
+		return nil, nil // it fetches what a file is to have
+	}
 	slices.Sort(ids)
 	usable := fl.replicas.usable()
 	for _, id := range ids {

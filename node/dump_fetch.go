@@ -157,7 +157,7 @@ func (fl *Files) partOf(group uint32, kind fsm.File) (part fsm.SnapshotPart, don
 
 // elsewhere returns the groups with slots of which this node is to have no replica, in plain mode.
 func (fl *Files) elsewhere(m *slots.Map, here []*store.Group) (groups []uint32) {
-	if fl.n.clusterMode() || !m.Sharded() {
+	if fl.n.clusterMode() || !m.Sharded() && !fl.n.witnesses() {
 		return nil
 	}
 	for _, id := range m.GroupIDs() {
@@ -171,6 +171,9 @@ func (fl *Files) elsewhere(m *slots.Map, here []*store.Group) (groups []uint32) 
 // Whole returns why the files of this node can't go on with each write of all data that it serves in plain mode, nil if they can.
 func (fl *Files) Whole() error {
 	if missing := fl.elsewhere(fl.n.Map(), slices.Collect(maps.Values(fl.n.Groups()))); len(missing) > 0 {
+		if fl.n.witnesses() {
+			return fmt.Errorf("%w: a witness has no data for append-only files", ErrIncomplete)
+		}
 		return fmt.Errorf("%w: append-only files would lack the keys of shards of which other nodes have the replicas. On up to %d nodes each has all",
 			ErrIncomplete, slots.Replicas)
 	}
@@ -216,7 +219,7 @@ func (fl *Files) fetchGroup(group uint32, kind fsm.File) (f *os.File, size int64
 	err = errors.New("no node that has it answers")
 	for _, id := range mg.Members {
 		node := m.Nodes[id]
-		if node == nil || id == fl.n.ID() || !fl.n.mux.Up(id) {
+		if node == nil || node.Witness || id == fl.n.ID() || !fl.n.mux.Up(id) {
 			continue
 		}
 		if size, err = fl.fetchFrom(node, groupFileRequest{Group: group, Uncompressed: kind.Uncompressed, Form: kind.Form}, f); err == nil {

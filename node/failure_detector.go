@@ -19,13 +19,14 @@ type failureDetector struct {
 	health    *Health
 	placement interface {
 		replicasOf(m *slots.Map) int
-		reports() map[string]redundancyReport
+		groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport
 		agreedLevel(m *slots.Map) (level rules.Level, had bool)
 	}
 
 	clock   store.RunningClock
 	seen    map[string]time.Time // when a node last answered
 	greeted map[string]time.Time // when it was last asked to
+	polled  turns                // when the others were last asked about one that has failed
 	placed  map[uint32]uint64    // version of the map in which a group got its members; of others it is that of the first look
 	first   uint64
 	since   time.Time // when this node began to lead the control group; zero: it doesn't
@@ -54,6 +55,7 @@ func (w *failureDetector) look(ctx context.Context, m *slots.Map) {
 		w.since = now
 	}
 	w.health.lastContacts.keep(m.Nodes)
+	w.polled.keep(func(id string) bool { return m.Nodes[id] != nil })
 	for _, id := range m.NodeIDs() {
 		node := m.Nodes[id]
 		if failed := w.failed(m, node, now); failed != node.Failed {
@@ -118,12 +120,19 @@ func (w *failureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) 
 	}
 	silent := now.Sub(w.seen[id])
 	// The others are asked early, so that they have answered when the time is over.
-	if silent > n.opt.NodeTimeout/2 && w.health.reachedByOthers(m, id) && silent > limit {
+	if silent > n.opt.NodeTimeout/2 && w.health.reachedByOthers(m, id, !node.Failed || w.pollsAgain(id)) && silent > limit {
 		w.seen[id] = now.Add(-limit) // it fails when they don't reach it either
 		return false
 	}
 	// A new leader goes by the map until the node answers.
 	return silent > limit || node.Failed && w.health.lastContacts.last(id, n.ID()).Before(w.since)
+}
+
+// pollEvery is how often the others are asked about a node that has failed. If it is back this node will mostly know before them.
+const pollEvery = 3 * time.Second
+
+func (w *failureDetector) pollsAgain(id string) bool {
+	return len(w.polled.next([]string{id}, 1, func(string) time.Duration { return pollEvery })) > 0
 }
 
 // fewestReplicas returns the live node outside the group with the fewest

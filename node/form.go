@@ -1,12 +1,15 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/datadir"
@@ -54,6 +57,8 @@ type Bootstrap struct {
 //     draws the cluster's ID, makes the first map and hands it to all of them;
 //   - otherwise it asks again a little later.
 //
+// Of a long list only the first node asks all each time. The others ask that one and a few more, and all only if one of these belongs to a cluster.
+//
 // Whoever receives the first map writes it down before it acts on it, so that
 // a crash in between is repaired by asking again. Founders bootstrap the
 // groups with the same members; later nodes start empty and are added.
@@ -86,7 +91,7 @@ func (bt *Bootstrap) become() {
 		select {
 		case <-bt.n.stop:
 			return
-		case <-time.After(askEvery):
+		case <-time.After(max(askEvery, time.Duration(len(bt.n.opt.InitialNodes))*perQuestion)):
 		}
 	}
 }
@@ -173,7 +178,9 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 	if bt.n.clusterNow() != "" {
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := bt.n.untilStop()
+	defer cancel()
+	ctx, cancel = context.WithTimeout(ctx, 2*time.Second+time.Duration(len(bt.n.opt.InitialNodes))*5*perQuestion)
 	defer cancel()
 	if bt.hasOwnData() {
 		err := bt.foundAlone(ctx)
@@ -184,6 +191,9 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 		return err == nil, err
 	} else if waits {
 		return false, nil
+	}
+	if err := bt.askSome(ctx); err != nil {
+		return false, err
 	}
 	places := map[string]bool{}
 	for _, a := range bt.n.opt.InitialNodes {
@@ -218,7 +228,7 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 		return false, fmt.Errorf("no answer from %s: %w", strings.Join(missing, ", "), why)
 	}
 	if founders[0].ID != bt.n.ID() {
-		return false, errors.New("the first of the initial nodes has not formed the cluster yet")
+		return false, errNotFormed
 	}
 	level := foundedAt(said)
 	m, err := slots.Found(datadir.NewID(), founders, bt.initialShards(founders, level))
@@ -227,15 +237,65 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 	}
 	m.Level = level
 	bt.replacement.withoutSlots(m)
-	// This node first: if it crashes after the others have the map, they are
-	// found to belong to the cluster and this node joins as the founder it is.
-	image := m.Image()
-	for _, f := range founders {
-		if err := bt.n.call(ctx, f.ID, f.PeerAddr(), svcFound, image, nil); err != nil {
-			return false, fmt.Errorf("hand the first map to %s: %w", f.Addr(), err)
+	err = bt.handOut(ctx, m.Image(), founders)
+	return err == nil, err
+}
+
+var errNotFormed = errors.New("the first of the initial nodes has not formed the cluster yet")
+
+// askSome returns why it isn't worth asking all nodes of a long list, nil if it is.
+func (bt *Bootstrap) askSome(ctx context.Context) error {
+	all := bt.n.opt.InitialNodes
+	if len(all) <= 2*panel {
+		return nil
+	}
+	first := all[0].PeerAddr()
+	places := map[string]bool{first: true}
+	for range othersAtOnce {
+		places[all[rand.IntN(len(all))].PeerAddr()] = true
+	}
+	answers, errs := bt.addresses.askAll(ctx, places, nil)
+	for _, h := range answers {
+		if h.Cluster != "" && h.Node != bt.n.ID() {
+			return nil
 		}
 	}
-	return true, nil
+	if errs[first] != nil {
+		return fmt.Errorf("no answer from %s: %w", all[0].Addr(), errs[first])
+	}
+	if answers[first].Node != bt.n.ID() {
+		return errNotFormed
+	}
+	return nil
+}
+
+// handOut hands the first map to the founders. This node, which is the first, gets it before the others: if it crashes after these have the map, they are
+// found to belong to the cluster and this node joins as the founder it is.
+func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders []*slots.Node) error {
+	text, err := json.Marshal(image)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(founders))
+	hand := func(i int) {
+		if _, err := bt.n.mux.Call(ctx, founders[i].ID, founders[i].PeerAddr(), svcFound, text); err != nil {
+			errs[i] = fmt.Errorf("hand the first map to %s: %w", founders[i].Addr(), err)
+		}
+	}
+	if hand(0); errs[0] != nil {
+		return errs[0]
+	}
+	var wg sync.WaitGroup
+	room := make(chan struct{}, 2*panel)
+	for i := 1; i < len(founders); i++ {
+		room <- struct{}{}
+		wg.Go(func() { // ends with ctx; waited for below
+			hand(i)
+			<-room
+		})
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
 }
 
 // isSuperseded reports whether one of the nodes that have answered belongs to a cluster that was recovered from another one.

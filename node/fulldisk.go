@@ -30,11 +30,11 @@ type room struct {
 	shed   map[uint32]time.Time // when leadership was last given away, by group; of reconcileLoop
 }
 
-// learn takes what the leader of the control group knows. A new one hasn't heard of all nodes yet: what was known of the others
-// still holds. Only redundancyLoop calls it.
-func (r *room) learn(disks map[string]store.Shortage) {
+// learn takes what the leader of the control group knows. Unless that is whole, what was known of other nodes still holds: a new leader of an
+// earlier release hasn't heard of all yet. Only redundancyLoop calls it.
+func (r *room) learn(disks map[string]store.Shortage, whole bool) {
 	all := map[string]store.Shortage{}
-	if before := r.others.Load(); before != nil {
+	if before := r.others.Load(); before != nil && !whole {
 		maps.Copy(all, *before)
 	}
 	maps.Copy(all, disks)
@@ -141,21 +141,7 @@ func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 	if !h.full(h.n.ID()) || time.Since(time.UnixMilli(h.room.since.Load())) < knownAfter || time.Since(h.room.shed[r.ID()]) < shedAgain {
 		return
 	}
-	leads := map[string]int{}
-	for _, g := range m.Groups {
-		leads[g.Leader]++
-	}
-	var others []raft.Server
-	for _, s := range r.Members() {
-		id := slots.NodeOf(string(s.ID))
-		if node := m.Nodes[id]; s.Suffrage == raft.Voter && id != h.n.ID() && node != nil && !node.Failed && !node.Witness && !node.Leaving && !h.full(id) {
-			others = append(others, s)
-		}
-	}
-	slices.SortFunc(others, func(a, b raft.Server) int { // the load of this node is shared
-		return cmp.Or(cmp.Compare(leads[slots.NodeOf(string(a.ID))], leads[slots.NodeOf(string(b.ID))]), cmp.Compare(a.ID, b.ID))
-	})
-	for _, s := range others {
+	for _, s := range h.successors(m, r) {
 		tctx, cancel := context.WithTimeout(ctx, time.Second)
 		err := r.Transfer(tctx, string(s.ID), string(s.Address))
 		cancel()
@@ -171,5 +157,24 @@ func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 	}
 }
 
+// successors returns the other voters of a group that could lead it, first those that lead least.
+func (h *Health) successors(m *slots.Map, r *store.Replica) []raft.Server {
+	leads := map[string]int{}
+	for _, g := range m.Groups {
+		leads[g.Leader]++
+	}
+	var others []raft.Server
+	for _, s := range r.Members() {
+		id := slots.NodeOf(string(s.ID))
+		if node := m.Nodes[id]; s.Suffrage == raft.Voter && id != h.n.ID() && node != nil && !node.Failed && !node.Witness && !node.Leaving && !h.full(id) {
+			others = append(others, s)
+		}
+	}
+	slices.SortFunc(others, func(a, b raft.Server) int { // the load of this node is shared
+		return cmp.Or(cmp.Compare(leads[slots.NodeOf(string(a.ID))], leads[slots.NodeOf(string(b.ID))]), cmp.Compare(a.ID, b.ID))
+	})
+	return others
+}
+
 // learnRoom notes what is short on the disks of other nodes.
-func (h *Health) learnRoom(disks map[string]store.Shortage) { h.room.learn(disks) }
+func (h *Health) learnRoom(disks map[string]store.Shortage, all bool) { h.room.learn(disks, all) }

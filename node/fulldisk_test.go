@@ -10,14 +10,19 @@ import (
 func TestRoomIsRemembered(t *testing.T) {
 	t.Parallel()
 	var r room
-	r.learn(map[string]store.Shortage{"a": store.Enough, "b": store.Short})
-	r.learn(map[string]store.Shortage{"a": store.Enough})
+	r.learn(map[string]store.Shortage{"a": store.Enough, "b": store.Short}, false)
+	r.learn(map[string]store.Shortage{"a": store.Enough}, false)
 	if got := (*r.others.Load())["b"]; got != store.Short {
 		t.Errorf("b is %d", got)
 	}
-	r.learn(map[string]store.Shortage{"b": store.Enough})
+	r.learn(map[string]store.Shortage{"b": store.Enough}, false)
 	if got := (*r.others.Load())["b"]; got != store.Enough {
 		t.Errorf("with room again b is %d", got)
+	}
+	r.learn(map[string]store.Shortage{"b": store.Short}, false)
+	r.learn(nil, true)
+	if got := (*r.others.Load())["b"]; got != store.Enough {
+		t.Errorf("b is %d although the leader knows of no full disk", got)
 	}
 }
 

@@ -60,7 +60,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 		}
 	}
 	self := j.n.calledBy(to.PeerAddr)
-	self.ID, self.Replica, self.Witness = datadir.NewID(), !to.Witness, to.Witness
+	self.ID, self.Replica, self.Witness, self.Serves = datadir.NewID(), !to.Witness, to.Witness, false
 	if err := j.enroll(ctx, to, self, nil); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ type Health struct {
 	coverage     atomic.Pointer[coverage]
 	cutOff       atomic.Bool // from the majority, for longer than an election: see outage
 	room         room
+	slow         slowDisk
 	lastContacts lastContacts
 	quorumLosses quorumLosses
 }
@@ -25,7 +26,7 @@ type Health struct {
 // The leader of the control group says which nodes have failed. It greets them all the time: a machine without power closes no
 // connection. One that doesn't answer may be alive behind a link that has failed; then clients are to be sent there still, and
 // nobody is to take its place. So the others are asked as well, and a node has failed when most of those that live don't reach it,
-// as in Redis.
+// as in Redis. In a large cluster a panel speaks for them.
 
 // svcReaches asks whether a node, given by its ID, answers -> 1 or 0.
 const svcReaches byte = 189
@@ -74,18 +75,24 @@ func (h *Health) greet(node *slots.Node) {
 	})
 }
 
-// reachedByOthers reports whether at least half of the nodes that live reach one that this node doesn't, by their last answers, and
-// asks again.
-func (h *Health) reachedByOthers(m *slots.Map, id string) bool {
+// reachedByOthers reports whether at least half of the nodes that live reach one that this node doesn't, by their last answers. With ask
+// it asks them again.
+func (h *Health) reachedByOthers(m *slots.Map, id string, ask bool) bool {
 	live, reach := 1, 0 // this one
 	for _, other := range m.NodeIDs() {
 		to := m.Nodes[other]
 		if other == id || other == h.n.ID() || to.Failed {
 			continue
 		}
+		if live > panel {
+			break
+		}
 		live++
 		if time.Since(h.lastContacts.last(id, other)) < contactLasts {
 			reach++
+		}
+		if !ask {
+			continue
 		}
 		h.n.mux.Go(other, to.PeerAddr(), svcReaches, []byte(id), contactLasts, func(b []byte, err error) {
 			if err == nil && len(b) == 1 && b[0] == 1 {

@@ -74,10 +74,14 @@ func (l *leaders) askWhoLeads(m *slots.Map, group uint32, members []string) {
 		return
 	}
 	req := binary.BigEndian.AppendUint32(nil, group)
+	asked := 0
 	for _, id := range members {
 		node := m.Nodes[id]
 		if node == nil || id == l.n.ID() || !l.n.mux.Up(id) {
 			continue
+		}
+		if asked++; asked > panel {
+			return
 		}
 		l.n.mux.Go(id, node.PeerAddr(), svcHeard, req, hintLasts, func(b []byte, err error) {
 			if err == nil && len(b) > 8 && m.Nodes[string(b[8:])] != nil {

@@ -96,6 +96,9 @@ func (ld *Leadership) leadAsWanted(ctx context.Context, m *slots.Map, mg *slots.
 	if p == nil || p.ID == ld.n.ID() || ld.health.lacksRoom(p.ID) || ld.shifts.busy(mg.ID) || ld.keepsPlace(ctx, m, mg) || !ld.returning.due(ld.n.core, mg.ID, p) { // a shift would copy its keys again
 		return
 	}
+	if ld.health.writesSlower(ctx, p) {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if err := g.Transfer(ctx, slots.ServerID(p.ID, mg.Life(p.ID)), p.PeerAddr()); err != nil {

@@ -18,7 +18,10 @@ type Leadership struct {
 	leaders   *leaders
 	shifts    *shifts
 	forwarder *forward.Forwarder
-	health    interface{ lacksRoom(node string) bool }
+	health    interface {
+		lacksRoom(node string) bool
+		writesSlower(ctx context.Context, node *slots.Node) bool
+	}
 
 	failover  failover
 	next      successor

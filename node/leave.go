@@ -207,7 +207,7 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 // spares reports whether a server in plain mode does without a node that was drained: it has nothing but a copy of the first group's data
 // for its own clients, without a vote.
 func (rm *Removal) spares(ctx context.Context, m *slots.Map, id string) bool {
-	g := rm.n.Groups()[plainGroup]
+	g := rm.n.replica(plainGroup)
 	if rm.n.clusterMode() || g == nil || !onlyFirst(m, id) ||
 		slices.ContainsFunc(g.Members(), func(s raft.Server) bool { return string(s.ID) == id && s.Suffrage == raft.Voter }) {
 		return false

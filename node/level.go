@@ -55,11 +55,11 @@ func (n *Node) Releases() string {
 }
 
 // commonLocked returns the highest level that all nodes of the cluster have agreed to lately, and what they run.
-func (r *redundancy) commonLocked(m *slots.Map, now time.Time) (rules.Level, releases) {
+func (r *reports) commonLocked(m *slots.Map, now time.Time) (rules.Level, releases) {
 	level, all := rules.Newest, releases{}
 	for _, id := range m.NodeIDs() {
-		rep, ok := r.reports[id]
-		if !ok || now.Sub(rep.came) > reportLife {
+		rep, ok := r.by[id]
+		if !ok || now.Sub(rep.came) > lifeOfReports(m) {
 			level = rules.First // it may run any release
 			all["unknown"]++
 			continue
@@ -72,15 +72,15 @@ func (r *redundancy) commonLocked(m *slots.Map, now time.Time) (rules.Level, rel
 
 // agreedLevel returns the highest level that all nodes have agreed to lately, and whether one of them had data before it began.
 func (p *Placement) agreedLevel(m *slots.Map) (level rules.Level, had bool) {
-	return p.redundancy.agreed(m)
+	return p.redundancy.reports.agreed(m)
 }
 
-func (r *redundancy) agreed(m *slots.Map) (level rules.Level, had bool) {
+func (r *reports) agreed(m *slots.Map) (level rules.Level, had bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	level, _ = r.commonLocked(m, time.Now())
 	for _, id := range m.NodeIDs() {
-		had = had || r.reports[id].Had
+		had = had || r.by[id].Had
 	}
 	return level, had
 }
@@ -95,6 +95,9 @@ func (p *Placement) releases() string {
 
 // raiseLevel has the leader of the control group raise the level as far as all nodes agree.
 func (w *failureDetector) raiseLevel(ctx context.Context, m *slots.Map) {
+	if m.Level >= rules.Newest {
+		return
+	}
 	level, had := w.placement.agreedLevel(m)
 	if before := rules.OrFirst(m.Level); level > before {
 		w.n.report(ctx, slots.Change{Version: level, Level: level, GroupMemory: had && !before.Has(rules.NodeMemory) && level.Has(rules.NodeMemory)})

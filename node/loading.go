@@ -257,7 +257,7 @@ func (su *Loading) started() bool {
 	groups := su.n.Groups()
 	for id := range su.n.identity().Groups {
 		g := groups[id]
-		if id == controlGroup || su.n.opt.Witness { // which loads nothing
+		if id == controlGroup || su.n.witnesses() { // which loads nothing
 			continue
 		}
 		if g == nil {
@@ -290,7 +290,7 @@ func (su *Loading) awaitReplicas() {
 func (su *Loading) reopened() bool {
 	groups := su.n.Groups()
 	for id := range su.n.identity().Groups {
-		if id != controlGroup && !su.n.opt.Witness && groups[id] == nil && !su.loads.has(id) {
+		if id != controlGroup && !su.n.witnesses() && groups[id] == nil && !su.loads.has(id) {
 			return false
 		}
 	}

@@ -26,7 +26,8 @@ type Placement struct {
 	}
 	health interface {
 		lookForRoom() store.Shortage
-		learnRoom(map[string]store.Shortage)
+		learnRoom(disks map[string]store.Shortage, all bool)
+		shortage(node string) store.Shortage
 		lookForMajorities()
 	}
 	files interface { // what this node has of what it should
@@ -36,6 +37,7 @@ type Placement struct {
 	lent          store.Lent // snapshots that witnesses fetch here
 	redundancy    redundancy
 	regrouping    regrouping
+	role          witnessRole
 	reportedVotes int // see reportVotes; of the reconcile loop
 }
 
@@ -79,10 +81,14 @@ const (
 func nextMemberStep(have []raft.Server, want []*slots.Node, voters int) memberStep {
 	voters = min(voters, len(want))
 	members := map[string]raft.Server{}
+	wanted := make(map[string]bool, len(want))
+	for _, n := range want {
+		wanted[n.ID] = true
+	}
 	var leaving []raft.Server // voters that aren't wanted any more
 	for _, s := range have {
 		members[string(s.ID)] = s
-		if slices.ContainsFunc(want, func(n *slots.Node) bool { return n.ID == string(s.ID) }) {
+		if wanted[string(s.ID)] {
 			continue
 		}
 		if s.Suffrage != raft.Voter {
@@ -122,6 +128,14 @@ func nextMemberStep(have []raft.Server, want []*slots.Node, voters int) memberSt
 		return memberStep{do: removeMember, node: string(leaving[0].ID)}
 	}
 	return memberStep{}
+}
+
+func idSet(ids []string) map[string]bool {
+	set := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
 }
 
 // holderOf returns the member that a configuration has at an address.

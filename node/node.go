@@ -69,6 +69,8 @@ type Options struct {
 	Join []Address
 	// Witness has the node vote in plain mode without serving data: see witness.go. It needs Join.
 	Witness bool
+	// KeepsNoData reports whether a server is to be a witness now: see witness_role.go. nil: never.
+	KeepsNoData func() bool
 	// InitialGroups is the number of groups of a new cluster; 0: one per node, or one in plain mode.
 	InitialGroups int
 	// Seed is what a node in plain mode begins with that has no state yet.
@@ -89,6 +91,8 @@ type Options struct {
 	ReplaceAfter func() time.Duration
 	// CompareEvery is how often the replicas of a group are compared; nil or 0: never.
 	CompareEvery func() time.Duration
+	// SlowDisk is from which time for a write of the log a leader looks for a node with a faster disk; nil or 0: never.
+	SlowDisk func() time.Duration
 	// Evens reports whether replicas move to nodes that have fewer; nil: they do.
 	Evens   func() bool
 	Group   func(*store.GroupOptions) // adjusts the options of every data group
@@ -321,11 +325,14 @@ func (n *Node) Opened(ctx context.Context) (bool, error) {
 	}
 }
 
+// maxLinks is how many connections a node has with others at the most: two with each of a thousand, and those for snapshots and large requests.
+const maxLinks = 4096
+
 func (n *Node) openMux() (err error) {
 	n.Addresses.openBook()
 	self := n.Self()
 	o := peer.Options{Addr: self.PeerAddr(), Listen: n.opt.Self.PeerAddr(), NodeID: n.ID(), Network: n.opt.Network,
-		ClusterID: func() string { return *n.clusterID.Load() }, Resolve: n.Addresses.whereIs, MaxFrame: 256 << 20, Logger: n.log.Named("peer")}
+		ClusterID: func() string { return *n.clusterID.Load() }, Resolve: n.Addresses.whereIs, MaxFrame: 256 << 20, MaxIncoming: maxLinks, Logger: n.log.Named("peer")}
 	n.Health.bePatient(&o)
 	if err := n.Security.protect(&o); err != nil {
 		return err

@@ -28,6 +28,15 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	if id := n.identity(); !n.isFirst(group) && !id.Groups[group] && !n.Startup.loads.has(startUp) {
 		n.Startup.loads.leaveOut(group)
 	}
+	o := n.groupOptions(group)
+	o.Loading = &store.Loading{Stop: n.stop}
+	skip, err := n.Repair.loadPoison(group)
+	if err != nil {
+		return err
+	}
+	if o.Machine.Skip = skip; n.isFirst(group) {
+		n.Placement.leaveWitnessing(&o)
+	}
 	files, life, err := n.replicas.files(group, life)
 	for errors.Is(err, unix.ENOSPC) && !n.stopping() {
 		n.replicas.awaitRoom(fmt.Sprintf("the replica of group %d can't begin: the disk is full", group), err)
@@ -39,10 +48,6 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	if life > 1 {
 		members = nil // the group was founded before
 	}
-	skip, err := n.Repair.loadPoison(group)
-	if err != nil {
-		return errors.Join(err, files.Close())
-	}
 	var t groupLink
 	if n.clustered() {
 		t = newLink(n.mux, group, life)
@@ -50,10 +55,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 		n.Bootstrap.sole = newLateLink()
 		t = n.Bootstrap.sole
 	}
-	o := n.groupOptions(group, files, t)
-	o.Replica.NodeID = slots.ServerID(n.ID(), life)
-	o.Machine.Skip = skip
-	o.Loading = &store.Loading{Stop: n.stop}
+	o.Replica.NodeID, o.Replica.Files, o.Replica.Transport = slots.ServerID(n.ID(), life), files, t
 	n.Startup.loads.begin(group)
 	n.Startup.loads.put(group, o.Loading)
 	loading := true // until awaitReplay sees to it
@@ -96,11 +98,11 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	return nil
 }
 
-// groupOptions returns the options that all data groups share.
-func (n *Node) groupOptions(group uint32, files *store.Files, t store.Transport) store.GroupOptions {
+// groupOptions returns the options that all data groups share, without files and transport.
+func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	opened := time.Now()
 	o := store.GroupOptions{
-		Replica: store.ReplicaOptions{Group: group, NodeID: n.ID(), Files: files, Disk: n.disk, Transport: t,
+		Replica: store.ReplicaOptions{Group: group, NodeID: n.ID(), Disk: n.disk,
 			Logger: n.log.Named("group-" + strconv.FormatUint(uint64(group), 10)), Timeout: n.opt.Timeout, Silence: n.silence, Witness: n.Placement.isWitness, OnLeaderKnown: n.Pace.Stir,
 			Successor: func(id raft.ServerID) bool {
 				return n.Leadership.isSuccessor(group, string(id)) && !n.Health.full(slots.NodeOf(string(id)))

@@ -98,18 +98,9 @@ func (w *failureDetector) lost(m *slots.Map, now time.Time) map[string]bool {
 
 // progress returns how far the groups have got, by what their leaders have reported since their members last changed.
 func (w *failureDetector) progress(m *slots.Map) func(group uint32) slots.Progress {
-	reports := w.placement.reports()
+	reports := w.placement.groupReports(m, func(group uint32) uint64 { return max(w.first, w.placed[group]) })
 	return func(group uint32) slots.Progress {
-		since := max(w.first, w.placed[group])
-		var newest groupReport
-		for _, rep := range reports {
-			if time.Since(rep.came) > reportLife || rep.Version < since {
-				continue
-			}
-			if i := slices.IndexFunc(rep.Groups, func(g groupReport) bool { return g.Group == group }); i >= 0 && rep.Groups[i].Term > newest.Term {
-				newest = rep.Groups[i]
-			}
-		}
+		newest := reports[group]
 		return slots.Progress{Known: newest.Term > 0, Settled: newest.Term > 0 && !newest.Moving, Removed: newest.Removed}
 	}
 }

@@ -31,7 +31,7 @@ func (o *quorumLosses) note(without map[uint32]bool, now time.Time) {
 	if o.all == nil {
 		o.all = map[uint32]quorumLossOf{}
 	}
-	maps.DeleteFunc(o.all, func(_ uint32, a quorumLossOf) bool { return now.Sub(a.seen) > quorumLossLasts })
+	maps.DeleteFunc(o.all, func(id uint32, a quorumLossOf) bool { return !without[id] && now.Sub(a.seen) > quorumLossLasts })
 	for id := range without {
 		a, known := o.all[id]
 		if a.seen = now; !known {

@@ -26,8 +26,12 @@ func (n *Node) reconcileLoop() {
 	defer cancel()
 	w := &failureDetector{n: n.mapWriter, leaders: n.leaders, health: &n.Health, placement: &n.Placement, seen: map[string]time.Time{}, greeted: map[string]time.Time{}, placed: map[uint32]uint64{}}
 	o := quorumLoss{n: n.core, leaders: n.leaders, health: &n.Health, askRemoved: n.Removal.askRemoved}
-	for {
-		next, changed := n.Pace.Next(reconcileEvery, quietEvery)
+	for calls := false; ; {
+		rarely := quietEvery
+		if calls || !o.since.IsZero() { // a new node listens for calls for a moment only, and what others say of a leader counts no longer
+			rarely = reconcileEvery
+		}
+		next, changed := n.Pace.Next(reconcileEvery, rarely)
 		select {
 		case <-n.stop:
 			return
@@ -35,6 +39,7 @@ func (n *Node) reconcileLoop() {
 		case <-changed:
 		case <-next:
 		}
+		calls = false
 		o.look()
 		n.Removal.lookWhetherGone(o.since)
 		if n.removed() {
@@ -43,7 +48,7 @@ func (n *Node) reconcileLoop() {
 		}
 		m := n.Map()
 		if m.Cluster == "" {
-			n.Replacement.callVacancies(ctx, m) // a node that has restarted learns the map with a leader only
+			calls = n.Replacement.callVacancies(m) // a node that has restarted learns the map with a leader only
 			continue
 		}
 		if err := n.noteLevel(m.Level); err != nil {
@@ -51,9 +56,9 @@ func (n *Node) reconcileLoop() {
 		}
 		n.Memory.lookForMemory(n.Settings.SettingsRevision())
 		n.Memory.warnOfGroupMemory(m)
-		if n.opt.Witness {
+		if witness, data := n.Placement.followRole(ctx, m); witness {
 			n.Placement.runWitness(m)
-		} else {
+		} else if data {
 			n.runReplicas(m)
 		}
 		n.Placement.followRegroupings(m)
@@ -67,8 +72,9 @@ func (n *Node) reconcileLoop() {
 		n.Placement.leadAsWitness(ctx, m)
 		n.Moves.tendSlots(m)
 		n.finishSwap(m)
-		n.Replacement.callVacancies(ctx, m)
+		calls = n.Replacement.callVacancies(m)
 		n.Health.shedLeaderships(ctx, m)
+		n.Health.shedSlow(ctx, m)
 		w.look(ctx, m)
 	}
 }

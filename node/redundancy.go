@@ -1,11 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +27,7 @@ import (
 //
 // The leader of a group knows this. A few times a second each node asks the members of the groups that it leads,
 // reports to the leader of the control group, and hears from it how all groups are. This takes one message a
-// node, reading the answer takes none, and all nodes give the same one.
+// node, reading the answer takes none, and all nodes give the same one. redundancy_judge.go has the leader's side.
 
 // Redundancy says whether the cluster is complete.
 type Redundancy struct {
@@ -48,10 +49,14 @@ func (r Redundancy) String() string {
 
 // redundancy is what a node knows of it.
 type redundancy struct {
-	answer atomic.Pointer[redundancyAnswer] // of the last question; nil before the first
+	answer  atomic.Pointer[redundancyAnswer] // of the last question; nil before the first
+	hurry   atomic.Bool                      // the answer may have changed: a connection has ended
+	reports reports                          // for the leader of the control group
 
-	mu      sync.Mutex
-	reports map[string]redundancyReport // by node, for the leader of the control group; guarded by mu
+	// Of redundancyLoop: the last report that was answered, by whom, and when.
+	sent redundancyReport
+	to   string
+	at   time.Time
 }
 
 // redundancyReport is what a node reports to the leader of the control group.
@@ -62,7 +67,8 @@ type redundancyReport struct {
 	Level   rules.Level   `json:"level"`   // that the node agrees to
 	Release string        `json:"release"` // that it runs
 
-	Disk store.Shortage `json:"disk,omitempty"` // what the node's disk lacks room for: see fulldisk.go
+	Disk  store.Shortage `json:"disk,omitempty"`  // what the node's disk lacks room for: see fulldisk.go
+	Brief bool           `json:"brief,omitempty"` // the node understands a brief answer
 
 	// See maxmemory.go.
 	Had    bool                  `json:"had,omitempty"`    // the node had replicas when it was started
@@ -89,16 +95,14 @@ type redundancyAnswer struct {
 	Releases releases `json:"releases"` // that the nodes run
 
 	Disks map[string]store.Shortage `json:"disks,omitempty"` // of the nodes that have reported to this leader
+	Brief bool                      `json:"brief,omitempty"` // Disks has only those that are full, and all of them
 
-	Shares map[uint32]groupShare `json:"shares,omitempty"` // the smallest of each group
+	Shares map[uint32]groupShare `json:"shares,omitempty"` // the smallest of each group that the node has a replica of
 
 	Life time.Duration `json:"life,omitempty"` // see reportLife; 0: a second
 
 	err error // why there is no answer
 }
-
-// reportLife is how long a report counts: more than twice as long as it takes until the next while nothing changes.
-const reportLife = 10 * reconcileEvery
 
 // Redundancy returns whether the cluster is complete. It doesn't wait.
 func (p *Placement) Redundancy() Redundancy {
@@ -138,7 +142,7 @@ func (p *Placement) redundancyLoop() {
 			if a.Life >= reportLife {
 				rarely = quietEvery
 			}
-			p.health.learnRoom(a.Disks)
+			p.health.learnRoom(a.Disks, a.Brief)
 		}
 		p.memory.learnShares(&a.Shares)
 		p.redundancy.answer.Store(a)
@@ -163,12 +167,17 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	if id == "" || id == p.n.ID() {
 		return nil, errors.New("the control group has no leader")
 	}
+	r := &p.redundancy
+	if last := r.answer.Load(); !r.hurry.Swap(false) && last != nil && last.Brief && r.to == id && time.Since(r.at) < repeatReports(p.n.Map()) && reflect.DeepEqual(report, r.sent) {
+		return last, nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*reconcileEvery)
 	defer cancel()
 	a := &redundancyAnswer{}
 	if err := p.n.call(ctx, id, addr, svcRedundancy, report, a); err != nil {
 		return nil, fmt.Errorf("the leader of the control group, %s, doesn't say: %w", addr, err)
 	}
+	r.sent, r.to, r.at = report, id, time.Now()
 	return a, nil
 }
 
@@ -187,7 +196,7 @@ func (p *Placement) serveRedundancy(_ context.Context, from string, req []byte) 
 // redundancyReport asks the members of the groups that this node leads.
 func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyReport {
 	m := p.n.Map()
-	report := redundancyReport{Version: m.Version, Level: p.n.HighestLevel(), Release: p.n.opt.Release, Had: p.memory.hadData(), Shares: p.memory.shares()}
+	report := redundancyReport{Version: m.Version, Level: p.n.HighestLevel(), Release: p.n.opt.Release, Had: p.memory.hadData(), Shares: p.memory.shares(), Brief: true}
 	if _, err := p.files.complete(); err != nil && !p.n.opt.Witness {
 		report.Lacks = err.Error()
 	}
@@ -215,8 +224,9 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 			members := r.Members()
 			g := groupReport{Group: id, Term: term, Lacks: lacks(m, members, r.LastStatuses(), nodes, voters, term, before),
 				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing}
+			wanted := idSet(nodes)
 			for _, s := range members {
-				if !slices.Contains(nodes, string(s.ID)) {
+				if !wanted[string(s.ID)] {
 					g.Removed = append(g.Removed, slots.NodeOf(string(s.ID)))
 				}
 			}
@@ -234,6 +244,7 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		look(c, controlNodes(m), p.controlVotersOf(m))
 	}
 	wg.Wait()
+	slices.SortFunc(report.Groups, func(a, b groupReport) int { return cmp.Compare(a.Group, b.Group) }) // so that it is the same next time
 	return report
 }
 
@@ -264,71 +275,22 @@ func lacks(m *slots.Map, members []raft.Server, answers map[string]store.Status,
 	return ""
 }
 
-// judge takes a node's report and returns how all groups are by the newest reports.
+// judge takes a node's report and returns how all groups are.
 func (p *Placement) judge(from string, report redundancyReport) *redundancyAnswer {
-	return p.redundancy.judge(p.n.Map(), from, report, p.leaders.gone)
+	return p.redundancy.reports.judge(p.n.Map(), from, report, p)
 }
 
-func (r *redundancy) judge(m *slots.Map, from string, report redundancyReport, gone func(node string) bool) *redundancyAnswer {
-	now := time.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.reports == nil {
-		r.reports = map[string]redundancyReport{}
-	}
-	report.came = now
-	r.reports[from] = report
-	var why []string
-	groups, disks, shares := map[uint32]groupReport{}, map[string]store.Shortage{}, map[uint32]groupShare{}
-	for _, id := range m.NodeIDs() {
-		rep, ok := r.reports[id]
-		if ok {
-			disks[id] = rep.Disk // also of one that is away: it will come back so
-		}
-		if ok && now.Sub(rep.came) <= reportLife {
-			smallest(shares, rep.Shares)
-		}
-		if !ok || now.Sub(rep.came) > reportLife || rep.Version != m.Version || gone(id) {
-			continue // if it leads a group, that one will be missed
-		}
-		if rep.Lacks != "" {
-			why = append(why, m.Nodes[id].Addr()+": "+rep.Lacks)
-		}
-		for _, g := range rep.Groups {
-			if g.Term >= groups[g.Group].Term {
-				groups[g.Group] = g
-			}
-		}
-	}
-	for id := range r.reports {
-		if m.Nodes[id] == nil {
-			delete(r.reports, id)
-		}
-	}
-	for _, id := range append([]uint32{controlGroup}, m.GroupIDs()...) {
-		switch g, ok := groups[id]; {
-		case !ok:
-			why = append(why, fmt.Sprintf("group %d: no leader has reported", id))
-		case g.Lacks != "":
-			why = append(why, fmt.Sprintf("group %d: %s", id, g.Lacks))
-		}
-	}
-	const enough = 3
-	if more := len(why) - enough; more > 0 {
-		why = append(why[:enough], fmt.Sprintf("and %d more", more))
-	}
-	_, all := r.commonLocked(m, now)
-	return &redundancyAnswer{Version: m.Version, Lacks: strings.Join(why, "; "), Releases: all, Disks: disks, Shares: shares, Life: reportLife}
+func (p *Placement) gone(node string) bool { return p.leaders.gone(node) }
+
+func (p *Placement) shortage(node string) store.Shortage { return p.health.shortage(node) }
+
+// groupReports returns what the groups' leaders have reported to this node, each by a map no older than since says.
+func (p *Placement) groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport {
+	return p.redundancy.reports.ofGroups(m, since)
 }
 
-// reports returns what nodes have reported to this one, by their IDs.
-func (p *Placement) reports() map[string]redundancyReport { return p.redundancy.all() }
-
-func (r *redundancy) all() map[string]redundancyReport {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return maps.Clone(r.reports)
-}
+// reportSoon has this node ask how the cluster is, also if it has nothing new to say.
+func (p *Placement) reportSoon() { p.redundancy.hurry.Store(true) }
 
 // forgetRedundancy drops what the leader of the control group has said: this node is another one now.
 func (p *Placement) forgetRedundancy() { p.redundancy.answer.Store(nil) }

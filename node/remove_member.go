@@ -47,7 +47,7 @@ func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 		return nil
 	case !rules.OrFirst(m.Level).Has(rules.MovesSlots):
 		return fmt.Errorf("this server has feature level %d and removes nodes from %d on", rules.OrFirst(m.Level), rules.MovesSlots)
-	case id == rm.n.ID() && !node.Witness, id != rm.n.ID() && (!node.Failed || rm.n.mux.Up(id)):
+	case id == rm.n.ID() && !node.Sentinel(), id != rm.n.ID() && (!node.Failed || rm.n.mux.Up(id)):
 		return ErrNodeThere
 	}
 	if err := rm.maySpare(m, id); err != nil {

@@ -184,6 +184,21 @@ func (r *replicas) add(g *store.Group) {
 	r.publishLocked()
 }
 
+// hide takes a replica that the caller has claimed out of routing.
+func (r *replicas) hide(g *store.Group) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.groups, g.ID())
+	r.publishLocked()
+}
+
+// isBusy reports whether a replica is being opened or deleted.
+func (r *replicas) isBusy(group uint32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.busy[group]
+}
+
 // publishLocked makes the set of groups visible to routing.
 func (r *replicas) publishLocked() { r.n.table.Store(newGroupTable(maps.Clone(r.groups))) }
 
@@ -369,6 +384,9 @@ func (r *replicas) takeLocked() (all []io.Closer) {
 	}
 	if c := r.n.control.Swap(nil); c != nil {
 		all = append(all, c)
+	}
+	if w := r.n.witness.Swap(nil); w != nil {
+		all = append(all, w)
 	}
 	r.groups = map[uint32]*store.Group{}
 	r.publishLocked()

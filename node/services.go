@@ -140,6 +140,7 @@ func (n *Node) offerServices() {
 	n.mux.Handle(svcGroupStates, n.Status.serveGroupStates)
 	n.mux.Handle(svcReaches, n.Health.serveReaches)
 	n.mux.HandleInline(svcLeading, n.Health.serveLeading)
+	n.mux.HandleInline(svcWriteTime, n.Health.serveWriteTime)
 	n.mux.HandleInline(svcClock, n.Clock.serve)
 	n.mux.Handle(svcSum, n.Repair.serveSum)
 	n.mux.Handle(svcRenew, n.Repair.serveRenew)
@@ -166,6 +167,7 @@ func (n *Node) offerServices() {
 		n.mux.HandleInline(svcGone, n.Removal.serveGone)
 	}
 	n.mux.OnDown(func(id string) {
+		n.Placement.reportSoon()
 		n.spawn(func() { n.Leadership.noteEnd(id) })
 		n.spawn(func() {
 			n.Forwarder.Lost(id)
@@ -249,5 +251,5 @@ func callBy(ctx context.Context, mux *peer.Mux, id, addr string, svc byte, req, 
 var _ = map[byte]struct{}{svcStatus: {}, svcHello: {}, svcFound: {}, svcJoin: {}, svcControl: {}, svcVersion: {}, svcPublish: {}, svcUsers: {}, svcRedundancy: {},
 	forward.SvcUnit: {}, forward.SvcEndWait: {}, forward.SvcWaitEnded: {}, forward.SvcWatch: {}, forward.SvcUnwatch: {}, forward.SvcAcked: {}, forward.SvcReadIndex: {}, svcSettings: {}, svcAsk: {}, svcLead: {}, forward.SvcServer: {}, forward.SvcRest: {}, svcCheckSettings: {}, svcNewestSnapshot: {}, svcSnapshotPart: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {}, forward.SvcRoom: {},
 	svcTake: {}, svcInto: {}, svcOwn: {}, svcGive: {}, svcInvite: {}, svcMember: {}, svcAssigned: {}, svcMoving: {}, svcLeads: {}, svcRemoved: {}, svcEntrust: {}, svcReclaim: {}, svcMark: {}, svcGone: {}, svcGroupStates: {}, svcHeard: {}, svcReaches: {}, svcLeading: {},
-	svcCommitted: {}, svcReaders: {}, svcSum: {}, svcRenew: {}, svcShardPublish: {}, svcVacancy: {}, svcRegroup: {}, svcDepart: {}, svcYield: {}, svcGroupFile: {}, svcClock: {},
+	svcCommitted: {}, svcReaders: {}, svcSum: {}, svcRenew: {}, svcShardPublish: {}, svcVacancy: {}, svcRegroup: {}, svcDepart: {}, svcYield: {}, svcGroupFile: {}, svcClock: {}, svcWriteTime: {},
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {}} // package lending's

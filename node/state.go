@@ -263,12 +263,16 @@ func (s *State) asOneServer(m *slots.Map) {
 	first := slices.IndexFunc(s.Groups, func(g GroupState) bool { return g.ID == plainGroup })
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if first < 0 || n.Role == "witness" {
+		if first < 0 || m.Nodes[n.ID].Sentinel() {
 			continue
 		}
 		g := &s.Groups[first]
-		if n.Role = "replica"; n.ID == g.Leader {
+		switch {
+		case n.Role == "witness":
+		case n.ID == g.Leader:
 			n.Role = "master"
+		default:
+			n.Role = "replica"
 		}
 		if m.Nodes[n.ID].Stays && onlyFirst(m, n.ID) && slices.ContainsFunc(g.Members, func(ms MemberState) bool { return ms.Node == n.ID && !ms.Voter }) {
 			n.State = "drained"

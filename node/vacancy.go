@@ -104,10 +104,11 @@ type vacancyAnswer struct {
 	Supersedes []string `json:"supersedes,omitempty"`
 }
 
-// How often a place is called: by the leader of the control group, and by others, of which one may run a release that calls.
+// How often a place is called: by the leader of the control group, and by others, of which one may run a release that calls. In a
+// large cluster these are its voters. The rest call only while they know no leader, and at one place at a time.
 const (
 	leaderCalls = reconcileEvery / 2 // each time that the reconcile loop looks
-	othersCall  = time.Second
+	othersCall  = quietEvery - leaderCalls
 	callLimit   = time.Second // for an answer
 )
 
@@ -129,9 +130,9 @@ type vacancies struct {
 	left  map[string]time.Time // those that a member has left, and when
 
 	mu      sync.Mutex
-	calling map[string]bool      // addresses that are being called
-	called  map[string]time.Time // when they were called last
-	heard   vacancyCall          // the last call, if this node belonged to no cluster
+	calling map[string]bool // addresses that are being called
+	called  turns           // when they were called last
+	heard   vacancyCall     // the last call, if this node belonged to no cluster
 	heardAt time.Time
 	atLeft  bool // clients of others know this node's address
 	// stranger is the last member in whose place a server with data answered.
@@ -143,30 +144,32 @@ type vacancies struct {
 func (r *Replacement) offerVacancies() {
 	v := &r.vacancies
 	v.opened, v.checked = time.Now(), make(chan struct{})
-	v.calling, v.called, v.left = map[string]bool{}, map[string]time.Time{}, map[string]time.Time{}
+	v.calling, v.left = map[string]bool{}, map[string]time.Time{}
 	r.n.displaced.Store(r.readDisplacement())
 	r.n.mux.Handle(svcVacancy, r.serveVacancy)
 }
 
 // callVacancies calls at the addresses of members that this node isn't connected with, and of those of superseded clusters. It
-// doesn't wait.
-func (r *Replacement) callVacancies(_ context.Context, m *slots.Map) {
+// doesn't wait, and reports whether it is to be called often.
+func (r *Replacement) callVacancies(m *slots.Map) (often bool) {
 	if r.n.isDisplaced() || r.n.clusterNow() == "" || !max(rules.OrFirst(m.Level), r.n.Level()).Has(rules.NodeAddresses) {
-		return
+		return false
 	}
 	c := r.n.Control()
 	if c == nil {
-		return
+		return false
 	}
-	every := othersCall
-	if c.Serving() != 0 || m.Cluster == "" { // without a leader it is for all of them
+	every, most := othersCall, panel
+	switch leader, _ := c.Leader(); {
+	case len(c.Members()) > panel && !slices.Contains(votersIn(c.Members()), c.Self()):
+		if most = 1; leader != "" {
+			return false
+		}
+	case c.Serving() != 0 || m.Cluster == "": // without a leader it is for all of them
 		every = leaderCalls
 	}
 	places := r.vacantPlaces(m)
-	if len(places) > 0 {
-		r.n.Pace.Stir() // a new node listens for calls for a moment only
-	}
-	for _, p := range r.vacancies.due(places, every) {
+	for _, p := range r.vacancies.due(places, most, every) {
 		// Owned by Node. Ends with the answers, for which there is a limit.
 		r.n.spawn(func() {
 			var both sync.WaitGroup
@@ -178,21 +181,27 @@ func (r *Replacement) callVacancies(_ context.Context, m *slots.Map) {
 			}
 		})
 	}
+	return len(places) > 0 && every == leaderCalls
 }
 
-// due returns the places at which it is time to call, and notes that this node does.
-func (v *vacancies) due(places []place, every time.Duration) (now []place) {
+// due returns the places at which it is time to call, so many at the most, and notes that this node does.
+func (v *vacancies) due(places []place, most int, every time.Duration) (now []place) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(places) == 0 {
-		clear(v.called)
-	}
+	at := map[string]place{}
+	var free []string
 	for _, p := range places {
-		if v.calling[p.Addr] || time.Since(v.called[p.Addr]) < every {
+		if _, twice := at[p.Addr]; twice {
 			continue
 		}
-		v.calling[p.Addr], v.called[p.Addr] = true, time.Now()
-		now = append(now, p)
+		if at[p.Addr] = p; !v.calling[p.Addr] {
+			free = append(free, p.Addr)
+		}
+	}
+	v.called.keep(func(addr string) bool { return at[addr].Addr != "" })
+	for _, addr := range v.called.next(free, most, func(string) time.Duration { return every }) {
+		v.calling[addr] = true
+		now = append(now, at[addr])
 	}
 	return now
 }

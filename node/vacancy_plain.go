@@ -21,7 +21,7 @@ func (r *Replacement) callMissed(p place) {
 	if member == nil {
 		member = r.guess(p)
 	}
-	if r.n.opt.CallMissed == nil || !r.n.oneServer() || p.Node == "" || member.Witness {
+	if r.n.opt.CallMissed == nil || !r.n.oneServer() || p.Node == "" || member.Sentinel() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callLimit)

@@ -129,8 +129,8 @@ func (p *Placement) controlVotersOf(m *slots.Map) int {
 // Voters returns how many nodes vote about the data in plain mode: a majority of them has what is acknowledged. 0: it isn't
 // known yet, or there are several groups.
 func (p *Placement) Voters() int {
-	if g := p.n.Groups()[plainGroup]; g != nil && !p.n.clusterMode() {
-		return votesOf(g.Replica)
+	if r := p.n.replica(plainGroup); r != nil && !p.n.clusterMode() {
+		return votesOf(r)
 	}
 	return 0
 }

@@ -26,7 +26,7 @@ func (rt *Router) groupEvents(group uint32) func(class byte, event string, db in
 		if !rt.n.opt.WantsEvent(class) {
 			return
 		}
-		if g := rt.n.Groups()[group]; g != nil && (g.Serving() != 0 || rt.n.oneServer()) {
+		if g := rt.n.Groups()[group]; g != nil && (g.Serving() != 0 || rt.n.oneServer() && !servingWitness(rt.n.Map(), rt.n.ID())) {
 			rt.n.opt.OnEvent(class, event, db, key)
 		}
 	}
@@ -41,21 +41,25 @@ func (rt *Router) groupListening(group uint32) func() bool {
 }
 
 // eventsAway reports whether this node announces a group's events for others. Each node of a server in plain mode announces what its replicas
-// apply, and with several groups it needn't have one of each.
+// apply, and with several groups it needn't have one of each. A witness applies nothing.
 func (rt *Router) eventsAway(group uint32) bool {
 	if rt.n.opt.Notifies == nil || !rt.n.opt.Notifies() || rt.n.clusterMode() {
 		return false
 	}
 	m, g := rt.n.Map(), rt.n.Groups()[group]
 	mg := m.Groups[group]
-	return m.Sharded() && mg != nil && g != nil && g.Serving() != 0 && len(mg.Members) < len(m.Nodes)
+	return mg != nil && g != nil && g.Serving() != 0 &&
+		(m.Sharded() && len(mg.Members) < len(m.Nodes) || slices.ContainsFunc(mg.Members, func(id string) bool { return servingWitness(m, id) }))
 }
+
+// servingWitness reports whether a map has a server as a witness.
+func servingWitness(m *slots.Map, id string) bool { return m.Nodes[id] != nil && m.Nodes[id].Serves }
 
 // spreadEvent sends a keyspace event to the nodes without a replica of the group.
 func (p *PubSub) spreadEvent(group uint32, channel, payload []byte) {
 	err := p.spreadTo(p.spread, func(m *slots.Map, to *slots.Node) bool {
 		mg := m.Groups[group]
-		return mg != nil && !to.Witness && !slices.Contains(mg.Members, to.ID)
+		return to.Serves || mg != nil && !to.Witness && !slices.Contains(mg.Members, to.ID)
 	}, channel, payload)
 	if err != nil {
 		p.n.log.Warn("a keyspace event isn't sent to the other nodes", "reason", err)

@@ -21,14 +21,16 @@ var (
 	errWitnessTooEarly  = errors.New("this cluster's feature level knows no witnesses: they need all nodes at a later release, or a higher quorate-feature-level")
 )
 
-// Witness reports whether this node votes without having data. It serves no clients.
+// Witness reports whether this node votes without having data. It is a Sentinel's, and serves no clients.
 func (p *Placement) Witness() bool { return p.n.opt.Witness }
 
-// mayWitness returns why a node can't become a member, if it is a witness.
+// mayWitness returns why a node can't become a member, if it is a witness. A server that can't be one yet comes as a usual node.
 func (bt *Bootstrap) mayWitness(who *slots.Node) error {
 	switch {
 	case !who.Witness:
 		return nil
+	case who.Serves && (!bt.n.oneServer() || bt.n.Map().TakesWitness() != nil):
+		who.Witness, who.Serves = false, false // it has its data until it can be one
 	case !bt.n.oneServer():
 		return errWitnessInCluster
 	case !rules.OrFirst(bt.n.Map().Level).Has(rules.TakesInNodes):

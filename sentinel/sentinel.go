@@ -50,7 +50,7 @@ func keepsState(path string) error {
 // serve builds, from below: what answers, clients, the nodes; waits; and closes in the opposite order.
 func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logger) error {
 	s := cfg.Current()
-	if err := process.FitMaxClients(cfg, log); err != nil {
+	if err := process.FitMaxClients(cfg, 0, log); err != nil {
 		return err
 	}
 	manager := process.SupervisedBy(s, log)

@@ -105,7 +105,7 @@ func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logge
 
 // build makes the parts, each of those below it: commands and metrics, node (files, Raft groups, peer port), clients.
 func (s *server) build() (err error) {
-	if err := process.Prepare(s.cfg, s.log); err != nil {
+	if err := process.Prepare(s.cfg, ownDescriptors(s.cfg.Current()), s.log); err != nil {
 		return err
 	}
 	if s.agreed, err = clusterSettings(s.cfg, s.log); err != nil {

@@ -32,6 +32,9 @@ func (m *Map) address(n *Node) (*Map, error) {
 	}
 	moved := *n
 	moved.Keep(old)
+	if old.Serves || moved.Serves { // the role may have changed since the node has looked
+		moved.Witness, moved.Serves = old.Witness, old.Serves
+	}
 	if moved == *old {
 		return nil, nil
 	}

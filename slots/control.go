@@ -57,6 +57,8 @@ type Change struct {
 	// From rules.PlacesLeaders on.
 	Placement Placement `json:"placement,omitempty"` // where the groups' leaders are to be
 	Home      string    `json:"home,omitempty"`      // a node gets a group without slots: see Homeless
+
+	Witness *Witnessing `json:"witness,omitempty"` // from rules.ServingWitness on
 }
 
 // Leader says that a node leads a group since a term.
@@ -265,6 +267,8 @@ func (m *Map) with(ch *Change) (*Map, error) {
 		return m.users(ch.Users)
 	case ch.Address != nil:
 		return m.address(ch.Address)
+	case ch.Witness != nil:
+		return m.witness(ch.Witness)
 	case ch.Settings != nil:
 		return m.settings(ch.Settings)
 	case ch.Members != nil:

@@ -30,6 +30,8 @@ type Node struct {
 	Replica bool `json:"replica,omitempty"`
 	// Witness is set of a node that votes in plain mode without serving data: it has the log, and the newest snapshot as a file.
 	Witness bool `json:"witness,omitempty"`
+	// Serves is set of a witness that is a server, whose clients' commands others run; from rules.ServingWitness on.
+	Serves bool `json:"serves,omitempty"`
 
 	// From rules.MovesSlots on.
 	Of        string `json:"of,omitempty"`      // the node of which this one was made a replica (CLUSTER REPLICATE)
@@ -111,7 +113,7 @@ func NewMap() *Map {
 func (m *Map) Clone() *Map {
 	c := *m
 	c.Version++
-	c.Nodes, c.Groups, c.Founded = map[string]*Node{}, map[uint32]*Group{}, map[string]string{}
+	c.Nodes, c.Groups, c.Founded = make(map[string]*Node, len(m.Nodes)), make(map[uint32]*Group, len(m.Groups)), make(map[string]string, len(m.Founded))
 	for id, n := range m.Nodes {
 		copied := *n
 		c.Nodes[id] = &copied
@@ -184,37 +186,49 @@ func (r Range) String() string {
 // ByLeader returns the slots that each node serves as leader of their groups,
 // as maximal ranges in order.
 func (m *Map) ByLeader() map[string][]Range {
-	out := map[string][]Range{}
-	m.runs(func(slot int) string {
-		if n := m.LeaderOf(m.Serving(slot)); n != nil {
+	return m.By(func(g *Group) string {
+		if n := m.LeaderOf(g); n != nil {
 			return n.ID
 		}
 		return ""
-	}, func(id string, r Range) { out[id] = append(out[id], r) })
+	})
+}
+
+// By returns the slots of each owner, as maximal ranges in order. owner says whose a group's are, "" for nobody's; it is asked once for each run of them.
+func (m *Map) By(owner func(*Group) string) map[string][]Range {
+	out := map[string][]Range{}
+	m.runs(func(group uint32, r Range) {
+		if g := m.Groups[group]; g != nil {
+			if id := owner(g); id != "" {
+				if n := len(out[id]); n > 0 && out[id][n-1].Last == r.First-1 {
+					out[id][n-1].Last = r.Last
+				} else {
+					out[id] = append(out[id], r)
+				}
+			}
+		}
+	})
 	return out
 }
 
 // RangesOf returns the slots of a group.
 func (m *Map) RangesOf(group uint32) []Range {
 	var out []Range
-	m.runs(func(slot int) string {
-		if m.Slots[slot] == group {
-			return "x"
+	m.runs(func(its uint32, r Range) {
+		if its == group {
+			out = append(out, r)
 		}
-		return ""
-	}, func(_ string, r Range) { out = append(out, r) })
+	})
 	return out
 }
 
-// runs calls visit for each maximal run of slots that share an owner.
-func (m *Map) runs(owner func(slot int) string, visit func(owner string, r Range)) {
+// runs calls visit for each maximal run of slots that share a group, or have none.
+func (m *Map) runs(visit func(group uint32, r Range)) {
 	for i := 0; i < hashslot.Count; {
-		who, first := owner(i), i
-		for i++; i < hashslot.Count && owner(i) == who; i++ {
+		group, first := m.Slots[i], i
+		for i++; i < hashslot.Count && m.Slots[i] == group; i++ {
 		}
-		if who != "" {
-			visit(who, Range{first, i - 1})
-		}
+		visit(group, Range{first, i - 1})
 	}
 }
 

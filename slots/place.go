@@ -92,7 +92,9 @@ func (m *Map) Place(lost map[string]bool, standing func(group uint32) Progress, 
 
 func (m placer) place(replicas int, standing func(group uint32) Progress, even bool) *Members {
 	homes, all := 0, true // homes are nodes that could have replicas now or before long
+	plain := true         // no node is a better place than another
 	for id, n := range m.Nodes {
+		plain = plain && n.Zone == "" && n.Of == "" && !n.Leaving
 		if !n.Leaving && !n.Witness && !m.lost[id] {
 			homes++
 		}
@@ -101,6 +103,9 @@ func (m placer) place(replicas int, standing func(group uint32) Progress, even b
 		g := m.Groups[id]
 		st := standing(id)
 		if all = all && st.Settled && len(st.Removed) == 0; !st.Settled {
+			continue
+		}
+		if plain && len(st.Removed) == 0 && m.isPlaced(g, replicas) {
 			continue
 		}
 		away := map[string]bool{}
@@ -127,6 +132,13 @@ func (m placer) place(replicas int, standing func(group uint32) Progress, even b
 		return ch
 	}
 	return m.evenReplicas()
+}
+
+// isPlaced reports whether a group has the members that wanted would return, where no node is a better place than another. It spares a look at all nodes
+// for each group.
+func (m placer) isPlaced(g *Group, replicas int) bool {
+	return len(g.Members) == replicas && slices.Contains(g.Members, g.Preferred) &&
+		!slices.ContainsFunc(g.Members, func(id string) bool { return m.Nodes[id] == nil || m.lost[id] || m.Nodes[id].Witness })
 }
 
 // step returns the members of a group that has come one step nearer to those that it should have, nil if they are the same.
@@ -179,6 +191,10 @@ func (m placer) evenLeaders(move bool) *Members {
 			leads[g.Preferred]++
 		}
 	}
+	if len(leads) == 0 || spread(leads) < 2 {
+		return nil
+	}
+	nodes := m.NodeIDs()
 	for _, member := range []bool{true, false} { // who has no replica of the group needs a copy of it first
 		var best *Members
 		most := 1
@@ -187,7 +203,7 @@ func (m placer) evenLeaders(move bool) *Members {
 			if busy[id] == 0 && m.Placement != Unplaced {
 				continue
 			}
-			for _, to := range m.NodeIDs() {
+			for _, to := range nodes {
 				less, ok := leads[to]
 				if busy[id] > 0 && has[g.Preferred]-has[to] <= busy[id] {
 					continue
@@ -204,18 +220,28 @@ func (m placer) evenLeaders(move bool) *Members {
 	return nil
 }
 
+// spread returns how much more the node with the most has than that with the least.
+func spread(counts map[string]int) int {
+	all := slices.Collect(maps.Values(counts))
+	return slices.Max(all) - slices.Min(all)
+}
+
 // evenReplicas gives a replica from a node that has at least two more than another one to that one.
 func (m placer) evenReplicas() *Members {
-	load := m.load()
+	load, nodes := m.load(), m.NodeIDs()
+	least := len(m.Groups)
+	for _, id := range nodes {
+		least = min(least, load[id])
+	}
 	var best *Members
 	most := 1
 	for _, id := range m.movable() {
 		g := m.Groups[id]
 		for i, from := range g.Members {
-			if old := m.Nodes[from]; from == g.Preferred || old == nil || old.Failed || m.claim(g, old) > 0 {
+			if old := m.Nodes[from]; from == g.Preferred || old == nil || old.Failed || m.claim(g, old) > 0 || load[from]-least <= most {
 				continue
 			}
-			for _, to := range m.NodeIDs() {
+			for _, to := range nodes {
 				n := m.Nodes[to]
 				if more := load[from] - load[to]; more <= most || n.Failed || slices.Contains(g.Members, to) || !m.mayHave(g, n) {
 					continue

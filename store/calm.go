@@ -1,14 +1,11 @@
 package store
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/quorate/quorate/slots"
 )
 
 // A leader's library sends each member a heartbeat every 30 to 60 ms, and looks twice as rarely whether the member has yet to hear
@@ -20,14 +17,14 @@ import (
 // (transport/peer/beats.go). The first entry, and a member that doesn't answer or lacks something, ends the calm at once, before the
 // library looks at its timers again.
 //
-// A member that has been away for long doesn't keep the group from being calm, or a machine that fails would have the others work
+// A member that has been away for some seconds doesn't keep the group from being calm, or a machine that fails would have the others work
 // for each of its groups. When it is back the calm ends.
 
 const (
-	calmAfter = time.Second      // without anything new
-	calmBeat  = time.Second      // between two heartbeats at the most
-	awayAfter = 30 * time.Second // without an answer
-	calmNews  = 2 * time.Second  // until a member hears the commit index again, or up to twice that: its replica may have been opened anew
+	calmAfter = time.Second     // without anything new
+	calmBeat  = time.Second     // between two heartbeats at the most
+	awayAfter = 3 * time.Second // without an answer
+	calmNews  = 2 * time.Second // until a member hears the commit index again, or up to twice that: its replica may have been opened anew
 )
 
 // calm is whether a leader's group is calm. Safe for concurrent use.
@@ -45,10 +42,13 @@ type calm struct {
 // calmPause returns the pause between the heartbeats of a calm group, given how long a leader may be silent.
 func calmPause(limit time.Duration) time.Duration { return min(limit/(silenceSteps+1), calmBeat) }
 
-// Hears reports whether the group is calm and led from here, and a node is among its members: then that has answered a moment ago.
-func (r *Replica) Hears(node string) bool {
-	c := &r.timers.calm
-	return c.on.Load() && slices.ContainsFunc(r.members(), func(s raft.Server) bool { return slots.NodeOf(string(s.ID)) == node && !c.isAway(s.ID) })
+// Hears reports whether a member answers the rare heartbeats of a group that is led from here, and calm or a crowd.
+func (r *Replica) Hears(member string) bool {
+	pause := r.crowdPause()
+	if pause == 0 && r.timers.calm.on.Load() {
+		pause = calmPause(r.silenceLimit())
+	}
+	return pause > 0 && r.contacts.within(raft.ServerID(member), pause+r.opt.Timeout)
 }
 
 func (c *calm) isAway(id raft.ServerID) bool {
@@ -72,12 +72,12 @@ func (c *calm) forget() {
 // calmAnswers is how long an answer of a calm group's members counts.
 const calmAnswers = 5 * time.Second
 
-// LastStatuses is Statuses. While the group is calm nobody is asked again for some seconds: who answered then answers heartbeats and has
+// LastStatuses is Statuses for the voters. While the group is calm nobody is asked again for some seconds: who answered then answers heartbeats and has
 // the whole log, or it wouldn't be.
 func (r *Replica) LastStatuses() map[string]Status {
 	c := &r.timers.calm
 	if !c.on.Load() {
-		return r.Statuses()
+		return r.votersStatuses()
 	}
 	c.mu.Lock()
 	known, fresh := c.known, time.Since(c.asked) < calmAnswers
@@ -85,13 +85,18 @@ func (r *Replica) LastStatuses() map[string]Status {
 	if known != nil && fresh {
 		return known
 	}
-	known = r.Statuses()
+	known = r.votersStatuses()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.known, c.asked = known, time.Now(); !c.on.Load() {
 		c.known = nil
 	}
 	return known
+}
+
+func (r *Replica) votersStatuses() map[string]Status {
+	others, _ := r.voters()
+	return r.statusesOf(others)
 }
 
 // rest makes the group of this leader a calm one, with such a pause between its heartbeats.

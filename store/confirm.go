@@ -219,8 +219,15 @@ func (r *Replica) stillLeads(term uint64) error {
 // alone reports whether this replica is the only voter, so that nobody else can
 // lead and there is nobody to ask.
 func (r *Replica) alone() bool {
-	_, need := r.voters()
-	return need == 0 && r.stillLeads(r.serving.Load()) == nil
+	votes := false
+	for _, s := range r.members() {
+		if s.Suffrage == raft.Voter {
+			if votes = s.ID == r.id; !votes {
+				return false
+			}
+		}
+	}
+	return votes && r.stillLeads(r.serving.Load()) == nil
 }
 
 // voters returns the other voters and how many of them must agree, by the latest configuration, committed

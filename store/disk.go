@@ -29,6 +29,7 @@ type Disk struct {
 	minFree atomic.Int64  // bytes that must stay free for writes to be accepted
 	fatal   func(error)
 
+	writes  writeTimes
 	syncs   atomic.Int64
 	syncNs  atomic.Int64
 	full    atomic.Bool
@@ -359,6 +360,7 @@ func (w watchedLog) mustStore(err error) {
 }
 
 func (w watchedLog) StoreLogs(logs []*raft.Log) error {
+	defer w.disk.writes.note(time.Now())
 	return w.disk.do("write of the log", func() error { return w.LogStore.StoreLogs(logs) })
 }
 

@@ -28,7 +28,7 @@
 //	                readindex.go: new ones at followers; commit_flush.go: when followers learn what is committed
 //	leadership      leadership_begin.go: from when a leader serves; leadership_succession.go: who stands when one has ended;
 //	                ballot.go: votes for candidates that have come meanwhile; signed.go: which replica one is; failure_detector.go: when silence is a failure;
-//	                raft_timers.go: the library's timers; calm.go: a group in which nothing happens; running_clock.go: time in which this process was running
+//	                raft_timers.go: the library's timers; calm.go: a group in which nothing happens; crowd.go: one with very many learners; running_clock.go: time in which this process was running
 //	snapshots       snapshot.go: when one is taken; snapshotfiles.go: their files; pace.go: leaves time to others;
 //	                room.go: keeps room on the disk for the next one
 //	start           loading.go, ahead.go: load snapshot and log; files.go: opens a replica's files and checks them;
@@ -37,10 +37,10 @@
 //	log             raftlog.go: the library's messages; logcache.go: the newest entries in memory;
 //	                package wal: the log that all groups of a node share
 //	disk            disk.go: ends the process when the disk fails or hangs, and measures the free space;
-//	                stuck.go: an entry for which others have no room
+//	                disk_time.go: how long its writes take; stuck.go: an entry for which others have no room
 //	members         membership.go: adds and removes; replace.go: a node that has lost its disk takes its old vote over;
 //	                patient.go, heartbeat.go: followers that can't be reached; sole.go: one goes on without the others; refound.go: and of one that is founded again;
-//	                witness.go, witness_snapshot.go, witness_source.go: members without data
+//	                witness.go, witness_snapshot.go, witness_source.go: members without data; witness_preload.go: one gets them into memory
 //	other replicas  acked.go: WAIT; replicas.go: min-replicas-to-write; catchup.go: waits until this one is up to date
 //	files           import.go: an RDB file takes the state's place; archive.go: reads a node that is stopped;
 //	                history.go: log and snapshot of one that works, for an archive;

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -25,10 +26,11 @@ const silenceSteps = 8
 // longestLook is the pause between two looks while all is well, but for calm groups.
 const longestLook = 250 * time.Millisecond
 
-// contacts are the members that have answered this leader since the last look. Safe for concurrent use; the zero value works.
+// contacts are the members that have answered this leader. Safe for concurrent use; the zero value works.
 type contacts struct {
-	mu  sync.Mutex
-	ids map[raft.ServerID]bool
+	mu   sync.Mutex
+	ids  map[raft.ServerID]bool      // since the last look
+	last map[raft.ServerID]time.Time // at which look they had
 }
 
 func (c *contacts) add(id raft.ServerID) {
@@ -44,9 +46,22 @@ func (c *contacts) add(id raft.ServerID) {
 func (c *contacts) take() map[raft.ServerID]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ids := c.ids
-	c.ids = nil
+	ids, now := c.ids, time.Now()
+	if c.ids = nil; c.last == nil {
+		c.last = map[raft.ServerID]time.Time{}
+	}
+	maps.DeleteFunc(c.last, func(_ raft.ServerID, at time.Time) bool { return now.Sub(at) > time.Minute })
+	for id := range ids {
+		c.last[id] = now
+	}
 	return ids
+}
+
+// within reports whether a member has answered within a time.
+func (c *contacts) within(id raft.ServerID, d time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ids[id] || time.Since(c.last[id]) < d
 }
 
 // failureDetector is what a replica knows of the silence of others. Only its own goroutine uses it.
@@ -109,7 +124,7 @@ func (d *failureDetector) pause(limit time.Duration) time.Duration {
 		return short
 	case leads && d.r.alone():
 		return time.Second
-	case leads && !d.r.timers.calm.on.Load() || !leads && d.quiet > calmPause(limit): // the leader may have been restarted
+	case leads && !d.r.timers.calm.on.Load() || !leads && d.quiet > d.r.beatPause(): // the leader may have been restarted
 		return usual
 	}
 	return max(usual, calmPause(limit))
@@ -150,7 +165,7 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 			d.contact, d.quiet = contact, min(passed, max(time.Since(contact), 0))
 			return
 		}
-		if d.quiet += passed; d.quiet >= max(2*r.opt.Timeout, calmPause(limit)+r.opt.Timeout) {
+		if d.quiet += passed; d.quiet >= max(2*r.opt.Timeout, r.beatPause()+r.opt.Timeout) {
 			d.askLeader()
 		}
 		if d.quiet >= limit {
@@ -222,13 +237,20 @@ func (d *failureDetector) lookForCalm(passed, limit time.Duration, answered map[
 		d.last, d.still = last, 0
 	}
 	silent, away := map[raft.ServerID]time.Duration{}, map[raft.ServerID]bool{}
+	slow := r.crowdPause()
 	for _, s := range r.members() {
 		if s.ID == r.id || answered[s.ID] {
 			continue
 		}
-		if silent[s.ID] = d.away[s.ID] + passed; silent[s.ID] >= awayAfter {
+		silent[s.ID] = d.away[s.ID] + passed
+		switch {
+		case slow > 0 && s.Suffrage != raft.Voter: // its heartbeats aren't those of the group
+			if silent[s.ID] >= slow+awayAfter {
+				away[s.ID] = true
+			}
+		case silent[s.ID] >= awayAfter:
 			away[s.ID] = true
-		} else {
+		default:
 			d.still = 0
 		}
 	}

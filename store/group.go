@@ -73,6 +73,19 @@ type GroupOptions struct {
 
 	// Latency gets the time that clients may have waited for what no client has asked for; nil: nobody does.
 	Latency func(event LatencyEvent, took time.Duration)
+
+	preloaded *preloaded // see Witness.Preload
+}
+
+// completeMachine gives the machine's options what a group adds to them.
+func (o *GroupOptions) completeMachine() {
+	if o.Machine.Running == nil {
+		o.Machine.Running = &fsm.Running{}
+	}
+	if o.Loading == nil {
+		o.Loading = &Loading{}
+	}
+	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
 }
 
 // LatencyEvent is what Redis's LATENCY calls such a thing.
@@ -169,19 +182,13 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	if o.Wall == nil {
 		o.Wall = func() int64 { return time.Now().UnixMilli() }
 	}
-	if o.Machine.Running == nil {
-		o.Machine.Running = &fsm.Running{}
-	}
-	if o.Loading == nil {
-		o.Loading = &Loading{}
-	}
-	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
-	begun := o.Begun
+	o.completeMachine()
+	begun, preloaded := o.Begun, o.preloaded
 	machine := begun
 	if machine == nil {
 		machine = fsm.New(o.Machine)
 	}
-	o.Begun = nil
+	o.Begun, o.preloaded = nil, nil
 	g := &Group{opt: o, log: o.Replica.Logger, machine: machine, stats: machine.Stats, origin: newOrigin(), stopped: make(chan struct{}),
 		follows: make(chan struct{}, 1), begun: begun}
 	g.connect()
@@ -198,6 +205,11 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.Eviction.account(machine)
 	g.sizeEstimate.noteSnapshot(g.Startup.newestSize(), machine.Used()) // of the state that it has begun with, if it has
 	g.Eviction.evict.init(newOrigin())
+	if preloaded != nil {
+		if err := g.Startup.adopt(preloaded); err != nil {
+			return nil, err
+		}
+	}
 	o.Replica.FSM = groupFSM{g}
 	o.Replica.OnLeader = g.onLeader
 	o.Replica.OnFollower = g.onFollower

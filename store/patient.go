@@ -22,6 +22,9 @@ type retryingTransport struct {
 // AppendEntries implements raft.Transport. Heartbeats, which have no previous entry, fail at once: the
 // library counts on that.
 func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if args.PrevLogEntry == 0 && len(args.Entries) == 0 && !t.r.awaitBeat(id, args.Term) {
+		return ErrNotLeader
+	}
 	for {
 		err := t.Transport.AppendEntries(id, addr, args, resp)
 		if t.r.Serving() != 0 {

@@ -44,11 +44,14 @@ func (r *Replica) Replace(ctx context.Context, old []raft.Server, id, addr strin
 
 // Statuses asks all members how they stand, at the same time, and returns what those say that answer
 // within about two heartbeat timeouts.
-func (r *Replica) Statuses() map[string]Status {
+func (r *Replica) Statuses() map[string]Status { return r.statusesOf(r.members()) }
+
+// statusesOf is Statuses for this replica and some members.
+func (r *Replica) statusesOf(members []raft.Server) map[string]Status {
 	all := map[string]Status{string(r.id): r.Status()}
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
-	for _, s := range r.members() {
+	for _, s := range members {
 		if s.ID == r.id {
 			continue
 		}

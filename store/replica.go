@@ -242,7 +242,7 @@ func (r *Replica) Leader() (node string, addr string) {
 // HearsLeader is Leader, and "" if the leader has missed a heartbeat, also one of a calm group: it may have ended.
 func (r *Replica) HearsLeader() string {
 	node, _ := r.Leader()
-	if !r.Leading() && time.Since(r.raft.LastContact()) > r.opt.Timeout/2+calmPause(r.silenceLimit()) {
+	if !r.Leading() && time.Since(r.raft.LastContact()) > r.opt.Timeout/2+r.beatPause() {
 		return ""
 	}
 	return node

@@ -43,6 +43,10 @@ type Witness struct {
 	wg      sync.WaitGroup
 	stopped context.Context
 	stop    context.CancelFunc
+
+	fetching     context.Context // ends with stopped, or when no more snapshots are wanted
+	stopFetching context.CancelFunc
+	fetched      chan struct{} // closed when none is fetched any more
 }
 
 // OpenWitness starts a witness on its files. They are those of any replica: a data node could go on with them, and
@@ -66,6 +70,8 @@ func OpenWitness(o WitnessOptions) (*Witness, error) {
 	}
 	w.Replica = r
 	w.stopped, w.stop = context.WithCancel(context.Background())
+	w.fetching, w.stopFetching = context.WithCancel(w.stopped)
+	w.fetched = make(chan struct{})
 	// Both owned by Witness. They stop with w.stopped; Close waits.
 	w.wg.Add(2)
 	go w.handOverLoop()

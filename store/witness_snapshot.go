@@ -51,9 +51,10 @@ const (
 // snapshotLoop keeps the log short.
 func (w *Witness) snapshotLoop() {
 	defer w.wg.Done()
+	defer close(w.fetched)
 	damaged := false
 	switch err := w.readNewest(); {
-	case err != nil && w.stopped.Err() == nil:
+	case err != nil && w.fetching.Err() == nil:
 		damaged = true
 		w.log.Error("the snapshot that this witness has can't be read: another one is fetched", "error", err)
 	case err == nil:
@@ -66,13 +67,13 @@ func (w *Witness) snapshotLoop() {
 	reported := ""
 	for {
 		select {
-		case <-w.stopped.Done():
+		case <-w.fetching.Done():
 			return
 		case <-t.C:
 		}
 		err := w.refresh(damaged)
 		switch {
-		case w.stopped.Err() != nil:
+		case w.fetching.Err() != nil:
 			return
 		case err == nil:
 			damaged, reported = false, ""
@@ -103,7 +104,7 @@ func (w *Witness) readNewest() error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, stoppable{r, w.stopped})
+	_, err = io.Copy(io.Discard, stoppable{r, w.fetching})
 	return errors.Join(err, r.Close())
 }
 
@@ -177,7 +178,7 @@ func (w *Witness) refresh(damaged bool) error {
 // choose asks the data nodes for their newest snapshots and returns the newest of all.
 func (w *Witness) choose() (from SnapshotSource, newest *raft.SnapshotMeta) {
 	for _, s := range w.opt.Sources() {
-		ctx, cancel := context.WithTimeout(w.stopped, 2*w.Replica.opt.Timeout)
+		ctx, cancel := context.WithTimeout(w.fetching, 2*w.Replica.opt.Timeout)
 		meta, err := s.Newest(ctx)
 		cancel()
 		if err != nil {
@@ -218,7 +219,7 @@ func (w *Witness) fetch(from SnapshotSource, meta *raft.SnapshotMeta) error {
 func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMeta) error {
 	last, reported := time.Now(), time.Now()
 	for at := int64(0); at < meta.Size; {
-		ctx, cancel := context.WithTimeout(w.stopped, partTime)
+		ctx, cancel := context.WithTimeout(w.fetching, partTime)
 		part, err := from.Part(ctx, meta.ID, at)
 		cancel()
 		if err == nil && (len(part) == 0 || int64(len(part)) > meta.Size-at) {
@@ -229,7 +230,7 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 				return err
 			}
 			select {
-			case <-w.stopped.Done():
+			case <-w.fetching.Done():
 				return err
 			case <-time.After(partPause):
 			}

@@ -12,35 +12,44 @@ import (
 )
 
 // reservedFiles is how many descriptors are not for clients: segments of the log, snapshots,
-// RDB and append-only files, listeners, and two links to each other node. Where there are few,
+// RDB and append-only files, listeners, and what a few replicas and links to other nodes take. Where there are few,
 // half of them must do.
 const reservedFiles = 128
+
+// usualFiles is how many of them are for replicas and links.
+const usualFiles = 16
 
 // fewestFiles is the limit at which redis-server doesn't start either.
 const fewestFiles = 32
 
-// clientsWithin returns how many clients there can be with so many descriptors.
-func clientsWithin(limit uint64) int64 {
+// clientsWithin returns how many clients there can be with so many descriptors, of which the node needs more than usual.
+func clientsWithin(limit, more uint64) int64 {
+	limit -= min(limit, more)
 	return int64(limit - min(reservedFiles, limit/2))
 }
 
 // FitMaxClients makes sure that the process may open a file for each client: it raises the
-// limit, or else lowers maxclients, in the words of redis-server 7.0.15.
-func FitMaxClients(cfg *config.Config, log hclog.Logger) error {
+// limit, or else lowers maxclients, in the words of redis-server 7.0.15. own is how many descriptors the node needs for its replicas and links.
+func FitMaxClients(cfg *config.Config, own uint64, log hclog.Logger) error {
+	more := own - min(own, usualFiles)
 	descriptors.OnShortage(func(err error) { log.Warn("waiting for a file descriptor", "reason", err) })
 	cfg.OnApply(func(_, next *config.Settings) error {
-		limit, _ := raiseFileLimit(uint64(next.MaxClients) + reservedFiles)
-		if room := clientsWithin(limit); room < next.MaxClients {
+		limit, _ := raiseFileLimit(uint64(next.MaxClients) + reservedFiles + more)
+		if room := clientsWithin(limit, more); room < next.MaxClients {
 			return fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d", room)
 		}
 		return nil
 	}, "maxclients")
 	want := cfg.Current().MaxClients
-	need := uint64(want) + reservedFiles
+	need := uint64(want) + reservedFiles + more
 	limit, err := raiseFileLimit(need)
-	room := clientsWithin(limit)
+	room := clientsWithin(limit, more)
 	if room >= want {
 		return nil
+	}
+	if more > 0 && limit <= fewestFiles+own {
+		return fmt.Errorf("the 'ulimit -n' of %d is not enough for the server to start: its shards and its links to other nodes take %d descriptors. "+
+			"Increase the limit of open files to %d", limit, own, need)
 	}
 	if limit <= fewestFiles {
 		return fmt.Errorf("Your current 'ulimit -n' of %d is not enough for the server to start. "+

@@ -21,9 +21,9 @@ import (
 //     memory is somewhat larger where the kernel puts a huge page over memory that was given back.
 
 // Prepare fits the process to the system and the system's limits to what is configured, and looks at
-// what is there, before anything is opened.
-func Prepare(cfg *config.Config, log hclog.Logger) error {
-	if err := FitMaxClients(cfg, log); err != nil {
+// what is there, before anything is opened. own is as for FitMaxClients.
+func Prepare(cfg *config.Config, own uint64, log hclog.Logger) error {
+	if err := FitMaxClients(cfg, own, log); err != nil {
 		return err
 	}
 	warnOfSystem("/", cfg.Current(), log)

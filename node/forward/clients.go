@@ -35,7 +35,7 @@ func (s *Servers) Nodes() (ids []string) {
 	silent.mu.Lock()
 	defer silent.mu.Unlock()
 	for id, to := range s.fw.n.Map().Nodes {
-		if id != s.fw.n.ID() && !to.Failed && !to.Witness && time.Since(silent.since[id]) > silence {
+		if id != s.fw.n.ID() && !to.Failed && !to.Sentinel() && time.Since(silent.since[id]) > silence {
 			ids = append(ids, id)
 		}
 	}

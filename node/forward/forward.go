@@ -372,6 +372,9 @@ func (fw *Forwarder) Await() error { return fw.first.CatchUp() }
 func (f *Group) CatchUp() error {
 	return f.attempt(true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
 		g := f.replica()
+		if self := f.fw.n.Map().Nodes[f.fw.n.ID()]; g == nil && self != nil && self.Witness {
+			return nil // it has nothing that could be old
+		}
 		if g == nil {
 			return store.ErrNotLeader
 		}

@@ -361,7 +361,7 @@ func (r *Recovery) share() {
 	next.Cluster, next.Moves, next.Gone, next.Supersedes = datadir.NewID(), nil, nil, r.old.SupersededBy(r.Node.ID)
 	self := r.Node
 	self.Keep(&slots.Node{})
-	self.Replica, self.Witness = false, false
+	self.Replica, self.Witness, self.Serves = false, false, false
 	r.Node = self
 	next.Nodes = map[string]*slots.Node{self.ID: &self}
 	next.Founded = map[string]string{self.ID: self.PeerAddr()}

@@ -220,6 +220,7 @@ func RenameNode(cfg *config.Config, n *node.Node) {
 	for _, name := range names {
 		cfg.OnChange(name, func(*config.Settings) { n.Addresses.Renamed() })
 	}
+	cfg.OnChange("quorate-witness", func(*config.Settings) { n.Pace.Stir() })
 }
 
 // warnUnreachable says in time why nodes on other machines won't find this one.

@@ -3,7 +3,7 @@
 //
 // With it, QUORATE_FAULT=ACTION:POINT:N acts when POINT is reached for the Nth
 // time: "kill" ends the process as kill -9 does, "error" has the operation there
-// fail as a broken disk does, and goes on failing. QUORATE_FAULT_SEGMENT is the
+// fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
 // size of the log's segments.
 package fault
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 var plan = sync.OnceValue(func() (p struct {
@@ -26,7 +27,7 @@ var plan = sync.OnceValue(func() (p struct {
 	}
 	p.action, p.point = text[:first], text[first+1:last]
 	n, err := strconv.Atoi(text[last+1:])
-	if err != nil || !slices.Contains(map[string][]string{"kill": slices.Concat(Points, StartPoints), "error": Errors}[p.action], p.point) {
+	if err != nil || !slices.Contains(map[string][]string{"kill": slices.Concat(Points, StartPoints), "slow": Points, "error": Errors}[p.action], p.point) {
 		panic("QUORATE_FAULT: no such fault: " + text)
 	}
 	p.n = n
@@ -53,6 +54,9 @@ func reached(action, point string) bool {
 func Point(name string) {
 	if !slices.Contains(Points, name) && !slices.Contains(StartPoints, name) {
 		panic("fault: unlisted point " + name)
+	}
+	if reached("slow", name) {
+		time.Sleep(30 * time.Millisecond)
 	}
 	if reached("kill", name) {
 		fmt.Fprintln(os.Stderr, "fault: killed at", name)

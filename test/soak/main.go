@@ -65,7 +65,7 @@ func run(ctx context.Context, args []string) (err error) {
 		defer func() { _ = end() }() // the server has gone on without it
 	}
 	if *overload > 0 {
-		return overloaded(ctx, c, *clients, *overload, *length)
+		return overloaded(ctx, c, *clients, *overload, *length, *slowLeader > 0)
 	}
 	return soak(ctx, c, *clients, *length)
 }

@@ -14,8 +14,8 @@ const (
 	perConn  = 64 << 10 // bytes that a connection may cost a node
 )
 
-// overloaded compares a few clients with many that send pipelines, and looks at a few again.
-func overloaded(ctx context.Context, c *harness.Cluster, few, many int, length time.Duration) error {
+// overloaded compares a few clients with many that send pipelines, and looks at a few again. With handsOver there is one election, in the first part.
+func overloaded(ctx context.Context, c *harness.Cluster, few, many int, length time.Duration, handsOver bool) error {
 	before, err := terms(ctx, c)
 	if err != nil {
 		return err
@@ -43,6 +43,11 @@ func overloaded(ctx context.Context, c *harness.Cluster, few, many int, length t
 		}
 		rate[part.name] = float64(l.done.Load()) / time.Since(began).Seconds()
 		fmt.Printf("%-8s %5d clients: %.0f/s, %v, a node has %d MB at the most\n", part.name, part.clients, rate[part.name], l, held[part.name]>>20)
+		if was := before; handsOver && part.name == "first" {
+			if before, err = terms(ctx, c); err != nil || before == was {
+				return errors.Join(errors.New("the leader with the slow disk hasn't handed over"), err)
+			}
+		}
 	}
 	for _, part := range []string{"overload", "after"} {
 		if rate[part] < rate["first"]/collapse {

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -71,22 +72,32 @@ type frame struct {
 
 // frameReader reads frames. A frame that fits the read buffer is used in place;
 // a larger one gets memory in steps, as its bytes arrive, never by the length it
-// claims. Not safe for concurrent use.
+// claims. The buffer is small until that matters: most connections of a large cluster carry next to nothing. Not safe for concurrent use.
 type frameReader struct {
+	src  io.Reader
 	br   *bufio.Reader
+	size int // of the buffer when it has grown
 	max  int // largest accepted length field
 	step int // first allocation for a frame larger than the buffer
 	used int // bytes of the previous frame still to be discarded
 }
 
 const (
+	firstBuffer = 2 << 10
 	readBuffer  = 64 << 10
 	strangeStep = 64 << 10           // first allocation for an end not known to be of our cluster
 	trustedStep = 2<<20 + readBuffer // a batch of the default size in one piece
 )
 
 func newFrameReader(r io.Reader, buffer, maxFrame int) *frameReader {
-	return &frameReader{br: bufio.NewReaderSize(r, buffer), max: maxFrame, step: strangeStep}
+	return &frameReader{src: r, br: bufio.NewReaderSize(r, min(buffer, firstBuffer)), size: buffer, max: maxFrame, step: strangeStep}
+}
+
+// grow gives the buffer its full size, with what it has.
+func (r *frameReader) grow() {
+	had, _ := r.br.Peek(r.br.Buffered()) // so much is there
+	r.br = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(had), r.src), r.size)
+	_, _ = r.br.Peek(len(had)) // likewise
 }
 
 // next returns the next frame. At a clean end of the stream the error is io.EOF,
@@ -114,6 +125,9 @@ func (r *frameReader) next() (frame, error) {
 	}
 	f := frame{kind: head[5], id: binary.BigEndian.Uint64(head[6:])}
 	total := int(length) + 4
+	if small := r.br.Size(); small < r.size && max(total, r.br.Buffered()) >= small {
+		r.grow()
+	}
 	if total <= r.br.Size() {
 		b, err := r.br.Peek(total)
 		if err != nil {

@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	pingIdle   = 5 * time.Second // a connection on which nothing has come for so long is asked for a sign of life
-	heardLasts = 24 * time.Hour  // for which a node is remembered that is gone
+	pingIdle   = 5 * time.Second        // a connection on which nothing has come for so long is asked for a sign of life
+	pingsEvery = 100 * time.Millisecond // any connection is, on average, where there are many
+	heardLasts = 24 * time.Hour         // for which a node is remembered that is gone
 )
 
 // heard is when something last came from each node, to a tick of the monitor.

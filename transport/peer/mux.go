@@ -322,7 +322,7 @@ func (m *Mux) monitor() {
 			if c == nil {
 				continue
 			}
-			came, gaveUp := c.tick(now)
+			came, gaveUp := c.tick(now, max(pingIdle, time.Duration(len(out))*pingsEvery))
 			if came {
 				m.heard.note(c.node, now)
 			}

@@ -258,8 +258,8 @@ func (c *outgoing) cleanUp(err error) {
 }
 
 // tick is called by the monitor. With requests outstanding and nothing moving in
-// either direction it sends a ping, and gives up when not even that is answered.
-func (c *outgoing) tick(now time.Time) (came, gaveUp bool) {
+// either direction it sends a ping, and gives up when not even that is answered. Without any it does so after idle.
+func (c *outgoing) tick(now time.Time, idle time.Duration) (came, gaveUp bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	came = c.received != c.seenRecv
@@ -268,7 +268,7 @@ func (c *outgoing) tick(now time.Time) (came, gaveUp bool) {
 	if came || c.cameAt.IsZero() {
 		c.cameAt = now
 	}
-	if moved || len(c.pending) == 0 && c.quiet == 0 && !c.writing && now.Sub(c.cameAt) < pingIdle {
+	if moved || len(c.pending) == 0 && c.quiet == 0 && !c.writing && now.Sub(c.cameAt) < idle {
 		c.quiet = 0
 		return came, false
 	}

@@ -128,7 +128,7 @@ func (m *Mux) tickRetired() {
 	all := slices.Collect(maps.Keys(m.retired))
 	m.mu.Unlock()
 	for _, c := range all {
-		c.tick(time.Now())
+		c.tick(time.Now(), pingIdle)
 		if c.unused++; !c.isIdle() {
 			c.unused = 0
 		} else if c.unused > retiredTicks {

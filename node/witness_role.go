@@ -1,0 +1,126 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// A server can be a witness, too, and stop being one, while it runs (quorate-witness). It keeps its files and its vote, and has its clients' commands run by
+// the leader, as nodes do that lack a shard. So a third node makes two safe without their memory, and takes the place of one that is lost without asking
+// anybody for the data.
+//
+// The operator's wish is the node's own, and the map says how far that is: others mustn't take a witness for a leader, and there have to be two nodes with
+// data. So the map hears first of a node that becomes a witness, and last of one that stops being one.
+//
+// The other design was a witness without clients, as a Sentinel's, with something in front that passes them on. Then each change of the role would move a
+// port from one process to another, and end the connections there.
+
+// witnessRole is what the reconcile loop remembers of it.
+type witnessRole struct {
+	first   time.Time // when it first had a map
+	refusal string    // that was logged last
+}
+
+// mapWithin is how long a node that is to be a witness waits at its start for a map that says so. Older ones come first, by which it would load all data.
+const mapWithin = 5 * time.Second
+
+// witnesses reports whether this node has no data in memory because it is a witness.
+func (c *core) witnesses() bool { return c.opt.Witness || c.witness.Load() != nil }
+
+// wantsToWitness reports whether the operator has this server be a witness.
+func (c *core) wantsToWitness() bool {
+	return c.opt.KeepsNoData != nil && !c.clusterMode() && c.opt.KeepsNoData()
+}
+
+// followRole takes the next step to the role that is wanted, and says what is to run now: a witness, replicas with data, or nothing yet.
+func (p *Placement) followRole(ctx context.Context, m *slots.Map) (witness, data bool) {
+	n := p.n
+	if p.role.first.IsZero() {
+		p.role.first = time.Now()
+	}
+	self, id, g, w := m.Nodes[n.ID()], n.identity(), n.Groups()[plainGroup], n.witness.Load()
+	switch {
+	case n.opt.Witness:
+		return true, false
+	case p.replicas.isBusy(plainGroup):
+		return false, true
+	case self == nil || !p.replicas.keeps(&id, m, plainGroup):
+		return w != nil, w == nil
+	case !n.wantsToWitness():
+		if g != nil && self.Witness {
+			if _, through := g.Startup.Replaying(); through {
+				p.announceRole(ctx, false)
+			}
+		}
+		return false, true
+	case self.Witness && g != nil:
+		gone := p.dropData(ctx, g)
+		return gone, !gone
+	case self.Witness:
+		return w != nil || id.Groups[plainGroup] || n.confirms(m), false // only the newest map begins a replica
+	case g == nil && w == nil && id.Groups[plainGroup] && time.Since(p.role.first) < mapWithin && !n.confirms(m):
+		return false, false
+	}
+	p.announceRole(ctx, true)
+	return w != nil, w == nil
+}
+
+// announceRole has the map say whether this node is a witness.
+func (p *Placement) announceRole(ctx context.Context, witness bool) {
+	change := slots.Change{Witness: &slots.Witnessing{Node: p.n.ID(), On: witness}}
+	if _, err := p.n.Map().With(&change); err != nil {
+		if err.Error() != p.role.refusal {
+			p.n.log.Warn("this node keeps its data in memory, in spite of quorate-witness", "reason", err)
+		}
+		p.role.refusal = err.Error()
+		return
+	}
+	p.role.refusal = ""
+	p.n.report(ctx, change)
+}
+
+// dropData closes the replica that has the data in memory, once another one leads, and reports whether it has.
+func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
+	if g.Leading() {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		if err := g.HandOver(ctx); err != nil {
+			p.n.log.Debug("leadership not handed over by a node that becomes a witness", "error", err)
+		}
+		p.n.poke()
+		return false
+	}
+	if !p.replicas.claim(g) {
+		return false
+	}
+	defer p.replicas.release(plainGroup)
+	p.replicas.hide(g)
+	if err := g.Close(); err != nil {
+		p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
+	}
+	g.Startup.Drop()
+	p.n.log.Info("this node is a witness: it votes and keeps its files, and has no data in memory")
+	return true
+}
+
+// leaveWitnessing loads the data of a witness into memory, while it goes on voting, and closes it then. It does nothing if this node is none.
+func (p *Placement) leaveWitnessing(o *store.GroupOptions) {
+	w := p.n.witness.Load()
+	if w == nil {
+		return
+	}
+	began := time.Now()
+	p.n.log.Info("this witness loads its data from its own files")
+	if err := w.Preload(o); err != nil && !p.n.stopping() {
+		p.n.log.Warn("the data can't be loaded beside the witness: the node doesn't vote until it has them", "error", err)
+	}
+	if p.n.witness.CompareAndSwap(w, nil) {
+		if err := w.Close(); err != nil {
+			p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
+		}
+	}
+	p.n.log.Info("this node is no witness any more", "took", time.Since(began).Round(time.Millisecond))
+}

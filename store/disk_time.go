@@ -1,0 +1,38 @@
+package store
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// writeTimes is how long the last writes of the log have taken. The zero value works; safe for concurrent use.
+type writeTimes struct {
+	mu   sync.Mutex
+	took [8]time.Duration
+	n    int
+	last time.Time
+}
+
+func (w *writeTimes) note(began time.Time) {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.took[w.n%len(w.took)], w.last = now.Sub(began), now
+	w.n++
+}
+
+// WriteTime returns how long a write of the log takes at least, and when the last one was; 0 before there were some. That is the second shortest of the last
+// few: on a busy machine some wait for a processor, which says nothing of the disk.
+func (d *Disk) WriteTime() (took time.Duration, last time.Time) { return d.writes.least() }
+
+func (w *writeTimes) least() (took time.Duration, last time.Time) {
+	w.mu.Lock()
+	all, n, last := w.took, w.n, w.last
+	w.mu.Unlock()
+	if n < len(all) {
+		return 0, last
+	}
+	slices.Sort(all[:])
+	return all[1], last
+}
