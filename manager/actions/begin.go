@@ -122,6 +122,9 @@ func choose(d *state.Database, wanted, own int, up func(machine int) bool, load 
 		if !m.Joined || m.Leaving || wanted != 0 && m.Machine != wanted || m.Machine != own && !up(m.Machine) {
 			continue
 		}
+		if m.Witness && wanted == 0 {
+			continue // it would fetch the data first
+		}
 		if best == 0 || m.Machine == own || best != own && load(m.Machine) < load(best) {
 			best = m.Machine
 		}

@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -76,7 +77,7 @@ func knownOf(now *survey.Survey, d *state.Database) health.Database {
 		}
 	}
 	shards := map[string]int{} // by their slots
-	for _, copied := range now.Shards {
+	for _, copied := range slices.Concat(now.Shards, now.Witnesses) {
 		if copied.Database != d.ID {
 			continue
 		}

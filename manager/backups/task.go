@@ -95,7 +95,7 @@ func Home(s *state.State, id int, up func(machine int) bool) int {
 		return 0
 	}
 	for _, m := range d.Members {
-		if m.Joined && !m.Leaving && up(m.Machine) {
+		if m.Joined && !m.Leaving && !m.Witness && up(m.Machine) {
 			return m.Machine
 		}
 	}

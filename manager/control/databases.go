@@ -76,7 +76,7 @@ func (b *Databases) due(s *state.State, id int) bool {
 			return true
 		}
 	}
-	return len(b.misplaced(s, d)) > 0 || d.ID != state.System && b.lacking(s, d)
+	return len(b.misplaced(s, d)) > 0 || d.ID != state.System && b.lacking(s, d) || b.witnessNeeded(s, d) || b.spareCopy(s, d, 0) != nil
 }
 
 // settle does what is next for a database.
@@ -128,6 +128,9 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 	if err != nil {
 		return b.failedToBegin(ctx, d, err)
 	}
+	if err := b.promote(ctx, s, d, now); err != nil {
+		return err
+	}
 	if err := b.unite(ctx, s, d, now, at); err != nil {
 		return err
 	}
@@ -155,6 +158,9 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 			return err
 		}
 	}
+	if err := b.demote(ctx, s, d, now); err != nil {
+		return err
+	}
 	if d.ID != state.System && !b.Users.Limited(d) {
 		if err := b.Users.Limit(ctx, s, d, at); err != nil {
 			return err
@@ -180,25 +186,9 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 	return err
 }
 
-// AskedFirst returns the members of a database, those last that leave: one that the others have removed may never have heard of it, and would for
-// ever describe the database as it was.
-func AskedFirst(d *state.Database) []*state.Member {
-	all := slices.Clone(d.Members)
-	slices.SortStableFunc(all, func(a, b *state.Member) int {
-		switch {
-		case a.Leaving == b.Leaving:
-			return 0
-		case b.Leaving:
-			return -1
-		}
-		return 1
-	})
-	return all
-}
-
 // Look asks a database how it is, and returns the member that has answered.
 func Look(ctx context.Context, s *state.State, d *state.Database, m Machines) (now *shards.Layout, at *state.Member, err error) {
-	for _, member := range AskedFirst(d) {
+	for _, member := range d.AskedFirst() {
 		if !m.Up(member.Machine) {
 			continue
 		}
@@ -274,7 +264,7 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 				return Later(fmt.Sprintf("node %d hasn't said where its files are", member.Machine))
 			}
 			set := []any{"CONFIG", "SET"}
-			for _, one := range host.OwnSettings(d, r.Dir) {
+			for _, one := range host.OwnSettings(d, member, r.Dir) {
 				set = append(set, one[0], one[1])
 			}
 			if _, err := b.operate(ctx, s, d, member, set); err != nil {

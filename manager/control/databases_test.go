@@ -29,9 +29,10 @@ type server struct {
 	mu      sync.Mutex
 	removed map[int]bool   // members
 	drained map[int]string // their states
+	witness map[int]bool
 }
 
-func (v *server) answer(d *state.Database, _ *state.Member, command []any) (string, error) {
+func (v *server) answer(d *state.Database, member *state.Member, command []any) (string, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	words := strings.Fields(fmt.Sprint(command...))
@@ -43,6 +44,8 @@ func (v *server) answer(d *state.Database, _ *state.Member, command []any) (stri
 		return v.layout(d), nil
 	case line == "INFO memory":
 		return "used_memory:1000\r\n", nil
+	case strings.Contains(line, "quorate-witness"):
+		v.witness[member.ID] = strings.Contains(line, "quorate-witness yes")
 	case strings.HasPrefix(line, "CLUSTER DRAIN"):
 		var id int
 		if _, err := fmt.Sscanf(words[2], "node-%d", &id); err != nil {
@@ -65,8 +68,13 @@ func (v *server) layout(d *state.Database) string {
 		if at == "" {
 			at = "member"
 		}
-		node := fmt.Sprintf("node-%d", m.ID)
-		l.Nodes = append(l.Nodes, shards.Node{ID: node, Address: s.HostOf(d, m), Up: true, State: at})
+		node, role := fmt.Sprintf("node-%d", m.ID), "replica"
+		if v.witness[m.ID] {
+			role = "witness"
+		} else if len(l.Nodes) == 0 {
+			role = "master"
+		}
+		l.Nodes = append(l.Nodes, shards.Node{ID: node, Address: s.HostOf(d, m), Up: true, State: at, Role: role})
 		members = append(members, shards.Replica{Node: node, Voter: true, Up: true})
 	}
 	text, err := json.Marshal(map[string]any{"mode": l.Mode, "complete": l.Complete, "nodes": l.Nodes, "groups": []any{map[string]any{
@@ -89,7 +97,7 @@ func (limited) Limit(context.Context, *state.State, *state.Database, *state.Memb
 // settled has the leading manager of a cluster with four machines work at a new database on three of them until it is active.
 func settled(t *testing.T) (*clustertest.Cluster, *controltest.Machines) {
 	c := clustertest.New(t, 4)
-	v, m := &server{c: c, removed: map[int]bool{}, drained: map[int]string{}}, &controltest.Machines{}
+	v, m := &server{c: c, removed: map[int]bool{}, drained: map[int]string{}, witness: map[int]bool{}}, &controltest.Machines{}
 	m.Answer = v.answer
 	c.Set(t, func(s *state.State) {
 		d := &state.Database{ID: 1, Status: state.Pending, Created: time.Now(), Wanted: state.Wanted{Name: "db", Port: 12000, Shards: 1, Replicated: true}}
@@ -206,7 +214,7 @@ func TestSystemWaitsForItsTurn(t *testing.T) {
 func TestAskedFirst(t *testing.T) {
 	d := &state.Database{Members: []*state.Member{{Machine: 1, Leaving: true}, {Machine: 2}, {Machine: 3}}}
 	var got []int
-	for _, member := range AskedFirst(d) {
+	for _, member := range d.AskedFirst() {
 		got = append(got, member.Machine)
 	}
 	if !slices.Equal(got, []int{2, 3, 1}) || d.Members[0].Machine != 1 {

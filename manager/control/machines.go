@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/bytesize"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/host"
 	"github.com/quorate/quorate/manager/state"
@@ -101,6 +102,35 @@ func StoreAddresses(c Cluster, moved func() map[int]string) Task {
 					}
 				}
 				return happened, nil
+			})
+			return err
+		},
+	}
+}
+
+// StoreSizes writes into the state how much memory and how many processors machines have, if that is another amount since their managers began.
+func StoreSizes(c Cluster, m Machines) Task {
+	differs := func(s *state.State, id int) *host.Report {
+		at, r := s.Machines[id], m.Last(id)
+		if at == nil || r == nil || r.Memory <= 0 || r.Memory == at.Memory && r.Cores == at.Cores {
+			return nil
+		}
+		return r
+	}
+	return Task{
+		Name: "write down what a machine has",
+		Of:   (*state.State).MachineIDs,
+		Due:  func(s *state.State, id int) bool { return differs(s, id) != nil },
+		Step: func(ctx context.Context, _ *state.State, id int) error {
+			_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
+				r := differs(s, id)
+				if r == nil {
+					return nil, nil
+				}
+				at := s.Machines[id]
+				text := fmt.Sprintf("%s of memory and %d cores, was %s and %d", bytesize.Text(r.Memory), r.Cores, bytesize.Text(at.Memory), at.Cores)
+				at.Memory, at.Cores = r.Memory, r.Cores
+				return []system.Event{{Type: events.MachineResized, Machine: id, Text: text}}, nil
 			})
 			return err
 		},

@@ -43,7 +43,10 @@ func (b *Databases) surplus(d *state.Database) *state.Member {
 	if d.ID == state.System || d.Wanted.Replicated || len(d.Members) < 2 {
 		return nil
 	}
-	for _, member := range d.Members[1:] {
+	if w := d.Witness(); w != nil {
+		return w
+	}
+	for _, member := range d.AskedFirst()[1:] {
 		if !member.Leaving {
 			return member
 		}
@@ -102,7 +105,7 @@ func (b *Databases) complete(ctx context.Context, s *state.State, d *state.Datab
 			continue
 		}
 		node := now.Node(s.HostOf(d, member))
-		if node != "" && !member.Joined && !d.Wanted.Cluster {
+		if node != "" && !member.Joined && !d.Wanted.Cluster && !member.Witness {
 			text, err := b.command(ctx, s, d, member, []any{"INFO", "memory"})
 			if err != nil {
 				return errors.Join(Later(fmt.Sprintf("node %d gets the data", member.Machine)), err)
@@ -126,7 +129,7 @@ func (b *Databases) release(ctx context.Context, s *state.State, d *state.Databa
 	if id == "" {
 		return b.forget(ctx, d, member)
 	}
-	for _, other := range d.Members {
+	for _, other := range slices.Backward(d.AskedFirst()) {
 		if !other.Leaving && b.Machines.Up(other.Machine) {
 			at = other // not the one that leaves: its map may become old
 		}

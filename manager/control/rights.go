@@ -105,7 +105,7 @@ func (b *Databases) DefaultTask() Task {
 		},
 		Step: func(ctx context.Context, s *state.State, id int) error {
 			var failed error
-			for _, at := range AskedFirst(s.Databases[id]) { // also those that seem to be away: one that is back is known to be some seconds later
+			for _, at := range s.Databases[id].AskedFirst() { // also those that seem to be away: one that is back is known to be some seconds later
 				within, cancel := context.WithTimeout(ctx, answersIn)
 				err := b.tellDefault(within, id, at)
 				if cancel(); err == nil {

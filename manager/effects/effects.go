@@ -21,9 +21,12 @@ type Effect struct {
 
 // OfNew returns what a database takes that isn't there yet. It has its members.
 func OfNew(d *state.Database) []Effect {
-	on := machines(d.Members)
+	on, beside := machines(inMemory(d)), ""
+	if w := d.Witness(); w != nil {
+		beside = fmt.Sprintf(" Machine %d is their witness, and has them on its disk.", w.Machine)
+	}
 	if d.Wanted.Size == 0 {
-		return []Effect{{"memory_size", fmt.Sprintf("Its data are on %s, without a limit: they can take all that is there.", on)}}
+		return []Effect{{"memory_size", fmt.Sprintf("Its data are on %s, without a limit: they can take all that is there.", on) + beside}}
 	}
 	text := fmt.Sprintf("Room for %s of data on %s.", bytesize.Text(d.Wanted.Memory()), on)
 	if need := bytesize.Text(place.Need(&d.Wanted)); len(d.Members) > 1 {
@@ -31,7 +34,7 @@ func OfNew(d *state.Database) []Effect {
 	} else {
 		text += fmt.Sprintf(" It reserves %s, for buffers and snapshots, too.", need)
 	}
-	return []Effect{{"memory_size", text}}
+	return []Effect{{"memory_size", text + beside}}
 }
 
 // Of returns what comes of a change. d has what was wanted, and used are the bytes of its data.
@@ -50,10 +53,17 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Room for %s of data. Clients notice nothing.", bytesize.Text(is.Memory()))
 	add(!was.Replicated && is.Replicated, "replication", "%s", copies(s, d, is, used, up))
 	add(was.Replicated && !is.Replicated, "replication", "Deletes the copies on other machines. The database stops when its machine does.")
+	then := *d
+	then.Wanted = *is
+	if w := d.Witness(); w != nil && is.Replicated && !then.Witnessed() {
+		field := map[bool]string{true: "shards_count", false: "witness"}[is.Witness]
+		add(true, field, "The witness on machine %d becomes a third copy, and reserves %s.", w.Machine, bytesize.Text(place.Need(is)))
+	}
+	add(was.Replicated && !d.Witnessed() && then.Witnessed(), "witness", "One of three copies becomes a witness: it keeps the data on its disk, and its memory is free for others.")
 	if was.Shards != is.Shards {
 		text := "Moves keys while clients go on."
 		if was.Shards == 1 {
-			text += " Scripts then have to declare their keys, and commands with keys of several shards take longer."
+			text += " Commands and scripts with keys of several shards take longer."
 		}
 		add(true, "shards_count", "%s", text)
 	}
@@ -115,7 +125,12 @@ func each(d *state.Database, bytes int64) string {
 	if len(d.Members) == 1 {
 		return fmt.Sprintf("%s on %s are", bytesize.Text(bytes), machines(d.Members))
 	}
-	return fmt.Sprintf("%s on each of %s are", bytesize.Text(bytes), machines(d.Members))
+	return fmt.Sprintf("%s on each of %s are", bytesize.Text(bytes), machines(inMemory(d)))
+}
+
+// inMemory returns the members that are no witness.
+func inMemory(d *state.Database) []*state.Member {
+	return slices.DeleteFunc(slices.Clone(d.Members), func(m *state.Member) bool { return m.Witness })
 }
 
 // machines writes "machines 1, 2 and 3".

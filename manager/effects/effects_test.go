@@ -27,7 +27,7 @@ func TestOf(t *testing.T) {
 		{func(w *state.Wanted) { w.Size = 1 << 29 }, "memory_size", "1GB on machine 2 are free"},
 		{func(w *state.Wanted) { w.Size = 0 }, "memory_size", "all memory"},
 		{func(w *state.Wanted) { w.Replicated = true }, "replication", "(1MB) to machines 1 and 3"},
-		{func(w *state.Wanted) { w.Shards = 4 }, "shards_count", "Scripts"},
+		{func(w *state.Wanted) { w.Shards = 4 }, "shards_count", "several shards"},
 		{func(w *state.Wanted) { w.Sync = "everysec" }, "data_persistence", "last second"},
 		{func(w *state.Wanted) { w.Eviction = "allkeys-lru" }, "eviction_policy", "any key"},
 		{func(w *state.Wanted) { w.TLS = true }, "tls_mode", "ca.pem"},

@@ -271,7 +271,7 @@ func (q *query) shards(placed map[int]Shard) ([]*object, error) {
 			for group := range shardsOfMember {
 				number := ShardID(member, group)
 				rings, ok := known[member.Machine][shardName(number)]
-				if !ok || q.uid != 0 && q.uid != number || q.parent != 0 && q.parent != id {
+				if !ok || member.Witness || q.uid != 0 && q.uid != number || q.parent != 0 && q.parent != id {
 					continue
 				}
 				more := map[string]any{"node_uid": strconv.Itoa(member.Machine), "role": "slave", "status": "inactive", "assigned_slots": placed[number].Slots}

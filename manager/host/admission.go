@@ -21,17 +21,8 @@ import (
 // at the same time as this machine is there within some seconds.
 const waitsFor = 10 * time.Second
 
-// awaitDirective is known by servers from release 0.6.0 on. Earlier ones don't start with a directive that they don't know.
+// awaitDirective is known by servers from release 0.6.0 on.
 const awaitDirective = "quorate-await-operator"
-
-// awaits reports whether a release, as its directory is called, knows it.
-func awaits(release string) bool {
-	var major, minor int
-	if _, err := fmt.Sscanf(release, "%d.%d.", &major, &minor); err != nil {
-		return false
-	}
-	return major > 0 || minor >= 6
-}
 
 // Least times between two attempts to reach a server that starts, and to have the leading manager tell it its users.
 const (

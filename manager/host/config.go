@@ -55,11 +55,11 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 		}
 		lines = append(lines, fmt.Sprintf("cluster-port %d", at.Port(port+state.LinkPorts)),
 			fmt.Sprintf("quorate-initial-groups %d", d.Wanted.Shards), "user default "+strings.Join(h.DefaultUser(&d.Wanted), " "))
-		if awaits(d.Release) {
+		if state.ReleaseFrom06(d.Release) {
 			lines = append(lines, fmt.Sprintf("%s %d", awaitDirective, int(waitsFor.Seconds())))
 		}
 	}
-	for _, set := range append(SharedSettings(&d.Wanted), OwnSettings(d, h.Dir)...) {
+	for _, set := range append(SharedSettings(&d.Wanted), OwnSettings(d, d.MemberOn(machine), h.Dir)...) {
 		lines = append(lines, set[0]+" "+quoted(set[1]))
 	}
 	return strings.Join(lines, "\n") + "\n"
@@ -81,15 +81,11 @@ func SharedSettings(w *state.Wanted) [][2]string {
 }
 
 // OwnSettings returns those that each member of a database has by itself. dir is that of its machine's manager.
-func OwnSettings(d *state.Database, dir string) [][2]string {
+func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]string {
 	w, shown := &d.Wanted, shownTo(&d.Wanted, dir)
 	clients := w.Clients
 	if clients == 0 {
 		clients = 10000
-	}
-	var save []string
-	for _, p := range w.Save {
-		save = append(save, fmt.Sprint(p.Seconds, p.Writes))
 	}
 	tls, auth := "no", "no"
 	if w.TLS {
@@ -98,8 +94,24 @@ func OwnSettings(d *state.Database, dir string) [][2]string {
 	if len(w.Certificates) > 0 {
 		auth = "yes"
 	}
-	return [][2]string{{"tls-ca-cert-file", clientsFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
-		{"maxclients", fmt.Sprint(clients)}, {"save", strings.Join(save, " ")}, {"tls-auth-clients", auth}, {"quorate-client-tls", tls}}
+	return append([][2]string{{"tls-ca-cert-file", clientsFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
+		{"maxclients", fmt.Sprint(clients)}, {"tls-auth-clients", auth}, {"quorate-client-tls", tls}}, RoleSettings(d, member)...)
+}
+
+// RoleSettings returns those of them that depend on whether the member is a witness.
+func RoleSettings(d *state.Database, member *state.Member) [][2]string {
+	if member.Witness {
+		return [][2]string{{"save", ""}, {"quorate-witness", "yes"}}
+	}
+	var save []string
+	for _, p := range d.Wanted.Save {
+		save = append(save, fmt.Sprint(p.Seconds, p.Writes))
+	}
+	all := [][2]string{{"save", strings.Join(save, " ")}}
+	if d.ID != state.System && state.ReleaseFrom06(d.Release) {
+		all = append(all, [2]string{"quorate-witness", "no"})
+	}
+	return all
 }
 
 // writeClients writes the certificates that clients of a database can show, if it has any. Servers read them again when they change.

@@ -174,7 +174,7 @@ func TestReport(t *testing.T) {
 // TestAwaits: servers get the directive that know it.
 func TestAwaits(t *testing.T) {
 	for release, want := range map[string]bool{"0.5.0-0123456789ab": false, "0.6.0-0123456789ab": true, "0.10.1-x": true, "1.0.0-x": true, "": false, "2": false} {
-		if awaits(release) != want {
+		if state.ReleaseFrom06(release) != want {
 			t.Errorf("%q: %v, want %v", release, !want, want)
 		}
 	}

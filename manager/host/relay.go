@@ -25,11 +25,9 @@ func (h *Host) passOn(s *state.State, id int) bool {
 			continue
 		}
 		route := relay.Route{Clients: d.Wanted.Clients}
-		for _, leaving := range []bool{false, true} { // a new member has no data yet, but takes commands
-			for _, member := range d.Members {
-				if member.Leaving == leaving && member.Joined && !member.Empty {
-					route.Members = append(route.Members, s.HostOf(d, member))
-				}
+		for _, member := range d.AskedFirst() {
+			if member.Joined && !member.Empty {
+				route.Members = append(route.Members, s.HostOf(d, member))
 			}
 		}
 		if len(route.Members) > 0 {

@@ -23,13 +23,16 @@ type Report struct {
 	Dir      string `json:"dir"`      // of its manager
 	Revision int64  `json:"revision"` // of the state that it works by
 	// Generation is that of the state; 0 also while only this machine knows a new one.
-	Generation int64                          `json:"generation,omitempty"`
-	Free       int64                          `json:"free"`     // bytes of memory
-	Up         int64                          `json:"up"`       // seconds since the manager began
-	Newest     string                         `json:"newest"`   // release that the manager has brought
-	Releases   []string                       `json:"releases"` // that servers can run
-	Seats      map[int]cluster.MachineAddress `json:"seats"`    // where machines are
-	Trust      Trust                          `json:"trust"`
+	Generation int64 `json:"generation,omitempty"`
+	// Memory and Cores are what the machine has for databases; 0: its manager doesn't say it.
+	Memory   int64                          `json:"memory,omitempty"`
+	Cores    int                            `json:"cores,omitempty"`
+	Free     int64                          `json:"free"`     // bytes of memory
+	Up       int64                          `json:"up"`       // seconds since the manager began
+	Newest   string                         `json:"newest"`   // release that the manager has brought
+	Releases []string                       `json:"releases"` // that servers can run
+	Seats    map[int]cluster.MachineAddress `json:"seats"`    // where machines are
+	Trust    Trust                          `json:"trust"`
 	// CertificateEnds is when the machine's own does; zero: it has none, or doesn't say it.
 	CertificateEnds time.Time        `json:"certificate_ends,omitzero"`
 	Told            int64            `json:"told,omitempty"` // up to which revision databases know their users, if the manager here leads

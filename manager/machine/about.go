@@ -27,10 +27,7 @@ type Address struct {
 
 // About returns what this machine is.
 func (m *Manager) About() About {
-	a := About{Version: m.opt.Version, System: runtime.GOOS, Dir: m.opt.Dir, Memory: m.opt.Memory, Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
-	if a.Memory == 0 {
-		a.Memory = host.Memory()
-	}
+	a := About{Version: m.opt.Version, System: runtime.GOOS, Dir: m.opt.Dir, Memory: m.memory(), Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
 	for _, ip := range addresses() {
 		if ip.IsLoopback() || ip.IsLinkLocalUnicast() {
 			continue

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
 )
@@ -35,7 +34,7 @@ func (o Operator) Operate(ctx context.Context, s *state.State, d *state.Database
 
 // Reachable returns the members of a database that answer, this machine's first, and those last that leave.
 func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
-	for _, at := range control.AskedFirst(d) {
+	for _, at := range d.AskedFirst() {
 		switch {
 		case !o.m.peers.Up(at.Machine):
 		case at.Machine == o.m.Machine() && !at.Leaving:

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/manager/adopt"
-	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/requests"
 	"github.com/quorate/quorate/manager/state"
@@ -36,7 +35,7 @@ func (m Accounts) read(ctx context.Context, id int) (s *state.State, d *state.Da
 	if d, err = requests.FindActive(s, id); err != nil {
 		return nil, nil, nil, nil, err
 	}
-	for _, at = range control.AskedFirst(d) {
+	for _, at = range d.AskedFirst() {
 		if !m.peers.Up(at.Machine) {
 			continue
 		}

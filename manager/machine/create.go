@@ -232,11 +232,7 @@ func (m *Manager) here(p Place) (*state.Machine, *state.Problem) {
 			return nil, state.Invalid("config_error", "%.80q isn't an address", e)
 		}
 	}
-	memory := m.opt.Memory
-	if memory == 0 {
-		memory = host.Memory()
-	}
-	return &state.Machine{Name: hostname(), Address: p.Address, External: p.External, Zone: p.Zone, Cores: runtime.NumCPU(), Memory: memory,
+	return &state.Machine{Name: hostname(), Address: p.Address, External: p.External, Zone: p.Zone, Cores: runtime.NumCPU(), Memory: m.memory(),
 		PortOffset: m.opt.PortOffset}, nil
 }
 

@@ -24,6 +24,7 @@ func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 		control.RaiseFormat(c, m.peers),
 		control.ForgetMachines(c),
 		control.StoreAddresses(c, c.Moved),
+		control.StoreSizes(c, m.peers),
 		control.UpgradeSystem(c, m.peers),
 		m.Authority().Task(),
 		control.NoteAbsent(c, m.peers),

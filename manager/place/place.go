@@ -27,6 +27,14 @@ const (
 // Need returns how much memory a member of such a database may take.
 func Need(w *state.Wanted) int64 { return max(leastNeed, overhead*w.Memory()) }
 
+// NeedOf is Need for a member that is there. A witness counts like a small one.
+func NeedOf(d *state.Database, member *state.Member) int64 {
+	if member.Witness {
+		return leastNeed
+	}
+	return Need(&d.Wanted)
+}
+
 // Total returns how much memory of a machine can be promised.
 func Total(m *state.Machine) int64 { return int64(usable * float64(m.Memory)) }
 
@@ -34,8 +42,8 @@ func Total(m *state.Machine) int64 { return int64(usable * float64(m.Memory)) }
 func Free(s *state.State, machine int) int64 {
 	free := Total(s.Machines[machine])
 	for _, d := range s.Databases {
-		if d.MemberOn(machine) != nil {
-			free -= Need(&d.Wanted)
+		if member := d.MemberOn(machine); member != nil {
+			free -= NeedOf(d, member)
 		}
 	}
 	return free
@@ -67,7 +75,7 @@ func Members(s *state.State, d *state.Database, up func(machine int) bool) ([]in
 	}
 	var found []int
 	for there+len(found) < want {
-		id, problem := r.next()
+		id, problem := r.next(NeedOf(d, &state.Member{Witness: d.AddsWitness(len(found))}))
 		if problem != nil {
 			return found, problem
 		}
@@ -111,8 +119,7 @@ func named(zones map[string]bool) string {
 }
 
 // next returns the machine with the most room, in a zone with the fewest members.
-func (r *request) next() (int, *state.Problem) {
-	need := Need(&r.d.Wanted)
+func (r *request) next(need int64) (int, *state.Problem) {
 	best, full := 0, []string{}
 	for _, id := range r.s.MachineIDs() {
 		m := r.s.Machines[id]
@@ -155,8 +162,13 @@ func (r *request) better(a, b int) bool {
 
 // Larger returns why a database can't have more memory where it is, nil if it can.
 func Larger(s *state.State, d *state.Database, wanted *state.Wanted) *state.Problem {
-	more := Need(wanted) - Need(&d.Wanted)
+	then := *d
+	then.Wanted = *wanted
 	for _, m := range d.Members {
+		more := Need(wanted) - NeedOf(d, m)
+		if m.Witness && (then.Witnessed() || !wanted.Replicated) {
+			continue
+		}
 		if free := Free(s, m.Machine); more > 0 && free < more {
 			return state.Invalid("insufficient_resources", "the database needs %s more on node %d, which has %s free%s", bytesize.Text(more), m.Machine, bytesize.Text(max(0, free)), why(wanted))
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -187,6 +188,7 @@ func (r *relay) pass(port int, client net.Conn) {
 			continue
 		}
 		defer server.Close()
+		client, server := nonblock.Together(client), nonblock.Together(server)
 		done := make(chan struct{})
 		go func() { // ends with the client's side
 			defer close(done)
@@ -199,9 +201,27 @@ func (r *relay) pass(port int, client net.Conn) {
 	}
 }
 
-// forward copies one direction, and passes its end on.
+// A buffer is small until a read fills it: most connections carry short commands, or none.
+const (
+	smallBuffer = 2 << 10
+	largeBuffer = 256 << 10
+)
+
+// forward copies one direction, and passes its end on. The kernel could do that without a buffer (splice, as io.Copy has it), but takes three calls for each
+// command and as many for its reply. Here those of all connections that are ready are read with one call, and written with one.
 func forward(to, from net.Conn) {
-	_, _ = io.Copy(to, from) // either side may end at any time
+	for buf := make([]byte, smallBuffer); ; {
+		n, err := from.Read(buf)
+		if n > 0 {
+			_, err = to.Write(buf[:n])
+		}
+		if err != nil { // either side may end at any time
+			break
+		}
+		if n == len(buf) && n < largeBuffer {
+			buf = make([]byte, min(4*n, largeBuffer))
+		}
+	}
 	if half, ok := to.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}

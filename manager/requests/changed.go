@@ -22,6 +22,7 @@ var wantedFields = []struct {
 		return bytesize.Text(w.Size)
 	}},
 	{"replication", func(w *state.Wanted) any { return w.Replicated }},
+	{"witness", func(w *state.Wanted) any { return w.Witness }},
 	{"shards_count", func(w *state.Wanted) any { return w.Shards }},
 	{"shards_placement", func(w *state.Wanted) any { return map[bool]string{true: "dense", false: "sparse"}[w.Dense] }},
 	{"rack_aware", func(w *state.Wanted) any { return w.Zones }},

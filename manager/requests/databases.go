@@ -56,6 +56,7 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 			return nil, problem
 		}
 		made = &state.Database{ID: s.Cluster.LastDatabase, Created: now, Changed: now, Status: state.Pending, Action: state.NewActionID(), Release: control.Release(s, q.Machines), Wanted: want, Secret: rand.Text(), Rights: q.Rights}
+		made.Wanted.Witness = w.Witness && s.TakesWitness(made.Release) == nil
 		machines, problem := place.Members(s, made, q.Machines.Up)
 		if problem != nil {
 			return nil, problem
@@ -134,6 +135,9 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 			return nil, state.Invalid("invalid_oss_cluster_configuration", "oss_cluster is decided when a database is created")
 		}
 		if problem := checkWanted(s, id, &w); problem != nil {
+			return nil, problem
+		}
+		if problem := s.TakesWitness(d.Release); problem != nil && w.Witness && !d.Wanted.Witness {
 			return nil, problem
 		}
 		if problem := place.Larger(s, d, &w); problem != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/bytesize"
 	"github.com/quorate/quorate/manager/access"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/place"
@@ -72,7 +73,7 @@ func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []in
 	return q.edited(ctx, who.Name, events.FailoverRequested, all[0].Database, try, func(_ *state.State, d *state.Database) error {
 		var others []int
 		for _, member := range d.Members {
-			if member.Machine != all[0].Machine && !member.Leaving && member.Joined && q.Machines.Up(member.Machine) {
+			if member.Machine != all[0].Machine && !member.Leaving && !member.Witness && member.Joined && q.Machines.Up(member.Machine) {
 				others = append(others, member.Machine)
 			}
 		}
@@ -158,6 +159,14 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 	switch there := d.MemberOn(target); {
 	case from == target:
 		return false, nil
+	case there != nil && there.Witness: // it has all files: the two exchange their roles
+		if free, need := place.Free(s, target), place.Need(&d.Wanted)-place.NeedOf(d, there); free < need {
+			return false, state.Invalid("insufficient_resources", "%s needs %s more on node %d, which has %s free", d.Wanted.Name, bytesize.Text(need), target, bytesize.Text(max(0, free)))
+		}
+		if d.WitnessOn = from; leads && roles {
+			d.Lead = target
+		}
+		return true, nil
 	case there != nil && leads && movesAlone(s, shards) == nil: // the two change places
 		d.Lead = target
 		return true, nil

@@ -42,6 +42,7 @@ var writable = map[string]field{
 		}
 	}),
 	"replication":       into(func(w *draft, v bool) { w.Replicated = v }),
+	"witness":           into(func(w *draft, v bool) { w.Witness = v }),
 	"sharding":          into(func(w *draft, v bool) { w.sharded = &v }),
 	"eviction_policy":   into(func(w *draft, v string) { w.Eviction = v }),
 	"rack_aware":        into(func(w *draft, v bool) { w.Zones = v }),
@@ -111,7 +112,7 @@ var writable = map[string]field{
 
 // onlyRead are fields that answers have, and that requests may bring back.
 var onlyRead = []string{"uid", "status", "endpoints", "shard_list", "created_time", "last_changed_time", "action_uid", "status_reason", "durability", "release",
-	"memory_size_per_copy", "open_to_all", "tls_certificate_ends", "last_recovery", "notices", "available"}
+	"memory_size_per_copy", "open_to_all", "witness_node", "tls_certificate_ends", "last_recovery", "notices", "available"}
 
 // fixed are fields that have one value here.
 var fixed = map[string]string{
@@ -204,7 +205,7 @@ func problemOf(name string) string {
 // defaults are what a database is like if the request doesn't say it. Shards are sparse, while Redis Enterprise has them dense: there each has a
 // processor of its own in any case, and here several are wanted for the processors of all machines.
 func defaults() state.Wanted {
-	return state.Wanted{Eviction: "volatile-lru", Sync: "always"}
+	return state.Wanted{Eviction: "volatile-lru", Sync: "always", Witness: true}
 }
 
 // redisVersion is version.Redis without its last number, as Redis Enterprise names what a database can have.
@@ -247,8 +248,18 @@ func database(s *state.State, d *state.Database) map[string]any {
 		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),
 		"db_conns_auditing": w.AuditLogins,
 		"open_to_all":       open(w),
+		"witness":           w.Witness,
+		"witness_node":      witnessNode(d),
 		"last_recovery":     recovery(d.Loss),
 	}
+}
+
+// witnessNode returns the machine that has the witness of a database; null: none has.
+func witnessNode(d *state.Database) any {
+	if w := d.Witness(); w != nil {
+		return w.Machine
+	}
+	return nil
 }
 
 // open reports whether anybody who reaches the port is a client.

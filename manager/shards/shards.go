@@ -99,6 +99,16 @@ func (l *Layout) State(node string) string {
 	return ""
 }
 
+// Role returns what a node is: master, replica or witness; "" if it isn't there.
+func (l *Layout) Role(node string) string {
+	for _, n := range l.Nodes {
+		if n.ID == node {
+			return n.Role
+		}
+	}
+	return ""
+}
+
 // Up reports whether a node can be reached.
 func (l *Layout) Up(node string) bool {
 	return slices.ContainsFunc(l.Nodes, func(n Node) bool { return n.ID == node && n.Up })

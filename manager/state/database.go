@@ -48,6 +48,8 @@ type Database struct {
 	// Lead is the machine from which it is to be led, as somebody has asked, until it is; 0: whoever is elected. LeadUntil is when that is given up.
 	Lead      int       `json:"lead,omitempty"`
 	LeadUntil time.Time `json:"lead_until,omitzero"`
+	// WitnessOn is the machine that is to have the witness, as somebody has moved its copy away, until it has; 0: any.
+	WitnessOn int `json:"witness_on,omitempty"`
 	// Release is the program that its members run, as it is called beside the others on each machine.
 	Release string `json:"release,omitempty"`
 	// Secret is what members prove to each other that they belong together with.
@@ -71,6 +73,7 @@ type Wanted struct {
 	Adopted    bool   `json:"adopted,omitempty"`  // an adopted server has brought it, so it may be any
 	Size       int64  `json:"size"`               // bytes that it may have, a second copy included; 0: no limit
 	Replicated bool   `json:"copies"`             // it has copies on other machines, so that it survives the loss of one
+	Witness    bool   `json:"witness,omitempty"`  // the third copy is one, where that can be: see Database.Witnessed
 	Shards     int    `json:"shards"`             // 0, only before it is created: as many as suit it
 	Dense      bool   `json:"dense,omitempty"`    // one machine leads all shards; else as many as there are
 	Zones      bool   `json:"zones"`              // copies must be in different zones
@@ -122,6 +125,21 @@ func (d *Database) MemberOn(machine int) *Member {
 		return nil
 	}
 	return d.Members[i]
+}
+
+// AskedFirst returns the members in the order in which they are of use: a witness behind copies, and those last that leave. One that the others have removed
+// may never have heard of it, and would for ever describe the database as it was.
+func (d *Database) AskedFirst() []*Member {
+	rank := func(m *Member) int {
+		switch {
+		case m.Leaving:
+			return 2
+		case m.Witness:
+			return 1
+		}
+		return 0
+	}
+	return slices.SortedStableFunc(slices.Values(d.Members), func(a, b *Member) int { return rank(a) - rank(b) })
 }
 
 // RunsOn returns the member whose server a machine is to run, nil if there is none.

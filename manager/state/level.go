@@ -18,13 +18,15 @@ const (
 	UserObjects = 2
 	// RoleObjects has roles and ACLs. Managers that don't know it take every user for an administrator.
 	RoleObjects = 3
+	// Witnesses has members without data in memory. Managers that don't know it would have them load the data.
+	Witnesses = 4
 )
 
 // FirstFormat is what managers know that don't say it: those of release 0.5.0.
 const FirstFormat = ObjectsInCluster
 
 // Format is the highest level that this manager knows. It refuses what is newer.
-const Format = RoleObjects
+const Format = Witnesses
 
 // tooNew says that a state has a level that this manager doesn't know.
 func tooNew(level int) error {

@@ -69,6 +69,7 @@ func (d *Database) GoOnFrom(survivor *Member, now time.Time) {
 		}
 	}
 	survivor.Recover, survivor.Joined, survivor.Leaving, survivor.Empty = max(survivor.Recover+1, now.UnixMilli()), true, false, false
+	survivor.Witness = false
 	d.Members, d.Loss, d.Reason = []*Member{survivor}, loss, ""
 	if d.Status == Active {
 		d.Status = Recovering

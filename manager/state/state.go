@@ -108,6 +108,8 @@ type Member struct {
 	Leaving bool `json:"leaving,omitempty"`
 	// Empty: the others have all its data. It is stopped, and they forget it.
 	Empty bool `json:"empty,omitempty"`
+	// Witness: it votes and has all files, and no data in memory.
+	Witness bool `json:"witness,omitempty"`
 	// Recover: the others are gone for good, and its machine has it go on alone. It is the Unix time in ms when that was decided; 0: that is done.
 	Recover int64 `json:"recover,omitempty"`
 }
@@ -188,6 +190,6 @@ func (s *State) NumberDatabase(id int) *Problem {
 // AddMember gives a database a member on a machine.
 func (s *State) AddMember(d *Database, machine int) *Member {
 	s.Cluster.LastMember++
-	d.Members = append(d.Members, &Member{ID: s.Cluster.LastMember, Machine: machine, Port: s.beside(d, machine)})
+	d.Members = append(d.Members, &Member{ID: s.Cluster.LastMember, Machine: machine, Port: s.beside(d, machine), Witness: d.AddsWitness(0)})
 	return d.Members[len(d.Members)-1]
 }

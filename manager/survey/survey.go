@@ -19,12 +19,13 @@ import (
 
 // Survey is how the whole cluster is.
 type Survey struct {
-	Machines map[int]*host.Report  // of those that answer
-	Away     map[int]time.Duration // since when the others haven't
-	Serving  map[int]bool          // of these only the manager is away
-	Syncing  map[int]bool          // members there are still getting data
-	Problems map[int][]string      // servers there that don't run, and why
-	Shards   []Shard               // in the order of databases and slots
+	Machines  map[int]*host.Report  // of those that answer
+	Away      map[int]time.Duration // since when the others haven't
+	Serving   map[int]bool          // of these only the manager is away
+	Syncing   map[int]bool          // members there are still getting data
+	Problems  map[int][]string      // servers there that don't run, and why
+	Shards    []Shard               // in the order of databases and slots
+	Witnesses []Shard               // likewise: they vote like copies, and don't count as shards
 }
 
 // Shard is one replica of a part of a database.
@@ -47,6 +48,9 @@ func (s *Shard) Lacks() bool { return s.Behind > shards.BehindByWrites }
 func ShardIDs(d *state.Database) []int {
 	all := []int{}
 	for _, member := range d.Members {
+		if member.Witness {
+			continue
+		}
 		for group := range d.Wanted.Shards {
 			all = append(all, figures.ShardID(member, group+1))
 		}
@@ -125,7 +129,7 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 	}
 	if all == nil { // nobody leads: what should be there
 		for _, member := range d.Members {
-			now.Shards = append(now.Shards, Shard{ID: figures.ShardID(member, 1), Database: d.ID, Machine: member.Machine, Slots: "0-16383"})
+			now.enter(member, Shard{ID: figures.ShardID(member, 1), Database: d.ID, Machine: member.Machine, Slots: "0-16383"})
 		}
 		return
 	}
@@ -143,10 +147,18 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 			if g.ID == 0 || len(ranges) == 0 || member == nil {
 				continue
 			}
-			now.Shards = append(now.Shards, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
+			now.enter(member, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
 				Leads: one.Node == g.Leader, Up: one.Up, Behind: one.Behind, Keys: g.Keys, Bytes: g.Bytes})
 			now.Syncing[member.Machine] = now.Syncing[member.Machine] || member.Joined && !one.Up || one.Behind > shards.BehindByWrites
 		}
+	}
+}
+
+func (now *Survey) enter(of *state.Member, one Shard) {
+	if of.Witness && !one.Leads {
+		now.Witnesses = append(now.Witnesses, one)
+	} else {
+		now.Shards = append(now.Shards, one)
 	}
 }
 

@@ -11,6 +11,6 @@ until redis-cli -p 12001 SET hello world | grep OK; do sleep 0.1; done
 
 until curl -sSk --fail-with-body -u admin@redis.com:redis123 -X PUT "https://localhost:9443/v1/bdbs/$uid" -d '{"replication":true}'; do sleep 0.1; done
 
-until docker-compose exec re1 rladmin status shards db "db:$uid" | tee shards && [[ $(grep -c ' OK$' shards) == 3 ]]; do sleep 0.1; done
-grep -o 'node:[123]' shards | sort | diff - <(printf 'node:%d\n' 1 2 3)
+until docker-compose exec re1 rladmin status shards db "db:$uid" | tee shards && [[ $(grep -c ' OK$' shards) == 2 ]]; do sleep 0.1; done
+[[ $(grep -o 'node:[123]' shards | sort -u | wc -l) == 2 ]]
 redis-cli -p 12001 GET hello | grep world

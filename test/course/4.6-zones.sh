@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# 4.6, zones: a node says where it is when it joins. A database has a copy in each of three zones, and goes on when one of them stops.
+# 4.6, zones: a node says where it is when it joins. A database has its two copies and its witness in three zones, and goes on when one of them stops.
 set -euo pipefail
 
 docker-compose down
@@ -12,7 +12,7 @@ docker-compose exec re1 rladmin status nodes extra rack_id
 
 curl -sSk --fail-with-body -u admin@redis.com:redis123 https://localhost:9443/v1/bdbs -d '{"name":"spread","memory_size":104857600,"replication":true,"rack_aware":true,"port":12000}'
 until redis-cli -p 12000 SET hello world | grep OK; do sleep 0.1; done
-until docker-compose exec re1 rladmin status shards | tee shards && [[ $(grep -c ' OK$' shards) == 3 ]]; do sleep 0.1; done
+until docker-compose exec re1 rladmin status shards | tee shards && [[ $(grep -c ' OK$' shards) == 2 ]]; do sleep 0.1; done
 
 # The zone of the primary stops. Clients connect to any other node.
 primary=$(grep -o 'node:[123] *master' shards | tr -dc '123')

@@ -27,10 +27,10 @@ for text in 'Joining cluster... ok' 'CLUSTER NODES:' 'DATABASES:' 'ENDPOINTS:' '
 curl -sSk --fail-with-body -u admin@redis.com:redis123 https://localhost:9443/v1/bdbs -d '{"name":"one","memory_size":104857600,"replication":true}'
 curl -sSk --fail-with-body -u admin@redis.com:redis123 https://localhost:9443/v1/bdbs -d '{"name":"two","memory_size":104857600,"replication":true}'
 
-# Each has a master and copies, all on other nodes, and no two shards have the same number.
-until docker-compose exec re3 rladmin status shards | tee shards && [[ $(grep -c ' OK$' shards) == 6 ]]; do sleep 0.1; done
+# Each has a master and a replica on another node, and no two shards have the same number.
+until docker-compose exec re3 rladmin status shards | tee shards && [[ $(grep -c ' OK$' shards) == 4 ]]; do sleep 0.1; done
 [[ $(grep -c master shards) == 2 ]]
-[[ $(grep -o 'redis:[0-9]*' shards | sort -u | wc -l) == 6 ]]
-[[ $(grep -o '^db:[0-9]*\|node:[0-9]*' shards | paste - - | sort -u | wc -l) == 6 ]]
+[[ $(grep -o 'redis:[0-9]*' shards | sort -u | wc -l) == 4 ]]
+[[ $(grep -o '^db:[0-9]*\|node:[0-9]*' shards | paste - - | sort -u | wc -l) == 4 ]]
 docker-compose exec re3 rladmin status endpoints | tee endpoints
 [[ $(grep -o 'endpoint:[0-9:]*' endpoints | sort -u | wc -l) == 2 ]]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-var many = flag.Int("databases.many", 0, "measure a cluster with so many databases of three copies each")
+var many = flag.Int("databases.many", 0, "measure a cluster with so many databases with replication")
 
 // TestMany measures what many databases cost, and how quickly another one is there. It needs flags, as its result is figures.
 func TestMany(t *testing.T) {
@@ -24,6 +25,7 @@ func TestMany(t *testing.T) {
 	w := begin(t, 3)
 	w.api.Transport.(*http.Transport).DisableKeepAlives = false
 	var first []time.Duration
+	var ports []int
 	for i := range *many {
 		var d database
 		began := time.Now()
@@ -34,6 +36,7 @@ func TestMany(t *testing.T) {
 		}
 		first = append(first, time.Since(began))
 		c.Close()
+		ports = append(ports, d.Endpoints[0].Port)
 	}
 	t.Logf("from the request to the first write: median %v, the last ten %v", median(first), median(first[max(0, len(first)-10):]))
 	w.until("all are active", func() error {
@@ -62,6 +65,37 @@ func TestMany(t *testing.T) {
 	before := w.processorTime()
 	time.Sleep(idle)
 	t.Logf("processor time of all servers and managers while nothing happens: %.1f %% of one processor", 100*(w.processorTime()-before).Seconds()/idle.Seconds())
+	again := w.writtenAgain(ports)
+	t.Logf("a machine dies: databases are written again after %v (median), all after %v", median(again), slices.Max(again).Round(time.Millisecond))
+	time.Sleep(idle)
+	w.machines = w.machines[1:]
+	before = w.processorTime()
+	time.Sleep(idle)
+	t.Logf("processor time of the rest: %.1f %% of one processor", 100*(w.processorTime()-before).Seconds()/idle.Seconds())
+}
+
+// writtenAgain ends the first machine, and returns after what time each database has acknowledged a write at the second.
+func (w *world) writtenAgain(ports []int) []time.Duration {
+	took, dead := make([]time.Duration, len(ports)), make(chan struct{})
+	var began time.Time
+	var wg sync.WaitGroup
+	for i, port := range ports {
+		c := redis.NewClient(&redis.Options{Addr: fmt.Sprintf("%s:%d", w.machines[1].address, port), MaxRetries: -1, Protocol: 2, ReadTimeout: time.Minute})
+		w.must(c.Ping(w.ctx).Err())
+		wg.Go(func() { // ends with a write, or with the test
+			defer c.Close()
+			for <-dead; c.Set(w.ctx, "k", "v", 0).Err() != nil && w.ctx.Err() == nil; {
+				time.Sleep(20 * time.Millisecond)
+			}
+			took[i] = time.Since(began)
+		})
+	}
+	began = time.Now()
+	err := w.machines[0].off()
+	close(dead)
+	wg.Wait()
+	w.must(err)
+	return took
 }
 
 func median(all []time.Duration) time.Duration {

@@ -147,13 +147,13 @@ func learn(t *testing.T, hosts ...string) {
 		m.posts(i+1, "/v1/bdbs", fmt.Sprintf(`{"name":"db-%d","memory_size":104857600,"replication":true,"port":%d}`, i+1, port))
 		eventually(t, "clients are served", func() error { return second(ask(m.at(3, port), "SET", "k", strconv.Itoa(port))) })
 	}
-	eventually(t, "each database has a master and copies on other machines", func() error {
+	eventually(t, "each database has a master and a copy on another machine", func() error {
 		rows, places, ids := m.table(2, "shards"), map[string]bool{}, map[string]bool{}
 		masters := slices.DeleteFunc(slices.Clone(rows), func(r []string) bool { return r[4] != "master" })
 		for _, r := range rows {
 			places[r[0]+r[3]], ids[r[2]] = true, true
 		}
-		if len(rows) != 6 || len(masters) != 2 || len(places) != 6 || len(ids) != 6 {
+		if len(rows) != 4 || len(masters) != 2 || len(places) != 4 || len(ids) != 4 {
 			return fmt.Errorf("%v", rows)
 		}
 		return nil
@@ -192,7 +192,7 @@ func learn(t *testing.T, hosts ...string) {
 	})
 	m.script("restart", "1")
 	complete := func() error {
-		if text := m.script("status"); strings.Count(text, "OK\n") != 9 { // machines and shards
+		if text := m.script("status"); strings.Count(text, "OK\n") != 7 { // machines and shards
 			return fmt.Errorf("%s", text)
 		}
 		return nil

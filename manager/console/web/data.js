@@ -110,6 +110,7 @@ function databaseOf(db, shards, last) {
 		const uid = +s.node_uid, was = copies.get(uid)
 		copies.set(uid, was && rank.indexOf(was) > rank.indexOf(kind) ? was : kind)
 	}
+	if (db.witness_node && !copies.has(db.witness_node)) copies.set(db.witness_node, machineBy(db.witness_node)?.serving ? 'witness' : 'gone')
 	const leading = own.filter(s => s.role === 'master' && s.status === 'active'), [endpoint] = db.endpoints
 	const sum = name => leading.length ? leading.reduce((all, s) => all + s[name], 0) : null
 	return {

@@ -158,14 +158,14 @@ function connect(db) {
 
 // places has a row for each shard, with the marks of the first page. Shards take turns in leading, so that all machines work.
 function places(db) {
-	const words = {leads: 'leads', copy: 'copy', filling: 'gets its data', gone: 'out of reach'}, at = [...db.copies.keys()].sort((a, b) => a - b)
+	const words = {leads: 'leads', copy: 'copy', witness: 'witness', filling: 'gets its data', gone: 'out of reach'}, at = [...db.copies.keys()].sort((a, b) => a - b)
 	const shards = Map.groupBy(db.parts, s => s.assigned_slots)
 	return table(['Slots', ...at.map(uid => machineBy(uid)?.name ?? 'machine ' + uid), '#Keys', '#Data'], [...shards].map(([slots, copies]) => {
 		const leader = copies.find(s => s.role === 'master')
 		return [slots.replaceAll('-', '–'), ...at.map(uid => {
 			const s = copies.find(s => +s.node_uid === uid)
-			const kind = !s ? '' : s.status !== 'active' ? 'gone' : s.detailed_status === 'loading' ? 'filling' : s.role === 'master' ? 'leads' : 'copy'
-			return kind && h('span.still', {title: `shard ${s.uid}`}, h('span.part.' + kind), ' ', words[kind])
+			const kind = !s ? uid === db.witness_node && db.copies.get(uid) || '' : s.status !== 'active' ? 'gone' : s.detailed_status === 'loading' ? 'filling' : s.role === 'master' ? 'leads' : 'copy'
+			return kind && h('span.still', {title: s ? `shard ${s.uid}` : 'It votes, and has the data on its disk'}, h('span.part.' + kind), ' ', words[kind])
 		}), leader ? count(leader.keys) : '–', leader ? bytes(leader.used_memory) : '–']
 	}), 'Nobody knows its shards now.')
 }

@@ -8,7 +8,7 @@ import {said, state, todo, trouble} from '../health.js'
 import {recent, series} from '../stats.js'
 
 const rank = {down: 0, warn: 1, busy: 2}
-const says = {leads: 'leads', copy: 'copy', filling: 'gets its data', gone: 'out of reach'}
+const says = {leads: 'leads', copy: 'copy', witness: 'witness', filling: 'gets its data', gone: 'out of reach'}
 const link = db => h('a', {href: '#/database/' + db.uid}, named(db.name))
 
 export default function () {

@@ -7,7 +7,7 @@ import {field, form, h, select} from '../dom.js'
 /** move is for a database with copies, or room elsewhere. */
 export function move(db) {
 	if (machines.length < 2) return null
-	const on = [...db.copies.keys()].sort((a, b) => a - b), free = machines.filter(m => !db.copies.has(m.uid)), name = uid => machineBy(uid)?.name ?? 'machine ' + uid
+	const on = [...db.copies.keys()].filter(uid => uid !== db.witness_node).sort((a, b) => a - b), free = machines.filter(m => !on.includes(m.uid)), name = uid => machineBy(uid)?.name ?? 'machine ' + uid
 	const choices = [db.replication && ['over', 'another copy leads'], ...on.filter(uid => db.copies.get(uid) !== 'leads').map(uid => ['lead ' + uid, `the copy on ${name(uid)} leads`]),
 		...on.flatMap(from => free.map(to => [`move ${from} ${to.uid}`, `the copy on ${name(from)} moves to ${to.name}`]))].filter(Boolean)
 	if (!choices.length) return null

@@ -28,6 +28,8 @@ const fields = [
 	{name: 'default_user', label: 'Clients without a name', make: db => select([[true, 'connect with the password'], [false, 'can’t connect']], db.default_user), send: yes},
 	{name: 'max_connections', label: 'Connections at most', make: db => h('input', {type: 'number', min: 0, value: db.max_connections}), send: Number, help: 'To each of its machines. 0: the server’s own limit.'},
 	{name: 'shards_placement', label: 'Writes are executed', make: db => select([['sparse', 'by all its machines'], ['dense', 'by one machine']], db.shards_placement), option: v => '--placement ' + v},
+	{name: 'witness', label: 'The third copy', make: db => select([[true, 'is on disk only: a witness'], [false, 'is in memory, too']], db.witness), send: yes,
+		help: 'As safe, with a third less memory. With several shards all three are in memory.'},
 	{name: 'rack_aware', label: 'Zones', make: db => select([[true, 'each copy in another one'], [false, 'as there is room']], db.rack_aware), send: yes},
 	{name: 'tags', label: 'Tags', make: db => h('input', {value: db.tags.map(t => `${t.key}=${t.value}`).join(', '), spellcheck: 'false', placeholder: 'team=shop, env=test'}),
 		send: v => v.split(',').map(t => t.trim()).filter(Boolean).map(t => { const [key, ...rest] = t.split('='); return {key: key.trim(), value: rest.join('=').trim()} })},
