@@ -8,10 +8,13 @@
 //	go run ./test/bench -backups [-backup-bytes N] [-rounds N]
 //	go run ./test/bench -failover [-rounds N] [-only WORD]
 //	go run ./test/bench -groups N,N [-seconds N]
+//	go run ./test/bench -nodes N,N [-seconds N] [-rounds N]
+//	go run ./test/bench -clients N
 //	go run ./test/bench -idle [-seconds N]
 //	go run ./test/bench -moves [-move-keys N] [-move-size BYTES] [-rounds N]
 //	go run ./test/bench -transfers [-seconds N] [-rounds N]
 //	go run ./test/bench -queue [-seconds N] [-rounds N]
+//	go run ./test/bench -scripts [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
 //
 // All targets run during the whole measurement; each round visits every cell
@@ -55,6 +58,7 @@ type options struct {
 	only        string
 	transfers   bool
 	queue       bool
+	scripts     bool
 	moves       bool
 	moveKeys    int
 	moveSize    int
@@ -68,6 +72,8 @@ type options struct {
 	stallRate   int
 	failover    bool
 	groupCounts []int
+	nodeCounts  []int
+	clients     int
 	idle        bool
 	profile     *profiler
 }
@@ -116,8 +122,17 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	if o.queue {
 		return runQueue(ctx, o, out, progress)
 	}
+	if o.scripts {
+		return runScripts(ctx, o, out, progress)
+	}
 	if len(o.groupCounts) > 0 {
 		return runGroups(ctx, o, f, out, progress)
+	}
+	if len(o.nodeCounts) > 0 {
+		return runNodes(ctx, o, out, progress)
+	}
+	if o.clients > 0 {
+		return runClients(ctx, o, out)
 	}
 	if o.idle {
 		return runIdle(ctx, o, f, out, progress)
@@ -149,6 +164,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	targets := fs.String("targets", defaultTargets, "comma-separated targets; also quorate-one (one group, as redis-repl has one primary), etcd-leader (all clients on the leader), "+
 		"quorate-lease (quorate-one whose leader answers reads alone for a second at a time), quorate-replicas (quorate-one whose clients read at all three nodes, and see every acknowledged write), "+
 		"quorate-node (one in plain mode), quorate-plain and quorate-forwarded (three in plain mode, with all clients at the one that leads or at another), quorate-node-tls, redis-aof-tls, redis-mem-tls (clients speak TLS), "+
+		"quorate-relayed (quorate-plain behind the manager's relay), valkey-repl and redis8-repl (redis-repl with valkey-server and redis8-server of test/oracle/peers.sh), "+
 		"quorate-shards-1, -2 and -4 (three in plain mode with so many groups, and clients at all of them), "+
 		"and each of the server's own with -other behind it (the program in QUORATE_OTHER_BIN, to compare two builds; quorate-other is quorate-one with more arguments in QUORATE_OTHER_ARGS, too)")
 	seconds := fs.Float64("seconds", 3, "measured time per cell, target and round")
@@ -172,10 +188,13 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	failover := fs.Bool("failover", false, "measure how long a change of the primary keeps clients from writing, beside redis-server with Sentinels")
 	transfers := fs.Bool("transfers", false, "measure transactions over two groups of a server in plain mode, and what other clients notice")
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
+	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
 	moves := fs.Bool("moves", false, "measure what clients notice while slots move, -rounds times")
 	moveKeys := fs.Int("move-keys", 100_000, "with -moves: keys in these slots")
 	moveSize := fs.Int("move-size", 1000, "with -moves: bytes of each")
 	groups := fs.String("groups", "", "comma-separated numbers of groups: measure what they cost a node of three, idle and under load")
+	nodes := fs.String("nodes", "", "comma-separated numbers of nodes: measure how long such a cluster takes to form, and what a node costs, idle and with one dead")
+	clients := fs.Int("clients", 0, "measure the memory of so many idle clients")
 	profile := fs.String("profile", "", "write a profile of this server's processor time to this file, while speed or -families are measured")
 	idle := fs.Bool("idle", false, "measure what servers cost that have nothing to do")
 	if err := fs.Parse(args); err != nil {
@@ -185,7 +204,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		portBase: *portBase, json: *asJSON, memory: *memory, memoryKeys: *memoryKeys,
 		families: *families, only: *only, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
-		transfers: *transfers, queue: *queue, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle}
+		transfers: *transfers, queue: *queue, scripts: *scripts, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}
 	var err error
 	if o.restartKeys, err = parseNumbers(*restartKeys); err != nil {
 		return o, fmt.Errorf("-restart-keys: %w", err)
@@ -193,6 +212,11 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	if *groups != "" {
 		if o.groupCounts, err = parseNumbers(*groups); err != nil {
 			return o, fmt.Errorf("-groups: %w", err)
+		}
+	}
+	if *nodes != "" {
+		if o.nodeCounts, err = parseNumbers(*nodes); err != nil {
+			return o, fmt.Errorf("-nodes: %w", err)
 		}
 	}
 	o.warmup = min(500*time.Millisecond, o.window/2)

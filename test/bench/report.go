@@ -15,8 +15,10 @@ func subjectOf(results []*result) string {
 			return same
 		}
 	}
-	if slices.ContainsFunc(results, func(r *result) bool { return r.Target == "quorate" }) {
-		return "quorate"
+	for _, name := range []string{"quorate", "quorate-one", "quorate-relayed"} {
+		if slices.ContainsFunc(results, func(r *result) bool { return r.Target == name }) {
+			return name
+		}
 	}
 	return "quorate-forwarded"
 }

@@ -84,14 +84,17 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 			t.options.Args = append(t.options.Args, strings.Fields(os.Getenv("QUORATE_OTHER_ARGS"))...)
 		}
 		return t, nil
-	case "quorate-plain", "quorate-forwarded":
+	case "quorate-plain", "quorate-forwarded", "quorate-relayed":
 		c.options.Kind, c.options.Args = harness.Quorate{Plain: true}, []string{"--appendfsync", "always", "--save", ""}
+		if name == "quorate-relayed" {
+			return &relayedTarget{plainTarget: plainTarget{clustered: c}}, nil
+		}
 		return &plainTarget{clustered: c, forwarded: name == "quorate-forwarded"}, nil
 	case "quorate-shards-1", "quorate-shards-2", "quorate-shards-4":
 		c.options.Kind, c.options.Args = harness.Quorate{Plain: true}, []string{"--appendfsync", "always", "--save", ""}
 		return &shardsTarget{clustered: c, groups: int(name[len(name)-1] - '0')}, nil
-	case "redis-repl":
-		c.options.Kind, c.options.Args = redisReplicated{}, always
+	case "redis-repl", "redis8-repl", "valkey-repl":
+		c.options.Kind, c.options.Args = redisReplicated{harness.Redis{Program: strings.TrimSuffix(name, "repl") + "server"}}, always
 		return &redisTarget{clustered: c, wait: true}, nil
 	case "redis-aof":
 		c.options.Kind, c.options.Args, c.options.Nodes = harness.Redis{}, always, 1
@@ -115,7 +118,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		c.options.Kind = etcdKind{}
 		return &etcdTarget{clustered: c, leaderOnly: name == "etcd-leader"}, nil
 	}
-	return nil, fmt.Errorf("unknown target %q; known: %s,etcd-leader,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
+	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
 }
 
 // clustered is what all targets share: a harness cluster.

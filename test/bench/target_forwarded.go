@@ -22,15 +22,28 @@ func (t *plainTarget) MaxPipeline() int { return maxPipeline }
 
 // Dial implements target.
 func (t *plainTarget) Dial(ctx context.Context, _ int) (client, error) {
+	at, err := t.node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return dialRESP(ctx, at, t.keys(), false)
+}
+
+func (t *plainTarget) keys() *keyPool {
 	if t.pool == nil {
 		t.pool = newKeyPool(func(string) bool { return true })
 	}
+	return t.pool
+}
+
+// node returns the address of the one that has the clients.
+func (t *plainTarget) node(ctx context.Context) (string, error) {
 	for deadline := time.Now().Add(settleTime); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		at, leader := "", false
 		for i := range t.cluster.Len() {
 			r, err := wire.Once(ctx, t.cluster.Addr(i), dialTimeout, "ROLE")
 			if err != nil {
-				return nil, err
+				return "", err
 			}
 			leads := strings.Contains(string(r.Raw), "master")
 			leader = leader || leads
@@ -39,8 +52,8 @@ func (t *plainTarget) Dial(ctx context.Context, _ int) (client, error) {
 			}
 		}
 		if leader && at != "" {
-			return dialRESP(ctx, at, t.pool, false)
+			return at, nil
 		}
 	}
-	return nil, errors.New("no node leads")
+	return "", errors.New("no node leads")
 }

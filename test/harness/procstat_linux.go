@@ -102,3 +102,32 @@ func Wakeups(pids []int) (total int64, err error) {
 	}
 	return total, nil
 }
+
+// RunTime is CPUTime for one process and to the nanosecond, summed over the threads that live.
+func RunTime(pid int) (total time.Duration, err error) {
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+	if err != nil || threads == nil {
+		return CPUTime([]int{pid})
+	}
+	for _, path := range threads {
+		var ns int64
+		if text, err := os.ReadFile(path); err == nil { // else the thread has ended
+			if _, err := fmt.Sscan(string(text), &ns); err != nil {
+				return 0, fmt.Errorf("%s: %w", path, err)
+			}
+		}
+		total += time.Duration(ns)
+	}
+	return total, nil
+}
+
+// WrittenBytes returns how many bytes a process has written since it started, to files and sockets.
+func WrittenBytes(pid int) (n int64, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := bytes.Cut(text, []byte("wchar:"))
+	_, err = fmt.Sscan(string(rest), &n)
+	return n, err
+}

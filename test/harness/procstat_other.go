@@ -20,3 +20,9 @@ func PeakBytes([]int) (int64, error) { return 0, errNoProc }
 
 // Wakeups returns how often the processes have slept; here it can't know.
 func Wakeups([]int) (int64, error) { return 0, errNoProc }
+
+// RunTime is only available on Linux.
+func RunTime(int) (time.Duration, error) { return 0, errNoProc }
+
+// WrittenBytes is only available on Linux.
+func WrittenBytes(int) (int64, error) { return 0, errNoProc }
