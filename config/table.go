@@ -96,7 +96,7 @@ var table = []directive{
 		doc:   "Seconds after which an idle client is closed. 0: never."},
 	{name: "maxclients", def: "10000",
 		value: integer(1, math.MaxUint32, func(s *Settings) *int64 { return &s.MaxClients }),
-		doc:   "Most client connections at a time. The node needs a file descriptor for each, and 128 others: with fewer it lowers the number and logs that, and closes idle clients when they run short."},
+		doc:   "Most client connections at a time. The node needs a file descriptor for each, one for each of its copies, two for each other node, and 128 others: with fewer it lowers the number and logs that, and closes idle clients when they run short."},
 	{name: "databases", def: "16", flags: immutable,
 		value:   integer(1, maxInt, func(s *Settings) *int64 { return &s.Databases }),
 		doc:     "Number of databases for SELECT, but in cluster mode.",

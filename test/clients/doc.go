@@ -10,5 +10,5 @@
 // The scripts for Node.js and Python learn from a file that a node has been
 // killed, and leave a file of their own when writes go on: see protocol.go.
 //
-// TestLaterCommands sends the libraries' newer commands, and ONCE.
+// TestLaterCommands sends the libraries' newer commands, and ONCE. TestQueues has queues, locks and rate limiters work while shards come and go.
 package clients

@@ -15,9 +15,13 @@ var figures = []struct {
 	unit                float64 // of the page, in the table's; 0 is 1
 }{
 	{"README.md", "| `SET` | {} times", "test/README.md", "SET 50x1", "vs redis-repl", 0},
-	{"README.md", "| `SET` | # times as many | {} times", "test/README.md", "SET 50x1", "vs etcd", 0},
+	{"README.md", "| `SET` | # times as many | {} |", "test/README.md", "SET 50x1", "vs redis8-repl", 0},
+	{"README.md", "| `SET` | # times as many | # | {} |", "test/README.md", "SET 50x1", "vs valkey-repl", 0},
+	{"README.md", "| `SET` | # times as many | # | # | {} |", "test/README.md", "SET 50x1", "vs etcd", 0},
 	{"README.md", "| `GET` | {} times", "test/README.md", "GET 50x1", "vs redis-repl", 0},
-	{"README.md", "| `GET` | # times | {} times", "test/README.md", "GET 50x1", "vs etcd", 0},
+	{"README.md", "| `GET` | # times | {} |", "test/README.md", "GET 50x1", "vs redis8-repl", 0},
+	{"README.md", "| `GET` | # times | # | {} |", "test/README.md", "GET 50x1", "vs valkey-repl", 0},
+	{"README.md", "| `GET` | # times | # | # | {} |", "test/README.md", "GET 50x1", "vs etcd", 0},
 	{"README.md", "take writes again in {} ms (median)", "test/README.md", "cluster mode, three nodes", "`kill -9`", 0},
 	{"README.md", "with three Sentinels needs {} s or more", "test/README.md", "the same, three Sentinels, `down-after-milliseconds 500`", "`kill -9`", 1000},
 	{"docs/reliability.md", "in all of {} runs", "test/jepsen/figures.txt", "293", "runs", 0},

@@ -124,7 +124,7 @@ func (x *clusterExercise) begin(ctx context.Context, line string, answers ...ans
 // run is begin and the end of it, which has to be a success.
 func (x *clusterExercise) run(line string, answers ...answer) string {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 4*patience) // thousands of slots move one by one
 	defer cancel()
 	began := time.Now()
 	_, output, end := x.begin(ctx, line, answers...)
