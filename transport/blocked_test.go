@@ -64,6 +64,16 @@ func (l *slowList) Slow(c SlowCommand) {
 	l.lines = append(l.lines, string(bytes.Join(c.Args, []byte(" "))))
 }
 
+// Units of other nodes have steps that are no commands. However long these take, they are in no log.
+func TestOwnStepsAreNotSlow(t *testing.T) {
+	slow := &slowList{}
+	s, _ := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Slow: slow})
+	s.ReportForwarded(&fsm.Unit{Ops: []fsm.Op{fsm.ServedSlots(), {Tx: []fsm.Op{fsm.ServedSlots()}}}}, "node")
+	if len(slow.lines) > 0 {
+		t.Errorf("reported: %q", slow.lines)
+	}
+}
+
 // What waited is reported when it is served, behind what served it, and as
 // failed if it ended in an error.
 func TestBlockingReported(t *testing.T) {

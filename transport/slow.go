@@ -50,8 +50,7 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 		return
 	}
 	report := func(op *fsm.Op) {
-		if op.Cmd != nil {
-			of.Spec, of.Args = s.specOf(op), op.Args
+		if of.Spec, of.Args = s.specOf(op), op.Args; of.Spec != nil { // else it is a step of the server's own
 			o.Slow(of)
 		}
 	}
