@@ -173,7 +173,7 @@ func TestFetchGoesOn(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &badSource{content: content}
 				s.fails = func() error { return c.fails(s.asked) }
-				w := &Witness{Replica: &Replica{log: hclog.NewNullLogger()}, stopped: t.Context()}
+				w := &Witness{Replica: &Replica{log: hclog.NewNullLogger()}, fetching: t.Context()}
 				var got bytes.Buffer
 				began := time.Now()
 				err := w.copy(&got, s, &raft.SnapshotMeta{ID: "x", Size: int64(c.size)})

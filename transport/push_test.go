@@ -190,6 +190,7 @@ func TestSlowSubscriber(t *testing.T) {
 			slow.values("subscribe a", "*[$subscribe $a :1]")
 			text := strings.Repeat("x", 50_000)
 			for range 500 { // much more than the system's buffers take
+				_ = pub.SetDeadline(time.Now().Add(10 * time.Second)) // for each: all together take long on a busy machine
 				pub.send("publish a " + text)
 				if v := pub.value(); v != ":1" && v != ":0" {
 					t.Fatal(v)

@@ -89,10 +89,15 @@ func TestLoadingMemory(t *testing.T) {
 	pipelined(t, addr, keys, func(i int) []string { return []string{"SET", fmt.Sprint("key:", i), hundred(i)} })
 	text(t, addr, "SAVE")
 	compact(t, addr)
-	digest := text(t, addr, "DEBUG", "DIGEST")
+	digestNow := func() string {
+		r, err := wire.Once(t.Context(), addr, patience, "DEBUG", "DIGEST") // seconds, on a busy machine
+		must(t, err)
+		return string(r.Str)
+	}
+	digest := digestNow()
 	same := func(what string) {
 		t.Helper()
-		if d := text(t, addr, "DEBUG", "DIGEST"); d != digest {
+		if d := digestNow(); d != digest {
 			t.Errorf("%s: digest %s, want %s", what, d, digest)
 		}
 	}

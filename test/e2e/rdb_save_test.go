@@ -148,7 +148,7 @@ func TestSaveKilled(t *testing.T) {
 		must(t, err)
 		return found
 	}
-	text(t, c.Addr(0), "DEBUG", "POPULATE", "400000", "k", "100")
+	must(t, second(wire.Once(t.Context(), c.Addr(0), patience, "DEBUG", "POPULATE", "400000", "k", "100"))) // seconds, on a busy machine
 	text(t, c.Addr(0), "BGSAVE")
 	eventually(t, "a file is being written", func() error {
 		if len(temps()) == 0 {
