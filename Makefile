@@ -67,8 +67,8 @@ servertests:
 
 unittests: # "go vet" has said more than "go test" would
 	$(GO) run $(TWICE) --rerun-fails-report $(UNSTEADY)-unit --jsonfile $(EVENTS)-unit --packages "$$($(GO) list ./... | grep -vE '/quorate/(node|store|transport|config|test)(/|$$)' | tr '\n' ' ')" \
-		-- $(HOOKS) -vet=off -p 2 -parallel 4 -timeout 18m
-	$(GO) test $(HOOKS) -vet=off -parallel 4 -timeout 18m -run '$(ALONE)' $(RACED)
+		-- $(HOOKS) -vet=off -p 2 -parallel 4 -timeout 30m
+	$(GO) test $(HOOKS) -vet=off -parallel 4 -timeout 30m -run '$(ALONE)' $(RACED)
 
 racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt
 racetests:

@@ -49,7 +49,7 @@ func TestConsole(t *testing.T) {
 	b.buttons(all, secret)
 	b.clean("406", "401", "409", "404") // of what can't be, while a password or the database changes, and of one that has just been deleted
 	b.forget(all)
-	b.clean("401") // of who has to log in again
+	b.clean("401", "409 () "+all[0].page()+"v1/bdbs/1?dry_run") // of who has to log in again, and what comes of a setting while the last change goes on
 }
 
 // TestLoss is what people do when machines die, one after the other.
