@@ -36,7 +36,8 @@ func TestRegroup(t *testing.T) {
 		spare = slices.IndexFunc(c.nodes, func(n *Node) bool {
 			return slices.ContainsFunc(n.Control().Members(), func(s raft.Server) bool { return string(s.ID) == n.ID() && s.Suffrage != raft.Voter })
 		})
-		return spare >= 0
+		voters := slices.DeleteFunc(slices.Clone(c.nodes[0].Control().Members()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+		return spare >= 0 && len(voters) == 5 && !slices.ContainsFunc(voters, func(s raft.Server) bool { return string(s.ID) == c.nodes[spare].ID() })
 	})
 	dead := []int{spare, (spare + 1) % 6, (spare + 2) % 6}
 	asks := c.nodes[(spare+3)%6]

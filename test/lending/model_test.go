@@ -691,9 +691,7 @@ func (s *state) history() string {
 }
 
 func initial() (s state) {
-	for k, g := range c.groups {
-		s.at[k] = g
-	}
+	copy(s.at[:], c.groups)
 	if c.expires > 0 {
 		s.val[c.expires-1] = 7
 	}
