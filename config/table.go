@@ -436,7 +436,7 @@ var table = []directive{
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.CompareEvery }),
 		doc:   "Seconds after which the primary of a shard has all copies compared. One that differs from the majority gets its data from the others. Each node reads all of its data for it, in its spare time. 0: never."},
 	{name: "quorate-cluster-settings", def: `""`, flags: immutable | multi, value: everywhereNames{},
-		doc: "Only to be read: the directives that CONFIG SET changes on all nodes of a cluster, as it does those of LDAP and of the archive. The others it changes on the node that gets the command."},
+		doc: "Only to be read: the directives that CONFIG SET changes on all nodes of a cluster, as it does those of LDAP and of the archive, and quorate-slow-disk. The others it changes on the node that gets the command."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15"),
 		doc:   "Version of Redis that the server says it is, in INFO, HELLO and LOLWUT: clients choose by it what they send. 7.0.15 is for programs that want no other; the commands are the same."},
