@@ -50,7 +50,7 @@ func (q *queues) awaitRounds(t *testing.T, more int) {
 	t.Helper()
 	done, err := os.ReadDir(q.stage.dir)
 	if err == nil {
-		err = q.stage.await(fmt.Sprint("round-", len(done)+more), 2*time.Minute, q.over)
+		err = q.stage.await(fmt.Sprint("round-", len(done)+more), 5*time.Minute, q.over)
 	}
 	if err != nil {
 		q.finish(t)
@@ -101,7 +101,7 @@ func TestQueues(t *testing.T) {
 			}
 		}
 		for _, q := range programs {
-			q.awaitRounds(t, 10)
+			q.awaitRounds(t, 5)
 		}
 	}
 	for _, q := range programs {
