@@ -267,6 +267,9 @@ func (g *Group) Closed() <-chan struct{} { return g.stopped }
 func (g *Group) ID() uint32 { return g.opt.Replica.Group }
 
 func (g *Group) onLeader(ctx context.Context, term uint64) error {
+	// What this node's clock said while it followed binds nobody, as any other node might have been elected. If that was ahead, the group's time would
+	// jump there and stand still.
+	g.readTime.Store(0)
 	g.mu.Lock()
 	g.machine.Waiting.BreakWatches() // touched or not: this node did not see
 	g.mu.Unlock()
