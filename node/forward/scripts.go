@@ -47,7 +47,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
 			return s.whileHeld(one, w)
 		case w != nil:
-			op.Also = joined(op.Also, w.Keys)
+			needsAlso(op, w.Keys)
 		case fsm.NeedsHold(reply):
 			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})
 		case fsm.HasNoScript(reply) && !brought:
@@ -73,6 +73,15 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 
 // freeTurns is how often a step runs beside others whose scripts want other keys each time. Behind that these wait for it.
 const freeTurns = 30
+
+// needsAlso notes keys that a step has wanted. If it may write, it may change each of them, also those that it has only read so far: it went on as if they
+// weren't there, and goes another way with their values. Its home doesn't know what was lent for reading only, and lenders let others read that meanwhile.
+func needsAlso(op *fsm.Op, keys []fsm.NeededKey) {
+	op.Also = joined(op.Also, keys)
+	for i := range op.Also {
+		op.Also[i].Writes = op.Also[i].Writes || op.Writes()
+	}
+}
 
 // joined returns keys with others, each once. What one of the two may change, may change.
 func joined(keys, others []fsm.NeededKey) []fsm.NeededKey {

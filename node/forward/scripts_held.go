@@ -38,7 +38,7 @@ func (e *allGroups) satisfied(op *fsm.Op, w *fsm.Wants) ([]byte, error) {
 			}
 			questions, answers = append(questions, w.Questions[i]), append(answers, a)
 		}
-		op.Also = joined(op.Also, w.Keys)
+		needsAlso(op, w.Keys)
 		step, first := *op, 0
 		if len(questions) > 0 {
 			step, first = fsm.Seen(step, questions, answers)

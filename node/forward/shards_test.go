@@ -54,3 +54,14 @@ func TestPipelineOverGroups(t *testing.T) {
 		}
 	})
 }
+
+// TestWantedKeysMayChange: a script that deletes what it finds has only read the key when it didn't find it. That is lent for writing all the same.
+func TestWantedKeysMayChange(t *testing.T) {
+	for _, cmd := range []*fsm.Command{{Write: func(*fsm.WriteCall) {}}, {Read: func(*fsm.ReadCall) {}}} {
+		op := &fsm.Op{Cmd: cmd}
+		needsAlso(op, []fsm.NeededKey{{Key: []byte("job")}})
+		if len(op.Also) != 1 || op.Also[0].Writes != op.Writes() {
+			t.Errorf("a step that writes: %t; it needs %+v", op.Writes(), op.Also)
+		}
+	}
+}

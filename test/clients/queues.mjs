@@ -132,7 +132,9 @@ async function horizon(tally) {
       if (purged !== count) throw new Error(`${purged} jobs were purged, not ${count}`);
     }
     const left = await redis.exists("horizon:recent_jobs", "horizon:pending_jobs", ...jobs.map(({ id }) => `horizon:${id}`));
-    if (left === 0 && Number(await redis.hget("horizon:queue:default", "throughput")) === n + 1) tally.done(n);
+    const throughput = Number(await redis.hget("horizon:queue:default", "throughput"));
+    if (left !== 0 || throughput !== n + 1) throw new Error(`${left} keys are left, and ${throughput} of ${n + 1} jobs are counted`);
+    tally.done(n);
   });
 }
 
