@@ -14,8 +14,8 @@
 //	several groups  shards.go: pipelines are divided among them; shards_state.go, watched.go: WATCH, and what sessions ask them all
 //	about all keys  broadcast.go: commands that run at all groups; allkeys.go: SCAN, KEYS and others that look; broadcast_tx.go:
 //	                transactions with such commands; hold.go: the groups run nothing else meanwhile; scripts_held.go: nor do they while
-//	                a script asks which keys there are; scripts.go, libraries.go:
-//	                what scripts and functions all groups have
+//	                a script asks which keys there are; scripts.go, libraries.go: what scripts and functions all groups have;
+//	                scripts_patterns.go: which keys a script will want
 //	at the leader   serve.go: what it runs for sessions of other nodes; serving.go: what it holds for them
 //	CLIENT TRACKING changes.go: the leader sends which keys change; invalidations.go: the others pass that on
 //	clients         clients.go: servers ask each other about theirs

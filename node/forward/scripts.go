@@ -47,6 +47,9 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
 			return s.whileHeld(one, w)
 		case w != nil:
+			if !s.fw.opt.Cluster { // there a call with keys of one group doesn't come by here first
+				s.patterns.learn(op, w.Keys)
+			}
 			needsAlso(op, w.Keys)
 		case fsm.NeedsHold(reply):
 			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})

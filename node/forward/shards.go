@@ -19,8 +19,9 @@ import (
 // pipeline of a hundred commands would take a hundred times as long as at one group. Each group runs its own in their order, and the replies
 // have the order of the pipeline. Who needs an order between keys waits for a reply, or uses a transaction.
 type Shards struct {
-	fw      *Forwarder
-	watches watchParts
+	fw       *Forwarder
+	watches  watchParts
+	patterns keyPatterns
 }
 
 func newShards(fw *Forwarder) *Shards { return &Shards{fw: fw} }
@@ -66,8 +67,9 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 		defer func() { u.Reply = unread }()
 	}
 	mark, failed := len(u.Reply.Buf), u.Reply.Errors
-	if s.fw.n.Map().Sharded() {
+	if m := s.fw.n.Map(); m.Sharded() {
 		s.bringToTx(u)
+		s.patterns.foresee(m, u)
 	}
 	err := s.once(u, do)
 	if err == nil && u.Reply.Errors > failed && u.Missing == 0 {
