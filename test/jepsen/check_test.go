@@ -257,6 +257,7 @@ func TestTurns(t *testing.T) {
 	judge(t, "an unknown one has run", checkTurns, "", txn(1, a), with(txn(2, turn("x", 0)), Unknown), txn(3, c), txn(4, look(3, "a", "x", "c")))
 	judge(t, "half done", checkTurns, "there are 1 values", txn(1, a), txn(2, b), txn(3, look(2, "a")))
 	judge(t, "half of a view is older", checkTurns, "is that of", txn(1, a), txn(2, b), txn(3, look(2, "a", "none")))
+	judge(t, "a mark is left", checkTurns, "left over", txn(1, a), txn(2, look(1, wrongMark)))
 	judge(t, "lost", checkTurns, "came to 1", txn(1, a), txn(2, b), txn(3, look(1, "a")))
 	judge(t, "twice", checkTurns, "is that of", txn(1, a), txn(2, turn("b", 1, "b")))
 	judge(t, "refused and done", checkTurns, "wasn't executed", txn(1, a), with(txn(2, turn("x", 0)), Failed), txn(3, look(2, "a", "x")))

@@ -10,18 +10,29 @@ import (
 
 // A turn is a script that makes up the names of its keys: it counts, and appends a number to the one of three lists that is next. Which one that is
 // follows from the counter, so that nobody can say beforehand which keys it needs. A look reads the counter and all three lists.
+//
+// A turn also leaves a mark, and takes away the one before if it finds it, as queues do with locks: so it changes a key that it only reads as long as it
+// doesn't have it. Both scripts say so if any other mark is there than that of the last turn.
 
 // turnLists is how many lists a counter has.
 const turnLists = 3
 
+// wrongMark is what the scripts reply in place of values.
+const wrongMark = "wrong mark"
+
 const turnScript = `local n = redis.call('INCR', KEYS[1] .. ':turns')
 local list = KEYS[1] .. ':list' .. n % 3
 redis.call('RPUSH', list, ARGV[1])
+local mark, found = KEYS[1] .. ':mark' .. (n - 1) % 3, false
+if redis.call('GET', mark) then found = redis.call('DEL', mark) == 1 end
+redis.call('SET', KEYS[1] .. ':mark' .. n % 3, n)
+if found ~= (n > 1) then return {n, '` + wrongMark + `'} end
 return {n, redis.call('LRANGE', list, 0, -1)}`
 
 const lookScript = `local seen = {tonumber(redis.call('GET', KEYS[1] .. ':turns') or 0)}
 for i = 1, seen[1] do seen[i + 1] = 'none' end
 for list = 0, 2 do
+  if (redis.call('EXISTS', KEYS[1] .. ':mark' .. list) == 1) ~= (seen[1] > 0 and seen[1] % 3 == list) then return {seen[1], '` + wrongMark + `'} end
   for i, v in ipairs(redis.call('LRANGE', KEYS[1] .. ':list' .. list, 0, -1)) do
     seen[1 + (list == 0 and 3 * i or 3 * (i - 1) + list)] = v
   end
@@ -99,6 +110,9 @@ func checkTurnsOf(ops []Op, values map[string]Op) error {
 			return err
 		}
 		seen := s.Got[1:]
+		if slices.Contains(seen, wrongMark) {
+			return fmt.Errorf("at turn %d a mark is missing or left over, at %s", n, time.Duration(o.Return))
+		}
 		turnOf := func(i int) int { return i + 1 }
 		want := n
 		if s.Do == "turn" {
