@@ -29,10 +29,10 @@ func (o *oneServer) Slow() string                { return "" }
 
 // TestRefusalsOfAllNodes: where several nodes are one server, each knows what the others have refused.
 func TestRefusalsOfAllNodes(t *testing.T) {
-	there, _, other := plainServer(t)
+	there, _, _ := plainServer(t)
 	here, addr := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}, Others: &oneServer{map[string]*Server{"there": there}}})
-	dial(t, other).do("auth ann wrong", wrongPass)
-	time.Sleep(2 * time.Millisecond) // the log tells times apart by milliseconds
+	// What the others send has ages: it seems younger by the time that it was on its way, which is long on a busy machine.
+	there.Users().Log.Add(security.Entry{Reason: security.Auth, Context: security.TopLevel, Object: "AUTH", Username: "ann", At: time.Now().Add(-time.Minute)})
 	dial(t, addr).do("auth bob wrong", wrongPass)
 	c := &Session{srv: here}
 	c.fanout.s = c
