@@ -259,7 +259,7 @@ func (b *batch) answerAll(err error, took time.Duration) {
 			b.s.out.Raw(op.Raw)
 			continue
 		}
-		b.s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))
+		b.s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) }))
 		if errors.Is(err, store.ErrUncertain) {
 			b.observe(b.s.srv.specOf(op), 1, took, true)
 		} else {
