@@ -43,7 +43,7 @@ type nodesState struct {
 	marks string
 }
 
-// manyNodes is from where on the file is written once a second at the most: both its length and the changes grow with the nodes.
+// manyNodes is from where on the file is written once a second at the most, and more rarely with more: both its length and the changes grow with the nodes.
 const manyNodes = 16
 
 // KeepNodesFile keeps cluster-config-file up to date until stop closes.
@@ -60,8 +60,8 @@ func (cc *ClusterCommands) KeepNodesFile(stop <-chan struct{}) {
 			f.problem = ""
 		}
 		next, changed := cc.a.Node.Pace.Next(nodesFileEvery, time.Second)
-		if len(cc.a.Node.Map().Nodes) > manyNodes {
-			next, changed = time.After(time.Second), nil
+		if n := len(cc.a.Node.Map().Nodes); n > manyNodes {
+			next, changed = time.After(min(time.Duration(n)*time.Second/manyNodes, 10*time.Second)), nil
 		}
 		select {
 		case <-next:

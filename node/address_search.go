@@ -37,10 +37,14 @@ type search struct {
 type sought struct {
 	missing time.Time // since when it hasn't answered; zero: it has at its last turn
 	said    string    // where it had said that it is by then
+	far     bool      // this node was a bystander when it lost it
 }
 
 // pause returns how long it is from one search for a missing member to the next.
 func (m *sought) pause() time.Duration {
+	if m.far {
+		return seekLongest
+	}
 	return min(max(time.Since(m.missing)/5, askEvery), seekLongest)
 }
 
@@ -88,7 +92,9 @@ func (s *search) choose(members map[string][]string) (chosen, missing []string) 
 			s.members[id] = m
 		}
 		if m.missing.IsZero() && !s.ad.n.mux.Up(id) {
-			m.missing = time.Now()
+			if m.missing, m.far = time.Now(), s.ad.n.bystander(id); m.far {
+				s.asked.next([]string{id}, 1, nil) // as if it had just been asked
+			}
 		}
 		switch said := s.ad.book.places(id).said; {
 		case !m.missing.IsZero():
@@ -151,7 +157,7 @@ func (s *search) note(members map[string][]string, asked []string, answers map[s
 	for id := range at {
 		switch m, addr := s.members[id], whereFound(answers, id, ad.whereIs(id, members[id][0])); {
 		case addr != "":
-			found[id], m.missing = addr, time.Time{}
+			found[id], m.missing, m.far = addr, time.Time{}, false
 		case m.missing.IsZero():
 			m.missing = time.Now()
 		}

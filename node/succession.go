@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math/rand/v2"
 	"errors"
 	"net"
 	"syscall"
@@ -28,6 +29,16 @@ const (
 // noteEnd is called when the last connection with a node has broken. If that is because its process has ended, this
 // node's replicas of the groups that it led needn't wait for its silence.
 func (ld *Leadership) noteEnd(id string) {
+	if ld.n.bystander(id) {
+		select {
+		case <-ld.n.stop:
+			return
+		case <-time.After(bystanderWaits + rand.N(bystanderWaits)):
+		}
+		if ld.n.mux.Up(id) {
+			return
+		}
+	}
 	ld.n.Pace.Stir()
 	if len(ld.ledBy(id)) == 0 && !ld.n.clusterMode() || !ld.leaders.mayLook(id) {
 		return

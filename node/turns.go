@@ -37,3 +37,25 @@ func (t *turns) next(all []string, most int, pause func(string) time.Duration) [
 func (t turns) keep(stays func(string) bool) {
 	maps.DeleteFunc(t, func(id string, _ time.Time) bool { return !stays(id) })
 }
+
+// bystander reports whether nothing waits for what this node does about the loss of another one: in a large cluster, where the two have no data group in
+// common and neither has a say in the control group. Hundreds of these notice the same end in the same moment, and they take their time: on shared
+// processors those who elect would wait for them.
+func (c *core) bystander(id string) bool {
+	m, control := c.Map(), c.Control()
+	if len(m.Nodes) <= 2*panel || control == nil {
+		return false
+	}
+	if leader, _ := control.Leader(); leader == "" || leader == id || slices.Contains(votersIn(control.Members()), control.Self()) {
+		return false
+	}
+	for group := range c.Groups() {
+		if g := m.Groups[group]; g == nil || slices.Contains(g.Members, id) {
+			return false
+		}
+	}
+	return true
+}
+
+// bystanderWaits is how long a bystander does nothing at the least, and half of the most.
+const bystanderWaits = time.Second

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -404,10 +405,14 @@ func (m *Map) lead(l *Leader) (*Map, error) {
 	if l.Term < g.Term || l.Term == g.Term && g.Leader == l.Node {
 		return nil, nil // news from the past, or none
 	}
-	next := m.Clone()
+	// No Clone: in a large cluster this is the change that comes most often, and at every node. What is published never changes, and can be shared.
+	next, led := *m, *g
+	next.Version++
 	next.Epoch++
-	next.Groups[g.ID].Leader, next.Groups[g.ID].Term = l.Node, l.Term
-	return next, nil
+	led.Leader, led.Term = l.Node, l.Term
+	next.Groups = maps.Clone(m.Groups)
+	next.Groups[g.ID] = &led
+	return &next, nil
 }
 
 // Snapshot implements raft.FSM.
