@@ -56,12 +56,13 @@ func (c cell) readPct() uint64 {
 // goals are the ratios (throughput of quorate divided by the peer's) that the
 // project has set itself for three nodes on two cores.
 var goals = map[string]map[string]float64{
-	"SET 1x1":   {"redis-repl": 0.5, "etcd": 0.9},
-	"SET 50x1":  {"redis-repl": 0.9, "etcd": 3.5},
-	"SET 200x1": {"redis-repl": 1.0, "etcd": 3.5},
-	"SET 50x16": {"redis-repl": 1.4},
-	"SET 50x64": {"redis-repl": 2.5},
-	"GET 50x1":  {"etcd": 5, "redis-mem": 0.5},
-	"GET 50x16": {"redis-mem": 0.8},
-	"GET 50x64": {"redis-mem": 1.0},
+	"SET 1x1":    {"redis-repl": 0.5, "etcd": 0.9},
+	"SET 50x1":   {"redis-repl": 2.5, "valkey-repl": 2.5, "redis8-repl": 2.5, "etcd": 3.5},
+	"SET 200x1":  {"redis-repl": 2.2, "valkey-repl": 2.2, "redis8-repl": 2.2, "etcd": 3.5},
+	"SET 50x16":  {"redis-repl": 1.4},
+	"SET 50x64":  {"redis-repl": 5, "valkey-repl": 5, "redis8-repl": 5},
+	"MIXED 50x1": {"redis-repl": 1.5, "valkey-repl": 1.5, "redis8-repl": 1.5},
+	"GET 50x1":   {"redis-repl": 0.8, "valkey-repl": 0.8, "redis8-repl": 0.8, "etcd": 5, "redis-mem": 0.5},
+	"GET 50x16":  {"redis-mem": 0.8},
+	"GET 50x64":  {"redis-mem": 1.0},
 }

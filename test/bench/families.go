@@ -32,19 +32,21 @@ type familyCase struct {
 	command string
 }
 
-// newerCase is a command that redis-server 7.0 doesn't have. It runs the most
+// newerCase is a command that redis-server 7.0 doesn't have. A peer that refuses it runs the most
 // similar one that it has.
 type newerCase struct {
 	familyCase
 	older string
 }
 
-// on returns the case for one of the two servers.
-func (c newerCase) on(redis bool) familyCase {
-	if redis && c.older != "" {
+// measure is runFamily on one of the two servers.
+func (c newerCase) measure(ctx context.Context, cluster *harness.Cluster, peer bool, window time.Duration) (familySample, string, error) {
+	s, problem, err := runFamily(ctx, cluster, c.familyCase, window)
+	if peer && problem != "" && c.older != "" {
 		c.command = c.older
+		return runFamily(ctx, cluster, c.familyCase, window)
 	}
-	return c.familyCase
+	return s, problem, err
 }
 
 const (
@@ -191,7 +193,7 @@ func runFamilies(ctx context.Context, o options, only string, out, progress io.W
 		name string
 		kind harness.Kind
 		args []string
-	}{{"quorate", harness.Quorate{}, []string{"--appendfsync", "no", "--save", ""}}, {"redis", harness.Redis{}, nil}} {
+	}{{"quorate", harness.Quorate{}, []string{"--appendfsync", "no", "--save", ""}}, {"redis", harness.Redis{Program: o.peer}, nil}} {
 		options := harness.Options{Kind: s.kind, Nodes: 1, Dir: o.dir, Args: s.args}
 		if err := o.profile.prepare(&options); err != nil {
 			return err
@@ -221,7 +223,7 @@ func runFamilies(ctx context.Context, o options, only string, out, progress io.W
 			}
 			for k := range servers {
 				k = (k + round) % len(servers)
-				sample, problem, err := runFamily(ctx, servers[k].cluster, c.on(servers[k].name == "redis"), o.window)
+				sample, problem, err := c.measure(ctx, servers[k].cluster, servers[k].name == "redis", o.window)
 				if err != nil {
 					return fmt.Errorf("%s on %s: %w", c.command, servers[k].name, err)
 				}

@@ -55,7 +55,7 @@ type options struct {
 	memory      bool
 	memoryKeys  int
 	families    bool
-	only        string
+	only, peer  string
 	transfers   bool
 	queue       bool
 	scripts     bool
@@ -176,6 +176,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	memory := fs.Bool("memory", false, "measure memory with data of several shapes instead of speed")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
 	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers")
+	peer := fs.String("peer", "redis-server", "with -families: the program to compare with, such as valkey-server")
 	memoryKeys := fs.Int("memory-keys", 1_000_000, "the size of a shape with -memory; a list has ten times as many elements")
 	restart := fs.Bool("restart", false, "measure how long a start with data takes instead of speed")
 	restartKeys := fs.String("restart-keys", "1000000", "with -restart: comma-separated numbers of keys")
@@ -202,7 +203,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
 		portBase: *portBase, json: *asJSON, memory: *memory, memoryKeys: *memoryKeys,
-		families: *families, only: *only, restart: *restart, backups: *backups, backupBytes: *backupBytes,
+		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
 		transfers: *transfers, queue: *queue, scripts: *scripts, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}
 	var err error
