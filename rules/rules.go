@@ -195,6 +195,9 @@ const (
 
 	// ServingWitness has servers become witnesses and stop being ones. Before, only a Sentinel's process could be one, from its beginning.
 	ServingWitness Level = 6
+
+	// FoundsWithAway has a new group count a node that is away among its members if there is no other. Before, it began with two, and needed both.
+	FoundsWithAway Level = 6
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

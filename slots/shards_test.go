@@ -216,3 +216,17 @@ func mustWith(t *testing.T, m *Map, ch *Change) *Map {
 	}
 	return next
 }
+
+// TestShardsWhileAway: a shard that is made while one of three nodes is away has three members all the same. With two it would need both, for a
+// while also when the third one is back.
+func TestShardsWhileAway(t *testing.T) {
+	for level, members := range map[rules.Level]int{rules.FoundsWithAway - 1: 2, rules.FoundsWithAway: 3} {
+		m := plainMap(t, 1, "a", "b", "c")
+		m.Level = level
+		m = mustWith(t, m, &Change{Failed: &Failed{Node: "c", Failed: true}})
+		m = mustWith(t, m, &Change{Shards: &Shards{Count: 2, IDs: []string{"x", "y"}, Began: 1}, Version: level})
+		if g := m.Groups[m.Last]; len(g.Members) != members || len(g.Initial) != members || g.Preferred == "c" {
+			t.Errorf("at level %d the new group is %+v", level, g)
+		}
+	}
+}

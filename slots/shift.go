@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -168,6 +169,11 @@ func (m *Map) found(node string) *Group {
 	m.Groups[g.ID] = g
 	// All of them begin at once with nothing, so that the first write is on a majority of them.
 	g.Members = placer{Map: m}.wanted(g, Replicas)
+	for _, id := range m.NodeIDs() { // two of three serve, and with the third one back any of them can be lost
+		if n := m.Nodes[id]; len(g.Members) == Replicas-1 && m.Level.Has(rules.FoundsWithAway) && n.Failed && !n.Witness && !n.Leaving {
+			g.Members = append(g.Members, id)
+		}
+	}
 	g.Initial = slices.Clone(g.Members)
 	for _, id := range g.Members {
 		if m.Founded[id] == "" {

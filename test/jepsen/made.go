@@ -76,7 +76,7 @@ func (n *Nodes) nameMembers() {
 
 // called returns what the nodes' files call a node.
 func (n *Nodes) called(i int) string {
-	if n.made == madeNames {
+	if n.made == madeNames && !n.added[i] { // under another name it would be one more node, and not take its own place
 		return net.JoinHostPort(machines.MachineName(i), machines.Port)
 	}
 	return n.addrs[i]

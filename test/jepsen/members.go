@@ -25,7 +25,10 @@ func changeMembers(n *Nodes, e Event) error {
 		command, args = "replace", []string{n.addrs[e.Node], n.addrs[spare]}
 	}
 	if spare >= 0 {
-		n.idle[spare] = false
+		if n.added == nil {
+			n.added = map[int]bool{}
+		}
+		n.idle[spare], n.added[spare] = false, true
 		if err := n.nodes[spare].Start(); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ type Nodes struct {
 	nodes    []*harness.Process
 	member   []atomic.Bool // it belongs to the cluster, and clients may ask it; else it is a spare
 	idle     []bool        // a spare that doesn't run
+	added    map[int]bool  // it came as a spare, and the others know it by its address
 	old      bool          // there are nodes of the first release, which doesn't say whether a cluster is complete
 	damaged  []bool        // its files were damaged: it may refuse to start
 	unsynced []bool        // a sync of it may have failed: it may not start

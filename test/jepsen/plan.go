@@ -88,7 +88,8 @@ func (p *Plan) survives(a, b Event) bool {
 	if p.Made == madeRedisCLI || p.Made == madeReplicaOf {
 		return !losesDisk(a) && !losesDisk(b)
 	}
-	return p.Nodes > 3 || !losesDisk(a) || !losesDisk(b)
+	// Of several shards each has three copies, however many nodes there are.
+	return p.Nodes > 3 && p.Shards == 0 || !losesDisk(a) || !losesDisk(b)
 }
 
 // losesDisk reports whether a node may have to begin again without its files.
