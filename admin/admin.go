@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/follow"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/regions"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -56,6 +57,7 @@ type Admin struct {
 	RDB       *rdbfile.Keeper // of the RDB file
 
 	Follower *follow.Follower // nil in cluster mode
+	Regions  *regions.Regions
 
 	// RequestJoin presents this node to the server at an address, which may take it in, and returns that one's cluster: see follow.RequestJoin.
 	RequestJoin func(addr string) (cluster string, err error)
@@ -69,7 +71,8 @@ func (a *Admin) Commands() []*transport.Command {
 		a.infoCommand(), a.configCommand(), a.Cluster().clusterCommand(), a.debugCommand(),
 		a.saveCommand(), a.bgsaveCommand(), a.lastsaveCommand(), a.shutdownCommand(),
 		lolwutCommand(a.Config), a.pfselftestCommand(),
-		a.slowlogCommand(), a.Large().commandlogCommand(), a.latencyCommand(), a.memoryCommand(), a.moduleCommand(), a.ACL().aclCommand(), a.bgrewriteaofCommand())
+		a.slowlogCommand(), a.Large().commandlogCommand(), a.latencyCommand(), a.memoryCommand(), a.moduleCommand(), a.ACL().aclCommand(), a.bgrewriteaofCommand(),
+		regions.Command(func() *regions.Regions { return a.Regions }))
 	if a.Config != nil && !a.Config.Current().ClusterEnabled {
 		command := a.SentinelCommand() // on the port of the pages as soon as the node is one of several
 		if a.OneServer() {

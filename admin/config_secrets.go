@@ -12,7 +12,7 @@ import (
 // secretConfigs are the directives that Redis calls sensitive. SLOWLOG and MONITOR don't show what CONFIG SET gives them, and CONFIG
 // GET shows it only to who may change it: a user with +config|get would otherwise read the password of every other.
 var secretConfigs = []string{"masteruser", "masterauth", "primaryuser", "primaryauth", "requirepass", "tls-key-file-pass", "tls-client-key-file-pass",
-	config.LDAPBindPassword}
+	config.LDAPBindPassword, config.RegionSecret}
 
 // hidesPaths reports whether the session's user has no business on the machine: a program operates the server, for others (CLIENT
 // OPERATOR-TERM), and he can't change it.

@@ -23,7 +23,7 @@ const (
 
 // sealedSettings are the directives that hold on all nodes and are sent sealed with masterauth, which is one itself: secretSettings has all.
 var (
-	sealedSettings = []string{requirePass, config.LDAPBindPassword}
+	sealedSettings = []string{requirePass, config.LDAPBindPassword, config.RegionSecret}
 	secretSettings = append([]string{masterAuth}, sealedSettings...)
 )
 

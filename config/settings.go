@@ -73,6 +73,7 @@ type Settings struct {
 
 	LDAP    LDAP
 	Archive Archive
+	Region  Region
 
 	// Durability.
 	AppendFsync    string // always, everysec or no

@@ -47,7 +47,12 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if m.tracker != nil {
 		defer m.tracker.Applied()
 	}
-	m.expireDue(h.Expire)
+	if m.region.state != nil {
+		Region{m}.listen()
+	}
+	if !m.region.state.IsCopy() {
+		m.expireDue(h.Expire)
+	}
 	seed := NewRand(h.Seed)
 	if units != nil {
 		warm := 0
@@ -71,9 +76,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 			}
 		}
 		m.client, m.flushed = 0, nil
-		m.KeyLoans.endBorrowing()
-		m.Waiting.review()
-		m.Scripting.countFunctions()
+		m.endEntry()
 		return nil
 	}
 	m.steps.begin(body)
@@ -104,10 +107,15 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 			}
 		}
 	}
+	m.endEntry()
+	return nil
+}
+
+func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
+	Region{m}.makePieces()
 	m.Waiting.review()
 	m.Scripting.countFunctions()
-	return nil
 }
 
 // setClock makes the machine's time that of accesses from now on.
@@ -209,6 +217,9 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 		return
 	}
 	if m.KeyLoans.lendingStep(tx, reply) {
+		return
+	}
+	if (Region{m}).run(tx, reply, seed) {
 		return
 	}
 	if streams(tx) {

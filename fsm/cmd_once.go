@@ -321,6 +321,7 @@ func keepAside(c *WriteCall, slot uint16, name, b []byte, until int64) {
 	c.m.ks.Set(aside, slot, name, keyspace.NewRawString(b), false)
 	c.m.ks.SetExpire(aside, slot, name, until)
 	c.m.mix(name)
+	Region{c.m}.noteAside(name)
 	if c.m.Transfer.outgoing != nil {
 		c.m.Transfer.outgoing.changed(aside, name)
 	}

@@ -94,6 +94,7 @@ func (c *WriteCall) flush(db int) {
 	if c.m.Transfer.outgoing != nil {
 		c.m.Transfer.outgoing.lose()
 	}
+	Region{c.m}.noteFlush(db)
 	c.m.Waiting.watches.touchDB(db, old, &keyspace.DB{}, c.now)
 	c.m.changed += int64(old.Len())
 	if len(c.Args) == 2 && isWord(c.Args[1], "ASYNC") {

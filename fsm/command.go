@@ -132,7 +132,7 @@ var writesByName map[string]*Command
 
 func init() {
 	writesByName = map[string]*Command{}
-	for _, c := range slices.Concat(Commands(), internalCommands, lendingCommands) {
+	for _, c := range slices.Concat(Commands(), internalCommands, lendingCommands, regionCommands) {
 		if c.Write != nil {
 			writesByName[c.Name] = c
 		}

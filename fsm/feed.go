@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -30,6 +31,9 @@ type feed struct {
 	moved   bool   // slots have come or gone, which is no command
 	whole   bool   // a command was about everything there is
 	timed   []byte // see Effects.Timed
+
+	tap  func(db int, args [][]byte) // hears of each effect, for other regions; may be nil
+	mute bool                        // nobody else does
 }
 
 // Record turns the recording of effects on or off for the entries to come. db is
@@ -38,7 +42,7 @@ func (m *Machine) Record(on bool, db int) {
 	switch {
 	case !on:
 		m.feed = nil
-	case m.feed == nil:
+	case m.feed == nil || m.feed.mute:
 		m.feed = &feed{db: db}
 	default:
 		m.feed.db = db
@@ -65,7 +69,7 @@ func (e *Effects) Behind(db int) []byte {
 // TakeEffects returns the effects of the entries since the last call, nothing
 // if they aren't recorded.
 func (m *Machine) TakeEffects() (e Effects) {
-	if f := m.feed; f != nil {
+	if f := m.feed; f != nil && !f.mute {
 		e = Effects{Commands: f.out, DB: f.db, Moved: f.moved, Whole: f.whole, Timed: f.timed}
 		f.out, f.moved, f.whole, f.timed = f.out[:0], false, false, nil
 		if cap(f.out) > keepFeed {
@@ -80,6 +84,12 @@ const keepFeed = 1 << 20
 
 // add notes an effect of the running step.
 func (f *feed) add(db int, args ...[]byte) {
+	if f.tap != nil {
+		f.tap(db, slices.Clone(args)) // else the words of all callers would be on the heap, with regions or without
+	}
+	if f.mute {
+		return
+	}
 	if db != f.db {
 		if f.effects == 0 {
 			f.out = appendSelect(f.out, db) // before its MULTI

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -143,6 +144,10 @@ func follow(c *WriteCall) {
 		c.OK()
 		return
 	}
+	if c.m.region.state.Has() {
+		c.Error(errFollowRegions)
+		return
+	}
 	port, err := strconv.Atoi(string(c.Args[len(c.Args)-1]))
 	if len(c.Args) != 3 || err != nil {
 		c.Error(errSyntax)
@@ -162,7 +167,10 @@ func follow(c *WriteCall) {
 	c.OK()
 }
 
-const errElsewhere = "ERR the state is at another place of the stream"
+const (
+	errElsewhere     = "ERR the state is at another place of the stream"
+	errFollowRegions = "ERR a database with regions follows no other server"
+)
 
 // streams reports whether a transaction comes from the stream that the state follows.
 func streams(tx []Op) bool { return len(tx) > 0 && tx[0].Cmd != nil && tx[0].Cmd.Name == "#STREAM" }
@@ -196,6 +204,9 @@ func streamed(c *WriteCall) { c.OK() }
 func (m *Machine) standing() WriteRefusal {
 	if m.following != nil {
 		return Follows
+	}
+	if m.region.state.IsCopy() && !planted.On(planted.CopyWrites) {
+		return Elsewhere
 	}
 	return NoRefusal
 }

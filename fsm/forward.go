@@ -76,6 +76,11 @@ var forwardNames, commandOf = func() (map[*Command]string, map[string]*Command) 
 	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand} { // for groups of one server
 		enter(c.Name, c)
 	}
+	for _, c := range regionCommands {
+		if c.Read != nil || c.Name == "#ROSTER" || c.Name == "#TEXT" { // REGIONS, likewise
+			enter(c.Name, c)
+		}
+	}
 	return names, commands
 }()
 

@@ -275,7 +275,7 @@ func (l *KeyLoans) lend(tx []Op) {
 func (l *KeyLoans) add(lo *loan, k *lentKey, key []byte) {
 	ks, slot := l.m.ks, hashslot.Of(key)
 	e := ks.DB(k.db).Find(slot, key)
-	if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= l.m.now && l.m.following == nil { // else another server says when
+	if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= l.m.now && l.m.standing() == NoRefusal { // else another server says when
 		l.m.expire(k.db, slot, key) // clients here may have seen that
 		e = nil
 	}
@@ -383,6 +383,7 @@ func (l *KeyLoans) put(h *HeldKey) {
 	if h.DB == keyspace.Aside { // nobody hears of it
 		m.mix(h.Key)
 		m.Transfer.copyAgain(h.DB, h.Key)
+		Region{m}.noteAside(h.Key)
 		return
 	}
 	m.modified(h.DB, h.Key)

@@ -275,7 +275,7 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 		if e != nil {
 			now.ExpireAt = e.ExpireAt()
 		}
-		if now.ExpireAt != 0 && now.ExpireAt <= m.now && m.following == nil {
+		if now.ExpireAt != 0 && now.ExpireAt <= m.now && m.standing() == NoRefusal {
 			e, now.ExpireAt, k.changed = nil, 0, true
 			if k.DB != keyspace.Aside {
 				m.Stats.Expired.Add(1)

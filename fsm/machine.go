@@ -41,7 +41,9 @@ type Machine struct {
 	skip         map[Poison]bool // steps that are left out: see poison.go
 
 	following *Following // nil: the state stands alone
-	streaming bool       // commands of the stream that it follows run
+	streaming bool       // commands of the stream that it follows run, or of another region
+
+	region regionPart
 
 	foreign *Replay // whose entry is running: it is of another server's append-only file
 
@@ -242,6 +244,7 @@ func (m *Machine) TakeOver(old *Machine) {
 	m.commands, m.rules = old.commands, old.rules
 	m.names, m.Scripting.renamed = old.names, old.Scripting.renamed
 	m.Scripting.countFunctions()
+	m.region.recent.Reset(m.index)
 	if old.Transfer.outgoing != nil {
 		old.Transfer.outgoing.lose() // it hasn't seen what has changed
 	}
@@ -312,6 +315,7 @@ func (m *Machine) expire(db int, slot uint16, key []byte) {
 	m.ks.Delete(db, slot, key)
 	if db == keyspace.Aside { // nobody hears of it
 		m.mix(key)
+		Region{m}.noteAside(key)
 		return
 	}
 	m.modified(db, key)

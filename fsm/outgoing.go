@@ -32,7 +32,8 @@ type Outgoing struct {
 	InParts bool
 	parts   *movedParts // of the key whose value is on its way; nil: of none
 	hot     map[watchedKey]*hotKey
-	sealed  bool // see Seal
+	sealed  bool   // see Seal
+	told    uint64 // the epoch of the last standing that was sent: see region.go
 }
 
 // copyAgain has a key that has changed copied once more, if its slot is on its way to another group. For what counts as a change
@@ -94,6 +95,7 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
 	}
+	dst = o.appendStanding(dst)
 	if o.partsLeft() {
 		dst, keys = o.appendPart(dst)
 		return dst, keys, true, nil
@@ -143,6 +145,7 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
 	}
+	dst = o.appendStanding(dst)
 	if o.parts != nil {
 		if !o.partsLeft() {
 			return dst, 1, true, nil // it has changed meanwhile: others get their turn first

@@ -19,13 +19,17 @@ const (
 	NotSaved                 // stop-writes-on-bgsave-error: the last RDB file couldn't be written
 	FewReplicas              // min-replicas-to-write: too few other replicas answer
 	Follows                  // the state follows another server (following.go); the state itself says so, and no entry
+	Elsewhere                // another region is the home (region.go); likewise
 )
 
 var refusals = [...]struct{ line, reply, script string }{
 	NotSaved:    {"#notsaved", errNotSaved, errScriptNotSaved},
 	FewReplicas: {"#fewreplicas", errNoReplicas, errNoReplicas},
 	Follows:     {reply: errFollows, script: errScriptFollows},
+	Elsewhere:   {reply: errOtherHome, script: errOtherHome},
 }
+
+const errOtherHome = "TRYAGAIN Another region has become the home, nothing was executed"
 
 // Step returns the step that has writes refused in the rest of its entry.
 func (b WriteRefusal) Step() Op {

@@ -189,6 +189,10 @@ func (m restorer) restoreState(own map[string]string, cluster bool) (err error) 
 		return err
 	}
 	delete(own, auxFollowing)
+	if m.region.state, err = ParseRegionState(own[auxRegion]); err != nil {
+		return err
+	}
+	delete(own, auxRegion)
 	if err := m.Transfer.parseMoving(own[auxSealed], own[auxTaking]); err != nil {
 		return err
 	}

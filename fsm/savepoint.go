@@ -22,6 +22,7 @@ type savepoint struct {
 	keys   keyspace.Savepoint
 	held   attempt // what others are to hear
 	feed   feed    // as it was; only lengths count
+	pieces struct{ effects, bytes int }
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // which of the borrowed keys had changed
 }
@@ -69,6 +70,7 @@ func (r rollback) begin() *savepoint {
 	if m.feed != nil {
 		s.feed = *m.feed
 	}
+	s.pieces.effects, s.pieces.bytes = len(m.region.effects.all), len(m.region.effects.text)
 	if b := m.KeyLoans.step; b != nil {
 		s.lent = make([]bool, len(b.order))
 		for i, k := range b.order {
@@ -104,6 +106,7 @@ func (r rollback) undo() {
 	if m.feed != nil {
 		m.feed.back(&s.feed)
 	}
+	m.region.effects.back(s.pieces.effects, s.pieces.bytes)
 	if b := m.KeyLoans.step; b != nil {
 		for i, k := range b.order {
 			k.changed = s.lent[i]

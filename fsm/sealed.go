@@ -236,12 +236,16 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 		return
 	}
 	t.pieces = piece
+	reply.Array(len(tx))
+	if len(tx) > 1 && (Region{tr.m}).brought(&tx[1]) {
+		reply.OK()
+		tx = append(tx[:1:1], tx[2:]...)
+	}
 	refusal, feed, heard, tracker := tr.m.writeRefusal, tr.m.feed, tr.m.heard, tr.m.tracker
 	tr.bringing = true
 	tr.m.writeRefusal, tr.m.feed = NoRefusal, nil // who follows hears of the slots when the group serves them
 	tr.m.tracker = nil                            // and who caches keys when the other group doesn't serve them any more
 	tr.m.heard = heard && tr.m.slotted            // where clients see no slots nothing has happened to the keys
-	reply.Array(len(tx))
 	for i := range tx {
 		if !tx[i].Internal() {
 			slot := hashslot.Of(tx[i].Args[1])

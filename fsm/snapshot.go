@@ -383,6 +383,9 @@ const (
 	// Only while the state follows another server: which, and where in its stream.
 	auxFollowing = "quorate-following"
 
+	// Only if there are regions, or were: see region.go.
+	auxRegion = "quorate-region"
+
 	// Only while slots change their group: see sealed.go.
 	auxSealed = "quorate-sealed"
 	auxTaking = "quorate-taking"
@@ -443,6 +446,9 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	}
 	if m.following != nil {
 		e.Aux(auxFollowing, m.following.format())
+	}
+	if m.region.state != nil {
+		e.Aux(auxRegion, m.region.state.format())
 	}
 	if m.Transfer.sealed != nil && !planted.On(planted.SnapshotWithoutSeals) {
 		e.Aux(auxSealed, m.Transfer.formatSealed())

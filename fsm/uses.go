@@ -67,7 +67,7 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 // commandUses is Uses for a step that is a command. To its keys' values it does no more than most.
 func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use)) (r Reach) {
 	switch o.Cmd.Name {
-	case "FLUSHALL", "FLUSHDB", "SWAPDB", "#FOLLOW", "#STREAM":
+	case "FLUSHALL", "FLUSHDB", "SWAPDB", "#FOLLOW", "#STREAM", "#FROM":
 		return ChangesAll
 	case "KEYS", "SCAN", "DBSIZE", "RANDOMKEY":
 		return SeesAll

@@ -198,6 +198,9 @@ const (
 
 	// FoundsWithAway has a new group count a node that is away among its members if there is no other. Before, it began with two, and needed both.
 	FoundsWithAway Level = 6
+
+	// Regions has a database be in several regions: slots have vectors, and groups take what another region has written.
+	Regions Level = 6
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

@@ -21,7 +21,7 @@ import (
 func (s *server) clientOptions() transport.Options {
 	cfg, adm, n := s.cfg, s.adm, s.node
 	return transport.Options{
-		Router: router{n}, Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n),
+		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n),
 		Table: s.table, Users: s.users, Directory: s.logins, Databases: s.start.DatabaseCount(), Version: cfg.Current().RedisVersion,
 		Limits:   clientLimits(cfg, process.RequestMemory(headroom.Left())),
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),
@@ -37,6 +37,14 @@ func (s *server) clientOptions() transport.Options {
 		Admit:  admit(n, func() { adm.ShareOwn(s.clients) }),
 		Missed: func(host string, port int) error { return adm.Replication().Missed(s.clients, host, port) },
 	}
+}
+
+// router returns how sessions find their groups.
+func (s *server) router() router {
+	if s.node.Router.Cluster() {
+		return router{n: s.node}
+	}
+	return router{s.node, s.regions}
 }
 
 // crossGroups returns what runs commands with keys of several groups in cluster mode, if the operator has them run.
@@ -150,7 +158,7 @@ func replicas(n *node.Node, cfg *config.Config) func(slot int) transport.Group {
 	return func(slot int) transport.Group {
 		if cfg.Current().ReplicaReads != "linearizable" {
 			n.Reads.ReadsReplica(slot)
-			return router{n}.Local(slot)
+			return router{n: n}.Local(slot)
 		}
 		if f := n.Reads.FollowerReplica(slot); f != nil {
 			return f

@@ -3,13 +3,17 @@ package server
 import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/regions"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
 )
 
 // router adapts a node to what sessions need.
-type router struct{ n *node.Node }
+type router struct {
+	n       *node.Node
+	regions *regions.Regions // nil: the groups themselves are wanted
+}
 
 func (r router) Cluster() bool { return r.n.Router.Cluster() }
 
@@ -19,11 +23,23 @@ func (r router) Level() rules.Level { return r.n.Level() }
 
 func (r router) ForTLS() transport.Router { return tlsRouter{r} }
 
-func (r router) Route(slot int) (transport.Group, string) {
+func (r router) Route(slot int) (g transport.Group, redirect string) {
 	if f := r.n.Forwarder.Sessions(); f != nil && r.n.Replacement.Refusal() == "" {
-		return f, ""
+		g = f
+	} else {
+		g, redirect = routed(r.n.Router.Route(slot))
 	}
-	return routed(r.n.Router.Route(slot))
+	return r.inRegions(g), redirect
+}
+
+// inRegions returns what sessions use in the place of a plain server's groups, which may be nil.
+func (r router) inRegions(g transport.Group) transport.Group {
+	if g != nil && r.regions != nil {
+		if several := r.regions.Sessions(); several != nil {
+			return several
+		}
+	}
+	return g
 }
 
 func (r router) Together(slots []uint16) bool { return r.n.Router.Together(slots) }
@@ -37,9 +53,9 @@ func (r router) Local(slot int) transport.Group {
 
 func (r router) Authority(slot int) transport.Group {
 	if f := r.n.Forwarder.Sessions(); f != nil {
-		return f
+		return r.inRegions(f)
 	}
-	return r.Local(slot)
+	return r.inRegions(r.Local(slot))
 }
 
 func (r router) Led() []transport.Group {

@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/regions"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/security/ldap"
 	"github.com/quorate/quorate/server/network"
@@ -70,6 +71,7 @@ type server struct {
 	node      *node.Node
 	removePid func()
 
+	regions *regions.Regions
 	clients *transport.Server
 	admits  *admission
 	returns bool // it was in a cluster when it started: a new one has no users that others could have changed
@@ -196,6 +198,8 @@ func (s *server) buildNode() error {
 func (s *server) buildClients() {
 	cfg, log, adm, n := s.cfg, s.log, s.adm, s.node
 	adm.Busy = busyWith(s.running, cfg)
+	s.regions = regions.New(regions.Options{Server: region{n, cfg, adm.RDB.Notice}, Config: cfg, TLS: s.secure.ToFollowed, Logger: log.Named("regions")})
+	adm.Regions = s.regions
 	s.clients = transport.New(s.clientOptions())
 	clients := s.clients
 	n.ServeStreams(clients.ServeOperator)
@@ -269,6 +273,7 @@ func (s *server) run(ctx context.Context) error {
 		adm.RDB.Served()
 		adm.RDB.ReportFound()
 		adm.Replication().MasterKnown()
+		s.regions.Begin()
 		sayPromise(cfg, votersOf(n), log)
 		process.Milestone(log, "Ready to accept connections", "version", version.Release(), "port", s.start.Port, "mode", mode(s.start), "node", n.ID(), "pid", os.Getpid())
 		close(readyToServe)
@@ -307,6 +312,7 @@ func (s *server) close() error {
 		clients.Quiet(moving, 50*time.Millisecond)
 		cancel()
 	}
+	s.regions.Close() // clients may wait for another region
 	if err := clients.Close(leave); err != nil {
 		log.Warn("clients were cut off", "reason", err)
 	}

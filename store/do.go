@@ -18,6 +18,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 	if u.Borrowed() != nil {
 		return g.Participant.run(u)
 	}
+	awaitPieces(g, u)
 	if g.gate.needed.Load() && u.Held == 0 {
 		phase, waited := g.gate.enter(u, g.stopped)
 		defer g.gate.leave(phase)
@@ -41,7 +42,7 @@ func (g *Group) doWrite(u *fsm.Unit) error {
 			return err
 		}
 	}
-	if u.Waiter != nil && g.Startup.Following() == nil {
+	if u.Waiter != nil && g.Startup.Following() == nil && !g.Region.Now().IsCopy() {
 		if parked, err := g.Blocked.park(u); parked || err != nil {
 			return err
 		}

@@ -44,7 +44,8 @@
 //	other replicas  acked.go: WAIT; replicas.go: min-replicas-to-write; catchup.go: waits until this one is up to date
 //	files           import.go: an RDB file takes the state's place; archive.go: reads a node that is stopped;
 //	                history.go: log and snapshot of one that works, for an archive;
-//	                feed.go: effects for append-only files and replicas of Redis's kind; following.go: another server is followed
+//	                feed.go: effects for append-only files and replicas of Redis's kind; following.go: another server is followed;
+//	                region.go: the database is in several regions
 //
 // Packages below: wal, checksum (of small files), fault (places where tests have a process die).
 package store

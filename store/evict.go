@@ -293,7 +293,7 @@ func (ev *Eviction) OutOfMemory() bool {
 // refused answers a unit that certainly will be refused for want of memory, so
 // that it takes no place in the log, and reports whether it has.
 func (ev *Eviction) refused(u *fsm.Unit) bool {
-	if !ev.Bounded() || len(u.Ops) == 0 || ev.g.Startup.Following() != nil {
+	if !ev.Bounded() || len(u.Ops) == 0 || ev.g.Startup.Following() != nil || ev.g.Region.Now().IsCopy() {
 		return false
 	}
 	return ev.g.usable(func(m *fsm.Machine) bool { return m.OutOfMemory() && m.Refused(u) })

@@ -117,7 +117,7 @@ func (e *expiry) sweepWaited() {
 
 // paused reports whether nothing may be deleted that no client deletes.
 func (g *Group) paused() bool {
-	return g.Startup.Following() != nil || g.opt.Paused != nil && g.opt.Paused()
+	return g.Startup.Following() != nil || g.Region.Now().IsCopy() || g.opt.Paused != nil && g.opt.Paused()
 }
 
 func (e *expiry) overdue() (due bool) {

@@ -138,6 +138,8 @@ type Group struct {
 	gate         gate                          // of clients' commands, in cluster mode
 	applyWaiters applyWaiters
 
+	Region Region
+
 	readTime     atomic.Int64 // largest time at which a read was answered, Unix ms
 	expiry       expiry
 	logBytes     atomic.Int64 // applied since the last snapshot
@@ -395,6 +397,7 @@ func (f groupFSM) Apply(l *raft.Log) any {
 	defer g.applyWaiters.notify()
 	g.Comparison.sumAfter(l.Index, l.Data)
 	g.noteFollowing(g.machine)
+	noteRegion(g, g.machine)
 	g.expiry.note(g.machine)
 	sealed, _ := g.machine.Transfer.Sealed()
 	g.gate.seal(sealed)

@@ -241,6 +241,7 @@ func (ld *Startup) fill(m *fsm.Machine) {
 	ld.g.gate.seal(sealed)
 	ld.g.machine, ld.g.unusable = m, nil
 	ld.g.noteFollowing(m)
+	noteRegion(ld.g, m)
 	ld.g.expiry.note(m)
 	ld.g.Eviction.account(m)
 	ld.g.Participant.applied(m)

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -56,6 +57,7 @@ type Session struct {
 	group   Group         // of the unit
 
 	monitoring bool
+	guest      io.Closer // see guest.go; nil: none
 
 	tx        transaction
 	wrote     written // for WAIT
@@ -389,6 +391,7 @@ func (s *Session) close() {
 	s.account()
 	s.multi.unwatch()
 	s.multi.dropTx()
+	SetGuest(s, nil, false)
 	s.pushes.leaveAll()
 	s.conn.Close()
 	s.pushes.endPushes()

@@ -123,3 +123,20 @@ const (
 	SettingsOverwritten      Bug = "a change of settings rests on values that have changed"
 	UncertainSettingsRefused Bug = "a change of settings with an unknown outcome is answered as not made"
 )
+
+// Regions.
+const (
+	PieceOutOfOrder     Bug = "a region takes a piece without the one before"
+	RepeatedPieceTaken  Bug = "a piece that comes again is taken again"
+	StampFromClock      Bug = "a stamp is what the clock says, and may be below one that was seen"
+	GapIgnored          Bug = "a region that misses a piece gets no copy of the slot"
+	DeletedKeyStays     Bug = "a copy of a slot leaves keys that it doesn't have"
+	LateCopyTaken       Bug = "a copy takes the place of a slot that has changed since it was compared"
+	VectorStaysBehind   Bug = "a slot moves to another group with an old vector"
+	StandingStaysBehind Bug = "a slot moves to a group that doesn't know that the home is elsewhere"
+	LatePieceTaken      Bug = "what is on its way from a region that was given up is taken"
+	CopyWrites          Bug = "a region that isn't the home takes writes"
+	HeirDoesNotWait     Bug = "a new home writes before it has what the others have"
+	RestoredHomeGoesOn  Bug = "a home that has lost writes goes on as it is"
+	JoinerComesFirst    Bug = "a region that joins is the first heir"
+)

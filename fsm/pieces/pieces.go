@@ -1,0 +1,108 @@
+// Package pieces has the forms in which regions tell each other what was written, and the newest of it that a group keeps.
+//
+// A piece is what one log entry has done to one hash slot. A copy is a whole slot. Both have a body: commands with plain values, each as
+//
+//	uvarint database, uvarint words, and their bytes
+//
+// A command without words empties the slot in its database. Bytes have their length, a uvarint, in front; stamps take eight bytes.
+package pieces
+
+import (
+	"encoding/binary"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// Piece takes a slot from one stamp to the next.
+type Piece struct {
+	Slot          uint16
+	Before, Stamp stamp.Stamp
+	Writes        uint64
+	Body          []byte // empty: it was too large to be kept, and who needs it gets a copy
+}
+
+// Copy is a slot as it is in a region.
+type Copy struct {
+	Slot   uint16
+	Vector stamp.Vector
+	Body   []byte // if it was asked for
+}
+
+// Append appends the piece.
+func (p *Piece) Append(dst []byte) []byte {
+	dst = appendStamp(appendStamp(binary.AppendUvarint(dst, uint64(p.Slot)), p.Before), p.Stamp)
+	return wire.AppendBytes(binary.AppendUvarint(dst, p.Writes), p.Body)
+}
+
+func readPiece(r *wire.Reader) Piece {
+	return Piece{Slot: readSlot(r), Before: readStamp(r), Stamp: readStamp(r), Writes: r.Number(), Body: r.Bytes()}
+}
+
+// AppendCommand appends a command to a body.
+func AppendCommand(dst []byte, db int, args ...[]byte) []byte {
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(db)), uint64(len(args)))
+	for _, a := range args {
+		dst = wire.AppendBytes(dst, a)
+	}
+	return dst
+}
+
+// Commands calls visit for the commands of a body as long as it returns true, and reports whether it has come to the end.
+func Commands(body []byte, visit func(db uint64, args [][]byte) bool) bool {
+	for r := (wire.Reader{Rest: body}); len(r.Rest) > 0; {
+		db := r.Number()
+		args := make([][]byte, r.Count())
+		for i := range args {
+			args[i] = r.Bytes()
+		}
+		if r.Bad || !visit(db, args) {
+			return false
+		}
+	}
+	return true
+}
+
+// AppendVector appends a vector.
+func AppendVector(dst []byte, v stamp.Vector) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(v)))
+	for _, s := range v {
+		dst = binary.AppendUvarint(appendStamp(dst, s.Stamp), s.Writes)
+	}
+	return dst
+}
+
+// ReadVector appends what AppendVector has written to dst.
+func ReadVector(r *wire.Reader, dst stamp.Vector) stamp.Vector {
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		dst = append(dst, stamp.Seen{Stamp: readStamp(r), Writes: r.Number()})
+	}
+	if dst.Check() != nil {
+		r.Fail()
+	}
+	return dst
+}
+
+func appendStamp(dst []byte, s stamp.Stamp) []byte {
+	return binary.BigEndian.AppendUint64(dst, uint64(s))
+}
+
+func readStamp(r *wire.Reader) stamp.Stamp {
+	if len(r.Rest) < 8 {
+		r.Fail()
+		return 0
+	}
+	s := stamp.Stamp(binary.BigEndian.Uint64(r.Rest))
+	r.Rest = r.Rest[8:]
+	return s
+}
+
+func readSlot(r *wire.Reader) uint16 {
+	n := r.Number()
+	if n >= hashslot.Count {
+		r.Fail()
+		return 0
+	}
+	return uint16(n)
+}

@@ -1,0 +1,60 @@
+package pieces
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/test/seeds"
+)
+
+var life = stamp.LifeOf(2, 3)
+
+// TestForms: questions and answers are read as they were written, and whatever else comes is refused or harmless.
+func TestForms(t *testing.T) {
+	first := stamp.First(life)
+	q := &Question{Kind: Compare, View: 9, After: 4, Wait: true, Newest: []stamp.Stamp{first, 0}}
+	q.Slots.Add(3)
+	q.Slots.Add(16383)
+	a := &Answer{View: 9, Serves: AllSlots(), More: true, Lends: true, Complete: 5, Codes: []string{"code"},
+		Pieces: []Piece{{Slot: 3, Before: first, Stamp: stamp.Next(1, first, life), Writes: 2, Body: []byte("b")}},
+		Copies: []Copy{{Slot: 4, Vector: stamp.Vector{{Stamp: first, Writes: 1}}, Body: []byte("c")}}}
+	if got, err := ParseQuestion(q.Append(nil)); err != nil || !reflect.DeepEqual(got, q) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if got, err := ParseAnswer(a.Append(nil)); err != nil || !reflect.DeepEqual(got, a) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	r := rand.New(rand.NewPCG(seeds.New(t), 1))
+	for _, text := range [][]byte{q.Append(nil), a.Append(nil)} {
+		for n := range len(text) {
+			_, err1 := ParseQuestion(text[:n])
+			if _, err2 := ParseAnswer(text[:n]); err1 == nil || err2 == nil {
+				t.Errorf("the first %d bytes of %q are taken", n, text)
+			}
+			spoiled := append([]byte(nil), text...)
+			spoiled[n] = byte(r.Uint32())
+			_, _ = ParseQuestion(spoiled)
+			_, _ = ParseAnswer(spoiled)
+		}
+	}
+}
+
+// TestRecentIsBounded: old pieces go, and who asks for them hears that.
+func TestRecentIsBounded(t *testing.T) {
+	var r Recent
+	all, large := AllSlots(), (&Piece{Body: make([]byte, 1<<20)}).Append(nil)
+	for index := range uint64(100) {
+		r.Add(index+1, 0, large)
+	}
+	var lost, kept Answer
+	r.After(&lost, 50, 100, &all, 1<<20)
+	r.After(&kept, 90, 100, &all, 1<<20)
+	if r.bytes > keepBytes || !lost.Lost || kept.Lost || !kept.More || len(kept.Pieces) != 1 || kept.Index != 91 {
+		t.Errorf("%d bytes are kept; lost: %v, %v; more: %v, behind %d", r.bytes, lost.Lost, kept.Lost, kept.More, kept.Index)
+	}
+	if r.Add(101, keepFor+1, nil); len(r.entries) != 1 || !r.Newer(100) || r.Newer(101) {
+		t.Errorf("after their time %d entries are kept", len(r.entries))
+	}
+}

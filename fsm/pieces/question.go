@@ -1,0 +1,141 @@
+package pieces
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/wire"
+)
+
+// Kind is what a question is about.
+type Kind byte
+
+// The kinds. Each is answered for those of Question.Slots that the group serves.
+const (
+	Totals    Kind = iota // the figures of Answer
+	Vectors               // a Copy without a body for each slot
+	Compare               // where pieces begin for who has Question.Newest, and a Copy without a body for each slot that they don't bring
+	Pieces                // those behind Question.After
+	Whole                 // a Copy with its body for the first slots, at least one
+	Libraries             // the code of the functions
+	kinds
+)
+
+// Question is what a region asks a group, its own or another's.
+type Question struct {
+	Kind   Kind
+	View   uint64 // of the roster by which it is asked; a group that goes by another one says only that. 0: any
+	Slots  Slots
+	After  uint64        // an index in the group's log
+	Wait   bool          // for a while, if there is nothing behind that yet
+	Newest []stamp.Stamp // for each of the slots
+}
+
+// Answer is what the group says.
+type Answer struct {
+	View      uint64 // by which it goes; 0: it knows of no regions yet
+	Serves    Slots
+	Since     uint64 // changes whenever Serves does
+	Libraries uint64 // a digest of the functions
+
+	Index      uint64 // behind which the next pieces come
+	More, Lost bool   // there are some already; those that were asked for aren't kept any more
+	Pieces     []Piece
+	Copies     []Copy
+	Codes      []string
+
+	Lends    bool   // keys are lent, and may come back changed
+	Keys     uint64 // that clients see
+	Writes   uint64 // that the slots have had
+	Missing  uint64 // slots that haven't arrived
+	Complete int64  // Unix ms up to which all that the home has acknowledged is here; 0: not known
+}
+
+// ErrForm says that a message isn't what it should be.
+var ErrForm = errors.New("malformed message of another region")
+
+func flags(all ...bool) (b byte) {
+	for i, on := range all {
+		if on {
+			b |= 1 << i
+		}
+	}
+	return b
+}
+
+func appendNumbers(dst []byte, all ...uint64) []byte {
+	for _, n := range all {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// Append appends the question.
+func (q *Question) Append(dst []byte) []byte {
+	dst = appendNumbers(append(dst, byte(q.Kind), flags(q.Wait)), q.View, q.After)
+	dst = appendNumbers(q.Slots.append(dst), uint64(len(q.Newest)))
+	for _, s := range q.Newest {
+		dst = appendStamp(dst, s)
+	}
+	return dst
+}
+
+// ParseQuestion reads what Append has written.
+func ParseQuestion(b []byte) (*Question, error) {
+	r := &wire.Reader{Rest: b}
+	q := &Question{Kind: Kind(r.Byte()), Wait: r.Byte()&1 != 0, View: r.Number(), After: r.Number(), Slots: readSlots(r)}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		q.Newest = append(q.Newest, readStamp(r))
+	}
+	slots := 0
+	for range q.Slots.All() {
+		if q.Kind != Compare {
+			break
+		}
+		slots++
+	}
+	if r.Bad || len(r.Rest) > 0 || q.Kind >= kinds || len(q.Newest) != slots {
+		return nil, ErrForm
+	}
+	return q, nil
+}
+
+// Append appends the answer.
+func (a *Answer) Append(dst []byte) []byte {
+	dst = appendNumbers(append(dst, flags(a.More, a.Lost, a.Lends)), a.View, a.Since, a.Libraries, a.Index, a.Keys, a.Writes, a.Missing, uint64(a.Complete))
+	dst = appendNumbers(a.Serves.append(dst), uint64(len(a.Pieces)))
+	for i := range a.Pieces {
+		dst = a.Pieces[i].Append(dst)
+	}
+	dst = appendNumbers(dst, uint64(len(a.Copies)))
+	for _, c := range a.Copies {
+		dst = wire.AppendBytes(AppendVector(appendNumbers(dst, uint64(c.Slot)), c.Vector), c.Body)
+	}
+	dst = appendNumbers(dst, uint64(len(a.Codes)))
+	for _, code := range a.Codes {
+		dst = wire.AppendBytes(dst, code)
+	}
+	return dst
+}
+
+// ParseAnswer reads what Append has written. The answer refers to b.
+func ParseAnswer(b []byte) (*Answer, error) {
+	r := &wire.Reader{Rest: b}
+	on := r.Byte()
+	a := &Answer{More: on&1 != 0, Lost: on&2 != 0, Lends: on&4 != 0, View: r.Number(), Since: r.Number(), Libraries: r.Number(), Index: r.Number(),
+		Keys: r.Number(), Writes: r.Number(), Missing: r.Number(), Complete: int64(r.Number()), Serves: readSlots(r)}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		a.Pieces = append(a.Pieces, readPiece(r))
+	}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		a.Copies = append(a.Copies, Copy{Slot: readSlot(r), Vector: ReadVector(r, nil), Body: r.Bytes()})
+	}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		a.Codes = append(a.Codes, string(r.Bytes()))
+	}
+	if r.Bad || len(r.Rest) > 0 {
+		return nil, ErrForm
+	}
+	return a, nil
+}

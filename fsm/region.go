@@ -1,0 +1,310 @@
+package fsm
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A database can be in several regions, of which one writes: the home (package regions). Each slot then has a vector, which says what it has of whom. The home's
+// groups make pieces of what entries do (region_pieces.go), say what they have (region_answers.go), and those of other regions take that in (region_arrivals.go).
+//
+// A vector lies aside of the databases in its slot. So it changes in the entry that changes the data, is in snapshots, and moves with the slot to another
+// group. A table in the machine would be smaller, and would need a form of its own for each of these.
+//
+// Keys have no stamps. While one region writes a slot at a time, its states are a chain: of two regions one has all that the other has, and to merge is to take
+// the newer slot (test/regions checks that). Keys that all regions write will need stamps; those without have the slot's.
+//
+//	#region <standing>              the group goes by this from now on, if it is newer
+//	#roster <epoch> <standing>      likewise, if the group is at that epoch; first in a transaction, whose
+//	#text <base64>                  lines have the roster, which only the first group keeps
+
+// Standing is what a group has to know of the regions.
+type Standing struct {
+	Epoch  uint64      // counts the changes of the roster in this region
+	Since  uint64      // the epoch at which the region has begun: vectors from before don't count
+	View   uint64      // the same in all regions that agree on who is there, and who is the home
+	Life   stamp.Life  // this region's; 0: there are no regions
+	Base   stamp.Stamp // of slots without a vector; 0: they haven't arrived
+	Writes bool        // it is the home
+}
+
+func (s *Standing) words() []string {
+	return strings.Fields(fmt.Sprintf("%d %d %x %d %x %t", s.Epoch, s.Since, s.View, s.Life, s.Base, s.Writes))
+}
+
+// parseStanding reads words, with spaces between.
+func parseStanding(text string) (s Standing, ok bool) {
+	_, err := fmt.Sscanf(text, "%d %d %x %d %x %t", &s.Epoch, &s.Since, &s.View, &s.Life, &s.Base, &s.Writes)
+	return s, err == nil && (s.Life == 0 || s.Life.Valid())
+}
+
+// RegionState is a group's standing, and in the first group the roster that it follows from. It never changes: the machine replaces it.
+type RegionState struct {
+	Standing
+	Roster string
+}
+
+// Has reports whether the database has regions. s may be nil.
+func (s *RegionState) Has() bool { return s != nil && s.Life != 0 }
+
+// IsCopy reports whether another region decides what the group has: nothing is written, expired or evicted here. s may be nil.
+func (s *RegionState) IsCopy() bool { return s.Has() && !s.Writes }
+
+// At returns the epoch, 0 for nil.
+func (s *RegionState) At() uint64 {
+	if s == nil {
+		return 0
+	}
+	return s.Epoch
+}
+
+func (s *RegionState) format() string { return strings.Join(s.words(), " ") + "\n" + s.Roster }
+
+// ParseRegionState reads what a snapshot has, or ReadRoster replies; "" is nil.
+func ParseRegionState(text string) (*RegionState, error) {
+	if text == "" {
+		return nil, nil
+	}
+	head, roster, _ := strings.Cut(text, "\n")
+	s, ok := parseStanding(head)
+	if !ok {
+		return nil, fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxRegion, text)
+	}
+	return &RegionState{s, roster}, nil
+}
+
+// regionPart is what a machine has for regions. Only state is replicated.
+type regionPart struct {
+	state   *RegionState // nil: there never were any
+	effects slotEffects  // of the running entry
+	recent  pieces.Recent
+	quiet   feed // brings the effects while nobody else wants them
+
+	complete atomic.Int64                  // see pieces.Answer
+	totals   atomic.Pointer[pieces.Answer] // as they were at its Index
+}
+
+// Region is a machine as far as regions concern it.
+type Region struct{ m *Machine }
+
+// RegionOf returns that view of a machine.
+func RegionOf(m *Machine) Region { return Region{m} }
+
+// State returns what the group knows of regions, nil if there never were any.
+func (r Region) State() *RegionState { return r.m.region.state }
+
+// regionCommands are the lines of entries about regions, and the reads by which a group is asked.
+var regionCommands = []*Command{
+	{Write: stand, Level: rules.Regions, Spec: command.Spec{Name: "#REGION", Arity: 7}},
+	regionLine("#ROSTER", 8), regionLine("#TEXT", 2),
+	regionLine("#FROM", 2), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
+	askCommand,
+	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
+}
+
+// regionLine is a line of a transaction that Region.run reads. Elsewhere it does nothing.
+func regionLine(name string, arity int) *Command {
+	return &Command{Write: func(c *WriteCall) { c.OK() }, Level: rules.Regions, Spec: command.Spec{Name: name, Arity: arity}}
+}
+
+// Stand returns the step that has a group go by a standing, unless it has a newer one.
+func Stand(s Standing) Op { return internalOp(append([]string{"#region"}, s.words()...)...) }
+
+// SetRoster returns the step that gives the first group a roster, if it is still at an epoch. Its reply is 1 if it was.
+func SetRoster(at uint64, next *RegionState) Op {
+	tx := []Op{internalOp(append([]string{"#roster", strconv.FormatUint(at, 10)}, next.words()...)...)}
+	for text := base64.StdEncoding.EncodeToString([]byte(next.Roster)); text != ""; {
+		n := min(len(text), asBytes)
+		tx, text = append(tx, internalOp("#text", text[:n])), text[n:]
+	}
+	return Op{Tx: tx, Slot: -1}
+}
+
+// ReadRoster returns the step that replies the first group's state, for ParseRegionState.
+func ReadRoster() Op {
+	return Op{Cmd: commandOf["#READROSTER"], Args: [][]byte{[]byte("#readroster")}, Slot: -1}
+}
+
+func readRoster(c *ReadCall) {
+	text := ""
+	if s := c.m.region.state; s != nil {
+		text = s.format()
+	}
+	c.BulkString(text)
+}
+
+func joinWords(args [][]byte) string {
+	words := make([]string, len(args))
+	for i, a := range args {
+		words[i] = string(a)
+	}
+	return strings.Join(words, " ")
+}
+
+// stand implements #region.
+func stand(c *WriteCall) {
+	Region{c.m}.hear(joinWords(c.Args[1:]))
+	c.OK()
+}
+
+// hear takes a standing if it is newer. The first group always has the newest.
+func (r Region) hear(words string) {
+	if s, ok := parseStanding(words); ok && s.Epoch > r.State().At() {
+		r.become(&RegionState{Standing: s})
+	}
+}
+
+// run runs a transaction that is about regions, and reports whether it is one.
+func (r Region) run(tx []Op, reply *resp.Writer, seed *Rand) bool {
+	if len(tx) == 0 || !tx[0].Internal() || !tx[0].Cmd.ArityOK(len(tx[0].Args)) {
+		return false
+	}
+	switch tx[0].Cmd.Name {
+	case "#ROSTER":
+		reply.Bool(r.setRoster(tx))
+	case "#FROM":
+		r.arrive(tx, reply, seed)
+	default:
+		return false
+	}
+	return true
+}
+
+func (r Region) setRoster(tx []Op) bool {
+	var text []byte
+	for _, line := range tx[1:] {
+		if len(line.Args) == 2 {
+			text = append(text, line.Args[1]...)
+		}
+	}
+	roster, err := base64.StdEncoding.DecodeString(string(text))
+	s, ok := parseStanding(joinWords(tx[0].Args[2:]))
+	at := r.State().At()
+	if err != nil || !ok || string(tx[0].Args[1]) != strconv.FormatUint(at, 10) || s.Epoch <= at || r.m.following != nil {
+		return false
+	}
+	r.become(&RegionState{s, string(roster)})
+	return true
+}
+
+// become has the rest of the entry run by another standing.
+func (r Region) become(next *RegionState) {
+	m, before := r.m, r.State()
+	r.makePieces()
+	m.region.state = next
+	if !before.Has() || !next.Has() || before.Since != next.Since {
+		m.region.recent.Reset(m.index)
+		m.region.complete.Store(0)
+	}
+	if before.Has() && !next.Has() {
+		for slot := range uint16(hashslot.Count) {
+			r.dropAside(slot, vectorName(nil, slot))
+		}
+	}
+	if m.writeRefusal == NoRefusal || m.writeRefusal == Elsewhere {
+		m.writeRefusal = m.standing()
+	}
+	r.listen()
+}
+
+// regionOwner is for whom things about regions lie aside. The owners of others are digests of users' names.
+const regionOwner = 0x726567696f6e73
+
+func asideName(dst []byte, slot uint16, name string) []byte {
+	dst = append(append(append(dst, '{'), hashslot.Tag(slot)...), '}')
+	return append(binary.BigEndian.AppendUint64(dst, regionOwner), name...)
+}
+
+// ownAside returns the name that asideName was given; false: the key isn't of it.
+func ownAside(slot uint16, key []byte) (name string, own bool) {
+	var buf [32]byte
+	return strings.CutPrefix(string(key), string(asideName(buf[:0], slot, "")))
+}
+
+func vectorName(dst []byte, slot uint16) []byte { return asideName(dst, slot, "v") }
+
+// Vector appends that of a slot to dst. The database has regions.
+func (r Region) Vector(dst stamp.Vector, slot uint16) stamp.Vector {
+	var name, number [32]byte
+	s := r.State()
+	if e := r.m.ks.DB(keyspace.Aside).Find(slot, vectorName(name[:0], slot)); e != nil {
+		if text := (wire.Reader{Rest: e.Str(number[:0])}); text.Number() == s.Since {
+			return pieces.ReadVector(&text, dst)
+		}
+	}
+	if s.Base != 0 {
+		dst = append(dst, stamp.Seen{Stamp: s.Base})
+	}
+	return dst
+}
+
+func (r Region) setVector(slot uint16, v stamp.Vector) {
+	var name [32]byte
+	var text [96]byte
+	r.putAside(slot, vectorName(name[:0], slot), pieces.AppendVector(binary.AppendUvarint(text[:0], r.State().Since), v))
+}
+
+func (r Region) putAside(slot uint16, name, value []byte) {
+	m := r.m
+	if e := m.ks.DB(keyspace.Aside).Find(slot, name); e != nil {
+		m.ks.Overwrite(keyspace.Aside, slot, e, value)
+	} else {
+		m.ks.AddString(keyspace.Aside, slot, name, value)
+	}
+	m.ks.Settle()
+	m.mix(value)
+	if !planted.On(planted.VectorStaysBehind) {
+		m.Transfer.copyAgain(keyspace.Aside, name)
+	}
+}
+
+func (r Region) dropAside(slot uint16, name []byte) bool {
+	if !r.m.ks.Delete(keyspace.Aside, slot, name) {
+		return false
+	}
+	r.m.ks.Settle()
+	r.m.Transfer.copyAgain(keyspace.Aside, name)
+	return true
+}
+
+// A standing travels with slots that move, as the name of a key that is gone. Else the group that gets them might not have heard yet that its region
+// isn't the home any more, and write them behind the back of the one that has taken over.
+const travelling = "standing "
+
+// appendStanding appends the group's standing to keys on their way, if the other group hasn't got it yet.
+func (o *Outgoing) appendStanding(dst []byte) []byte {
+	s := o.m.region.state
+	if s.At() == o.told || planted.On(planted.StandingStaysBehind) {
+		return dst
+	}
+	o.told = s.Epoch
+	name := asideName(nil, 0, travelling+strings.Join(s.words(), " "))
+	return appendPiece(appendKind(dst, goneKey, keyspace.Aside), name)
+}
+
+// brought takes the standing that comes with keys of another group, and reports whether a step is that.
+func (r Region) brought(op *Op) bool {
+	if op.DB != keyspace.Aside || len(op.Args) != 2 {
+		return false
+	}
+	name, own := ownAside(0, op.Args[1])
+	words, is := strings.CutPrefix(name, travelling)
+	if own && is {
+		r.hear(words)
+	}
+	return own && is
+}

@@ -1,0 +1,194 @@
+package fsm
+
+import (
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// What a group is asked about regions is a read with a key, which only says the slot. So it finds the leader of whichever group has that slot, from any node,
+// as the reads of clients do, and sees all that was acknowledged.
+
+var askCommand = &Command{Read: answerRegion, Level: rules.Regions,
+	Spec: command.Spec{Name: "#ASK", Arity: 3, Flags: command.ReadOnly, Keys: command.FirstArg(command.KeyRO)}}
+
+// answerBytes is the size behind which nothing more is put into an answer.
+const answerBytes = 2 << 20
+
+// Ask returns the step that has the group of a slot answer a question, which pieces.Question.Append has written. Its reply is a string for pieces.ParseAnswer.
+func Ask(slot uint16, question []byte) Op { return AskOfKey(0, asideName(nil, slot, ""), question) }
+
+// AskOfKey is Ask for the slot of a key. If that is lent, the answer comes when it is back.
+func AskOfKey(db int, key, question []byte) Op {
+	return Op{Cmd: askCommand, Args: [][]byte{[]byte("#ask"), key, question}, DB: db, Slot: -1, NoTouch: true}
+}
+
+// AwaitsPieces returns the question of a unit that wants to wait for pieces, else nil.
+func AwaitsPieces(u *Unit) *pieces.Question {
+	if len(u.Ops) != 1 || u.Ops[0].Cmd != askCommand {
+		return nil
+	}
+	if q, err := pieces.ParseQuestion(u.Ops[0].Args[2]); err == nil && q.Wait {
+		return q
+	}
+	return nil
+}
+
+// HasNews reports whether the group has something to say to who waits with a question.
+func (r Region) HasNews(q *pieces.Question) bool {
+	served, _ := r.Serves()
+	return !r.State().Has() || r.State().View != q.View || r.m.region.recent.Newer(q.After) || q.Slots.And(&served) != q.Slots
+}
+
+// Serves returns the group's slots, and a number that changes with them.
+func (r Region) Serves() (slots pieces.Slots, since uint64) {
+	if r.m.owned == nil {
+		return pieces.AllSlots(), 0
+	}
+	since = r.m.epoch
+	for _, word := range r.m.owned {
+		since = (since ^ word) * 0x9e3779b97f4a7c15
+		since ^= since >> 29
+	}
+	return pieces.Slots(*r.m.owned), since
+}
+
+// Functions returns a digest of the function libraries, whatever their order is.
+func (r Region) Functions() (digest uint64) {
+	for _, lib := range r.m.libraries.list {
+		digest += xxhash.Sum64String(lib.Code)
+	}
+	return digest
+}
+
+// Complete notes that the group has all that the home had acknowledged at a time, in Unix ms. Safe beside reads.
+func (r Region) Complete(at int64) { r.m.region.complete.Store(at) }
+
+// answerRegion implements #ask key question.
+func answerRegion(c *ReadCall) {
+	q, err := pieces.ParseQuestion(c.Args[2])
+	if err != nil {
+		c.Error("ERR " + err.Error())
+		return
+	}
+	c.Bulk(Region{c.m}.answer(q).Append(nil))
+}
+
+func (r Region) answer(q *pieces.Question) *pieces.Answer {
+	m := r.m
+	a := &pieces.Answer{Libraries: r.Functions(), Index: m.index, Lends: m.KeyLoans.Open() > 0}
+	a.Serves, a.Since = r.Serves()
+	for db := range m.ks.Databases() {
+		a.Keys += uint64(m.ks.DB(db).Len())
+	}
+	if !r.State().Has() {
+		return a
+	}
+	if a.View = r.State().View; q.View != 0 && q.View != a.View {
+		return a
+	}
+	slots := q.Slots.And(&a.Serves)
+	switch q.Kind {
+	case pieces.Totals:
+		r.totals(a)
+	case pieces.Vectors:
+		for slot := range slots.All() {
+			a.Copies = append(a.Copies, pieces.Copy{Slot: slot, Vector: r.Vector(nil, slot)})
+		}
+	case pieces.Compare:
+		r.compare(a, q)
+	case pieces.Pieces:
+		m.region.recent.After(a, q.After, m.index, &slots, answerBytes)
+	case pieces.Whole:
+		r.whole(a, &slots)
+	case pieces.Libraries:
+		a.Codes = m.libraries.codes()
+	}
+	return a
+}
+
+// totals counts what all slots of the group have, once for each entry at the most.
+func (r Region) totals(a *pieces.Answer) {
+	known := r.m.region.totals.Load()
+	if known == nil || known.Index != r.m.index {
+		known = &pieces.Answer{Index: r.m.index}
+		var room [4]stamp.Seen
+		for slot := range a.Serves.All() {
+			v := r.Vector(room[:0], slot)
+			if known.Writes += v.Writes(); len(v) == 0 {
+				known.Missing++
+			}
+		}
+		r.m.region.totals.Store(known)
+	}
+	a.Writes, a.Missing, a.Complete = known.Writes, known.Missing, r.m.region.complete.Load()
+}
+
+func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
+	behind, i := map[uint16]stamp.Stamp{}, 0
+	var room [4]stamp.Seen
+	for slot := range q.Slots.All() {
+		if a.Serves.Has(slot) && r.Vector(room[:0], slot).Newest() != q.Newest[i] {
+			behind[slot] = q.Newest[i]
+		}
+		i++
+	}
+	a.Index = r.m.region.recent.Follow(behind, r.m.index)
+	for slot := range q.Slots.All() {
+		if reached, is := behind[slot]; is {
+			if v := r.Vector(nil, slot); v.Newest() != reached {
+				a.Copies = append(a.Copies, pieces.Copy{Slot: slot, Vector: v})
+			}
+		}
+	}
+}
+
+// whole copies slots. Writers of the group wait meanwhile, which they notice only of a slot with many megabytes.
+func (r Region) whole(a *pieces.Answer, slots *pieces.Slots) {
+	bytes := 0
+	for slot := range slots.All() {
+		if bytes >= answerBytes/2 {
+			return
+		}
+		c := pieces.Copy{Slot: slot, Vector: r.Vector(nil, slot)}
+		r.eachKey(slot, func(db int, key []byte) {
+			h := r.m.hold(db, key)
+			if k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]; k != nil {
+				h.ExpireAt = k.expireAt
+			}
+			c.Body = pieces.AppendCommand(c.Body, db, h.op().Args...)
+		})
+		a.Copies, bytes = append(a.Copies, c), bytes+len(c.Body)+hashslot.Count/64
+	}
+}
+
+// eachKey calls visit for the keys of a slot in all databases, and for what lies aside for clients.
+func (r Region) eachKey(slot uint16, visit func(db int, key []byte)) {
+	for i := range r.m.ks.Databases() + 1 {
+		db := i
+		if i == r.m.ks.Databases() {
+			db = keyspace.Aside
+		}
+		if r.m.ks.DB(db).Len() == 0 {
+			continue
+		}
+		for d, at := r.m.ks.DB(db).Slot(slot), 0; at < d.Len(); at++ {
+			key := []byte(d.At(at).Key())
+			if db == keyspace.Aside {
+				if _, own := ownAside(slot, key); own {
+					continue
+				}
+			}
+			visit(db, key)
+		}
+	}
+}
+
+func hexWord(n uint64) string { return strconv.FormatUint(n, 16) }

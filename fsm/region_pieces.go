@@ -1,0 +1,223 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// Pieces are made of the effects that replicas of Redis's kind get (feed.go): at the other region they run on the very state on which they ran here. But that
+// region may have each slot in another group, at another moment. So an effect may look at one slot only, and those with keys in several are taken apart.
+
+// largestPiece is the size above which a piece has no body, and so a value isn't even dumped.
+const largestPiece = 8 << 20
+
+// slotEffects are the effects of the running entry.
+type slotEffects struct {
+	all       []slotEffect
+	text      []byte
+	functions bool // they have changed, which is no slot's matter
+}
+
+// slotEffect is a command for one slot, in slotEffects.text. Without any text it says that something has happened that no command tells.
+type slotEffect struct {
+	slot     uint16
+	from, to int
+}
+
+// listen has the effects of the entry come here, if there are regions.
+func (r Region) listen() {
+	m := r.m
+	has := r.State().Has()
+	if has && m.feed == nil {
+		m.feed = &m.region.quiet
+		m.feed.mute = true
+	}
+	switch {
+	case m.feed == nil:
+	case !has && m.feed.mute:
+		m.feed = nil
+	case !has:
+		m.feed.tap = nil
+	case m.feed.tap == nil:
+		m.feed.tap = r.effect
+	}
+}
+
+// stamps reports whether a change of a key is one of this group's own.
+func (r Region) stamps(db int, slot uint16, key []byte) bool {
+	m := r.m
+	held := m.serves(int(slot)) || m.Transfer.sealed != nil && m.Transfer.sealed.Has(slot)
+	return held && r.State().Has() && !m.streaming && !m.KeyLoans.step.has(db, key)
+}
+
+// note notes a command with a key of its slot.
+func (r Region) note(db int, key []byte, args ...[]byte) {
+	if slot := hashslot.Of(key); r.stamps(db, slot, key) {
+		r.m.region.effects.add(slot, db, args)
+	}
+}
+
+func (e *slotEffects) add(slot uint16, db int, args [][]byte) {
+	size := 0
+	for _, a := range args {
+		size += len(a)
+	}
+	from := len(e.text)
+	if size <= largestPiece {
+		e.text = pieces.AppendCommand(e.text, db, args...)
+	}
+	e.all = append(e.all, slotEffect{slot, from, len(e.text)})
+}
+
+// noteWhole notes a key as it is now.
+func (r Region) noteWhole(db int, key []byte) {
+	slot := hashslot.Of(key)
+	if !r.stamps(db, slot, key) {
+		return
+	}
+	if e := r.m.ks.DB(db).Find(slot, key); e != nil && e.MemUsage() > largestPiece {
+		r.m.region.effects.all = append(r.m.region.effects.all, slotEffect{slot: slot})
+		return
+	}
+	h := r.m.hold(db, key)
+	r.m.region.effects.add(slot, db, h.op().Args)
+}
+
+// noteFlush notes that a database is about to be emptied.
+func (r Region) noteFlush(db int) {
+	if !r.State().Has() {
+		return
+	}
+	for slot := range uint16(hashslot.Count) {
+		if r.m.ks.DB(db).Slot(slot).Len() > 0 && r.stamps(db, slot, nil) {
+			r.m.region.effects.add(slot, db, nil)
+		}
+	}
+}
+
+var wordDel = []byte("DEL")
+
+// effect hears what a command has done, when it has.
+func (r Region) effect(db int, args [][]byte) {
+	cmd := findWrite(args)
+	if cmd == nil || r.m.streaming { // PUBLISH
+		return
+	}
+	var buf [16]int
+	keys, _ := cmd.AppendKeys(buf[:0], args)
+	if len(keys) == 0 {
+		r.keyless(cmd)
+		return
+	}
+	op, first := Op{Cmd: cmd, Args: args, DB: db}, args[keys[0]]
+	if len(keys) == 1 || !op.looksUp() && !slices.ContainsFunc(keys[1:], func(i int) bool { return hashslot.Of(args[i]) != hashslot.Of(first) }) {
+		r.note(db, first, args...)
+		return
+	}
+	switch cmd.Name {
+	case "DEL", "UNLINK":
+		for _, key := range args[1:] {
+			r.note(db, key, wordDel, key)
+		}
+	case "MSET", "MSETNX":
+		for i := 1; i+1 < len(args); i += 2 {
+			r.note(db, args[i], wordSet, args[i], args[i+1])
+		}
+	case "SMOVE":
+		r.note(db, args[1], []byte("SREM"), args[1], args[3])
+		r.note(db, args[2], []byte("SADD"), args[2], args[3])
+	case "LMOVE":
+		r.noteMove(db, args[1], args[2], isWord(args[3], "LEFT"), isWord(args[4], "LEFT"))
+	case "RPOPLPUSH":
+		r.noteMove(db, args[1], args[2], false, true)
+	default:
+		op.commandUses(seesValue, func(db int, key []byte, use Use) {
+			if use.Writes {
+				r.noteWhole(db, key)
+			}
+		})
+	}
+}
+
+// noteMove notes that an element has gone from one list to another: queues that do so can be long.
+func (r Region) noteMove(db int, source, destination []byte, fromLeft, toLeft bool) {
+	pop, push := "RPOP", "RPUSH"
+	to := r.m.ks.DB(db).Find(hashslot.Of(destination), destination).List()
+	at := to.Len() - 1
+	if fromLeft {
+		pop = "LPOP"
+	}
+	if toLeft {
+		push, at = "LPUSH", 0
+	}
+	var scratch listpack.Scratch
+	element, _ := to.Index(at, &scratch)
+	r.note(db, source, []byte(pop), source)
+	r.note(db, destination, []byte(push), destination, element)
+}
+
+func (r Region) keyless(cmd *Command) {
+	e := &r.m.region.effects
+	switch {
+	case cmd.Name == "FLUSHALL", cmd.Name == "FLUSHDB": // see noteFlush
+	case cmd.Group == "scripting":
+		e.functions = true
+	default: // SWAPDB
+		for slot := range uint16(hashslot.Count) {
+			if r.stamps(0, slot, nil) {
+				e.all = append(e.all, slotEffect{slot: slot})
+			}
+		}
+	}
+}
+
+// noteAside notes a change of what lies aside for clients: it travels like a key.
+func (r Region) noteAside(key []byte) {
+	if r.State().Has() {
+		r.noteWhole(keyspace.Aside, key)
+	}
+}
+
+// back forgets the effects behind the first so many.
+func (e *slotEffects) back(n, bytes int) { e.all, e.text = e.all[:n], e.text[:bytes] }
+
+// makePieces gives each slot that the entry has changed a stamp.
+func (r Region) makePieces() {
+	m := r.m
+	e := &m.region.effects
+	if len(e.all) == 0 && !e.functions {
+		return
+	}
+	slices.SortStableFunc(e.all, func(a, b slotEffect) int { return cmp.Compare(a.slot, b.slot) })
+	var body []byte
+	var room [4]stamp.Seen
+	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
+	for rest := e.all; len(rest) > 0; {
+		p, whole := pieces.Piece{Slot: rest[0].slot}, true
+		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
+			one := e.text[rest[0].from:rest[0].to]
+			if whole = whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
+				body = append(body, one...)
+			}
+			p.Writes++
+		}
+		if whole {
+			p.Body = body
+		}
+		v := r.Vector(room[:0], p.Slot)
+		p.Before = v.Newest()
+		p.Stamp = stamp.Next(m.now, p.Before, r.State().Life)
+		r.setVector(p.Slot, v.With(p.Stamp, p.Writes))
+		made = p.Append(made)
+	}
+	m.region.recent.Add(m.index, m.now, made)
+	if *e = (slotEffects{all: e.all[:0], text: e.text[:0]}); cap(e.text) > keepFeed || cap(e.all) > hashslot.Count {
+		*e = slotEffects{}
+	}
+}

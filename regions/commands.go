@@ -1,0 +1,134 @@
+package regions
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport"
+)
+
+// Command returns REGIONS. of returns the server's part for regions, which is made later than the table of commands.
+func Command(of func() *Regions) *transport.Command {
+	const order = command.Admin | command.NoScript | command.NoMulti | command.Stale
+	const between = order | command.NoAuth | command.Loading | command.AllowBusy | command.SkipSlowlog | command.SkipMonitor
+	type run func(*Regions, *transport.Session, [][]byte)
+	entry := func(name string, arity int, flags command.Flags, syntax, summary string, do run) *transport.Command {
+		return &transport.Command{Spec: command.Spec{Name: name, Arity: arity, Flags: flags, Group: "server", Since: "8.4.0", Complexity: "O(N), N: regions", Syntax: syntax, Summary: summary},
+			Run: func(s *transport.Session, args [][]byte) {
+				if problem := unavailable(s); problem != "" {
+					s.Error(problem)
+					return
+				}
+				do(of(), s, args)
+			}}
+	}
+	c := entry("REGIONS", -1, order, "", "Shows the regions of the database: which one is the home, what each lacks, and what is only here.", (*Regions).show)
+	c.Sub = []*transport.Command{
+		entry("CREATE", 3, order, "name", "Makes the database the first region, and the home.", ordering(func(r *Regions, _ *transport.Session, words []string) error {
+			return r.create(words[0])
+		})),
+		entry("JOIN", 4, order, "name address", "Makes an empty database, or a region that was given up, a copy of the one at HOST:PORT.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+			return r.join(s.Context(), words[0], words[1])
+		})),
+		entry("HOME", 4, order, "pattern name", "Makes a region the home of all keys, whose pattern is *, without a loss. All regions have to answer.", ordering((*Regions).home)),
+		entry("PROMOTE", 2, order, "", "Makes this region the home, gives up those that don't answer, and says what may be lost with them.", (*Regions).takeOver),
+		entry("REMOVE", 3, order, "name", "Gives up a copy.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+			return r.remove(s.Context(), words[0])
+		})),
+		entry("LEAVE", 2, order, "", "Makes the last region, or one that was given up, a database without regions.", ordering(func(r *Regions, _ *transport.Session, _ []string) error {
+			return r.leave()
+		})),
+		entry("LINK", 4, between, "version proof", "For other regions: proves that they know the secret.", (*Regions).serveLink),
+		entry("CALL", 4, between, "kind request", "For other regions that have proved that.", (*Regions).serveCall),
+		{Run: help, Spec: command.Spec{Name: "HELP", Arity: 2, Flags: command.Loading | command.Stale, Group: "server", Since: "8.4.0", Complexity: "O(1)", Summary: "Lists the subcommands."}},
+	}
+	return c
+}
+
+// unavailable returns why a server can have no regions.
+func unavailable(s *transport.Session) string {
+	switch level := s.Router().Level(); {
+	case s.Router().Cluster():
+		return "ERR regions are for servers in plain mode, with any number of shards"
+	case !level.Has(rules.Regions):
+		return "ERR " + (&rules.NeededError{What: "REGIONS", Level: rules.Regions, Now: level}).Error()
+	}
+	return ""
+}
+
+// ordering returns the handler of a subcommand that replies OK.
+func ordering(do func(r *Regions, s *transport.Session, words []string) error) func(*Regions, *transport.Session, [][]byte) {
+	return func(r *Regions, s *transport.Session, args [][]byte) {
+		var words []string
+		for _, a := range args[2:] {
+			words = append(words, string(a))
+		}
+		if err := do(r, s, words); err != nil {
+			fail(s, err)
+			return
+		}
+		s.OK()
+	}
+}
+
+func fail(s *transport.Session, err error) {
+	for _, ofGroup := range []error{store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrLoading, store.ErrClosed, store.ErrOverloaded} {
+		if errors.Is(err, ofGroup) {
+			s.Error(transport.ErrorReply(err))
+			return
+		}
+	}
+	s.Error("ERR " + strings.ReplaceAll(err.Error(), "\n", "; "))
+}
+
+// show implements REGIONS. Reply: null without regions.
+func (r *Regions) show(s *transport.Session, _ [][]byte) {
+	now, err := r.ledger.fresh()
+	if err == nil && !now.has() {
+		s.Null()
+		return
+	}
+	var st status
+	if err == nil {
+		st, err = r.status(s.Context(), now)
+	}
+	if err != nil {
+		fail(s, err)
+		return
+	}
+	st.write(s.Writer)
+}
+
+// home implements REGIONS HOME pattern name.
+func (r *Regions) home(s *transport.Session, words []string) error {
+	if words[0] != "*" || words[1] == "ALL" {
+		return errors.New("all keys have one home, REGIONS HOME * name: there are neither homes by pattern nor keys that all regions write")
+	}
+	return r.moveHome(s.Context(), words[1])
+}
+
+// takeOver implements REGIONS PROMOTE.
+func (r *Regions) takeOver(s *transport.Session, _ [][]byte) {
+	report, err := r.promote(s.Context())
+	if err != nil {
+		fail(s, err)
+		return
+	}
+	r.opt.Logger.Warn("this region was promoted", "report", report)
+	s.Verbatim("txt", report)
+}
+
+func help(s *transport.Session, _ [][]byte) {
+	s.Help("REGIONS", []string{
+		"(no subcommand)", "    Show the regions, what each lacks, and what is only here.",
+		"CREATE <name>", "    Make this database the first region.",
+		"JOIN <name> <host:port>", "    Make this empty database a copy of the one there.",
+		"HOME * <name>", "    Make a region the home, without a loss.",
+		"PROMOTE", "    Make this region the home, and give up those that don't answer.",
+		"REMOVE <name>", "    Give up a copy.",
+		"LEAVE", "    Go on without regions.",
+	})
+}

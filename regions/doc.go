@@ -1,0 +1,23 @@
+// Package regions has a database be in several regions: servers in plain mode, far apart, each with as many nodes and shards as it likes. One is the home,
+// and writes. The others are copies, whose clients read there and write through the home; each can take over.
+//
+// # Invariants
+//
+//   - One region writes a slot at a time. A new home begins when all others go by its roster, and it has all that they have (heir.go). So of two regions that
+//     take part one has all that the other has of a slot.
+//   - What comes from another region goes through the log with the vector of its slot, if the group still goes by the roster under which it was fetched
+//     (fsm/region_arrivals.go). Nothing else has to be remembered: who leads next compares vectors.
+//   - Nobody keeps anything for a region that is away.
+//   - A region that was given up is never listened to again (package roster).
+//
+// # Where things are
+//
+//	this region     regions.go: the parts, and the loop that runs them; ledger.go: its roster, and changes of that; ask.go: questions to all groups of a region
+//	links           link.go: connections with another region, and the proof of the secret; serve.go: their other end; greet.go: what regions know of each other
+//	data            fetch.go: a group's leader gets what the others have; heir.go: a new home begins, and one that was given up counts what it has
+//	clients         sessions.go: where their commands run; through.go: at the home, for a copy; through_serve.go: the home's part of that;
+//	                marks.go: how a copy knows that it has a write
+//	people          commands.go: REGIONS; orders.go: what it changes; status.go: what it shows
+//
+// To have the groups' Raft reach over all regions was turned down: each write would wait for a far majority, and a region that is cut off would stop.
+package regions

@@ -1,0 +1,339 @@
+package regions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
+)
+
+// The leader of each group of a copy fetches for its slots. It compares vectors with each of the home's groups that has some of them, and then asks that one
+// for piece after piece. Slots that pieces don't bring, because they are no longer kept, come whole in between. Whatever goes wrong or changes, on either side,
+// it begins with comparing again.
+//
+// While there is no home that answers, it does the same with the other copies: they may have got more.
+
+// fetchTasks adds what this node does for the groups that it leads.
+func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
+	if s == nil {
+		return
+	}
+	type task struct {
+		g                  *store.Group
+		term, epoch, since uint64
+		fetches            bool
+	}
+	for _, g := range r.opt.Server.Replicas() {
+		switch t, at := (task{g: g, term: g.Serving(), epoch: s.epoch()}), g.Region.Now().At(); {
+		case t.term == 0:
+		case at < t.epoch:
+			wanted[t] = func(ctx context.Context) {
+				for b := (backoff{}); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.wait(ctx, lookSoon, time.Second); {
+				}
+			}
+		case at == t.epoch && s.has() && !s.Out && !s.Writes():
+			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
+			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
+			if t.fetches = true; f.slots != (pieces.Slots{}) {
+				wanted[t] = f.run
+			}
+		}
+	}
+}
+
+// fetcher fetches for a group, as long as it has the same leader, slots and roster.
+type fetcher struct {
+	state   *state
+	g       *store.Group
+	slots   pieces.Slots
+	opt     Options
+	links   *links
+	greeter *greeter
+}
+
+// troubleAfter is how long fetching may fail before people hear of it: leaders change, and slots move.
+const troubleAfter = 5 * time.Second
+
+func (f *fetcher) run(ctx context.Context) {
+	s := f.state
+	var b backoff
+	for failing := time.Now(); ctx.Err() == nil; b.wait(ctx, lookSoon, 2*time.Second) {
+		began := time.Now()
+		var err error
+		if s.Ready {
+			err = f.from(ctx, s.Member(s.Home), true)
+		}
+		if time.Since(began) > 2*time.Second && !errors.Is(err, errFull) {
+			b, failing = backoff{}, time.Now()
+		}
+		if home := f.greeter.of(s.Home); !s.Ready || home.lost() {
+			for _, m := range s.Others() {
+				if a := f.greeter.of(m.ID); !a.lost() && (m.ID != s.Home || !s.Ready) {
+					err = errors.Join(err, f.from(ctx, &m, false))
+				}
+			}
+		}
+		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(err) {
+			f.opt.Logger.Warn("this region doesn't get what the others have", "group", f.g.ID(), "reason", err)
+		}
+	}
+}
+
+// vector returns what the group has of a slot.
+func (f *fetcher) vector(slot uint16) (v stamp.Vector) {
+	f.g.View(func(m *fsm.Machine) {
+		if r := fsm.RegionOf(m); r.State().Has() {
+			v = r.Vector(nil, slot)
+		}
+	})
+	return v
+}
+
+// from gets what a region has: from the home all that is to come, too, until something goes wrong.
+func (f *fetcher) from(ctx context.Context, m *roster.Member, home bool) error {
+	ask := f.links.at(m, f.state.Seeds)
+	compare := func(left *pieces.Slots) *pieces.Question {
+		q := asking(pieces.Compare, f.state.standing.View)(left)
+		for slot := range left.All() {
+			q.Newest = append(q.Newest, f.vector(slot).Newest())
+		}
+		return q
+	}
+	var streams []*stream
+	progress := &progress{g: f.g}
+	err := ask.all(ctx, f.slots, compare, func(a *pieces.Answer, its pieces.Slots) error {
+		s := &stream{fetcher: f, from: m, home: home, ask: ask, its: its, since: a.Since, after: a.Index, progress: progress, number: len(streams)}
+		streams = append(streams, s)
+		for i := range a.Copies {
+			if _, wanted, err := s.wants(ctx, &a.Copies[i]); err != nil {
+				return err
+			} else if wanted {
+				s.lacks.Add(a.Copies[i].Slot)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	progress.complete = make([]int64, len(streams))
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	var wg sync.WaitGroup
+	for _, s := range streams {
+		wg.Go(func() { // Ends with ctx; waited for below.
+			if err := s.run(ctx); err != nil {
+				end(err)
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}
+
+// progress is how far the streams of a group are.
+type progress struct {
+	g        *store.Group
+	mu       sync.Mutex
+	complete []int64 // for each, Unix ms up to which it has brought all
+}
+
+func (p *progress) reach(stream int, at time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.complete[stream] = at.UnixMilli()
+	if all := slices.Min(p.complete); all > 0 {
+		p.g.View(func(m *fsm.Machine) { fsm.RegionOf(m).Complete(all) })
+	}
+}
+
+// stream is what comes from one group of another region.
+type stream struct {
+	*fetcher
+	from *roster.Member
+	home bool
+	ask  asker
+
+	its   pieces.Slots // that both groups have
+	since uint64       // pieces.Answer.Since
+	after uint64       // index of the other's log up to which pieces have come
+	lacks pieces.Slots // that have to come whole
+
+	progress *progress
+	number   int
+}
+
+var (
+	errAgain = errors.New("the other region's shards have changed, or this one has fallen behind")
+	errFull  = errors.New("this node has no memory left")
+	errAhead = errors.New("this region has writes that the home has lost")
+)
+
+func (s *stream) run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		asked, none := time.Now(), s.lacks == pieces.Slots{}
+		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.home && none})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(s.takePieces(a), s.takeFunctions(ctx, a)); err != nil {
+			return err
+		}
+		switch s.after = a.Index; {
+		case s.lacks != pieces.Slots{}:
+			if err := s.takeCopies(ctx); err != nil {
+				return err
+			}
+		case a.More || !none:
+		case !s.home:
+			return nil
+		default:
+			if s.progress.reach(s.number, asked); s.greeter.fetching(nil) {
+				s.opt.Logger.Info("this region gets what the home has again")
+			}
+		}
+	}
+	return nil
+}
+
+func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
+	q.View = s.state.standing.View
+	a, err := s.ask.one(ctx, q)
+	if err == nil && (a.Lost || a.Since != s.since) {
+		return nil, errAgain
+	}
+	return a, err
+}
+
+func (s *stream) arrival() *fsm.Arrival { return fsm.NewArrival(s.state.epoch()) }
+
+// commit has the group take something of so many bytes in, and notes the slots that it couldn't.
+func (s *stream) commit(op fsm.Op, bytes int) error {
+	if headroom.Low(int64(bytes)) {
+		return errFull
+	}
+	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}
+	if err := s.g.Propose(u); err != nil {
+		return err
+	}
+	reply, err := contentOf(u.Reply.Buf)
+	for _, slot := range fsm.Untaken(reply) {
+		s.miss(slot)
+	}
+	return err
+}
+
+func (s *stream) miss(slot uint16) {
+	if !planted.On(planted.GapIgnored) {
+		s.lacks.Add(slot)
+	}
+}
+
+func (s *stream) takePieces(a *pieces.Answer) error {
+	in, bytes := s.arrival(), 0
+	for i := range a.Pieces {
+		switch p := &a.Pieces[i]; {
+		case !s.its.Has(p.Slot):
+			return pieces.ErrForm
+		case len(p.Body) == 0:
+			s.miss(p.Slot)
+		case !s.lacks.Has(p.Slot): // else the copy will have it
+			if err := in.Piece(p); err != nil {
+				return err
+			}
+			bytes += len(p.Body)
+		}
+	}
+	if in.Empty() {
+		return nil
+	}
+	return s.commit(in.Op(), bytes)
+}
+
+// wants reports whether a copy of a slot is to take the place of the one here, whose newest stamp it returns. The home's always does, unless the home has lost
+// something: what else is only here was written by a region that had been put back from a backup, and didn't know.
+func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp, wanted bool, err error) {
+	if !s.its.Has(c.Slot) {
+		return 0, false, pieces.ErrForm
+	}
+	own := s.vector(c.Slot)
+	switch life := s.from.Life; {
+	case own.Newest() == c.Vector.Newest():
+		return 0, false, nil
+	case s.home && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
+		return 0, false, errors.Join(errAhead, s.greeter.greet(ctx, s.from, &greeting{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
+	}
+	return own.Newest(), s.home || c.Vector.Covers(own), nil
+}
+
+// takeCopies gets some of the slots that have to come whole.
+func (s *stream) takeCopies(ctx context.Context) error {
+	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Whole, Slots: s.lacks})
+	if err != nil {
+		return err
+	}
+	if len(a.Copies) == 0 {
+		return pieces.ErrForm
+	}
+	in, bytes := s.arrival(), 0
+	for i := range a.Copies {
+		c := &a.Copies[i]
+		s.lacks.Remove(c.Slot)
+		before, wanted, err := s.wants(ctx, c)
+		if err != nil {
+			return err
+		}
+		if !wanted {
+			continue
+		}
+		parts, err := in.Merge(c, before)
+		if err != nil {
+			return err
+		}
+		for _, part := range parts {
+			if err := s.commit(part, len(c.Body)/len(parts)); err != nil {
+				return err
+			}
+		}
+		bytes += len(c.Body)
+	}
+	if in.Empty() {
+		return nil
+	}
+	lacked := s.lacks
+	if err := s.commit(in.Op(), bytes); err != nil {
+		return err
+	}
+	if failed := s.lacks.Without(&lacked); failed != (pieces.Slots{}) {
+		slot, _ := failed.First()
+		return fmt.Errorf("the copy of slot %d isn't taken: it is on its way to another shard, or has a value that this release can't read", slot)
+	}
+	return nil
+}
+
+// takeFunctions gives the group the libraries of the home, or a new home those of the last one. They belong to no slot, and all groups have them.
+func (s *stream) takeFunctions(ctx context.Context, theirs *pieces.Answer) error {
+	own := uint64(0)
+	s.g.View(func(m *fsm.Machine) { own = fsm.RegionOf(m).Functions() })
+	if own == theirs.Libraries || s.number > 0 || !s.home && (!s.state.IsHome() || s.from.ID != s.state.Former) {
+		return nil
+	}
+	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Libraries, Slots: s.its})
+	if err != nil {
+		return err
+	}
+	in := s.arrival()
+	in.Functions(a.Codes)
+	return s.commit(in.Op(), 0)
+}

@@ -1,0 +1,285 @@
+package regions
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// Each node greets each other region once a second, and at once when its roster has changed. So whichever node people ask knows how the others were when they
+// were last heard. Both ends hear the other's roster: it is enough that one knows where the other is.
+
+const (
+	greetEvery  = time.Second
+	greetWithin = 6 * time.Second
+	// reachedFor is for how long a region counts as reached whose greeting is on its way.
+	reachedFor = greetEvery + greetWithin
+)
+
+// figures are how far a region is.
+type figures struct {
+	Writes  uint64        `json:"writes"`  // that its slots have had, in any region
+	Missing uint64        `json:"missing"` // slots that haven't arrived
+	Late    time.Duration `json:"late"`    // since when it may lack what the home has; -1: not known
+}
+
+// greeting is what a region says of itself.
+type greeting struct {
+	ID      stamp.Life    `json:"id"`
+	Life    stamp.Life    `json:"life"`
+	Roster  roster.Roster `json:"roster"`
+	Figures *figures      `json:"figures,omitempty"`
+	Clock   int64         `json:"clock"`           // Unix ms
+	Fresh   bool          `json:"fresh,omitempty"` // somebody waits for the figures of this moment
+	// Ahead is a slot in which it has more of the home's writes than the home seems to have.
+	Ahead *pieces.Copy `json:"ahead,omitempty"`
+}
+
+// acquaintance is what this node knows of another region.
+type acquaintance struct {
+	figures figures
+	told    time.Time     // when it has said them; zero: never
+	heard   time.Time     // when it has last answered
+	clock   time.Duration // by which its clock is ahead
+	problem error         // of the last greeting
+}
+
+func (a *acquaintance) reached() bool { return a.problem == nil && time.Since(a.heard) < reachedFor }
+
+// lost reports whether it has been tried, and isn't reached.
+func (a *acquaintance) lost() bool { return a.problem != nil || !a.heard.IsZero() && !a.reached() }
+
+// greeter greets, and answers greetings. Safe for concurrent use.
+type greeter struct {
+	opt    Options
+	ledger *ledger
+	links  *links
+
+	mu       sync.Mutex
+	others   map[stamp.Life]acquaintance
+	own      figures
+	counted  time.Time // when these were
+	complete time.Time // up to when this region has all that the home had acknowledged
+	trouble  error     // of fetching; nil: there is none
+}
+
+func newGreeter(o Options, l *ledger, ls *links) *greeter {
+	return &greeter{opt: o, ledger: l, links: ls, others: map[stamp.Life]acquaintance{}}
+}
+
+// tasks adds one for each other region.
+func (g *greeter) tasks(s *state, wanted map[any]func(context.Context)) {
+	if !s.has() {
+		return
+	}
+	type greets struct {
+		to    stamp.Life
+		epoch uint64
+	}
+	for _, m := range s.Others() {
+		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
+			for ok := true; ok; ok = pause(ctx, greetEvery) {
+				_ = g.greet(ctx, &m, &greeting{}) // it is noted
+			}
+		}
+	}
+}
+
+// of returns what is known of a region.
+func (g *greeter) of(id stamp.Life) acquaintance {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.others[id]
+}
+
+// figures returns this region's, which unless fresh may be a moment old.
+func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
+	g.mu.Lock()
+	own, age := g.own, time.Since(g.counted)
+	g.mu.Unlock()
+	if !fresh && age < greetEvery/2 {
+		return own, nil
+	}
+	sum, err := here(g.opt.Server).totals(ctx, 0)
+	if err != nil {
+		return own, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if at := time.UnixMilli(sum.Complete); sum.Complete > 0 && at.After(g.complete) {
+		g.complete = at
+	}
+	g.own, g.counted = figures{Writes: sum.Writes, Missing: min(sum.Missing, hashslot.Count), Late: -1}, time.Now()
+	if !g.complete.IsZero() {
+		g.own.Late = max(time.Since(g.complete), 0)
+	}
+	return g.own, nil
+}
+
+// fetching notes how that goes, and reports whether that is news.
+func (g *greeter) fetching(trouble error) (news bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	before := g.trouble
+	g.trouble = trouble
+	return (before == nil) != (trouble == nil)
+}
+
+// fetched returns up to when this region has all, and what keeps it from getting more.
+func (g *greeter) fetched() (complete time.Time, trouble error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.complete, g.trouble
+}
+
+// present fills in what this region says of itself.
+func (g *greeter) present(ctx context.Context, mine *greeting) error {
+	if own, err := g.figures(ctx, mine.Fresh); err == nil { // else the roster is still worth telling
+		mine.Figures = &own
+	}
+	s := g.ledger.now()
+	if !s.has() {
+		return errNoRegions
+	}
+	mine.ID, mine.Life, mine.Roster, mine.Clock = s.ID, s.Life, s.Roster, time.Now().UnixMilli()
+	return nil
+}
+
+// greet greets a region, with what mine has already.
+func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) error {
+	within, cancel := context.WithTimeout(ctx, greetWithin)
+	defer cancel()
+	theirs, ahead, err := g.exchange(within, to, mine)
+	if err == nil {
+		err = g.hear(theirs)
+	}
+	if ctx.Err() != nil {
+		return err // nobody has waited for it to the end
+	}
+	if err != nil && within.Err() != nil {
+		err = errors.New("it doesn't answer")
+	}
+	g.mu.Lock()
+	a := g.others[to.ID]
+	news := (a.problem == nil) != (err == nil)
+	if a.problem = err; err == nil {
+		if a.heard, a.clock = time.Now(), ahead; theirs.Figures != nil {
+			a.figures, a.told = *theirs.Figures, a.heard
+		}
+	}
+	g.others[to.ID] = a
+	g.mu.Unlock()
+	switch {
+	case err != nil:
+		if g.links.forget(to.ID); news {
+			g.opt.Logger.Warn("a region isn't reached", "region", to.Name, "reason", err)
+		}
+	case news:
+		g.opt.Logger.Info("a region is reached again", "region", to.Name)
+	}
+	return err
+}
+
+// exchange returns the answer to a greeting, and by how much the other's clock is ahead.
+func (g *greeter) exchange(ctx context.Context, to *roster.Member, mine *greeting) (theirs *greeting, ahead time.Duration, err error) {
+	if err := g.present(ctx, mine); err != nil {
+		return nil, 0, err
+	}
+	request, err := json.Marshal(mine)
+	if err != nil {
+		return nil, 0, err
+	}
+	l, err := g.links.take(ctx, to, g.ledger.now().Seeds)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer g.links.give(l)
+	sent := time.Now()
+	answer, err := l.call(ctx, callGreet, request)
+	if err != nil {
+		return nil, 0, err
+	}
+	theirs = &greeting{}
+	if json.Unmarshal(answer, theirs) != nil || theirs.ID != to.ID {
+		return nil, 0, errors.New("another region answers in its place")
+	}
+	switch clock := time.UnixMilli(theirs.Clock); { // it was read while the greeting was away: only what lies outside is certain
+	case clock.Before(sent.Add(-time.Millisecond)):
+		ahead = clock.Sub(sent)
+	case clock.After(time.Now()):
+		ahead = time.Until(clock)
+	}
+	return theirs, ahead, nil
+}
+
+// hear takes another region's roster into this one's.
+func (g *greeter) hear(theirs *greeting) error {
+	if err := theirs.Roster.Check(); err != nil {
+		return err
+	}
+	edit := func(r *roster.Region) error { return r.Hear(&theirs.Roster, theirs.ID, theirs.Life) }
+	if s := g.ledger.now(); s.has() { // mostly there is no news, and the first group is left alone
+		next := s.Region.Clone()
+		if err := edit(&next); err != nil || reflect.DeepEqual(next, s.Region) {
+			return err
+		}
+	}
+	_, err := g.ledger.change(edit)
+	return err
+}
+
+// answer answers a greeting.
+func (g *greeter) answer(ctx context.Context, theirs *greeting) (*greeting, error) {
+	if err := g.hear(theirs); err != nil {
+		return nil, err
+	}
+	if theirs.Ahead != nil && theirs.Ahead.Slot < hashslot.Count {
+		if err := g.suspect(ctx, theirs); err != nil {
+			return nil, err
+		}
+	}
+	mine := &greeting{Fresh: theirs.Fresh}
+	return mine, g.present(ctx, mine)
+}
+
+// suspect looks whether this region has lost writes of its own that another one has: its files were put back from a backup, or a power failure took
+// what wasn't synced.
+func (g *greeter) suspect(ctx context.Context, theirs *greeting) error {
+	own, err := here(g.opt.Server).vector(ctx, theirs.Ahead.Slot)
+	if err != nil {
+		return err
+	}
+	_, err = g.ledger.change(func(r *roster.Region) error {
+		if r.Writes() && r.View() == theirs.Roster.View() && own.Of(r.Life).Stamp < theirs.Ahead.Vector.Of(r.Life).Stamp {
+			r.Lost()
+		}
+		return nil
+	})
+	return err
+}
+
+// all greets all other regions now, and returns why not each has answered.
+func (g *greeter) all(ctx context.Context, s *state) map[stamp.Life]error {
+	others := s.Others()
+	errs := make([]error, len(others))
+	var wg sync.WaitGroup
+	for i := range others {
+		wg.Go(func() { errs[i] = g.greet(ctx, &others[i], &greeting{Fresh: true}) }) // Ends within greetWithin; waited for below.
+	}
+	wg.Wait()
+	silent := map[stamp.Life]error{}
+	for i, err := range errs {
+		if err != nil {
+			silent[others[i].ID] = err
+		}
+	}
+	return silent
+}

@@ -1,0 +1,343 @@
+package regions
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// A region is a client of the other's, at any of its nodes, so that it needs no port but the one for clients, and gets through what clients get through. Users
+// are each region's own: both ends prove that they know the secret instead, the one that has connected first.
+//
+//	REGIONS LINK <version> <nonce>    -> the other's nonce
+//	REGIONS LINK <version> <proof>    -> the other's proof, and its ID
+//	REGIONS CALL <kind> <request>     -> the answer: see serve.go
+
+const (
+	linkVersion = "1"
+	nonceBytes  = 24
+
+	dialWithin = 4 * time.Second
+	// silence is how long nothing may come or go while an answer is due. A slow link may take as long as it needs.
+	silence = 15 * time.Second
+
+	idleLinks   = 64 // to one region
+	idleFor     = time.Minute
+	mostUnknown = 1 << 10 // bytes of a reply from who hasn't proved anything
+)
+
+// proof is what one end says to show that it knows the secret.
+func proof(secret, end string, first, second []byte) []byte {
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write(slices.Concat([]byte("quorate regions "+end), first, second))
+	return mac.Sum(nil)
+}
+
+func newNonce() []byte {
+	b := make([]byte, nonceBytes)
+	rand.Read(b)
+	return b
+}
+
+// link is a connection with another region. One goroutine uses it at a time.
+type link struct {
+	socket, conn net.Conn // the second may have TLS
+	in           *bufio.Reader
+	id           stamp.Life // of the region there; 0: it has none yet
+	patient      bool       // the answer may take for ever
+	broken       bool
+	rested       time.Time
+}
+
+// refusal is an error that the other region has replied.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+// Read implements io.Reader.
+func (l *link) Read(b []byte) (int, error) {
+	deadline := time.Now().Add(silence)
+	if l.patient {
+		deadline = time.Time{}
+	}
+	_ = l.conn.SetReadDeadline(deadline) // Read says what is wrong
+	return l.conn.Read(b)
+}
+
+func (l *link) close() {
+	l.broken = true
+	_ = l.socket.Close() // nothing is on its way that anybody waits for
+}
+
+// ask sends REGIONS with more words, and returns the string that is replied, of so many bytes at the most.
+func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []byte, err error) {
+	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // which ends what waits
+	reply, err = l.exchange(most, words)
+	if _, refused := errors.AsType[refusal](err); !stop() || err != nil && !refused {
+		l.close()
+	}
+	return reply, err
+}
+
+func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
+	b := redcon.AppendBulkString(redcon.AppendArray(nil, 1+len(words)), "REGIONS")
+	for _, w := range words {
+		b = redcon.AppendBulk(b, w)
+	}
+	for part := range slices.Chunk(b, 256<<10) {
+		_ = l.conn.SetWriteDeadline(time.Now().Add(silence)) // Write says what is wrong
+		if _, err := l.conn.Write(part); err != nil {
+			return nil, err
+		}
+	}
+	line, err := l.in.ReadSlice('\n')
+	if err != nil {
+		return nil, err
+	}
+	line = bytes.TrimRight(line, "\r\n")
+	if text, is := bytes.CutPrefix(line, []byte("-")); is {
+		return nil, refusal(bytes.TrimPrefix(text[:min(len(text), 300)], []byte("ERR ")))
+	}
+	size, err := strconv.ParseInt(string(bytes.TrimPrefix(line, []byte("$"))), 10, 64)
+	if err != nil || size < 0 || size > most {
+		return nil, fmt.Errorf("it replies %.40q, as no region does", line)
+	}
+	reply := bytes.NewBuffer(make([]byte, 0, min(size, 4<<20)+2+bytes.MinRead)) // more as it comes
+	if _, err := io.CopyN(reply, l.in, size+2); err != nil {
+		return nil, err
+	}
+	return reply.Bytes()[:size], nil
+}
+
+// call sends a request of a kind.
+func (l *link) call(ctx context.Context, kind string, request []byte) ([]byte, error) {
+	return l.ask(ctx, 1<<40, []byte("CALL"), []byte(kind), request)
+}
+
+// links makes connections with other regions, and keeps those that aren't in use. Safe for concurrent use.
+type links struct {
+	opt Options
+
+	mu     sync.Mutex
+	idle   map[stamp.Life][]*link
+	last   map[stamp.Life]string // the address at which a region has answered
+	ownIP  net.IP                // from which this node has reached another machine
+	closed bool
+}
+
+func newLinks(o Options) *links {
+	return &links{opt: o, idle: map[stamp.Life][]*link{}, last: map[stamp.Life]string{}}
+}
+
+var errNoSecret = errors.New("quorate-region-secret isn't set: all regions need the same")
+
+// dial connects with whichever region is at an address.
+func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
+	secret := ls.opt.Config.Current().Region.Secret
+	if secret == "" {
+		return nil, errNoSecret
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialWithin)
+	defer cancel()
+	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: silence / 3, Interval: silence / 3, Count: 3}}
+	socket, err := d.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	l := &link{socket: socket, conn: socket}
+	if secure := ls.opt.TLS(); secure != nil {
+		l.conn = tls.Client(socket, secure)
+	}
+	l.in = bufio.NewReader(l)
+	if err := l.prove(ctx, secret); err != nil {
+		l.close()
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	if own, ok := socket.LocalAddr().(*net.TCPAddr); ok && !own.IP.IsLoopback() {
+		ls.mu.Lock()
+		ls.ownIP = own.IP
+		ls.mu.Unlock()
+	}
+	return l, nil
+}
+
+func (l *link) prove(ctx context.Context, secret string) error {
+	mine := newNonce()
+	theirs, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), mine)
+	if err != nil {
+		return err
+	}
+	answer, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), proof(secret, "caller", mine, theirs))
+	if err != nil {
+		return err
+	}
+	if len(answer) != sha256.Size+2 || !hmac.Equal(answer[:sha256.Size], proof(secret, "called", mine, theirs)) {
+		return errors.New("it doesn't know the secret")
+	}
+	l.id = stamp.Life(binary.BigEndian.Uint16(answer[sha256.Size:]))
+	return nil
+}
+
+// take returns a link with a region, which is to be given back. seeds are more addresses at which it may be.
+func (ls *links) take(ctx context.Context, to *roster.Member, seeds []string) (*link, error) {
+	ls.mu.Lock()
+	for idle := ls.idle[to.ID]; len(idle) > 0; idle = ls.idle[to.ID] {
+		l := idle[len(idle)-1]
+		ls.idle[to.ID] = idle[:len(idle)-1]
+		if !nonblock.Ended(l.socket) { // a write that is sent in vain has an unknown outcome
+			ls.mu.Unlock()
+			return l, nil
+		}
+		l.close()
+	}
+	addrs := slices.Concat(to.Addrs, seeds)
+	if i := slices.Index(addrs, ls.last[to.ID]); i > 0 {
+		addrs[0], addrs[i] = addrs[i], addrs[0]
+	}
+	ls.mu.Unlock()
+	return ls.dialAny(ctx, to, addrs)
+}
+
+// nextAddrAfter is how long an address has before the next one is tried, too.
+const nextAddrAfter = 300 * time.Millisecond
+
+func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string) (*link, error) {
+	type result struct {
+		addr string
+		l    *link
+		err  error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results, problem := make(chan result), errors.New("no address of it is known")
+	try := func(addr string) {
+		l, err := ls.dial(ctx, addr)
+		if err == nil && l.id != to.ID {
+			l.close()
+			l, err = nil, fmt.Errorf("%s is no node of region %s", addr, to.Name)
+		}
+		select {
+		case results <- result{addr, l, err}:
+		case <-ctx.Done():
+			if l != nil {
+				l.close()
+			}
+		}
+	}
+	for begun, failed := 0, 0; failed < len(addrs); {
+		var next <-chan time.Time
+		if begun < len(addrs) {
+			go try(addrs[begun]) // Ends with ctx, which ends here.
+			begun, next = begun+1, time.After(nextAddrAfter)
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				ls.mu.Lock()
+				ls.last[to.ID] = r.addr
+				ls.mu.Unlock()
+				return r.l, nil
+			}
+			if failed++; failed == 1 {
+				problem = r.err
+			}
+		case <-next:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return nil, problem
+}
+
+// give takes a link back. If it has broken, so have probably the others with that region.
+func (ls *links) give(l *link) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	idle := slices.DeleteFunc(ls.idle[l.id], func(other *link) bool {
+		if l.broken && other.socket.RemoteAddr().String() == l.socket.RemoteAddr().String() || time.Since(other.rested) > idleFor {
+			other.close()
+		}
+		return other.broken
+	})
+	if l.broken || ls.closed || len(idle) >= idleLinks {
+		l.close()
+	} else {
+		l.rested, l.patient, idle = time.Now(), false, append(idle, l)
+	}
+	ls.idle[l.id] = idle
+}
+
+// call sends one request to a region.
+func (ls *links) call(ctx context.Context, to *roster.Member, seeds []string, kind string, request []byte) ([]byte, error) {
+	l, err := ls.take(ctx, to, seeds)
+	if err != nil {
+		return nil, err
+	}
+	defer ls.give(l)
+	return l.call(ctx, kind, request)
+}
+
+// at asks another region.
+func (ls *links) at(to *roster.Member, seeds []string) asker {
+	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
+		return ls.call(ctx, to, seeds, callAsk, append(binary.BigEndian.AppendUint16(nil, slot), question...))
+	}
+}
+
+// forget closes the idle links with a region, or with 0 with all.
+func (ls *links) forget(id stamp.Life) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for of, idle := range ls.idle {
+		if id == 0 || of == id {
+			for _, l := range idle {
+				l.close()
+			}
+			delete(ls.idle, of)
+		}
+	}
+}
+
+func (ls *links) close() {
+	ls.mu.Lock()
+	ls.closed = true
+	ls.mu.Unlock()
+	ls.forget(0)
+}
+
+// ownAddrs returns where other regions reach this one. A node alone may only know itself as 127.0.0.1.
+func (ls *links) ownAddrs() (all []string) {
+	named := ls.opt.Config.Current().Region.Addresses
+	ls.mu.Lock()
+	ownIP := ls.ownIP
+	ls.mu.Unlock()
+	if all = slices.Clone(named); len(all) == 0 {
+		all = ls.opt.Server.Addresses()
+	}
+	all = slices.DeleteFunc(all, func(addr string) bool { return roster.CheckAddr(addr) != nil })
+	if len(named) == 0 && len(all) == 1 && ownIP != nil {
+		if host, port, _ := net.SplitHostPort(all[0]); net.ParseIP(host).IsLoopback() {
+			all[0] = net.JoinHostPort(ownIP.String(), port)
+		}
+	}
+	return all[:min(len(all), roster.MostAddrs)]
+}

@@ -1,0 +1,293 @@
+package regions
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// What people have regions do.
+
+// beginsWithin is how long an order waits for a new home to write.
+const beginsWithin = 30 * time.Second
+
+// mayBegin returns why this server can't become a region of that name.
+func (r *Regions) mayBegin(name string) error {
+	if r.opt.Config.Current().Region.Secret == "" {
+		return errNoSecret
+	}
+	return roster.CheckName(name)
+}
+
+// create makes this database the first region.
+func (r *Regions) create(name string) error {
+	if err := r.mayBegin(name); err != nil {
+		return err
+	}
+	_, err := r.ledger.replace(func(region *roster.Region) (err error) {
+		if region.ID != 0 {
+			return fmt.Errorf("this is region %s already", region.Name)
+		}
+		*region, err = roster.Found(rand.Text(), name, r.links.ownAddrs())
+		region.Recovered, _ = r.opt.Server.Recovered()
+		return err
+	})
+	return err
+}
+
+// join makes this database a copy of the one at an address. It must be empty, or a region that was given up: then its data go into a file first.
+func (r *Regions) join(ctx context.Context, name, addr string) error {
+	if err := errors.Join(r.mayBegin(name), roster.CheckAddr(addr)); err != nil {
+		return err
+	}
+	before, err := r.ledger.fresh()
+	if err != nil {
+		return err
+	}
+	if err := r.makeRoom(ctx, before); err != nil {
+		return err
+	}
+	a, err := r.askToJoin(ctx, name, addr)
+	if err != nil {
+		return err
+	}
+	_, err = r.ledger.replace(func(region *roster.Region) (err error) {
+		if region.ID != 0 && !region.Out {
+			return fmt.Errorf("this is region %s already", region.Name)
+		}
+		*region, err = roster.Joined(a.Roster, a.ID, addr)
+		region.Recovered, _ = r.opt.Server.Recovered()
+		return err
+	})
+	return err
+}
+
+// makeRoom makes sure that nothing is lost when another region's data take the place of those here.
+func (r *Regions) makeRoom(ctx context.Context, s *state) error {
+	switch {
+	case s.has() && !s.Out:
+		return fmt.Errorf("this is region %s already", s.Name)
+	case s.has() && s.Aside == 0:
+		return nil
+	case s.has():
+		return r.setAside(s)
+	}
+	sum, err := here(r.opt.Server).totals(ctx, 0)
+	if err == nil && sum.Keys > 0 {
+		return fmt.Errorf("a new region begins empty, and here are %d keys", sum.Keys)
+	}
+	return err
+}
+
+// setAside writes the data of a region that was given up into a file on this node.
+func (r *Regions) setAside(s *state) (err error) {
+	path := r.opt.Config.Current().Path(fmt.Sprintf("given-up-%s-%d.rdb", s.Name, s.epoch()))
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(r.opt.Server.Dump(f), f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("set the data of this region aside: %w", errors.Join(err, os.Remove(path)))
+	}
+	r.opt.Logger.Warn("the data of this region, with writes that the others lack, are set aside", "file", path, "writes", s.Aside)
+	return nil
+}
+
+// askToJoin has the home admit a region. Another one says where that is.
+func (r *Regions) askToJoin(ctx context.Context, name, addr string) (*joinAnswer, error) {
+	l, err := r.links.dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	request, err := json.Marshal(joinRequest{Name: name, Addrs: r.links.ownAddrs(), Databases: r.opt.Config.Current().DatabaseCount()})
+	if err != nil {
+		return nil, err
+	}
+	a := &joinAnswer{}
+	ask := func(l *link) error {
+		defer l.close()
+		answer, err := l.call(ctx, callJoin, request)
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.socket.RemoteAddr(), err)
+		}
+		if json.Unmarshal(answer, a) != nil {
+			return pieces.ErrForm
+		}
+		return a.Roster.Check()
+	}
+	if err := ask(l); err != nil || a.ID != 0 {
+		return a, err
+	}
+	if l, err = r.links.take(ctx, a.Roster.Member(a.Roster.Home), nil); err != nil {
+		return nil, fmt.Errorf("the home, which admits regions, isn't reached: %w", err)
+	}
+	if err := ask(l); err != nil || a.ID != 0 {
+		return a, err
+	}
+	return nil, errors.New("the home, which admits regions, hasn't begun yet")
+}
+
+// taking returns the roster of a region that takes part.
+func (r *Regions) taking() (*state, error) {
+	s, err := r.ledger.fresh()
+	switch {
+	case err != nil:
+		return nil, err
+	case !s.has():
+		return nil, errNoRegions
+	case s.Out:
+		return nil, errors.New("this region was given up: REGIONS JOIN has it come back as a copy, REGIONS LEAVE go on by itself")
+	}
+	return s, nil
+}
+
+func named(r *roster.Region, name string) (*roster.Member, error) {
+	if m := r.Named(name); m != nil {
+		return m, nil
+	}
+	return nil, fmt.Errorf("there is no region %.40q", name)
+}
+
+// moveHome makes a region the home, without a loss.
+func (r *Regions) moveHome(ctx context.Context, name string) error {
+	s, err := r.taking()
+	if err != nil {
+		return err
+	}
+	to, err := named(&s.Region, name)
+	if err != nil {
+		return err
+	}
+	for id, err := range r.greeter.all(ctx, s) {
+		return fmt.Errorf("region %s isn't reached, and may have the newest writes: %w. REGIONS PROMOTE goes on without it", s.Member(id).Name, err)
+	}
+	if to.ID == s.ID && s.Joining || r.greeter.of(to.ID).figures.Missing > 0 {
+		return fmt.Errorf("region %s hasn't got all the data yet", name)
+	}
+	return r.appoint(ctx, to.ID, nil)
+}
+
+// promote makes this region the home, and gives up those that don't answer.
+func (r *Regions) promote(ctx context.Context) (report string, err error) {
+	s, err := r.taking()
+	if err != nil {
+		return "", err
+	}
+	if s.Joining {
+		return "", errors.New("this region hasn't got all the data yet")
+	}
+	silent := r.greeter.all(ctx, s)
+	if s, err = r.taking(); err != nil { // the others may have said something
+		return "", err
+	}
+	own, err := r.greeter.figures(ctx, true)
+	if err != nil {
+		return "", err
+	}
+	report = fmt.Sprintf("%s is the home.", s.Name)
+	if len(silent) == 0 {
+		report += " Nothing was lost."
+	}
+	for _, m := range s.Others() {
+		if silent[m.ID] != nil {
+			report += " " + r.loss(s, &m, own)
+		}
+	}
+	return report, r.appoint(ctx, s.ID, silent)
+}
+
+// loss says what may be lost with a region.
+func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
+	if m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes() {
+		return m.Name + " is given up."
+	}
+	text := m.Name + " is given up, with the writes that only it has."
+	if complete, _ := r.greeter.fetched(); !complete.IsZero() {
+		text += " All are here that were acknowledged before " + complete.UTC().Format(timeForm) + "."
+	}
+	if a := r.greeter.of(m.ID); !a.told.IsZero() {
+		text += fmt.Sprintf(" When it was last heard, %s ago, it had %d that aren't.", time.Since(a.told).Round(time.Second/10), a.figures.Writes-min(a.figures.Writes, own.Writes))
+	}
+	return text
+}
+
+const timeForm = "2006-01-02T15:04:05.000Z"
+
+// appoint names the home, gives up some regions, and waits until it writes.
+func (r *Regions) appoint(ctx context.Context, home stamp.Life, silent map[stamp.Life]error) error {
+	_, err := r.ledger.change(func(region *roster.Region) error {
+		if region.Out || region.Member(home) == nil {
+			return errors.New("the region was given up meanwhile")
+		}
+		if region.Home != home {
+			region.MoveHome(home)
+			region.Restored = false
+		}
+		for id := range silent {
+			region.GiveUp(id)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, beginsWithin)
+	defer cancel()
+	for ok := true; ok; ok = pause(ctx, lookSoon) {
+		switch s, err := r.taking(); {
+		case err == nil && s.Home != home:
+			return fmt.Errorf("%s has been made the home meanwhile", s.Member(s.Home).Name)
+		case err == nil && s.Ready:
+			return nil
+		case r.ledger.now().Out:
+			return err
+		}
+	}
+	return errors.New("the new home is named, and begins when it has what the others have: REGIONS shows how far it is")
+}
+
+// remove gives up another region.
+func (r *Regions) remove(ctx context.Context, name string) error {
+	if _, err := r.taking(); err != nil {
+		return err
+	}
+	var gone roster.Member
+	_, err := r.ledger.change(func(region *roster.Region) error {
+		m, err := named(region, name)
+		switch {
+		case err != nil:
+			return err
+		case m.ID == region.ID:
+			return errors.New("another region has to remove this one")
+		case m.ID == region.Home:
+			return fmt.Errorf("%s is the home: REGIONS HOME moves that, REGIONS PROMOTE gives it up", name)
+		}
+		gone = *m
+		region.GiveUp(m.ID)
+		return nil
+	})
+	if err == nil {
+		_ = r.greeter.greet(ctx, &gone, &greeting{}) // else it hears that when it comes back
+	}
+	return err
+}
+
+// leave makes this a database without regions, with the data that it has.
+func (r *Regions) leave() error {
+	_, err := r.ledger.change(func(region *roster.Region) error {
+		if !region.Out && len(region.Others()) > 0 {
+			return errors.New("there are other regions: REGIONS REMOVE them, or this one at one of them")
+		}
+		*region = roster.Region{}
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,118 @@
+package roster
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/planted"
+)
+
+// Region is a roster as one region has it, with what that one knows of itself.
+type Region struct {
+	Roster
+	ID    stamp.Life `json:"id"` // 0: the database has no regions
+	Name  string     `json:"name"`
+	Life  stamp.Life `json:"life"`
+	First bool       `json:"first,omitempty"` // it had the data before there were regions
+	Seeds []string   `json:"seeds,omitempty"` // addresses that people have named
+
+	Joining   bool   `json:"joining,omitempty"`   // some slots haven't arrived yet
+	Restored  bool   `json:"restored,omitempty"`  // it is the home and may have lost writes: it hears all others, and then gets another life
+	Recovered string `json:"recovered,omitempty"` // names the last recovery of the cluster that it has dealt with
+
+	// Out says that the others have given it up. The roster is theirs then, and Aside how many writes they lack; -1: not counted yet.
+	Out   bool  `json:"out,omitempty"`
+	Aside int64 `json:"aside,omitempty"`
+}
+
+// Found returns the first region of a database.
+func Found(database, name string, addrs []string) (Region, error) {
+	r := Region{Roster: Roster{Database: database}, Name: name, First: true}
+	id, err := r.Admit(name, addrs)
+	if err != nil {
+		return r, err
+	}
+	r.ID, r.Life, r.Ready, r.Members[0].Said = id, id, true, 1
+	return r, nil
+}
+
+// Joined returns a region that a home has admitted.
+func Joined(theirs Roster, id stamp.Life, seed string) (Region, error) {
+	r := Region{Roster: theirs.Clone(), ID: id, Life: id, Seeds: []string{seed}, Joining: true}
+	self := r.Member(id)
+	if self == nil || id == r.Home {
+		return r, errors.New("the home hasn't admitted this region")
+	}
+	r.Name, self.Said = self.Name, 1
+	return r, nil
+}
+
+// Clone returns a copy that shares nothing that methods change.
+func (r Region) Clone() Region {
+	r.Roster = r.Roster.Clone()
+	return r
+}
+
+// IsHome reports whether the region is named as the home. Writes says whether it has begun.
+func (r *Region) IsHome() bool { return r.ID != 0 && !r.Out && r.Home == r.ID }
+
+// Writes reports whether the region takes writes.
+func (r *Region) Writes() bool { return r.IsHome() && r.Ready }
+
+// Others returns the other regions that take part.
+func (r *Region) Others() []Member {
+	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.ID == r.ID })
+}
+
+// Lost notes that the region may have lost what it had acknowledged. A copy just fetches that again.
+func (r *Region) Lost() {
+	if r.IsHome() && !planted.On(planted.RestoredHomeGoesOn) {
+		r.Restored, r.Ready = true, false
+	}
+}
+
+// Renew gives a home that was restored another life.
+func (r *Region) Renew() error {
+	life, ok := r.nextLife(r.ID.Region())
+	if !ok {
+		return ErrNoLives
+	}
+	r.Life, r.Member(r.ID).Life, r.Restored = life, life, false
+	r.MoveHome(r.ID)
+	return nil
+}
+
+// SetAddrs says where the region is reached.
+func (r *Region) SetAddrs(addrs []string) {
+	if self := r.Member(r.ID); !r.Out && self != nil && !slices.Equal(self.Addrs, addrs) {
+		self.Addrs, self.Said = addrs, self.Said+1
+	}
+}
+
+// ErrOtherDatabase says that a region belongs to another database.
+var ErrOtherDatabase = errors.New("it is a region of another database")
+
+// Hear takes in the roster of another region, which has an ID and a life.
+//
+// Who was given up isn't listened to. Two that have given each other up have both written, and one must go: the one with the earlier home.
+func (r *Region) Hear(theirs *Roster, from, life stamp.Life) error {
+	if theirs.Database != r.Database {
+		return ErrOtherDatabase
+	}
+	sender, self := r.Member(from), theirs.Member(r.ID)
+	theyAreOver := r.isGone(from) || sender != nil && sender.Life > life
+	weAreOver := theirs.isGone(r.ID) || self != nil && (self.Life > r.Life || self.Name != r.Name)
+	switch {
+	case r.Out, theirs.Member(from) == nil, theyAreOver && (!weAreOver || !theirs.outranks(&r.Roster)):
+	case weAreOver:
+		r.Roster, r.Out, r.Aside, r.Restored = theirs.Clone(), true, -1, false
+	default:
+		wrote, term := r.Writes(), r.Term
+		r.join(theirs)
+		if r.Restored = r.Restored && r.IsHome(); r.Writes() && (!wrote || r.Term != term) { // only this region can have said so
+			r.Lost()
+		}
+	}
+	return nil
+}

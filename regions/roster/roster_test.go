@@ -1,0 +1,154 @@
+package roster
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/test/seeds"
+)
+
+// world returns so many regions that know each other. The first is the home.
+func world(t *testing.T, n int) []*Region {
+	t.Helper()
+	home, err := Found("db", "r0", nil)
+	all := []*Region{&home}
+	for i := 1; i < n && err == nil; i++ {
+		all = append(all, admit(t, &home, fmt.Sprint("r", i)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	meetAll(t, all)
+	return all
+}
+
+func admit(t *testing.T, home *Region, name string) *Region {
+	t.Helper()
+	id, err1 := home.Admit(name, nil)
+	r, err2 := Joined(home.Roster, id, "home:1")
+	if err := errors.Join(err1, err2, r.Check()); err != nil {
+		t.Fatal(err)
+	}
+	return &r
+}
+
+func meet(t *testing.T, a, b *Region) {
+	t.Helper()
+	if err := errors.Join(b.Hear(&a.Roster, a.ID, a.Life), a.Hear(&b.Roster, b.ID, b.Life), a.Check(), b.Check()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func meetAll(t *testing.T, all []*Region) {
+	t.Helper()
+	for range 3 {
+		for i, a := range all {
+			for _, b := range all[i+1:] {
+				meet(t, a, b)
+			}
+		}
+	}
+}
+
+// TestBothPromoted: of two regions that have given each other up the one with the later home stays, whoever speaks first.
+func TestBothPromoted(t *testing.T) {
+	for first := range 2 {
+		all := world(t, 2)
+		eu, us := all[0], all[1]
+		eu.GiveUp(us.ID)
+		us.GiveUp(eu.ID)
+		us.Ready = true
+		if meet(t, all[first], all[1-first]); !eu.Out || eu.Writes() || !us.Writes() {
+			t.Errorf("eu is %+v, and us %+v", eu, us)
+		}
+	}
+}
+
+// TestRostersAgree: after any orders, and meetings in any order, those that take part go by one view, and have one home.
+func TestRostersAgree(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 2))
+	for range 2000 {
+		all := world(t, 2+r.IntN(3))
+		for range r.IntN(10) {
+			a, b := all[r.IntN(len(all))], all[r.IntN(len(all))]
+			switch order := r.IntN(4); {
+			case a.Out || a == b:
+			case order == 0 && a.Member(b.ID) != nil:
+				a.MoveHome(b.ID)
+			case order == 1:
+				a.GiveUp(b.ID)
+			default:
+				meet(t, a, b)
+			}
+		}
+		meetAll(t, all)
+		homes, views := 0, map[uint64]bool{}
+		for _, a := range all {
+			if a.IsHome() {
+				homes++
+			}
+			if !a.Out {
+				views[a.View()] = true
+			}
+		}
+		if homes > 1 || len(views) > 1 {
+			t.Fatalf("there are %d homes and %d views", homes, len(views))
+		}
+	}
+}
+
+// TestJoinerIsLastHeir: also one that comes back under its old name, with a life that was never used.
+func TestJoinerIsLastHeir(t *testing.T) {
+	all := world(t, 3)
+	home, before := all[0], all[1].ID
+	if _, err := home.Admit("r1", nil); err == nil {
+		t.Error("a second region of a name is admitted")
+	}
+	home.GiveUp(before)
+	again := admit(t, home, "r1")
+	if again.GiveUp(home.ID); again.Home != all[2].ID || again.ID == before {
+		t.Errorf("the region has come back as %d, was %d, and the heir is %d", again.ID, before, again.Home)
+	}
+}
+
+// TestRestoredHome: a home that has lost something gets another life, and its former self is over. One that hears that it writes, and didn't know, was restored.
+func TestRestoredHome(t *testing.T) {
+	all := world(t, 2)
+	eu, us := all[0], all[1]
+	backup, former := eu.Clone(), eu.Clone()
+	if eu.Lost(); eu.Writes() || eu.Renew() != nil {
+		t.Fatalf("%+v", eu)
+	}
+	eu.Ready = true
+	meet(t, eu, us)
+	if meet(t, &former, us); !former.Out || us.Home != eu.ID || !us.Ready || eu.Life == former.Life {
+		t.Errorf("the former life is %+v, and the copy %+v", former, us)
+	}
+	later := backup.Clone()
+	later.MoveHome(us.ID)
+	later.MoveHome(later.ID)
+	later.Ready = true
+	if err := backup.Hear(&later.Roster, us.ID, us.Life); err != nil || backup.Writes() || !backup.Restored {
+		t.Errorf("%+v, %v", backup, err)
+	}
+}
+
+// TestForeignRosters: what no region says is refused.
+func TestForeignRosters(t *testing.T) {
+	for what, spoil := range map[string]func(*Roster){
+		"no home": func(r *Roster) { r.Home = stamp.LifeOf(9, 9) }, "a name": func(r *Roster) { r.Members[0].Name = "a\r\nb" },
+		"an address": func(r *Roster) { r.Members[0].Addrs = []string{"no port"} }, "a life": func(r *Roster) { r.Members[0].Life = 0 },
+	} {
+		r := world(t, 2)[0].Roster.Clone()
+		if spoil(&r); r.Check() == nil {
+			t.Errorf("%s is taken", what)
+		}
+	}
+	other, _ := Found("other", "r0", nil)
+	if err := world(t, 1)[0].Hear(&other.Roster, other.ID, other.Life); !errors.Is(err, ErrOtherDatabase) {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,170 @@
+package regions
+
+import (
+	"crypto/hmac"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/transport"
+)
+
+// The kinds of REGIONS CALL.
+const (
+	callAsk     = "ask"     // u16 slot, pieces.Question -> pieces.Answer
+	callGreet   = "greet"   // greeting as JSON -> the same
+	callJoin    = "join"    // joinRequest as JSON -> joinAnswer as JSON
+	callRun     = "run"     // a unit -> see through_serve.go
+	callWatch   = "watch"   // likewise
+	callUnwatch = "unwatch" // nothing -> nothing
+)
+
+// guest is another region at a session of this node, or who says so.
+type guest struct {
+	theirs, mine []byte // nonces
+	secret       string // that it has proved; "": none yet
+
+	watch   *fsm.Watch // of the client for whom it speaks; nil: none
+	watched transport.Group
+}
+
+// Close implements io.Closer.
+func (g *guest) Close() error {
+	if g.watch != nil {
+		g.watched.Unwatch(g.watch)
+		g.watch, g.watched = nil, nil
+	}
+	return nil
+}
+
+const errNotProven = "NOAUTH only regions that know quorate-region-secret are heard"
+
+// serveLink implements REGIONS LINK version nonce-or-proof.
+func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
+	secret := r.opt.Config.Current().Region.Secret
+	g, begun := transport.Guest(s).(*guest)
+	switch {
+	case string(args[2]) != linkVersion:
+		s.Error("ERR the other region runs a release that this one doesn't understand")
+	case !begun && len(args[3]) == nonceBytes:
+		g = &guest{theirs: append([]byte(nil), args[3]...), mine: newNonce()}
+		transport.SetGuest(s, g, false)
+		s.Bulk(g.mine)
+	case !begun || secret == "" || !hmac.Equal(args[3], proof(secret, "caller", g.theirs, g.mine)):
+		s.Error(errNotProven)
+		s.End()
+	default:
+		g.secret = secret
+		transport.SetGuest(s, g, true)
+		id := stamp.Life(0)
+		if now := r.ledger.now(); now.has() {
+			id = now.ID
+		}
+		s.Bulk(binary.BigEndian.AppendUint16(proof(secret, "called", g.theirs, g.mine), uint16(id)))
+	}
+}
+
+// serveCall implements REGIONS CALL kind request.
+func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
+	g, _ := transport.Guest(s).(*guest)
+	if g == nil || g.secret == "" || g.secret != r.opt.Config.Current().Region.Secret {
+		s.Error(errNotProven)
+		s.End()
+		return
+	}
+	var answer []byte
+	var err error
+	switch request := args[3]; string(args[2]) {
+	case callAsk:
+		answer, err = r.serveAsk(request)
+	case callGreet:
+		answer, err = serveJSON(request, func(theirs *greeting) (*greeting, error) { return r.greeter.answer(r.ctx, theirs) })
+	case callJoin:
+		answer, err = serveJSON(request, r.serveJoin)
+	case callRun:
+		answer, err = r.serveRun(s, g, request)
+	case callWatch:
+		answer, err = r.serveWatch(g, request)
+	case callUnwatch:
+		err = g.Close()
+	default:
+		err = fmt.Errorf("there is no call %.20q in this release", args[2])
+	}
+	if err != nil {
+		s.Error("ERR " + err.Error())
+		return
+	}
+	s.Bulk(answer)
+}
+
+func serveJSON[R, A any](request []byte, serve func(*R) (*A, error)) ([]byte, error) {
+	var in R
+	if err := json.Unmarshal(request, &in); err != nil {
+		return nil, pieces.ErrForm
+	}
+	out, err := serve(&in)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(out)
+}
+
+// soonest is how long a question takes at the least that wants to wait and finds nothing: a replica that answers in the leader's place doesn't wait.
+const soonest = 10 * time.Millisecond
+
+func (r *Regions) serveAsk(request []byte) ([]byte, error) {
+	if len(request) < 2 || binary.BigEndian.Uint16(request) >= hashslot.Count {
+		return nil, pieces.ErrForm
+	}
+	q, err := pieces.ParseQuestion(request[2:])
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	answer, err := here(r.opt.Server)(r.ctx, binary.BigEndian.Uint16(request), request[2:])
+	if early := soonest - time.Since(began); err == nil && q.Wait && early > 0 {
+		if a, err := pieces.ParseAnswer(answer); err == nil && a.Index == q.After {
+			pause(r.ctx, early)
+		}
+	}
+	return answer, err
+}
+
+// joinRequest is what a server says that wants to become a region.
+type joinRequest struct {
+	Name      string   `json:"name"`
+	Addrs     []string `json:"addrs"`
+	Databases int      `json:"databases"`
+}
+
+// joinAnswer has no ID if another region is the home.
+type joinAnswer struct {
+	Roster roster.Roster `json:"roster"`
+	ID     stamp.Life    `json:"id"`
+}
+
+func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
+	if own := r.opt.Config.Current().DatabaseCount(); who.Databases != own {
+		return nil, fmt.Errorf("the regions have %d databases, and the new one has %d", own, who.Databases)
+	}
+	a := &joinAnswer{}
+	s, err := r.ledger.change(func(region *roster.Region) (err error) {
+		if a.ID = 0; !region.Writes() {
+			return nil
+		}
+		a.ID, err = region.Admit(who.Name, who.Addrs)
+		return errors.Join(err, region.Check())
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.Roster = s.Roster
+	return a, nil
+}

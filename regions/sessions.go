@@ -1,0 +1,237 @@
+package regions
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport"
+)
+
+// What clients hear where their commands can't run.
+const (
+	errGivenUp   = "READONLY This region was given up, and takes no writes: see REGIONS"
+	errNoHome    = "TRYAGAIN The home region isn't reached, nothing was executed"
+	errNoHomeYet = "TRYAGAIN The new home region hasn't begun yet, nothing was executed"
+	errSwap      = "ERR SWAPDB is refused in a database with regions"
+)
+
+// homeWithin is how long a write waits while the home changes.
+const homeWithin = 5 * time.Second
+
+// sessions are the groups of a database with regions as its sessions use them (transport.Group). They run writes at the home, and reads here.
+type sessions struct {
+	opt    Options
+	ledger *ledger
+	home   *through
+}
+
+// Sessions returns what sessions use in the place of the server's groups; nil: it has no regions, and isn't about to. It is called for each command.
+func (r *Regions) Sessions() transport.Group {
+	if s := r.ledger.now(); s.has() || s == nil && r.opt.Config.Current().Region.Of != "" {
+		return r.sessions
+	}
+	return nil
+}
+
+// writesHere reports whether this region takes writes. A recovery may have lost some before the roster says so.
+func (ss *sessions) writesHere(s *state) bool {
+	if !s.has() {
+		return true
+	}
+	recovered, known := ss.opt.Server.Recovered()
+	return s.Writes() && (!known || recovered == s.Recovered)
+}
+
+// Do implements transport.Group.
+func (ss *sessions) Do(u *fsm.Unit) error {
+	mark, failed, began := len(u.Reply.Buf), u.Reply.Errors, time.Time{}
+	waiter := u.Waiter
+	for b := (backoff{}); ; {
+		s, local := ss.ledger.now(), ss.opt.Server.Groups()
+		var err error
+		switch {
+		case local == nil:
+			return store.ErrLoading
+		case u.Ops[0].Internal():
+			return local.Do(u)
+		case s == nil || s.Joining:
+			return store.ErrLoading
+		case u.Ops[0].Cmd == swapdb && s.has():
+			u.Reply.Error(errSwap)
+			u.Ran = min(1, len(u.Ops)-1)
+			return nil
+		case ss.writesHere(s) && !ss.home.watches(u):
+			err = local.Do(u)
+		case !needsHome(u):
+			return readHere(local, u)
+		default:
+			err = ss.home.do(s, u)
+		}
+		why, refused := errors.AsType[notRun](err)
+		if err == nil && u.Reply.Errors > failed && refusedByGroups(u, u.Reply.Buf[mark:]) {
+			u.Reply.Buf, u.Reply.Errors, u.Ran = u.Reply.Buf[:mark], failed, 0
+			why, refused = errNoHomeYet, true
+		}
+		if !refused {
+			return err
+		}
+		if began.IsZero() {
+			began = time.Now()
+		}
+		if why != errNoHomeYet || time.Since(began) > homeWithin || !b.wait(ss.home.ctx, 2*time.Millisecond, 50*time.Millisecond) {
+			refuse(u, string(why))
+			return nil
+		}
+		if u.Abandoned != nil && u.Abandoned() {
+			return store.ErrAbandoned
+		}
+		if waiter != nil {
+			u.Waiter = waiter.Again()
+		}
+		_, _ = ss.ledger.fresh() // else it is tried with what is known
+	}
+}
+
+// notRun is the reply to the steps of a unit of which nothing was executed.
+type notRun string
+
+func (n notRun) Error() string { return string(n) }
+
+var (
+	swapdb = fsm.CommandOf("SWAPDB")
+	// What a copy has of scripts are its functions. The cache is the home's.
+	scriptsAtHome = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
+)
+
+// needsHome reports whether a unit can't run at a copy.
+func needsHome(u *fsm.Unit) bool {
+	return !u.ReadOnly && slices.ContainsFunc(u.Ops, stepNeedsHome)
+}
+
+func stepNeedsHome(op fsm.Op) bool {
+	return op.Writes() || op.Watch != nil || slices.Contains(scriptsAtHome, op.Cmd) || slices.ContainsFunc(op.Tx, stepNeedsHome)
+}
+
+// readHere reads at a copy, where not even a read may store something.
+func readHere(local transport.Group, u *fsm.Unit) error {
+	before := u.ReadOnly
+	u.ReadOnly = true
+	defer func() { u.ReadOnly = before }()
+	return local.Do(u)
+}
+
+// refusedByGroups reports whether all writes of a unit that has run were refused, as the home is elsewhere.
+func refusedByGroups(u *fsm.Unit, replies []byte) (all bool) {
+	why := []byte(fsm.Elsewhere.Reply())
+	for i := 0; i < len(u.Ops) && (u.Ran == 0 || i < u.Ran); i++ {
+		n := resp.Len(replies)
+		if u.Ops[i].Writes() {
+			if all = n > 0 && replies[0] == '-' && bytes.Contains(replies[:n], why); !all {
+				return false
+			}
+		}
+		replies = replies[n:]
+	}
+	return all
+}
+
+// refuse answers the steps of a unit up to its next one that needs no home.
+func refuse(u *fsm.Unit, why string) {
+	for i := range u.Ops {
+		switch op := &u.Ops[i]; {
+		case op.Raw != nil:
+			u.Reply.Raw(op.Raw)
+		case op.Cmd != nil && op.Cmd.Write == nil && !slices.Contains(scriptsAtHome, op.Cmd) && i > 0:
+			u.Ran = i
+			return
+		default:
+			u.Reply.Error(why)
+		}
+	}
+}
+
+// groups returns those of this region. Sessions have found them a moment ago.
+func (ss *sessions) groups() transport.Group {
+	if local := ss.opt.Server.Groups(); local != nil {
+		return local
+	}
+	return nowhere{}
+}
+
+// DoStale implements transport.Group.
+func (ss *sessions) DoStale(u *fsm.Unit) error {
+	if s := ss.ledger.now(); s == nil || s.Joining {
+		return store.ErrLoading
+	}
+	return ss.groups().DoStale(u)
+}
+
+// Watch implements transport.Group. Where that can't be done the transaction won't run.
+func (ss *sessions) Watch(w *fsm.Watch, db int, keys [][]byte) error {
+	s := ss.ledger.now()
+	if ss.writesHere(s) && !ss.home.has(w) {
+		return ss.groups().Watch(w, db, keys)
+	}
+	ss.home.watch(s, w, db, keys)
+	return nil
+}
+
+// Unwatch implements transport.Group.
+func (ss *sessions) Unwatch(w *fsm.Watch) {
+	ss.home.unwatch(w)
+	ss.groups().Unwatch(w)
+}
+
+// Acked implements transport.Group.
+func (ss *sessions) Acked(index uint64) int { return ss.groups().Acked(index) }
+
+// OutlivesLeader implements transport.Group.
+func (ss *sessions) OutlivesLeader() bool { return true }
+
+// WriteRefusal implements transport.Group.
+func (ss *sessions) WriteRefusal() fsm.WriteRefusal { return ss.groups().WriteRefusal() }
+
+// OutOfMemory implements transport.Group. Of a copy it is the home's memory that counts.
+func (ss *sessions) OutOfMemory() bool {
+	return ss.writesHere(ss.ledger.now()) && ss.groups().OutOfMemory()
+}
+
+// Short implements transport.Group.
+func (ss *sessions) Short() bool { return ss.writesHere(ss.ledger.now()) && ss.groups().Short() }
+
+// MakeRoom implements transport.Group.
+func (ss *sessions) MakeRoom() { ss.groups().MakeRoom() }
+
+// ScriptAccess implements transport.Group.
+func (ss *sessions) ScriptAccess(cmd *fsm.Command, args [][]byte) (command.Access, bool) {
+	return ss.groups().ScriptAccess(cmd, args)
+}
+
+// WorthTrying implements transport.Group.
+func (ss *sessions) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
+	return ss.writesHere(ss.ledger.now()) && ss.groups().WorthTrying(cmd, args)
+}
+
+// nowhere are the groups of a node that loads.
+type nowhere struct{}
+
+func (nowhere) Do(*fsm.Unit) error                      { return store.ErrLoading }
+func (nowhere) DoStale(*fsm.Unit) error                 { return store.ErrLoading }
+func (nowhere) Watch(*fsm.Watch, int, [][]byte) error   { return store.ErrLoading }
+func (nowhere) Unwatch(*fsm.Watch)                      {}
+func (nowhere) Acked(uint64) int                        { return 0 }
+func (nowhere) OutlivesLeader() bool                    { return false }
+func (nowhere) WriteRefusal() fsm.WriteRefusal          { return fsm.NoRefusal }
+func (nowhere) OutOfMemory() bool                       { return false }
+func (nowhere) Short() bool                             { return false }
+func (nowhere) MakeRoom()                               {}
+func (nowhere) WorthTrying(*fsm.Command, [][]byte) bool { return false }
+func (nowhere) ScriptAccess(c *fsm.Command, _ [][]byte) (command.Access, bool) {
+	return c.Access(), false
+}

@@ -1,0 +1,250 @@
+package regions
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
+)
+
+// A copy sends a unit that writes to the home as a node sends one to its leader, with the rules of its user, so that a pipeline costs one round trip. The
+// reply waits until the copy has the write: programs write on one connection and read on another.
+
+const (
+	// arrivesWithin is how long a reply waits for that. Then the copy counts as late for lateFor, and replies don't wait.
+	arrivesWithin = 2 * time.Second
+	lateFor       = 5 * time.Second
+
+	guardEvery = 200 * time.Millisecond // while the home has a unit: whether its client is still there, and the home
+)
+
+// through runs units of this node's clients at the home. Safe for concurrent use.
+type through struct {
+	ctx     context.Context
+	ledger  *ledger
+	links   *links
+	greeter *greeter
+
+	late    atomic.Int64 // when a write hasn't arrived in time, Unix ns
+	watched atomic.Int32 // len(held)
+	mu      sync.Mutex
+	held    map[*fsm.Watch]*link // on which the home has a watch; nil: it is broken
+}
+
+func newThrough(ctx context.Context, l *ledger, ls *links, g *greeter) *through {
+	return &through{ctx: ctx, ledger: l, links: ls, greeter: g, held: map[*fsm.Watch]*link{}}
+}
+
+// linkOf returns what is known of a watch.
+func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
+	if w == nil || t.watched.Load() == 0 {
+		return nil, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l, elsewhere = t.held[w]
+	return l, elsewhere
+}
+
+// has reports whether a watch was begun while this region was a copy.
+func (t *through) has(w *fsm.Watch) bool {
+	_, elsewhere := t.linkOf(w)
+	return elsewhere
+}
+
+// watches reports whether a unit begins with a transaction that has such a watch. It is the first step of its unit.
+func (t *through) watches(u *fsm.Unit) bool { return t.has(u.Ops[0].Watch) }
+
+func (t *through) hold(w *fsm.Watch, l *link) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.held[w] = l
+	t.watched.Store(int32(len(t.held)))
+}
+
+// reach returns a link with the home, or why nothing can run there.
+func (t *through) reach(s *state) (*link, error) {
+	switch home := t.greeter.of(s.Home); {
+	case s.Out:
+		return nil, notRun(errGivenUp)
+	case s.IsHome() || !s.Ready:
+		return nil, notRun(errNoHomeYet)
+	case home.lost():
+		return nil, notRun(errNoHome)
+	}
+	l, err := t.links.take(t.ctx, s.Member(s.Home), s.Seeds)
+	if err != nil {
+		return nil, notRun(errNoHome)
+	}
+	return l, nil
+}
+
+// watch has the home watch keys. They are read here, so the watch only holds if this region then has what the home had of them.
+func (t *through) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
+	l, begun := t.linkOf(w)
+	if !begun && s.has() && !w.Any() { // else it was begun here, when this region was the home
+		l, _ = t.reach(s)
+	}
+	if t.hold(w, l); l == nil {
+		return
+	}
+	request := binary.AppendUvarint(nil, uint64(db))
+	for _, key := range keys {
+		request = wire.AppendBytes(request, key)
+	}
+	answer, err := l.call(t.ctx, callWatch, request)
+	if r := (wire.Reader{Rest: answer}); err != nil || !t.await(readMarks(&r)) || r.Bad {
+		l.close()
+		t.hold(w, nil)
+	}
+}
+
+func (t *through) unwatch(w *fsm.Watch) {
+	l, elsewhere := t.linkOf(w)
+	if !elsewhere {
+		return
+	}
+	t.mu.Lock()
+	delete(t.held, w)
+	t.watched.Store(int32(len(t.held)))
+	t.mu.Unlock()
+	if l == nil {
+		return
+	}
+	go func() { // Ends with the answer, for which there is a limit, or with t.ctx.
+		if _, err := l.call(t.ctx, callUnwatch, nil); err != nil {
+			l.close()
+		}
+		t.links.give(l)
+	}()
+}
+
+// do runs a unit at the home, or its first steps.
+func (t *through) do(s *state, u *fsm.Unit) error {
+	if i := slices.IndexFunc(u.Ops, stepNeedsHome); i > 0 && (s.Out || !s.Ready || t.homeLost(s)) { // what stands in front can be read all the same
+		return t.first(u, i, func(part *fsm.Unit) error { return readHere(t.ledger.server.Groups(), part) })
+	}
+	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 { // their replies are not to wait
+		return t.first(u, last, func(part *fsm.Unit) error { return t.do(s, part) })
+	}
+	l, elsewhere := t.linkOf(u.Ops[0].Watch)
+	var err error
+	switch {
+	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.id != s.Home):
+		u.Reply.NullArray()
+		u.Ran = min(1, len(u.Ops)-1)
+		return nil
+	case l == nil:
+		if l, err = t.reach(s); err != nil {
+			return err
+		}
+		defer t.links.give(l)
+	}
+	return t.send(s, l, u)
+}
+
+func (t *through) homeLost(s *state) bool {
+	home := t.greeter.of(s.Home)
+	return home.lost()
+}
+
+// first has the first n steps of a unit run.
+func (t *through) first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
+	part := *u
+	part.Ops, part.Waiter = u.Ops[:n:n], nil
+	if err := do(&part); err != nil {
+		return err
+	}
+	if u.Ran, u.Missing = part.Ran, part.Missing; u.Ran == 0 {
+		u.Ran = n
+	}
+	return nil
+}
+
+// send has the other end of a link run a unit.
+func (t *through) send(s *state, l *link, u *fsm.Unit) error {
+	sent := fsm.Unit{Ops: withoutHooks(u.Ops), Reply: u.Reply, Waiter: u.Waiter}
+	request := fsm.AppendForward(nil, &sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	done := t.guard(s, u, cancel)
+	l.patient = u.Waiter != nil
+	answer, err := l.call(ctx, callRun, request)
+	done()
+	if _, refused := errors.AsType[refusal](err); refused {
+		return notRun(errNoHomeYet)
+	}
+	r := wire.Reader{Rest: answer}
+	ran, failed, replies, marks := int(r.Number()), int(r.Number()), r.Bytes(), readMarks(&r)
+	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) {
+		return store.ErrUncertain
+	}
+	if time.Since(time.Unix(0, t.late.Load())) > lateFor && !t.await(marks) {
+		t.late.Store(time.Now().UnixNano())
+	}
+	u.Reply.Raw(replies)
+	u.Reply.Errors, u.Ran, u.Missing = u.Reply.Errors+failed, ran, 0
+	return nil
+}
+
+// guard calls end when a unit's client has gone, or the home, until done is called.
+func (t *through) guard(s *state, u *fsm.Unit, end func()) (done func()) {
+	var mu sync.Mutex // held while u is looked at
+	var timer *time.Timer
+	over := false
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(guardEvery, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		switch home := t.greeter.of(s.Home); {
+		case over:
+		case u.Abandoned != nil && u.Abandoned(), home.lost() && time.Since(home.heard) > reachedFor:
+			end()
+		default:
+			timer.Reset(guardEvery)
+		}
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		over = true
+		timer.Stop()
+	}
+}
+
+// withoutHooks returns steps as the home gets them. Who caches keys hears of changes from this region, when they arrive.
+func withoutHooks(ops []fsm.Op) []fsm.Op {
+	ops = slices.Clone(ops)
+	for i := range ops {
+		op := &ops[i]
+		if op.Before != nil {
+			op.Before()
+		}
+		op.Before, op.Nested, op.Also, op.Tx = nil, nil, nil, withoutHooks(op.Tx)
+	}
+	return ops
+}
+
+// await waits until this region is as far as marks say, and reports whether it is.
+func (t *through) await(m marks) bool {
+	ctx, cancel := context.WithTimeout(t.ctx, arrivesWithin)
+	defer cancel()
+	for b := (backoff{}); !m.reached(ctx, t.ledger.server); {
+		if !b.wait(ctx, 500*time.Microsecond, 20*time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
+// newReply is a writer for replies that aren't a client's.
+func newReply() *resp.Writer { return &resp.Writer{Proto: 2} }

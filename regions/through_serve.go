@@ -1,0 +1,169 @@
+package regions
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport"
+)
+
+// The home runs what a copy sends. An error says that nothing was executed, and the copy tries again; else the answer is
+//
+//	uvarint steps that have run (0: all), uvarint errors among the replies, bytes replies, marks
+
+var errNotHome = errors.New("this region isn't the home")
+
+// atHome returns this region's groups if it takes writes.
+func (r *Regions) atHome() (transport.Group, error) {
+	s, local := r.ledger.now(), r.opt.Server.Groups()
+	if s.has() && !r.sessions.writesHere(s) {
+		s, _ = r.ledger.fresh() // the copy may have heard of it sooner than this node
+	}
+	if !s.has() || !r.sessions.writesHere(s) || local == nil {
+		return nil, errNotHome
+	}
+	return local, nil
+}
+
+// serveWatch has keys watched for a copy's client: uvarint database and the bytes of each -> marks.
+func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
+	local, err := r.atHome()
+	if err != nil {
+		return nil, err
+	}
+	in := wire.Reader{Rest: request}
+	db := in.Number()
+	var keys [][]byte
+	var named []namedKey
+	for len(in.Rest) > 0 {
+		keys = append(keys, in.Bytes())
+		named = append(named, namedKey{int(db), keys[len(keys)-1]})
+	}
+	if in.Bad || db >= uint64(r.opt.Config.Current().DatabaseCount()) {
+		return nil, pieces.ErrForm
+	}
+	if g.watch == nil {
+		g.watch, g.watched = &fsm.Watch{}, local
+	}
+	if g.watched != local { // the server has got other nodes
+		return nil, errNotHome
+	}
+	if err := local.Watch(g.watch, int(db), keys); err != nil {
+		return nil, err
+	}
+	newest, err := newestOf(r.opt.Server, named)
+	return (&marks{slots: newest}).append(nil), err
+}
+
+func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]byte, error) {
+	local, err := r.atHome()
+	if err != nil {
+		return nil, err
+	}
+	held := func(uint64) *fsm.Watch {
+		if g.watched != local {
+			return nil
+		}
+		return g.watch
+	}
+	u, err := fsm.ParseForward(request, r.opt.Config.Current().DatabaseCount(), held, &fsm.Notification{})
+	if err != nil || slices.ContainsFunc(u.Ops, notOfClients) || u.Waiter != nil && len(u.Ops) > 1 {
+		return nil, errors.Join(err, pieces.ErrForm)
+	}
+	u.Client, u.Room, u.Measure = s.ID(), 0, 0
+	over := make(chan struct{}, 1)
+	if u.Waiter != nil {
+		u.Waiter = &fsm.Waiter{Client: s.ID(), Wake: func() { over <- struct{}{} }}
+	}
+	for i := range u.Ops {
+		op := &u.Ops[i]
+		op.Try = len(u.Ops) == 1 && op.Cmd != nil && op.Cmd.RunsScript() && local.WorthTrying(op.Cmd, op.Args)
+	}
+	if err = local.Do(u); err == nil && u.Waiter != nil && u.Waiter.Blocked() {
+		err = r.wait(s, u, over)
+	}
+	switch {
+	case errors.Is(err, errNotHome), err == nil && refusedByGroups(u, u.Reply.Buf):
+		return nil, errNotHome
+	case err != nil:
+		u.Reply.Buf, u.Ran = nil, 0
+		for i := range u.Ops {
+			if raw := u.Ops[i].Raw; raw != nil {
+				u.Reply.Raw(raw)
+			} else {
+				u.Reply.Error(transport.ErrorReply(err))
+			}
+		}
+	}
+	answer := wire.AppendBytes(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Ran)), uint64(u.Reply.Errors)), u.Reply.Buf)
+	return r.marksOf(u).append(answer), nil
+}
+
+// notOfClients reports whether a step is one that only the nodes of a server send each other.
+func notOfClients(op fsm.Op) bool {
+	return op.Internal() || op.Borrowed != nil || op.Before != nil || op.Nested != nil || slices.ContainsFunc(op.Tx, notOfClients)
+}
+
+// wait lets a blocking command wait, as a session would, and writes its reply.
+func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) error {
+	w := u.Waiter
+	var timeout <-chan time.Time
+	if ms := w.Timeout(); ms > 0 {
+		timeout = time.After(time.Duration(min(ms, 1<<42)) * time.Millisecond)
+	}
+	look := time.NewTicker(guardEvery / 2)
+	defer look.Stop()
+	for !w.Ended() {
+		select {
+		case <-over:
+		case <-timeout:
+			w.End(fsm.TimedOut)
+		case <-look.C:
+			if transport.Left(s) {
+				w.End(fsm.Left)
+			}
+		}
+	}
+	switch end, reply, err := w.Result(); {
+	case end == fsm.Served && !fsm.HasStrayed(reply):
+		u.Reply.Raw(reply)
+	case end == fsm.TimedOut:
+		u.Reply.NullArray()
+	case end == fsm.Failed && !errors.Is(err, store.ErrNotLeader):
+		return err
+	default:
+		return errNotHome // it begins again
+	}
+	return nil
+}
+
+// marksOf returns how far this region is behind a unit. What isn't known isn't waited for.
+func (r *Regions) marksOf(u *fsm.Unit) *marks {
+	var keys []namedKey
+	all := false
+	for i := range u.Ops {
+		if op := &u.Ops[i]; op.Writes() && (u.Ran == 0 || i < u.Ran) {
+			named := len(keys)
+			op.Uses(func(db int, key []byte, use fsm.Use) {
+				if use.Writes && db < fsm.MostDatabases {
+					keys = append(keys, namedKey{db, key})
+				}
+			})
+			all = all || len(keys) == named && (op.Cmd == nil || !op.Cmd.RunsScript())
+		}
+	}
+	m := &marks{}
+	m.slots, _ = newestOf(r.opt.Server, keys)
+	if all {
+		if sum, err := here(r.opt.Server).totals(r.ctx, 0); err == nil {
+			m.writes, m.functions = sum.Writes+1, sum.Libraries
+		}
+	}
+	return m
+}

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"io"
+	"net"
+	"strconv"
+
+	"github.com/quorate/quorate/admin/rdbfile"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport"
+)
+
+// region adapts a node to what its part in a database with regions needs.
+type region struct {
+	n      *node.Node
+	cfg    *config.Config
+	notice *rdbfile.Notice
+}
+
+func (r region) Groups() transport.Group {
+	if r.n.Router.Cluster() {
+		return nil
+	}
+	g, _ := router{n: r.n}.Route(0)
+	return g
+}
+
+func (r region) First() *store.Group {
+	if r.n.Router.Cluster() {
+		return nil
+	}
+	return r.n.Groups()[slots.FirstGroup]
+}
+
+func (r region) Replicas() map[uint32]*store.Group { return r.n.Groups() }
+
+func (r region) Addresses() (all []string) {
+	add := func(n *slots.Node) {
+		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(r.cfg.Current().TLS.Replication))))
+	}
+	m := r.n.Map()
+	for _, id := range m.NodeIDs() {
+		if n := m.Nodes[id]; !n.Leaving && (!n.Witness || n.Serves) {
+			add(n)
+		}
+	}
+	if self := r.n.Self(); len(all) == 0 {
+		add(&self)
+	}
+	return all
+}
+
+func (r region) Recovered() (string, bool) {
+	m := r.n.Map()
+	if n := len(m.Supersedes); n > 0 {
+		return m.Supersedes[n-1].Cluster, true
+	}
+	return "", m.Cluster != ""
+}
+
+func (r region) Dump(w io.Writer) error {
+	return r.n.Files.Dump(w, rdbfile.Kind(r.cfg.Current(), r.notice), nil, nil)
+}

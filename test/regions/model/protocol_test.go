@@ -1,0 +1,450 @@
+// A model of a database in several regions, searched to the end: every order of events, with pieces that are late, lost or
+// repeated, merges, clocks that are wrong, a region that is lost, and one that is restored from a backup.
+//
+// protocol_test.go is what regions do, check_test.go what must come of it, search_test.go the search, cases_test.go what is searched.
+// The unit is a
+// hash slot: which group of a region serves it doesn't matter. One step is one committed entry of a region. A slot has one
+// key with three cells: f, a string or a counter; g, an element of a collection; and the time to live.
+//
+// To change the protocol change it here, and have a rule for each thing that it needs: rule("...") is true, but in the one
+// search of a case that leaves this rule out and must fail.
+package model
+
+const regions, lives, slots, cells, most = 3, 4, 2, 3, 14 // most: writes, with those that regions make by themselves
+const f, g, ttl, wholeKey = 0, 1, 2, 1<<f | 1<<g | 1<<ttl // cells, and all of them as bits
+const never = 1 << 8                                      // SET has written that there is no time to live
+const no, yes = 1, 2                                      // a command was refused or had nothing to do; it was acknowledged
+
+const ( // what a command does
+	set    = iota // SET f: the rest of the key goes
+	add           // SADD g, HSET g
+	rem           // SREM g, HDEL g
+	remF          // HDEL f
+	del           // DEL
+	inc           // INCRBY f
+	short         // EXPIRE: the time will be over some day
+	long          // EXPIRE: it won't
+	due           // by this region's clock a short time is over
+	fresh         // INCRBY f where this region's clock says that the key is over
+	both          // MULTI: SET f in both slots
+	lock          // SET f NX in slot 1, which has a home region: g says which
+	give          // the home hands slot 1 to region 1
+	beat          // writes nothing, but says in all slots how late it is
+	follow        // a client comes here, and reads what it has written elsewhere by the command before
+)
+
+type u = uint16 // no other type in a state, so that it has no gaps and can be hashed as bytes
+
+// A stamp says when and where something was written: time<<2 | life. A life is a region until it is restored from a backup.
+type stamp = u
+
+// version is what a write has put into a cell. A life has at most one in each, as a write replaces all that it has seen.
+type version struct {
+	at   stamp // who had seen this one can replace or delete it
+	made stamp // of the command that had the value: the newest is shown, and elements of a list stand in this order
+	val  u
+}
+
+// share is what one life has added to a counter. Others take away what they have seen of it.
+type share struct {
+	from, at stamp // of the first and the last INCR
+	sum      u
+	gone     stamp // up to this one it was taken away,
+	goneSum  u     // and this was the sum then
+}
+
+// slot is a slot in one region. All of it changes in one entry.
+type slot struct {
+	seen [lives]stamp // everything up to there is in it, or was deleted
+	ver  [cells][lives]version
+	inc  [lives]share
+	has  u // a note for the checks: the writes that are in it
+}
+
+// piece is what a write has done to one slot, as other regions get it.
+type piece struct {
+	at         stamp
+	seen       [lives]stamp // what its region had seen in the slot
+	clear, put u            // cells
+	val        [cells]u
+	made       [cells]stamp // of the command that had the value
+	from, sum  u            // the share of its life, if from isn't 0
+	taken      [lives]struct{ at, sum u }
+	ended      u // life+1 whose share needs no memory any more
+	has        u // a note for the checks
+}
+
+// write is a command that has run, or something that a region has done by itself.
+type write struct {
+	done, life u
+	in, whole  u // slots; others may see it only in all of them at once
+	add        u // of INCRBY
+	timed      u // a note for the checks: the key had a time to live, and kept it
+	part       [slots]piece
+}
+
+type state struct {
+	at      [regions][slots]slot
+	w       [most]write // the commands of the case, then what regions did by themselves
+	own     u           // how many these are
+	life    [regions]u
+	lost    [regions]u  // given up by the others; perhaps it is only cut off, and goes on
+	refuses [regions]u  // lives from which a region takes nothing any more
+	joined  u           // region+1 that has joined again, and is the last in the order of heirs
+	ended   u           // lives that a region had before it was restored
+	saved   [slots]slot // a backup, or an answer to a merge that is late
+	copied  u           // 1: saved is there; 2: it was restored; 3: once more
+	used    u           // faults that happen so many times
+	home    u           // only without the rule about it
+	problem u           // that was seen at once
+}
+
+// value returns what clients see in a cell, 0 for nothing.
+func (d *slot) value(cell int) u {
+	sum := d.winner(cell).val
+	for _, x := range d.inc {
+		if cell == f {
+			sum += x.sum - x.goneSum
+		}
+	}
+	if cell == ttl && sum == never {
+		return 0
+	}
+	return sum
+}
+
+func (d *slot) exists() bool { return d.value(f) != 0 || d.value(g) != 0 }
+
+// winner returns the version that clients see: the newest one, and the longest time to live.
+func (d *slot) winner(cell int) (best version) {
+	for _, v := range d.ver[cell] {
+		if better(cell, v, best) {
+			best = v
+		}
+	}
+	return best
+}
+
+func better(cell int, v, than version) bool {
+	if cell == ttl && v.val != than.val {
+		return v.val > than.val
+	}
+	return v.made > than.made
+}
+
+// run runs command i at its region.
+func (s *state) run(i int) {
+	t, w, val, ok := c.ops[i], &s.w[i], u(i+1)<<8, true
+	q, d, p := t.region, &s.at[t.region][t.slot], &w.part[t.slot]
+	w.in = 1 << t.slot
+	switch t.do {
+	case set, both:
+		p.clear, p.put, p.val[f] = wholeKey, 1<<f, val
+		if rule("SET without a time is for ever") {
+			p.put, p.val[ttl] = 1<<f|1<<ttl, never
+		}
+		if t.do == both {
+			w.in, w.whole, w.part = 1<<slots-1, 1, [slots]piece{*p, *p}
+		}
+	case add:
+		p.put, p.val[g] = 1<<g, val
+	case rem, remF:
+		cell := g + rem - t.do // g, or f
+		if p.clear = 1 << cell; d.value(f+g-cell) == 0 {
+			p.clear = wholeKey // it was the last element
+		}
+	case del:
+		p.clear = wholeKey
+	case inc:
+		w.add = 1 << i
+	case fresh:
+		p.clear, w.add = wholeKey, 1<<i
+	case short, long:
+		p.put, p.val[ttl], ok = 1<<ttl, u(t.do), d.exists()
+		for cell := f; cell <= g; cell++ {
+			v := d.winner(cell)
+			if !rule("EXPIRE writes no sums") {
+				v.val, p.clear = d.value(cell), 1<<f
+			}
+			if w.timed |= min(v.val, 1); v.val != 0 && rule("EXPIRE writes the values, too") {
+				p.put |= 1 << cell
+				if p.val[cell] = v.val; rule("a value that EXPIRE writes is as old as before") {
+					p.made[cell] = v.made
+				}
+			}
+		}
+	case due:
+		mine := s.mine(q, int(d.winner(ttl).at&3), t.slot)
+		p.clear, ok = wholeKey, d.value(ttl) == short && d.exists() && (mine || !rule("only who has set the time deletes"))
+		if ok && (!mine || s.untimed(d, t.slot)) {
+			s.problem = early
+		}
+	case lock:
+		p.put, p.val[f], ok = 1<<f, val, s.isHome(q) && d.value(f) == 0
+	case give:
+		if p.put, p.val[g], ok = 1<<g, 2, s.isHome(q); ok {
+			s.home = 2
+		}
+	case beat:
+		w.in = 1<<slots - 1
+	case follow:
+		if ok = false; d.has>>(i-1)&1 == 0 {
+			s.problem = unread
+		}
+	}
+	if v := d.value(ttl); v != 0 && (p.put|p.clear)>>ttl&1 == 0 && p.put+w.add != 0 {
+		if w.timed = 1; rule("a write under a time to live brings it along") {
+			p.put |= 1 << ttl
+			p.val[ttl] = v
+		}
+	}
+	if ok {
+		s.commit(i, q)
+	} else {
+		*w = write{done: no}
+	}
+}
+
+// isHome reports whether a region is the home of slot 1, by what that slot says there. Life 0 is the first.
+func (s *state) isHome(q int) bool {
+	home := s.at[q][1].value(g)
+	if !rule("the home moves in the slot's own pieces") {
+		home = s.home
+	}
+	if home == 0 && c.all {
+		return true
+	}
+	life := max(home, 1) - 1
+	if !rule("a home is a life, not a region") {
+		life = s.life[life]
+	}
+	return s.mine(q, int(life), 1) && s.known(q) || !rule("only the home writes")
+}
+
+// known reports whether all regions know the newest home of slot 1, and region q has all that they had until then.
+func (s *state) known(q int) bool {
+	at := s.at[q][1].winner(g).at
+	for r := range s.at[:c.regions] {
+		for l, has := range s.at[r][1].seen {
+			if c.all && !s.refused(q, s.life[r]) && rule("a home begins when all know it") &&
+				(has > s.at[q][1].seen[l] || l == int(at&3) && has < at || s.refuses[r] != s.refuses[q]) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// mine reports whether a region looks after what a life has left in a slot: that life is its own; or nobody takes anything more
+// from it and others that are over, all have the same of them, and this is the first region that is left.
+func (s *state) mine(q, life, sl int) bool {
+	if s.life[q] == u(life) {
+		return true
+	}
+	for r := range s.at[:c.regions] {
+		if s.refused(q, s.life[r]) {
+			continue // given up, too
+		}
+		before := s.joined != u(r+1) && (r < q || s.joined == u(q+1))
+		if before || !s.refused(q, u(life)) || s.refuses[r] != s.refuses[q] && rule("heirs wait until all refuse the same") {
+			return false
+		}
+		for l, at := range s.at[q][sl].seen {
+			if (l == life || s.refused(q, u(l)) && rule("heirs wait for all lives that are over")) &&
+				s.at[r][sl].seen[l] != at && rule("heirs wait until all have the same") {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (s *state) refused(by int, life u) bool { return s.refuses[by]>>life&1 == 1 }
+
+// commit completes write i, whose pieces say what it does, and has it in its own region.
+func (s *state) commit(i, q int) {
+	w, life, latest := &s.w[i], s.life[q], c.clock[q]
+	w.done, w.life = yes, life
+	for sl := range w.part {
+		if w.in>>sl&1 == 0 {
+			continue
+		}
+		d, p := &s.at[q][sl], &w.part[sl]
+		now := c.clock[q] // the slots of a transaction may be in several groups, each with its own time
+		for l, at := range d.seen {
+			if l == int(life) || rule("a stamp is above all that was seen") {
+				now = max(now, at>>2)
+			}
+		}
+		if latest = max(latest, now); w.whole == 0 {
+			now = latest
+		}
+		p.at, p.seen, p.has = (now+1)<<2|life, d.seen, d.has
+		for cell, made := range p.made {
+			if made == 0 {
+				p.made[cell] = p.at
+			}
+		}
+		for l, x := range d.inc {
+			if p.clear>>f&1 == 1 || int(p.ended) == l+1 {
+				p.taken[l].at, p.taken[l].sum = x.at, x.sum
+			}
+		}
+		if x := d.inc[life]; w.add > 0 && (x.at == 0 || p.clear>>f&1 == 1) {
+			p.from, p.sum = p.at, w.add
+		} else if w.add > 0 {
+			p.from, p.sum = x.from, x.sum+w.add
+		}
+		d.take(i, life, p)
+	}
+}
+
+// self is a write that a region makes by itself.
+func (s *state) self(q, sl int, p piece) {
+	i := len(c.ops) + int(s.own)
+	s.own++
+	s.w[i].in, s.w[i].part[sl] = 1<<sl, p
+	s.commit(i, q)
+}
+
+// take has a piece in a slot.
+func (d *slot) take(i int, life u, p *piece) {
+	for cell := range d.ver {
+		for l := range d.ver[cell] {
+			if (p.clear|p.put)>>cell&1 == 1 && d.ver[cell][l].at <= p.seen[l] {
+				d.ver[cell][l] = version{}
+			}
+		}
+		if p.put>>cell&1 == 1 {
+			d.ver[cell][life] = version{p.at, p.made[cell], p.val[cell]}
+		}
+	}
+	for l := range d.inc {
+		x, t := &d.inc[l], p.taken[l]
+		switch {
+		case x.at == 0 || x.from > t.at: // it is over, or a newer one
+		case l == int(life) || int(p.ended) == l+1 || !rule("only the sum that was seen is taken away"):
+			*x = share{}
+		case t.at > x.gone:
+			x.gone, x.goneSum = t.at, t.sum
+		}
+		if x.gone == x.at && !rule("what was taken is remembered until its region knows") {
+			*x = share{}
+		}
+	}
+	if x := &d.inc[life]; p.from != 0 {
+		if x.from != p.from {
+			*x = share{from: p.from}
+		}
+		x.at, x.sum = p.at, p.sum
+	}
+	d.seen[life] = max(d.seen[life], p.at)
+	d.has |= 1 << i
+	for cell := range d.ver {
+		for l, v := range d.ver[cell] {
+			if !rule("what lost stays until the next write") && v != d.winner(cell) {
+				d.ver[cell][l] = version{}
+			}
+		}
+	}
+}
+
+// ready reports whether a slot can take a piece now.
+func (d *slot) ready(life u, p *piece) bool {
+	for l, at := range p.seen {
+		if l == int(life) && d.seen[l] != at && rule("a region's pieces are taken in order") ||
+			l != int(life) && d.seen[l] < at && rule("a piece waits for what its region had seen") {
+			return false
+		}
+	}
+	for cell, made := range p.made { // EXPIRE only names the values: who has deleted one, and can merge, does that
+		known := made == p.at || p.put>>cell&1 == 0 || !c.merge
+		for _, v := range d.ver[cell] {
+			known = known || v.made == made
+		}
+		if !known {
+			return false
+		}
+	}
+	return true
+}
+
+// receive has a region take the pieces of a write in some slots.
+func (s *state) receive(i, q int, in u) {
+	for sl := range s.at[q] {
+		if d, p := &s.at[q][sl], &s.w[i].part[sl]; in>>sl&1 == 1 {
+			d.take(i, s.w[i].life, p)
+		}
+	}
+}
+
+// merge has region q take over what another one has of a slot.
+//
+// Keys with a home need no stamps of their own. One region writes them at a time, so that of two regions one has all that the other has, and the newer slot can
+// take the place of the older one as a whole. Where that isn't so, or gives something else than a merge cell by cell, it is a problem. Only a region that was
+// given up has writes of its own beside the others': it takes nothing any more.
+func (s *state) merge(q, sl int, o slot) {
+	d := &s.at[q][sl]
+	byCells := *d
+	byCells.merge(o)
+	if !c.hasHome() || off != "" {
+		*d = byCells
+		return
+	}
+	if o.covers(d) {
+		*d = o
+	}
+	if *d != byCells && s.lost[q] == 0 {
+		s.problem = forked
+	}
+}
+
+func (d *slot) covers(o *slot) bool {
+	for l, at := range o.seen {
+		if d.seen[l] < at {
+			return false
+		}
+	}
+	return true
+}
+
+// merge takes over what another region has of a slot, or had when it was asked. What is missing on one side was deleted there
+// if that side has seen it. So values that this side has seen needn't be sent: their stamps are enough.
+func (d *slot) merge(o slot) {
+	before := *d
+	deleted := func(at stamp, l int, by *slot) bool {
+		return at <= by.seen[l] && rule("what is missing though it was seen was deleted")
+	}
+	for cell := range d.ver {
+		for l := range d.ver[cell] {
+			a, b := &d.ver[cell][l], o.ver[cell][l]
+			if a.at != b.at && deleted(a.at, l, &o) {
+				*a = version{}
+			}
+			if b.at > a.at && !deleted(b.at, l, &before) {
+				*a = b
+			}
+		}
+	}
+	for l := range d.inc {
+		switch a, b := &d.inc[l], o.inc[l]; {
+		case b.at == 0 && deleted(a.at, l, &o):
+			*a = share{}
+		case b.from > a.from && (a.at != 0 || !deleted(b.at, l, &before)):
+			*a = b
+		case b.from == a.from:
+			if b.at > a.at {
+				a.at, a.sum = b.at, b.sum
+			}
+			if b.gone > a.gone {
+				a.gone, a.goneSum = b.gone, b.goneSum
+			}
+		}
+	}
+	for l := range d.seen {
+		if rule("a merge brings values and vector in one entry") {
+			d.seen[l] = max(d.seen[l], o.seen[l])
+		}
+	}
+	d.has |= o.has
+}

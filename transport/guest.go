@@ -1,0 +1,20 @@
+package transport
+
+import "io"
+
+// A client can prove in a way of its own that it may be here: another region does, which is no user. What that way has to remember of the connection lives as
+// long as the session.
+
+// Guest returns what SetGuest has attached to a session, or nil.
+func Guest(s *Session) io.Closer { return s.guest }
+
+// SetGuest attaches something to a session, which closes it in the end, and what was there before now. With proven the client needn't log in.
+func SetGuest(s *Session, guest io.Closer, proven bool) {
+	if s.guest != nil && s.guest != guest {
+		_ = s.guest.Close() // there is nobody to tell
+	}
+	s.guest, s.auth.authenticated = guest, s.auth.authenticated || proven
+}
+
+// Left reports whether a session's client has closed its connection, or is to be sent away. Safe for concurrent use.
+func Left(s *Session) bool { return s.left() || s.killed.Load() || s.srv.closing.Load() }
