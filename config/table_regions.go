@@ -10,6 +10,7 @@ type Region struct {
 	Name, Of  string
 	Secret    string
 	Addresses []string
+	TLS       bool
 }
 
 // RegionSecret is the name of the directive whose value is a secret.
@@ -32,6 +33,9 @@ var regionsTable = []directive{
 	{name: "quorate-region-addresses", def: `""`, flags: multi | quoted,
 		value: quotedWords{func(s *Settings) *[]string { return &s.Region.Addresses }, anyNumber},
 		doc:   "HOST:PORT at which other regions reach this one, as clients would; there can be several. Empty: those of its nodes."},
+	{name: "quorate-region-tls", def: "no",
+		value: boolean(func(s *Settings) *bool { return &s.Region.TLS }),
+		doc:   "Whether other regions are spoken to with TLS, and told the ports that have it. The secret shows who is at the other end, so regions needn't know each other's CA."},
 }
 
 func regionAddress(addr string) (string, error) {

@@ -111,7 +111,7 @@ func (r Region) State() *RegionState { return r.m.region.state }
 var regionCommands = []*Command{
 	{Write: stand, Level: rules.Regions, Spec: command.Spec{Name: "#REGION", Arity: 7}},
 	regionLine("#ROSTER", 8), regionLine("#TEXT", 2),
-	regionLine("#FROM", 2), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
+	regionLine("#FROM", 3), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
 	askCommand,
 	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
@@ -209,6 +209,8 @@ func (r Region) become(next *RegionState) {
 	if !before.Has() || !next.Has() || before.Since != next.Since {
 		m.region.recent.Reset(m.index)
 		m.region.complete.Store(0)
+	} else if before.Writes { // nobody else has acknowledged anything so far
+		r.Complete(m.now)
 	}
 	if before.Has() && !next.Has() {
 		for slot := range uint16(hashslot.Count) {
@@ -281,7 +283,7 @@ func (r Region) dropAside(slot uint16, name []byte) bool {
 	return true
 }
 
-// A standing travels with slots that move, as the name of a key that is gone. Else the group that gets them might not have heard yet that its region
+// travelling begins the name of a key that is gone, as which a standing travels with slots that move. Else the group that gets them might not have heard yet that its region
 // isn't the home any more, and write them behind the back of the one that has taken over.
 const travelling = "standing "
 

@@ -69,7 +69,11 @@ func (r Region) Functions() (digest uint64) {
 }
 
 // Complete notes that the group has all that the home had acknowledged at a time, in Unix ms. Safe beside reads.
-func (r Region) Complete(at int64) { r.m.region.complete.Store(at) }
+func (r Region) Complete(at int64) {
+	for known := r.m.region.complete.Load(); at > known && !r.m.region.complete.CompareAndSwap(known, at); {
+		known = r.m.region.complete.Load()
+	}
+}
 
 // answerRegion implements #ask key question.
 func answerRegion(c *ReadCall) {

@@ -19,7 +19,7 @@ import (
 
 // What comes from another region goes through the log as a transaction, so that data and vector change together, and it counts once whoever leads:
 //
-//	#from <epoch>                                     first: nothing of it runs at a group with another standing
+//	#from <epoch> <complete>                          first: nothing of it runs at a group with another standing
 //	#piece <slot> <before> <stamp> <writes>           the commands behind it run if the slot's newest stamp is before
 //	#merge <slot> <before> <vector> <parts> <digest>  likewise, in the emptied slot. They may have come before, in so many parts:
 //	#stage <slot> <part>                              the SET behind it has one, which waits aside
@@ -36,9 +36,9 @@ const stageBytes = 4 << 20
 // Arrival collects what came from another region for one entry.
 type Arrival struct{ tx []Op }
 
-// NewArrival begins one for a group that is at an epoch.
-func NewArrival(epoch uint64) *Arrival {
-	return &Arrival{[]Op{internalOp("#from", strconv.FormatUint(epoch, 10))}}
+// NewArrival begins one for a group that is at an epoch. It tells all replicas, and those that start again, what the leader knows of Complete.
+func NewArrival(epoch uint64, complete int64) *Arrival {
+	return &Arrival{[]Op{internalOp("#from", strconv.FormatUint(epoch, 10), strconv.FormatInt(complete, 10))}}
 }
 
 // Empty reports whether nothing was added.
@@ -146,6 +146,9 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	if !r.State().IsCopy() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
 		reply.Error(errOtherStanding)
 		return
+	}
+	if complete, err := strconv.ParseInt(string(tx[0].Args[2]), 10, 64); err == nil {
+		r.Complete(complete)
 	}
 	r.makePieces()
 	refusal, deny := m.writeRefusal, m.deny

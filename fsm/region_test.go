@@ -65,7 +65,7 @@ func vectorOf(p *pair, key string) stamp.Vector {
 // takeIn has a group take in what fill adds, and returns the slots that it hasn't.
 func takeIn(p *pair, fill func(*Arrival) error) []uint16 {
 	p.t.Helper()
-	in := NewArrival(RegionOf(p.leader).State().Epoch)
+	in := NewArrival(RegionOf(p.leader).State().Epoch, 0)
 	if err := fill(in); err != nil {
 		p.t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestCopyStaysAsItIs(t *testing.T) {
 	x.home.doWords("SET k v PX 100")
 	x.takePieces(x.pieces()...)
 	x.home.doWords("SET late v")
-	in := NewArrival(copyUS.Epoch)
+	in := NewArrival(copyUS.Epoch, 0)
 	if err := in.Piece(&x.pieces()[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -327,7 +327,7 @@ func TestForeignPieces(t *testing.T) {
 	for line, db := range map[string]int{"SET other v": 0, "MSET k v other v": 0, "FLUSHALL": 0, "EVAL x 1 k": 0, "#follow k 1": 0, "GET k": 0, "SET k": 0, "BLPOP k 0": 0,
 		"SORT k BY * STORE k": 0, "NEWER k": 0, "DEL k": MostDatabases, "SET k v": keyspace.Aside, "DEL " + string(vectorName(nil, slot)): keyspace.Aside} {
 		p := pieces.Piece{Slot: slot, Stamp: stamp.First(lifeEU), Body: pieces.AppendCommand(nil, db, bytes.Split([]byte(line), []byte(" "))...)}
-		if NewArrival(1).Piece(&p) == nil {
+		if NewArrival(1, 0).Piece(&p) == nil {
 			t.Errorf("%q in database %d is taken", line, db)
 		}
 	}

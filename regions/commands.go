@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"encoding/json"
 	"errors"
 	"strings"
 
@@ -27,6 +28,7 @@ func Command(of func() *Regions) *transport.Command {
 	}
 	c := entry("REGIONS", -1, order, "", "Shows the regions of the database: which one is the home, what each lacks, and what is only here.", (*Regions).show)
 	c.Sub = []*transport.Command{
+		entry("JSON", 2, order, "", "Shows the same as JSON, for programs.", (*Regions).show),
 		entry("CREATE", 3, order, "name", "Makes the database the first region, and the home.", ordering(func(r *Regions, _ *transport.Session, words []string) error {
 			return r.create(words[0])
 		})),
@@ -84,22 +86,20 @@ func fail(s *transport.Session, err error) {
 	s.Error("ERR " + strings.ReplaceAll(err.Error(), "\n", "; "))
 }
 
-// show implements REGIONS. Reply: null without regions.
-func (r *Regions) show(s *transport.Session, _ [][]byte) {
-	now, err := r.ledger.fresh()
-	if err == nil && !now.has() {
-		s.Null()
-		return
-	}
-	var st status
-	if err == nil {
-		st, err = r.status(s.Context(), now)
-	}
-	if err != nil {
+// show implements REGIONS [JSON]. Reply: null without regions.
+func (r *Regions) show(s *transport.Session, args [][]byte) {
+	st, err := r.report(s.Context())
+	switch {
+	case err != nil:
 		fail(s, err)
-		return
+	case len(args) > 1:
+		text, _ := json.Marshal(st) // it has only strings and numbers
+		s.Bulk(text)
+	case st == nil:
+		s.Null()
+	default:
+		write(s.Writer, st)
 	}
-	st.write(s.Writer)
 }
 
 // home implements REGIONS HOME pattern name.
@@ -124,6 +124,7 @@ func (r *Regions) takeOver(s *transport.Session, _ [][]byte) {
 func help(s *transport.Session, _ [][]byte) {
 	s.Help("REGIONS", []string{
 		"(no subcommand)", "    Show the regions, what each lacks, and what is only here.",
+		"JSON", "    Show that as JSON.",
 		"CREATE <name>", "    Make this database the first region.",
 		"JOIN <name> <host:port>", "    Make this empty database a copy of the one there.",
 		"HOME * <name>", "    Make a region the home, without a loss.",

@@ -158,6 +158,16 @@ func (p *progress) reach(stream int, at time.Time) {
 	}
 }
 
+// all returns up to when all streams have brought all; 0: not known.
+func (p *progress) all() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.complete) == 0 {
+		return 0
+	}
+	return slices.Min(p.complete)
+}
+
 // stream is what comes from one group of another region.
 type stream struct {
 	*fetcher
@@ -216,7 +226,7 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 	return a, err
 }
 
-func (s *stream) arrival() *fsm.Arrival { return fsm.NewArrival(s.state.epoch()) }
+func (s *stream) arrival() *fsm.Arrival { return fsm.NewArrival(s.state.epoch(), s.progress.all()) }
 
 // commit has the group take something of so many bytes in, and notes the slots that it couldn't.
 func (s *stream) commit(op fsm.Op, bytes int) error {

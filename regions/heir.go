@@ -23,7 +23,11 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 	wanted[affairs{s.epoch()}] = func(ctx context.Context) {
 		began, said := time.Now(), ""
 		for b := (backoff{}); ctx.Err() == nil; b.wait(ctx, lookSoon, time.Second) {
-			if err := r.step(ctx, s); err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
+			err := r.step(ctx, s)
+			if s == nil && ctx.Err() == nil {
+				r.greeter.fetching(err)
+			}
+			if err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
 				said = err.Error()
 				r.opt.Logger.Warn("this region waits", "for", said)
 			}

@@ -45,10 +45,24 @@ const (
 	mostUnknown = 1 << 10 // bytes of a reply from who hasn't proved anything
 )
 
+// challenge is what the proofs on one connection are made of.
+type challenge struct {
+	callers, calleds []byte // nonces
+	binding          []byte // with TLS: something that only its two ends have, so that who stands between them can't pass proofs on (RFC 9266)
+}
+
+// bind adds a connection's TLS, if it has that.
+func (c *challenge) bind(secured *tls.ConnectionState) (err error) {
+	if secured != nil {
+		c.binding, err = secured.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, sha256.Size)
+	}
+	return err
+}
+
 // proof is what one end says to show that it knows the secret.
-func proof(secret, end string, first, second []byte) []byte {
+func (c *challenge) proof(secret, end string) []byte {
 	mac := hmac.New(sha256.New, []byte(secret))
-	mac.Write(slices.Concat([]byte("quorate regions "+end), first, second))
+	mac.Write(slices.Concat([]byte("quorate regions "+end), c.callers, c.calleds, c.binding))
 	return mac.Sum(nil)
 }
 
@@ -180,17 +194,24 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	return l, nil
 }
 
-func (l *link) prove(ctx context.Context, secret string) error {
-	mine := newNonce()
-	theirs, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), mine)
+func (l *link) prove(ctx context.Context, secret string) (err error) {
+	c := challenge{callers: newNonce()}
+	if c.calleds, err = l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), c.callers); err != nil {
+		return err
+	}
+	if len(c.calleds) != nonceBytes { // a longer one could stand in for the binding
+		return errors.New("it replies as no region does")
+	}
+	if secure, is := l.conn.(*tls.Conn); is {
+		if err := c.bind(new(secure.ConnectionState())); err != nil {
+			return err
+		}
+	}
+	answer, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), c.proof(secret, "caller"))
 	if err != nil {
 		return err
 	}
-	answer, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), proof(secret, "caller", mine, theirs))
-	if err != nil {
-		return err
-	}
-	if len(answer) != sha256.Size+2 || !hmac.Equal(answer[:sha256.Size], proof(secret, "called", mine, theirs)) {
+	if len(answer) != sha256.Size+2 || !hmac.Equal(answer[:sha256.Size], c.proof(secret, "called")) {
 		return errors.New("it doesn't know the secret")
 	}
 	l.id = stamp.Life(binary.BigEndian.Uint16(answer[sha256.Size:]))

@@ -212,6 +212,8 @@ func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
 	text := m.Name + " is given up, with the writes that only it has."
 	if complete, _ := r.greeter.fetched(); !complete.IsZero() {
 		text += " All are here that were acknowledged before " + complete.UTC().Format(timeForm) + "."
+	} else {
+		text += " Up to when all are here isn't known: this region has started again since it last had all."
 	}
 	if a := r.greeter.of(m.ID); !a.told.IsZero() {
 		text += fmt.Sprintf(" When it was last heard, %s ago, it had %d that aren't.", time.Since(a.told).Round(time.Second/10), a.figures.Writes-min(a.figures.Writes, own.Writes))

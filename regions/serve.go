@@ -28,8 +28,8 @@ const (
 
 // guest is another region at a session of this node, or who says so.
 type guest struct {
-	theirs, mine []byte // nonces
-	secret       string // that it has proved; "": none yet
+	challenge
+	secret string // that it has proved; "": none yet
 
 	watch   *fsm.Watch // of the client for whom it speaks; nil: none
 	watched transport.Group
@@ -54,10 +54,14 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 	case string(args[2]) != linkVersion:
 		s.Error("ERR the other region runs a release that this one doesn't understand")
 	case !begun && len(args[3]) == nonceBytes:
-		g = &guest{theirs: append([]byte(nil), args[3]...), mine: newNonce()}
+		g = &guest{challenge: challenge{callers: append([]byte(nil), args[3]...), calleds: newNonce()}}
+		if err := g.bind(transport.Secured(s)); err != nil {
+			s.Error("ERR regions need TLS 1.3")
+			return
+		}
 		transport.SetGuest(s, g, false)
-		s.Bulk(g.mine)
-	case !begun || secret == "" || !hmac.Equal(args[3], proof(secret, "caller", g.theirs, g.mine)):
+		s.Bulk(g.calleds)
+	case !begun || secret == "" || !hmac.Equal(args[3], g.proof(secret, "caller")):
 		s.Error(errNotProven)
 		s.End()
 	default:
@@ -67,7 +71,7 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 		if now := r.ledger.now(); now.has() {
 			id = now.ID
 		}
-		s.Bulk(binary.BigEndian.AppendUint16(proof(secret, "called", g.theirs, g.mine), uint16(id)))
+		s.Bulk(binary.BigEndian.AppendUint16(g.proof(secret, "called"), uint16(id)))
 	}
 }
 

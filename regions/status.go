@@ -48,115 +48,108 @@ func describe(s *state) string {
 	return strings.Join(all, ", ")
 }
 
-// row is how a region is. Figures that aren't known are -1.
-type row struct {
-	name, role, problem string
-	reached             bool
-	heard, late, clock  time.Duration
-	lacks               int64
-	arrived             int64 // slots
-	addrs               []string
+// report returns how the regions are; nil: there are none.
+func (r *Regions) report(ctx context.Context) (*roster.Status, error) {
+	now, err := r.ledger.fresh()
+	if err != nil {
+		return nil, err
+	}
+	if now.has() {
+		return r.status(ctx, now)
+	}
+	name := r.opt.Config.Current().Region.Name
+	if _, trouble := r.greeter.fetched(); trouble != nil && now == nil && name != "" {
+		return nil, fmt.Errorf("region %s hasn't begun: %s", name, trouble.Error())
+	}
+	return nil, nil
 }
 
-// status is what REGIONS shows.
-type status struct {
-	name, role, home string
-	onlyHere         int64
-	rows             []row // this region first
-}
-
-func (r *Regions) status(ctx context.Context, s *state) (status, error) {
+func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) {
 	within, cancel := context.WithTimeout(ctx, statusWithin)
 	defer cancel()
 	r.greeter.all(within, s)
 	own, err := r.greeter.figures(ctx, true)
 	if s = r.ledger.now(); !s.has() {
-		return status{}, errNoRegions
+		return nil, errNoRegions
 	}
 	for b := (backoff{}); err != nil && b.wait(within, lookSoon, lookOften); { // slots are on their way
 		own, err = r.greeter.figures(ctx, true)
 	}
 	if err != nil {
-		return status{}, err
+		return nil, err
 	}
 	most, elsewhere := own.Writes, uint64(0)
 	for _, m := range s.Others() {
 		elsewhere = max(elsewhere, r.greeter.of(m.ID).figures.Writes)
 	}
-	st := status{name: s.Name, home: s.Member(s.Home).Name, onlyHere: int64(most - min(most, elsewhere))}
+	st := &roster.Status{Name: s.Name, Home: s.Member(s.Home).Name, OnlyHere: int64(most - min(most, elsewhere))}
 	most = max(most, elsewhere)
-	self := row{name: s.Name, role: "given-up", reached: true, lacks: -1, late: -1, arrived: hashslot.Count - int64(own.Missing)}
+	self := roster.Row{Name: s.Name, Role: "given-up", Reached: true, Lacks: -1, Late: -1, Slots: hashslot.Count - int64(own.Missing)}
 	if s.Out {
-		st.onlyHere, most = s.Aside, elsewhere
+		st.OnlyHere, most = s.Aside, elsewhere
 	} else {
 		home := r.greeter.of(s.Home)
 		self = rowOf(s, s.Member(s.ID), acquaintance{figures: own, told: time.Now(), heard: time.Now()}, most, s.IsHome() || home.reached())
-		self.heard = 0
+		self.Heard = 0
 	}
 	if _, trouble := r.greeter.fetched(); trouble != nil && !s.Writes() && !s.Out {
-		self.problem = trouble.Error()
+		self.Problem = trouble.Error()
 	}
-	st.role, st.rows = self.role, []row{self}
+	st.Role, st.Regions = self.Role, []roster.Row{self}
 	for _, m := range s.Others() {
-		st.rows = append(st.rows, rowOf(s, &m, r.greeter.of(m.ID), most, true))
+		st.Regions = append(st.Regions, rowOf(s, &m, r.greeter.of(m.ID), most, true))
 	}
 	return st, nil
 }
 
 // rowOf describes a region. most is how many writes there are, as far as that is known, and certain that there are no more.
-func rowOf(s *state, m *roster.Member, a acquaintance, most uint64, certain bool) row {
+func rowOf(s *state, m *roster.Member, a acquaintance, most uint64, certain bool) roster.Row {
 	f := a.figures
-	r := row{name: m.Name, role: roleOf(s, m, f.Missing > 0 || m.Said == 0), reached: a.reached(), addrs: m.Addrs, clock: a.clock, heard: -1, late: -1, lacks: -1, arrived: -1}
+	r := roster.Row{Name: m.Name, Role: roleOf(s, m, f.Missing > 0 || m.Said == 0), Reached: a.reached(), Addresses: m.Addrs, Clock: a.clock.Milliseconds(),
+		Heard: -1, Late: -1, Lacks: -1, Slots: -1}
 	if a.problem != nil {
-		r.problem = a.problem.Error()
+		r.Problem = a.problem.Error()
 	}
 	if !a.heard.IsZero() {
-		r.heard = time.Since(a.heard)
+		r.Heard = time.Since(a.heard).Milliseconds()
 	}
 	if a.told.IsZero() {
 		return r
 	}
-	r.lacks, r.arrived = int64(most-min(most, f.Writes)), hashslot.Count-int64(f.Missing)
+	r.Lacks, r.Slots = int64(most-min(most, f.Writes)), hashslot.Count-int64(f.Missing)
 	switch {
 	case m.ID == s.Home && s.Ready:
-		r.lacks, r.late = 0, 0
-	case r.lacks == 0 && f.Missing == 0 && certain:
-		r.late = 0
+		r.Lacks, r.Late = 0, 0
+	case r.Lacks == 0 && f.Missing == 0 && certain:
+		r.Late = 0
 	case f.Late >= 0:
-		r.late = f.Late + time.Since(a.told)
+		r.Late = (f.Late + time.Since(a.told)).Milliseconds()
 	}
 	return r
 }
 
-func (st *status) write(w *resp.Writer) {
+func write(w *resp.Writer, st *roster.Status) {
 	text := func(name, value string) { w.BulkString(name); w.BulkString(value) }
 	number := func(name string, n int64) { w.BulkString(name); w.Int(n) }
-	millis := func(name string, d time.Duration) {
-		if d == -1 {
-			number(name, -1)
-		} else {
-			number(name, d.Milliseconds())
-		}
-	}
 	w.Map(5)
-	text("name", st.name)
-	text("role", st.role)
-	text("home", st.home)
-	number("only-here", st.onlyHere)
+	text("name", st.Name)
+	text("role", st.Role)
+	text("home", st.Home)
+	number("only-here", st.OnlyHere)
 	w.BulkString("regions")
-	w.Array(len(st.rows))
-	for _, r := range st.rows {
+	w.Array(len(st.Regions))
+	for _, r := range st.Regions {
 		w.Map(10)
-		text("name", r.name)
-		text("role", r.role)
+		text("name", r.Name)
+		text("role", r.Role)
 		w.BulkString("reached")
-		w.Bool(r.reached)
-		millis("heard-ms", r.heard)
-		millis("late-ms", r.late)
-		number("lacks", r.lacks)
-		number("slots", r.arrived)
-		millis("clock-ms", r.clock)
-		text("addresses", strings.Join(r.addrs, " "))
-		text("problem", r.problem)
+		w.Bool(r.Reached)
+		number("heard-ms", r.Heard)
+		number("late-ms", r.Late)
+		number("lacks", r.Lacks)
+		number("slots", r.Slots)
+		number("clock-ms", r.Clock)
+		text("addresses", strings.Join(r.Addresses, " "))
+		text("problem", r.Problem)
 	}
 }

@@ -39,7 +39,7 @@ func (r region) Replicas() map[uint32]*store.Group { return r.n.Groups() }
 
 func (r region) Addresses() (all []string) {
 	add := func(n *slots.Node) {
-		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(r.cfg.Current().TLS.Replication))))
+		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(r.cfg.Current().Region.TLS))))
 	}
 	m := r.n.Map()
 	for _, id := range m.NodeIDs() {

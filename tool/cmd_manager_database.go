@@ -44,6 +44,7 @@ func databaseFlags(f *flag.FlagSet) map[string]any {
 	text("placement", "shards_placement", "`way` in which primaries are placed: sparse, on all machines of the database; dense, on one")
 	text("eviction", "eviction_policy", "`policy` when it is full, such as allkeys-lru")
 	text("persistence", "data_persistence", "`way` in which writes are kept: aof, snapshot or disabled")
+	text("region", "region", "`name` with which it is one of several regions, such as eu")
 	readInto(f, "tls-cert-file", "`file` with the certificate that clients see, where they speak TLS; an empty one: that of each machine", func(v string) { fields["tls_certificate"] = v })
 	readInto(f, "tls-key-file", "`file` with its private key, without a passphrase", func(v string) { fields["tls_key"] = v })
 	f.Func("set", "any other `field=value` of the API, such as aof_policy=appendfsync-every-sec; can be repeated", func(v string) error {
@@ -76,7 +77,7 @@ var databaseActions = []string{"create", "change", "add-password", "remove-passw
 type command = func(ctx context.Context, args []string, out, progress io.Writer) error
 
 func managerDatabase(ctx context.Context, args []string, out, progress io.Writer) error {
-	for _, own := range []map[string]command{databaseLogs, databaseCopies} {
+	for _, own := range []map[string]command{databaseLogs, databaseCopies, databaseRegions} {
 		if len(args) > 0 && own[args[0]] != nil {
 			return own[args[0]](ctx, args[1:], out, progress)
 		}
@@ -92,6 +93,7 @@ func managerDatabase(ctx context.Context, args []string, out, progress io.Writer
 	to := f.String("to", "", "`path` of a backup, on the machine that takes it; without it the backup is where the database is saved by itself")
 	last := f.Bool("backup", false, "deletes the database when there is a last backup, where it is saved by itself")
 	unsaved := f.Bool("no-backup", false, "deletes it without one")
+	of := f.String("of", "", "`HOST:PORT` of a database in another region, whose copy the new one is; asks for their secret")
 	words, err := parseWords(f.FlagSet, args, 1, 2, "list, create, change, add-password, remove-password, upgrade, backup or delete")
 	if err != nil {
 		return err
@@ -115,11 +117,18 @@ func managerDatabase(ctx context.Context, args []string, out, progress io.Writer
 		return misused(f.FlagSet, "%s changes nothing else: what else is to change belongs to \"change\"", action)
 	case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
 		return misused(f.FlagSet, "what is to change? For example --memory 2gb")
+	case *of != "" && (action != "create" || fields["region"] == nil || *protect || f.ask):
+		return misused(f.FlagSet, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass or --client-password: \"change\" sets that afterwards")
 	case (*protect || about) && f.ask:
 		return misused(f.FlagSet, "the clients' password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
 	}
 	if action == "backup" {
 		return f.failed(f.backup(ctx, which, *to, *force))
+	}
+	if *of != "" {
+		if err := copyOf(ctx, progress, *of, fields); err != nil {
+			return f.failed(err)
+		}
 	}
 	if *open {
 		fields[remote.ClientPassword] = remote.NoPassword

@@ -1,6 +1,9 @@
 package transport
 
-import "io"
+import (
+	"crypto/tls"
+	"io"
+)
 
 // A client can prove in a way of its own that it may be here: another region does, which is no user. What that way has to remember of the connection lives as
 // long as the session.
@@ -14,6 +17,19 @@ func SetGuest(s *Session, guest io.Closer, proven bool) {
 		_ = s.guest.Close() // there is nobody to tell
 	}
 	s.guest, s.auth.authenticated = guest, s.auth.authenticated || proven
+}
+
+// Secured returns the state of a session's TLS; nil: it has none.
+func Secured(s *Session) *tls.ConnectionState {
+	conn := s.conn
+	if either, is := conn.(*eitherConn); is {
+		conn = either.now()
+	}
+	if t, is := conn.(*tlsConn); is {
+		state := t.ConnectionState()
+		return &state
+	}
+	return nil
 }
 
 // Left reports whether a session's client has closed its connection, or is to be sent away. Safe for concurrent use.

@@ -54,6 +54,7 @@ func (a *answers) restore(r *route.Request) (any, error) {
 		return nil, err
 	}
 	w := d.Wanted
+	w.Region = state.Region{} // it has other data than the regions
 	if w.Name, w.Port, w.AnyPort, w.Adopted = in.Name, 0, true, false; w.Name == "" {
 		w.Name = free(a.State(), d.Wanted.Name+"-restored")
 	}

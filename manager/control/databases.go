@@ -158,6 +158,11 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 			return err
 		}
 	}
+	if d.Status != state.Active && d.Wanted.Region.Name != "" {
+		if err := b.beRegion(ctx, s, d, at); err != nil {
+			return err
+		}
+	}
 	if err := b.demote(ctx, s, d, now); err != nil {
 		return err
 	}

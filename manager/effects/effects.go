@@ -79,6 +79,8 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 	add(was.TLS != is.TLS && is.TLS, "tls_mode", "New connections need TLS, and clients ca.pem. Those that are open go on.")
 	add(was.TLS != is.TLS && !is.TLS, "tls_mode", "Clients that use TLS can't connect any more.")
 	add(!slices.Equal(was.Certificates, is.Certificates), "enforce_client_authentication", "Clients without a certificate that is named here can't connect any more.")
+	add(was.Region != is.Region, "region", "Other clusters can have copies of it, with its secret. Until then nothing is copied, and writes take a little longer.")
+	add(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions don't reach each other until all have the same tls_mode.")
 	add(was.Clients != is.Clients, "max_connections", "Holds for new connections. Those that are open stay.")
 	add(!was.Closed && is.Closed, "default_user", "Clients that connect without a user's name can't any more.")
 	add(was.Closed && !is.Closed, "default_user", "Clients can connect without a user's name.")

@@ -45,6 +45,7 @@ var (
 	DatabaseCreated       = declare("cluster_bdb_created", Info, "a database was asked for")
 	DatabaseReady         = declare("bdb_ready", Info, "the database is as it is wanted")
 	DatabaseUpdated       = declare("bdb_updated", Info, "")
+	RegionsChanged        = declare("bdb_regions_changed", Warning, "")
 	DatabaseDelayed       = declare("bdb_delayed", Warning, "")
 	DatabaseFailed        = declare("bdb_creation_failed", Error, "the database can't be created")
 	DeletionRequested     = declare("cluster_bdb_deleted", Info, "the database is to be deleted")

@@ -77,7 +77,14 @@ func quoted(text string) string { return `"` + text + `"` }
 
 // SharedSettings returns those that all members of a database have in common.
 func SharedSettings(w *state.Wanted) [][2]string {
-	return [][2]string{{"maxmemory", fmt.Sprint(w.Memory())}, {"maxmemory-policy", w.Eviction}, {"appendfsync", w.Sync}}
+	all := [][2]string{{"maxmemory", fmt.Sprint(w.Memory())}, {"maxmemory-policy", w.Eviction}, {"appendfsync", w.Sync}}
+	if r := w.Region; r.Name != "" {
+		all = append(all, [2]string{"quorate-region-secret", r.Secret}, [2]string{"quorate-region-tls", map[bool]string{true: "yes", false: "no"}[w.TLS]})
+	}
+	if r := w.Region; r.Of != "" { // it takes no write of its own before it has joined
+		all = append(all, [2]string{"quorate-region", r.Name}, [2]string{"quorate-region-of", r.Of})
+	}
+	return all
 }
 
 // OwnSettings returns those that each member of a database has by itself. dir is that of its machine's manager.

@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,7 @@ var wantedFields = []struct {
 	{"tls_mode", func(w *state.Wanted) any { return map[bool]string{true: "enabled", false: "disabled"}[w.TLS] }},
 	{"roles_permissions", func(w *state.Wanted) any { return w.Grants }},
 	{"db_conns_auditing", func(w *state.Wanted) any { return w.AuditLogins }},
+	{"region", func(w *state.Wanted) any { return cmp.Or(w.Region.Name, "none") }},
 	{"tags", func(w *state.Wanted) any { return w.Tags }},
 }
 

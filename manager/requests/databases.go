@@ -57,6 +57,9 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 		}
 		made = &state.Database{ID: s.Cluster.LastDatabase, Created: now, Changed: now, Status: state.Pending, Action: state.NewActionID(), Release: control.Release(s, q.Machines), Wanted: want, Secret: rand.Text(), Rights: q.Rights}
 		made.Wanted.Witness = w.Witness && s.TakesWitness(made.Release) == nil
+		if problem := s.TakesRegion(made.Release, nil, w.Region); problem != nil {
+			return nil, problem
+		}
 		machines, problem := place.Members(s, made, q.Machines.Up)
 		if problem != nil {
 			return nil, problem
@@ -133,6 +136,9 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 		}
 		if w.Cluster != d.Wanted.Cluster {
 			return nil, state.Invalid("invalid_oss_cluster_configuration", "oss_cluster is decided when a database is created")
+		}
+		if problem := s.TakesRegion(d.Release, &d.Wanted.Region, w.Region); problem != nil {
+			return nil, problem
 		}
 		if problem := checkWanted(s, id, &w); problem != nil {
 			return nil, problem

@@ -26,6 +26,7 @@ type draft struct {
 	sharded             *bool
 	certificate         *string // that clients see
 	key                 string
+	sourceTLS           bool // the URI in replica_sources asks for it
 }
 
 // clientCertificate is one that clients can show, or that theirs come from.
@@ -93,6 +94,11 @@ var writable = map[string]field{
 			w.Passwords = []string{machine.HashPassword(v)}
 		}
 	}),
+	"region":          into(func(w *draft, v string) { w.Region.Name = v }),
+	"replica_sources": readSources,
+	"replica_sync": func(_ *draft, text json.RawMessage) error { // a copy always follows
+		return oneOf(text, func(string) {}, "enabled")
+	},
 	"email_alerts":  into(func(*draft, bool) {}), // who gets mails about which databases, each user says
 	"redis_version": servesVersion,
 	"version":       servesVersion,
@@ -118,7 +124,7 @@ var onlyRead = []string{"uid", "status", "endpoints", "shard_list", "created_tim
 var fixed = map[string]string{
 	"type": `"redis"`,
 	"crdt": "false", "bigstore": "false", "internal": "false",
-	"module_list": "[]", "backup": "false", "hash_slots_policy": `"16k"`, "slave_ha": "true", "replica_sources": "[]",
+	"module_list": "[]", "backup": "false", "hash_slots_policy": `"16k"`, "slave_ha": "true",
 	"data_internode_encryption": "true",
 }
 
@@ -156,6 +162,9 @@ func readWanted(body []byte, w *state.Wanted) error {
 		return state.Invalid("invalid_certificate", "enforce_client_authentication needs authentication_ssl_client_certs: which certificates clients can show")
 	}
 	if err := d.shown(); err != nil {
+		return err
+	}
+	if err := d.region(); err != nil {
 		return err
 	}
 	d.durable()
@@ -247,6 +256,8 @@ func database(s *state.State, d *state.Database) map[string]any {
 		"created_time": stamp(d.Created), "last_changed_time": stamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
 		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),
 		"db_conns_auditing": w.AuditLogins,
+		"region":            w.Region.Name,
+		"replica_sources":   sources(w),
 		"open_to_all":       open(w),
 		"witness":           w.Witness,
 		"witness_node":      witnessNode(d),

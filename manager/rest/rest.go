@@ -39,6 +39,7 @@ import (
 	"github.com/quorate/quorate/manager/logs"
 	"github.com/quorate/quorate/manager/machine"
 	"github.com/quorate/quorate/manager/news"
+	"github.com/quorate/quorate/manager/regions"
 	"github.com/quorate/quorate/manager/route"
 	"github.com/quorate/quorate/manager/session"
 	"github.com/quorate/quorate/manager/sso"
@@ -138,6 +139,7 @@ func features(m *machine.Manager) []*route.Route {
 		sso.Routes(m.Operator()),
 		alerts.Routes(m.Operator(), m),
 		logs.Routes(m.Operator()),
+		regions.Routes(m.Operator()),
 		console.Routes(),
 		trial.Routes(m.Operator()),
 		logins.Routes(m.Operator()),

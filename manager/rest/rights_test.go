@@ -52,6 +52,9 @@ M POST /v1/bdbs/alerts/{uid}
 D GET /v1/bdbs/{uid}/logs
 D GET /v1/bdbs/{uid}/slowlog
 M DELETE /v1/bdbs/{uid}/slowlog
+V GET /v1/bdbs/{uid}/regions
+M GET /v1/bdbs/{uid}/regions/secret
+M POST /v1/bdbs/{uid}/regions/{action}
 V GET /v1/nodes/{uid}
 A POST /v1/nodes/{uid}/actions/{action}
 V GET /v1/shards

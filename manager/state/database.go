@@ -96,6 +96,8 @@ type Wanted struct {
 	Grants []Grant `json:"grants,omitempty"`
 	// AuditLogins: who logs in to it is in audit.log, too, and not only who is refused.
 	AuditLogins bool `json:"audit_logins,omitempty"`
+	// Region is set if it is in several places.
+	Region Region `json:"region,omitzero"`
 }
 
 // Memory returns how many bytes of data it may have. Redis Enterprise counts a second copy in the size, and so do we.
@@ -189,6 +191,9 @@ const leastMemory = 1 << 20
 // Check returns what is wrong with what is wanted, nil if nothing is. Whether there is room for it is another question: see package place.
 func (w *Wanted) Check() *Problem {
 	if problem := w.checkTLS(); problem != nil {
+		return problem
+	}
+	if problem := w.checkRegion(); problem != nil {
 		return problem
 	}
 	if problem := CheckPort(w.Port, w.Adopted); w.Name != "" && problem != nil {

@@ -18,7 +18,7 @@ const (
 	UserObjects = 2
 	// RoleObjects has roles and ACLs. Managers that don't know it take every user for an administrator.
 	RoleObjects = 3
-	// Witnesses has members without data in memory. Managers that don't know it would have them load the data.
+	// Witnesses has members without data in memory. Managers that don't know it would have them load the data. It has regions, too.
 	Witnesses = 4
 )
 

@@ -217,6 +217,17 @@ func (t *TLS) ToFollowed() *tls.Config {
 	return certs.ClientOf(t.files.Client(), t.files.CAs(), "")
 }
 
+// ToRegion is for links with other regions; nil: they have no TLS. Whose certificate the other end shows doesn't matter: it proves that it knows the
+// regions' secret, in a way that holds for this connection only.
+func (t *TLS) ToRegion() *tls.Config {
+	if !t.cfg.Current().Region.TLS {
+		return nil
+	}
+	c := certs.ClientOf(t.files.Client(), nil, "")
+	c.VerifyConnection, c.MinVersion = nil, tls.VersionTLS13
+	return c
+}
+
 // Figures are for INFO and the metrics page.
 func (t *TLS) Figures() admin.TLSFigures {
 	server, client := t.files.Ends()

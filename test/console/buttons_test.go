@@ -30,6 +30,16 @@ func (b *browser) noted(m *machine, types string) {
 	}
 }
 
+func (b *browser) ofRegions() {
+	b.t.Helper()
+	b.press("Databases", "db-1", "Regions")
+	b.fill("Name of this region", "eu")
+	b.press("Make it a region")
+	b.says("There is no other region yet")
+	b.press("Show the secret")
+	b.until("the secret is shown", "/[A-Z2-7]{26}/.test(document.body.innerText)")
+}
+
 func (b *browser) ofDatabase(all []*machine, secret string) {
 	b.t.Helper()
 	b.press("db-1", "Add a new one")
@@ -56,6 +66,7 @@ func (b *browser) ofDatabase(all []*machine, secret string) {
 	b.fill("From now on", "another copy leads")
 	b.press("Hand over")
 	b.ofBackups(all)
+	b.ofRegions()
 
 	all[2].serve(b.t, 6379, "a password of clients")
 	b.press("Databases", "Create database", "can become a database")

@@ -220,12 +220,12 @@ func (b *browser) look(t *testing.T, all []*machine) {
 	b.ask(all[0], http.MethodPost, "/v1/roles", `{"name":"People","management":"user_manager"}`)
 	for i, one := range []struct{ role, pages, not, tabs string }{
 		{"None", "", "", ""},
-		{"DB Viewer", "Databases Machines Access", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups"},
-		{"DB Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Slow commands"},
-		{"Cluster Viewer", "Databases Machines Access Log", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups"},
-		{"Cluster Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Slow commands"},
-		{"People", "Databases Machines Access Log", "Create database,Move it", "Overview,Users,Backups,Slow commands"},
-		{"Admin", "Databases Machines Access Log", "", "Overview,Settings,Users,Backups,Slow commands"},
+		{"DB Viewer", "Databases Machines Access", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups,Regions"},
+		{"DB Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Regions,Slow commands"},
+		{"Cluster Viewer", "Databases Machines Access Log", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups,Regions"},
+		{"Cluster Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Regions,Slow commands"},
+		{"People", "Databases Machines Access Log", "Create database,Move it", "Overview,Users,Backups,Regions,Slow commands"},
+		{"Admin", "Databases Machines Access Log", "", "Overview,Settings,Users,Backups,Regions,Slow commands"},
 	} {
 		name, m := fmt.Sprint("role", i), all[i%3]
 		b.ask(all[0], http.MethodPost, "/v1/users", fmt.Sprintf(`{"name":%q,"password":%q,"role_uids":[%s]}`, name, password, b.role(all[0], one.role)))

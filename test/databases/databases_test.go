@@ -63,6 +63,16 @@ func begin(t *testing.T, count int) *world {
 // beginWith is begin with another program.
 func beginWith(t *testing.T, count int, program string) *world {
 	t.Helper()
+	w := switchOn(t, count, program)
+	for i := range count {
+		w.enter(i)
+	}
+	return w
+}
+
+// switchOn starts the managers of machines that are in no cluster.
+func switchOn(t *testing.T, count int, program string) *world {
+	t.Helper()
 	if err := machines.Possible(); err != nil {
 		t.Skip(err)
 	}
@@ -98,7 +108,6 @@ func beginWith(t *testing.T, count int, program string) *world {
 		m.command = func(args ...string) (string, []string) { return network.Command(i, m.program, args) }
 		w.machines = append(w.machines, m)
 		w.must(m.start())
-		w.enter(i)
 	}
 	return w
 }
@@ -141,9 +150,15 @@ func (w *world) until(what string, check func() error) {
 // enter has a machine make the cluster, or join it.
 func (w *world) enter(i int) {
 	w.t.Helper()
+	w.enterOf(i, 0)
+}
+
+// enterOf is enter for the cluster that another machine makes.
+func (w *world) enterOf(i, first int) {
+	w.t.Helper()
 	action, cluster := "create_cluster", map[string]any{"name": "cluster.local"}
-	if i > 0 {
-		action, cluster = "join_cluster", map[string]any{"nodes": []string{w.machines[0].address}}
+	if i != first {
+		action, cluster = "join_cluster", map[string]any{"nodes": []string{w.machines[first].address}}
 	}
 	at := w.machines[i].address
 	w.until(action+" begins", func() error {

@@ -9,6 +9,7 @@
 //   - answers_test.go: what requests get that can't be met, or have an effect that people may not expect
 //   - authority_test.go: the certificate authority is replaced
 //   - recover_test.go: most machines are lost, or seem to be
+//   - regions_test.go: a database is in two clusters, and one of them is lost
 package databases
 
 import (

@@ -12,10 +12,12 @@ import {backups} from './backups.js'
 import {clients} from './clients.js'
 import {move} from './move.js'
 import {settings} from './settings.js'
+import {regions} from './regions.js'
 import {slow} from './slow.js'
 
 const parts = {
-	'': ['Overview', overview], settings: ['Settings', settings, 'update_bdb'], users: ['Users', clients], backups: ['Backups', backups], slow: ['Slow commands', slow, 'view_debugging_info'],
+	'': ['Overview', overview], settings: ['Settings', settings, 'update_bdb'], users: ['Users', clients], backups: ['Backups', backups], regions: ['Regions', regions],
+	slow: ['Slow commands', slow, 'view_debugging_info'],
 }
 
 export default async function ([uid, part = '']) {

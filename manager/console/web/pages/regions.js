@@ -1,0 +1,87 @@
+// The regions of a database: which one is the home, how late the others are, and what is only here.
+
+import {ask, get} from '../api.js'
+import {listen, may, refresh} from '../data.js'
+import {act, announce, copyable, field, form, h, named, renew, replace, sentence, table} from '../dom.js'
+import {count, plural} from '../format.js'
+
+const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', joining: 'Gets the data', 'given-up': 'Given up'}
+
+export async function regions(db) {
+	if (!db.region) return first(db)
+	const path = `/v1/bdbs/${db.uid}/regions`, list = h('div'), orders = h('div'), said = h('p', {role: 'status'})
+	let shown = ''
+
+	async function order(action, body = {}) {
+		said.textContent = (await ask('POST', `${path}/${action}`, body, {within: 60000})).description
+		await load()
+	}
+
+	async function load() {
+		try {
+			const now = await get(path)
+			renew(list, table(['Region', 'Role', '#Late', '#Lacks', 'Link'], now.regions.map(row)), onlyHere(now))
+			// People may be typing there: it changes only with the roles.
+			const cast = now.regions.map(r => `${r.name} ${r.role} ${r.reached}`).join()
+			if (cast !== shown && may('update_bdb', db.uid)) replace(orders, ordersFor(now, order))
+			shown = cast
+		} catch (error) {
+			renew(list, h('p.refused', sentence(error)))
+		}
+	}
+
+	await load()
+	listen(list, load)
+	return [h('section', h('p', 'The home takes all writes. Clients of the other regions read there at once, and write through the home.'), list, said, orders),
+		may('update_bdb', db.uid) && another(db, path)]
+}
+
+function row(r, i) {
+	const link = i === 0 ? h('span.quiet', 'This cluster') : r.reached ? 'Reached' : h('span.state.down', 'Not reached')
+	return [named(r.name), roles[r.role] ?? r.role, r.late_ms < 0 ? 'not known' : (r.late_ms / 1000).toFixed(1) + '\u00a0s',
+		r.lacks < 0 ? 'not known' : plural(r.lacks, 'write'), [link, r.problem && h('div.quiet', r.problem)]]
+}
+
+function onlyHere(now) {
+	if (now.role === 'given-up') return h('p', h('span.state.down', 'Given up'), ` It takes no writes. Those that the others lack: ${count(Math.max(now.only_here, 0))}.`)
+	if (now.regions.length === 1) return h('p', 'There is no other region yet: everything is only here.')
+	return h('p', 'Only here, and lost if this region vanished now: ', h('strong', plural(now.only_here, 'write')), '.')
+}
+
+// ordersFor offers what makes sense as things are. What can lose writes has to be typed.
+function ordersFor(now, order) {
+	const away = now.regions.filter(r => !r.reached).map(r => r.name)
+	if (now.role === 'given-up') {
+		const address = h('input', {required: true, value: now.regions.find(r => r.role === 'home')?.addresses?.[0] ?? ''})
+		return form([field('Address of another region', address, 'Its data take the place of those here. If writes are only here, all go into a file first.')],
+			'Join again', () => order('join', {address: address.value.trim()}))
+	}
+	if (away.length === 0) {
+		return h('div.tools', now.regions.filter(r => r.role === 'copy').map(r => act(`Make ${r.name} the home`, () => order('home', {region: r.name}))))
+	}
+	if (now.role === 'home' || now.role === 'joining') return []
+	const name = h('input', {required: true, autocomplete: 'off'})
+	return form([field(`To take over, type ${now.name}`, name, `That gives up ${away.join(', ')}, with the writes that are only there.`)], 'Promote this region', () => {
+		if (name.value.trim() !== now.name) throw new Error(`this region is ${now.name}`)
+		return order('promote')
+	})
+}
+
+function another(db, path) {
+	const secret = h('div'), at = db.endpoints?.[0]
+	return h('section', h('h2', 'Another region'), h('p', 'In the other cluster:'),
+		copyable(`quorate manager database create ${db.name} --region NAME --of ${at?.addr?.[0] ?? 'HOST'}:${at?.port ?? 'PORT'}${db.tls_mode === 'enabled' ? ' --set tls_mode=enabled' : ''}`),
+		h('p.quiet', 'It asks for the secret of the regions. Who has that reads and writes everything.'),
+		act('Show the secret', async () => { replace(secret, copyable((await get(path + '/secret')).secret)) }), secret)
+}
+
+function first(db) {
+	const name = h('input', {required: true, placeholder: 'eu', maxlength: 40})
+	return h('section', h('p', 'This database is in one place. As a region it can have copies in other clusters, which take over when this one is gone.'),
+		may('update_bdb', db.uid) && form([field('Name of this region', name, 'Nothing is copied before another region joins.')], 'Make it a region', async () => {
+			await ask('PUT', `/v1/bdbs/${db.uid}`, {region: name.value.trim()})
+			await refresh(['list'])
+			announce('It is a region.')
+			dispatchEvent(new HashChangeEvent('hashchange'))
+		}))
+}

@@ -1,0 +1,44 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// beRegion makes a database the first region, or waits until it has the data of the one whose copy it is to be. Its servers join by themselves.
+func (b *Databases) beRegion(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
+	r := d.Wanted.Region
+	now, err := b.regions(ctx, s, d, at)
+	switch {
+	case err != nil:
+		return err
+	case now == nil && r.Of == "":
+		_, err := b.operate(ctx, s, d, at, []any{"REGIONS", "CREATE", r.Name})
+		return err
+	case now == nil:
+		for _, member := range d.Members { // only the one that leads knows what is in the way
+			if member != at && b.Machines.Up(member.Machine) {
+				if _, err := b.regions(ctx, s, d, member); err != nil {
+					return err
+				}
+			}
+		}
+		return Later("it asks " + r.Of + " to be admitted")
+	case d.Status == state.Pending && now.Role == "joining" && len(now.Regions) > 0:
+		return Later(fmt.Sprintf("it has %d %% of the data of %s", 10*now.Regions[0].Slots/hashslot.Count*10, now.Home))
+	}
+	return nil
+}
+
+func (b *Databases) regions(ctx context.Context, s *state.State, d *state.Database, at *state.Member) (now *roster.Status, err error) {
+	texts, err := b.command(ctx, s, d, at, []any{"REGIONS", "JSON"})
+	if err == nil {
+		err = json.Unmarshal([]byte(texts[0]), &now)
+	}
+	return now, err
+}

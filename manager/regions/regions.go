@@ -1,0 +1,139 @@
+// Package regions answers the requests about the regions of a database: how they are, and which one is the home. The servers do the work, and know all about
+// it (REGIONS): a manager only knows its own cluster, and is asked for a promotion just when the other one is gone.
+package regions
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/manager/access"
+	"github.com/quorate/quorate/manager/events"
+	"github.com/quorate/quorate/manager/route"
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/system"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// Cluster is what this package needs of a manager.
+type Cluster interface {
+	// Change edits the state, and returns the new one when it is stored.
+	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
+	// Reachable returns the members of a database that answer, the best first.
+	Reachable(d *state.Database) []*state.Member
+	// Command has one of them run commands, and returns their replies.
+	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
+}
+
+// Routes are those about regions. Who has the secret can read and write all data.
+func Routes(c Cluster) []*route.Route {
+	a := answers{c}
+	return []*route.Route{
+		{Pattern: "GET /v1/bdbs/{uid}/regions", Right: access.ViewDatabases, Run: a.status},
+		{Pattern: "GET /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
+		{Pattern: "POST /v1/bdbs/{uid}/regions/{action}", Right: access.UpdateDatabase, Run: a.act},
+	}
+}
+
+type answers struct{ Cluster }
+
+// database returns the one that a request names, if it is a region.
+func database(r *route.Request) (*state.Database, error) {
+	d, err := r.Database()
+	if err == nil && d.Wanted.Region.Name == "" {
+		return nil, &state.Problem{Code: "no_regions", Text: d.Wanted.Name + " has no regions: give it the field region first", Missing: true}
+	}
+	return d, err
+}
+
+// run has a database run commands, and returns the reply to the first.
+func (a answers) run(r *route.Request, d *state.Database, commands ...[]any) (string, error) {
+	at := a.Reachable(d)
+	if len(at) == 0 {
+		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}
+	}
+	texts, err := a.Command(r.Context(), r.State, d, at[0], commands...)
+	if err != nil {
+		return "", &state.Problem{Code: "regions_refused", Text: strings.TrimPrefix(err.Error(), "REGIONS: ERR "), Busy: true}
+	}
+	return texts[0], nil
+}
+
+func (a answers) status(r *route.Request) (any, error) {
+	d, err := database(r)
+	if err != nil {
+		return nil, err
+	}
+	text, err := a.run(r, d, []any{"REGIONS", "JSON"})
+	if err != nil {
+		return nil, err
+	}
+	var now *roster.Status
+	if err := json.Unmarshal([]byte(text), &now); err != nil || now == nil {
+		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + " is no region yet", Busy: true}
+	}
+	return now, nil
+}
+
+func secret(r *route.Request) (any, error) {
+	d, err := database(r)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]string{"secret": d.Wanted.Region.Secret}, nil
+}
+
+// order returns the commands for an action, and what is said when they have run; "": their reply.
+func order(r *route.Request, own string) (commands [][]any, said string, err error) {
+	var in struct {
+		Region  string `json:"region"`
+		Address string `json:"address"`
+	}
+	if len(r.Body) > 0 {
+		if err := r.Decode(&in); err != nil {
+			return nil, "", err
+		}
+	}
+	switch action := r.PathValue("action"); {
+	case action == "promote":
+		return [][]any{{"REGIONS", "PROMOTE"}}, "", nil
+	case action == "leave":
+		return [][]any{{"REGIONS", "LEAVE"}, {"CONFIG", "SET", "quorate-region-secret", ""}}, "It has no regions any more.", nil
+	case action == "home" && in.Region != "":
+		return [][]any{{"REGIONS", "HOME", "*", in.Region}}, in.Region + " is the home. Nothing was lost.", nil
+	case action == "remove" && in.Region != "":
+		return [][]any{{"REGIONS", "REMOVE", in.Region}}, in.Region + " is given up.", nil
+	case action == "join" && in.Address != "":
+		return [][]any{{"REGIONS", "JOIN", own, in.Address}}, fmt.Sprintf("%s gets the data of %s, and is a copy then.", own, in.Address), nil
+	}
+	return nil, "", state.Invalid("invalid_param", "the actions are promote and leave, home and remove with the field region, and join with the field address")
+}
+
+func (a answers) act(r *route.Request) (any, error) {
+	d, err := database(r)
+	if err != nil {
+		return nil, err
+	}
+	commands, said, err := order(r, d.Wanted.Region.Name)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := a.run(r, d, commands...)
+	if err != nil {
+		return nil, err
+	}
+	if said == "" {
+		said = reply
+	}
+	_, err = a.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
+		if now := s.Databases[d.ID]; now != nil && r.PathValue("action") == "leave" {
+			now.Wanted.Region = state.Region{}
+		}
+		return []system.Event{{Type: events.RegionsChanged, Database: d.ID, Text: d.Wanted.Name + ": " + said}}, nil
+	})
+	if err != nil { // what may be lost is said only once
+		return nil, fmt.Errorf("%s But the cluster can't write that down: %w", said, err)
+	}
+	return map[string]string{"description": said}, nil
+}

@@ -1,0 +1,49 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// Regions returns how those of a database are.
+func (c *Client) Regions(ctx context.Context, database int) (*roster.Status, error) {
+	now := &roster.Status{}
+	return now, c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/regions", database), nil, now)
+}
+
+// RegionSecret returns what another region needs to join them.
+func (c *Client) RegionSecret(ctx context.Context, database int) (string, error) {
+	var out map[string]string
+	err := c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/regions/secret", database), nil, &out)
+	return out["secret"], err
+}
+
+// OrderRegions has them do something, and returns what came of it.
+func (c *Client) OrderRegions(ctx context.Context, database int, action string, fields map[string]string) (string, error) {
+	var out map[string]string
+	err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/regions/%s", database, action), fields, &out)
+	return out["description"], err
+}
+
+// RegionsTable shows them, this one first.
+func RegionsTable(now *roster.Status) *Table {
+	t := &Table{Columns: []string{"REGION", "ROLE", "REACHED", "LATE", "LACKS", "PROBLEM"}}
+	for i, r := range now.Regions {
+		reached, late, lacks := map[bool]string{true: "yes", false: "no"}[r.Reached], "?", "?"
+		if i == 0 {
+			reached = "here"
+		}
+		if r.Late >= 0 {
+			late = fmt.Sprintf("%.1f s", float64(r.Late)/1000)
+		}
+		if r.Lacks >= 0 {
+			lacks = strconv.FormatInt(r.Lacks, 10)
+		}
+		t.Rows = append(t.Rows, []string{r.Name, r.Role, reached, late, lacks, r.Problem})
+	}
+	return t
+}

@@ -1,0 +1,63 @@
+package rest
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"net/url"
+
+	"github.com/quorate/quorate/manager/state"
+)
+
+// The fields by which a database becomes a region. Redis Enterprise names the source of a copy by a URI with the password of its administrator: here that
+// is the secret of the regions. It is never shown, and a URI that comes back without it changes nothing.
+
+type source struct {
+	URI string `json:"uri"`
+}
+
+// unnamedRegion is the name of a copy whose request has none, as those for Redis Enterprise haven't.
+const unnamedRegion = "replica"
+
+func readSources(w *draft, text json.RawMessage) error {
+	var all []source
+	if err := json.Unmarshal(text, &all); err != nil {
+		return errors.New(`it is a list like [{"uri": "redis://admin:SECRET@HOST:PORT"}]`)
+	}
+	if len(all) == 0 {
+		w.Region.Of = ""
+		return nil
+	}
+	u, err := url.Parse(all[0].URI)
+	switch {
+	case len(all) > 1:
+		return errors.New("a database is a copy of one other, and learns of its other regions by itself")
+	case err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Port() == "": // err has the secret in it
+		return errors.New("the URI has the form redis://admin:SECRET@HOST:PORT")
+	}
+	w.Region.Of, w.sourceTLS = u.Host, u.Scheme == "rediss"
+	if secret, has := u.User.Password(); has {
+		w.Region.Secret = secret
+	}
+	return nil
+}
+
+// region completes what was said about it.
+func (w *draft) region() error {
+	switch r := &w.Region; {
+	case w.sourceTLS && !w.TLS:
+		return state.Invalid("invalid_param", "replica_sources: rediss:// needs tls_mode enabled: all regions of a database have TLS, or none")
+	case r.Name == "" && r.Of != "":
+		r.Name = unnamedRegion
+	case r.Name != "" && r.Of == "" && r.Secret == "":
+		r.Secret = rand.Text()
+	}
+	return nil
+}
+
+func sources(w *state.Wanted) []source {
+	if w.Region.Of == "" {
+		return []source{}
+	}
+	return []source{{"redis://admin@" + w.Region.Of}}
+}

@@ -1,0 +1,57 @@
+package state
+
+import (
+	"regexp"
+
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// Region is how a database has become one of several regions. Which others there are, and which one is the home, only its servers know: that has to hold
+// when a manager is away, and managers of different clusters don't know each other.
+type Region struct {
+	Name   string `json:"name"`         // "": it has no regions
+	Of     string `json:"of,omitempty"` // HOST:PORT of the region whose copy it was created as
+	Secret string `json:"secret"`
+}
+
+// Both stand in the files of servers.
+var (
+	regionSecret  = regexp.MustCompile(`^[A-Za-z0-9+/=_.-]{16,256}$`)
+	regionAddress = regexp.MustCompile(`^[][A-Za-z0-9:._-]+:[0-9]{1,5}$`)
+)
+
+func (w *Wanted) checkRegion() *Problem {
+	r := w.Region
+	if r == (Region{}) {
+		return nil
+	}
+	if err := roster.CheckName(r.Name); err != nil {
+		return Invalid("invalid_param", "region: %v", err)
+	}
+	switch {
+	case w.Cluster:
+		return Invalid("invalid_param", "region: a database with oss_cluster has none. One without it can have as many shards")
+	case r.Of != "" && (roster.CheckAddr(r.Of) != nil || !regionAddress.MatchString(r.Of)):
+		return Invalid("invalid_param", "replica_sources: %.80q is no address of the form HOST:PORT", r.Of)
+	case !regionSecret.MatchString(r.Secret):
+		return Invalid("invalid_param", "replica_sources: the password is the secret of the other region: GET /v1/bdbs/{uid}/regions/secret shows it there")
+	}
+	return nil
+}
+
+// TakesRegion returns why a database that runs a release can't go from one to another, nil if it can. One that is being created was nil.
+func (s *State) TakesRegion(release string, was *Region, is Region) *Problem {
+	switch {
+	case was == nil && is == Region{}, was != nil && *was == is:
+		return nil
+	case was != nil && was.Name != "":
+		return Invalid("invalid_param", "region and replica_sources stay as they are: POST /v1/bdbs/{uid}/regions/promote has this region take over, and leave ends its regions")
+	case was != nil && is.Of != "":
+		return Invalid("invalid_param", "replica_sources: a copy of another region begins empty: create a database with it")
+	case s.Format < Witnesses:
+		return Invalid("invalid_param", "region: not all machines have a manager that knows regions yet")
+	case !ReleaseFrom06(release):
+		return Invalid("invalid_param", "region: the database runs a release that has none: upgrade it first")
+	}
+	return nil
+}

@@ -1,0 +1,24 @@
+package roster
+
+// Status is how the regions are, as one of them sees it: what REGIONS shows.
+type Status struct {
+	Name     string `json:"name"`
+	Role     string `json:"role"`
+	Home     string `json:"home"`
+	OnlyHere int64  `json:"only_here"` // writes that would be lost with this region
+	Regions  []Row  `json:"regions"`   // this one first
+}
+
+// Row is how one region is. Figures that aren't known are -1.
+type Row struct {
+	Name      string   `json:"name"`
+	Role      string   `json:"role"` // home, heir, copy, joining or given-up
+	Reached   bool     `json:"reached"`
+	Heard     int64    `json:"heard_ms"` // how long ago
+	Late      int64    `json:"late_ms"`  // it has all that was acknowledged so long ago
+	Lacks     int64    `json:"lacks"`    // writes
+	Slots     int64    `json:"slots"`    // that have arrived
+	Clock     int64    `json:"clock_ms"` // how far its clock is ahead
+	Addresses []string `json:"addresses"`
+	Problem   string   `json:"problem"`
+}

@@ -1,0 +1,120 @@
+package databases
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorate/quorate/test/harness"
+)
+
+// typed runs "quorate manager database" on a machine, and returns what it has written.
+func (w *world) typed(m *machine, input, words string) (string, error) {
+	program, args := m.command(append([]string{"manager", "database"}, strings.Fields(words)...)...)
+	cmd := exec.CommandContext(w.ctx, program, args...)
+	cmd.Env, cmd.Stdin = append(os.Environ(), "QUORATE_MANAGER_DIR="+m.dir), strings.NewReader(input)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s: %w: %s", words, err, out)
+	}
+	return string(out), err
+}
+
+// TestRegions does what the manual says: a database with TLS gets a copy with other shards in a cluster with another authority, the home moves there and back,
+// is lost, and comes back as a copy.
+func TestRegions(t *testing.T) {
+	binary, err := harness.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := switchOn(t, 4, binary)
+	for i, first := range []int{0, 1, 1, 1} {
+		w.enterOf(i, first)
+	}
+	eu, us := w.machines[0], w.machines[1]
+	shows := func(m *machine, input, words, want string) string {
+		t.Helper()
+		said := ""
+		w.until(words, func() (err error) {
+			if said, err = w.typed(m, input, words); !strings.Contains(strings.Join(strings.Fields(said), " "), want) {
+				return errors.Join(err, fmt.Errorf("no %q in %q", want, said))
+			}
+			return nil
+		})
+		t.Logf("%s:\n%s", words, said)
+		return said
+	}
+	client := func(m *machine) *redis.Client {
+		c := redis.NewClient(&redis.Options{Addr: net.JoinHostPort(m.address, "12000"), TLSConfig: &tls.Config{InsecureSkipVerify: true}}) //nolint:gosec // whose it is isn't tested here
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	has := func(c *redis.Client, want string) {
+		t.Helper()
+		w.until("n is "+want, func() error {
+			if got, err := c.Get(w.ctx, "n").Result(); got != want {
+				return errors.Join(err, fmt.Errorf("it is %q", got))
+			}
+			return nil
+		})
+	}
+	const like = " --port 12000 --memory 200mb --set tls_mode=enabled"
+	shows(eu, "", "create db"+like, "active")
+	inEU, inUS, source := client(eu), client(w.machines[2]), eu.address+":12000"
+	w.must(inEU.Incr(w.ctx, "n").Err())
+	shows(eu, "", "regions db", "has no regions")
+	shows(eu, "", "change db --region eu", "active")
+	secret := shows(eu, "", "regions db secret", "")
+
+	w.must(w.api.ask(w.ctx, us.address, http.MethodPost, "/v1/bdbs", map[string]any{"name": "stranger", "memory_size": 100 << 20, "tls_mode": "enabled",
+		"replica_sources": []any{map[string]string{"uri": "rediss://admin:not-the-secret-at-all@" + source}}}, nil))
+	w.until("it says why it doesn't begin", func() error {
+		var d database
+		if err := w.api.ask(w.ctx, us.address, http.MethodGet, "/v1/bdbs/1", nil, &d); err != nil || !strings.Contains(d.Reason, "quorate-region-secret") {
+			return errors.Join(err, fmt.Errorf("it is %+v", d))
+		}
+		return nil
+	})
+	shows(us, "", "delete stranger --yes", "is deleted")
+
+	shows(us, secret, "create db --replication --shards 2 --region us --of "+source+like, "active")
+	has(inUS, "1")
+	w.must(inUS.Incr(w.ctx, "n").Err())
+	has(inEU, "2")
+	if err := inUS.Do(w.ctx, "REGIONS", "PROMOTE").Err(); err == nil || !strings.HasPrefix(err.Error(), "NOPERM") {
+		t.Errorf("a client promotes: %v", err)
+	}
+	var whole map[string]any
+	w.must(w.api.ask(w.ctx, us.address, http.MethodGet, "/v1/bdbs/2", nil, &whole))
+	if strings.Contains(fmt.Sprint(whole, inUS.ConfigGet(w.ctx, "*").Val()), strings.TrimSpace(secret)) {
+		t.Error("the secret is shown to who only looks")
+	}
+	w.must(w.api.ask(w.ctx, us.address, http.MethodPut, "/v1/bdbs/2?dry_run", whole, nil))
+	shows(us, "", "change db --region ap", "stay as they are")
+	shows(eu, "", "regions db", "eu home here 0.0 s 0 us copy yes 0.0 s 0")
+	shows(us, "", "regions db home us", "us is the home. Nothing was lost.")
+	w.must(inEU.Incr(w.ctx, "n").Err())
+	shows(us, "", "regions db home eu", "eu is the home.")
+	w.must(inEU.Incr(w.ctx, "n").Err())
+	has(inUS, "4")
+
+	w.must(eu.off())
+	shows(us, "", "regions db promote --yes", "us is the home. eu is given up")
+	w.must(inUS.Incr(w.ctx, "n").Err())
+	w.must(eu.start())
+	shows(eu, "", "regions db", "eu given-up here")
+	shows(eu, "", "regions db join "+us.address+":12000", "is a copy then")
+	has(inEU, "5")
+	shows(us, "", "regions db remove eu", "eu is given up.")
+	shows(us, "", "regions db leave", "no regions any more")
+	shows(us, "", "change db --region again", "active")
+	shows(us, "", "regions db", "again home here")
+}
