@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/manager/remote"
@@ -76,7 +77,11 @@ func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Data
 	if err := remote.RegionsTable(now).Write(out); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "Writes that are only here, and would be lost with this region: %d.\n", now.OnlyHere)
+	only := strconv.FormatInt(now.OnlyHere, 10)
+	if now.OnlyHere < 0 {
+		only = "they aren't counted yet"
+	}
+	_, err = fmt.Fprintf(out, "Writes that are only here, and would be lost with this region: %s.\n", only)
 	return err
 }
 

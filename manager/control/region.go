@@ -3,7 +3,9 @@ package control
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/regions/roster"
@@ -37,8 +39,9 @@ func (b *Databases) beRegion(ctx context.Context, s *state.State, d *state.Datab
 
 func (b *Databases) regions(ctx context.Context, s *state.State, d *state.Database, at *state.Member) (now *roster.Status, err error) {
 	texts, err := b.command(ctx, s, d, at, []any{"REGIONS", "JSON"})
-	if err == nil {
-		err = json.Unmarshal([]byte(texts[0]), &now)
+	if err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "REGIONS: ERR "))
 	}
+	err = json.Unmarshal([]byte(texts[0]), &now)
 	return now, err
 }

@@ -42,7 +42,7 @@ type answers struct{ Cluster }
 func database(r *route.Request) (*state.Database, error) {
 	d, err := r.Database()
 	if err == nil && d.Wanted.Region.Name == "" {
-		return nil, &state.Problem{Code: "no_regions", Text: d.Wanted.Name + " has no regions: give it the field region first", Missing: true}
+		return nil, &state.Problem{Code: "no_regions", Text: d.Wanted.Name + " has no regions: a change with the field region, or --region NAME, makes it the first", Missing: true}
 	}
 	return d, err
 }

@@ -45,7 +45,7 @@ func (s *State) TakesRegion(release string, was *Region, is Region) *Problem {
 	case was == nil && is == Region{}, was != nil && *was == is:
 		return nil
 	case was != nil && was.Name != "":
-		return Invalid("invalid_param", "region and replica_sources stay as they are: POST /v1/bdbs/{uid}/regions/promote has this region take over, and leave ends its regions")
+		return Invalid("invalid_param", "region and replica_sources stay as they are: the action promote of its regions has this one take over, and leave ends them")
 	case was != nil && is.Of != "":
 		return Invalid("invalid_param", "replica_sources: a copy of another region begins empty: create a database with it")
 	case s.Format < Witnesses:

@@ -5,7 +5,7 @@ type Status struct {
 	Name     string `json:"name"`
 	Role     string `json:"role"`
 	Home     string `json:"home"`
-	OnlyHere int64  `json:"only_here"` // writes that would be lost with this region
+	OnlyHere int64  `json:"only_here"` // writes that would be lost with this region; -1: not counted yet
 	Regions  []Row  `json:"regions"`   // this one first
 }
 

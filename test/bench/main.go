@@ -53,6 +53,7 @@ type options struct {
 	portBase    int
 	json        bool
 	memory      bool
+	regions     bool
 	memoryKeys  int
 	families    bool
 	only, peer  string
@@ -143,6 +144,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	if o.backups {
 		return runBackups(ctx, o, out, progress)
 	}
+	if o.regions {
+		return runRegions(ctx, o, out, progress)
+	}
 	if o.memory {
 		return runMemory(ctx, o, f, out, progress)
 	}
@@ -174,6 +178,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	dir := fs.String("dir", os.TempDir(), "where the servers' directories are created; should be a real disk")
 	asJSON := fs.Bool("json", false, "print JSON instead of tables")
 	memory := fs.Bool("memory", false, "measure memory with data of several shapes instead of speed")
+	regions := fs.Bool("regions", false, "measure writes and memory with regions and without, and how late a copy is")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
 	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers")
 	peer := fs.String("peer", "redis-server", "with -families: the program to compare with, such as valkey-server")
@@ -202,7 +207,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		return options{}, err
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
-		portBase: *portBase, json: *asJSON, memory: *memory, memoryKeys: *memoryKeys,
+		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
 		transfers: *transfers, queue: *queue, scripts: *scripts, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}

@@ -102,8 +102,8 @@ func runMemory(ctx context.Context, o options, f facts, out, progress io.Writer)
 }
 
 // occupy fills a fresh server with a shape.
-func occupy(ctx context.Context, kind harness.Kind, s shape, dir string) (m occupied, err error) {
-	c, err := harness.Start(ctx, harness.Options{Kind: kind, Nodes: 1, Dir: dir, Args: []string{"--save", ""}})
+func occupy(ctx context.Context, kind harness.Kind, s shape, dir string, args ...string) (m occupied, err error) {
+	c, err := harness.Start(ctx, harness.Options{Kind: kind, Nodes: 1, Dir: dir, Args: append([]string{"--save", ""}, args...)})
 	if err != nil {
 		return m, err
 	}

@@ -108,4 +108,18 @@ var bugs = []entry{
 	{planted.UsersOverwritten, []tests{{"slots", "TestUsers"}}},
 	{planted.SettingsOverwritten, []tests{{"slots", "TestSettings"}}},
 	{planted.UncertainSettingsRefused, []tests{sim("TestSettingsOfUnknownOutcome")}},
+
+	{planted.PieceOutOfOrder, []tests{{"fsm", "TestPiecesInOrder"}}},
+	{planted.RepeatedPieceTaken, []tests{{"fsm", "TestPiecesInOrder"}}},
+	{planted.StampFromClock, []tests{{"fsm", "TestHeirsStamps"}}},
+	{planted.DeletedKeyStays, []tests{{"fsm", "TestCopyOfSlot"}}},
+	{planted.LateCopyTaken, []tests{{"fsm", "TestCopyOfSlot"}}},
+	{planted.VectorStaysBehind, []tests{{"fsm", "TestRegionMovesWithSlot"}}},
+	{planted.StandingStaysBehind, []tests{{"fsm", "TestRegionMovesWithSlot"}}},
+	{planted.LatePieceTaken, []tests{{"fsm", "TestCopyStaysAsItIs"}}},
+	{planted.CopyWrites, []tests{{"fsm", "TestCopyStaysAsItIs"}}},
+	{planted.JoinerComesFirst, []tests{{"regions/roster", "TestJoinerIsLastHeir"}}},
+	{planted.RestoredHomeGoesOn, []tests{{"regions/roster", "TestRestoredHome"}, {"test/regions", "TestRestoredHome"}}},
+	{planted.GapIgnored, []tests{{"test/regions", "TestCopy"}}},
+	{planted.HeirDoesNotWait, []tests{{"test/regions", "TestHeirWaits"}}},
 }

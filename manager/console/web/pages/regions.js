@@ -43,7 +43,7 @@ function row(r, i) {
 }
 
 function onlyHere(now) {
-	if (now.role === 'given-up') return h('p', h('span.state.down', 'Given up'), ` It takes no writes. Those that the others lack: ${count(Math.max(now.only_here, 0))}.`)
+	if (now.role === 'given-up') return h('p', h('span.state.down', 'Given up'), ` It takes no writes. Those that the others lack: ${now.only_here < 0 ? 'not counted yet' : count(now.only_here)}.`)
 	if (now.regions.length === 1) return h('p', 'There is no other region yet: everything is only here.')
 	return h('p', 'Only here, and lost if this region vanished now: ', h('strong', plural(now.only_here, 'write')), '.')
 }
