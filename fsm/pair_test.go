@@ -173,6 +173,8 @@ func compareState(t testing.TB, a, b *Machine) {
 				continue
 			case name == "taking" && len(a.Transfer.taking)+len(b.Transfer.taking) == 0: // nil or not
 				continue
+			case name == "region": // the rest of it is one replica's
+				one, other = a.region.state, b.region.state
 			case name == "KeyLoans":
 				one, other = a.KeyLoans.format(), b.KeyLoans.format()
 			case name == "scripts":

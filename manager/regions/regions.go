@@ -26,12 +26,12 @@ type Cluster interface {
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
 }
 
-// Routes are those about regions. Who has the secret can read and write all data.
+// Routes are those about regions. Who has the secret can read and write all data: to get it isn't only to look.
 func Routes(c Cluster) []*route.Route {
 	a := answers{c}
 	return []*route.Route{
 		{Pattern: "GET /v1/bdbs/{uid}/regions", Right: access.ViewDatabases, Run: a.status},
-		{Pattern: "GET /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
+		{Pattern: "POST /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/{action}", Right: access.UpdateDatabase, Run: a.act},
 	}
 }

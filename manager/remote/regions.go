@@ -18,7 +18,7 @@ func (c *Client) Regions(ctx context.Context, database int) (*roster.Status, err
 // RegionSecret returns what another region needs to join them.
 func (c *Client) RegionSecret(ctx context.Context, database int) (string, error) {
 	var out map[string]string
-	err := c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/regions/secret", database), nil, &out)
+	err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/regions/secret", database), nil, &out)
 	return out["secret"], err
 }
 

@@ -53,7 +53,7 @@ D GET /v1/bdbs/{uid}/logs
 D GET /v1/bdbs/{uid}/slowlog
 M DELETE /v1/bdbs/{uid}/slowlog
 V GET /v1/bdbs/{uid}/regions
-M GET /v1/bdbs/{uid}/regions/secret
+M POST /v1/bdbs/{uid}/regions/secret
 M POST /v1/bdbs/{uid}/regions/{action}
 V GET /v1/nodes/{uid}
 A POST /v1/nodes/{uid}/actions/{action}

@@ -34,7 +34,7 @@ func (w *Wanted) checkRegion() *Problem {
 	case r.Of != "" && (roster.CheckAddr(r.Of) != nil || !regionAddress.MatchString(r.Of)):
 		return Invalid("invalid_param", "replica_sources: %.80q is no address of the form HOST:PORT", r.Of)
 	case !regionSecret.MatchString(r.Secret):
-		return Invalid("invalid_param", "replica_sources: the password is the secret of the other region: GET /v1/bdbs/{uid}/regions/secret shows it there")
+		return Invalid("invalid_param", "replica_sources: the password is the secret of the other region: POST /v1/bdbs/{uid}/regions/secret shows it there")
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ function another(db, path) {
 	return h('section', h('h2', 'Another region'), h('p', 'In the other cluster:'),
 		copyable(`quorate manager database create ${db.name} --region NAME --of ${at?.addr?.[0] ?? 'HOST'}:${at?.port ?? 'PORT'}${db.tls_mode === 'enabled' ? ' --set tls_mode=enabled' : ''}`),
 		h('p.quiet', 'It asks for the secret of the regions. Who has that reads and writes everything.'),
-		act('Show the secret', async () => { replace(secret, copyable((await get(path + '/secret')).secret)) }), secret)
+		act('Show the secret', async () => { replace(secret, copyable((await ask('POST', path + '/secret', {})).secret)) }), secret)
 }
 
 function first(db) {
