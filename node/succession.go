@@ -2,8 +2,8 @@ package node
 
 import (
 	"context"
-	"math/rand/v2"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"syscall"
 	"time"
