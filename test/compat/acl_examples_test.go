@@ -50,8 +50,9 @@ func readExamples(t *testing.T) (all []example, data [][]string) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
+		line, newer := strings.CutPrefix(line, "@ ")
 		mark := byte(0)
-		if strings.IndexByte("+~!@", line[0]) >= 0 {
+		if strings.IndexByte("+~!", line[0]) >= 0 {
 			mark, line = line[0], line[2:]
 		}
 		args, err := config.Split(line)
@@ -70,7 +71,7 @@ func readExamples(t *testing.T) (all []example, data [][]string) {
 			t.Fatalf("examples.txt:%d: no such command, or another number of arguments: %s", n+1, line)
 		}
 		seen[node.Spec] = true
-		all = append(all, example{args: args, spec: node.Spec, form: mark == '~', never: mark == '!', newer: mark == '@'})
+		all = append(all, example{args: args, spec: node.Spec, form: mark == '~', never: mark == '!', newer: newer})
 	}
 	for _, n := range table.All() {
 		if !n.IsContainer() || n.Spec.Arity == -1 { // COMMAND is both

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -152,9 +154,9 @@ func slowSyncs(n *Nodes, e Event) error {
 }
 
 // failSync has a node's next sync fail. What the disk has is unknown then, so that the node has to end itself. Another fault may have ended it
-// at the same time.
+// at the same time. Only of a snapshot that is being written nothing counts yet: the node throws that away, and goes on.
 func failSync(n *Nodes, e Event) error {
-	process := n.nodes[e.Node].Pid()
+	process, before := n.nodes[e.Node].Pid(), lostSnapshots(n.nodes[e.Node])
 	n.unsynced[e.Node] = true
 	n.ends = append(n.ends, func() error {
 		left, err := n.controls[e.Node].Get(faulty.SyncErrors)
@@ -163,6 +165,10 @@ func failSync(n *Nodes, e Event) error {
 			return err // nothing was written meanwhile
 		}
 		for deadline := time.Now().Add(10 * time.Second); n.nodes[e.Node].Running() && n.nodes[e.Node].Pid() == process; time.Sleep(10 * time.Millisecond) {
+			if lostSnapshots(n.nodes[e.Node]) > before {
+				n.unsynced[e.Node] = false
+				return nil
+			}
 			if time.Now().After(deadline) {
 				return fmt.Errorf("node %d goes on after a sync that failed", e.Node)
 			}
@@ -170,4 +176,12 @@ func failSync(n *Nodes, e Event) error {
 		return nil
 	})
 	return n.controls[e.Node].Set(faulty.SyncErrors, 1)
+}
+
+var lostSnapshot = regexp.MustCompile(`snapshot failed: .* sync \S+\.tmp/state\.bin: input/output error`)
+
+// lostSnapshots returns how many unfinished snapshots a node has given up as their sync has failed.
+func lostSnapshots(p *harness.Process) int {
+	log, _ := os.ReadFile(p.LogPath()) // without one there are none
+	return len(lostSnapshot.FindAllIndex(log, -1))
 }
