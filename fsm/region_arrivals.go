@@ -90,6 +90,16 @@ func (a *Arrival) Functions(codes []string) {
 	a.tx = append(append(a.tx, internalOp("#functions")), ReplaceLibraries(codes)[0].Tx...)
 }
 
+// TakeLibraries returns the steps by which the group gets the function libraries of another one of its server. A copy refuses what clients would send for that.
+func (r Region) TakeLibraries(codes []string) []Op {
+	if !r.State().IsCopy() {
+		return ReplaceLibraries(codes)
+	}
+	a := NewArrival(r.State().Epoch, 0)
+	a.Functions(codes)
+	return []Op{a.Op()}
+}
+
 func partName(slot uint16, n int) []byte { return asideName(nil, slot, "p"+strconv.Itoa(n)) }
 
 // appendBody appends the commands of a body as steps. They must be plain writes that stay in their slot: the log takes nothing else.

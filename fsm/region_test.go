@@ -321,6 +321,20 @@ func TestRegionMovesWithSlot(t *testing.T) {
 	}
 }
 
+// TestNewGroupGetsLibraries: a group may hear that its region is a copy before it gets its first slots, and with them the functions.
+func TestNewGroupGetsLibraries(t *testing.T) {
+	codes := []string{"#!lua name=lib\nredis.register_function('f', function() return 1 end)"}
+	former := homeEU
+	former.Writes = false
+	for _, s := range []Standing{homeEU, former} {
+		p := regionPair(t, s)
+		p.apply(0, RegionOf(p.leader).TakeLibraries(codes)...)
+		if has := p.leader.Transfer.Libraries(); len(has) != 1 || has[0] != codes[0] {
+			t.Errorf("with %+v it has %q", s, has)
+		}
+	}
+}
+
 // TestForeignPieces: the log takes only plain writes that stay in their slot.
 func TestForeignPieces(t *testing.T) {
 	slot := hashslot.Of([]byte("k"))

@@ -87,16 +87,19 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 // takeLibraries gives a group the function libraries of another one. In plain mode all groups have the same, so that one which serves
 // slots has them already. In cluster mode clients load them at each master, and only a group without any gets them.
 func (mvs *Moves) takeLibraries(g *store.Group, codes []string) error {
-	same := false
+	var steps []fsm.Op
 	g.View(func(m *fsm.Machine) {
 		owned, _ := m.Owned()
 		have := m.Transfer.Libraries()
-		same = slices.Equal(have, codes) || owned == nil || *owned != (fsm.SlotSet{}) && !mvs.n.clusterMode() || mvs.n.clusterMode() && len(have) > 0
+		same := slices.Equal(have, codes) || owned == nil || *owned != (fsm.SlotSet{}) && !mvs.n.clusterMode() || mvs.n.clusterMode() && len(have) > 0
+		if !same {
+			steps = fsm.RegionOf(m).TakeLibraries(codes)
+		}
 	})
-	if same {
+	if steps == nil {
 		return nil
 	}
-	return proposeAll(g, fsm.ReplaceLibraries(codes))
+	return proposeAll(g, steps)
 }
 
 // proposeAll runs steps and returns the first error that one replies.
