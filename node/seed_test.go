@@ -32,8 +32,10 @@ func plainNode(t *testing.T, o Options) (*Node, error) {
 	t.Cleanup(func() { _ = n.Close() }) // the test has closed it, or has failed
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	if open, err := n.Opened(ctx); !open || err != nil {
+	if open, err := n.Opened(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
+	} else if !open {
+		t.Fatal("not open in time")
 	}
 	if !n.Ready(ctx) {
 		t.Fatal("not ready")
