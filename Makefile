@@ -16,7 +16,7 @@ test servertests unittests racetests vet lint: export GOFLAGS := $(filter-out -p
 # Tests draw the same in every run, and something new in the longer ones: test/seeds.
 race sim databases catch compat clients upgrade e2e faults: export QUORATE_SEED ?= new
 
-.PHONY: help profile packaging-tests kubernetes build cross packages lint upgrade test servertests unittests racetests vet race fuzz soak faults overload sim jepsen regions databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
+.PHONY: help profile packaging-tests kubernetes build cross packages lint upgrade test servertests unittests racetests vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | sort | expand -t 16
@@ -90,10 +90,6 @@ JEPSEN_TIME ?= 10m
 jepsen: build ## faults on real processes under load, histories checked; JEPSEN_TIME=5h, JEPSEN_ARGS='-clusters 6'
 	$(GO) test ./test/jepsen -run TestClockJumps -jepsen.clocks -timeout 20m
 	QUORATE_BIN=bin/quorate $(GO) run ./test/jepsen -time $(JEPSEN_TIME) $(JEPSEN_ARGS)
-
-REGIONS_TIME ?= 5m
-regions: build ## faults in two regions and in three, with promotions; REGIONS_TIME=1h for each
-	for n in 2 3; do QUORATE_SEED=new QUORATE_BIN=$(CURDIR)/bin/quorate $(GO) test ./test/regions -count 1 -run TestFaults -v -timeout 0 -regions.time $(REGIONS_TIME) -regions.n $$n || exit 1; done
 
 DATABASES_TIME ?= 10m
 databases: build ## databases of the manager made, changed, moved and deleted at random while machines die

@@ -68,10 +68,11 @@ func (r Region) Functions() (digest uint64) {
 	return digest
 }
 
-// Complete notes that the group has all that the home had acknowledged at a time, in Unix ms. Safe beside reads.
+// Complete notes that the group has all that the home had acknowledged at a time, in Unix ms; 0 says nothing. The last word counts, and not the highest, which
+// a wrong clock may have said. Safe beside reads.
 func (r Region) Complete(at int64) {
-	for known := r.m.region.complete.Load(); at > known && !r.m.region.complete.CompareAndSwap(known, at); {
-		known = r.m.region.complete.Load()
+	if at > 0 {
+		r.m.region.complete.Store(at)
 	}
 }
 

@@ -217,6 +217,7 @@ func (a *arriving) piece(slot uint16, words [][]byte, commands []Op) (taken bool
 	switch repeated := v.Of(at.Life()).Stamp >= at; {
 	case repeated && !planted.On(planted.RepeatedPieceTaken):
 		return true
+	case !repeated && before.Life() != at.Life() && planted.On(planted.PieceBeforeCause):
 	case !repeated && v.Newest() != before && !planted.On(planted.PieceOutOfOrder):
 		return false
 	}

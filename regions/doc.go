@@ -14,7 +14,8 @@
 //
 //	this region     regions.go: the parts, and the loop that runs them; ledger.go: its roster, and changes of that; ask.go: questions to all groups of a region
 //	links           link.go: connections with another region, and the proof of the secret; serve.go: their other end; greet.go: what regions know of each other
-//	data            fetch.go: a group's leader gets what the others have; heir.go: a new home begins, and one that was given up counts what it has
+//	data            fetch.go: a group's leader gets what the others have; heir.go: a new home begins, and one that was given up counts what it has;
+//	                wake.go: a node that starts asks whether its files are old
 //	clients         sessions.go: where their commands run; through.go: at the home, for a copy; through_serve.go: the home's part of that;
 //	                marks.go: how a copy knows that it has a write
 //	people          commands.go: REGIONS; orders.go: what it changes; status.go: what it shows

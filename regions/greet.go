@@ -114,8 +114,11 @@ func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if at := time.UnixMilli(sum.Complete); sum.Complete > 0 && at.After(g.complete) {
-		g.complete = at
+	if sum.Complete > 0 {
+		g.complete = time.UnixMilli(sum.Complete)
+	}
+	if time.Until(g.complete) > time.Second { // a clock that was wrong has said so
+		g.complete = time.Time{}
 	}
 	g.own, g.counted = figures{Writes: sum.Writes, Missing: min(sum.Missing, hashslot.Count), Late: -1}, time.Now()
 	if !g.complete.IsZero() {

@@ -58,7 +58,7 @@ func New(o Options) *Regions {
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.links = newLinks(o)
 	r.greeter = newGreeter(o, r.ledger, r.links)
-	r.sessions = &sessions{opt: o, ledger: r.ledger, home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
+	r.sessions = &sessions{opt: o, ledger: r.ledger, waking: make(waking), home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
 	return r
 }
 
@@ -90,6 +90,7 @@ func (r *Regions) run() {
 		r.ledger.refreshIfBlind(r.opt.Config.Current().Region.Secret != "")
 		s, wanted := r.ledger.now(), map[any]func(context.Context){}
 		r.greeter.tasks(s, wanted)
+		r.wakeTask(s, wanted)
 		r.fetchTasks(s, wanted)
 		r.ownTasks(s, wanted)
 		tasks.keep(r.ctx, wanted)

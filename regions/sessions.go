@@ -29,6 +29,7 @@ type sessions struct {
 	opt    Options
 	ledger *ledger
 	home   *through
+	waking waking
 }
 
 // Sessions returns what sessions use in the place of the server's groups; nil: it has no regions, and isn't about to. It is called for each command.
@@ -66,6 +67,11 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			u.Reply.Error(errSwap)
 			u.Ran = min(1, len(u.Ops)-1)
 			return nil
+		case s.has() && s.Writes() && !ss.waking.over():
+			if ss.waking.wait(ss.home.ctx) {
+				continue
+			}
+			return store.ErrLoading
 		case ss.writesHere(s) && !ss.home.watches(u):
 			err = local.Do(u)
 		case !needsHome(u):

@@ -25,7 +25,7 @@ func (r *Regions) atHome() (transport.Group, error) {
 	if s.has() && !r.sessions.writesHere(s) {
 		s, _ = r.ledger.fresh() // the copy may have heard of it sooner than this node
 	}
-	if !s.has() || !r.sessions.writesHere(s) || local == nil {
+	if !s.has() || !r.sessions.writesHere(s) || local == nil || !r.sessions.waking.over() {
 		return nil, errNotHome
 	}
 	return local, nil

@@ -124,19 +124,22 @@ const (
 	UncertainSettingsRefused Bug = "a change of settings with an unknown outcome is answered as not made"
 )
 
-// Regions.
+// Regions. The numbers are those of the rules in test/regions/model.
 const (
-	PieceOutOfOrder     Bug = "a region takes a piece without the one before"
-	RepeatedPieceTaken  Bug = "a piece that comes again is taken again"
-	StampFromClock      Bug = "a stamp is what the clock says, and may be below one that was seen"
-	GapIgnored          Bug = "a region that misses a piece gets no copy of the slot"
-	DeletedKeyStays     Bug = "a copy of a slot leaves keys that it doesn't have"
-	LateCopyTaken       Bug = "a copy takes the place of a slot that has changed since it was compared"
-	VectorStaysBehind   Bug = "a slot moves to another group with an old vector"
-	StandingStaysBehind Bug = "a slot moves to a group that doesn't know that the home is elsewhere"
-	LatePieceTaken      Bug = "what is on its way from a region that was given up is taken"
-	CopyWrites          Bug = "a region that isn't the home takes writes"
-	HeirDoesNotWait     Bug = "a new home writes before it has what the others have"
-	RestoredHomeGoesOn  Bug = "a home that has lost writes goes on as it is"
-	JoinerComesFirst    Bug = "a region that joins is the first heir"
+	PieceOutOfOrder     Bug = "a region takes a piece without the one before"                           // 1
+	RepeatedPieceTaken  Bug = "a piece that comes again is taken again"                                 // 2
+	PieceBeforeCause    Bug = "a region takes a piece without what its writer had seen of others"       // 3
+	StampFromClock      Bug = "a stamp is what the clock says, and may be below one that was seen"      // 4
+	GapIgnored          Bug = "a region that misses a piece gets no copy of the slot"                   // 8
+	DeletedKeyStays     Bug = "a copy of a slot leaves keys that it doesn't have"                       // 9
+	LateCopyTaken       Bug = "a copy takes the place of a slot that has changed since it was compared" // 10
+	VectorStaysBehind   Bug = "a slot moves to another group with an old vector"                        // 11
+	RestoredHomeGoesOn  Bug = "a home that has lost writes goes on as it is"                            // 12
+	LatePieceTaken      Bug = "what is on its way from a region that was given up is taken"             // 13
+	HeirDoesNotWait     Bug = "a new home writes before it has what the others have"                    // 14
+	CopyWrites          Bug = "a region that isn't the home takes writes"                               // 22
+	StandingStaysBehind Bug = "a slot moves to a group that doesn't know that the home is elsewhere"    // 23
+	FormerHomeReturns   Bug = "a region that was restored to when it was the home is that again"        // 24
+	RestoredDoesNotAsk  Bug = "a home that starts serves before it has asked the others"                // 28
+	JoinerComesFirst    Bug = "a region that joins is the first heir"                                   // 29
 )

@@ -221,7 +221,7 @@ func (r *Roster) join(other *Roster) {
 		}
 	}
 	switch {
-	case other.outranks(r):
+	case other.outranks(r) != (planted.On(planted.FormerHomeReturns) && r.Term != other.Term):
 		r.Home, r.Term, r.Former, r.Ready = other.Home, other.Term, other.Former, other.Ready
 	case !r.outranks(other):
 		r.Ready = r.Ready || other.Ready

@@ -111,6 +111,7 @@ var bugs = []entry{
 
 	{planted.PieceOutOfOrder, []tests{{"fsm", "TestPiecesInOrder"}}},
 	{planted.RepeatedPieceTaken, []tests{{"fsm", "TestPiecesInOrder"}}},
+	{planted.PieceBeforeCause, []tests{{"fsm", "TestHeirsStamps"}}},
 	{planted.StampFromClock, []tests{{"fsm", "TestHeirsStamps"}}},
 	{planted.DeletedKeyStays, []tests{{"fsm", "TestCopyOfSlot"}}},
 	{planted.LateCopyTaken, []tests{{"fsm", "TestCopyOfSlot"}}},
@@ -120,6 +121,8 @@ var bugs = []entry{
 	{planted.CopyWrites, []tests{{"fsm", "TestCopyStaysAsItIs"}}},
 	{planted.JoinerComesFirst, []tests{{"regions/roster", "TestJoinerIsLastHeir"}}},
 	{planted.RestoredHomeGoesOn, []tests{{"regions/roster", "TestRestoredHome"}, {"test/regions", "TestRestoredHome"}}},
+	{planted.FormerHomeReturns, []tests{{"test/regions", "TestRestoredFormerHome"}}},
+	{planted.RestoredDoesNotAsk, []tests{{"test/regions", "TestRestoredHome"}}},
 	{planted.GapIgnored, []tests{{"test/regions", "TestCopy"}}},
 	{planted.HeirDoesNotWait, []tests{{"test/regions", "TestHeirWaits"}}},
 }

@@ -17,7 +17,13 @@ var (
 )
 
 // term is one of a Raft group. Groups of different clusters have the same names.
-type term struct{ cluster, group, number string }
+type term struct {
+	cluster, group, number string
+	restores               int // of the cluster before it
+}
+
+// PutBack is a line that a test adds to the logs of all nodes when it gives them older files: terms come again.
+const PutBack = "--- the files are put back\n"
 
 // EmptyDisk is a line that a test adds to the log of a node whose files it has deleted: the node begins anew.
 const EmptyDisk = "--- the disk is empty\n"
@@ -26,10 +32,13 @@ const EmptyDisk = "--- the disk is empty\n"
 func TwoLeaders(logs []string) error {
 	winner := map[term]int{}
 	for i, text := range logs {
-		cluster := ""
+		cluster, restores := "", 0
 		for line := range strings.Lines(text) {
 			if line == EmptyDisk {
 				cluster = ""
+			}
+			if line == PutBack {
+				restores++
 			}
 			if m := belongs.FindStringSubmatch(line); m != nil {
 				cluster = m[1]
@@ -38,7 +47,7 @@ func TwoLeaders(logs []string) error {
 			if m == nil || cluster == "" { // a server alone elects itself
 				continue
 			}
-			t := term{cluster, m[1], m[2]}
+			t := term{cluster, m[1], m[2], restores}
 			if other, known := winner[t]; known && other != i {
 				return fmt.Errorf("two leaders: nodes %d and %d have both won term %s of %s", other, i, t.number, t.group)
 			}

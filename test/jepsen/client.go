@@ -36,6 +36,8 @@ var commands = map[string]func(key, value string) []string{
 	"persist": func(k, _ string) []string { return []string{"PERSIST", k} },
 	"append":  func(k, v string) []string { return []string{"RPUSH", k, v} },
 	"list":    func(k, _ string) []string { return []string{"LRANGE", k, "0", "-1"} },
+	"length":  func(k, _ string) []string { return []string{"LLEN", k} },
+	"last":    func(k, _ string) []string { return []string{"LINDEX", k, "-1"} },
 	"add":     func(k, v string) []string { return []string{"SADD", k, v} },
 	"members": func(k, _ string) []string { return []string{"SMEMBERS", k} },
 	"incr":    func(k, v string) []string { return []string{"INCRBY", k, v} },
@@ -56,7 +58,7 @@ var commands = map[string]func(key, value string) []string{
 }
 
 // notExecuted are the error codes of which docs/clients.md says that the command had no effect.
-var notExecuted = []string{"MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "OOM", "EXECABORT", "UNBLOCKED", "NOREPLICAS", "MASTERDOWN"}
+var notExecuted = []string{"MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "OOM", "EXECABORT", "UNBLOCKED", "NOREPLICAS", "MASTERDOWN", "READONLY"}
 
 // Client is one connection at a time to any of the nodes. It follows redirects and repeats nothing. Not safe
 // for concurrent use.
@@ -68,6 +70,8 @@ type Client struct {
 	stale   bool // reads replicas, which in cluster mode may be behind
 	spreads bool // gives each key a slot of its own
 	asks    bool // asks a node which one is the primary, as clients of Sentinel do, and connects to that one
+	region  int
+	counts  func() bool // whether a read does that has just been answered; nil: always
 	history *History
 	r       *rand.Rand
 	at      int // the node that is connected, or will be
@@ -82,11 +86,14 @@ func (c *Client) Do(ctx context.Context, steps []Step) Op {
 	if c.spreads {
 		spread(steps)
 	}
-	o := Op{Client: c.id, Call: c.history.Now(), Steps: steps}
+	o := Op{Client: c.id, Region: c.region, Call: c.history.Now(), Steps: steps}
 	for c.follow(ctx, &o); o.Outcome != OK && steps[0].Once != "" && c.history.Now()-o.Call < int64(insisting); c.follow(ctx, &o) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	o.Return = c.history.Now()
+	if c.counts != nil && !c.counts() {
+		o.Outcome, o.Error = Failed, "the home has moved"
+	}
 	if o.Outcome == Unknown {
 		o.Return = forever
 	}

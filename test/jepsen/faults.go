@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,15 +18,17 @@ import (
 // fault is a kind of fault. What it has begun is ended by Nodes.heal.
 type fault struct {
 	begin    func(n *Nodes, e Event) error
-	links    bool // it needs networks or disks of the nodes' own
-	build    bool // it needs a server of package faulty
-	released bool // it needs the first release
-	loses    bool // a node loses data: the next fault waits until all is whole again
-	clusters bool // it exists in cluster mode only
-	shards   bool // it exists in plain mode with several groups only
+	between  func(w *World, e Event) error // in its place: it needs regions
+	forgets  bool                          // acknowledged writes may be lost
+	links    bool                          // it needs networks or disks of the nodes' own
+	build    bool                          // it needs a server of package faulty
+	released bool                          // it needs the first release
+	loses    bool                          // a node loses data: the next fault waits until all is whole again
+	clusters bool                          // it exists in cluster mode only
+	shards   bool                          // it exists in plain mode with several groups only
 }
 
-// faults are all that a plan can have.
+// faults are those that happen within a cluster.
 //
 //	kill, kill-all, pause   SIGKILL of one node or of all, SIGSTOP
 //	cut, deaf, mute         a node's links deliver nothing; nothing to it; nothing from it
@@ -93,8 +96,18 @@ var faults = map[string]fault{
 	"slow":  {links: true, begin: func(n *Nodes, e Event) error { return n.net.Slow(e.Node) }},
 }
 
+// faultNamed returns one of these, or of regionFaults.
+func faultNamed(kind string) fault {
+	if f, is := regionFaults[kind]; is {
+		return f
+	}
+	return faults[kind]
+}
+
 // allowed is what a mode and a machine allow.
-type allowed struct{ cluster, shards, links, build, released bool }
+type allowed struct{ cluster, shards, links, build, released, regions, forgets bool }
+
+var allAllowed = allowed{true, true, true, true, true, true, true}
 
 // here returns what this machine allows.
 func here(cluster, shards bool) allowed {
@@ -104,7 +117,11 @@ func here(cluster, shards bool) allowed {
 // faultNames returns the kinds that can be made.
 func faultNames(a allowed) []string {
 	var out []string
-	for name, f := range faults {
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(faults)), maps.Keys(regionFaults)) {
+		f := faultNamed(name)
+		if f.between != nil && !a.regions || f.forgets && !a.forgets {
+			continue
+		}
 		if (!f.links || a.links) && (!f.clusters || a.cluster) && (!f.shards || a.shards) && (!f.build || a.build) && (!f.released || a.released) {
 			out = append(out, name)
 		}

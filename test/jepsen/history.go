@@ -34,6 +34,7 @@ type Step struct {
 type Op struct {
 	Client  int     `json:"client"`
 	Node    int     `json:"node"` // the last one that was asked
+	Region  int     `json:"region,omitempty"`
 	Call    int64   `json:"call"`
 	Return  int64   `json:"return"` // forever if the outcome is unknown
 	Outcome Outcome `json:"outcome"`

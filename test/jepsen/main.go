@@ -3,6 +3,7 @@
 //
 //	make jepsen JEPSEN_ARGS='-workload append -nodes 5 -mode cluster -faults kill,half,slots'
 //	make jepsen JEPSEN_ARGS='-mode plain -shards 3 -faults moving,kill,half'    # transactions over several shards, whose slots move all the time
+//	make jepsen JEPSEN_ARGS='-regions 3'                                # a home and two copies: see regions.go
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'                # six clusters at the same time, and the tables of all runs
 //	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json     # a plan again
 //	go run ./test/jepsen -check /tmp/quorate-jepsen/7-bank              # its history again, without servers
@@ -47,9 +48,10 @@ func command() error {
 		clusters = flag.Int("clusters", 1, "number of clusters at the same time, for as many programs; they go on when a run finds something, and a summary comes at the end")
 		mode     = flag.String("mode", "", "plain or cluster; empty takes both in turn")
 		shards   = flag.Int("shards", 0, "plain mode: number of groups between which the keys are divided; 0 takes one and three in turn")
+		regions  = flag.Int("regions", 0, "number of regions, each in plain mode with three nodes; 0: none, -1: two and three in turn")
 		together = flag.Bool("together", false, "with -shards: the keys of a transaction have one slot, and not several groups")
 		work     = flag.String("workload", strings.Join(workloadNames(), ","), "workloads, one a run, in turn")
-		kinds    = flag.String("faults", "all", "kinds of faults, or none; of "+strings.Join(faultNames(allowed{true, true, true, true, true}), ","))
+		kinds    = flag.String("faults", "all", "kinds of faults, or none; of "+strings.Join(faultNames(allAllowed), ","))
 		clients  = flag.Int("clients", 8, "number of clients")
 		pause    = flag.Duration("pause", usualPause, "the longest that a client waits between two operations")
 		stale    = flag.Bool("stale", false, "clients say READONLY and get old data in cluster mode: a run must find that")
@@ -88,6 +90,12 @@ func command() error {
 		*seed = uint64(rand.Uint32())
 	}
 	list, invalid := strings.Split(*work, ","), 0
+	if *regions != 0 {
+		*mode, *nodes, *made = "plain", 3, madeInitial
+		if len(list) == len(workloadNames()) { // each second run may lose writes
+			list = strings.Split(strings.Join(list, ",places,")+",places", ",")
+		}
+	}
 	found := 0
 	for i, began := 0, time.Now(); i == 0 || time.Since(began) < *total; i++ {
 		p := Plan{Seed: *seed + uint64(i), Nodes: *nodes, Clients: *clients, Pause: *pause, Time: *each, Stale: *stale}
@@ -101,6 +109,12 @@ func command() error {
 		if p.Cluster || p.Shards == 1 {
 			p.Shards = 0
 		}
+		if p.Regions = *regions; p.Regions < 0 {
+			p.Regions = 2 + int(p.Seed/2%2)
+		}
+		if p.Regions > 0 && *shards == 0 {
+			p.Shards = int(p.Seed/4%2) * 3
+		}
 		p.Together = *together && p.Shards > 0
 		if p.Nodes == 0 {
 			p.Nodes = 3 + int(turn/2%2)*2
@@ -109,10 +123,14 @@ func command() error {
 			return fmt.Errorf("no workload %q: there are %s", p.Workload, strings.Join(workloadNames(), ", "))
 		}
 		can := here(p.Cluster, p.Shards > 1)
+		can.regions, can.forgets = p.Regions > 1, p.Workload == "places"
 		can.released = can.released && p.Workload != "once" && p.Workload != "script" // the first release doesn't know the command, and no release takes such scripts
 		use, err := choose(*kinds, faultNames(can))
 		if i := slices.Index(use, "upgrade"); *kinds == "all" && i >= 0 && turn/4%4 != 0 {
 			use = slices.Delete(use, i, i+1) // it takes half of a run's time
+		}
+		if i := slices.Index(use, "moving"); *kinds == "all" && i >= 0 && can.regions && p.Seed/8%2 == 0 {
+			use = slices.Delete(use, i, i+1) // regions have the fault shards instead
 		}
 		if err != nil {
 			return err

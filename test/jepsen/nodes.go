@@ -87,6 +87,9 @@ func startNodes(network Network, dir, binary string, plan *Plan) (*Nodes, error)
 		} else if !n.old {
 			args = append(args, "--loglevel", "verbose") // has the elections: see leaders.go
 		}
+		if plan.Regions > 1 {
+			args = append(args, "--quorate-region-secret", regionSecret)
+		}
 		if n.made == madeReplicaOf {
 			// Replicas do for their clients what the others do: they hand writes on, and answer with nothing old.
 			args = append(args, "--replica-read-only", "no", "--replica-serve-stale-data", "no")

@@ -22,6 +22,7 @@ type Plan struct {
 	Shards   int           `json:"shards,omitempty"`   // plain mode: groups between which the keys are divided; 0 is one
 	Together bool          `json:"together,omitempty"` // with several: the keys of an operation have one slot all the same
 	Moving   bool          `json:"moving,omitempty"`   // slots move all the time
+	Regions  int           `json:"regions,omitempty"`  // each with that many nodes
 	Made     string        `json:"made,omitempty"`     // how the nodes became one: see made.go
 	Clients  int           `json:"clients"`
 	Pause    time.Duration `json:"pause,omitempty"` // the longest of a client between two operations; 0 is usualPause
@@ -42,6 +43,8 @@ type Event struct {
 	Kind string `json:"kind"` // a name in faults
 	Node int    `json:"node"`
 	Draw uint64 `json:"draw"` // for what else the fault chooses
+
+	Region int `json:"region,omitempty"`
 }
 
 // Name names the kinds of a fault, as in "kill+half".
@@ -74,6 +77,7 @@ func (p *Plan) draw(kinds []string) {
 		for range 1 + r.IntN(5)/3 {
 			f.Events = append(f.Events, Event{Kind: kinds[r.IntN(len(kinds))], Node: r.IntN(p.Nodes), Draw: r.Uint64()})
 		}
+		p.place(f.Events, kinds, r)
 		if len(f.Events) == 2 && (f.Events[0].Kind == f.Events[1].Kind || !p.survives(f.Events[0], f.Events[1])) {
 			f.Events = f.Events[:1]
 		}
@@ -82,9 +86,30 @@ func (p *Plan) draw(kinds []string) {
 	}
 }
 
+// place has events happen in regions, if there are any. Half of the faults begin with one between them.
+func (p *Plan) place(events []Event, kinds []string, r *rand.Rand) {
+	if p.Regions < 2 {
+		return
+	}
+	between := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return faultNamed(kind).between == nil })
+	if losing := slices.DeleteFunc(slices.Clone(between), func(kind string) bool { return !faultNamed(kind).forgets }); len(losing) > 0 && r.IntN(2) == 0 {
+		between = losing
+	}
+	if len(between) > 0 && r.IntN(2) == 0 {
+		events[0].Kind = between[r.IntN(len(between))]
+	}
+	for i := range events {
+		events[i].Region = r.IntN(p.Regions)
+	}
+}
+
 // survives reports whether a cluster survives two events at once. Nothing survives the loss of a majority's disks. And who begins
 // without files, and hears nobody whom its configuration doesn't name, can't know that it belongs to others.
 func (p *Plan) survives(a, b Event) bool {
+	// What loses writes begins when all is well, and is announced by clocks. A region that is put back has to hear the others.
+	if first := faultNamed(a.Kind); faultNamed(b.Kind).forgets || first.forgets && (a.Kind == "restored" || b.Kind == "home" || faultNamed(b.Kind).build) {
+		return false
+	}
 	if p.Made == madeRedisCLI || p.Made == madeReplicaOf {
 		return !losesDisk(a) && !losesDisk(b)
 	}
@@ -98,7 +123,7 @@ func losesDisk(e Event) bool { return e.Kind == "wipe" || e.Kind == "empty" || e
 // has reports whether the plan has such a fault.
 func (p *Plan) has(such func(kind string, f fault) bool) bool {
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool {
-		return slices.ContainsFunc(f.Events, func(e Event) bool { return such(e.Kind, faults[e.Kind]) })
+		return slices.ContainsFunc(f.Events, func(e Event) bool { return such(e.Kind, faultNamed(e.Kind)) })
 	})
 }
 
@@ -114,6 +139,8 @@ func (p *Plan) mode() string {
 	switch {
 	case p.Cluster:
 		return "cluster"
+	case p.Regions > 1:
+		return fmt.Sprint(p.Regions, " regions")
 	case p.Shards > 1:
 		return fmt.Sprint("plain with ", p.Shards, " groups")
 	}

@@ -51,16 +51,12 @@ func execute(plan Plan, dir string) (Result, error) {
 	if err != nil {
 		return result, err
 	}
-	network, err := newNetwork(plan.machines())
+	w, err := startWorld(dir, binary, &plan)
 	if err != nil {
 		return result, err
 	}
-	nodes, err := startNodes(network, dir, binary, &plan)
-	if err != nil {
-		return result, errors.Join(err, network.Close())
-	}
 	clean := sync.OnceFunc(func() {
-		if err := errors.Join(nodes.stop(), network.Close()); err != nil {
+		if err := w.stop(); err != nil {
 			fmt.Fprintln(os.Stderr, "clean up:", err)
 		}
 	})
@@ -77,25 +73,18 @@ func execute(plan Plan, dir string) (Result, error) {
 			os.Exit(1)
 		}
 	}()
-	if err := nodes.join(); err != nil {
-		return result, fmt.Errorf("the servers don't become one: %w", err)
+	if err := w.form(&plan); err != nil {
+		return result, err
 	}
-	if err := nodes.complete(healTime); err != nil {
-		return result, fmt.Errorf("the servers don't start: %w", err)
-	}
-	if err := nodes.divide(plan.Shards); err != nil {
-		return result, fmt.Errorf("the servers don't divide their keys: %w", err)
-	}
-	nodes.watch = nodes.watchClusters()
-	history := NewHistory()
-	nodes.now = history.Now
-	faults, err := work(plan, nodes, history)
-	violation := errors.Join(nodes.watch.end(), nodes.twoLeaders())
+	history := w.history
+	faults, err := work(plan, w)
+	violation := w.each(func(n *Nodes) error { return errors.Join(n.watch.end(), n.twoLeaders()) })
 	ops := history.Ops()
-	nodes.times.mark(ops)
+	notes, times := w.report()
+	times.mark(ops)
 	result.Seconds = time.Duration(history.Now()).Seconds()
 	result.OK, result.Failed, result.Unknown = count(ops, OK), count(ops, Failed), count(ops, Unknown)
-	result.Outages, result.Notes = outages(ops, faults), nodes.notes
+	result.Outages, result.Notes = outages(ops, faults), notes
 	err = errors.Join(err, writeHistory(filepath.Join(dir, "history.jsonl"), ops))
 	result.Invalid = errors.Is(err, errInvalid)
 	// What the nodes and the history say comes first: it may explain why the nodes are in a bad state.
@@ -111,15 +100,18 @@ func execute(plan Plan, dir string) (Result, error) {
 	return result, err
 }
 
+// client returns a new one for a region. Those with a negative number prepare a run, or read at its end.
+func (w *World) client(plan *Plan, region, id int) *Client {
+	nodes, r := w.regions[region], rand.New(rand.NewPCG(plan.Seed, uint64(id)+100))
+	return &Client{id: id, region: region, addrs: nodes.addrs, member: nodes.member, timeout: clientTimeout, stale: plan.Stale, history: w.history, r: r,
+		asks: !plan.Cluster && plan.Made != madeReplicaOf && id%3 == 2, spreads: (plan.Shards > 1 || plan.Regions > 1) && !plan.Together, at: max(id, 0) % len(nodes.addrs)}
+}
+
 // work has clients work while faults come and go, and returns these with their times.
-func work(plan Plan, nodes *Nodes, history *History) ([]span, error) {
+func work(plan Plan, world *World) ([]span, error) {
 	w := workloads[plan.Workload]()
-	client := func(id int) *Client {
-		r := rand.New(rand.NewPCG(plan.Seed, uint64(id)+100))
-		return &Client{id: id, addrs: nodes.addrs, member: nodes.member, timeout: clientTimeout, stale: plan.Stale, asks: !plan.Cluster && plan.Made != madeReplicaOf && id%3 == 2, spreads: plan.Shards > 1 && !plan.Together, history: history, r: r, at: max(id, 0) % len(nodes.addrs)}
-	}
 	if w.First != nil {
-		if err := insist(client(-1), w.First()); err != nil {
+		if err := insist(world.client(&plan, 0, -1), w.First()); err != nil {
 			return nil, err
 		}
 	}
@@ -127,66 +119,74 @@ func work(plan Plan, nodes *Nodes, history *History) ([]span, error) {
 	defer stop()
 	var clients sync.WaitGroup
 	for id := range plan.Clients {
-		c := client(id)
+		c := &resident{w: world, own: id % len(world.regions)}
+		for region := range world.regions {
+			c.clients = append(c.clients, world.client(&plan, region, id))
+		}
 		// Ends with ctx; waited for below.
 		clients.Go(func() {
 			defer c.close()
-			for ctx.Err() == nil {
+			for r := c.clients[c.own].r; ctx.Err() == nil; {
 				pause := cmp.Or(plan.Pause, usualPause)
-				o := c.Do(context.Background(), w.Next(c.r))
+				o := c.do(w.Next(r))
 				if w.Done != nil {
-					w.Done(c.r, o)
+					w.Done(r, o)
 				}
 				if o.Outcome != OK {
 					pause = max(pause, 40*time.Millisecond) // nodes that are down refuse connections at once
 				}
-				time.Sleep(time.Duration(c.r.Int64N(int64(pause))))
+				time.Sleep(time.Duration(r.Int64N(int64(pause))))
 			}
 		})
 	}
 	end := func() {}
-	if plan.Moving {
+	if nodes := world.regions[plan.Seed%uint64(len(world.regions))]; plan.Moving {
 		m := nodes.move(plan.Seed)
 		end = func() { m.end(nodes) }
 	}
-	spans, err := disturb(plan, nodes, history)
+	spans, err := disturb(plan, world)
 	stop()
 	clients.Wait()
 	end()
-	err = errors.Join(err, nodes.heal())
-	if err == nil {
-		err = nodes.complete(healTime)
+	if err = errors.Join(err, world.heal()); err == nil {
+		err = conclude(&plan, world, w.Last(world.history.Ops()))
 	}
-	if err == nil && plan.Moving {
-		err = nodes.until(healTime, nodes.movesOver)
-	}
-	if err == nil {
-		last := w.Last(history.Ops())
-		for i := range nodes.addrs {
-			if !nodes.member[i].Load() {
-				continue
-			}
-			c := client(-2 - i)
-			c.at = i
-			if err = errors.Join(err, insist(c, last)); err != nil {
-				break
-			}
-		}
-	}
-	if err == nil && plan.Shards > 1 {
-		err = nodes.until(lentTime, nodes.nothingLent)
-	}
-	if err == nil {
-		err = nodes.agree(20 * time.Second)
-	}
-	if n := count(history.Ops(), OK); err == nil && float64(n) < leastInAll*plan.Time.Seconds() {
+	if n := count(world.history.Ops(), OK); err == nil && float64(n) < leastInAll*plan.Time.Seconds() {
 		err = fmt.Errorf("%w: only %d operations in %v", errInvalid, n, plan.Time)
 	}
 	return spans, err
 }
 
+// conclude waits until all is whole, has each node answer the last reads, and compares the replicas.
+func conclude(plan *Plan, w *World, last [][]Step) error {
+	err := w.complete()
+	if err == nil && (plan.Moving || plan.Regions > 1) {
+		err = w.each(func(n *Nodes) error { return n.until(healTime, n.movesOver) })
+	}
+	for region, nodes := range w.regions {
+		if err == nil {
+			err = w.equal() // for each anew: the last operations of some workloads write
+		}
+		for i := range nodes.addrs {
+			if err == nil && nodes.member[i].Load() {
+				c := w.client(plan, region, -2-i-region*len(nodes.addrs))
+				c.at = i
+				err = insist(c, last)
+			}
+		}
+	}
+	if err == nil && (plan.Shards > 1 || plan.Regions > 1) {
+		err = w.each(func(n *Nodes) error { return n.until(lentTime, n.nothingLent) })
+	}
+	if err == nil {
+		err = w.each(func(n *Nodes) error { return n.agree(20 * time.Second) })
+	}
+	return err
+}
+
 // disturb makes the plan's faults, one after the other, for the plan's time.
-func disturb(plan Plan, nodes *Nodes, history *History) (spans []span, err error) {
+func disturb(plan Plan, w *World) (spans []span, err error) {
+	history := w.history
 	for i, f := range plan.Faults {
 		if time.Duration(history.Now()) > plan.Time {
 			return spans, nil
@@ -198,19 +198,17 @@ func disturb(plan Plan, nodes *Nodes, history *History) (spans []span, err error
 		spans = append(spans, span{name: f.Name(), from: history.Now()})
 		heavy := false
 		for _, e := range f.Events {
-			kind := faults[e.Kind]
-			heavy = heavy || kind.loses
-			e.Node = nodes.nth(e.Node)
-			if err := kind.begin(nodes, e); err != nil {
+			heavy = heavy || faultNamed(e.Kind).loses
+			if err := w.begin(e); err != nil {
 				return spans, fmt.Errorf("%s: %w", e.Kind, err)
 			}
 		}
 		time.Sleep(f.For)
-		if err := nodes.heal(); err != nil {
+		if err := w.heal(); err != nil {
 			return spans, fmt.Errorf("after %s: %w", f.Name(), err)
 		}
 		if heavy {
-			if err := nodes.complete(healTime); err != nil {
+			if err := w.complete(); err != nil {
 				return spans, fmt.Errorf("after %s: %w", f.Name(), err)
 			}
 		}

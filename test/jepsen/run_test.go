@@ -36,6 +36,7 @@ func TestRuns(t *testing.T) {
 		{Plan{Seed: 3, Workload: "queue", Cluster: true, Made: madeNames}, []string{"kill", "slots", "restart"}, []string{"ring"}},
 		{Plan{Seed: 4, Workload: "stream", Cluster: true, Made: madeInitial}, []string{"member"}, nil},
 		{Plan{Seed: 5, Workload: "bank", Made: madeInitial, Shards: 3}, []string{"moving", "kill", "pause"}, []string{"half"}},
+		{Plan{Seed: 6, Workload: "places", Made: madeInitial, Regions: 2}, []string{"kill", "home", "restored"}, []string{"promote"}},
 	} {
 		t.Run(c.plan.Workload, func(t *testing.T) {
 			c.plan.Nodes, c.plan.Clients, c.plan.Time = 3, 6, 20*time.Second
@@ -94,7 +95,7 @@ func TestLostDiskAlone(t *testing.T) {
 func TestPlan(t *testing.T) {
 	draw := func(seed uint64) string {
 		p := Plan{Seed: seed, Nodes: 5, Time: time.Minute}
-		p.draw(faultNames(allowed{true, true, true, true, true}))
+		p.draw(faultNames(allowed{cluster: true, shards: true, links: true, build: true, released: true}))
 		return fmt.Sprint(p.Faults)
 	}
 	if first, again := draw(7), draw(7); first != again || first == draw(8) {

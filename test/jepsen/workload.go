@@ -36,12 +36,16 @@ var workloads = map[string]func() Workload{
 	"stream":   streams,
 	"ttl":      ttls,
 	"script":   scripts,
+	"places":   places,
 }
 
+// workloadNames returns those that aren't for regions only.
 func workloadNames() []string {
 	var out []string
 	for name := range workloads {
-		out = append(out, name)
+		if name != "places" {
+			out = append(out, name)
+		}
 	}
 	sort.Strings(out)
 	return out

@@ -3,6 +3,7 @@ package machines
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Lose has so many of a hundred packets from one machine to another get lost. It needs the program nft.
@@ -54,8 +55,10 @@ func (w *Network) Heal() error {
 			w.slow[i] = false
 			errs = append(errs, run("", "tc", "-n", w.Space(i), "qdisc", "del", "dev", "eth0", "root"))
 		}
-		clear(w.loss[i])
-		errs = append(errs, w.filter(i))
+		if slices.Max(w.loss[i]) > 0 {
+			clear(w.loss[i])
+			errs = append(errs, w.filter(i))
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -1,11 +1,14 @@
 package regions
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 const library = "#!lua~name=lib|redis.register_function{function_name='get',callback=function(k)return~redis.call('GET',k[1])end,flags={'no-writes'}}"
@@ -124,31 +127,47 @@ func TestHeirWaits(t *testing.T) {
 	equal(us, asia)
 }
 
-// TestRestoredHome: a home whose files are put back from a backup finds out, and gets what the copy has.
+// backUp copies the files of a region with one node, and returns what puts them back. It returns when the node answers again.
+func (r *region) backUp() (putBack func()) {
+	backup, dir := r.t.TempDir(), r.Node(0).Dir()
+	stopped := func(do func() error) {
+		r.t.Helper()
+		if err := errors.Join(r.Terminate(0), do(), r.Restart(0), r.WaitReady(context.Background())); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	stopped(func() error { return os.CopyFS(backup, os.DirFS(dir)) })
+	return func() {
+		stopped(func() error { return errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))) })
+	}
+}
+
+// TestRestoredHome: a home whose files are put back from a backup finds out before it writes, and gets what the copy has.
 func TestRestoredHome(t *testing.T) {
 	t.Parallel()
 	eu, us := pair(t, 1, 1)
-	backup, dir := t.TempDir(), eu.Node(0).Dir()
-	stopped := func(do func() error) {
-		t.Helper()
-		for _, step := range []func() error{func() error { return eu.Terminate(0) }, do, func() error { return eu.Restart(0) }} {
-			if err := step(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 	eu.await("SET old 1", "OK")
-	stopped(func() error { return os.CopyFS(backup, os.DirFS(dir)) })
+	putBack := eu.backUp()
 	eu.await("MSET old 2 new 3", "OK")
 	us.await("MGET old new", "[2 3]")
-	stopped(func() error {
-		if err := os.RemoveAll(dir); err != nil {
-			return err
-		}
-		return os.CopyFS(dir, os.DirFS(backup))
-	})
-	eu.await("MGET old new", "[2 3]")
-	us.await("INCR old", "3")
+	eu.gate.delay.Store(int64(50 * time.Millisecond)) // else the copy may be faster than the client
+	putBack()
+	eu.await("APPEND old 0", "2")
+	eu.gate.delay.Store(0)
+	us.await("MGET old new", "[20 3]")
+	equal(eu, us)
+}
+
+// TestRestoredFormerHome: a region that is put back to when it was the home doesn't grant the lock that another one holds.
+func TestRestoredFormerHome(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	putBack := eu.backUp()
+	us.await("REGIONS HOME * us", "OK")
+	us.await("SET lock first NX", "OK")
+	putBack()
+	eu.await("SET lock second NX", "nil")
+	eu.shows("role=copy", "home=us")
 	equal(eu, us)
 }
 

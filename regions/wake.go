@@ -1,0 +1,82 @@
+package regions
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// A node that starts can't tell whether its files are the newest, or were put back from a backup. So before it lets clients in at a region that writes, it
+// asks the others whether that is still so, and whether they have writes of this region that it lacks. It doesn't insist: a region that is cut off has to be
+// able to start. What it finds out only later, it finds out in greet.go.
+
+// wakeWithin is how long the others are asked.
+const wakeWithin = 3 * time.Second
+
+// waking is whether this node has done that.
+type waking chan struct{}
+
+func (w waking) over() bool {
+	select {
+	case <-w:
+		return true
+	default:
+		return false
+	}
+}
+
+// wait reports whether it is over in the time that a client waits.
+func (w waking) wait(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, homeWithin)
+	defer cancel()
+	select {
+	case <-w:
+	case <-ctx.Done():
+	}
+	return w.over()
+}
+
+// wakeTask adds it, once.
+func (r *Regions) wakeTask(s *state, wanted map[any]func(context.Context)) {
+	if !s.has() || r.sessions.waking.over() {
+		return
+	}
+	wanted[r.sessions.waking] = func(ctx context.Context) {
+		for b := (backoff{}); !planted.On(planted.RestoredDoesNotAsk) && r.wake(ctx) != nil && b.wait(ctx, lookSoon, lookOften); {
+		}
+		if ctx.Err() == nil && !r.sessions.waking.over() {
+			close(r.sessions.waking)
+		}
+	}
+}
+
+// wake returns an error while this region itself doesn't answer.
+func (r *Regions) wake(ctx context.Context) error {
+	s, err := r.ledger.fresh()
+	if err != nil || !s.has() || !s.Writes() {
+		return err
+	}
+	began := time.Now()
+	within, cancel := context.WithTimeout(ctx, wakeWithin)
+	defer cancel()
+	for b := (backoff{}); ; {
+		r.greeter.all(within, s)
+		own, err := r.greeter.figures(ctx, true) // after theirs, which were no more at any time
+		silent, lost := false, false
+		for _, m := range s.Others() {
+			a := r.greeter.of(m.ID)
+			silent = silent || m.Said > 0 && a.told.Before(began)
+			lost = lost || !a.told.Before(began) && a.figures.Writes > own.Writes
+		}
+		switch {
+		case err == nil && lost:
+			return r.conclude(s, func(region *roster.Region) error { region.Lost(); return nil })
+		case r.ledger.now().epoch() != s.epoch():
+			return errOtherView
+		case err == nil && !silent, !b.wait(within, lookSoon, lookOften):
+			return nil
+		}
+	}
+}
