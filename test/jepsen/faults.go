@@ -285,14 +285,20 @@ func damage(n *Nodes, e Event) error {
 // filler is the file that takes a disk's room.
 const filler = "filler"
 
+// diskBytes is the size of a disk that can be filled.
+const diskBytes = 160 << 20
+
 // fill writes until the disk of a node is full.
 func fill(n *Nodes, e Event) error {
 	f, err := os.Create(filepath.Join(n.disks[e.Node], filler))
 	if err != nil {
 		return err
 	}
-	for block := make([]byte, 64<<10); err == nil; {
-		_, err = f.Write(block)
+	block := make([]byte, 64<<10)
+	for written := 0; err == nil; written += len(block) {
+		if _, err = f.Write(block); written > diskBytes {
+			err = errors.New("the disk isn't the node's own")
+		}
 	}
 	if errors.Is(err, syscall.ENOSPC) {
 		err = nil

@@ -58,7 +58,7 @@ func startNodes(network Network, dir, binary string, plan *Plan) (*Nodes, error)
 		}
 	}
 	n.old = first != binary
-	small := plan.has(func(kind string, _ fault) bool { return kind == "full" })
+	small := plan.has(func(kind string, _ fault) bool { return kind == "full" || kind == "region-full" })
 	controlled := plan.has(func(_ string, f fault) bool { return f.build })
 	n.damaged, n.unsynced, n.idle = make([]bool, len(n.addrs)), make([]bool, len(n.addrs)), make([]bool, len(n.addrs))
 	n.member = make([]atomic.Bool, len(n.addrs))
