@@ -20,6 +20,8 @@ import (
 const (
 	greetEvery  = time.Second
 	greetWithin = 6 * time.Second
+	// remindEvery is how often a region is greeted that was given up, and hasn't answered for long.
+	remindEvery = 10 * time.Second
 	// reachedFor is for how long a region counts as reached whose greeting is on its way.
 	reachedFor = greetEvery + greetWithin
 )
@@ -36,6 +38,7 @@ type greeting struct {
 	ID      stamp.Life    `json:"id"`
 	Life    stamp.Life    `json:"life"`
 	Roster  roster.Roster `json:"roster"`
+	Out     bool          `json:"out,omitempty"` // it was given up, and the roster is that of the others
 	Figures *figures      `json:"figures,omitempty"`
 	Clock   int64         `json:"clock"`           // Unix ms
 	Fresh   bool          `json:"fresh,omitempty"` // somebody waits for the figures of this moment
@@ -88,6 +91,13 @@ func (g *greeter) tasks(s *state, wanted map[any]func(context.Context)) {
 		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
 			for ok := true; ok; ok = pause(ctx, greetEvery) {
 				_ = g.greet(ctx, &m, &greeting{}) // it is noted
+			}
+		}
+	}
+	for _, m := range s.Unaware {
+		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
+			for b := (backoff{}); !s.Out && ctx.Err() == nil; b.wait(ctx, greetEvery, remindEvery) {
+				_ = g.greet(ctx, &m, &greeting{}) // its answer ends this
 			}
 		}
 	}
@@ -152,7 +162,7 @@ func (g *greeter) present(ctx context.Context, mine *greeting) error {
 	if !s.has() {
 		return errNoRegions
 	}
-	mine.ID, mine.Life, mine.Roster, mine.Clock = s.ID, s.Life, s.Roster, time.Now().UnixMilli()
+	mine.ID, mine.Life, mine.Roster, mine.Out, mine.Clock = s.ID, s.Life, s.Roster, s.Out, time.Now().UnixMilli()
 	return nil
 }
 
@@ -228,7 +238,12 @@ func (g *greeter) hear(theirs *greeting) error {
 	if err := theirs.Roster.Check(); err != nil {
 		return err
 	}
-	edit := func(r *roster.Region) error { return r.Hear(&theirs.Roster, theirs.ID, theirs.Life) }
+	edit := func(r *roster.Region) error {
+		if theirs.Out {
+			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
+		}
+		return r.Hear(&theirs.Roster, theirs.ID, theirs.Life)
+	}
 	if s := g.ledger.now(); s.has() { // mostly there is no news, and the first group is left alone
 		next := s.Region.Clone()
 		if err := edit(&next); err != nil || reflect.DeepEqual(next, s.Region) {

@@ -131,6 +131,7 @@ func (l *ledger) replace(edit func(*roster.Region) error) (*state, error) {
 		if err := edit(&next); err != nil || reflect.DeepEqual(before, next) {
 			return s, err
 		}
+		next.NoteGone(&before)
 		text, err := json.Marshal(next)
 		if err != nil {
 			return nil, err

@@ -24,6 +24,9 @@ type Region struct {
 	// Out says that the others have given it up. The roster is theirs then, and Aside how many writes they lack; -1: not counted yet.
 	Out   bool  `json:"out,omitempty"`
 	Aside int64 `json:"aside,omitempty"`
+
+	// Unaware are regions that were given up and may not know. They are greeted until they do: two that have given each other up would never meet otherwise.
+	Unaware []Member `json:"unaware,omitempty"`
 }
 
 // Found returns the first region of a database.
@@ -50,8 +53,31 @@ func Joined(theirs Roster, id stamp.Life, seed string) (Region, error) {
 
 // Clone returns a copy that shares nothing that methods change.
 func (r Region) Clone() Region {
-	r.Roster = r.Roster.Clone()
+	r.Roster, r.Unaware = r.Roster.Clone(), slices.Clone(r.Unaware)
 	return r
+}
+
+// mostUnaware is how many are remembered: some never answer again.
+const mostUnaware = 8
+
+// NoteGone remembers the regions that have been given up since an earlier roster.
+func (r *Region) NoteGone(before *Region) {
+	if r.Out || r.ID != before.ID {
+		r.Unaware = nil
+		return
+	}
+	for _, m := range before.Others() {
+		if r.Member(m.ID) == nil {
+			r.Unaware = append(r.Unaware[max(0, len(r.Unaware)+1-mostUnaware):], m)
+		}
+	}
+	r.forget(func(m Member) bool { return r.Named(m.Name) != nil }) // it is back
+}
+
+func (r *Region) forget(aware func(Member) bool) {
+	if r.Unaware = slices.DeleteFunc(r.Unaware, aware); len(r.Unaware) == 0 {
+		r.Unaware = nil
+	}
 }
 
 // IsHome reports whether the region is named as the home. Writes says whether it has begun.
@@ -106,13 +132,40 @@ func (r *Region) Hear(theirs *Roster, from, life stamp.Life) error {
 	switch {
 	case r.Out, theirs.Member(from) == nil, theyAreOver && (!weAreOver || !theirs.outranks(&r.Roster)):
 	case weAreOver:
-		r.Roster, r.Out, r.Aside, r.Restored = theirs.Clone(), true, -1, false
+		r.stepAside(theirs)
 	default:
-		wrote, term := r.Writes(), r.Term
-		r.join(theirs)
-		if r.Restored = r.Restored && r.IsHome(); r.Writes() && (!wrote || r.Term != term) { // only this region can have said so
-			r.Lost()
-		}
+		r.learn(theirs)
 	}
 	return nil
+}
+
+// HearOut is Hear for a region that says that it was given up. The roster is that of who has done so, whom this one may not know.
+func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
+	if theirs.Database != r.Database {
+		return ErrOtherDatabase
+	}
+	switch sender, self := r.Member(from), theirs.Member(r.ID); {
+	case r.Out:
+	case sender == nil || sender.Life != life:
+		r.forget(func(m Member) bool { return m.ID == from })
+	case self != nil && self.Name == r.Name && self.Life <= r.Life && !r.isGone(theirs.Home):
+		r.learn(theirs)
+	case from == r.Home:
+		r.stepAside(theirs)
+	default:
+		r.GiveUp(from)
+	}
+	return nil
+}
+
+func (r *Region) stepAside(theirs *Roster) {
+	r.Roster, r.Out, r.Aside, r.Restored = theirs.Clone(), true, -1, false
+}
+
+func (r *Region) learn(theirs *Roster) {
+	wrote, term := r.Writes(), r.Term
+	r.join(theirs)
+	if r.Restored = r.Restored && r.IsHome(); r.Writes() && (!wrote || r.Term != term) { // only this region can have said so
+		r.Lost()
+	}
 }

@@ -152,3 +152,29 @@ func TestForeignRosters(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestHomeThatWasGivenUp: who has joined the loser of two promotions goes with it, and who is only a copy of the winner is given up when it has heard the loser.
+func TestHomeThatWasGivenUp(t *testing.T) {
+	winner, _ := Found("db", "eu", nil)
+	id, _ := winner.Admit("us", nil)
+	loser, _ := Joined(winner.Roster, id, "eu:1")
+	before := winner.Clone()
+	winner.GiveUp(id)
+	winner.MoveHome(winner.ID)
+	if winner.NoteGone(&before); len(winner.Unaware) != 1 {
+		t.Fatalf("it remembers %v", winner.Unaware)
+	}
+	loser.GiveUp(winner.ID)
+	loser.Ready = true
+	id, _ = loser.Admit("asia", nil)
+	late, _ := Joined(loser.Roster, id, "us:1")
+	if err := loser.Hear(&winner.Roster, winner.ID, winner.Life); err != nil || !loser.Out {
+		t.Fatalf("the loser goes on: %v", err)
+	}
+	if err := late.HearOut(&loser.Roster, loser.ID, loser.Life); err != nil || !late.Out || late.Home != winner.ID {
+		t.Errorf("its copy has %+v: %v", late, err)
+	}
+	if err := winner.HearOut(&loser.Roster, loser.ID, loser.Life); err != nil || winner.Out || winner.Unaware != nil {
+		t.Errorf("the winner has %+v: %v", winner, err)
+	}
+}

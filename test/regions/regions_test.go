@@ -100,6 +100,23 @@ func TestPromotion(t *testing.T) {
 	c.must("REGIONS REMOVE eu", "OK", "REGIONS LEAVE", "OK", "REGIONS", "nil", "SWAPDB 0 1", "OK")
 }
 
+// TestBothPromoted: two that have given each other up meet again, and one steps aside.
+func TestBothPromoted(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	eu.shows("us.reached=1")
+	part(true, eu, us)
+	home, c := eu.client(0), us.client(0)
+	home.send("REGIONS PROMOTE")
+	c.must("REGIONS PROMOTE", "us is the home. eu is given up")
+	if got := home.receive(); got != "eu is the home. us is given up." {
+		t.Fatal(got)
+	}
+	home.must("SET k eu", "OK")
+	part(false, eu, us)
+	eu.shows("role=given-up", "only-here=1", "home=us")
+}
+
 // TestHeirWaits: what a lost home has told only one copy, the other one has before it writes.
 func TestHeirWaits(t *testing.T) {
 	t.Parallel()
