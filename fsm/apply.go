@@ -198,6 +198,13 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		}
 		return
 	}
+	if m.region.state.Merges() && (Region{m}).refuses(op) {
+		reply.Error(errOtherHome)
+		if w != nil {
+			w.found = true
+		}
+		return
+	}
 	if (rollback{m}).needed(op.reaches()) {
 		(rollback{m}).run(reply, func() { m.runCmd(op, reply, w, seed) })
 		return
@@ -236,6 +243,10 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 	}
 	if m.writeRefusal != NoRefusal && anyWrites(tx) {
 		reply.Error(errExecRefused + m.writeRefusal.Reply())
+		return
+	}
+	if m.region.state.Merges() && (Region{m}).refuses(&Op{Tx: tx}) {
+		reply.Error(errExecRefused + errOtherHome)
 		return
 	}
 	if (rollback{m}).needed(slices.ContainsFunc(tx, func(o Op) bool { return o.reaches() })) {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -23,7 +24,8 @@ func hincrby(c *WriteCall) {
 	}
 	old := int64(0)
 	var scratch listpack.Scratch
-	if value, found := h.Get(c.Args[2], &scratch); found {
+	value, found := h.Get(c.Args[2], &scratch)
+	if found {
 		if old, ok = keyspace.ParseInt(value); !ok {
 			c.Error(errHashNotInteger)
 			return
@@ -32,6 +34,9 @@ func hincrby(c *WriteCall) {
 	if n > 0 && old > math.MaxInt64-n || n < 0 && old < math.MinInt64-n {
 		c.Error(errOverflow)
 		return
+	}
+	if d, says := saysDeeds(c); says {
+		d.did(c.DB, c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
 	}
 	var buf [20]byte
 	h.SetExpiring(c.Args[2], strconv.AppendInt(buf[:0], old+n, 10), h.ExpireAt(c.Args[2]), c.Limits())
@@ -60,7 +65,8 @@ func hincrbyfloat(c *WriteCall) {
 	}
 	var old keyspace.Extended
 	var scratch listpack.Scratch
-	if value, found := h.Get(c.Args[2], &scratch); found {
+	value, found := h.Get(c.Args[2], &scratch)
+	if found {
 		if old, ok = keyspace.ParseExtended(value); !ok {
 			c.Error(errHashNotFloat)
 			return
@@ -71,6 +77,9 @@ func hincrbyfloat(c *WriteCall) {
 	if !ok {
 		c.Error(errNaNOrInf)
 		return
+	}
+	if d, says := saysDeeds(c); says {
+		d.did(c.DB, c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
 	}
 	at := h.ExpireAt(c.Args[2])
 	h.SetExpiring(c.Args[2], sum, at, c.Limits())

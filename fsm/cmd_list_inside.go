@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/fsm/listpack"
+import (
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/listpack"
+)
 
 // llen implements LLEN key. A missing key has length 0.
 func llen(c *ReadCall) {
@@ -84,9 +87,14 @@ func linsert(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	insert := l.InsertBefore
+	insert, behind := l.InsertBefore, 0
 	if after {
-		insert = l.InsertAfter
+		insert, behind = l.InsertAfter, 1
+	}
+	if d, says := saysDeeds(c); says {
+		for _, at := range indexesOf(l, pivot, 1) {
+			d.did(c.DB, key, converge.Splice(at+behind, 0, value))
+		}
 	}
 	if !insert(pivot, value, c.Limits()) {
 		c.Int(-1)
@@ -143,6 +151,11 @@ func lrem(c *WriteCall) {
 		c.Int(0)
 		return
 	}
+	if d, says := saysDeeds(c); says {
+		if gone := indexesOf(l, c.Args[3], int(count)); len(gone) > 0 {
+			d.did(c.DB, key, converge.Remove(gone))
+		}
+	}
 	removed := l.Remove(int(count), c.Args[3])
 	if removed > 0 {
 		c.shrunk('l', "lrem", key, l.Len())
@@ -172,6 +185,9 @@ func ltrim(c *WriteCall) {
 	if l != nil {
 		before := l.Len()
 		l.Trim(int(start), int(stop))
+		if d, says := saysDeeds(c); says {
+			d.trimmed(c, before, int(start), l.Len())
+		}
 		c.shrunk('l', "ltrim", key, l.Len())
 		c.also(before - l.Len() - 1)
 	}

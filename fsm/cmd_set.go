@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -209,6 +210,9 @@ func sadd(c *WriteCall) {
 		if s.Add(member, c.Limits()) {
 			added++
 		}
+	}
+	if d, says := saysDeeds(c); says { // also of those that were there: another region may remove them meanwhile
+		d.did(c.DB, key, converge.Put(keyspace.KindSet, c.Args[2:]...))
 	}
 	if added > 0 {
 		c.changed('s', "sadd", key)

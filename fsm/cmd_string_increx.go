@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -221,6 +222,11 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 			c.propagate([]byte("DEL"), key)
 		}
 		return
+	}
+	if d, says := saysDeeds(c); says {
+		if d.countsString(c, e); at != 0 || o.persist && e != nil && e.ExpireAt() != 0 {
+			d.did(c.DB, key, converge.Time())
+		}
 	}
 	if e == nil {
 		e = c.put(key, v)

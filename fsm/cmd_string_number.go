@@ -51,6 +51,9 @@ func (c *WriteCall) addInt(n int64) {
 		c.Error(errOverflow)
 		return
 	}
+	if d, says := saysDeeds(c); says {
+		d.countsString(c, e)
+	}
 	if e == nil {
 		c.put(key, keyspace.NewInt(old+n))
 	} else {
@@ -102,6 +105,9 @@ func incrbyfloat(c *WriteCall) {
 	if !ok {
 		c.Error(errNaNOrInf)
 		return
+	}
+	if d, says := saysDeeds(c); says {
+		d.countsString(c, e)
 	}
 	if e == nil {
 		c.put(key, keyspace.NewText(sum))

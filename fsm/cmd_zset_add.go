@@ -81,10 +81,15 @@ func (c *WriteCall) setScores(o zaddOptions) {
 	}
 	var done [zaddOutcomes]int64
 	var score float64
+	d, says := saysDeeds(c)
 	for i := 0; z != nil && i < len(scores); i++ {
 		var what zaddOutcome
-		score, what = o.apply(z, pairs[2*i+1], scores[i], c.Limits())
-		done[what]++
+		member := pairs[2*i+1]
+		old, exists := z.Score(member)
+		score, what = o.apply(z, member, old, exists, scores[i], c.Limits())
+		if done[what]++; says {
+			d.scored(c, &o, member, old, exists, what)
+		}
 	}
 	c.replyScores(&o, &done, score)
 	if done[zaddAdded]+done[zaddUpdated] == 0 {
@@ -126,9 +131,8 @@ const (
 	zaddOutcomes
 )
 
-// apply does with one member what the options ask for and returns its new score.
-func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, score float64, lim *keyspace.Limits) (float64, zaddOutcome) {
-	old, exists := z.Score(member)
+// apply does with one member, which has the score old if it exists, what the options ask for and returns its new score.
+func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, old float64, exists bool, score float64, lim *keyspace.Limits) (float64, zaddOutcome) {
 	switch {
 	case !exists && o.xx, exists && o.nx:
 		return 0, zaddRefused

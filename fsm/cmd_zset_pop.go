@@ -61,6 +61,9 @@ func (c *WriteCall) popMembers(key []byte, z *keyspace.ZSet, n int, highest, inP
 		c.replyScore(score)
 		return true
 	})
+	if d, says := saysDeeds(c); says {
+		d.removesSpan(c.DB, key, z, start, start+n)
+	}
 	z.RemoveSpan(start, start+n)
 	c.shrunk('z', event, key, z.Len())
 	c.also(n - 1)

@@ -44,7 +44,11 @@ func (c *WriteCall) removeRange(kind zrangeKind, event string) {
 	}
 	n := 0
 	if z != nil {
-		n = z.RemoveSpan(q.span(z))
+		start, end := q.span(z)
+		if d, says := saysDeeds(c); says {
+			d.removesSpan(c.DB, c.Args[1], z, start, end)
+		}
+		n = z.RemoveSpan(start, end)
 	}
 	c.replyRemoved(z, n, event)
 }

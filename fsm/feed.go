@@ -174,9 +174,23 @@ func (m *Machine) runWrite(c *WriteCall, cmd *Command) {
 		cmd.Write(c)
 		return
 	}
-	if m.KeyLoans.mixes(cmd, c.Args, c.DB) {
+	if m.KeyLoans.mixes(cmd, c.Args, c.DB) && !m.KeyLoans.step.noting {
 		m.KeyLoans.runMixed(c, cmd)
 		return
+	}
+	runFed(c, cmd)
+}
+
+// runFed is runWrite while there is a feed.
+func runFed(c *WriteCall, cmd *Command) {
+	m := c.m
+	if m.region.state.Merges() && !m.streaming {
+		if (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
+			c.Error(errForeignKey)
+			return
+		}
+		deeds{Region{m}}.before(c, cmd)
+		defer func() { m.region.said = false }()
 	}
 	before, effects := m.changes(), m.feed.effects
 	// The effects of a script are those of its commands; internal commands are

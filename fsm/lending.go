@@ -314,6 +314,10 @@ func (l *KeyLoans) takeBack(tx []Op) bool {
 		if !l.fetch(id, changed) {
 			return false
 		}
+		if l.m.region.state.Merges() {
+			deeds{Region{l.m}}.takeBack(lo, changed)
+			defer deeds{Region{l.m}}.unheard()()
+		}
 		for i := range changed {
 			if k := l.lent[watchedKey{changed[i].DB, string(changed[i].Key)}]; k != nil && k.loan == lo {
 				tracker := l.m.tracker

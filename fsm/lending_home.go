@@ -205,7 +205,11 @@ func (l *KeyLoans) endBorrowing() {
 		(rollback{l.m}).undo()
 	}
 	l.step = nil
-	for i, changed := range l.giveUp(b, len(b.loans)) { // also where nothing has changed: the lender waits to hear that it is over
+	back := l.giveUp(b, len(b.loans))
+	if l.m.region.state.Merges() {
+		deeds{Region{l.m}}.giveBack(b, back)
+	}
+	for i, changed := range back { // also where nothing has changed: the lender waits to hear that it is over
 		if !planted.On(planted.DebtForgotten) {
 			l.debts = append(l.debts, &debt{tx: b.tx, lender: b.loans[i].Group, number: b.loans[i].Number, at: l.m.index, changed: changed})
 			l.made = true
@@ -315,7 +319,13 @@ func (l *KeyLoans) runMixed(c *WriteCall, cmd *Command) {
 	m, b := l.m, l.step
 	f := m.feed
 	m.feed, b.noting, b.noted = nil, true, nil
-	cmd.Write(c)
+	if m.region.state.Merges() { // deeds are wanted of all keys, and the new values below are none
+		m.feed = &feed{tap: f.tap, mute: true}
+		runFed(c, cmd)
+		defer deeds{Region{m}}.unheard()()
+	} else {
+		cmd.Write(c)
+	}
 	m.feed, b.noting = f, false
 	var buf [16]command.KeyUse
 	uses, _ := cmd.AppendKeyUses(buf[:0], c.Args)

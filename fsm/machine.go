@@ -312,6 +312,10 @@ func (m *Machine) notify(class byte, event string, db int, key []byte) {
 
 // expire deletes a key whose time has come.
 func (m *Machine) expire(db int, slot uint16, key []byte) {
+	if m.region.state.Merges() {
+		deeds{Region{m}}.lapse(db, key)
+		defer deeds{Region{m}}.unheard()()
+	}
 	m.ks.Delete(db, slot, key)
 	if db == keyspace.Aside { // nobody hears of it
 		m.mix(key)

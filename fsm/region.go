@@ -3,12 +3,14 @@ package fsm
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
@@ -25,31 +27,27 @@ import (
 // A vector lies aside of the databases in its slot. So it changes in the entry that changes the data, is in snapshots, and moves with the slot to another
 // group. A table in the machine would be smaller, and would need a form of its own for each of these.
 //
-// Keys have no stamps. While one region writes a slot at a time, its states are a chain: of two regions one has all that the other has, and to merge is to take
-// the newer slot (test/regions checks that). Keys that all regions write will need stamps; those without have the slot's.
+// While only one region has ever written, keys have no stamps: a slot's states are a chain, of two regions one has all that the other has, and to merge is to
+// take the newer slot (test/regions checks that). So a copy costs no memory for each key. Once several write, keys have stamps for good (region_merges.go), and
+// commands leave deeds in the place of effects (region_deeds.go).
 //
-//	#region <standing>              the group goes by this from now on, if it is newer
-//	#roster <epoch> <standing>      likewise, if the group is at that epoch; first in a transaction, whose
-//	#text <base64>                  lines have the roster, which only the first group keeps
+//	#roster <epoch>    the group goes by a standing if it is at that epoch, or with * if that is newer; first in a transaction, whose
+//	#text <base64>     lines have the standing, and behind it the roster, which only the first group keeps
 
 // Standing is what a group has to know of the regions.
 type Standing struct {
-	Epoch  uint64      // counts the changes of the roster in this region
-	Since  uint64      // the epoch at which the region has begun: vectors from before don't count
-	View   uint64      // the same in all regions that agree on who is there, and who is the home
-	Life   stamp.Life  // this region's; 0: there are no regions
-	Base   stamp.Stamp // of slots without a vector; 0: they haven't arrived
-	Writes bool        // it is the home
+	Epoch  uint64      `json:"epoch"`           // counts the changes of the roster in this region
+	Since  uint64      `json:"since"`           // the epoch at which the region has begun: vectors from before don't count
+	View   uint64      `json:"view"`            // the same in all regions that agree on who is there, and who is the home
+	Life   stamp.Life  `json:"life"`            // this region's; 0: there are no regions
+	Base   stamp.Stamp `json:"base"`            // of slots without a vector; 0: they haven't arrived
+	Writes bool        `json:"writes"`          // it is the home, or one of several that write
+	Homes  *Homes      `json:"homes,omitempty"` // nil: one region writes at a time, and always has
 }
 
-func (s *Standing) words() []string {
-	return strings.Fields(fmt.Sprintf("%d %d %x %d %x %t", s.Epoch, s.Since, s.View, s.Life, s.Base, s.Writes))
-}
-
-// parseStanding reads words, with spaces between.
-func parseStanding(text string) (s Standing, ok bool) {
-	_, err := fmt.Sscanf(text, "%d %d %x %d %x %t", &s.Epoch, &s.Since, &s.View, &s.Life, &s.Base, &s.Writes)
-	return s, err == nil && (s.Life == 0 || s.Life.Valid())
+func (s *Standing) text() string {
+	text, _ := json.Marshal(s) // it has only strings and numbers
+	return string(text)
 }
 
 // RegionState is a group's standing, and in the first group the roster that it follows from. It never changes: the machine replaces it.
@@ -72,7 +70,10 @@ func (s *RegionState) At() uint64 {
 	return s.Epoch
 }
 
-func (s *RegionState) format() string { return strings.Join(s.words(), " ") + "\n" + s.Roster }
+// Merges reports whether several regions write, or have. s may be nil.
+func (s *RegionState) Merges() bool { return s != nil && s.Homes != nil }
+
+func (s *RegionState) format() string { return s.text() + "\n" + s.Roster }
 
 // ParseRegionState reads what a snapshot has, or ReadRoster replies; "" is nil.
 func ParseRegionState(text string) (*RegionState, error) {
@@ -80,11 +81,11 @@ func ParseRegionState(text string) (*RegionState, error) {
 		return nil, nil
 	}
 	head, roster, _ := strings.Cut(text, "\n")
-	s, ok := parseStanding(head)
-	if !ok {
+	s := &RegionState{Roster: roster}
+	if json.Unmarshal([]byte(head), &s.Standing) != nil || !s.Life.Valid() && (s.Life != 0 || s.Merges()) {
 		return nil, fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxRegion, text)
 	}
-	return &RegionState{s, roster}, nil
+	return s, nil
 }
 
 // regionPart is what a machine has for regions. Only state is replicated.
@@ -92,9 +93,11 @@ type regionPart struct {
 	state   *RegionState // nil: there never were any
 	effects slotEffects  // of the running entry
 	recent  pieces.Recent
+	said    bool // effects are no deeds: the running command says its own
 	quiet   feed // brings the effects while nobody else wants them
 
 	complete atomic.Int64                  // see pieces.Answer
+	progress atomic.Pointer[pieces.Answer] // with the View and Since for which it holds
 	totals   atomic.Pointer[pieces.Answer] // as they were at its Index
 }
 
@@ -109,9 +112,9 @@ func (r Region) State() *RegionState { return r.m.region.state }
 
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
-	{Write: stand, Level: rules.Regions, Spec: command.Spec{Name: "#REGION", Arity: 7}},
-	regionLine("#ROSTER", 8), regionLine("#TEXT", 2),
+	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),
 	regionLine("#FROM", 3), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
+	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2),
 	askCommand,
 	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
@@ -122,12 +125,16 @@ func regionLine(name string, arity int) *Command {
 }
 
 // Stand returns the step that has a group go by a standing, unless it has a newer one.
-func Stand(s Standing) Op { return internalOp(append([]string{"#region"}, s.words()...)...) }
+func Stand(s Standing) Op { return rosterStep(anyEpoch, &RegionState{Standing: s}) }
 
 // SetRoster returns the step that gives the first group a roster, if it is still at an epoch. Its reply is 1 if it was.
-func SetRoster(at uint64, next *RegionState) Op {
-	tx := []Op{internalOp(append([]string{"#roster", strconv.FormatUint(at, 10)}, next.words()...)...)}
-	for text := base64.StdEncoding.EncodeToString([]byte(next.Roster)); text != ""; {
+func SetRoster(at uint64, next *RegionState) Op { return rosterStep(strconv.FormatUint(at, 10), next) }
+
+const anyEpoch = "*"
+
+func rosterStep(at string, next *RegionState) Op {
+	tx := []Op{internalOp("#roster", at)}
+	for text := base64.StdEncoding.EncodeToString([]byte(next.format())); text != ""; {
 		n := min(len(text), asBytes)
 		tx, text = append(tx, internalOp("#text", text[:n])), text[n:]
 	}
@@ -147,25 +154,14 @@ func readRoster(c *ReadCall) {
 	c.BulkString(text)
 }
 
-func joinWords(args [][]byte) string {
-	words := make([]string, len(args))
-	for i, a := range args {
-		words[i] = string(a)
+// hear takes a state if it is newer, and reports whether it is. The first group always has the newest.
+func (r Region) hear(text string) bool {
+	s, err := ParseRegionState(text)
+	if err != nil || s.At() <= r.State().At() {
+		return false
 	}
-	return strings.Join(words, " ")
-}
-
-// stand implements #region.
-func stand(c *WriteCall) {
-	Region{c.m}.hear(joinWords(c.Args[1:]))
-	c.OK()
-}
-
-// hear takes a standing if it is newer. The first group always has the newest.
-func (r Region) hear(words string) {
-	if s, ok := parseStanding(words); ok && s.Epoch > r.State().At() {
-		r.become(&RegionState{Standing: s})
-	}
+	r.become(s)
+	return true
 }
 
 // run runs a transaction that is about regions, and reports whether it is one.
@@ -191,14 +187,9 @@ func (r Region) setRoster(tx []Op) bool {
 			text = append(text, line.Args[1]...)
 		}
 	}
-	roster, err := base64.StdEncoding.DecodeString(string(text))
-	s, ok := parseStanding(joinWords(tx[0].Args[2:]))
-	at := r.State().At()
-	if err != nil || !ok || string(tx[0].Args[1]) != strconv.FormatUint(at, 10) || s.Epoch <= at || r.m.following != nil {
-		return false
-	}
-	r.become(&RegionState{s, string(roster)})
-	return true
+	state, err := base64.StdEncoding.DecodeString(string(text))
+	at := string(tx[0].Args[1])
+	return err == nil && (at == anyEpoch || at == strconv.FormatUint(r.State().At(), 10) && r.m.following == nil) && r.hear(string(state))
 }
 
 // become has the rest of the entry run by another standing.
@@ -206,14 +197,17 @@ func (r Region) become(next *RegionState) {
 	m, before := r.m, r.State()
 	r.makePieces()
 	m.region.state = next
-	if !before.Has() || !next.Has() || before.Since != next.Since {
+	anew := !before.Has() || !next.Has() || before.Since != next.Since
+	if anew || before.Merges() != next.Merges() || next.Merges() && before.Life != next.Life {
 		m.region.recent.Reset(m.index)
+	}
+	if anew {
 		m.region.complete.Store(0)
-	} else if before.Writes { // nobody else has acknowledged anything so far
+	} else if before.Writes && !before.Merges() { // nobody else has acknowledged anything so far
 		r.Complete(m.now)
 	}
-	if before.Has() && !next.Has() {
-		for slot := range uint16(hashslot.Count) {
+	for slot := uint16(0); before.Has() && (anew || before.Merges() != next.Merges()) && slot < hashslot.Count; slot++ {
+		if r.dropMarks(slot); !next.Has() {
 			r.dropAside(slot, vectorName(nil, slot))
 		}
 	}
@@ -223,12 +217,9 @@ func (r Region) become(next *RegionState) {
 	r.listen()
 }
 
-// regionOwner is for whom things about regions lie aside. The owners of others are digests of users' names.
-const regionOwner = 0x726567696f6e73
-
 func asideName(dst []byte, slot uint16, name string) []byte {
 	dst = append(append(append(dst, '{'), hashslot.Tag(slot)...), '}')
-	return append(binary.BigEndian.AppendUint64(dst, regionOwner), name...)
+	return append(binary.BigEndian.AppendUint64(dst, converge.Owner), name...)
 }
 
 // ownAside returns the name that asideName was given; false: the key isn't of it.
@@ -241,23 +232,38 @@ func vectorName(dst []byte, slot uint16) []byte { return asideName(dst, slot, "v
 
 // Vector appends that of a slot to dst. The database has regions.
 func (r Region) Vector(dst stamp.Vector, slot uint16) stamp.Vector {
+	dst, _ = r.vectorAndOrigin(dst, slot)
+	return dst
+}
+
+// vectorAndOrigin is Vector with the newest stamp that the slot had when several regions began to write.
+func (r Region) vectorAndOrigin(dst stamp.Vector, slot uint16) (stamp.Vector, stamp.Stamp) {
 	var name, number [32]byte
 	s := r.State()
 	if e := r.m.ks.DB(keyspace.Aside).Find(slot, vectorName(name[:0], slot)); e != nil {
 		if text := (wire.Reader{Rest: e.Str(number[:0])}); text.Number() == s.Since {
-			return pieces.ReadVector(&text, dst)
+			if dst = pieces.ReadVector(&text, dst); len(text.Rest) > 0 {
+				return dst, stamp.Stamp(text.Number())
+			}
+			return dst, dst.Newest()
 		}
 	}
 	if s.Base != 0 {
 		dst = append(dst, stamp.Seen{Stamp: s.Base})
 	}
-	return dst
+	return dst, s.Base
 }
 
-func (r Region) setVector(slot uint16, v stamp.Vector) {
+func (r Region) setVector(slot uint16, v stamp.Vector) { r.setVectorAndOrigin(slot, v, 0) }
+
+func (r Region) setVectorAndOrigin(slot uint16, v stamp.Vector, origin stamp.Stamp) {
 	var name [32]byte
-	var text [96]byte
-	r.putAside(slot, vectorName(name[:0], slot), pieces.AppendVector(binary.AppendUvarint(text[:0], r.State().Since), v))
+	var room [96]byte
+	text := pieces.AppendVector(binary.AppendUvarint(room[:0], r.State().Since), v)
+	if origin != 0 {
+		text = binary.AppendUvarint(text, uint64(origin))
+	}
+	r.putAside(slot, vectorName(name[:0], slot), text)
 }
 
 func (r Region) putAside(slot uint16, name, value []byte) {
@@ -294,7 +300,7 @@ func (o *Outgoing) appendStanding(dst []byte) []byte {
 		return dst
 	}
 	o.told = s.Epoch
-	name := asideName(nil, 0, travelling+strings.Join(s.words(), " "))
+	name := asideName(nil, 0, travelling+s.text())
 	return appendPiece(appendKind(dst, goneKey, keyspace.Aside), name)
 }
 
@@ -304,9 +310,9 @@ func (r Region) brought(op *Op) bool {
 		return false
 	}
 	name, own := ownAside(0, op.Args[1])
-	words, is := strings.CutPrefix(name, travelling)
+	text, is := strings.CutPrefix(name, travelling)
 	if own && is {
-		r.hear(words)
+		r.hear(text)
 	}
 	return own && is
 }

@@ -41,6 +41,11 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 	return nil
 }
 
+// AsksLeader reports whether a unit asks what only the leader of a group knows.
+func AsksLeader(u *Unit) bool {
+	return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand && len(u.Ops[0].Args[2]) > 0 && pieces.Kind(u.Ops[0].Args[2][0]) == pieces.Progressed
+}
+
 // HasNews reports whether the group has something to say to who waits with a question.
 func (r Region) HasNews(q *pieces.Question) bool {
 	served, _ := r.Serves()
@@ -76,6 +81,11 @@ func (r Region) Complete(at int64) {
 	}
 }
 
+// Progressed notes how far the group is with what other regions have, while it has a view and its slots are the same. Safe beside reads.
+func (r Region) Progressed(view, since uint64, all []pieces.Progress) {
+	r.m.region.progress.Store(&pieces.Answer{View: view, Since: since, Progress: all})
+}
+
 // answerRegion implements #ask key question.
 func answerRegion(c *ReadCall) {
 	q, err := pieces.ParseQuestion(c.Args[2])
@@ -88,7 +98,7 @@ func answerRegion(c *ReadCall) {
 
 func (r Region) answer(q *pieces.Question) *pieces.Answer {
 	m := r.m
-	a := &pieces.Answer{Libraries: r.Functions(), Index: m.index, Lends: m.KeyLoans.Open() > 0}
+	a := &pieces.Answer{Libraries: r.Functions(), Index: m.index, Loan: m.KeyLoans.Oldest(), Last: m.region.recent.Last()}
 	a.Serves, a.Since = r.Serves()
 	for db := range m.ks.Databases() {
 		a.Keys += uint64(m.ks.DB(db).Len())
@@ -103,6 +113,12 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 	switch q.Kind {
 	case pieces.Totals:
 		r.totals(a)
+	case pieces.Progressed:
+		if p := m.region.progress.Load(); p != nil && p.View == a.View && p.Since == a.Since {
+			a.Progress = p.Progress
+		}
+	case pieces.Conflicts:
+		r.conflicts(a, &slots)
 	case pieces.Vectors:
 		for slot := range slots.All() {
 			a.Copies = append(a.Copies, pieces.Copy{Slot: slot, Vector: r.Vector(nil, slot)})
@@ -112,7 +128,7 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 	case pieces.Pieces:
 		m.region.recent.After(a, q.After, m.index, &slots, answerBytes)
 	case pieces.Whole:
-		r.whole(a, &slots)
+		r.whole(a, q)
 	case pieces.Libraries:
 		a.Codes = m.libraries.codes()
 	}
@@ -127,7 +143,7 @@ func (r Region) totals(a *pieces.Answer) {
 		var room [4]stamp.Seen
 		for slot := range a.Serves.All() {
 			v := r.Vector(room[:0], slot)
-			if known.Writes += v.Writes(); len(v) == 0 {
+			if known.Writes = known.Writes.Plus(v); len(v) == 0 {
 				known.Missing++
 			}
 		}
@@ -139,8 +155,12 @@ func (r Region) totals(a *pieces.Answer) {
 func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 	behind, i := map[uint16]stamp.Stamp{}, 0
 	var room [4]stamp.Seen
+	newest := stamp.Vector.Newest
+	if s := r.State(); s.Merges() { // the pieces of this life are all that it has
+		newest = func(v stamp.Vector) stamp.Stamp { return v.Of(s.Life).Stamp }
+	}
 	for slot := range q.Slots.All() {
-		if a.Serves.Has(slot) && r.Vector(room[:0], slot).Newest() != q.Newest[i] {
+		if a.Serves.Has(slot) && newest(r.Vector(room[:0], slot)) != q.Newest[i] {
 			behind[slot] = q.Newest[i]
 		}
 		i++
@@ -148,7 +168,7 @@ func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 	a.Index = r.m.region.recent.Follow(behind, r.m.index)
 	for slot := range q.Slots.All() {
 		if reached, is := behind[slot]; is {
-			if v := r.Vector(nil, slot); v.Newest() != reached {
+			if v := r.Vector(nil, slot); newest(v) != reached {
 				a.Copies = append(a.Copies, pieces.Copy{Slot: slot, Vector: v})
 			}
 		}
@@ -156,21 +176,47 @@ func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 }
 
 // whole copies slots. Writers of the group wait meanwhile, which they notice only of a slot with many megabytes.
-func (r Region) whole(a *pieces.Answer, slots *pieces.Slots) {
-	bytes := 0
+func (r Region) whole(a *pieces.Answer, q *pieces.Question) {
+	bytes, has := 0, q.Has
+	for slot := range q.Slots.All() {
+		var theirs stamp.Vector
+		if len(has) > 0 {
+			theirs, has = has[0], has[1:]
+		}
+		if bytes >= answerBytes/2 || !a.Serves.Has(slot) {
+			continue
+		}
+		c := pieces.Copy{Slot: slot}
+		switch c.Vector, c.Origin = r.vectorAndOrigin(nil, slot); {
+		case !r.State().Merges():
+			r.eachKey(slot, func(db int, key []byte) {
+				h := r.m.hold(db, key)
+				if k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]; k != nil {
+					h.ExpireAt = k.expireAt
+				}
+				c.Body = pieces.AppendCommand(c.Body, db, h.op().Args...)
+			})
+		case !theirs.Covers(c.Vector):
+			c.Body = r.slot(slot, nil).Copy(theirs)
+		}
+		a.Copies, bytes = append(a.Copies, c), bytes+len(c.Body)+hashslot.Count/64
+	}
+}
+
+// mostConflicts is how many are in an answer, and conflictBytes how much of each value.
+const mostConflicts, conflictBytes = 1000, 1024
+
+func (r Region) conflicts(a *pieces.Answer, slots *pieces.Slots) {
 	for slot := range slots.All() {
-		if bytes >= answerBytes/2 {
+		if !r.State().Merges() {
 			return
 		}
-		c := pieces.Copy{Slot: slot, Vector: r.Vector(nil, slot)}
-		r.eachKey(slot, func(db int, key []byte) {
-			h := r.m.hold(db, key)
-			if k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]; k != nil {
-				h.ExpireAt = k.expireAt
+		r.slot(slot, nil).Conflicts(func(c pieces.Conflict) {
+			if a.Count++; len(a.Conflicts) < mostConflicts {
+				c.Value = c.Value[:min(len(c.Value), conflictBytes)]
+				a.Conflicts = append(a.Conflicts, c)
 			}
-			c.Body = pieces.AppendCommand(c.Body, db, h.op().Args...)
 		})
-		a.Copies, bytes = append(a.Copies, c), bytes+len(c.Body)+hashslot.Count/64
 	}
 }
 

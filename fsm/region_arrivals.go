@@ -60,30 +60,38 @@ func (a *Arrival) Piece(p *pieces.Piece) (err error) {
 	if !p.Stamp.Life().Valid() || p.Stamp <= p.Before {
 		return pieces.ErrForm
 	}
-	head := internalOp("#piece", strconv.Itoa(int(p.Slot)), hexWord(uint64(p.Before)), hexWord(uint64(p.Stamp)), hexWord(p.Writes))
+	head := internalOp("#piece", slotWord(p.Slot), hexWord(uint64(p.Before)), hexWord(uint64(p.Stamp)), hexWord(p.Writes))
 	a.tx, err = appendBody(append(a.tx, head), p.Slot, p.Body)
 	return err
 }
 
 // Merge adds a copy that takes the place of a slot whose newest stamp is before. Of a large one it returns the parts, each for an entry in front of this one.
 func (a *Arrival) Merge(c *pieces.Copy, before stamp.Stamp) (parts []Op, err error) {
-	slot := strconv.Itoa(int(c.Slot))
 	commands, err := appendBody(nil, c.Slot, c.Body)
 	if err != nil {
 		return nil, err
 	}
-	digest := uint64(0)
-	if len(c.Body) > stageBytes {
-		commands, digest = nil, xxhash.Sum64(c.Body)
-		for part := range slices.Chunk(c.Body, stageBytes) {
-			set := Op{Cmd: writesByName["SET"], Args: [][]byte{wordSet, partName(c.Slot, len(parts)), part}, DB: keyspace.Aside, Slot: -1}
-			parts = append(parts, Op{Tx: []Op{a.tx[0], internalOp("#stage", slot, hexWord(uint64(len(parts)))), set}, Slot: -1})
-		}
+	parts, digest := a.stage(c.Slot, c.Body)
+	if len(parts) > 0 {
+		commands = nil
 	}
-	head := internalOp("#merge", slot, hexWord(uint64(before)), c.Vector.String(), hexWord(uint64(len(parts))), hexWord(digest))
+	head := internalOp("#merge", slotWord(c.Slot), hexWord(uint64(before)), c.Vector.String(), hexWord(uint64(len(parts))), hexWord(digest))
 	a.tx = append(append(a.tx, head), commands...)
 	return parts, nil
 }
+
+// stage returns the steps that bring what is too large for one, and its digest.
+func (a *Arrival) stage(slot uint16, text []byte) (parts []Op, digest uint64) {
+	if len(text) <= stageBytes {
+		return nil, 0
+	}
+	for part := range slices.Chunk(text, stageBytes) {
+		parts = append(parts, Op{Tx: []Op{a.tx[0], internalOp("#stage", slotWord(slot), hexWord(uint64(len(parts)))), carrier(slot, len(parts), part)}, Slot: -1})
+	}
+	return parts, xxhash.Sum64(text)
+}
+
+func slotWord(slot uint16) string { return strconv.Itoa(int(slot)) }
 
 // Functions adds that the group has these function libraries and no others.
 func (a *Arrival) Functions(codes []string) {
@@ -92,7 +100,7 @@ func (a *Arrival) Functions(codes []string) {
 
 // TakeLibraries returns the steps by which the group gets the function libraries of another one of its server. A copy refuses what clients would send for that.
 func (r Region) TakeLibraries(codes []string) []Op {
-	if !r.State().IsCopy() {
+	if !r.State().IsCopy() && !r.State().Merges() {
 		return ReplaceLibraries(codes)
 	}
 	a := NewArrival(r.State().Epoch, 0)
@@ -153,7 +161,7 @@ type arriving struct {
 // arrive runs such a transaction.
 func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	m := r.m
-	if !r.State().IsCopy() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
+	if !r.State().IsCopy() && !r.State().Merges() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
 		reply.Error(errOtherStanding)
 		return
 	}
@@ -181,24 +189,33 @@ func (a *arriving) take(head *Op, commands []Op) {
 	if !head.Internal() || !head.Cmd.ArityOK(len(head.Args)) {
 		return
 	}
-	if head.Cmd.Name == "#FUNCTIONS" {
+	switch merges := a.State().Merges(); {
+	case head.Cmd.Name == "#FUNCTIONS":
 		a.runAll(0, commands)
-		return
+	case head.Cmd.Name == "#DELTAS" && merges:
+		a.deltas(carriedBy(commands))
+	case len(head.Args) > 1:
+		a.takeInSlot(head, commands, merges)
 	}
-	if len(head.Args) < 3 {
-		return
-	}
+}
+
+// takeInSlot is take for a line that is about a slot.
+func (a *arriving) takeInSlot(head *Op, commands []Op, merges bool) {
 	n, _ := strconv.ParseUint(string(head.Args[1]), 10, 14) // Arrival has written the numbers
 	slot, taken := uint16(n), false
-	if a.m.serves(int(slot)) {
-		switch head.Cmd.Name {
-		case "#PIECE":
-			taken = a.piece(slot, head.Args[2:], commands)
-		case "#MERGE":
-			taken = a.merge(slot, head.Args[2:], commands)
-		case "#STAGE":
-			taken = a.stage(slot, int(hexNumber(head.Args[2])), commands)
-		}
+	switch name := head.Cmd.Name; {
+	case !a.m.serves(int(slot)):
+	case name == "#STAGE":
+		taken = a.stage(slot, int(hexNumber(head.Args[2])), commands)
+	case name == "#PIECE" && !merges:
+		taken = a.piece(slot, head.Args[2:], commands)
+	case name == "#MERGE" && !merges:
+		taken = a.merge(slot, head.Args[2:], commands)
+	case name == "#BLEND" && merges:
+		taken = a.blend(slot, head.Args[2:], commands)
+	case name == "#TIDY" && merges:
+		a.slot(slot, a).Untidy(a.tidies(slot))
+		taken = true
 	}
 	if !taken {
 		a.untaken = binary.BigEndian.AppendUint16(a.untaken, slot)
@@ -239,8 +256,8 @@ func (a *arriving) merge(slot uint16, words [][]byte, commands []Op) (taken bool
 		return false
 	}
 	if parts := int(hexNumber(words[2])); parts > 0 {
-		body := a.staged(slot, parts)
-		if commands, err = appendBody(nil, slot, body); err != nil || xxhash.Sum64(body) != hexNumber(words[3]) {
+		body := a.staged(slot, parts, hexNumber(words[3]))
+		if commands, err = appendBody(nil, slot, body); err != nil || body == nil {
 			return false
 		}
 	}
@@ -258,24 +275,27 @@ func (a *arriving) merge(slot uint16, words [][]byte, commands []Op) (taken bool
 }
 
 func (a *arriving) stage(slot uint16, n int, commands []Op) (taken bool) {
-	if len(commands) != 1 || len(commands[0].Args) != 3 {
+	if carriedBy(commands) == nil {
 		return false
 	}
 	if n == 0 {
 		a.dropParts(slot)
 	}
-	a.putAside(slot, partName(slot, n), commands[0].Args[2])
+	a.putAside(slot, partName(slot, n), carriedBy(commands))
 	return true
 }
 
-// staged returns the first so many parts of a slot, as far as they are there.
-func (a *arriving) staged(slot uint16, parts int) (body []byte) {
+// staged returns the first so many parts of a slot, or nil if these haven't the digest.
+func (a *arriving) staged(slot uint16, parts int, digest uint64) (body []byte) {
 	for n := range parts {
 		e := a.m.ks.DB(keyspace.Aside).Find(slot, partName(slot, n))
 		if e == nil {
 			break
 		}
 		body = append(body, e.Str(nil)...)
+	}
+	if xxhash.Sum64(body) != digest {
+		return nil
 	}
 	return body
 }

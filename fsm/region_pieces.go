@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/fsm/pieces"
@@ -15,7 +16,7 @@ import (
 // region may have each slot in another group, at another moment. So an effect may look at one slot only, and those with keys in several are taken apart.
 
 // largestPiece is the size above which a piece has no body, and so a value isn't even dumped.
-const largestPiece = 8 << 20
+const largestPiece = converge.LargestPiece
 
 // slotEffects are the effects of the running entry.
 type slotEffects struct {
@@ -24,10 +25,11 @@ type slotEffects struct {
 	functions bool // they have changed, which is no slot's matter
 }
 
-// slotEffect is a command for one slot, in slotEffects.text. Without any text it says that something has happened that no command tells.
+// slotEffect is a command or a deed for one slot, in slotEffects.text. Without any text it says that something has happened that no command tells.
 type slotEffect struct {
 	slot     uint16
 	from, to int
+	borrowed bool // the key is, and the deed goes back with it
 }
 
 // listen has the effects of the entry come here, if there are regions.
@@ -72,7 +74,7 @@ func (e *slotEffects) add(slot uint16, db int, args [][]byte) {
 	if size <= largestPiece {
 		e.text = pieces.AppendCommand(e.text, db, args...)
 	}
-	e.all = append(e.all, slotEffect{slot, from, len(e.text)})
+	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text)})
 }
 
 // noteWhole notes a key as it is now.
@@ -95,7 +97,11 @@ func (r Region) noteFlush(db int) {
 		return
 	}
 	for slot := range uint16(hashslot.Count) {
-		if r.m.ks.DB(db).Slot(slot).Len() > 0 && r.stamps(db, slot, nil) {
+		switch {
+		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
+		case r.State().Merges():
+			deeds{r}.add(slot, db, nil, converge.Flush(), false)
+		default:
 			r.m.region.effects.add(slot, db, nil)
 		}
 	}
@@ -106,7 +112,7 @@ var wordDel = []byte("DEL")
 // effect hears what a command has done, when it has.
 func (r Region) effect(db int, args [][]byte) {
 	cmd := findWrite(args)
-	if cmd == nil || r.m.streaming { // PUBLISH
+	if cmd == nil || r.m.streaming || r.m.region.said { // PUBLISH is none
 		return
 	}
 	var buf [16]int
@@ -116,6 +122,10 @@ func (r Region) effect(db int, args [][]byte) {
 		return
 	}
 	op, first := Op{Cmd: cmd, Args: args, DB: db}, args[keys[0]]
+	if r.State().Merges() {
+		deeds{r}.ofEffect(&op, first)
+		return
+	}
 	if len(keys) == 1 || !op.looksUp() && !slices.ContainsFunc(keys[1:], func(i int) bool { return hashslot.Of(args[i]) != hashslot.Of(first) }) {
 		r.note(db, first, args...)
 		return
@@ -148,18 +158,25 @@ func (r Region) effect(db int, args [][]byte) {
 // noteMove notes that an element has gone from one list to another: queues that do so can be long.
 func (r Region) noteMove(db int, source, destination []byte, fromLeft, toLeft bool) {
 	pop, push := "RPOP", "RPUSH"
-	to := r.m.ks.DB(db).Find(hashslot.Of(destination), destination).List()
-	at := to.Len() - 1
 	if fromLeft {
 		pop = "LPOP"
 	}
 	if toLeft {
-		push, at = "LPUSH", 0
+		push = "LPUSH"
 	}
-	var scratch listpack.Scratch
-	element, _ := to.Index(at, &scratch)
+	element := endOf(r.m.ks.DB(db).Find(hashslot.Of(destination), destination).List(), toLeft)
 	r.note(db, source, []byte(pop), source)
 	r.note(db, destination, []byte(push), destination, element)
+}
+
+// endOf returns the first or the last element of a list.
+func endOf(l *keyspace.List, left bool) []byte {
+	at := l.Len() - 1
+	if left {
+		at = 0
+	}
+	element, _ := l.Index(at, &listpack.Scratch{})
+	return element
 }
 
 func (r Region) keyless(cmd *Command) {
@@ -179,7 +196,11 @@ func (r Region) keyless(cmd *Command) {
 
 // noteAside notes a change of what lies aside for clients: it travels like a key.
 func (r Region) noteAside(key []byte) {
-	if r.State().Has() {
+	switch {
+	case r.m.region.said:
+	case r.State().Merges():
+		deeds{r}.did(keyspace.Aside, key, converge.Replace())
+	case r.State().Has():
 		r.noteWhole(keyspace.Aside, key)
 	}
 }
@@ -196,28 +217,40 @@ func (r Region) makePieces() {
 	}
 	slices.SortStableFunc(e.all, func(a, b slotEffect) int { return cmp.Compare(a.slot, b.slot) })
 	var body []byte
-	var room [4]stamp.Seen
 	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
+	merges := r.State().Merges()
 	for rest := e.all; len(rest) > 0; {
 		p, whole := pieces.Piece{Slot: rest[0].slot}, true
 		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
 			one := e.text[rest[0].from:rest[0].to]
-			if whole = whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
+			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
 				body = append(body, one...)
 			}
 			p.Writes++
 		}
-		if whole {
+		if merges {
+			r.stampDeeds(&p, body)
+		} else if r.stampEffects(&p); whole {
 			p.Body = body
 		}
-		v := r.Vector(room[:0], p.Slot)
-		p.Before = v.Newest()
-		p.Stamp = stamp.Next(m.now, p.Before, r.State().Life)
-		r.setVector(p.Slot, v.With(p.Stamp, p.Writes))
-		made = p.Append(made)
+		if len(made)+len(p.Body) > 2*largestPiece {
+			p.Body = nil
+		}
+		if p.Writes > 0 {
+			made = p.Append(made)
+		}
 	}
 	m.region.recent.Add(m.index, m.now, made)
 	if *e = (slotEffects{all: e.all[:0], text: e.text[:0]}); cap(e.text) > keepFeed || cap(e.all) > hashslot.Count {
 		*e = slotEffects{}
 	}
+}
+
+// stampEffects gives a piece its stamps where one region writes.
+func (r Region) stampEffects(p *pieces.Piece) {
+	var room [4]stamp.Seen
+	v := r.Vector(room[:0], p.Slot)
+	p.Before = v.Newest()
+	p.Stamp = stamp.Next(r.m.now, p.Before, r.State().Life)
+	r.setVector(p.Slot, v.With(p.Stamp, p.Writes))
 }

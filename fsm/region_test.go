@@ -149,7 +149,7 @@ func (x *twoRegions) mustBeEqual(when string) {
 		x.t.Fatalf("%s the regions differ", when)
 	}
 	totals := &pieces.Question{Kind: pieces.Totals}
-	if home, has := askPair(x.home, totals).Writes, askPair(x.copy, totals).Writes; home != has {
+	if home, has := askPair(x.home, totals).Writes.Writes(), askPair(x.copy, totals).Writes.Writes(); home != has {
 		x.t.Fatalf("%s the home has had %d writes, and the copy %d", when, home, has)
 	}
 }
@@ -292,6 +292,10 @@ func TestHeirsStamps(t *testing.T) {
 	x.copy.apply(0, Stand(heir), opOf("SET k w", 0))
 	if v := vectorOf(x.copy, "k"); v.Newest().Life() != lifeUS || v.Writes() != 2 || !v.Covers(vectorOf(x.home, "k")) {
 		t.Errorf("the vector is %v", v)
+	}
+	next := askPair(x.copy, &pieces.Question{Kind: pieces.Pieces, Slots: pieces.AllSlots(), After: x.copy.index - 1}).Pieces
+	if third := newTwoRegions(t); len(third.takePieces(next...)) != 1 {
+		t.Error("a region takes the heir's piece without the former home's")
 	}
 }
 

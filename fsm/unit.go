@@ -28,6 +28,9 @@ type Unit struct {
 	// which writes are refused. It can't become an entry.
 	ReadOnly bool
 
+	// Nearby says that the client has sent READONLY: it reads in this region also what has its home in another.
+	Nearby bool
+
 	// Sweep asks Read to report false for a key that has expired and is still
 	// there, though its expiry is committed: the caller then deletes it.
 	Sweep bool

@@ -1,9 +1,11 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
@@ -47,6 +49,33 @@ type asker func(ctx context.Context, slot uint16, question []byte) (answer []byt
 func here(server Server) asker {
 	return func(_ context.Context, slot uint16, question []byte) ([]byte, error) {
 		return runOne(server, fsm.Ask(slot, question))
+	}
+}
+
+// loansWithin is how long settled waits.
+const loansWithin = 10 * time.Second
+
+// settled returns an asker that waits for the keys that a group has lent: a transaction over several groups is answered before its pieces are made.
+func (ask asker) settled() asker {
+	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
+		var first uint64
+		for b, began := (backoff{}), time.Now(); time.Since(began) < loansWithin; {
+			text, err := ask(ctx, slot, question)
+			if err != nil {
+				return nil, err
+			}
+			a, err := pieces.ParseAnswer(text)
+			if err != nil {
+				return nil, err
+			}
+			if first = cmp.Or(first, a.Index); a.Loan == 0 || a.Loan > first {
+				return text, nil
+			}
+			if !b.wait(ctx, time.Millisecond, lookSoon) {
+				break
+			}
+		}
+		return nil, errors.New("keys are lent to a transaction over several shards")
 	}
 }
 
@@ -104,7 +133,7 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 		if first {
 			sum.Complete, sum.Libraries, first = a.Complete, a.Libraries, false
 		}
-		sum.Keys, sum.Writes, sum.Missing, sum.Complete = sum.Keys+a.Keys, sum.Writes+a.Writes, sum.Missing+a.Missing, min(sum.Complete, a.Complete)
+		sum.Keys, sum.Writes, sum.Missing, sum.Complete = sum.Keys+a.Keys, sum.Writes.Plus(a.Writes), sum.Missing+a.Missing, min(sum.Complete, a.Complete)
 		if a.View == 0 {
 			sum.Missing++
 		}
@@ -113,17 +142,16 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 	return sum, err
 }
 
-// vectors returns those of all slots, and whether keys were lent.
-func (ask asker) vectors(ctx context.Context, view uint64) (all []stamp.Vector, lends bool, err error) {
+// vectors returns those of all slots.
+func (ask asker) vectors(ctx context.Context, view uint64) (all []stamp.Vector, err error) {
 	all = make([]stamp.Vector, hashslot.Count)
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Vectors, view), func(a *pieces.Answer, _ pieces.Slots) error {
 		for _, c := range a.Copies {
 			all[c.Slot] = c.Vector
 		}
-		lends = lends || a.Lends
 		return nil
 	})
-	return all, lends, err
+	return all, err
 }
 
 // vectorQuestion asks for the vector of one slot.

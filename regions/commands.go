@@ -13,7 +13,8 @@ import (
 
 // Command returns REGIONS. of returns the server's part for regions, which is made later than the table of commands.
 func Command(of func() *Regions) *transport.Command {
-	const order = command.Admin | command.NoScript | command.NoMulti | command.Stale
+	const client = command.NoScript | command.NoMulti
+	const order = client | command.Admin | command.Stale
 	const between = order | command.NoAuth | command.Loading | command.AllowBusy | command.SkipSlowlog | command.SkipMonitor
 	type run func(*Regions, *transport.Session, [][]byte)
 	entry := func(name string, arity int, flags command.Flags, syntax, summary string, do run) *transport.Command {
@@ -35,7 +36,14 @@ func Command(of func() *Regions) *transport.Command {
 		entry("JOIN", 4, order, "name address", "Makes an empty database, or a region that was given up, a copy of the one at HOST:PORT.", ordering(func(r *Regions, s *transport.Session, words []string) error {
 			return r.join(s.Context(), words[0], words[1])
 		})),
-		entry("HOME", 4, order, "pattern name", "Makes a region the home of all keys, whose pattern is *, without a loss. All regions have to answer.", ordering((*Regions).home)),
+		entry("HOME", 4, order, "pattern name", "Makes a region the home of the keys that match a pattern, without a loss, or with ALL has each write them. All regions have to answer.",
+			ordering(func(r *Regions, s *transport.Session, words []string) error {
+				return r.moveHome(s.Context(), words[0], words[1])
+			})),
+		entry("CONFLICTS", -2, order, "[count]", "Counts the values that have lost against another region's and aren't overwritten yet, and lists some.", (*Regions).showConflicts),
+		entry("TOKEN", 2, client, "", "Returns a token for all that was written in this region so far.", (*Regions).giveToken),
+		entry("AWAIT", 4, client, "token milliseconds", "Waits until this region has all that a token stands for.", (*Regions).awaitToken),
+		entry("CONFIRM", 4, client, "regions milliseconds", "Waits until some other regions have all that was written in this one so far.", (*Regions).awaitOthers),
 		entry("PROMOTE", 2, order, "", "Makes this region the home, gives up those that don't answer, and says what may be lost with them.", (*Regions).takeOver),
 		entry("REMOVE", 3, order, "name", "Gives up a copy.", ordering(func(r *Regions, s *transport.Session, words []string) error {
 			return r.remove(s.Context(), words[0])
@@ -98,16 +106,8 @@ func (r *Regions) show(s *transport.Session, args [][]byte) {
 	case st == nil:
 		s.Null()
 	default:
-		write(s.Writer, st)
+		fields{s.Writer}.status(st)
 	}
-}
-
-// home implements REGIONS HOME pattern name.
-func (r *Regions) home(s *transport.Session, words []string) error {
-	if words[0] != "*" || words[1] == "ALL" {
-		return errors.New("all keys have one home, REGIONS HOME * name: there are neither homes by pattern nor keys that all regions write")
-	}
-	return r.moveHome(s.Context(), words[1])
 }
 
 // takeOver implements REGIONS PROMOTE.
@@ -127,7 +127,11 @@ func help(s *transport.Session, _ [][]byte) {
 		"JSON", "    Show that as JSON.",
 		"CREATE <name>", "    Make this database the first region.",
 		"JOIN <name> <host:port>", "    Make this empty database a copy of the one there.",
-		"HOME * <name>", "    Make a region the home, without a loss.",
+		"HOME <pattern> <name>|ALL", "    Make a region the home of keys, without a loss, or have all write them.",
+		"CONFLICTS [<count>]", "    Count and list the values that have lost against another region's.",
+		"TOKEN", "    Return a token for all that was written here so far.",
+		"AWAIT <token> <milliseconds>", "    Wait until this region has that.",
+		"CONFIRM <regions> <milliseconds>", "    Wait until other regions have all that was written here so far.",
 		"PROMOTE", "    Make this region the home, and give up those that don't answer.",
 		"REMOVE <name>", "    Give up a copy.",
 		"LEAVE", "    Go on without regions.",

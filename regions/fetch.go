@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 )
 
@@ -22,7 +20,7 @@ import (
 // for piece after piece. Slots that pieces don't bring, because they are no longer kept, come whole in between. Whatever goes wrong or changes, on either side,
 // it begins with comparing again.
 //
-// While there is no home that answers, it does the same with the other copies: they may have got more.
+// While there is no home that answers, it does the same with the other copies: they may have got more. Where several regions write, see fetch_merge.go.
 
 // fetchTasks adds what this node does for the groups that it leads.
 func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
@@ -42,9 +40,10 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 				for b := (backoff{}); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.wait(ctx, lookSoon, time.Second); {
 				}
 			}
-		case at == t.epoch && s.has() && !s.Out && !s.Writes():
+		case at == t.epoch && s.has() && !s.Out && (s.Merges || !s.Writes()):
 			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
+			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
 			if t.fetches = true; f.slots != (pieces.Slots{}) {
 				wanted[t] = f.run
 			}
@@ -60,6 +59,8 @@ type fetcher struct {
 	opt     Options
 	links   *links
 	greeter *greeter
+
+	progress *progress
 }
 
 // troubleAfter is how long fetching may fail before people hear of it: leaders change, and slots move.
@@ -67,15 +68,14 @@ const troubleAfter = 5 * time.Second
 
 func (f *fetcher) run(ctx context.Context) {
 	s := f.state
-	var b backoff
-	for failing := time.Now(); ctx.Err() == nil; b.wait(ctx, lookSoon, 2*time.Second) {
-		began := time.Now()
-		var err error
+	if s.Merges {
+		f.progress.sources = len(s.Others())
+		f.runAll(ctx)
+		return
+	}
+	f.insist(ctx, 0, func() (err error) {
 		if s.Ready {
 			err = f.from(ctx, s.Member(s.Home), true)
-		}
-		if time.Since(began) > 2*time.Second && !errors.Is(err, errFull) {
-			b, failing = backoff{}, time.Now()
 		}
 		if home := f.greeter.of(s.Home); !s.Ready || home.lost() {
 			for _, m := range s.Others() {
@@ -84,7 +84,20 @@ func (f *fetcher) run(ctx context.Context) {
 				}
 			}
 		}
-		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(err) {
+		return err
+	})
+}
+
+// insist fetches again and again, and has people hear if that keeps failing.
+func (f *fetcher) insist(ctx context.Context, from stamp.Life, fetch func() error) {
+	var b backoff
+	for failing := time.Now(); ctx.Err() == nil; b.wait(ctx, lookSoon, 2*time.Second) {
+		began := time.Now()
+		err := fetch()
+		if time.Since(began) > 2*time.Second && !errors.Is(err, errFull) {
+			b, failing = backoff{}, time.Now()
+		}
+		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(from, err) {
 			f.opt.Logger.Warn("this region doesn't get what the others have", "group", f.g.ID(), "reason", err)
 		}
 	}
@@ -100,20 +113,27 @@ func (f *fetcher) vector(slot uint16) (v stamp.Vector) {
 	return v
 }
 
-// from gets what a region has: from the home all that is to come, too, until something goes wrong.
-func (f *fetcher) from(ctx context.Context, m *roster.Member, home bool) error {
+// from gets what a region has: from one that writes all that is to come, too, until something goes wrong.
+func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error {
+	var missing pieces.Slots
 	ask := f.links.at(m, f.state.Seeds)
 	compare := func(left *pieces.Slots) *pieces.Question {
 		q := asking(pieces.Compare, f.state.standing.View)(left)
 		for slot := range left.All() {
-			q.Newest = append(q.Newest, f.vector(slot).Newest())
+			v := f.vector(slot)
+			newest := v.Newest()
+			if f.state.Merges {
+				newest = v.Of(m.Life).Stamp
+			}
+			if q.Newest = append(q.Newest, newest); len(v) == 0 && f.state.Merges {
+				missing.Add(slot)
+			}
 		}
 		return q
 	}
 	var streams []*stream
-	progress := &progress{g: f.g}
 	err := ask.all(ctx, f.slots, compare, func(a *pieces.Answer, its pieces.Slots) error {
-		s := &stream{fetcher: f, from: m, home: home, ask: ask, its: its, since: a.Since, after: a.Index, progress: progress, number: len(streams)}
+		s := &stream{fetcher: f, from: m, writes: writes, ask: ask, its: its, lacks: missing.And(&its), since: a.Since, after: a.Index, number: len(streams)}
 		streams = append(streams, s)
 		for i := range a.Copies {
 			if _, wanted, err := s.wants(ctx, &a.Copies[i]); err != nil {
@@ -127,7 +147,7 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, home bool) error {
 	if err != nil {
 		return err
 	}
-	progress.complete = make([]int64, len(streams))
+	f.progress.begin(m.Life, len(streams))
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var wg sync.WaitGroup
@@ -142,46 +162,20 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, home bool) error {
 	return context.Cause(ctx)
 }
 
-// progress is how far the streams of a group are.
-type progress struct {
-	g        *store.Group
-	mu       sync.Mutex
-	complete []int64 // for each, Unix ms up to which it has brought all
-}
-
-func (p *progress) reach(stream int, at time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.complete[stream] = at.UnixMilli()
-	if all := slices.Min(p.complete); all > 0 {
-		p.g.View(func(m *fsm.Machine) { fsm.RegionOf(m).Complete(all) })
-	}
-}
-
-// all returns up to when all streams have brought all; 0: not known.
-func (p *progress) all() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.complete) == 0 {
-		return 0
-	}
-	return slices.Min(p.complete)
-}
-
 // stream is what comes from one group of another region.
 type stream struct {
 	*fetcher
-	from *roster.Member
-	home bool
-	ask  asker
+	from   *roster.Member
+	writes bool // that region does
+	ask    asker
 
 	its   pieces.Slots // that both groups have
 	since uint64       // pieces.Answer.Since
 	after uint64       // index of the other's log up to which pieces have come
 	lacks pieces.Slots // that have to come whole
 
-	progress *progress
-	number   int
+	number int       // among those of the region
+	heard  time.Time // see hearsay
 }
 
 var (
@@ -193,11 +187,11 @@ var (
 func (s *stream) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		asked, none := time.Now(), s.lacks == pieces.Slots{}
-		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.home && none})
+		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none})
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(s.takePieces(a), s.takeFunctions(ctx, a)); err != nil {
+		if err := errors.Join(s.takePieces(ctx, a), s.takeFunctions(ctx, a)); err != nil {
 			return err
 		}
 		switch s.after = a.Index; {
@@ -205,16 +199,32 @@ func (s *stream) run(ctx context.Context) error {
 			if err := s.takeCopies(ctx); err != nil {
 				return err
 			}
-		case a.More || !none:
-		case !s.home:
+		case s.writes:
+			s.reached(asked, !a.More && none)
+		case !a.More && none:
 			return nil
-		default:
-			if s.progress.reach(s.number, asked); s.greeter.fetching(nil) {
-				s.opt.Logger.Info("this region gets what the home has again")
+		}
+		if s.state.Merges {
+			if err := s.hearsay(ctx); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+// reached notes how far the stream is, and with all that this is all that there was when it has asked.
+func (s *stream) reached(asked time.Time, all bool) {
+	from := stamp.Life(0)
+	if s.state.Merges {
+		from = s.from.ID
+	}
+	if !all {
+		asked = time.Time{}
+	} else if s.greeter.fetching(from, nil) {
+		s.opt.Logger.Info("this region gets what another one has again", "region", s.from.Name)
+	}
+	s.progress.reach(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: s.after}, asked)
 }
 
 func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
@@ -226,19 +236,27 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 	return a, err
 }
 
-func (s *stream) arrival() *fsm.Arrival { return fsm.NewArrival(s.state.epoch(), s.progress.all()) }
+func (s *stream) arrival() *fsm.Arrival {
+	return fsm.NewArrival(s.state.epoch(), s.progress.complete())
+}
 
-// commit has the group take something of so many bytes in, and notes the slots that it couldn't.
-func (s *stream) commit(op fsm.Op, bytes int) error {
+// propose has the group take something of so many bytes in, and returns the slots that it couldn't.
+func (f *fetcher) propose(op fsm.Op, bytes int) ([]uint16, error) {
 	if headroom.Low(int64(bytes)) {
-		return errFull
+		return nil, errFull
 	}
-	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}
-	if err := s.g.Propose(u); err != nil {
-		return err
+	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: newReply()}
+	if err := f.g.Propose(u); err != nil {
+		return nil, err
 	}
 	reply, err := contentOf(u.Reply.Buf)
-	for _, slot := range fsm.Untaken(reply) {
+	return fsm.Untaken(reply), err
+}
+
+// commit is propose, and notes these slots.
+func (s *stream) commit(op fsm.Op, bytes int) error {
+	untaken, err := s.propose(op, bytes)
+	for _, slot := range untaken {
 		s.miss(slot)
 	}
 	return err
@@ -250,7 +268,10 @@ func (s *stream) miss(slot uint16) {
 	}
 }
 
-func (s *stream) takePieces(a *pieces.Answer) error {
+func (s *stream) takePieces(ctx context.Context, a *pieces.Answer) error {
+	if s.state.Merges {
+		return s.takeDeltas(ctx, a.Pieces)
+	}
 	in, bytes := s.arrival(), 0
 	for i := range a.Pieces {
 		switch p := &a.Pieces[i]; {
@@ -279,17 +300,28 @@ func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp,
 	}
 	own := s.vector(c.Slot)
 	switch life := s.from.Life; {
+	case s.state.Merges:
+		wanted, err = s.wantsMerged(ctx, c, own)
+		return 0, wanted, err
 	case own.Newest() == c.Vector.Newest():
 		return 0, false, nil
-	case s.home && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
+	case s.writes && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
 		return 0, false, errors.Join(errAhead, s.greeter.greet(ctx, s.from, &greeting{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
 	}
-	return own.Newest(), s.home || c.Vector.Covers(own), nil
+	return own.Newest(), s.writes || c.Vector.Covers(own), nil
 }
 
 // takeCopies gets some of the slots that have to come whole.
 func (s *stream) takeCopies(ctx context.Context) error {
-	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Whole, Slots: s.lacks})
+	q := &pieces.Question{Kind: pieces.Whole}
+	for slot := range s.lacks.All() {
+		if q.Slots.Add(slot); s.state.Merges {
+			if q.Has = append(q.Has, s.vector(slot)); len(q.Has) == slotsAtOnce {
+				break
+			}
+		}
+	}
+	a, err := s.question(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -307,8 +339,10 @@ func (s *stream) takeCopies(ctx context.Context) error {
 		if !wanted {
 			continue
 		}
-		parts, err := in.Merge(c, before)
-		if err != nil {
+		var parts []fsm.Op
+		if s.state.Merges {
+			parts = in.Blend(c)
+		} else if parts, err = in.Merge(c, before); err != nil {
 			return err
 		}
 		for _, part := range parts {
@@ -336,7 +370,11 @@ func (s *stream) takeCopies(ctx context.Context) error {
 func (s *stream) takeFunctions(ctx context.Context, theirs *pieces.Answer) error {
 	own := uint64(0)
 	s.g.View(func(m *fsm.Machine) { own = fsm.RegionOf(m).Functions() })
-	if own == theirs.Libraries || s.number > 0 || !s.home && (!s.state.IsHome() || s.from.ID != s.state.Former) {
+	source := s.state.Home
+	if !s.state.Ready {
+		source = s.state.Former
+	}
+	if own == theirs.Libraries || s.number > 0 || s.from.ID != source || !s.state.Ready && !s.state.IsHome() {
 		return nil
 	}
 	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Libraries, Slots: s.its})

@@ -28,7 +28,7 @@ const (
 
 // figures are how far a region is.
 type figures struct {
-	Writes  uint64        `json:"writes"`  // that its slots have had, in any region
+	Writes  stamp.Vector  `json:"writes"`  // the totals of its slots
 	Missing uint64        `json:"missing"` // slots that haven't arrived
 	Late    time.Duration `json:"late"`    // since when it may lack what the home has; -1: not known
 }
@@ -69,13 +69,13 @@ type greeter struct {
 	mu       sync.Mutex
 	others   map[stamp.Life]acquaintance
 	own      figures
-	counted  time.Time // when these were
-	complete time.Time // up to when this region has all that the home had acknowledged
-	trouble  error     // of fetching; nil: there is none
+	counted  time.Time            // when these were
+	complete time.Time            // up to when this region has all that the home had acknowledged
+	trouble  map[stamp.Life]error // of fetching from a region; with 0 of all else
 }
 
 func newGreeter(o Options, l *ledger, ls *links) *greeter {
-	return &greeter{opt: o, ledger: l, links: ls, others: map[stamp.Life]acquaintance{}}
+	return &greeter{opt: o, ledger: l, links: ls, others: map[stamp.Life]acquaintance{}, trouble: map[stamp.Life]error{}}
 }
 
 // tasks adds one for each other region.
@@ -138,11 +138,11 @@ func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
 }
 
 // fetching notes how that goes, and reports whether that is news.
-func (g *greeter) fetching(trouble error) (news bool) {
+func (g *greeter) fetching(from stamp.Life, trouble error) (news bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	before := g.trouble
-	g.trouble = trouble
+	before := g.trouble[from]
+	g.trouble[from] = trouble
 	return (before == nil) != (trouble == nil)
 }
 
@@ -150,7 +150,14 @@ func (g *greeter) fetching(trouble error) (news bool) {
 func (g *greeter) fetched() (complete time.Time, trouble error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.complete, g.trouble
+	s := g.ledger.now()
+	if !s.has() || !s.Merges {
+		return g.complete, g.trouble[0]
+	}
+	for _, m := range s.Others() {
+		trouble = errors.Join(trouble, g.trouble[m.ID])
+	}
+	return g.complete, trouble
 }
 
 // present fills in what this region says of itself.
@@ -238,6 +245,9 @@ func (g *greeter) hear(theirs *greeting) error {
 	if err := theirs.Roster.Check(); err != nil {
 		return err
 	}
+	if theirs.Figures != nil && theirs.Figures.Writes.Check() != nil {
+		return pieces.ErrForm
+	}
 	edit := func(r *roster.Region) error {
 		if theirs.Out {
 			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
@@ -260,7 +270,7 @@ func (g *greeter) answer(ctx context.Context, theirs *greeting) (*greeting, erro
 		return nil, err
 	}
 	if theirs.Ahead != nil && theirs.Ahead.Slot < hashslot.Count {
-		if err := g.suspect(ctx, theirs); err != nil {
+		if err := g.suspect(ctx, theirs.Roster.View(), theirs.Ahead); err != nil {
 			return nil, err
 		}
 	}
@@ -270,13 +280,13 @@ func (g *greeter) answer(ctx context.Context, theirs *greeting) (*greeting, erro
 
 // suspect looks whether this region has lost writes of its own that another one has: its files were put back from a backup, or a power failure took
 // what wasn't synced.
-func (g *greeter) suspect(ctx context.Context, theirs *greeting) error {
-	own, err := here(g.opt.Server).vector(ctx, theirs.Ahead.Slot)
+func (g *greeter) suspect(ctx context.Context, view uint64, theirs *pieces.Copy) error {
+	own, err := here(g.opt.Server).vector(ctx, theirs.Slot)
 	if err != nil {
 		return err
 	}
 	_, err = g.ledger.change(func(r *roster.Region) error {
-		if r.Writes() && r.View() == theirs.Roster.View() && own.Of(r.Life).Stamp < theirs.Ahead.Vector.Of(r.Life).Stamp {
+		if r.Takes() && r.View() == view && !own.Has(theirs.Vector.Of(r.Life).Stamp) {
 			r.Lost()
 		}
 		return nil

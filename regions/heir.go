@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
 )
@@ -25,7 +27,7 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 		for b := (backoff{}); ctx.Err() == nil; b.wait(ctx, lookSoon, time.Second) {
 			err := r.step(ctx, s)
 			if s == nil && ctx.Err() == nil {
-				r.greeter.fetching(err)
+				r.greeter.fetching(0, err)
 			}
 			if err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
 				said = err.Error()
@@ -60,6 +62,12 @@ func (r *Regions) step(ctx context.Context, s *state) error {
 		return r.renew(ctx, s)
 	case s.IsHome() && !s.Ready:
 		return r.inherit(ctx, s)
+	case s.IsHome() && s.Switching():
+		return r.conclude(s, func(region *roster.Region) error { region.MoveHome(s.ID); return nil })
+	case s.AwaitsKeys():
+		return r.beginKeys(ctx, s)
+	case s.IsHome() && s.Merges && !slices.Equal(s.Over(), s.Inherited):
+		return r.inheritLives(ctx, s)
 	}
 	return nil
 }
@@ -84,7 +92,7 @@ func (r *Regions) finishJoining(ctx context.Context, s *state) error {
 	return r.conclude(s, func(region *roster.Region) error { region.Joining = false; return nil })
 }
 
-// renew gives a home that has lost writes another life, when it has heard from all others: who is given up, who is the home, and which lives were used.
+// renew gives a region that has lost writes another life, when it has heard from all others: who is given up, who is the home, and which lives were used.
 func (r *Regions) renew(ctx context.Context, s *state) error {
 	for id, err := range r.greeter.all(ctx, s) {
 		return fmt.Errorf("region %s, which may have writes that were lost here: %w", s.Member(id).Name, err)
@@ -92,48 +100,84 @@ func (r *Regions) renew(ctx context.Context, s *state) error {
 	return r.conclude(s, func(region *roster.Region) error { return region.Renew() })
 }
 
-// inherit has a new home begin to write, when no other region has anything that it lacks, or can still get it.
-//
-// All groups are asked twice. The first time shows that none runs a write any more. But a transaction over several of them that has run may still have to
-// bring keys back, which the second time shows.
+// inherit has a new home begin to write, when no other region has anything that it lacks, or can still get it. Where several are to write for the first time, they
+// begin with it.
 func (r *Regions) inherit(ctx context.Context, s *state) error {
 	if !planted.On(planted.HeirDoesNotWait) {
-		if err := r.hasAll(ctx, s); err != nil {
+		if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
+			return mine.Covers(theirs) && (!s.Switching() || len(theirs) == 0 || theirs.Covers(mine))
+		}); err != nil {
 			return err
 		}
 	}
-	return r.conclude(s, func(region *roster.Region) error { region.Ready = true; return nil })
+	return r.conclude(s, func(region *roster.Region) error {
+		region.Ready, region.Merges = true, region.Merges || region.Switching()
+		return nil
+	})
 }
 
-func (r *Regions) hasAll(ctx context.Context, s *state) error {
+// beginKeys is inherit for the keys of patterns.
+func (r *Regions) beginKeys(ctx context.Context, s *state) error {
+	if !planted.On(planted.HomeBeginsAtOnce) {
+		if err := r.compare(ctx, s, stamp.Vector.Covers); err != nil {
+			return err
+		}
+	}
+	return r.conclude(s, func(region *roster.Region) error { region.BeginKeys(); return nil })
+}
+
+// inheritLives has the home look after what lives that are over have left, when all regions have the same of them.
+func (r *Regions) inheritLives(ctx context.Context, s *state) error {
+	over := s.Over()
+	if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
+		differs := func(seen stamp.Seen) bool {
+			life := seen.Stamp.Life()
+			return s.Living(life) == nil && mine.Of(life) != theirs.Of(life)
+		}
+		return len(theirs) == 0 || !slices.ContainsFunc(mine, differs) && !slices.ContainsFunc(theirs, differs)
+	}); err != nil {
+		return err
+	}
+	return r.conclude(s, func(region *roster.Region) error { region.Inherited = over; return nil })
+}
+
+// catchesUpWithin is how long compare waits for what is on its way, where others go on writing.
+const catchesUpWithin = 3 * time.Second
+
+// compare returns nil if all groups of all regions go by this roster, and each slot here fits what each other region has had since.
+//
+// All groups are asked twice. The first time shows that none runs a write any more that the roster forbids. But a transaction over several of them that has run
+// may still have to bring keys back, for which the second time waits.
+func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs stamp.Vector) bool) error {
 	view, own := s.standing.View, here(r.opt.Server)
+	if i := slices.IndexFunc(s.Others(), func(m roster.Member) bool { a := r.greeter.of(m.ID); return a.lost() }); i >= 0 {
+		return fmt.Errorf("region %s, which isn't reached: REGIONS PROMOTE gives it up", s.Others()[i].Name)
+	}
 	sum, err := own.totals(ctx, view)
 	if err != nil {
 		return err
 	}
-	mine, _, err := own.vectors(ctx, view)
-	if err != nil {
-		return err
-	}
 	for _, m := range s.Others() {
-		if a := r.greeter.of(m.ID); a.lost() {
-			return fmt.Errorf("region %s, which isn't reached: REGIONS PROMOTE gives it up", m.Name)
-		}
 		ask := r.links.at(&m, s.Seeds)
 		their, err := ask.totals(ctx, view)
 		if err != nil {
 			return fmt.Errorf("region %s: %w", m.Name, err)
 		}
-		theirs, lends, err := ask.vectors(ctx, view)
+		theirs, err := ask.settled().vectors(ctx, view)
 		if err != nil {
 			return fmt.Errorf("region %s: %w", m.Name, err)
 		}
-		lacks := lends || m.ID == s.Former && their.Libraries != sum.Libraries
-		for slot := range theirs {
-			lacks = lacks || !mine[slot].Covers(theirs[slot])
-		}
-		if lacks {
-			return fmt.Errorf("the last writes that region %s has", m.Name)
+		for b, began := (backoff{}), time.Now(); ; {
+			mine, err := own.settled().vectors(ctx, view)
+			if err != nil {
+				return err
+			}
+			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || their.Libraries == sum.Libraries) {
+				break
+			}
+			if !s.Merges || time.Since(began) > catchesUpWithin || !b.wait(ctx, lookSoon, lookOften) {
+				return fmt.Errorf("the last writes that only one of this region and %s has", m.Name)
+			}
 		}
 	}
 	return nil
@@ -145,7 +189,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 	if _, err := own.totals(ctx, s.standing.View); err != nil { // a group may still write
 		return err
 	}
-	mine, _, err := own.vectors(ctx, s.standing.View)
+	mine, err := own.vectors(ctx, s.standing.View)
 	if err != nil {
 		return err
 	}
@@ -154,7 +198,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 		if m.ID != s.Home && r.greeter.of(s.Home).problem == nil {
 			continue
 		}
-		theirs, _, failure := r.links.at(&m, s.Seeds).vectors(ctx, 0)
+		theirs, failure := r.links.at(&m, s.Seeds).vectors(ctx, 0)
 		if err = failure; err != nil {
 			continue
 		}

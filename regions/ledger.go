@@ -154,7 +154,10 @@ func standingOf(r *roster.Region, before *state) fsm.Standing {
 	if r.ID == 0 {
 		return s
 	}
-	s.Since, s.View, s.Life, s.Writes = s.Epoch, r.View(), r.Life, r.Writes()
+	s.Since, s.View, s.Life, s.Writes = s.Epoch, r.View(), r.Life, r.Takes()
+	if r.Merges {
+		s.Homes = homesOf(r)
+	}
 	if before.has() && before.Database == r.Database && before.ID == r.ID {
 		s.Since = before.standing.Since
 	}
@@ -165,4 +168,24 @@ func standingOf(r *roster.Region, before *state) fsm.Standing {
 		s.View = ^s.View | 1
 	}
 	return s
+}
+
+func homesOf(r *roster.Region) *fsm.Homes {
+	writer := func(all, here bool) fsm.Writer {
+		switch {
+		case all:
+			return fsm.Everybody
+		case here:
+			return fsm.ThisRegion
+		}
+		return fsm.OtherRegion
+	}
+	homes := &fsm.Homes{Rest: writer(r.All, r.Writes()), Steward: r.Writes()}
+	for _, h := range r.Homes {
+		homes.Patterns = append(homes.Patterns, fsm.KeyHome{Pattern: h.Pattern, Writer: writer(h.Region == 0, h.Region == r.ID && h.Ready)})
+	}
+	if r.IsHome() {
+		homes.Inherits = r.Inherited
+	}
+	return homes
 }

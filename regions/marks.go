@@ -17,9 +17,10 @@ import (
 
 // marks say how far the home was behind a write, so that a copy can wait for it.
 type marks struct {
-	slots map[uint16]stamp.Stamp // of the keys that it names
-	// Behind one that is about everything, such as FLUSHALL: how many writes there have been, plus one, and the digest of the functions.
-	writes, functions uint64
+	slots map[uint16]stamp.Vector // of the keys that it names
+	// Behind one that is about everything, such as FLUSHALL: the totals, and the digest of the functions.
+	writes    stamp.Vector
+	functions uint64
 }
 
 // namedKey is a key of a database.
@@ -28,8 +29,8 @@ type namedKey struct {
 	key []byte
 }
 
-// newestOf returns the newest stamps of the slots of keys at this region. Of a key that is lent it is that behind its return.
-func newestOf(server Server, keys []namedKey) (map[uint16]stamp.Stamp, error) {
+// vectorsOf returns those of the slots of keys at this region. Of a key that is lent it is that behind its return.
+func vectorsOf(server Server, keys []namedKey) (map[uint16]stamp.Vector, error) {
 	u := &fsm.Unit{Reply: newReply()}
 	for _, k := range keys {
 		u.Ops = append(u.Ops, fsm.AskOfKey(k.db, k.key, vectorQuestion(hashslot.Of(k.key)).Append(nil)))
@@ -45,7 +46,7 @@ func newestOf(server Server, keys []namedKey) (map[uint16]stamp.Stamp, error) {
 			u.Ran = len(u.Ops)
 		}
 	}
-	newest := map[uint16]stamp.Stamp{}
+	newest := map[uint16]stamp.Vector{}
 	for rest := u.Reply.Buf; len(rest) > 0; rest = rest[resp.Len(rest):] {
 		text, err := contentOf(rest[:resp.Len(rest)])
 		if err != nil {
@@ -56,24 +57,24 @@ func newestOf(server Server, keys []namedKey) (map[uint16]stamp.Stamp, error) {
 			return nil, errors.Join(err, errOtherView)
 		}
 		c := a.Copies[0]
-		newest[c.Slot] = max(newest[c.Slot], c.Vector.Newest())
+		newest[c.Slot] = newest[c.Slot].Join(c.Vector)
 	}
 	return newest, nil
 }
 
 func (m *marks) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(dst, m.writes), m.functions), uint64(len(m.slots)))
-	for slot, at := range m.slots {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(slot)), uint64(at))
+	dst = binary.AppendUvarint(binary.AppendUvarint(pieces.AppendVector(dst, m.writes), m.functions), uint64(len(m.slots)))
+	for slot, v := range m.slots {
+		dst = pieces.AppendVector(binary.AppendUvarint(dst, uint64(slot)), v)
 	}
 	return dst
 }
 
 func readMarks(r *wire.Reader) marks {
-	m := marks{writes: r.Number(), functions: r.Number(), slots: map[uint16]stamp.Stamp{}}
+	m := marks{writes: pieces.ReadVector(r, nil), functions: r.Number(), slots: map[uint16]stamp.Vector{}}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		slot := uint16(r.Number() % hashslot.Count)
-		m.slots[slot] = stamp.Stamp(r.Number())
+		m.slots[slot] = pieces.ReadVector(r, nil)
 	}
 	return m
 }
@@ -84,13 +85,13 @@ func (m *marks) reached(ctx context.Context, server Server) bool {
 	for slot := range m.slots {
 		keys = append(keys, namedKey{0, []byte(hashslot.Tag(slot))})
 	}
-	has, err := newestOf(server, keys)
-	if maps.DeleteFunc(m.slots, func(slot uint16, at stamp.Stamp) bool { return has[slot] >= at }); err != nil || len(m.slots) > 0 {
+	has, err := vectorsOf(server, keys)
+	if maps.DeleteFunc(m.slots, func(slot uint16, v stamp.Vector) bool { return has[slot].Covers(v) }); err != nil || len(m.slots) > 0 {
 		return false
 	}
-	if m.writes == 0 {
+	if len(m.writes) == 0 {
 		return true
 	}
 	sum, err := here(server).totals(ctx, 0)
-	return err == nil && sum.Writes+1 >= m.writes && sum.Libraries == m.functions
+	return err == nil && m.writes.Beyond(sum.Writes) == 0 && sum.Libraries == m.functions
 }

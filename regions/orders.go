@@ -1,12 +1,14 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm/pieces"
@@ -16,8 +18,14 @@ import (
 
 // What people have regions do.
 
-// beginsWithin is how long an order waits for a new home to write.
-const beginsWithin = 30 * time.Second
+const (
+	// beginsWithin is how long an order waits for a new home to write.
+	beginsWithin = 30 * time.Second
+	// reportsWithin is how long a promotion does. What may be lost is said only once, and a manager waits for ten seconds.
+	reportsWithin = 9 * time.Second
+)
+
+var errNotBegun = errors.New("the new home is named, and begins when it has what the others have: REGIONS shows how far it is")
 
 // mayBegin returns why this server can't become a region of that name.
 func (r *Regions) mayBegin(name string) error {
@@ -156,23 +164,41 @@ func named(r *roster.Region, name string) (*roster.Member, error) {
 	return nil, fmt.Errorf("there is no region %.40q", name)
 }
 
-// moveHome makes a region the home, without a loss.
-func (r *Regions) moveHome(ctx context.Context, name string) error {
+// moveHome makes a region, or with ALL each, the home of the keys that match a pattern, without a loss.
+func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 	s, err := r.taking()
 	if err != nil {
 		return err
 	}
-	to, err := named(&s.Region, name)
-	if err != nil {
-		return err
+	to := stamp.Life(0)
+	if name != roster.All {
+		m, err := named(&s.Region, name)
+		if err != nil {
+			return err
+		}
+		to = m.ID
 	}
 	for id, err := range r.greeter.all(ctx, s) {
 		return fmt.Errorf("region %s isn't reached, and may have the newest writes: %w. REGIONS PROMOTE goes on without it", s.Member(id).Name, err)
 	}
-	if to.ID == s.ID && s.Joining || r.greeter.of(to.ID).figures.Missing > 0 {
+	if to == s.ID && s.Joining || r.greeter.of(to).figures.Missing > 0 {
 		return fmt.Errorf("region %s hasn't got all the data yet", name)
 	}
-	return r.appoint(ctx, to.ID, nil)
+	if pattern != "*" {
+		return r.order(ctx, func(region *roster.Region) error { return region.SetHome(pattern, to) }, func(s *state) (stamp.Life, bool) {
+			h := s.Homes[slices.IndexFunc(s.Homes, func(h roster.KeyHome) bool { return h.Pattern == pattern })]
+			return h.Region, s.Merges && (h.Ready || to == 0)
+		}, to)
+	}
+	return r.order(ctx, func(region *roster.Region) error {
+		region.Appoint(cmp.Or(to, region.Home), to == 0)
+		return nil
+	}, func(s *state) (stamp.Life, bool) {
+		if s.All {
+			return 0, s.Merges && s.Ready
+		}
+		return s.Home, s.Ready
+	}, to)
 }
 
 // promote makes this region the home, and gives up those that don't answer.
@@ -184,6 +210,8 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 	if s.Joining {
 		return "", errors.New("this region hasn't got all the data yet")
 	}
+	ctx, cancel := context.WithTimeout(ctx, reportsWithin)
+	defer cancel()
 	silent := r.greeter.all(ctx, s)
 	if s, err = r.taking(); err != nil { // the others may have said something
 		return "", err
@@ -201,12 +229,22 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 			report += " " + r.loss(s, &m, own)
 		}
 	}
-	return report, r.appoint(ctx, s.ID, silent)
+	err = r.order(ctx, func(region *roster.Region) error {
+		region.Appoint(s.ID, region.All)
+		for id := range silent {
+			region.GiveUp(id)
+		}
+		return nil
+	}, func(s *state) (stamp.Life, bool) { return s.Home, s.Ready && !s.AwaitsKeys() }, s.ID)
+	if errors.Is(err, errNotBegun) {
+		return report + " It begins when it has what the others have: REGIONS shows how far it is.", nil
+	}
+	return report, err
 }
 
 // loss says what may be lost with a region.
 func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
-	if m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes() {
+	if !s.Merges && (m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes()) {
 		return m.Name + " is given up."
 	}
 	text := m.Name + " is given up, with the writes that only it has."
@@ -216,27 +254,20 @@ func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
 		text += " Up to when all are here isn't known: this region has started again since it last had all."
 	}
 	if a := r.greeter.of(m.ID); !a.told.IsZero() {
-		text += fmt.Sprintf(" When it was last heard, %s ago, it had %d that aren't.", time.Since(a.told).Round(time.Second/10), a.figures.Writes-min(a.figures.Writes, own.Writes))
+		text += fmt.Sprintf(" When it was last heard, %s ago, it had %d that aren't.", time.Since(a.told).Round(time.Second/10), a.figures.Writes.Beyond(own.Writes))
 	}
 	return text
 }
 
 const timeForm = "2006-01-02T15:04:05.000Z"
 
-// appoint names the home, gives up some regions, and waits until it writes.
-func (r *Regions) appoint(ctx context.Context, home stamp.Life, silent map[stamp.Life]error) error {
-	_, err := r.ledger.change(func(region *roster.Region) error {
-		if region.Out || region.Member(home) == nil {
+// order changes the roster so that a region, or with 0 each, is a home, and waits until it writes. home returns who is that, and whether it does.
+func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, home func(*state) (stamp.Life, bool), wanted stamp.Life) error {
+	ordered, err := r.ledger.change(func(region *roster.Region) error {
+		if region.Out || wanted != 0 && region.Member(wanted) == nil {
 			return errors.New("the region was given up meanwhile")
 		}
-		if region.Home != home {
-			region.MoveHome(home)
-			region.Restored = false
-		}
-		for id := range silent {
-			region.GiveUp(id)
-		}
-		return nil
+		return edit(region)
 	})
 	if err != nil {
 		return err
@@ -244,16 +275,20 @@ func (r *Regions) appoint(ctx context.Context, home stamp.Life, silent map[stamp
 	ctx, cancel := context.WithTimeout(ctx, beginsWithin)
 	defer cancel()
 	for ok := true; ok; ok = pause(ctx, lookSoon) {
-		switch s, err := r.taking(); {
-		case err == nil && s.Home != home:
-			return fmt.Errorf("%s has been made the home meanwhile", s.Member(s.Home).Name)
-		case err == nil && s.Ready:
+		s, err := r.ledger.fresh()
+		switch {
+		case err != nil:
+			continue
+		case s.ID != ordered.ID || s.Out:
+			return errors.New("the region was given up meanwhile")
+		}
+		if is, ready := home(s); is != wanted {
+			return errors.New("another home was named meanwhile")
+		} else if ready {
 			return nil
-		case r.ledger.now().Out:
-			return err
 		}
 	}
-	return errors.New("the new home is named, and begins when it has what the others have: REGIONS shows how far it is")
+	return errNotBegun
 }
 
 // remove gives up another region.
@@ -269,7 +304,7 @@ func (r *Regions) remove(ctx context.Context, name string) error {
 			return err
 		case m.ID == region.ID:
 			return errors.New("another region has to remove this one")
-		case m.ID == region.Home:
+		case m.ID == region.Home && !region.All:
 			return fmt.Errorf("%s is the home: REGIONS HOME moves that, REGIONS PROMOTE gives it up", name)
 		}
 		gone = *m

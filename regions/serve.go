@@ -24,6 +24,7 @@ const (
 	callRun     = "run"     // a unit -> see through_serve.go
 	callWatch   = "watch"   // likewise
 	callUnwatch = "unwatch" // nothing -> nothing
+	callAwait   = "await"   // a token -> a byte if the region has it, else nothing
 )
 
 // guest is another region at a session of this node, or who says so.
@@ -96,6 +97,8 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 		answer, err = r.serveRun(s, g, request)
 	case callWatch:
 		answer, err = r.serveWatch(g, request)
+	case callAwait:
+		answer, err = r.serveAwait(request)
 	case callUnwatch:
 		err = g.Close()
 	default:

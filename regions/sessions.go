@@ -46,7 +46,7 @@ func (ss *sessions) writesHere(s *state) bool {
 		return true
 	}
 	recovered, known := ss.opt.Server.Recovered()
-	return s.Writes() && (!known || recovered == s.Recovered)
+	return s.Takes() && (!known || recovered == s.Recovered)
 }
 
 // Do implements transport.Group.
@@ -67,17 +67,23 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			u.Reply.Error(errSwap)
 			u.Ran = min(1, len(u.Ops)-1)
 			return nil
-		case s.has() && s.Writes() && !ss.waking.over():
+		case s.has() && s.Takes() && !ss.waking.over():
 			if ss.waking.wait(ss.home.ctx) {
 				continue
 			}
 			return store.ErrLoading
+		case s.Merges && !u.ReadOnly:
+			r, n := ss.routeOfUnit(s, u)
+			if n < len(u.Ops) {
+				return first(u, n, ss.Do)
+			}
+			err = ss.run(s, local, u, r)
 		case ss.writesHere(s) && !ss.home.watches(u):
 			err = local.Do(u)
 		case !needsHome(u):
 			return readHere(local, u)
 		default:
-			err = ss.home.do(s, u)
+			err = ss.home.do(s, s.Home, u)
 		}
 		why, refused := errors.AsType[notRun](err)
 		if err == nil && u.Reply.Errors > failed && refusedByGroups(u, u.Reply.Buf[mark:]) {
@@ -181,7 +187,12 @@ func (ss *sessions) DoStale(u *fsm.Unit) error {
 // Watch implements transport.Group. Where that can't be done the transaction won't run.
 func (ss *sessions) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	s := ss.ledger.now()
-	if ss.writesHere(s) && !ss.home.has(w) {
+	here := ss.writesHere(s)
+	if s.has() && s.Merges {
+		at, _ := watchesAt(s, keys)
+		here = at == s.ID
+	}
+	if here && !ss.home.has(w) {
 		return ss.groups().Watch(w, db, keys)
 	}
 	ss.home.watch(s, w, db, keys)

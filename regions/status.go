@@ -3,15 +3,17 @@ package regions
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Slots count their writes, and the states of a slot are a chain. So how many writes a region lacks is the difference of two sums, whatever shards both have.
+// Slots count the writes of each life, which come in their order. So how many a region lacks is a difference of sums, whatever shards both have.
 
 // statusWithin is how long REGIONS waits for the figures of this moment. Then it shows the last ones.
 const statusWithin = time.Second
@@ -19,6 +21,10 @@ const statusWithin = time.Second
 // roleOf returns what a region is: one word.
 func roleOf(s *state, m *roster.Member, missing bool) string {
 	switch {
+	case m.ID == s.ID && s.Restored && s.Merges:
+		return "restored"
+	case s.All && s.Merges && !missing:
+		return "active"
 	case m.ID == s.Home && s.Ready:
 		return "home"
 	case m.ID == s.Home:
@@ -78,21 +84,22 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	if err != nil {
 		return nil, err
 	}
-	most, elsewhere := own.Writes, uint64(0)
+	var elsewhere stamp.Vector
+	certain := true
 	for _, m := range s.Others() {
-		elsewhere = max(elsewhere, r.greeter.of(m.ID).figures.Writes)
+		a := r.greeter.of(m.ID)
+		elsewhere, certain = mostOf(elsewhere, a.figures.Writes), certain && (a.reached() || !s.Merges && m.ID != s.Home)
 	}
-	st := &roster.Status{Name: s.Name, Home: s.Member(s.Home).Name, OnlyHere: int64(most - min(most, elsewhere))}
-	most = max(most, elsewhere)
+	st := &roster.Status{Name: s.Name, Home: s.Member(s.Home).Name, Writes: int64(own.Writes.Writes()), OnlyHere: int64(own.Writes.Beyond(elsewhere)), Homes: homeRows(s)}
+	most := mostOf(slices.Clone(elsewhere), own.Writes)
 	self := roster.Row{Name: s.Name, Role: "given-up", Reached: true, Lacks: -1, Late: -1, Slots: hashslot.Count - int64(own.Missing)}
 	if s.Out {
 		st.OnlyHere, most = s.Aside, elsewhere
 	} else {
-		home := r.greeter.of(s.Home)
-		self = rowOf(s, s.Member(s.ID), acquaintance{figures: own, told: time.Now(), heard: time.Now()}, most, s.IsHome() || home.reached())
+		self = rowOf(s, s.Member(s.ID), acquaintance{figures: own, told: time.Now(), heard: time.Now()}, most, certain)
 		self.Heard = 0
 	}
-	if _, trouble := r.greeter.fetched(); trouble != nil && !s.Writes() && !s.Out {
+	if _, trouble := r.greeter.fetched(); trouble != nil && (s.Merges || !s.Writes()) && !s.Out {
 		self.Problem = trouble.Error()
 	}
 	st.Role, st.Regions = self.Role, []roster.Row{self}
@@ -102,8 +109,43 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	return st, nil
 }
 
+// mostOf returns for each life the totals with more writes. It uses v's memory.
+func mostOf(v, other stamp.Vector) stamp.Vector {
+	for _, seen := range other {
+		if has := v.Of(seen.Stamp.Life()).Writes; seen.Writes > has {
+			v = v.With(seen.Stamp, seen.Writes-has)
+		}
+	}
+	return v
+}
+
+func homeRows(s *state) (rows []roster.HomeRow) {
+	rest := roster.KeyHome{Pattern: "*", Region: s.Home, Ready: s.Ready}
+	if s.All {
+		rest.Region = 0
+	}
+	for _, h := range append(slices.Clone(s.Homes), rest) {
+		row := roster.HomeRow{Pattern: h.Pattern, Region: roster.All, Ready: s.Merges}
+		if m := s.Member(h.Region); m != nil {
+			row.Region, row.Ready = m.Name, h.Ready
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// nameOfLife returns that of the region which has or had a life, "" if it was given up.
+func nameOfLife(s *state, life stamp.Life) string {
+	for _, m := range s.Members {
+		if m.ID.Region() == life.Region() && m.ID <= life {
+			return m.Name
+		}
+	}
+	return ""
+}
+
 // rowOf describes a region. most is how many writes there are, as far as that is known, and certain that there are no more.
-func rowOf(s *state, m *roster.Member, a acquaintance, most uint64, certain bool) roster.Row {
+func rowOf(s *state, m *roster.Member, a acquaintance, most stamp.Vector, certain bool) roster.Row {
 	f := a.figures
 	r := roster.Row{Name: m.Name, Role: roleOf(s, m, f.Missing > 0 || m.Said == 0), Reached: a.reached(), Addresses: m.Addrs, Clock: a.clock.Milliseconds(),
 		Heard: -1, Late: -1, Lacks: -1, Slots: -1}
@@ -116,9 +158,9 @@ func rowOf(s *state, m *roster.Member, a acquaintance, most uint64, certain bool
 	if a.told.IsZero() {
 		return r
 	}
-	r.Lacks, r.Slots = int64(most-min(most, f.Writes)), hashslot.Count-int64(f.Missing)
+	r.Lacks, r.Slots = int64(most.Beyond(f.Writes)), hashslot.Count-int64(f.Missing)
 	switch {
-	case m.ID == s.Home && s.Ready:
+	case m.ID == s.Home && s.Ready && !s.Merges:
 		r.Lacks, r.Late = 0, 0
 	case r.Lacks == 0 && f.Missing == 0 && certain:
 		r.Late = 0
@@ -128,28 +170,40 @@ func rowOf(s *state, m *roster.Member, a acquaintance, most uint64, certain bool
 	return r
 }
 
-func write(w *resp.Writer, st *roster.Status) {
-	text := func(name, value string) { w.BulkString(name); w.BulkString(value) }
-	number := func(name string, n int64) { w.BulkString(name); w.Int(n) }
-	w.Map(5)
-	text("name", st.Name)
-	text("role", st.Role)
-	text("home", st.Home)
-	number("only-here", st.OnlyHere)
-	w.BulkString("regions")
-	w.Array(len(st.Regions))
+// fields writes those of a map.
+type fields struct{ *resp.Writer }
+
+func (w fields) text(name, value string)     { w.BulkString(name); w.BulkString(value) }
+func (w fields) number(name string, n int64) { w.BulkString(name); w.Int(n) }
+func (w fields) flag(name string, is bool)   { w.BulkString(name); w.Bool(is) }
+func (w fields) list(name string, n int)     { w.BulkString(name); w.Array(n) }
+
+func (w fields) status(st *roster.Status) {
+	w.Map(7)
+	w.text("name", st.Name)
+	w.text("role", st.Role)
+	w.text("home", st.Home)
+	w.number("writes", st.Writes)
+	w.number("only-here", st.OnlyHere)
+	w.list("regions", len(st.Regions))
 	for _, r := range st.Regions {
 		w.Map(10)
-		text("name", r.Name)
-		text("role", r.Role)
-		w.BulkString("reached")
-		w.Bool(r.Reached)
-		number("heard-ms", r.Heard)
-		number("late-ms", r.Late)
-		number("lacks", r.Lacks)
-		number("slots", r.Slots)
-		number("clock-ms", r.Clock)
-		text("addresses", strings.Join(r.Addresses, " "))
-		text("problem", r.Problem)
+		w.text("name", r.Name)
+		w.text("role", r.Role)
+		w.flag("reached", r.Reached)
+		w.number("heard-ms", r.Heard)
+		w.number("late-ms", r.Late)
+		w.number("lacks", r.Lacks)
+		w.number("slots", r.Slots)
+		w.number("clock-ms", r.Clock)
+		w.text("addresses", strings.Join(r.Addresses, " "))
+		w.text("problem", r.Problem)
+	}
+	w.list("homes", len(st.Homes))
+	for _, h := range st.Homes {
+		w.Map(3)
+		w.text("pattern", h.Pattern)
+		w.text("region", h.Region)
+		w.flag("ready", h.Ready)
 	}
 }

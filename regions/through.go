@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
@@ -36,22 +37,39 @@ type through struct {
 	late    atomic.Int64 // when a write hasn't arrived in time, Unix ns
 	watched atomic.Int32 // len(held)
 	mu      sync.Mutex
-	held    map[*fsm.Watch]*link // on which the home has a watch; nil: it is broken
+	held    map[*fsm.Watch]heldWatch
+}
+
+// heldWatch is a watch that a home has.
+type heldWatch struct {
+	link *link // nil: it is broken
+	keys [][]byte
 }
 
 func newThrough(ctx context.Context, l *ledger, ls *links, g *greeter) *through {
-	return &through{ctx: ctx, ledger: l, links: ls, greeter: g, held: map[*fsm.Watch]*link{}}
+	return &through{ctx: ctx, ledger: l, links: ls, greeter: g, held: map[*fsm.Watch]heldWatch{}}
 }
 
-// linkOf returns what is known of a watch.
-func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
+// heldFor returns what is known of a watch.
+func (t *through) heldFor(w *fsm.Watch) (h heldWatch, elsewhere bool) {
 	if w == nil || t.watched.Load() == 0 {
-		return nil, false
+		return h, false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l, elsewhere = t.held[w]
-	return l, elsewhere
+	h, elsewhere = t.held[w]
+	return h, elsewhere
+}
+
+func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
+	h, elsewhere := t.heldFor(w)
+	return h.link, elsewhere
+}
+
+// keysOf returns those that a home watches.
+func (t *through) keysOf(w *fsm.Watch) [][]byte {
+	h, _ := t.heldFor(w)
+	return h.keys
 }
 
 // has reports whether a watch was begun while this region was a copy.
@@ -63,24 +81,29 @@ func (t *through) has(w *fsm.Watch) bool {
 // watches reports whether a unit begins with a transaction that has such a watch. It is the first step of its unit.
 func (t *through) watches(u *fsm.Unit) bool { return t.has(u.Ops[0].Watch) }
 
-func (t *through) hold(w *fsm.Watch, l *link) {
+// hold notes the link of a watch, and that it has more keys.
+func (t *through) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.held[w] = l
+	h := heldWatch{l, t.held[w].keys}
+	for _, key := range keys {
+		h.keys = append(h.keys, slices.Clone(key))
+	}
+	t.held[w] = h
 	t.watched.Store(int32(len(t.held)))
 }
 
-// reach returns a link with the home, or why nothing can run there.
-func (t *through) reach(s *state) (*link, error) {
-	switch home := t.greeter.of(s.Home); {
+// reach returns a link with a home, or why nothing can run there.
+func (t *through) reach(s *state, id stamp.Life) (*link, error) {
+	switch home := t.greeter.of(id); {
 	case s.Out:
 		return nil, notRun(errGivenUp)
-	case s.IsHome() || !s.Ready:
+	case id == s.ID || !s.Merges && !s.Ready:
 		return nil, notRun(errNoHomeYet)
 	case home.lost():
 		return nil, notRun(errNoHome)
 	}
-	l, err := t.links.take(t.ctx, s.Member(s.Home), s.Seeds)
+	l, err := t.links.take(t.ctx, s.Member(id), s.Seeds)
 	if err != nil {
 		return nil, notRun(errNoHome)
 	}
@@ -91,9 +114,10 @@ func (t *through) reach(s *state) (*link, error) {
 func (t *through) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
 	l, begun := t.linkOf(w)
 	if !begun && s.has() && !w.Any() { // else it was begun here, when this region was the home
-		l, _ = t.reach(s)
+		id, _ := watchesAt(s, keys)
+		l, _ = t.reach(s, id)
 	}
-	if t.hold(w, l); l == nil {
+	if t.hold(w, l, keys...); l == nil {
 		return
 	}
 	request := binary.AppendUvarint(nil, uint64(db))
@@ -127,23 +151,23 @@ func (t *through) unwatch(w *fsm.Watch) {
 	}()
 }
 
-// do runs a unit at the home, or its first steps.
-func (t *through) do(s *state, u *fsm.Unit) error {
-	if i := slices.IndexFunc(u.Ops, stepNeedsHome); i > 0 && (s.Out || !s.Ready || t.homeLost(s)) { // what stands in front can be read all the same
-		return t.first(u, i, func(part *fsm.Unit) error { return readHere(t.ledger.server.Groups(), part) })
+// do runs a unit at a home, or its first steps.
+func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
+	if i := slices.IndexFunc(u.Ops, stepNeedsHome); i > 0 && !s.Merges && (s.Out || !s.Ready || t.homeLost(s)) { // what stands in front can be read all the same
+		return first(u, i, func(part *fsm.Unit) error { return readHere(t.ledger.server.Groups(), part) })
 	}
 	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 { // their replies are not to wait
-		return t.first(u, last, func(part *fsm.Unit) error { return t.do(s, part) })
+		return first(u, last, func(part *fsm.Unit) error { return t.do(s, home, part) })
 	}
 	l, elsewhere := t.linkOf(u.Ops[0].Watch)
 	var err error
 	switch {
-	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.id != s.Home):
+	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.id != home):
 		u.Reply.NullArray()
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case l == nil:
-		if l, err = t.reach(s); err != nil {
+		if l, err = t.reach(s, home); err != nil {
 			return err
 		}
 		defer t.links.give(l)
@@ -157,7 +181,7 @@ func (t *through) homeLost(s *state) bool {
 }
 
 // first has the first n steps of a unit run.
-func (t *through) first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
+func first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
 	part := *u
 	part.Ops, part.Waiter = u.Ops[:n:n], nil
 	if err := do(&part); err != nil {
@@ -172,10 +196,13 @@ func (t *through) first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
 // send has the other end of a link run a unit.
 func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	sent := fsm.Unit{Ops: withoutHooks(u.Ops), Reply: u.Reply, Waiter: u.Waiter}
+	if first := t.ledger.server.First(); s.Merges && first != nil && u.Scripts() { // they were loaded here
+		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
+	}
 	request := fsm.AppendForward(nil, &sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	done := t.guard(s, u, cancel)
+	done := t.guard(l.id, u, cancel)
 	l.patient = u.Waiter != nil
 	answer, err := l.call(ctx, callRun, request)
 	done()
@@ -196,7 +223,7 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 }
 
 // guard calls end when a unit's client has gone, or the home, until done is called.
-func (t *through) guard(s *state, u *fsm.Unit, end func()) (done func()) {
+func (t *through) guard(id stamp.Life, u *fsm.Unit, end func()) (done func()) {
 	var mu sync.Mutex // held while u is looked at
 	var timer *time.Timer
 	over := false
@@ -205,7 +232,7 @@ func (t *through) guard(s *state, u *fsm.Unit, end func()) (done func()) {
 	timer = time.AfterFunc(guardEvery, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch home := t.greeter.of(s.Home); {
+		switch home := t.greeter.of(id); {
 		case over:
 		case u.Abandoned != nil && u.Abandoned(), home.lost() && time.Since(home.heard) > reachedFor:
 			end()

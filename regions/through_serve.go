@@ -19,24 +19,29 @@ import (
 
 var errNotHome = errors.New("this region isn't the home")
 
-// atHome returns this region's groups if it takes writes.
-func (r *Regions) atHome() (transport.Group, error) {
+// atHome returns this region's roster and groups if it takes writes, and fits says that it is the one for them.
+func (r *Regions) atHome(fits func(*state) bool) (*state, transport.Group, error) {
 	s, local := r.ledger.now(), r.opt.Server.Groups()
-	if s.has() && !r.sessions.writesHere(s) {
-		s, _ = r.ledger.fresh() // the copy may have heard of it sooner than this node
+	is := func() bool { return s.has() && r.sessions.writesHere(s) && (!s.Merges || fits(s)) }
+	if !is() {
+		s, _ = r.ledger.fresh() // the other region may have heard of it sooner than this node
 	}
-	if !s.has() || !r.sessions.writesHere(s) || local == nil || !r.sessions.waking.over() {
-		return nil, errNotHome
+	if !is() || local == nil || !r.sessions.waking.over() {
+		return nil, nil, errNotHome
 	}
-	return local, nil
+	return s, local, nil
+}
+
+// readAnywhere returns those of some keys that other regions read by themselves, and so have to wait for.
+func readAnywhere(s *state, keys []namedKey) []namedKey {
+	return slices.DeleteFunc(keys, func(k namedKey) bool {
+		h := s.HomeOf(k.key)
+		return s.Merges && h != nil && h.Region != 0
+	})
 }
 
 // serveWatch has keys watched for a copy's client: uvarint database and the bytes of each -> marks.
 func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
-	local, err := r.atHome()
-	if err != nil {
-		return nil, err
-	}
 	in := wire.Reader{Rest: request}
 	db := in.Number()
 	var keys [][]byte
@@ -48,6 +53,10 @@ func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
 	if in.Bad || db >= uint64(r.opt.Config.Current().DatabaseCount()) {
 		return nil, pieces.ErrForm
 	}
+	s, local, err := r.atHome(func(s *state) bool { at, ready := watchesAt(s, keys); return at == s.ID && ready })
+	if err != nil {
+		return nil, err
+	}
 	if g.watch == nil {
 		g.watch, g.watched = &fsm.Watch{}, local
 	}
@@ -57,17 +66,13 @@ func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
 	if err := local.Watch(g.watch, int(db), keys); err != nil {
 		return nil, err
 	}
-	newest, err := newestOf(r.opt.Server, named)
+	newest, err := vectorsOf(r.opt.Server, readAnywhere(s, named))
 	return (&marks{slots: newest}).append(nil), err
 }
 
 func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]byte, error) {
-	local, err := r.atHome()
-	if err != nil {
-		return nil, err
-	}
 	held := func(uint64) *fsm.Watch {
-		if g.watched != local {
+		if g.watched != r.opt.Server.Groups() {
 			return nil
 		}
 		return g.watch
@@ -75,6 +80,15 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 	u, err := fsm.ParseForward(request, r.opt.Config.Current().DatabaseCount(), held, &fsm.Notification{})
 	if err != nil || slices.ContainsFunc(u.Ops, notOfClients) || u.Waiter != nil && len(u.Ops) > 1 {
 		return nil, errors.Join(err, pieces.ErrForm)
+	}
+	var its route
+	now, local, err := r.atHome(func(now *state) bool {
+		var n int
+		its, n = r.sessions.routeOfUnit(now, u)
+		return n == len(u.Ops) && its.to == now.ID && !its.waits
+	})
+	if err != nil {
+		return nil, err
 	}
 	u.Client, u.Room, u.Measure = s.ID(), 0, 0
 	over := make(chan struct{}, 1)
@@ -85,11 +99,16 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		op := &u.Ops[i]
 		op.Try = len(u.Ops) == 1 && op.Cmd != nil && op.Cmd.RunsScript() && local.WorthTrying(op.Cmd, op.Args)
 	}
-	if err = local.Do(u); err == nil && u.Waiter != nil && u.Waiter.Blocked() {
+	if now.Merges {
+		err = r.sessions.run(now, local, u, its)
+	} else {
+		err = local.Do(u)
+	}
+	if err == nil && u.Waiter != nil && u.Waiter.Blocked() {
 		err = r.wait(s, u, over)
 	}
-	switch {
-	case errors.Is(err, errNotHome), err == nil && refusedByGroups(u, u.Reply.Buf):
+	switch _, refused := errors.AsType[notRun](err); {
+	case refused, errors.Is(err, errNotHome), err == nil && refusedByGroups(u, u.Reply.Buf):
 		return nil, errNotHome
 	case err != nil:
 		u.Reply.Buf, u.Ran = nil, 0
@@ -102,7 +121,7 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		}
 	}
 	answer := wire.AppendBytes(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Ran)), uint64(u.Reply.Errors)), u.Reply.Buf)
-	return r.marksOf(u).append(answer), nil
+	return r.marksOf(now, u).append(answer), nil
 }
 
 // notOfClients reports whether a step is one that only the nodes of a server send each other.
@@ -144,7 +163,7 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 }
 
 // marksOf returns how far this region is behind a unit. What isn't known isn't waited for.
-func (r *Regions) marksOf(u *fsm.Unit) *marks {
+func (r *Regions) marksOf(s *state, u *fsm.Unit) *marks {
 	var keys []namedKey
 	all := false
 	for i := range u.Ops {
@@ -159,10 +178,10 @@ func (r *Regions) marksOf(u *fsm.Unit) *marks {
 		}
 	}
 	m := &marks{}
-	m.slots, _ = newestOf(r.opt.Server, keys)
+	m.slots, _ = vectorsOf(r.opt.Server, readAnywhere(s, keys))
 	if all {
 		if sum, err := here(r.opt.Server).totals(r.ctx, 0); err == nil {
-			m.writes, m.functions = sum.Writes+1, sum.Libraries
+			m.writes, m.functions = sum.Writes, sum.Libraries
 		}
 	}
 	return m

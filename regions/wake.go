@@ -55,7 +55,7 @@ func (r *Regions) wakeTask(s *state, wanted map[any]func(context.Context)) {
 // wake returns an error while this region itself doesn't answer.
 func (r *Regions) wake(ctx context.Context) error {
 	s, err := r.ledger.fresh()
-	if err != nil || !s.has() || !s.Writes() {
+	if err != nil || !s.has() || !s.Takes() {
 		return err
 	}
 	began := time.Now()
@@ -68,7 +68,7 @@ func (r *Regions) wake(ctx context.Context) error {
 		for _, m := range s.Others() {
 			a := r.greeter.of(m.ID)
 			silent = silent || m.Said > 0 && a.told.Before(began)
-			lost = lost || !a.told.Before(began) && a.figures.Writes > own.Writes
+			lost = lost || !a.told.Before(began) && a.figures.Writes.Of(s.Life).Writes > own.Writes.Of(s.Life).Writes
 		}
 		switch {
 		case err == nil && lost:

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,7 @@ func noteRegion(g *Group, m *fsm.Machine) {
 	if before == now {
 		return
 	}
-	if g.Region.state.Store(now); now.IsCopy() && !before.IsCopy() {
+	if g.Region.state.Store(now); now.IsCopy() && !before.IsCopy() || now.Merges() && (!before.Merges() || !reflect.DeepEqual(before.Homes, now.Homes)) {
 		g.Blocked.waiters.Drop(fsm.Deposed) // they are sent again, to the home
 	}
 }

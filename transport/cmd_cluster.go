@@ -44,9 +44,9 @@ func (s *Session) clusterDown(slot int, writes func() bool) string {
 }
 
 // clusterOnly is for commands about reading from replicas, where others than those of a cluster have no use for them unless they
-// redirect the client.
+// redirect the client, or keys may have their home in another region.
 func (s *Session) clusterOnly(do func()) {
-	if !s.srv.opts.Router.Cluster() && !s.redirects {
+	if !s.srv.opts.Router.Cluster() && !s.redirects && !s.readonly && (s.srv.opts.InRegions == nil || !s.srv.opts.InRegions()) {
 		s.Error(errClusterOff)
 		return
 	}

@@ -70,6 +70,9 @@ type Options struct {
 	// Reader is called when a client says that it is going to read from replicas; nil: nobody wants to know.
 	Reader func()
 
+	// InRegions reports whether the database has regions; nil: it never has.
+	InRegions func() bool
+
 	// Parts are what commands without keys are about in cluster mode, where it must be set.
 	Parts Parts
 

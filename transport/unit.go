@@ -65,10 +65,10 @@ func (b *batch) join(op *fsm.Op, g Group, stale bool) {
 	if stale && op.Cmd != nil && op.Cmd.RunsHere() {
 		readOnly = b.s.router().Cluster()
 	}
-	if len(b.s.unit.Ops) > 0 && (b.s.group != g || b.stale != stale || b.s.unit.ReadOnly != readOnly) {
+	if len(b.s.unit.Ops) > 0 && (b.s.group != g || b.stale != stale || b.s.unit.ReadOnly != readOnly || b.s.unit.Nearby != b.s.readonly) {
 		b.flush()
 	}
-	b.s.unit.ReadOnly = readOnly
+	b.s.unit.ReadOnly, b.s.unit.Nearby = readOnly, b.s.readonly
 	b.separate(op)
 	b.s.group, b.stale = g, stale
 }

@@ -4,7 +4,7 @@
 //
 //	uvarint database, uvarint words, and their bytes
 //
-// A command without words empties the slot in its database. Bytes have their length, a uvarint, in front; stamps take eight bytes.
+// Where several regions write, bodies have the form of package converge instead. A command without words empties the slot in its database. Bytes have their length, a uvarint, in front; stamps take eight bytes.
 package pieces
 
 import (
@@ -19,7 +19,9 @@ import (
 type Piece struct {
 	Slot          uint16
 	Before, Stamp stamp.Stamp
+	Seen          stamp.Vector // where several regions write: the vector before. Before is that of its own life then
 	Writes        uint64
+	Follows       bool   // it is of the same entry as the one in front of it
 	Body          []byte // empty: it was too large to be kept, and who needs it gets a copy
 }
 
@@ -27,17 +29,21 @@ type Piece struct {
 type Copy struct {
 	Slot   uint16
 	Vector stamp.Vector
-	Body   []byte // if it was asked for
+	Origin stamp.Stamp // with a body where several regions write: see converge.Slot
+	Body   []byte      // if it was asked for
 }
 
 // Append appends the piece.
 func (p *Piece) Append(dst []byte) []byte {
 	dst = appendStamp(appendStamp(binary.AppendUvarint(dst, uint64(p.Slot)), p.Before), p.Stamp)
-	return wire.AppendBytes(binary.AppendUvarint(dst, p.Writes), p.Body)
+	return wire.AppendBytes(appendNumbers(AppendVector(dst, p.Seen), p.Writes<<1|uint64(flags(p.Follows))), p.Body)
 }
 
-func readPiece(r *wire.Reader) Piece {
-	return Piece{Slot: readSlot(r), Before: readStamp(r), Stamp: readStamp(r), Writes: r.Number(), Body: r.Bytes()}
+// ReadPiece reads what Append has written.
+func ReadPiece(r *wire.Reader) Piece {
+	p := Piece{Slot: readSlot(r), Before: readStamp(r), Stamp: readStamp(r), Seen: ReadVector(r, nil), Writes: r.Number(), Body: r.Bytes()}
+	p.Writes, p.Follows = p.Writes>>1, p.Writes&1 != 0
+	return p
 }
 
 // AppendCommand appends a command to a body.

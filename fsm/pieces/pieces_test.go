@@ -17,7 +17,8 @@ func TestForms(t *testing.T) {
 	q := &Question{Kind: Compare, View: 9, After: 4, Wait: true, Newest: []stamp.Stamp{first, 0}}
 	q.Slots.Add(3)
 	q.Slots.Add(16383)
-	a := &Answer{View: 9, Serves: AllSlots(), More: true, Lends: true, Complete: 5, Codes: []string{"code"},
+	a := &Answer{View: 9, Serves: AllSlots(), More: true, Loan: 2, Writes: stamp.Vector{{Stamp: first, Writes: 3}},
+		Progress: []Progress{{life, 1, 2}}, Conflicts: []Conflict{{1, []byte("k"), "hash", []byte("f"), []byte("v"), first}}, Complete: 5, Codes: []string{"code"},
 		Pieces: []Piece{{Slot: 3, Before: first, Stamp: stamp.Next(1, first, life), Writes: 2, Body: []byte("b")}},
 		Copies: []Copy{{Slot: 4, Vector: stamp.Vector{{Stamp: first, Writes: 1}}, Body: []byte("c")}}}
 	if got, err := ParseQuestion(q.Append(nil)); err != nil || !reflect.DeepEqual(got, q) {

@@ -43,8 +43,14 @@ func (r *Recent) Add(index uint64, now int64, pieces []byte) {
 }
 
 // Newer reports whether there is something to say to who has all up to an index.
-func (r *Recent) Newer(index uint64) bool {
-	return index < r.floor || len(r.entries) > 0 && r.entries[len(r.entries)-1].index > index
+func (r *Recent) Newer(index uint64) bool { return r.Last() > index }
+
+// Last returns an index behind which there are no pieces.
+func (r *Recent) Last() uint64 {
+	if len(r.entries) == 0 {
+		return r.floor
+	}
+	return r.entries[len(r.entries)-1].index
 }
 
 // After puts the pieces of some slots into an answer that come behind an index: those of whole entries, until they have so many bytes. applied is the
@@ -59,8 +65,9 @@ func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int
 			a.Index, a.More = e.index-1, true
 			return
 		}
-		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {
-			if p := readPiece(&rest); slots.Has(p.Slot) {
+		for rest, begun := (wire.Reader{Rest: e.pieces}), false; len(rest.Rest) > 0; {
+			if p := ReadPiece(&rest); slots.Has(p.Slot) {
+				p.Follows, begun = begun, true
 				a.Pieces, bytes = append(a.Pieces, p), bytes-len(p.Body)-entryCost
 			}
 		}
@@ -73,7 +80,7 @@ func (r *Recent) Follow(has map[uint16]stamp.Stamp, applied uint64) (index uint6
 	index = applied
 	for _, e := range r.entries {
 		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {
-			p := readPiece(&rest)
+			p := ReadPiece(&rest)
 			if at, behind := has[p.Slot]; behind && at == p.Before && len(p.Body) > 0 {
 				has[p.Slot], index = p.Stamp, min(index, e.index-1)
 			}

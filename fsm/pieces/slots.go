@@ -58,6 +58,14 @@ func (s *Slots) All() iter.Seq[uint16] {
 	}
 }
 
+// Len returns how many slots there are.
+func (s *Slots) Len() (n int) {
+	for _, word := range s {
+		n += bits.OnesCount64(word)
+	}
+	return n
+}
+
 // First returns the lowest slot; false: there is none.
 func (s *Slots) First() (uint16, bool) {
 	for slot := range s.All() {

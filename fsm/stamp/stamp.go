@@ -50,6 +50,9 @@ func Next(now int64, above Stamp, l Life) Stamp {
 // Life returns who has written.
 func (s Stamp) Life() Life { return Life(s & (1<<lifeBits - 1)) }
 
+// Time returns when that was, in Unix ms: by its writer's clock, unless that had seen later ones.
+func (s Stamp) Time() int64 { return int64(s >> (lifeBits + counterBits)) }
+
 // Seen is what a slot has of one life: all up to a stamp, which are so many writes.
 type Seen struct {
 	Stamp  Stamp
@@ -69,6 +72,9 @@ func (v Vector) Of(l Life) Seen {
 	return Seen{}
 }
 
+// Has reports whether what was written with a stamp is in the slot, or was deleted.
+func (v Vector) Has(s Stamp) bool { return v.Of(s.Life()).Stamp >= s }
+
 // Newest returns the highest stamp. Where one region writes at a time it says all that the slot has.
 func (v Vector) Newest() (newest Stamp) {
 	for _, s := range v {
@@ -87,7 +93,7 @@ func (v Vector) Writes() (n uint64) {
 
 // Covers reports whether v has all that other has.
 func (v Vector) Covers(other Vector) bool {
-	return !slices.ContainsFunc(other, func(s Seen) bool { return v.Of(s.Stamp.Life()).Stamp < s.Stamp })
+	return !slices.ContainsFunc(other, func(s Seen) bool { return !v.Has(s.Stamp) })
 }
 
 // Beyond returns how many writes v has that other lacks.
@@ -105,6 +111,24 @@ func (v Vector) With(s Stamp, writes uint64) Vector {
 		return slices.Insert(v, i, Seen{s, writes})
 	}
 	v[i] = Seen{s, v[i].Writes + writes}
+	return v
+}
+
+// Join returns the vector of a slot that has all of both. It uses v's memory.
+func (v Vector) Join(other Vector) Vector {
+	for _, s := range other {
+		if !v.Has(s.Stamp) {
+			v = v.With(s.Stamp, s.Writes-v.Of(s.Stamp.Life()).Writes)
+		}
+	}
+	return v
+}
+
+// Plus returns the totals of several slots: for each life the highest stamp, and the sum of the writes. It uses v's memory.
+func (v Vector) Plus(other Vector) Vector {
+	for _, s := range other {
+		v = v.With(max(s.Stamp, v.Of(s.Stamp.Life()).Stamp), s.Writes)
+	}
 	return v
 }
 

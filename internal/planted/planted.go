@@ -143,3 +143,20 @@ const (
 	RestoredDoesNotAsk  Bug = "a home that starts serves before it has asked the others"                // 28
 	JoinerComesFirst    Bug = "a region that joins is the first heir"                                   // 29
 )
+
+// Regions that all write.
+const (
+	LoserDropped         Bug = "a value that has lost against another region's is forgotten"      // 5
+	UnseenSumTaken       Bug = "a deletion takes away what another region has counted meanwhile"  // 6
+	TakenShareForgotten  Bug = "what was taken from a share is forgotten before its region knows" // 7
+	EverybodyExpires     Bug = "each region deletes a key that is over by its own clock"          // 15
+	ExpireLeavesValues   Bug = "EXPIRE writes the time, and not the values"                       // 16
+	ExpireMakesValuesNew Bug = "a value that EXPIRE writes counts as new"                         // 17
+	ExpireWritesSums     Bug = "EXPIRE writes the sum of a counter"                               // 18
+	WriteLeavesTime      Bug = "a write under a time to live doesn't bring it along"              // 19
+	TimeWithoutKeyStays  Bug = "a time stays though its key is gone"                              // 20
+	EntryTakenApart      Bug = "some pieces of an entry are taken while others wait"              // 21
+	TokenOfOneShard      Bug = "a token counts as arrived when one shard has it"                  // 25
+	SetSaysNoTime        Bug = "SET without a time to live doesn't say that there is none"        // 26
+	HomeBeginsAtOnce     Bug = "keys get a home that doesn't wait for the others"                 // 27
+)

@@ -24,5 +24,5 @@ func (f *Group) readHere(u *fsm.Unit) bool {
 	if g := f.replica(); g == nil || g.Eviction.Bounded() {
 		return false
 	}
-	return f.fw.n.ReadHere(f.id, u)
+	return !fsm.AsksLeader(u) && f.fw.n.ReadHere(f.id, u)
 }

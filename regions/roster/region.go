@@ -18,8 +18,10 @@ type Region struct {
 	Seeds []string   `json:"seeds,omitempty"` // addresses that people have named
 
 	Joining   bool   `json:"joining,omitempty"`   // some slots haven't arrived yet
-	Restored  bool   `json:"restored,omitempty"`  // it is the home and may have lost writes: it hears all others, and then gets another life
+	Restored  bool   `json:"restored,omitempty"`  // it writes, and may have lost writes: it hears all others, and then gets another life
 	Recovered string `json:"recovered,omitempty"` // names the last recovery of the cluster that it has dealt with
+
+	Inherited []stamp.Life `json:"inherited,omitempty"` // lives that are over, of which it has seen as the home that all have the same
 
 	// Out says that the others have given it up. The roster is theirs then, and Aside how many writes they lack; -1: not counted yet.
 	Out   bool  `json:"out,omitempty"`
@@ -83,8 +85,16 @@ func (r *Region) forget(aware func(Member) bool) {
 // IsHome reports whether the region is named as the home. Writes says whether it has begun.
 func (r *Region) IsHome() bool { return r.ID != 0 && !r.Out && r.Home == r.ID }
 
-// Writes reports whether the region takes writes.
+// Writes reports whether the region is the home, and has begun.
 func (r *Region) Writes() bool { return r.IsHome() && r.Ready }
+
+// Takes reports whether the region takes any writes.
+func (r *Region) Takes() bool {
+	if r.Merges {
+		return !r.Out && !r.Joining && !r.Restored
+	}
+	return r.Writes()
+}
 
 // Others returns the other regions that take part.
 func (r *Region) Others() []Member {
@@ -93,20 +103,36 @@ func (r *Region) Others() []Member {
 
 // Lost notes that the region may have lost what it had acknowledged. A copy just fetches that again.
 func (r *Region) Lost() {
-	if r.IsHome() && !planted.On(planted.RestoredHomeGoesOn) {
-		r.Restored, r.Ready = true, false
+	if (r.IsHome() || r.Merges && !r.Out) && !planted.On(planted.RestoredHomeGoesOn) {
+		r.Restored, r.Ready = true, r.Ready && !r.IsHome()
 	}
 }
 
-// Renew gives a home that was restored another life.
+// Renew gives a region that was restored another life. Of what it is the home, it waits for what the others have.
 func (r *Region) Renew() error {
 	life, ok := r.nextLife(r.ID.Region())
 	if !ok {
 		return ErrNoLives
 	}
 	r.Life, r.Member(r.ID).Life, r.Restored = life, life, false
-	r.MoveHome(r.ID)
+	if r.IsHome() {
+		r.MoveHome(r.ID)
+	}
+	for i := range r.Homes {
+		if h := &r.Homes[i]; h.Region == r.ID {
+			h.moveTo(r.ID)
+		}
+	}
 	return nil
+}
+
+// Appoint names the home, and says whether all regions write what matches no pattern.
+func (r *Region) Appoint(home stamp.Life, all bool) {
+	if r.Home != home || r.All != all {
+		r.Restored = r.Restored && (r.Merges || home == r.ID)
+		r.MoveHome(home)
+		r.All = all
+	}
 }
 
 // SetAddrs says where the region is reached.
@@ -163,9 +189,9 @@ func (r *Region) stepAside(theirs *Roster) {
 }
 
 func (r *Region) learn(theirs *Roster) {
-	wrote, term := r.Writes(), r.Term
+	before := r.Clone()
 	r.join(theirs)
-	if r.Restored = r.Restored && r.IsHome(); r.Writes() && (!wrote || r.Term != term) { // only this region can have said so
+	if r.Restored = r.Restored && (r.IsHome() || r.Merges); r.hasForgotten(&before) {
 		r.Lost()
 	}
 }

@@ -37,10 +37,14 @@ type Roster struct {
 	Gone     []stamp.Life `json:"gone"`     // IDs of those that were given up, sorted
 	Lives    []stamp.Life `json:"lives"`    // the last one of each number for regions, sorted
 
-	Home   stamp.Life `json:"home"`   // its ID
-	Term   uint64     `json:"term"`   // counts the homes
-	Former stamp.Life `json:"former"` // the home before
-	Ready  bool       `json:"ready"`  // the home has all that the others have, and writes
+	Home   stamp.Life `json:"home"`          // its ID
+	Term   uint64     `json:"term"`          // counts the homes
+	Former stamp.Life `json:"former"`        // the home before
+	Ready  bool       `json:"ready"`         // the home has all that the others have, and writes
+	All    bool       `json:"all,omitempty"` // all regions write keys that match no pattern, and the home only streams and functions
+
+	Homes  []KeyHome `json:"homes,omitempty"`  // the longest pattern first
+	Merges bool      `json:"merges,omitempty"` // several regions have begun to write, once and for all
 }
 
 // MostAddrs is how many addresses of a region are known.
@@ -50,7 +54,7 @@ var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 
 // CheckName returns an error for what can't be the name of a region.
 func CheckName(name string) error {
-	if !nameForm.MatchString(name) || name == "ALL" {
+	if !nameForm.MatchString(name) || name == All {
 		return errors.New("the name of a region has up to 40 letters, digits, '.', '_' and '-', and isn't ALL")
 	}
 	return nil
@@ -71,6 +75,9 @@ func (r *Roster) Check() error {
 	if r.Database == "" || len(r.Database) > 64 || len(r.Members) > stamp.Regions || len(r.Gone) > lives || len(r.Lives) > stamp.Regions || r.Member(r.Home) == nil {
 		return errors.New("malformed list of regions")
 	}
+	if len(r.Homes) > stamp.Regions*MostPatterns || slices.ContainsFunc(r.Homes, func(h KeyHome) bool { return checkPattern(h.Pattern) != nil }) {
+		return errors.New("malformed patterns")
+	}
 	for _, m := range r.Members {
 		if !m.ID.Valid() || !m.Life.Valid() || len(m.Addrs) > MostAddrs {
 			return errors.New("malformed region")
@@ -88,7 +95,7 @@ func (r *Roster) Check() error {
 
 // Clone returns a copy that shares nothing that methods change.
 func (r Roster) Clone() Roster {
-	r.Members, r.Gone, r.Lives = slices.Clone(r.Members), slices.Clone(r.Gone), slices.Clone(r.Lives)
+	r.Members, r.Gone, r.Lives, r.Homes = slices.Clone(r.Members), slices.Clone(r.Gone), slices.Clone(r.Lives), slices.Clone(r.Homes)
 	return r
 }
 
@@ -115,7 +122,11 @@ func (r *Roster) View() uint64 {
 	for i, m := range r.Members {
 		lives[i] = m.Life
 	}
-	text, _ := json.Marshal([]any{r.Database, lives, r.Home, r.Term}) // there is nothing in it that can't be written
+	facts := []any{r.Database, lives, r.Home, r.Term, r.All, r.Merges}
+	for _, h := range r.Homes {
+		facts = append(facts, h.Pattern, h.Region, h.Term)
+	}
+	text, _ := json.Marshal(facts) // there is nothing in it that can't be written
 	return max(xxhash.Sum64(text), 1)
 }
 
@@ -195,13 +206,14 @@ func (r *Roster) settle() {
 	if len(r.Members) > 0 && r.Member(r.Home) == nil {
 		r.MoveHome(r.Members[0].ID)
 	}
+	r.settleHomes()
 }
 
 func (r *Roster) isGone(id stamp.Life) bool { return slices.Contains(r.Gone, id) }
 
 // outranks reports whether r's home counts rather than the other's: the later one, and of two that were named at once the one with the lower ID.
 func (r *Roster) outranks(other *Roster) bool {
-	return r.Term > other.Term || r.Term == other.Term && r.Home < other.Home
+	return r.Term > other.Term || r.Term == other.Term && (r.Home < other.Home || r.Home == other.Home && !r.All && other.All)
 }
 
 // join adds what another roster knows.
@@ -222,9 +234,11 @@ func (r *Roster) join(other *Roster) {
 	}
 	switch {
 	case other.outranks(r) != (planted.On(planted.FormerHomeReturns) && r.Term != other.Term):
-		r.Home, r.Term, r.Former, r.Ready = other.Home, other.Term, other.Former, other.Ready
+		r.Home, r.Term, r.Former, r.Ready, r.All = other.Home, other.Term, other.Former, other.Ready, other.All
 	case !r.outranks(other):
 		r.Ready = r.Ready || other.Ready
 	}
+	r.Merges = r.Merges || other.Merges
+	r.joinHomes(other)
 	r.settle()
 }

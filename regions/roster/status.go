@@ -2,17 +2,29 @@ package roster
 
 // Status is how the regions are, as one of them sees it: what REGIONS shows.
 type Status struct {
-	Name     string `json:"name"`
-	Role     string `json:"role"`
-	Home     string `json:"home"`
-	OnlyHere int64  `json:"only_here"` // writes that would be lost with this region; -1: not counted yet
-	Regions  []Row  `json:"regions"`   // this one first
+	Name     string    `json:"name"`
+	Role     string    `json:"role"`
+	Home     string    `json:"home"`
+	Writes   int64     `json:"writes"`    // of all regions, that this one has had
+	OnlyHere int64     `json:"only_here"` // writes that would be lost with this region; -1: not counted yet
+	Regions  []Row     `json:"regions"`   // this one first
+	Homes    []HomeRow `json:"homes"`     // in the order in which they are tried; * is the last
+}
+
+// All stands for the home of keys that all regions write.
+const All = "ALL"
+
+// HomeRow is who writes the keys that match a pattern.
+type HomeRow struct {
+	Pattern string `json:"pattern"`
+	Region  string `json:"region"`
+	Ready   bool   `json:"ready"`
 }
 
 // Row is how one region is. Figures that aren't known are -1.
 type Row struct {
 	Name      string   `json:"name"`
-	Role      string   `json:"role"` // home, heir, copy, joining or given-up
+	Role      string   `json:"role"` // home, heir, copy, active, joining, restored or given-up
 	Reached   bool     `json:"reached"`
 	Heard     int64    `json:"heard_ms"` // how long ago
 	Late      int64    `json:"late_ms"`  // it has all that was acknowledged so long ago

@@ -39,6 +39,7 @@ var commands = map[string]func(key, value string) []string{
 	"length":  func(k, _ string) []string { return []string{"LLEN", k} },
 	"last":    func(k, _ string) []string { return []string{"LINDEX", k, "-1"} },
 	"add":     func(k, v string) []string { return []string{"SADD", k, v} },
+	"drop":    func(k, _ string) []string { return []string{"SPOP", k} },
 	"members": func(k, _ string) []string { return []string{"SMEMBERS", k} },
 	"incr":    func(k, v string) []string { return []string{"INCRBY", k, v} },
 	// The key of a pop may be several, with spaces between.

@@ -8,7 +8,9 @@ import (
 )
 
 // mountDisk gives a directory a file system of its own, in memory.
-func mountDisk(dir string) error { return unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", diskBytes)) }
+func mountDisk(dir string) error {
+	return unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", diskBytes))
+}
 
 // unmountDisk ends that. Other directories stay as they are.
 func unmountDisk(dir string) error {

@@ -23,9 +23,9 @@ import (
 //	region-full         all its disks are full
 //	region-clock        all its clocks are an hour off
 //	shards              it gets another number of shards
-//	home                it becomes the home
+//	home                it becomes the home, of all keys or of some
 //
-// These lose writes, and are for the workload places:
+// These lose writes, and are for the workloads places and shared:
 //
 //	promote             the home is cut off, and another region takes over
 //	heirs               all regions are cut off from each other, and two take over
@@ -108,7 +108,7 @@ func (w *World) giveOrders(to []int, words ...string) (replies []string, answere
 
 func moveHome(w *World, e Event) error {
 	w.home.Store(nil)
-	w.giveOrders([]int{e.Node % len(w.regions)}, "HOME", "*", regionName(e.Region))
+	w.giveOrders([]int{e.Node % len(w.regions)}, w.homeOrder(e)...)
 	w.mends = append(w.mends, func() error {
 		givenUp, err := w.settle()
 		if len(givenUp) > 0 {
@@ -218,8 +218,8 @@ func restore(w *World, e Event) error {
 	for i, disk := range n.disks {
 		err = errors.Join(err, n.nodes[i].Note(harness.PutBack), copyFiles(disk, filepath.Join(w.backup[e.Region], strconv.Itoa(i))))
 	}
-	if home == e.Region {
-		err = errors.Join(err, loss{From: safe, Took: w.history.Now()}.note(w.history))
+	if home == e.Region || w.active != "" {
+		err = errors.Join(err, loss{From: safe, Took: w.history.Now(), GivenUp: []int{e.Region}}.note(w.history))
 	}
 	w.mends = append(w.mends, func() error { return second(w.settle()) })
 	return err

@@ -3,7 +3,7 @@
 //
 //	make jepsen JEPSEN_ARGS='-workload append -nodes 5 -mode cluster -faults kill,half,slots'
 //	make jepsen JEPSEN_ARGS='-mode plain -shards 3 -faults moving,kill,half'    # transactions over several shards, whose slots move all the time
-//	make jepsen JEPSEN_ARGS='-regions 3'                                # a home and two copies: see regions.go
+//	make jepsen JEPSEN_ARGS='-regions 3'                                # a home and two copies: see regions.go; with -active all write: see active.go
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'                # six clusters at the same time, and the tables of all runs
 //	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json     # a plan again
 //	go run ./test/jepsen -check /tmp/quorate-jepsen/7-bank              # its history again, without servers
@@ -49,6 +49,7 @@ func command() error {
 		mode     = flag.String("mode", "", "plain or cluster; empty takes both in turn")
 		shards   = flag.Int("shards", 0, "plain mode: number of groups between which the keys are divided; 0 takes one and three in turn")
 		regions  = flag.Int("regions", 0, "number of regions, each in plain mode with three nodes; 0: none, -1: two and three in turn")
+		active   = flag.Bool("active", false, "with -regions: all of them write, and the seed chooses the workload")
 		together = flag.Bool("together", false, "with -shards: the keys of a transaction have one slot, and not several groups")
 		work     = flag.String("workload", strings.Join(workloadNames(), ","), "workloads, one a run, in turn")
 		kinds    = flag.String("faults", "all", "kinds of faults, or none; of "+strings.Join(faultNames(allAllowed), ","))
@@ -115,6 +116,9 @@ func command() error {
 		if p.Regions > 0 && *shards == 0 {
 			p.Shards = int(p.Seed/4%2) * 3
 		}
+		if *active && p.Regions > 1 {
+			p.activate()
+		}
 		p.Together = *together && p.Shards > 0
 		if p.Nodes == 0 {
 			p.Nodes = 3 + int(turn/2%2)*2
@@ -123,7 +127,8 @@ func command() error {
 			return fmt.Errorf("no workload %q: there are %s", p.Workload, strings.Join(workloadNames(), ", "))
 		}
 		can := here(p.Cluster, p.Shards > 1)
-		can.regions, can.forgets = p.Regions > 1, p.Workload == "places"
+		can.regions, can.forgets = p.Regions > 1, p.Workload == "places" || p.Workload == "shared"
+		can.build = can.build && (p.Active == "" || p.Workload != "lock")             // a region whose clock was ahead hides keys that the others show, for as long
 		can.released = can.released && p.Workload != "once" && p.Workload != "script" // the first release doesn't know the command, and no release takes such scripts
 		use, err := choose(*kinds, faultNames(can))
 		if i := slices.Index(use, "upgrade"); *kinds == "all" && i >= 0 && turn/4%4 != 0 {

@@ -23,6 +23,7 @@ type Plan struct {
 	Together bool          `json:"together,omitempty"` // with several: the keys of an operation have one slot all the same
 	Moving   bool          `json:"moving,omitempty"`   // slots move all the time
 	Regions  int           `json:"regions,omitempty"`  // each with that many nodes
+	Active   string        `json:"active,omitempty"`   // all of them write: see active.go
 	Made     string        `json:"made,omitempty"`     // how the nodes became one: see made.go
 	Clients  int           `json:"clients"`
 	Pause    time.Duration `json:"pause,omitempty"` // the longest of a client between two operations; 0 is usualPause
@@ -139,6 +140,8 @@ func (p *Plan) mode() string {
 	switch {
 	case p.Cluster:
 		return "cluster"
+	case p.Active != "":
+		return fmt.Sprint(p.Regions, " regions that write, ", p.Active)
 	case p.Regions > 1:
 		return fmt.Sprint(p.Regions, " regions")
 	case p.Shards > 1:

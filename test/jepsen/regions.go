@@ -55,6 +55,11 @@ func (w *World) meet(plan *Plan) error {
 		}
 	}
 	_, err := w.settle()
+	if err == nil && w.active != "" {
+		if err = w.letAllWrite(); err == nil {
+			_, err = w.settle()
+		}
+	}
 	for _, f := range plan.Faults {
 		if e := f.Events[0]; err == nil && e.Kind == "restored" && w.backup[e.Region] == "" {
 			err = w.backUp(e.Region)
@@ -81,8 +86,9 @@ func (w *World) settle() (givenUp []int, err error) {
 			return errors.Join(fmt.Errorf("%s is given up", regionName(i)), w.rejoin(i, all))
 		}
 		for _, st := range all {
-			unwell := func(r roster.Row) bool { return !r.Reached || r.Role != "home" && r.Role != "copy" }
-			if st.Home != all[0].Home || len(st.Regions) != len(all) || slices.ContainsFunc(st.Regions, unwell) {
+			unwell := func(r roster.Row) bool { return !r.Reached || !takesPart(r.Role) }
+			waits := func(h roster.HomeRow) bool { return !h.Ready }
+			if st.Home != all[0].Home || len(st.Regions) != len(all) || slices.ContainsFunc(st.Regions, unwell) || slices.ContainsFunc(st.Homes, waits) {
 				return fmt.Errorf("the regions don't agree: %+v, %+v", *all[0], *st)
 			}
 		}
@@ -95,7 +101,7 @@ func (w *World) settle() (givenUp []int, err error) {
 
 // rejoin has a region come back that was given up.
 func (w *World) rejoin(i int, all []*roster.Status) error {
-	home := slices.IndexFunc(all, func(st *roster.Status) bool { return st.Role == "home" })
+	home := slices.IndexFunc(all, func(st *roster.Status) bool { return st.Name == st.Home && takesPart(st.Role) })
 	if home < 0 {
 		return errors.New("there is no home")
 	}
@@ -163,8 +169,8 @@ type resident struct {
 
 // do runs an operation where it belongs.
 func (r *resident) do(steps []Step) Op {
-	c, home := r.clients[r.own], r.w.home.Load()
-	if len(r.clients) == 1 || slices.ContainsFunc(steps, func(s Step) bool { return !slices.Contains(needsNoHome, s.Do) }) {
+	c, home := r.clients[r.w.regionFor(r.own, steps)], r.w.home.Load()
+	if len(r.clients) == 1 || r.w.active != "" || slices.ContainsFunc(steps, func(s Step) bool { return !slices.Contains(needsNoHome, s.Do) }) {
 		return c.Do(context.Background(), steps)
 	}
 	if home == nil {

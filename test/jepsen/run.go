@@ -111,7 +111,7 @@ func (w *World) client(plan *Plan, region, id int) *Client {
 func work(plan Plan, world *World) ([]span, error) {
 	w := workloads[plan.Workload]()
 	if w.First != nil {
-		if err := insist(world.client(&plan, 0, -1), w.First()); err != nil {
+		if err := errors.Join(insist(world.client(&plan, 0, -1), w.First()), world.equal()); err != nil {
 			return nil, err
 		}
 	}
@@ -163,9 +163,13 @@ func conclude(plan *Plan, w *World, last [][]Step) error {
 	if err == nil && (plan.Moving || plan.Regions > 1) {
 		err = w.each(func(n *Nodes) error { return n.until(healTime, n.movesOver) })
 	}
+	_, wrongClocks := w.report()
 	for region, nodes := range w.regions {
 		if err == nil {
 			err = w.equal() // for each anew: the last operations of some workloads write
+		}
+		if home := w.home.Load(); len(wrongClocks) > 0 && home != nil && *home != region { // a copy hides what is over by its own time
+			continue
 		}
 		for i := range nodes.addrs {
 			if err == nil && nodes.member[i].Load() {

@@ -37,6 +37,7 @@ func TestRuns(t *testing.T) {
 		{Plan{Seed: 4, Workload: "stream", Cluster: true, Made: madeInitial}, []string{"member"}, nil},
 		{Plan{Seed: 5, Workload: "bank", Made: madeInitial, Shards: 3}, []string{"moving", "kill", "pause"}, []string{"half"}},
 		{Plan{Seed: 6, Workload: "places", Made: madeInitial, Regions: 2}, []string{"kill", "home", "restored"}, []string{"promote"}},
+		{Plan{Seed: 7, Workload: "shared", Made: madeInitial, Regions: 2, Active: activeShared}, []string{"kill", "shards"}, []string{"apart"}},
 	} {
 		t.Run(c.plan.Workload, func(t *testing.T) {
 			c.plan.Nodes, c.plan.Clients, c.plan.Time = 3, 6, 20*time.Second

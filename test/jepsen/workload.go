@@ -37,13 +37,14 @@ var workloads = map[string]func() Workload{
 	"ttl":      ttls,
 	"script":   scripts,
 	"places":   places,
+	"shared":   shared,
 }
 
 // workloadNames returns those that aren't for regions only.
 func workloadNames() []string {
 	var out []string
 	for name := range workloads {
-		if name != "places" {
+		if name != "places" && name != "shared" {
 			out = append(out, name)
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -27,6 +28,16 @@ func (l loss) note(h *History) error {
 	text, err := json.Marshal(l)
 	h.Add(Op{Client: -1, Call: l.Until, Return: l.Until, Outcome: Failed, Steps: []Step{{Do: "loss", Value: string(text)}}})
 	return err
+}
+
+func lossesOf(ops []Op) (losses []loss, err error) {
+	for _, o := range ops {
+		if s := o.Steps[0]; s.Do == "loss" {
+			losses = append(losses, loss{})
+			err = errors.Join(err, json.Unmarshal([]byte(s.Value), &losses[len(losses)-1]))
+		}
+	}
+	return losses, err
 }
 
 func (l loss) covers(o Op) bool {
@@ -63,17 +74,15 @@ type push struct {
 }
 
 func checkPlaces(ops []Op) error {
-	var losses []loss
+	losses, err := lossesOf(ops)
+	if err != nil {
+		return err
+	}
 	var pushes []push
 	final := map[string][]string{}
 	for _, o := range ops {
 		for _, s := range o.Steps {
 			switch {
-			case s.Do == "loss":
-				losses = append(losses, loss{})
-				if err := json.Unmarshal([]byte(s.Value), &losses[len(losses)-1]); err != nil {
-					return err
-				}
 			case s.Do == "append":
 				pushes = append(pushes, push{s, o})
 			case s.Do == "list" && o.Outcome == OK:

@@ -13,6 +13,7 @@ type World struct {
 	net     Network
 	regions []*Nodes
 	history *History
+	active  string // see Plan
 
 	home   atomic.Pointer[int] // the region where reads are linearizable, anew whenever that is in doubt; nil: it is
 	waits  []func()            // for what goes on beside a fault, before it is healed
@@ -45,7 +46,7 @@ func startWorld(dir, binary string, plan *Plan) (*World, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &World{net: network, backup: map[int]string{}}
+	w := &World{net: network, active: plan.Active, backup: map[int]string{}}
 	for i := range regions {
 		its := dir
 		if regions > 1 {

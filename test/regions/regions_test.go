@@ -56,7 +56,7 @@ func TestCopy(t *testing.T) {
 	eu.await("EXISTS short", "0")
 	equal(eu, us)
 	eu.shows("only-here=0", "us.role=copy", "us.lacks=0", "us.late-ms=0", "us.reached=1")
-	c.must("FLUSHALL", "OK", "DBSIZE", "0", "REGIONS HOME * us", "OK", "ONCE id INCR k", "5", "REGIONS HOME * ALL", "-ERR all keys have one home")
+	c.must("FLUSHALL", "OK", "DBSIZE", "0", "REGIONS HOME * us", "OK", "ONCE id INCR k", "5")
 	home.must("SET k there", "OK", "GET k", "there", "REGIONS LEAVE", "-ERR there are other regions")
 	us.shows("role=home", "eu.role=copy", "eu.lacks=0")
 	equal(eu, us)

@@ -250,6 +250,10 @@ func (r *region) status() (map[string]string, error) {
 	for name, value := range fieldsOf(reply) {
 		all[name] = text(value)
 		for _, one := range value.Elems {
+			if name == "homes" {
+				all["home-of-"+text(fieldsOf(one)["pattern"])] = text(fieldsOf(one)["region"])
+				continue
+			}
 			for field, its := range fieldsOf(one) {
 				all[text(fieldsOf(one)["name"])+"."+field] = text(its)
 			}

@@ -1,0 +1,114 @@
+package cells
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/planted"
+)
+
+// Meeting is what two regions have seen of a slot when one takes in what the other has.
+type Meeting struct{ Own, Theirs stamp.Vector }
+
+// Merge takes in the cells of another region, and reports whether that has changed anything. With whole it has no others. Cells that lose all stay, empty.
+// Values that this region has seen aren't looked at, and needn't be there.
+func (k *Key) Merge(theirs *Key, whole bool, m Meeting) (changed bool) {
+	k.Times, changed = m.Times(k.Times, theirs.Times)
+	own, rest := k.Cells, theirs.Cells
+	k.Cells = make([]Cell, 0, max(len(own), len(rest)))
+	for len(own)+len(rest) > 0 {
+		var c, other Cell
+		named := len(own) == 0 || len(rest) > 0 && Compare(own[0], rest[0]) >= 0
+		if named {
+			other, rest = rest[0], rest[1:]
+			c.Kind, c.Name = other.Kind, other.Name
+		}
+		if len(own) > 0 && (!named || Compare(own[0], other) == 0) {
+			c, own = own[0], own[1:]
+		}
+		if named || whole {
+			changed = c.merge(&other, m) || changed
+		}
+		k.Cells = append(k.Cells, c)
+	}
+	return changed
+}
+
+func (c *Cell) merge(theirs *Cell, m Meeting) bool {
+	var versions, times bool
+	c.Versions, versions = mergeWrites(c.Versions, theirs.Versions, m, func(v Version) stamp.Stamp { return v.At })
+	if len(c.Versions) > 1 && planted.On(planted.LoserDropped) {
+		c.Versions = []Version{c.winner()}
+	}
+	c.Times, times = m.Times(c.Times, theirs.Times)
+	before := c.Shares
+	c.Shares = mergeShares(before, theirs.Shares, m)
+	return versions || times || !slices.Equal(before, c.Shares)
+}
+
+// Times returns those that are left of both, and whether these are others than own.
+func (m Meeting) Times(own, theirs Times) (Times, bool) {
+	return mergeWrites(own, theirs, m, func(t Time) stamp.Stamp { return t.At })
+}
+
+// mergeWrites keeps what both have, and what one has that the other hasn't seen. It leaves its arguments alone.
+func mergeWrites[S ~[]W, W any](own, theirs S, m Meeting, at func(W) stamp.Stamp) (left S, changed bool) {
+	deleted := func(w W) bool {
+		return m.Theirs.Has(at(w)) && !slices.ContainsFunc(theirs, func(other W) bool { return at(other) == at(w) })
+	}
+	isNew := func(w W) bool { return !m.Own.Has(at(w)) }
+	if !slices.ContainsFunc(own, deleted) && !slices.ContainsFunc(theirs, isNew) {
+		return own, false
+	}
+	left = slices.DeleteFunc(slices.Clone(own), deleted)
+	for _, w := range theirs {
+		if isNew(w) {
+			left = append(left, w)
+		}
+	}
+	slices.SortFunc(left, func(a, b W) int { return cmp.Compare(at(a), at(b)) })
+	return left, true
+}
+
+func mergeShares(own, theirs []Share, m Meeting) (left []Share) {
+	of := func(all []Share, l stamp.Life) int {
+		return slices.IndexFunc(all, func(s Share) bool { return s.At.Life() == l })
+	}
+	for _, a := range own {
+		i := of(theirs, a.At.Life())
+		switch {
+		case i >= 0:
+			left = append(left, a.join(theirs[i]))
+		case !m.Theirs.Has(a.At):
+			left = append(left, a)
+		}
+	}
+	for _, b := range theirs {
+		if of(own, b.At.Life()) < 0 && !m.Own.Has(b.At) {
+			left = append(left, b)
+		}
+	}
+	slices.SortFunc(left, func(a, b Share) int { return cmp.Compare(a.At.Life(), b.At.Life()) })
+	return left
+}
+
+// join returns what two regions know of the share of a life together. One that has begun later follows the end of the other.
+func (s Share) join(other Share) Share {
+	if s.From != other.From {
+		if other.From > s.From {
+			return other
+		}
+		return s
+	}
+	if other.At > s.At {
+		s.At, s.Sum = other.At, other.Sum
+	}
+	if other.Gone > s.Gone {
+		s.Gone, s.Taken = other.Gone, other.Taken
+	}
+	if s.Gone != 0 && planted.On(planted.UnseenSumTaken) {
+		s.Taken = s.Sum
+	}
+	return s
+}

@@ -1,0 +1,22 @@
+// Package converge keeps what keys that several regions write need beside their values: the stamps of their cells (package cells), and what isn't shown.
+//
+// Commands know nothing of that. They work on the keyspace as ever, and leave deeds, which say what they have touched. At the end of the entry these become
+// stamps and a piece. What comes from another region is merged with what is here, and the difference is run as ordinary commands: so replicas of Redis's kind,
+// WATCH, notifications and clients that wait hear of it as of any write.
+//
+// Marks lie aside of the databases in the slot of their key, as ordinary hashes and lists. So they are in snapshots, move with the slot and count as memory,
+// with no form of their own for any of that. Columns beside the values would take less memory, and would have to be in each encoding of each type, where a
+// database without regions would pay for them.
+//
+// # Invariants
+//
+//   - Between entries the keyspace has what the cells show: the latest type, unless the longest time is over.
+//   - A value that is shown and has no mark has the stamps of its key's head. A key without a head has the slot's origin: it was there before.
+//   - Only the life that has set the longest time deletes a key when that is over, or its heir. Others hide it: its values are in the marks then.
+//
+// # Where things are
+//
+//	marks.go: where marks lie, and their forms; load.go: a key's cells, from values and marks; store.go: and back into marks
+//	deeds.go: what commands say; write.go: deeds become stamps and a piece; list.go: the places of a list's elements
+//	body.go: the form of pieces and copies; take.go: they are merged; show.go: the commands for the difference; look.go: copies, conflicts, what is to be tidied
+package converge

@@ -1,0 +1,168 @@
+package converge
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/cells"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/fsm/rdb"
+)
+
+// shown is a cell as the keyspace has it.
+type shown struct {
+	value []byte
+	until int64 // of a field
+	there bool
+}
+
+func (k *key) shows(kind keyspace.Kind) bool { return k.value != nil && k.value.Kind() == kind }
+
+// length returns how many cells are shown.
+func (k *key) length() int {
+	if k.value == nil {
+		return 0
+	}
+	switch v := k.value; v.Kind() {
+	case keyspace.KindList:
+		return v.List().Len()
+	case keyspace.KindSet:
+		return v.Set().Len()
+	case keyspace.KindZSet:
+		return v.ZSet().Len()
+	case keyspace.KindHash:
+		return v.Hash().Len()
+	}
+	return 1
+}
+
+// shownCell returns a cell that isn't a list's. A string isn't copied.
+func (k *key) shownCell(kind keyspace.Kind, name []byte) (s shown) {
+	if !k.shows(kind) {
+		return s
+	}
+	switch v := k.value; kind {
+	case keyspace.KindString:
+		return shown{value: v.Str(nil), there: true}
+	case keyspace.KindStream:
+		return shown{value: rdb.AppendWholeDump(nil, v), there: true}
+	case keyspace.KindSet:
+		s.there = v.Set().Contains(name)
+	case keyspace.KindZSet:
+		if score, there := v.ZSet().Score(name); there {
+			return shown{value: cells.ScoreText(score), there: true}
+		}
+	case keyspace.KindHash:
+		var scratch listpack.Scratch
+		if value, there := v.Hash().Get(name, &scratch); there {
+			return shown{bytes.Clone(value), v.Hash().ExpireAt(name), true}
+		}
+	}
+	return s
+}
+
+// eachShown calls visit for all cells that are shown, those of a list in their order and without a name. visit may keep what it gets.
+func (k *key) eachShown(visit func(name []byte, s shown)) {
+	if k.value == nil {
+		return
+	}
+	one := func(name, value []byte, until int64) bool {
+		visit(bytes.Clone(name), shown{bytes.Clone(value), until, true})
+		return true
+	}
+	switch v := k.value; v.Kind() {
+	case keyspace.KindList:
+		v.List().Each(func(_ int, value []byte) bool { return one(nil, value, 0) })
+	case keyspace.KindSet:
+		v.Set().Each(func(member []byte) bool { return one(member, nil, 0) })
+	case keyspace.KindZSet:
+		v.ZSet().Range(0, v.ZSet().Len(), false, func(member []byte, score float64) bool { return one(member, cells.ScoreText(score), 0) })
+	case keyspace.KindHash:
+		v.Hash().EachTimed(one)
+	default:
+		visit(nil, k.shownCell(v.Kind(), nil))
+	}
+}
+
+// markOf returns the mark of a cell that isn't a list's, or nil.
+func (k *key) markOf(kind keyspace.Kind, name []byte) []byte {
+	switch {
+	case kind == keyspace.KindString:
+		return k.head.text
+	case !k.head.is(marked):
+		return nil
+	}
+	return k.lookUp(k.aside(cellsName, k.field), markName(kind, name))
+}
+
+// stampsOf returns those of a cell whose mark isn't full.
+func (k *key) stampsOf(mark []byte) cells.Stamps {
+	if len(mark) == 0 {
+		return k.head.rest
+	}
+	r := cells.NewReader(mark[1:])
+	return r.Stamps()
+}
+
+// cellOf puts a cell together. It refers to its arguments.
+func (k *key) cellOf(kind keyspace.Kind, name, mark []byte, s shown) cells.Cell {
+	c := cells.Cell{Kind: kind, Name: name}
+	switch {
+	case isFull(mark):
+		r := cells.NewReader(mark[1:])
+		r.State(&c)
+	case s.there:
+		c.Versions = []cells.Version{{Stamps: k.stampsOf(mark), Value: s.value}}
+		if s.until != 0 {
+			c.Times = cells.Times{{At: c.Versions[0].At, Until: s.until}}
+		}
+	}
+	return c
+}
+
+// cell returns one that isn't a list's.
+func (k *key) cell(kind keyspace.Kind, name []byte) cells.Cell {
+	return k.cellOf(kind, name, k.markOf(kind, name), k.shownCell(kind, name))
+}
+
+// fullCells returns those of which the marks have all, in no order.
+func (k *key) fullCells() (all []cells.Cell) {
+	add := func(kind keyspace.Kind, name, mark []byte) bool {
+		if isFull(mark) {
+			all = append(all, k.cellOf(kind, bytes.Clone(name), bytes.Clone(mark), shown{}))
+		}
+		return true
+	}
+	add(keyspace.KindString, nil, k.head.text)
+	if k.head.is(marked) {
+		k.find(k.aside(cellsName, k.field)).Hash().Each(func(name, mark []byte) bool { return add(keyspace.Kind(name[0]), name[1:], mark) })
+	}
+	if k.head.is(placed) {
+		k.places().Each(func(_ int, item []byte) bool {
+			place, mark := splitItem(item)
+			return add(keyspace.KindList, place, mark)
+		})
+	}
+	return all
+}
+
+// whole returns all of the key.
+func (k *key) whole() *cells.Key {
+	all := &cells.Key{Times: k.head.times, Cells: slices.Grow(k.fullCells(), k.length())}
+	if k.shows(keyspace.KindList) {
+		k.eachElement(func(place, mark []byte, s shown) {
+			if !isFull(mark) {
+				all.Cells = append(all.Cells, k.cellOf(keyspace.KindList, place, mark, s))
+			}
+		})
+	} else {
+		k.eachShown(func(name []byte, s shown) {
+			if mark := k.markOf(k.value.Kind(), name); !isFull(mark) {
+				all.Cells = append(all.Cells, k.cellOf(k.value.Kind(), name, mark, s))
+			}
+		})
+	}
+	slices.SortFunc(all.Cells, cells.Compare)
+	return all
+}

@@ -1,0 +1,139 @@
+package converge
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/fsm/cells"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// run runs a command for the key, with words behind that. None of those here can fail.
+func (k *key) run(command string, words ...[]byte) {
+	k.Run(k.db, append([][]byte{[]byte(command), k.name}, words...))
+	k.look()
+}
+
+// runIfAny is run unless there are no words.
+func (k *key) runIfAny(command string, words [][]byte) {
+	if len(words) > 0 {
+		k.run(command, words...)
+	}
+}
+
+func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
+
+// show has the keyspace show the cells of a type, and the time of the head. It has no value of another type. Of a list these are all cells.
+func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
+	from := slices.IndexFunc(some, func(c cells.Cell) bool { return c.Kind == kind })
+	to := from
+	for from >= 0 && to < len(some) && some[to].Kind == kind {
+		to++
+	}
+	switch some = some[max(from, 0):max(to, 0)]; {
+	case len(some) == 0:
+	case kind == keyspace.KindString, kind == keyspace.KindStream:
+		k.showValue(&some[0])
+	case kind == keyspace.KindList:
+		k.showList(some)
+	default:
+		k.showMembers(kind, some)
+	}
+	k.showTime()
+}
+
+func (k *key) showTime() {
+	switch until := k.head.times.Until(); {
+	case k.value == nil, until == k.until:
+	case until == 0:
+		k.run("PERSIST")
+	default:
+		k.run("PEXPIREAT", number(until))
+	}
+}
+
+func (k *key) showValue(c *cells.Cell) {
+	value, _ := c.Value()
+	switch now, until := k.shownCell(c.Kind, nil), k.head.times.Until(); {
+	case now.there && bytes.Equal(now.value, value):
+	case c.Kind == keyspace.KindStream:
+		k.run("RESTORE", number(until), value, []byte("REPLACE"), []byte("ABSTTL"))
+	case until != 0:
+		k.run("SET", value, []byte("PXAT"), number(until))
+	default:
+		k.run("SET", value)
+	}
+}
+
+// showMembers adds before it removes: else the key might be gone in between.
+func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
+	var add, remove [][]byte
+	var timed []*cells.Cell
+	for i := range some {
+		c := &some[i]
+		value, there := c.Value()
+		now := k.shownCell(kind, c.Name)
+		switch {
+		case !there && now.there:
+			remove = append(remove, c.Name)
+		case !there, now.there && bytes.Equal(now.value, value) && now.until == c.Times.Until():
+		case kind == keyspace.KindSet:
+			add = append(add, c.Name)
+		case kind == keyspace.KindZSet:
+			add = append(add, value, c.Name)
+		default:
+			if add = append(add, c.Name, value); c.Times.Until() != 0 {
+				timed = append(timed, c)
+			}
+		}
+	}
+	commands := map[keyspace.Kind][2]string{keyspace.KindSet: {"SADD", "SREM"}, keyspace.KindZSet: {"ZADD", "ZREM"}, keyspace.KindHash: {"HSET", "HDEL"}}[kind]
+	k.runIfAny(commands[0], add)
+	for _, c := range timed {
+		k.run("HPEXPIREAT", number(c.Times.Until()), []byte("FIELDS"), number(1), c.Name)
+	}
+	k.runIfAny(commands[1], remove)
+}
+
+func (k *key) showList(all []cells.Cell) {
+	var s splice
+	for i := range all {
+		if value, there := all[i].Value(); there {
+			s.values = append(s.values, value)
+		}
+	}
+	s.n = k.length()
+	k.showSplice(s)
+}
+
+// showSplice leaves alone what is the same at both ends of it.
+func (k *key) showSplice(s splice) {
+	if k.value == nil {
+		k.runIfAny("RPUSH", s.values)
+		return
+	}
+	old := elements(k.value.List(), s.at, s.at+s.n)
+	for len(old) > 0 && len(s.values) > 0 && bytes.Equal(old[0], s.values[0]) {
+		old, s.values, s.at = old[1:], s.values[1:], s.at+1
+	}
+	for len(old) > 0 && len(s.values) > 0 && bytes.Equal(old[len(old)-1], s.values[len(s.values)-1]) {
+		old, s.values = old[:len(old)-1], s.values[:len(s.values)-1]
+	}
+	switch s.n = len(old); {
+	case s.n+len(s.values) == 0:
+		return
+	case s.n == 1 && len(s.values) == 1:
+		k.run("LSET", number(s.at), s.values[0])
+		return
+	}
+	left, pop, push := s.atEnd(k.value.List())
+	side := "R"
+	if left {
+		side = "L"
+	}
+	if pop > 0 {
+		k.run(side+"POP", number(pop))
+	}
+	k.runIfAny(side+"PUSH", push)
+}

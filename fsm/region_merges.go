@@ -1,0 +1,199 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/cells"
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// Where several regions write, pieces and copies are merged with what is here (package converge). Among the lines of region_arrivals.go:
+//
+//	#deltas                          the SET behind it has pieces. Each is merged if the slot has all that its writer had seen
+//	#blend <slot> <parts> <digest>   the SET behind it has a copy: its origin, vector and body. Or that has come before, in parts
+//	#tidy <slot>                     this region ends what it looks after there
+
+// marksHost is the machine for package converge.
+type marksHost struct {
+	Region
+	arriving *arriving // nil: no command is run
+}
+
+// slot returns a slot for package converge.
+func (r Region) slot(slot uint16, a *arriving) *converge.Slot {
+	var room [4]stamp.Seen
+	s := r.State()
+	_, origin := r.vectorAndOrigin(room[:0], slot)
+	return &converge.Slot{Host: marksHost{r, a}, Keyspace: r.m.ks, Number: slot, Origin: origin, Life: s.Life, Inherits: s.Homes.Inherits, Now: r.m.now}
+}
+
+func (h marksHost) Changed(name []byte) {
+	h.m.mix(name)
+	h.m.Transfer.copyAgain(keyspace.Aside, name)
+}
+
+func (h marksHost) Run(db int, args [][]byte) bool {
+	return h.arriving.runAll(0, []Op{{Cmd: findWrite(args), Args: args, DB: db, Slot: -1}})
+}
+
+func (h marksHost) ExpireAt(db int, e *keyspace.Entry) int64 {
+	if loans := &h.m.KeyLoans; loans.lentEntry(db, e.Key()) {
+		return loans.lent[watchedKey{db, e.Key()}].expireAt
+	}
+	return e.ExpireAt()
+}
+
+func (h marksHost) EachKey(slot uint16, visit func(db int, key []byte)) { h.eachKey(slot, visit) }
+
+// dropMarks forgets the stamps of a slot's keys.
+func (r Region) dropMarks(slot uint16) {
+	var names [][]byte
+	for d, i := r.m.ks.DB(keyspace.Aside).Slot(slot), 0; i < d.Len(); i++ {
+		key := []byte(d.At(i).Key())
+		if name, own := ownAside(slot, key); own && converge.IsMarks(name) {
+			names = append(names, key)
+		}
+	}
+	for _, name := range names {
+		r.dropAside(slot, name)
+	}
+}
+
+// stampDeeds completes the piece of a slot that has had deeds. It has no writes if they have changed nothing for other regions.
+func (r Region) stampDeeds(p *pieces.Piece, text []byte) {
+	s := r.slot(p.Slot, nil)
+	p.Seen = r.Vector(nil, p.Slot)
+	p.Before, p.Stamp = p.Seen.Of(s.Life).Stamp, stamp.Next(r.m.now, p.Seen.Newest(), s.Life)
+	if p.Body, p.Writes = s.Write(text, p.Stamp); p.Writes > 0 {
+		r.setVectorAndOrigin(p.Slot, slices.Clone(p.Seen).With(p.Stamp, p.Writes), s.Origin)
+	}
+}
+
+func carrier(slot uint16, n int, b []byte) Op {
+	return Op{Cmd: writesByName["SET"], Args: [][]byte{wordSet, partName(slot, n), b}, DB: keyspace.Aside, Slot: -1}
+}
+
+// carriedBy returns what a carrier has.
+func carriedBy(commands []Op) []byte {
+	if len(commands) != 1 || len(commands[0].Args) != 3 {
+		return nil
+	}
+	return commands[0].Args[2]
+}
+
+// Deltas adds pieces that have bodies, where several regions write.
+func (a *Arrival) Deltas(all []pieces.Piece) {
+	var text []byte
+	for i := range all {
+		text = all[i].Append(text)
+	}
+	a.tx = append(a.tx, internalOp("#deltas"), carrier(0, 0, text))
+}
+
+// Blend is Merge where several regions write.
+func (a *Arrival) Blend(c *pieces.Copy) (parts []Op) {
+	text := append(pieces.AppendVector(binary.AppendUvarint(nil, uint64(c.Origin)), c.Vector), c.Body...)
+	parts, digest := a.stage(c.Slot, text)
+	if a.tx = append(a.tx, internalOp("#blend", slotWord(c.Slot), hexWord(uint64(len(parts))), hexWord(digest))); len(parts) == 0 {
+		a.tx = append(a.tx, carrier(c.Slot, 0, text))
+	}
+	return parts
+}
+
+// Tidy adds that a slot is tidied.
+func (a *Arrival) Tidy(slot uint16) { a.tx = append(a.tx, internalOp("#tidy", slotWord(slot))) }
+
+// Untidy reports whether that would do something. The group writes, as others do.
+func (r Region) Untidy(slot uint16) (is bool) {
+	r.slot(slot, nil).Untidy(func(int, []byte, converge.Deed) { is = true })
+	return is
+}
+
+// tidies returns what notes the deeds that follow a merge.
+func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed) {
+	return func(db int, key []byte, d converge.Deed) {
+		if a.State().Writes {
+			deeds{a.Region}.add(slot, db, key, d, false)
+		}
+	}
+}
+
+func (a *arriving) deltas(text []byte) {
+	for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
+		if p := pieces.ReadPiece(&r); !r.Bad && (!a.m.serves(int(p.Slot)) || !a.delta(&p)) {
+			a.untaken = binary.BigEndian.AppendUint16(a.untaken, p.Slot)
+		}
+	}
+}
+
+func (a *arriving) delta(p *pieces.Piece) (taken bool) {
+	own := a.Vector(nil, p.Slot)
+	switch {
+	case own.Has(p.Stamp):
+		return true
+	case !p.Stamp.Life().Valid(), len(own) == 0, !own.Covers(p.Seen) && !planted.On(planted.PieceBeforeCause):
+		return false
+	}
+	body, ok := parseBody(p.Slot, p.Body, p.Stamp)
+	s := a.slot(p.Slot, a)
+	if !ok || !s.Take(&body, false, cells.Meeting{Own: own, Theirs: p.Seen.With(p.Stamp, 0)}, a.tidies(p.Slot)) {
+		return false
+	}
+	a.setVectorAndOrigin(p.Slot, own.With(p.Stamp, p.Writes), s.Origin)
+	return true
+}
+
+func (a *arriving) blend(slot uint16, words [][]byte, commands []Op) (taken bool) {
+	text := carriedBy(commands)
+	if parts := int(hexNumber(words[0])); parts > 0 {
+		text = a.staged(slot, parts, hexNumber(words[1]))
+	}
+	r := wire.Reader{Rest: text}
+	origin, theirs := stamp.Stamp(r.Number()), pieces.ReadVector(&r, nil)
+	body, ok := parseBody(slot, r.Rest, 0)
+	if r.Bad || !ok || len(theirs) == 0 {
+		return false
+	}
+	a.dropParts(slot)
+	own, s := a.Vector(nil, slot), a.slot(slot, a)
+	if len(own) == 0 { // what is here is of a region that was given up
+		a.empty(slot, func(watchedKey) bool { return true })
+		a.dropMarks(slot)
+		s.Origin = origin
+	}
+	if !s.Take(&body, true, cells.Meeting{Own: own, Theirs: theirs}, a.tidies(slot)) {
+		return false
+	}
+	a.setVectorAndOrigin(slot, own.Join(theirs), s.Origin)
+	return true
+}
+
+// parseBody lets in only keys of the slot, and commands that are patches of them.
+func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
+	return converge.ParseBody(b, at, func(db int, key []byte, command [][]byte) bool {
+		if _, own := ownAside(slot, key); !IsDatabase(db) || hashslot.Of(key) != slot || db == keyspace.Aside && own {
+			return false
+		}
+		if command == nil {
+			return true
+		}
+		op := Op{Cmd: findWrite(command), Args: command, DB: db}
+		if op.Cmd == nil || !staysIn(&op, slot) || !writesStream(op.Cmd) && !patchesString(op.Cmd) {
+			return false
+		}
+		keys, _ := op.Cmd.AppendKeys(nil, command)
+		return len(keys) == 1 && bytes.Equal(command[keys[0]], key)
+	})
+}
+
+func patchesString(cmd *Command) bool {
+	return cmd.Name == "APPEND" || cmd.Name == "SETRANGE" || cmd.Name == "SETBIT" || cmd.Name == "BITFIELD"
+}

@@ -1,0 +1,217 @@
+package regions
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// Where several regions write, a group fetches from each other region the pieces that this has written. What a region has of lives that are over, or aren't
+// reached from here, it gets as copies of the slots.
+
+const (
+	// causeWithin is how long a piece waits for what its writer had seen of a third region. Then its slot comes whole, with that.
+	causeWithin = time.Second
+	// hearsayEvery is how often a region is asked for what it has of others.
+	hearsayEvery = time.Second
+	// slotsAtOnce is how many are asked for, or looked through, at a time.
+	slotsAtOnce = 256
+)
+
+// runAll fetches from all other regions.
+func (f *fetcher) runAll(ctx context.Context) {
+	var wg sync.WaitGroup
+	for _, m := range f.state.Others() {
+		wg.Go(func() { // Ends with ctx; waited for below.
+			f.insist(ctx, m.ID, func() error {
+				err := f.from(ctx, &m, true)
+				if a := f.greeter.of(m.ID); a.lost() {
+					return nil // the greeter says so
+				}
+				return err
+			})
+		})
+	}
+	for b := (backoff{}); f.state.Takes() && f.sweep(ctx) != nil && b.wait(ctx, lookOften, 10*time.Second); {
+	}
+	wg.Wait()
+}
+
+// sweep has the group end what it looks after and hasn't come across: what lives that are over have left, and what came while it didn't write.
+func (f *fetcher) sweep(ctx context.Context) error {
+	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce/4) {
+		in := fsm.NewArrival(f.state.epoch(), 0)
+		f.g.View(func(m *fsm.Machine) {
+			for _, slot := range slots {
+				if r := fsm.RegionOf(m); r.State().Merges() && r.Untidy(slot) {
+					in.Tidy(slot)
+				}
+			}
+		})
+		if !pause(ctx, time.Millisecond) {
+			return nil
+		}
+		if !in.Empty() {
+			if _, err := f.propose(in.Op(), 0); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// takeDeltas has the group take pieces in their order, those of one entry together.
+func (s *stream) takeDeltas(ctx context.Context, all []pieces.Piece) error {
+	var b backoff
+	for since := time.Now(); len(all) > 0; {
+		n, cause, err := s.ready(all)
+		if err != nil {
+			return s.forked(err)
+		}
+		if n == 0 && cause == s.state.Life {
+			return errors.Join(errBehind, s.greeter.suspect(ctx, s.state.standing.View, s.ahead(all)))
+		}
+		if n == 0 && time.Since(since) < causeWithin && s.comesFrom(cause) && b.wait(ctx, time.Millisecond/2, lookSoon) {
+			continue
+		}
+		if n == 0 {
+			n = len(all)
+		}
+		now, bytes := slices.DeleteFunc(slices.Clone(all[:n]), func(p pieces.Piece) bool { return s.lacks.Has(p.Slot) }), 0
+		for i := range now {
+			bytes += len(now[i].Body)
+		}
+		if in := s.arrival(); len(now) > 0 {
+			if in.Deltas(now); ctx.Err() == nil {
+				err = s.commit(in.Op(), bytes)
+			}
+		}
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		all, since, b = all[n:], time.Now(), backoff{}
+	}
+	return nil
+}
+
+// ready returns how many of the first pieces can be taken, or need a copy anyway, and of which life the next one lacks something.
+func (s *stream) ready(all []pieces.Piece) (n int, cause stamp.Life, err error) {
+	s.g.View(func(m *fsm.Machine) {
+		r, has := fsm.RegionOf(m), map[uint16]stamp.Vector{}
+		for i := 0; i < len(all) && r.State().Merges() && err == nil; i++ {
+			p := &all[i]
+			if !p.Follows || planted.On(planted.EntryTakenApart) {
+				n = i
+			}
+			v, known := has[p.Slot]
+			if !known {
+				v = r.Vector(nil, p.Slot)
+			}
+			switch last := v.Of(p.Stamp.Life()).Stamp; {
+			case !s.its.Has(p.Slot):
+				err = pieces.ErrForm
+			case s.lacks.Has(p.Slot), last >= p.Stamp:
+			case last > p.Before:
+				err = errForked
+			case len(p.Body) == 0, last < p.Before, len(v) == 0:
+				s.miss(p.Slot)
+			case !v.Covers(p.Seen):
+				cause = p.Seen[slices.IndexFunc(p.Seen, func(seen stamp.Seen) bool { return !v.Has(seen.Stamp) })].Stamp.Life()
+				return
+			default:
+				has[p.Slot] = v.With(p.Stamp, p.Writes)
+			}
+		}
+		n = len(all)
+	})
+	return n, cause, err
+}
+
+// ahead returns the first slot of which a piece has seen more of this region's writes than this has.
+func (s *stream) ahead(all []pieces.Piece) *pieces.Copy {
+	i := slices.IndexFunc(all, func(p pieces.Piece) bool { return !s.vector(p.Slot).Has(p.Seen.Of(s.state.Life).Stamp) })
+	return &pieces.Copy{Slot: all[max(i, 0)].Slot, Vector: all[max(i, 0)].Seen}
+}
+
+// comesFrom reports whether the pieces of a life come here.
+func (f *fetcher) comesFrom(life stamp.Life) bool {
+	m := f.state.Living(life)
+	if m == nil {
+		return false
+	}
+	a := f.greeter.of(m.ID)
+	return !a.lost()
+}
+
+var (
+	errBehind = errors.New("another region has writes of this one that this one has lost")
+	errForked = errors.New("the region has lost writes, and has written others in their place")
+)
+
+// forked gives the other region up if that is the error. Nobody could tell any more what it has deleted from what it has lost.
+func (s *stream) forked(err error) error {
+	if !errors.Is(err, errForked) {
+		return err
+	}
+	s.opt.Logger.Error("a region is given up: its files were put back while it didn't reach the others", "region", s.from.Name)
+	_, failed := s.greeter.ledger.change(func(r *roster.Region) error {
+		if !r.Out && r.Living(s.from.Life) != nil {
+			r.GiveUp(s.from.ID)
+		}
+		return nil
+	})
+	return errors.Join(err, failed)
+}
+
+// wantsMerged reports whether a copy has something that the slot here, with a vector, lacks.
+func (s *stream) wantsMerged(ctx context.Context, c *pieces.Copy, own stamp.Vector) (bool, error) {
+	theirs, ofThem := c.Vector.Of(s.from.Life), own.Of(s.from.Life)
+	switch {
+	case len(c.Vector) == 0:
+		return false, nil
+	case theirs.Stamp > ofThem.Stamp && theirs.Writes <= ofThem.Writes && theirs.Writes > 0:
+		return false, s.forked(errForked)
+	case theirs.Stamp < ofThem.Stamp: // or a third region has brought what it has written since
+		_ = s.greeter.greet(ctx, s.from, &greeting{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}) // it finds out by itself, too
+	case len(own) > 0 && !own.Has(c.Vector.Of(s.state.Life).Stamp):
+		if err := s.greeter.suspect(ctx, s.state.standing.View, c); err != nil {
+			return false, err
+		}
+	}
+	return !own.Covers(c.Vector), nil
+}
+
+// hearsay notes the slots in which the other region has more of lives whose pieces don't come here.
+func (s *stream) hearsay(ctx context.Context) error {
+	if time.Since(s.heard) < hearsayEvery {
+		return nil
+	}
+	s.heard = time.Now()
+	lives := slices.DeleteFunc(slices.Clone(s.greeter.of(s.from.ID).figures.Writes), func(seen stamp.Seen) bool { return s.comesFrom(seen.Stamp.Life()) })
+	if len(lives) == 0 {
+		return nil
+	}
+	own, err := s.greeter.figures(ctx, false)
+	if err != nil || lives.Beyond(own.Writes) == 0 {
+		return nil // slots are on their way: it is tried again
+	}
+	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Vectors, Slots: s.its})
+	if err != nil {
+		return err
+	}
+	for _, c := range a.Copies {
+		has := s.vector(c.Slot)
+		if s.its.Has(c.Slot) && slices.ContainsFunc(lives, func(l stamp.Seen) bool { return !has.Has(c.Vector.Of(l.Stamp.Life()).Stamp) }) {
+			s.miss(c.Slot)
+		}
+	}
+	return nil
+}

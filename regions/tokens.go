@@ -1,0 +1,172 @@
+package regions
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// A token stands for all that a region had written at a moment, on whatever connection: for each of its groups the index of the last piece. A region has it when
+// each of its groups has come that far with each of those that it fetches from. Stamps would need all groups to go on in step while nobody writes, and wait for a
+// clock that is wrong.
+//
+// Where the writer's slots have moved since, its groups are others. Then it is asked for a new token, which stands for no less.
+
+// longestAwait is how long a client may wait for one.
+const longestAwait = time.Minute
+
+type token []pieces.Progress
+
+func databaseNumber(s *state) uint64 { return xxhash.Sum64String(s.Database) >> 36 }
+
+func (t token) text(s *state) string {
+	return base64.RawURLEncoding.EncodeToString(pieces.AppendProgress(binary.AppendUvarint(nil, databaseNumber(s)), t))
+}
+
+func parseToken(s *state, text []byte) (token, error) {
+	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
+	r := wire.Reader{Rest: b}
+	database, t := r.Number(), pieces.ReadProgress(&r)
+	if err != nil || r.Bad || len(r.Rest) > 0 || len(t) == 0 || database != databaseNumber(s) {
+		return nil, errors.New("that is no token of this database")
+	}
+	return t, nil
+}
+
+// writerFor returns the region whose pieces bring what a region has written: while one writes at a time, the home.
+func writerFor(s *state, m *roster.Member) *roster.Member {
+	if !s.Merges {
+		return s.Member(s.Home)
+	}
+	return m
+}
+
+// token returns one for all that this region's clients have written so far.
+func (r *Regions) token(ctx context.Context, s *state) (token, error) {
+	if s.All {
+		return r.tokenOf(ctx, s, writerFor(s, s.Member(s.ID)))
+	}
+	return r.tokenOf(ctx, s, s.Member(s.Home))
+}
+
+func (r *Regions) tokenOf(ctx context.Context, s *state, m *roster.Member) (t token, err error) {
+	ask := here(r.opt.Server)
+	if m.ID != s.ID {
+		ask = r.links.at(m, s.Seeds)
+	}
+	err = ask.settled().all(ctx, pieces.AllSlots(), asking(pieces.Progressed, 0), func(a *pieces.Answer, _ pieces.Slots) error {
+		t = append(t, pieces.Progress{Life: m.Life, Since: a.Since, Index: a.Last})
+		return nil
+	})
+	return t, err
+}
+
+// await waits until this region has what a token stands for, and reports whether it has. It looks at least once.
+func (r *Regions) await(ctx context.Context, t token, within time.Duration) (bool, error) {
+	waiting, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var renewed time.Time
+	for b := (backoff{}); ; {
+		s := r.ledger.now()
+		if !s.has() || s.Out || s.Living(t[0].Life) == nil {
+			return false, errors.New("the region of the token was given up or restored, or this one was: its writes may be lost")
+		}
+		writer := writerFor(s, s.Living(t[0].Life))
+		has, old := writer.ID == s.ID && s.Takes(), writer.Life != t[0].Life
+		if writer.ID != s.ID && !old {
+			has, old = r.has(ctx, s, t)
+		}
+		if !has && old && writer.ID != s.ID && time.Since(renewed) > lookOften && (s.Merges || s.Ready) {
+			if newer, err := r.tokenOf(waiting, s, writer); err == nil { // else it is tried again
+				t = newer
+			}
+			renewed = time.Now()
+		}
+		if has || !b.wait(waiting, time.Millisecond/2, lookSoon) {
+			return has, nil
+		}
+	}
+}
+
+// has reports whether all groups have come as far as a token says, and whether they fetch from others than it names.
+func (r *Regions) has(ctx context.Context, s *state, t token) (has, old bool) {
+	all, some := true, false
+	err := here(r.opt.Server).all(ctx, pieces.AllSlots(), asking(pieces.Progressed, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
+		its := slices.DeleteFunc(a.Progress, func(p pieces.Progress) bool { return p.Life != t[0].Life })
+		all = all && len(its) > 0
+		for _, p := range its {
+			i := slices.IndexFunc(t, func(wanted pieces.Progress) bool { return wanted.Since == p.Since })
+			far := i >= 0 && p.Index >= t[i].Index
+			all, some, old = all && far, some || far, old || i < 0
+		}
+		return nil
+	})
+	return err == nil && (all || some && planted.On(planted.TokenOfOneShard)), old
+}
+
+// confirm waits until so many other regions have all that this one's clients have written so far, and returns how many have.
+func (r *Regions) confirm(ctx context.Context, s *state, wanted int, within time.Duration) (int, error) {
+	t, err := r.token(ctx, s)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	have := 0
+	for _, m := range s.Others() {
+		wg.Go(func() { // Ends with ctx; waited for below.
+			for b := (backoff{}); !r.confirms(ctx, s, &m, t); {
+				if !b.wait(ctx, time.Millisecond, lookOften) {
+					return
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if have++; have >= wanted {
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	return have, nil
+}
+
+// confirms reports whether another region has what a token stands for, now or in a moment.
+func (r *Regions) confirms(ctx context.Context, s *state, m *roster.Member, t token) bool {
+	l, err := r.links.take(ctx, m, s.Seeds)
+	if err != nil {
+		return false
+	}
+	defer r.links.give(l)
+	answer, err := l.call(ctx, callAwait, []byte(t.text(s)))
+	return err == nil && len(answer) > 0
+}
+
+// serveAwait answers nothing unless this region has it.
+func (r *Regions) serveAwait(request []byte) ([]byte, error) {
+	s := r.ledger.now()
+	if !s.has() {
+		return nil, errNoRegions
+	}
+	t, err := parseToken(s, request)
+	if err != nil {
+		return nil, err
+	}
+	if has, err := r.await(r.ctx, t, time.Second); !has {
+		return nil, err
+	}
+	return []byte{1}, nil
+}
