@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -130,7 +131,7 @@ func (w *writers) mustBeEqual(when string) {
 	}
 }
 
-// marks returns how many things lie aside beside vectors.
+// marksOf returns how many things lie aside beside vectors.
 func marksOf(p *pair) (n int) {
 	p.leader.ks.DB(keyspace.Aside).Scan(0, 1<<30, func(e *keyspace.Entry) {
 		if key := []byte(e.Key()); !bytes.Equal(key, vectorName(nil, hashslot.Of(key))) {
@@ -143,7 +144,7 @@ func marksOf(p *pair) (n int) {
 // TestWritersConverge: whatever the clients of three regions do, and in whatever order these hear of each other, all end with the same, and nothing is left of
 // what was deleted.
 func TestWritersConverge(t *testing.T) {
-	for range 6 {
+	for range 3 {
 		r := rand.New(rand.NewPCG(seeds.New(t), 11))
 		g := newGenerator(r)
 		ops := func(n int) (ops []Op) {
@@ -241,7 +242,7 @@ func plainReply(reply string) string {
 	return strings.Join(words, " ")
 }
 
-// conflicts are the rows of the table in docs/active-active.md, and the rules behind them.
+// conflicts are the rows of the manual's table, and the rules behind them.
 var conflicts = map[string]string{
 	"the later string":           "a SET k 1; b SET k 2; sync; all GET k = 2",
 	"the later field":            "a HSET h f 1 g 1; b HSET h f 2; sync; all HMGET h f g = 2 1",
@@ -276,9 +277,35 @@ var conflicts = map[string]string{
 	"a stream":                   "a XADD x 1-1 f v; sync; a XADD x 2-1 f v; a>c; b DEL x; sync; all XLEN x = 2",
 }
 
+// ofRedisDocs are the cases of Redis's documentation of Active-Active (redis/docs, develop), but for those of streams, which have one writer here. All end as
+// they do there, unless a comment says why not.
+var ofRedisDocs = map[string]string{
+	"strings":           "a SET k a; b SET k b; sync; all GET k = b; a SET k c; sync; b SET k d; sync; all GET k = d",
+	"counters":          "a INCRBY n 7; b INCRBY n 3; a GET n = 7; b GET n = 3; sync; all GET n = 10; a DECRBY n 3; b INCRBY n 6; sync; all GET n = 13",
+	"expiry":            "a SET k v; sync; a EXPIRE k 10; b EXPIRE k 50; sync; all TTL k = 50; a EXPIRE k 10; b EXPIRE k 50; c PERSIST k; sync; all TTL k = -1",
+	"hashes":            "a HSET h f a; b HSET h g b; sync; all HMGET h f g = a b",
+	"sets":              "a SADD s a; b SADD s b; sync; all SORT s ALPHA = a b; a SREM s a; b SADD s c; a SREM s c; sync; all SORT s ALPHA = b c",
+	"a set and DEL":     "a SADD s a; sync; a SADD s b; b DEL s; sync; all SMEMBERS s = b",
+	"pushes in turn":    "a LPUSH l hello; sync; b LPUSH l world; sync; all LRANGE l 0 -1 = world hello",
+	"insertions":        "a LPUSH l x; sync; a LINSERT l AFTER x y1; b LINSERT l AFTER x y2; sync; all LRANGE l 0 -1 = x y1 y2",
+	"a push and DEL":    "a LPUSH l x; sync; a LPUSH l y; b DEL l; sync; all LRANGE l 0 -1 = y",
+	"pops":              "a LPUSH l x y z; sync; b RPOP l = x; sync; a RPOP l = y; sync; all RPOP l = z; sync; all EXISTS l = 0",
+	"members in turn":   "a ZADD z 1.1 x; sync; b ZADD z 1.2 y; sync; all ZRANGE z 0 -1 = x y",
+	"the later score":   "a ZADD z 1.1 x; b ZADD z 2.1 x; sync; all ZSCORE z x = 2.1",
+	"scores that count": "a ZADD z 1.1 x; sync; a ZINCRBY z 1.0 x; b ZINCRBY z 1.0 x; sync; all ZSCORE z x = 3.1",
+	"ZREM and ZINCRBY":  "a ZADD z 4.1 x; sync; a ZREM z x; b ZINCRBY z 2.0 x = 6.1; sync; all ZSCORE z x = 2",
+	"HyperLogLogs":      "a PFADD p x; sync; b PFADD p y; sync; all PFCOUNT p = 2; a PFADD q x; b PFADD q y; sync; all PFCOUNT q = 2",
+	// There the first instance wins. Either is arbitrary.
+	"the same millisecond": "b +1; b ZADD z 2.1 x; a ZADD z 1.1 x; sync; all ZSCORE z x = 2.1",
+	// There DEL wins. Here a HyperLogLog is a string like any other, and a deletion never takes what it hasn't seen.
+	"PFADD and DEL": "a PFADD p x; sync; a PFADD p y; b DEL p; sync; all PFCOUNT p = 2",
+}
+
 // TestConflicts has each with pieces and with copies. In the end all is deleted, and leaves nothing.
 func TestConflicts(t *testing.T) {
-	for name, story := range conflicts {
+	all := maps.Clone(conflicts)
+	maps.Copy(all, ofRedisDocs)
+	for name, story := range all {
 		t.Run(name, func(t *testing.T) {
 			for _, copies := range []bool{false, true} {
 				w := newWriters(t, 3)

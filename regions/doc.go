@@ -1,10 +1,10 @@
-// Package regions has a database be in several regions: servers in plain mode, far apart, each with as many nodes and shards as it likes. One is the home,
-// and writes. The others are copies, whose clients read there and write through the home; each can take over.
+// Package regions has a database be in several regions: servers in plain mode, far apart, each with as many nodes and shards as it likes. At first one is the home,
+// and writes. The others are copies, whose clients read there and write through the home; each can take over. Or all write, but for keys that have a home.
 //
 // # Invariants
 //
-//   - One region writes a slot at a time. A new home begins when all others go by its roster, and it has all that they have (heir.go). So of two regions that
-//     take part one has all that the other has of a slot.
+//   - One region at a time writes what has a home. A new home begins when all others go by its roster, and it has all that they had until then (heir.go).
+//   - Until several have written, of two regions that take part one has all that the other has of a slot. They begin when all have the same.
 //   - What comes from another region goes through the log with the vector of its slot, if the group still goes by the roster under which it was fetched
 //     (fsm/region_arrivals.go). Nothing else has to be remembered: who leads next compares vectors.
 //   - Nobody keeps anything for a region that is away.
@@ -14,11 +14,11 @@
 //
 //	this region     regions.go: the parts, and the loop that runs them; ledger.go: its roster, and changes of that; ask.go: questions to all groups of a region
 //	links           link.go: connections with another region, and the proof of the secret; serve.go: their other end; greet.go: what regions know of each other
-//	data            fetch.go: a group's leader gets what the others have; heir.go: a new home begins, and one that was given up counts what it has;
-//	                wake.go: a node that starts asks whether its files are old
-//	clients         sessions.go: where their commands run; through.go: at the home, for a copy; through_serve.go: the home's part of that;
-//	                marks.go: how a copy knows that it has a write
-//	people          commands.go: REGIONS; orders.go: what it changes; status.go: what it shows
+//	data            fetch.go: a group's leader gets what the others have; fetch_merge.go: where several write; progress.go: how far it is;
+//	                heir.go: a new home begins, and one that was given up counts what it has; wake.go: a node that starts asks whether its files are old
+//	clients         sessions.go, route.go: where their commands run; through.go: at a home; through_serve.go: the home's part of that;
+//	                marks.go: how a copy knows that it has a write; tokens.go: how any region does; messages.go: PUBLISH
+//	commands        commands.go: REGIONS; orders.go: what it changes; status.go: what it shows; commands_clients.go: what programs send
 //
 // To have the groups' Raft reach over all regions was turned down: each write would wait for a far majority, and a region that is cut off would stop.
 package regions

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -108,7 +107,7 @@ func (s *stream) ready(all []pieces.Piece) (n int, cause stamp.Life, err error) 
 		r, has := fsm.RegionOf(m), map[uint16]stamp.Vector{}
 		for i := 0; i < len(all) && r.State().Merges() && err == nil; i++ {
 			p := &all[i]
-			if !p.Follows || planted.On(planted.EntryTakenApart) {
+			if !p.Follows {
 				n = i
 			}
 			v, known := has[p.Slot]

@@ -90,7 +90,7 @@ func (g *greeter) tasks(s *state, wanted map[any]func(context.Context)) {
 	for _, m := range s.Others() {
 		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
 			for ok := true; ok; ok = pause(ctx, greetEvery) {
-				_ = g.greet(ctx, &m, &greeting{}) // it is noted
+				_ = g.greet(ctx, &m, &greeting{Fresh: g.of(m.ID).told.IsZero()}) // it is noted; wake.go goes by the first figures
 			}
 		}
 	}

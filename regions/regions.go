@@ -33,10 +33,11 @@ type Server interface {
 
 // Options are what Regions needs.
 type Options struct {
-	Server Server
-	Config *config.Config
-	TLS    func() *tls.Config // for links with other regions; it returns nil for none
-	Logger hclog.Logger
+	Server  Server
+	Config  *config.Config
+	TLS     func() *tls.Config            // for links with other regions; it returns nil for none
+	Deliver func(channel, payload []byte) // a message of another region, to the subscribers of all nodes
+	Logger  hclog.Logger
 }
 
 // Regions is this node's part in a database with several regions, or one that may get them.
@@ -46,6 +47,7 @@ type Regions struct {
 	links    *links
 	greeter  *greeter
 	sessions *sessions
+	messages messages
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
@@ -91,6 +93,7 @@ func (r *Regions) run() {
 		s, wanted := r.ledger.now(), map[any]func(context.Context){}
 		r.greeter.tasks(s, wanted)
 		r.wakeTask(s, wanted)
+		r.messageTasks(s, wanted)
 		r.fetchTasks(s, wanted)
 		r.ownTasks(s, wanted)
 		tasks.keep(r.ctx, wanted)

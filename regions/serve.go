@@ -24,6 +24,7 @@ const (
 	callRun     = "run"     // a unit -> see through_serve.go
 	callWatch   = "watch"   // likewise
 	callUnwatch = "unwatch" // nothing -> nothing
+	callPublish = "publish" // messages -> nothing
 	callAwait   = "await"   // a token -> a byte if the region has it, else nothing
 )
 
@@ -97,6 +98,8 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 		answer, err = r.serveRun(s, g, request)
 	case callWatch:
 		answer, err = r.serveWatch(g, request)
+	case callPublish:
+		err = r.servePublish(request)
 	case callAwait:
 		answer, err = r.serveAwait(request)
 	case callUnwatch:

@@ -12,8 +12,8 @@ import (
 // asks the others whether that is still so, and whether they have writes of this region that it lacks. It doesn't insist: a region that is cut off has to be
 // able to start. What it finds out only later, it finds out in greet.go.
 
-// wakeWithin is how long the others are asked.
-const wakeWithin = 3 * time.Second
+// How long the others are asked: while they aren't reached, and while they or this region's own shards are only slow.
+const wakeWithin, wakeSlowlyWithin = 3 * time.Second, 20 * time.Second
 
 // waking is whether this node has done that.
 type waking chan struct{}
@@ -59,23 +59,26 @@ func (r *Regions) wake(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	within, cancel := context.WithTimeout(ctx, wakeWithin)
+	within, cancel := context.WithTimeout(ctx, wakeSlowlyWithin)
 	defer cancel()
 	for b := (backoff{}); ; {
-		r.greeter.all(within, s)
-		own, err := r.greeter.figures(ctx, true) // after theirs, which were no more at any time
-		silent, lost := false, false
-		for _, m := range s.Others() {
-			a := r.greeter.of(m.ID)
-			silent = silent || m.Said > 0 && a.told.Before(began)
-			lost = lost || !a.told.Before(began) && a.figures.Writes.Of(s.Life).Writes > own.Writes.Of(s.Life).Writes
+		silent, slow := false, false
+		var theirs uint64
+		for _, m := range s.Others() { // the greeter asks them
+			switch a := r.greeter.of(m.ID); {
+			case !a.told.IsZero():
+				theirs = max(theirs, a.figures.Writes.Of(s.Life).Writes)
+			case m.Said > 0:
+				silent, slow = true, slow || !a.lost()
+			}
 		}
+		own, err := r.greeter.figures(ctx, true) // after theirs, which were no more at any time
 		switch {
-		case err == nil && lost:
+		case err == nil && theirs > own.Writes.Of(s.Life).Writes:
 			return r.conclude(s, func(region *roster.Region) error { region.Lost(); return nil })
 		case r.ledger.now().epoch() != s.epoch():
 			return errOtherView
-		case err == nil && !silent, !b.wait(within, lookSoon, lookOften):
+		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.wait(within, lookSoon, lookOften):
 			return nil
 		}
 	}

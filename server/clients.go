@@ -27,7 +27,7 @@ func (s *server) clientOptions() transport.Options {
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),
 		LazySync: func() bool { return cfg.Current().LazySync() },
 		NotSaved: adm.RDB.NotSaved, Flushed: adm.RDB.Flushed, MigrateSlot: adm.Cluster().MigrateSlot, ClusterDown: adm.Cluster().ClusterDown,
-		FirstID: n.Forwarder.FirstClient(), Spread: n.PubSub.Spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,
+		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,
 		InRegions:   func() bool { return s.regions.Sessions() != nil },
 		CrossSlot:   func() bool { return cfg.Current().CrossSlot != "no" },
 		CrossGroups: crossGroups(n, cfg),

@@ -64,3 +64,18 @@ func (r region) Recovered() (string, bool) {
 func (r region) Dump(w io.Writer) error {
 	return r.n.Files.Dump(w, rdbfile.Kind(r.cfg.Current(), r.notice), nil, nil)
 }
+
+// spread hands a message that a client has published to the other nodes, and to the other regions.
+func (s *server) spread(channel, payload []byte) error {
+	if err := s.node.PubSub.Spread(channel, payload); err != nil {
+		return err
+	}
+	s.regions.Publish(channel, payload)
+	return nil
+}
+
+// deliver hands one of another region to the subscribers of this one.
+func (s *server) deliver(channel, payload []byte) {
+	_ = s.node.PubSub.Spread(channel, payload) // too large for them: its publisher has had his reply
+	s.clients.Publish(channel, payload)
+}

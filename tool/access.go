@@ -213,7 +213,7 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 	}
 	got, fd := make(chan answer, 1), int(os.Stdin.Fd())
 	read := func() answer {
-		line, err := bufio.NewReader(io.LimitReader(os.Stdin, maxPassword)).ReadString('\n')
+		line, err := bufio.NewReader(byteByByte{io.LimitReader(os.Stdin, maxPassword)}).ReadString('\n')
 		switch {
 		case errors.Is(err, io.EOF) && line != "": // a file without an end of line
 			err = nil
@@ -240,3 +240,8 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 		return "", ctx.Err()
 	}
 }
+
+// byteByByte keeps a buffer from reading ahead: the next line may be another secret.
+type byteByByte struct{ io.Reader }
+
+func (r byteByByte) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 1)]) }

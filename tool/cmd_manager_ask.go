@@ -32,7 +32,7 @@ func managerWords() []Command {
 			Summary: "Lists, creates, changes, saves and deletes databases.\nDATABASE is a name or number.\n" +
 				"add-password asks for a second password, which clients can have beside the first one. When all have it remove-password ends the first one.\n" +
 				"slow shows its slow commands, and log what its servers have written. acl-log shows whom it has refused: wrong passwords, and what users may not do.\n" +
-				"change --region NAME makes it the first region, and create --region NAME --of HOST:PORT a copy in another cluster. regions shows them, and moves the home.\n" +
+				"change --region NAME makes it the first region, and create --region NAME --of HOST:PORT a copy in another cluster. regions shows them, and moves the home, or with \"home ALL\" has all write.\n" +
 				"backups shows when the database was saved by itself (--backup-to), and when it will be; backup does it now. export writes a file somewhere else, and import replaces all data by those of a file. restore makes a new database of a backup, or of a moment if --backup-continuous is set.\n" +
 				"With --to a backup is one file, if PATH ends in .rdb, or a directory. Who runs this machine's manager can name any path here; else it is below \"backups\" in the manager's directory."},
 		adoptWord(),

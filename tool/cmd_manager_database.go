@@ -93,7 +93,7 @@ func managerDatabase(ctx context.Context, args []string, out, progress io.Writer
 	to := f.String("to", "", "`path` of a backup, on the machine that takes it; without it the backup is where the database is saved by itself")
 	last := f.Bool("backup", false, "deletes the database when there is a last backup, where it is saved by itself")
 	unsaved := f.Bool("no-backup", false, "deletes it without one")
-	of := f.String("of", "", "`HOST:PORT` of a database in another region, whose copy the new one is; asks for their secret")
+	of := f.String("of", "", "`HOST:PORT` of a database in another region, whose copy the new one is; asks for their secret, before the clients' password")
 	words, err := parseWords(f.FlagSet, args, 1, 2, "list, create, change, add-password, remove-password, upgrade, backup or delete")
 	if err != nil {
 		return err
@@ -117,8 +117,8 @@ func managerDatabase(ctx context.Context, args []string, out, progress io.Writer
 		return misused(f.FlagSet, "%s changes nothing else: what else is to change belongs to \"change\"", action)
 	case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
 		return misused(f.FlagSet, "what is to change? For example --memory 2gb")
-	case *of != "" && (action != "create" || fields["region"] == nil || *protect || f.ask):
-		return misused(f.FlagSet, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass or --client-password: \"change\" sets that afterwards")
+	case *of != "" && (action != "create" || fields["region"] == nil || f.ask):
+		return misused(f.FlagSet, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass")
 	case (*protect || about) && f.ask:
 		return misused(f.FlagSet, "the clients' password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
 	}

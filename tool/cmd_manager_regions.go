@@ -21,6 +21,7 @@ var regionOrders = map[string]string{"secret": "", "promote": "", "leave": "", "
 func managerRegions(ctx context.Context, args []string, out, progress io.Writer) error {
 	f := newAskFlags("database regions", out, progress)
 	yes := f.Bool("yes", false, "promotes, although writes that only the home has are lost if it doesn't answer")
+	keys := f.String("keys", "", "`pattern` of the keys whose home is meant, such as lock:*; else all that match no other")
 	words, err := parseWords(f.FlagSet, args, 1, 3, "the DATABASE")
 	if err != nil {
 		return err
@@ -30,11 +31,17 @@ func managerRegions(ctx context.Context, args []string, out, progress io.Writer)
 		order = words[1]
 		field, known := regionOrders[order]
 		if !known || (field != "") != (len(words) == 3) {
-			return misused(f.FlagSet, "behind the DATABASE type nothing, or secret, home REGION, promote, remove REGION, join HOST:PORT or leave")
+			return misused(f.FlagSet, "behind the DATABASE type nothing, or secret, home REGION, home ALL, promote, remove REGION, join HOST:PORT or leave")
 		}
 		if field != "" {
 			fields[field] = words[2]
 		}
+	}
+	if *keys != "" && order != "home" {
+		return misused(f.FlagSet, "--keys belongs to \"home\"")
+	}
+	if *keys != "" {
+		fields["pattern"] = *keys
 	}
 	if order == "promote" && !*yes {
 		return misused(f.FlagSet, "this gives up the regions that don't answer, with the writes that only they have: add --yes. \"home REGION\" loses nothing")
@@ -76,6 +83,11 @@ func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Data
 	}
 	if err := remote.RegionsTable(now).Write(out); err != nil {
 		return err
+	}
+	if len(now.Homes) > 1 { // else the roles say it
+		if err := remote.HomesTable(now).Write(out); err != nil {
+			return err
+		}
 	}
 	only := strconv.FormatInt(now.OnlyHere, 10)
 	if now.OnlyHere < 0 {

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// A deed says what a command has touched, and only what can't be seen afterwards: values are looked up at the end of the entry. So deeds can be undone by
-// forgetting them, and those of a key that was lent go back with it. Each is
+// deedKind is how a deed begins. A deed says what a command has touched, and only what can't be seen afterwards: values are looked up at the end of the entry. So
+// deeds can be undone by forgetting them, and those of a key that was lent go back with it. Each is
 //
 //	kind, database, bytes key, two varints, words: bytes
 type deedKind uint8

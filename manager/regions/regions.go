@@ -3,6 +3,7 @@
 package regions
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -33,7 +34,13 @@ func Routes(c Cluster) []*route.Route {
 		{Pattern: "GET /v1/bdbs/{uid}/regions", Right: access.ViewDatabases, Run: a.status},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/{action}", Right: access.UpdateDatabase, Run: a.act},
+		{Pattern: "GET /v1/crdbs", Right: access.ViewDatabases, Run: noCRDBs},
+		{Pattern: "POST /v1/crdbs", Right: access.UpdateDatabase, Run: noCRDBs},
 	}
+}
+
+func noCRDBs(*route.Request) (any, error) {
+	return nil, state.Invalid("not_supported", `there is no /v1/crdbs: give each cluster's database a region, and POST {"region": "ALL"} to /v1/bdbs/{uid}/regions/home`)
 }
 
 type answers struct{ Cluster }
@@ -88,6 +95,7 @@ func secret(r *route.Request) (any, error) {
 func order(r *route.Request, own string) (commands [][]any, said string, err error) {
 	var in struct {
 		Region  string `json:"region"`
+		Pattern string `json:"pattern"`
 		Address string `json:"address"`
 	}
 	if len(r.Body) > 0 {
@@ -101,13 +109,26 @@ func order(r *route.Request, own string) (commands [][]any, said string, err err
 	case action == "leave":
 		return [][]any{{"REGIONS", "LEAVE"}, {"CONFIG", "SET", "quorate-region-secret", ""}}, "It has no regions any more.", nil
 	case action == "home" && in.Region != "":
-		return [][]any{{"REGIONS", "HOME", "*", in.Region}}, in.Region + " is the home. Nothing was lost.", nil
+		pattern := cmp.Or(in.Pattern, "*")
+		return [][]any{{"REGIONS", "HOME", pattern, in.Region}}, homeMoved(pattern, in.Region), nil
 	case action == "remove" && in.Region != "":
 		return [][]any{{"REGIONS", "REMOVE", in.Region}}, in.Region + " is given up.", nil
 	case action == "join" && in.Address != "":
 		return [][]any{{"REGIONS", "JOIN", own, in.Address}}, fmt.Sprintf("%s gets the data of %s, and is a copy then.", own, in.Address), nil
 	}
 	return nil, "", state.Invalid("invalid_param", "the actions are promote and leave, home and remove with the field region, and join with the field address")
+}
+
+func homeMoved(pattern, region string) string {
+	switch {
+	case region == roster.All && pattern == "*":
+		return "All regions write."
+	case region == roster.All:
+		return "All regions write " + pattern + "."
+	case pattern == "*":
+		return region + " is the home. Nothing was lost."
+	}
+	return region + " is the home of " + pattern + ". Nothing was lost."
 }
 
 func (a answers) act(r *route.Request) (any, error) {
@@ -118,6 +139,11 @@ func (a answers) act(r *route.Request) (any, error) {
 	commands, said, err := order(r, d.Wanted.Region.Name)
 	if err != nil {
 		return nil, err
+	}
+	if r.PathValue("action") == "leave" {
+		if now, err := a.run(r, d, []any{"REGIONS", "JSON"}); err == nil && now == "null" { // an earlier request has come that far
+			commands = commands[1:]
+		}
 	}
 	reply, err := a.run(r, d, commands...)
 	if err != nil {

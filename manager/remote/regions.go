@@ -47,3 +47,12 @@ func RegionsTable(now *roster.Status) *Table {
 	}
 	return t
 }
+
+// HomesTable shows who writes which keys.
+func HomesTable(now *roster.Status) *Table {
+	t := &Table{Columns: []string{"KEYS", "HOME", "STATE"}}
+	for _, h := range now.Homes {
+		t.Rows = append(t.Rows, []string{h.Pattern, h.Region, map[bool]string{true: "writes", false: "waits for the others"}[h.Ready]})
+	}
+	return t
+}

@@ -58,7 +58,7 @@ var layers = [][]string{
 	{"fsm/stamp"},
 	{"fsm/rdb"},
 	{"fsm/keyspace"},
-	{"fsm/listpack", "fsm/crc64", "slots/hashslot"},
+	{"fsm/listpack", "fsm/crc64", "fsm/hyperloglog", "slots/hashslot"},
 	{"security", "aof"},
 	{"internal/process"},
 	{"directory"},

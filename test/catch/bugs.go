@@ -125,4 +125,17 @@ var bugs = []entry{
 	{planted.RestoredDoesNotAsk, []tests{{"test/regions", "TestRestoredHome"}}},
 	{planted.GapIgnored, []tests{{"test/regions", "TestCopy"}}},
 	{planted.HeirDoesNotWait, []tests{{"test/regions", "TestHeirWaits"}}},
+
+	{planted.LoserDropped, []tests{{"fsm", "TestConflicts"}}},
+	{planted.UnseenSumTaken, []tests{{"fsm", "TestConflicts"}}},
+	{planted.TakenShareForgotten, []tests{{"fsm", "TestConflicts"}}},
+	{planted.EverybodyExpires, []tests{{"fsm", "TestConflicts"}}},
+	{planted.ExpireLeavesValues, []tests{{"fsm", "TestConflicts"}}},
+	{planted.ExpireMakesValuesNew, []tests{{"fsm", "TestConflicts"}}},
+	{planted.ExpireWritesSums, []tests{{"fsm", "TestConflicts"}}},
+	{planted.WriteLeavesTime, []tests{{"fsm", "TestConflicts"}}},
+	{planted.TimeWithoutKeyStays, []tests{{"fsm", "TestConflicts"}}},
+	{planted.SetSaysNoTime, []tests{{"fsm", "TestConflicts"}}},
+	{planted.TokenOfOneShard, []tests{{"test/regions", "TestTokenOfAllShards"}}},
+	{planted.HomeBeginsAtOnce, []tests{{"test/regions", "TestKeysWithHome"}}},
 }

@@ -23,10 +23,10 @@ type machine struct {
 }
 
 // serve starts a server there that no manager knows.
-func (m *machine) serve(t *testing.T, port int, secret string) {
+func (m *machine) serve(t *testing.T, port int, secret string, more ...string) *harness.Process {
 	t.Helper()
-	dir := m.Dir() + "-by-hand"
-	program, args := m.command("--port", strconv.Itoa(port), "--requirepass", secret, "--maxmemory", "50mb", "--dir", dir)
+	dir := m.Dir() + "-by-hand-" + strconv.Itoa(port)
+	program, args := m.command(append([]string{"--port", strconv.Itoa(port), "--requirepass", secret, "--maxmemory", "50mb", "--dir", dir}, more...)...)
 	p := harness.NewProcess(filepath.Base(dir), dir, program, args...)
 	t.Cleanup(func() { _ = p.Kill() }) // it may have ended
 	if err := p.Start(); err != nil {
@@ -36,7 +36,7 @@ func (m *machine) serve(t *testing.T, port int, secret string) {
 		c, err := net.Dial("tcp", net.JoinHostPort(m.address, strconv.Itoa(port)))
 		if err == nil {
 			_ = c.Close() // it was only to see whether it listens
-			return
+			return p
 		}
 		if time.Since(began) > patience {
 			t.Fatal(err)

@@ -29,7 +29,7 @@ func (w *world) typed(m *machine, input, words string) (string, error) {
 }
 
 // TestRegions does what the manual says: a database with TLS gets a copy with other shards in a cluster with another authority, the home moves there and back,
-// is lost, and comes back as a copy.
+// all write for a while, and the home is lost, and comes back as a copy.
 func TestRegions(t *testing.T) {
 	binary, err := harness.Binary()
 	if err != nil {
@@ -85,7 +85,11 @@ func TestRegions(t *testing.T) {
 	})
 	shows(us, "", "delete stranger --yes", "is deleted")
 
-	shows(us, secret, "create db --replication --shards 2 --region us --of "+source+like, "active")
+	shows(us, secret+"clients-password\n", "create db --client-password --replication --shards 2 --region us --of "+source+like, "active")
+	if err := inUS.Get(w.ctx, "n").Err(); err == nil {
+		t.Error("the copy is open without its password")
+	}
+	shows(us, "", "change db --no-client-password", "active")
 	has(inUS, "1")
 	w.must(inUS.Incr(w.ctx, "n").Err())
 	has(inEU, "2")
@@ -105,6 +109,16 @@ func TestRegions(t *testing.T) {
 	shows(us, "", "regions db home eu", "eu is the home.")
 	w.must(inEU.Incr(w.ctx, "n").Err())
 	has(inUS, "4")
+
+	shows(us, "", "regions db home ALL", "All regions write.")
+	shows(us, "", "regions db home us --keys lock:*", "us is the home of lock:*.")
+	shows(eu, "", "regions db", "lock:* us writes * ALL writes")
+	w.must(inEU.SetNX(w.ctx, "lock:1", "eu", 0).Err())
+	w.must(inUS.Do(w.ctx, "REGIONS", "CONFIRM", 1, 2000).Err())
+	if err := w.api.ask(w.ctx, us.address, http.MethodGet, "/v1/crdbs", nil, nil); err == nil || !strings.Contains(err.Error(), "regions/home") {
+		t.Errorf("/v1/crdbs: %v", err)
+	}
+	shows(us, "", "regions db home eu", "eu is the home.")
 
 	w.must(eu.off())
 	shows(us, "", "regions db promote --yes", "us is the home. eu is given up")

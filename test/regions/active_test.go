@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -55,6 +56,12 @@ func TestAllWrite(t *testing.T) {
 	b.must("MGET n m once", "[113 3 5]", "REGIONS CONFLICTS 0", "[count 2 lost []]", "SET k again", "OK",
 		"REGIONS CONFLICTS", "[count 1 lost [[db 0 key h type hash field f value eu region eu time-ms 1")
 	us.await("FCALL_RO get 1 k", "again")
+	listener := us.client(2)
+	listener.must("SUBSCRIBE news", "[subscribe news 1]")
+	eu.shows("us.reached=1")
+	if a.must("PUBLISH news hello", "0"); listener.receive() != "[message news hello]" {
+		t.Error("another message has come")
+	}
 	b.send("BLPOP queue 0")
 	a.must("RPUSH queue job", "1")
 	if got := b.receive(); got != "[queue job]" {
@@ -165,4 +172,23 @@ func TestRestoredWriter(t *testing.T) {
 	part(false, eu, us)
 	us.shows("role=given-up")
 	eu.await("GET n", "13")
+}
+
+// TestTokenOfAllShards: a token has arrived when the slowest shard has.
+func TestTokenOfAllShards(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 3, 1)
+	eu.divide(2)
+	eu.await("REGIONS HOME * ALL", "OK")
+	eu.await("REGIONS CONFIRM 1 60000", "1")
+	a, b := eu.client(0), us.client(0)
+	eu.gate.delay.Store(int64(20 * time.Millisecond))
+	noise := make([]byte, 2<<20)
+	if _, err := rand.Read(noise); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.Do("SET", "large", string(noise)); err != nil {
+		t.Fatal(err)
+	}
+	b.must("REGIONS AWAIT "+a.reply("REGIONS TOKEN")+" 60000", "1", "EXISTS large", "1")
 }

@@ -1,11 +1,11 @@
-// The regions of a database: which one is the home, how late the others are, and what is only here.
+// The regions of a database: who writes which keys, how late the others are, and what is only here.
 
 import {ask, get} from '../api.js'
 import {listen, may, refresh} from '../data.js'
 import {act, announce, copyable, field, form, h, named, renew, replace, sentence, table} from '../dom.js'
 import {count, plural} from '../format.js'
 
-const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', joining: 'Gets the data', 'given-up': 'Given up'}
+const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', active: 'Writes', joining: 'Gets the data', restored: 'Asks the others', 'given-up': 'Given up'}
 
 export async function regions(db) {
 	if (!db.region) return first(db)
@@ -20,7 +20,7 @@ export async function regions(db) {
 	async function load() {
 		try {
 			const now = await get(path)
-			renew(list, table(['Region', 'Role', '#Late', '#Lacks', 'Link'], now.regions.map(row)), onlyHere(now))
+			renew(list, table(['Region', 'Role', '#Late', '#Lacks', 'Link'], now.regions.map(row)), onlyHere(now), homes(now))
 			// People may be typing there: it changes only with the roles.
 			const cast = now.regions.map(r => `${r.name} ${r.role} ${r.reached}`).join()
 			if (cast !== shown && may('update_bdb', db.uid)) replace(orders, ordersFor(now, order))
@@ -32,7 +32,7 @@ export async function regions(db) {
 
 	await load()
 	listen(list, load)
-	return [h('section', h('p', 'The home takes all writes. Clients of the other regions read there at once, and write through the home.'), list, said, orders),
+	return [h('section', list, said, orders),
 		may('update_bdb', db.uid) && another(db, path)]
 }
 
@@ -40,6 +40,15 @@ function row(r, i) {
 	const link = i === 0 ? h('span.quiet', 'This cluster') : r.reached ? 'Reached' : h('span.state.down', 'Not reached')
 	return [named(r.name), roles[r.role] ?? r.role, r.late_ms < 0 ? 'not known' : (r.late_ms / 1000).toFixed(1) + '\u00a0s',
 		r.lacks < 0 ? 'not known' : plural(r.lacks, 'write'), [link, r.problem && h('div.quiet', r.problem)]]
+}
+
+function homes(now) {
+	if (now.homes.length === 1) {
+		return h('p.quiet', now.homes[0].region === 'ALL' ? 'Each region writes at once. Locks, unique names, stock and queues need a home.'
+			: 'The home takes all writes. Clients of the other regions read there at once, and write through the home.')
+	}
+	return table(['Keys', 'Written by'], now.homes.map(one => [one.pattern === '*' ? 'All others' : h('code', one.pattern),
+		[one.region === 'ALL' ? 'All regions' : named(one.region), !one.ready && h('div.quiet', 'They wait until all regions have heard of it.')]]))
 }
 
 function onlyHere(now) {
@@ -52,12 +61,18 @@ function onlyHere(now) {
 function ordersFor(now, order) {
 	const away = now.regions.filter(r => !r.reached).map(r => r.name)
 	if (now.role === 'given-up') {
-		const address = h('input', {required: true, value: now.regions.find(r => r.role === 'home')?.addresses?.[0] ?? ''})
+		const address = h('input', {required: true, value: now.regions.find(r => r.name === now.home)?.addresses?.[0] ?? ''})
 		return form([field('Address of another region', address, 'Its data take the place of those here. If writes are only here, all go into a file first.')],
 			'Join again', () => order('join', {address: address.value.trim()}))
 	}
 	if (away.length === 0) {
-		return h('div.tools', now.regions.filter(r => r.role === 'copy').map(r => act(`Make ${r.name} the home`, () => order('home', {region: r.name}))))
+		if (now.regions.length === 1) return []
+		const keys = h('input', {required: true, placeholder: 'lock:*', maxlength: 128})
+		const home = h('select', now.regions.map(r => h('option', {value: r.name}, r.name)), h('option', {value: 'ALL'}, 'None: all regions write'))
+		return [h('div.tools', now.regions.filter(r => r.role === 'copy' || r.role === 'active').map(r => act(`Make ${r.name} the home`, () => order('home', {region: r.name}))),
+			now.role !== 'active' && act('Let all regions write', () => order('home', {region: 'ALL'}))),
+		form([field('Keys', keys, 'All regions send commands for these to their home, so that they stay linearizable.'), field('Their home', home)],
+			'Give them a home', () => order('home', {pattern: keys.value.trim(), region: home.value}))]
 	}
 	if (now.role === 'home' || now.role === 'joining') return []
 	const name = h('input', {required: true, autocomplete: 'off'})
