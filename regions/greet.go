@@ -65,6 +65,7 @@ type greeter struct {
 	opt    Options
 	ledger *ledger
 	links  *links
+	waking waking
 
 	mu       sync.Mutex
 	others   map[stamp.Life]acquaintance
@@ -75,7 +76,7 @@ type greeter struct {
 }
 
 func newGreeter(o Options, l *ledger, ls *links) *greeter {
-	return &greeter{opt: o, ledger: l, links: ls, others: map[stamp.Life]acquaintance{}, trouble: map[stamp.Life]error{}}
+	return &greeter{opt: o, ledger: l, links: ls, waking: make(waking), others: map[stamp.Life]acquaintance{}, trouble: map[stamp.Life]error{}}
 }
 
 // tasks adds one for each other region.
@@ -181,6 +182,9 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 	if err == nil {
 		err = g.hear(theirs)
 	}
+	if s := g.ledger.now(); err == nil && theirs.Out && s.has() && !s.Out && s.Member(to.ID) != nil {
+		err = errors.New("it was put back to older files, and has stepped aside")
+	}
 	if ctx.Err() != nil {
 		return err // nobody has waited for it to the end
 	}
@@ -251,6 +255,9 @@ func (g *greeter) hear(theirs *greeting) error {
 	edit := func(r *roster.Region) error {
 		if theirs.Out {
 			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
+		}
+		if !g.waking.over() || !r.Takes() {
+			r.Recall(&theirs.Roster)
 		}
 		return r.Hear(&theirs.Roster, theirs.ID, theirs.Life)
 	}

@@ -354,11 +354,11 @@ func (ls *links) ownAddrs() (all []string) {
 	if all = slices.Clone(named); len(all) == 0 {
 		all = ls.opt.Server.Addresses()
 	}
-	all = slices.DeleteFunc(all, func(addr string) bool { return roster.CheckAddr(addr) != nil })
 	if len(named) == 0 && len(all) == 1 && ownIP != nil {
-		if host, port, _ := net.SplitHostPort(all[0]); net.ParseIP(host).IsLoopback() {
+		if host, port, _ := net.SplitHostPort(all[0]); host == "" || net.ParseIP(host).IsLoopback() {
 			all[0] = net.JoinHostPort(ownIP.String(), port)
 		}
 	}
+	all = slices.DeleteFunc(all, func(addr string) bool { return roster.CheckAddr(addr) != nil })
 	return all[:min(len(all), roster.MostAddrs)]
 }

@@ -60,7 +60,7 @@ func New(o Options) *Regions {
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.links = newLinks(o)
 	r.greeter = newGreeter(o, r.ledger, r.links)
-	r.sessions = &sessions{opt: o, ledger: r.ledger, waking: make(waking), home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
+	r.sessions = &sessions{opt: o, ledger: r.ledger, waking: r.greeter.waking, home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
 	return r
 }
 

@@ -165,6 +165,16 @@ func (r *Region) Hear(theirs *Roster, from, life stamp.Life) error {
 	return nil
 }
 
+// Recall has a region that hasn't written since it started go on from a later life of its own, if another one knows of one: it was put back to before the last
+// time that it was restored. One that has written is given up then (Hear), so that two that run at once don't outbid each other for ever.
+func (r *Region) Recall(theirs *Roster) {
+	if self := theirs.Member(r.ID); !r.Out && theirs.Database == r.Database && self != nil && self.Name == r.Name && self.Life > r.Life {
+		r.Life = self.Life
+		r.learn(theirs)
+		r.Lost()
+	}
+}
+
 // HearOut is Hear for a region that says that it was given up. The roster is that of who has done so, whom this one may not know.
 func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
 	if theirs.Database != r.Database {

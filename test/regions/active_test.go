@@ -2,6 +2,7 @@ package regions
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -31,6 +32,21 @@ func (c client) reply(line string) string {
 	c.t.Helper()
 	c.send(line)
 	return c.receive()
+}
+
+// insist sends a command until it is executed.
+func (c client) insist(line, want string) {
+	c.t.Helper()
+	got := ""
+	until(c.t, line, func() error {
+		if got = c.reply(line); strings.HasPrefix(got, "-TRYAGAIN") {
+			return errors.New(got)
+		}
+		return nil
+	})
+	if got != want {
+		c.t.Fatalf("%s: %s, and not %s", line, got, want)
+	}
 }
 
 // TestAllWrite: a database with data and a copy with other shards become two that write, also while they are cut off, and a third one joins them.
@@ -67,7 +83,8 @@ func TestAllWrite(t *testing.T) {
 	if got := b.receive(); got != "[queue job]" {
 		t.Errorf("the client that waited gets %s", got)
 	}
-	b.must("XADD x 1-1 f v", "1-1", "XLEN x", "1", "XGROUP CREATE x g 0", "OK", "XREADGROUP GROUP g c STREAMS x >", "[[x [[1-1 [f v]]]]]", "FUNCTION DELETE lib", "OK")
+	b.insist("XADD x 1-1 f v", "1-1") // this node may not have heard of the home again yet
+	b.must("XLEN x", "1", "XGROUP CREATE x g 0", "OK", "XREADGROUP GROUP g c STREAMS x >", "[[x [[1-1 [f v]]]]]", "FUNCTION DELETE lib", "OK")
 	asia := start(t, "asia", 1, "--quorate-region", "asia", "--quorate-region-of", us.gate.addr())
 	asia.await("INCR n", "114")
 	token = b.reply("REGIONS TOKEN")

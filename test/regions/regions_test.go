@@ -172,6 +172,8 @@ func TestRestoredHome(t *testing.T) {
 	eu.await("APPEND old 0", "2")
 	eu.gate.delay.Store(0)
 	us.await("MGET old new", "[20 3]")
+	putBack() // to before the life that it has got then
+	eu.await("APPEND old 0", "3")
 	equal(eu, us)
 }
 
