@@ -119,6 +119,9 @@ func own(c *WriteCall) {
 		owned[i] |= gained[i]
 	}
 	m.owned = &owned
+	if coming := m.Transfer.coming(); coming != nil && coming.meets(gained) {
+		Region{m}.gained()
+	}
 	m.Transfer.settleTaken()
 	if now := m.Transfer.held(); now != before {
 		m.Transfer.strangers.Store(true)

@@ -97,6 +97,7 @@ type regionPart struct {
 	quiet   feed // brings the effects while nobody else wants them
 
 	complete atomic.Int64                  // see pieces.Answer
+	brought  int64                         // the same of slots on their way here
 	progress atomic.Pointer[pieces.Answer] // with the View and Since for which it holds
 	totals   atomic.Pointer[pieces.Answer] // as they were at its Index
 }
@@ -113,7 +114,7 @@ func (r Region) State() *RegionState { return r.m.region.state }
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
 	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),
-	regionLine("#FROM", 3), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
+	regionLine("#FROM", 4), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
 	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2),
 	askCommand,
 	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
@@ -204,7 +205,7 @@ func (r Region) become(next *RegionState) {
 	if anew {
 		m.region.complete.Store(0)
 	} else if before.Writes && !before.Merges() { // nobody else has acknowledged anything so far
-		r.Complete(m.now)
+		m.region.complete.Store(m.now)
 	}
 	for slot := uint16(0); before.Has() && (anew || before.Merges() != next.Merges()) && slot < hashslot.Count; slot++ {
 		if r.dropMarks(slot); !next.Has() {
@@ -289,7 +290,7 @@ func (r Region) dropAside(slot uint16, name []byte) bool {
 	return true
 }
 
-// travelling begins the name of a key that is gone, as which a standing travels with slots that move. Else the group that gets them might not have heard yet that its region
+// travelling begins the name of a key that is gone, as which a standing travels with slots that move, behind up to when they are complete. Else the group that gets them might not have heard yet that its region
 // isn't the home any more, and write them behind the back of the one that has taken over.
 const travelling = "standing "
 
@@ -300,7 +301,7 @@ func (o *Outgoing) appendStanding(dst []byte) []byte {
 		return dst
 	}
 	o.told = s.Epoch
-	name := asideName(nil, 0, travelling+s.text())
+	name := asideName(nil, 0, travelling+strconv.FormatInt(o.m.region.complete.Load(), 10)+" "+s.text())
 	return appendPiece(appendKind(dst, goneKey, keyspace.Aside), name)
 }
 
@@ -311,8 +312,14 @@ func (r Region) brought(op *Op) bool {
 	}
 	name, own := ownAside(0, op.Args[1])
 	text, is := strings.CutPrefix(name, travelling)
-	if own && is {
-		r.hear(text)
+	if !own || !is {
+		return false
 	}
-	return own && is
+	time, standing, _ := strings.Cut(text, " ")
+	complete, _ := strconv.ParseInt(time, 10, 64) // else it isn't known
+	if part := &r.m.region; len(r.m.Transfer.taking) <= 1 || complete < part.brought {
+		part.brought = complete
+	}
+	r.hear(standing)
+	return true
 }

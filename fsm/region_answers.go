@@ -73,12 +73,18 @@ func (r Region) Functions() (digest uint64) {
 	return digest
 }
 
-// Complete notes that the group has all that the home had acknowledged at a time, in Unix ms; 0 says nothing. The last word counts, and not the highest, which
-// a wrong clock may have said. Safe beside reads.
-func (r Region) Complete(at int64) {
-	if at > 0 {
+// Complete notes that the group has all that others had acknowledged at a time, in Unix ms, if it has the slots that it had (Serves); 0 says nothing. The last
+// word counts, and not the highest, which a wrong clock may have said. Safe beside reads.
+func (r Region) Complete(at int64, since uint64) {
+	if _, now := r.Serves(); at > 0 && since == now {
 		r.m.region.complete.Store(at)
 	}
+}
+
+// gained notes that the group has got slots: they are no more complete than they were where they come from.
+func (r Region) gained() {
+	part := &r.m.region
+	part.complete.Store(min(part.complete.Load(), part.brought))
 }
 
 // Progressed notes how far the group is with what other regions have, while it has a view and its slots are the same. Safe beside reads.

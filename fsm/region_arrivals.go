@@ -19,7 +19,7 @@ import (
 
 // What comes from another region goes through the log as a transaction, so that data and vector change together, and it counts once whoever leads:
 //
-//	#from <epoch> <complete>                          first: nothing of it runs at a group with another standing
+//	#from <epoch> <complete> <since>                  first: nothing of it runs at a group with another standing
 //	#piece <slot> <before> <stamp> <writes>           the commands behind it run if the slot's newest stamp is before
 //	#merge <slot> <before> <vector> <parts> <digest>  likewise, in the emptied slot. They may have come before, in so many parts:
 //	#stage <slot> <part>                              the SET behind it has one, which waits aside
@@ -37,8 +37,8 @@ const stageBytes = 4 << 20
 type Arrival struct{ tx []Op }
 
 // NewArrival begins one for a group that is at an epoch. It tells all replicas, and those that start again, what the leader knows of Complete.
-func NewArrival(epoch uint64, complete int64) *Arrival {
-	return &Arrival{[]Op{internalOp("#from", strconv.FormatUint(epoch, 10), strconv.FormatInt(complete, 10))}}
+func NewArrival(epoch uint64, complete int64, since uint64) *Arrival {
+	return &Arrival{[]Op{internalOp("#from", strconv.FormatUint(epoch, 10), strconv.FormatInt(complete, 10), hexWord(since))}}
 }
 
 // Empty reports whether nothing was added.
@@ -103,7 +103,7 @@ func (r Region) TakeLibraries(codes []string) []Op {
 	if !r.State().IsCopy() && !r.State().Merges() {
 		return ReplaceLibraries(codes)
 	}
-	a := NewArrival(r.State().Epoch, 0)
+	a := NewArrival(r.State().Epoch, 0, 0)
 	a.Functions(codes)
 	return []Op{a.Op()}
 }
@@ -166,7 +166,7 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 		return
 	}
 	if complete, err := strconv.ParseInt(string(tx[0].Args[2]), 10, 64); err == nil {
-		r.Complete(complete)
+		r.Complete(complete, hexNumber(tx[0].Args[3]))
 	}
 	r.makePieces()
 	refusal, deny := m.writeRefusal, m.deny

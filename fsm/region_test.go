@@ -65,7 +65,7 @@ func vectorOf(p *pair, key string) stamp.Vector {
 // takeIn has a group take in what fill adds, and returns the slots that it hasn't.
 func takeIn(p *pair, fill func(*Arrival) error) []uint16 {
 	p.t.Helper()
-	in := NewArrival(RegionOf(p.leader).State().Epoch, 0)
+	in := NewArrival(RegionOf(p.leader).State().Epoch, 0, 0)
 	if err := fill(in); err != nil {
 		p.t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestCopyStaysAsItIs(t *testing.T) {
 	x.home.doWords("SET k v PX 100")
 	x.takePieces(x.pieces()...)
 	x.home.doWords("SET late v")
-	in := NewArrival(copyUS.Epoch, 0)
+	in := NewArrival(copyUS.Epoch, 0, 0)
 	if err := in.Piece(&x.pieces()[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -325,6 +325,28 @@ func TestRegionMovesWithSlot(t *testing.T) {
 	}
 }
 
+// TestCompleteMovesWithSlot: a promotion would announce too much if a group spoke for slots that it has only just got.
+func TestCompleteMovesWithSlot(t *testing.T) {
+	x := newMover(t, seeds.New(t))
+	x.slots.Add(0, 99)
+	complete := func(p *pair, at int64) (since uint64) {
+		_, since = RegionOf(p.leader).Serves()
+		p.apply(0, Stand(copyUS), NewArrival(copyUS.Epoch, at, since).Op())
+		return since
+	}
+	complete(x.from, 1000)
+	before := complete(x.to, 2000)
+	x.begin()
+	for more := true; more; {
+		more, _ = x.piece(x.out.Next)
+	}
+	x.must(Own(&x.slots, 2)...)
+	x.to.apply(0, NewArrival(copyUS.Epoch, 3000, before).Op())
+	if at := askPair(x.to, &pieces.Question{Kind: pieces.Totals}).Complete; at != 1000 {
+		t.Errorf("the group says that it has all up to %d", at)
+	}
+}
+
 // TestNewGroupGetsLibraries: a group may hear that its region is a copy before it gets its first slots, and with them the functions.
 func TestNewGroupGetsLibraries(t *testing.T) {
 	codes := []string{"#!lua name=lib\nredis.register_function('f', function() return 1 end)"}
@@ -345,7 +367,7 @@ func TestForeignPieces(t *testing.T) {
 	for line, db := range map[string]int{"SET other v": 0, "MSET k v other v": 0, "FLUSHALL": 0, "EVAL x 1 k": 0, "#follow k 1": 0, "GET k": 0, "SET k": 0, "BLPOP k 0": 0,
 		"SORT k BY * STORE k": 0, "NEWER k": 0, "DEL k": MostDatabases, "SET k v": keyspace.Aside, "DEL " + string(vectorName(nil, slot)): keyspace.Aside} {
 		p := pieces.Piece{Slot: slot, Stamp: stamp.First(lifeEU), Body: pieces.AppendCommand(nil, db, bytes.Split([]byte(line), []byte(" "))...)}
-		if NewArrival(1, 0).Piece(&p) == nil {
+		if NewArrival(1, 0, 0).Piece(&p) == nil {
 			t.Errorf("%q in database %d is taken", line, db)
 		}
 	}

@@ -40,7 +40,7 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 				for b := (backoff{}); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.wait(ctx, lookSoon, time.Second); {
 				}
 			}
-		case at == t.epoch && s.has() && !s.Out && (s.Merges || !s.Writes()):
+		case at == t.epoch && s.has() && !s.Out && (s.Merges && !s.Restored && !r.Asleep() || !s.Merges && !s.Writes()):
 			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
 			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
@@ -237,7 +237,7 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 }
 
 func (s *stream) arrival() *fsm.Arrival {
-	return fsm.NewArrival(s.state.epoch(), s.progress.complete())
+	return fsm.NewArrival(s.state.epoch(), s.progress.complete(), s.progress.since)
 }
 
 // propose has the group take something of so many bytes in, and returns the slots that it couldn't.

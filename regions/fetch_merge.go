@@ -47,7 +47,7 @@ func (f *fetcher) runAll(ctx context.Context) {
 // sweep has the group end what it looks after and hasn't come across: what lives that are over have left, and what came while it didn't write.
 func (f *fetcher) sweep(ctx context.Context) error {
 	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce/4) {
-		in := fsm.NewArrival(f.state.epoch(), 0)
+		in := fsm.NewArrival(f.state.epoch(), 0, 0)
 		f.g.View(func(m *fsm.Machine) {
 			for _, slot := range slots {
 				if r := fsm.RegionOf(m); r.State().Merges() && r.Untidy(slot) {

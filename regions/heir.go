@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -97,7 +98,53 @@ func (r *Regions) renew(ctx context.Context, s *state) error {
 	for id, err := range r.greeter.all(ctx, s) {
 		return fmt.Errorf("region %s, which may have writes that were lost here: %w", s.Member(id).Name, err)
 	}
+	forked, err := r.hasForked(ctx, s)
+	if err != nil {
+		return err
+	}
+	if forked {
+		r.opt.Logger.Error("this region steps aside: its files were put back, and it has written before it knew")
+		return r.conclude(s, func(region *roster.Region) error { region.Resign(); return nil })
+	}
 	return r.conclude(s, func(region *roster.Region) error { return region.Renew() })
+}
+
+// forkAfter is how much later than a lost write, in ms, another one must be to have come after the restore. A backup doesn't have all shards at one moment.
+const forkAfter = 1000
+
+// hasForked reports whether one of several regions that write has gone on with a life of which it had lost writes. Its vectors cover these then, and the others
+// would take them for deleted.
+func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
+	if !s.Merges {
+		return false, nil
+	}
+	own := here(r.opt.Server)
+	if _, err := own.totals(ctx, s.standing.View); err != nil {
+		return false, err
+	}
+	mine, err := own.settled().vectors(ctx, s.standing.View)
+	if err != nil {
+		return false, err
+	}
+	newest, firstLost := int64(0), int64(math.MaxInt64-forkAfter)
+	for _, m := range s.Others() {
+		theirs, err := r.links.at(&m, s.Seeds).vectors(ctx, 0)
+		if err != nil {
+			return false, fmt.Errorf("region %s: %w", m.Name, err)
+		}
+		for slot := range theirs {
+			for life := s.ID; life <= s.Life; life++ {
+				has, other := mine[slot].Of(life), theirs[slot].Of(life)
+				if has.Stamp > other.Stamp && has.Writes <= other.Writes && has.Writes > 0 {
+					return true, nil
+				}
+				if newest = max(newest, has.Stamp.Time()); other.Stamp > has.Stamp && other.Writes > 0 {
+					firstLost = min(firstLost, other.Stamp.Time())
+				}
+			}
+		}
+	}
+	return newest > firstLost+forkAfter, nil
 }
 
 // inherit has a new home begin to write, when no other region has anything that it lacks, or can still get it. Where several are to write for the first time, they

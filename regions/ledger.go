@@ -74,11 +74,16 @@ func (l *ledger) note(stored *fsm.RegionState) (*state, error) {
 	if before, now := describe(known), describe(s); before != now {
 		l.log.Info("regions", "now", now)
 	}
+	l.nudge()
+	return s, nil
+}
+
+// nudge has the loop look soon.
+func (l *ledger) nudge() {
 	select {
 	case l.changed <- struct{}{}:
 	default:
 	}
-	return s, nil
 }
 
 // fresh returns one that has all changes so far.

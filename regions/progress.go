@@ -57,7 +57,7 @@ func (p *progress) reach(stream int, to pieces.Progress, at time.Time) {
 		}
 	}
 	p.g.View(func(m *fsm.Machine) {
-		fsm.RegionOf(m).Complete(p.earliest())
+		fsm.RegionOf(m).Complete(p.earliest(), p.since)
 		fsm.RegionOf(m).Progressed(p.view, p.since, all)
 	})
 }

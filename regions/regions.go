@@ -92,7 +92,7 @@ func (r *Regions) run() {
 		r.ledger.refreshIfBlind(r.opt.Config.Current().Region.Secret != "")
 		s, wanted := r.ledger.now(), map[any]func(context.Context){}
 		r.greeter.tasks(s, wanted)
-		r.wakeTask(s, wanted)
+		r.wakeTask(wanted)
 		r.messageTasks(s, wanted)
 		r.fetchTasks(s, wanted)
 		r.ownTasks(s, wanted)

@@ -34,7 +34,7 @@ type sessions struct {
 
 // Sessions returns what sessions use in the place of the server's groups; nil: it has no regions, and isn't about to. It is called for each command.
 func (r *Regions) Sessions() transport.Group {
-	if s := r.ledger.now(); s.has() || s == nil && r.opt.Config.Current().Region.Of != "" {
+	if s := r.ledger.now(); s.has() || s == nil && r.opt.Config.Current().Region.Of != "" || r.Asleep() {
 		return r.sessions
 	}
 	return nil
@@ -49,6 +49,11 @@ func (ss *sessions) writesHere(s *state) bool {
 	return s.Takes() && (!known || recovered == s.Recovered)
 }
 
+// loads reports whether the data are yet to come from another region.
+func (ss *sessions) loads(s *state) bool {
+	return s == nil && ss.opt.Config.Current().Region.Of != "" || s != nil && s.Joining
+}
+
 // Do implements transport.Group.
 func (ss *sessions) Do(u *fsm.Unit) error {
 	mark, failed, began := len(u.Reply.Buf), u.Reply.Errors, time.Time{}
@@ -61,17 +66,19 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			return store.ErrLoading
 		case u.Ops[0].Internal():
 			return local.Do(u)
-		case s == nil || s.Joining:
-			return store.ErrLoading
-		case u.Ops[0].Cmd == swapdb && s.has():
-			u.Reply.Error(errSwap)
-			u.Ran = min(1, len(u.Ops)-1)
-			return nil
-		case s.has() && s.Takes() && !ss.waking.over():
-			if ss.waking.wait(ss.home.ctx) {
+		case ss.asleep():
+			if ss.ledger.nudge(); ss.waking.wait(ss.home.ctx) {
 				continue
 			}
 			return store.ErrLoading
+		case ss.loads(s):
+			return store.ErrLoading
+		case !s.has():
+			return local.Do(u)
+		case u.Ops[0].Cmd == swapdb:
+			u.Reply.Error(errSwap)
+			u.Ran = min(1, len(u.Ops)-1)
+			return nil
 		case s.Merges && !u.ReadOnly:
 			r, n := ss.routeOfUnit(s, u)
 			if n < len(u.Ops) {
@@ -178,7 +185,7 @@ func (ss *sessions) groups() transport.Group {
 
 // DoStale implements transport.Group.
 func (ss *sessions) DoStale(u *fsm.Unit) error {
-	if s := ss.ledger.now(); s == nil || s.Joining {
+	if ss.loads(ss.ledger.now()) {
 		return store.ErrLoading
 	}
 	return ss.groups().DoStale(u)

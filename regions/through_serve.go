@@ -26,7 +26,7 @@ func (r *Regions) atHome(fits func(*state) bool) (*state, transport.Group, error
 	if !is() {
 		s, _ = r.ledger.fresh() // the other region may have heard of it sooner than this node
 	}
-	if !is() || local == nil || !r.sessions.waking.over() {
+	if !is() || local == nil || r.Asleep() {
 		return nil, nil, errNotHome
 	}
 	return s, local, nil

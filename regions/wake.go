@@ -4,13 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
 )
 
 // A node that starts can't tell whether its files are the newest, or were put back from a backup. So before it lets clients in at a region that writes, it
 // asks the others whether that is still so, and whether they have writes of this region that it lacks. It doesn't insist: a region that is cut off has to be
-// able to start. What it finds out only later, it finds out in greet.go.
+// able to start. What it finds out only later, it finds out in greet.go. Until it has read its log it doesn't even know whether there are regions, so this
+// holds for all nodes that have their secret.
 
 // How long the others are asked: while they aren't reached, and while they or this region's own shards are only slow.
 const wakeWithin, wakeSlowlyWithin = 3 * time.Second, 20 * time.Second
@@ -38,9 +40,17 @@ func (w waking) wait(ctx context.Context) bool {
 	return w.over()
 }
 
+// Asleep reports whether the node hasn't asked yet, and so must write nothing by itself either: in old files much has expired.
+func (r *Regions) Asleep() bool { return r.sessions.asleep() }
+
+func (ss *sessions) asleep() bool { return MayBeRegion(ss.opt.Config.Current()) && !ss.waking.over() }
+
+// MayBeRegion reports whether a node with some settings can take part in regions.
+func MayBeRegion(s *config.Settings) bool { return s.Region.Secret != "" && !s.ClusterEnabled }
+
 // wakeTask adds it, once.
-func (r *Regions) wakeTask(s *state, wanted map[any]func(context.Context)) {
-	if !s.has() || r.sessions.waking.over() {
+func (r *Regions) wakeTask(wanted map[any]func(context.Context)) {
+	if !r.Asleep() {
 		return
 	}
 	wanted[r.sessions.waking] = func(ctx context.Context) {
@@ -48,6 +58,7 @@ func (r *Regions) wakeTask(s *state, wanted map[any]func(context.Context)) {
 		}
 		if ctx.Err() == nil && !r.sessions.waking.over() {
 			close(r.sessions.waking)
+			r.ledger.nudge()
 		}
 	}
 }

@@ -20,6 +20,8 @@ import (
 type listener struct {
 	srv atomic.Pointer[transport.Server]
 	aof *aof.Keeper
+
+	asleep func() bool // see regions.Regions.Asleep
 }
 
 // attach has a node's options pass to the listener what clients may want to hear.
@@ -52,7 +54,7 @@ func (l *listener) attach(o *node.Options, users *admin.ClusterUsers) {
 		}
 		g.Paused = func() bool {
 			s := l.srv.Load()
-			return s != nil && s.Paused()
+			return s != nil && s.Paused() || l.asleep()
 		}
 		g.Feed = l
 		g.OtherReplicas = func(lag time.Duration) int {

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/admin/rdbfile"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/regions"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -38,8 +39,12 @@ func (r region) First() *store.Group {
 func (r region) Replicas() map[uint32]*store.Group { return r.n.Groups() }
 
 func (r region) Addresses() (all []string) {
+	cfg := r.cfg.Current()
 	add := func(n *slots.Node) {
-		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(r.cfg.Current().Region.TLS))))
+		if n.Port+n.TLSPort == 0 { // a server by itself has never had to say where it is
+			n = &slots.Node{Port: int(cfg.Port), TLSPort: int(cfg.TLS.Port)}
+		}
+		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(cfg.Region.TLS))))
 	}
 	m := r.n.Map()
 	for _, id := range m.NodeIDs() {
@@ -78,4 +83,12 @@ func (s *server) spread(channel, payload []byte) error {
 func (s *server) deliver(channel, payload []byte) {
 	_ = s.node.PubSub.Spread(channel, payload) // too large for them: its publisher has had his reply
 	s.clients.Publish(channel, payload)
+}
+
+// asleep reports whether the node has yet to ask other regions. Groups ask that before there is a server for clients, and with it the part for regions.
+func (s *server) asleep() bool {
+	if s.hears.srv.Load() == nil {
+		return regions.MayBeRegion(s.cfg.Current())
+	}
+	return s.regions.Asleep()
 }

@@ -181,6 +181,7 @@ func (s *server) buildNode() error {
 		return err
 	}
 	admin.WarnPassword(s.users, s.start, log.Warn)
+	s.hears.asleep = s.asleep
 	s.hears.attach(&opts, agreed)
 	opts.Lock = s.place.Lock
 	if s.node, err = node.Open(opts); err != nil {

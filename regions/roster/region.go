@@ -126,6 +126,12 @@ func (r *Region) Renew() error {
 	return nil
 }
 
+// Resign has the region give itself up. There are others.
+func (r *Region) Resign() {
+	r.GiveUp(r.ID)
+	r.stepAside(&r.Roster)
+}
+
 // Appoint names the home, and says whether all regions write what matches no pattern.
 func (r *Region) Appoint(home stamp.Life, all bool) {
 	if r.Home != home || r.All != all {

@@ -174,8 +174,10 @@ func TestRestoredWriter(t *testing.T) {
 	eu, us := all[0], all[1]
 	us.await("INCR n", "1")
 	us.await("SET gone 1", "OK")
+	us.await("SET {n}due 1 PX 2000", "OK") // to delete it at the start would be a write in the counter's slot
 	putBack := us.backUp()
 	us.client(0).must("INCR n", "2", "DEL gone", "1", "REGIONS CONFIRM 1 60000", "1")
+	eu.await("DBSIZE", "1")
 	putBack()
 	us.await("INCRBY n 10", "")
 	eu.await("MGET n gone", "[12 nil]")
