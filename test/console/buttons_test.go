@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -30,7 +31,7 @@ func (b *browser) noted(m *machine, types string) {
 	}
 }
 
-func (b *browser) ofRegions() {
+func (b *browser) ofRegions(all []*machine) {
 	b.t.Helper()
 	b.press("Databases", "db-1", "Regions")
 	b.fill("Name of this region", "eu")
@@ -38,6 +39,25 @@ func (b *browser) ofRegions() {
 	b.says("There is no other region yet")
 	b.press("Show the secret")
 	b.until("the secret is shown", "/[A-Z2-7]{26}/.test(document.body.innerText)")
+	var secret, address string
+	if err := errors.Join(b.eval("/[A-Z2-7]{26}/.exec(document.body.innerText)[0]", &secret), b.eval(`/--of\s+(\S+)/.exec(document.body.innerText)[1]`, &address)); err != nil {
+		b.t.Fatal(err)
+	}
+	other := all[2].serve(b.t, 6380, "a password of clients", "--quorate-region", "us", "--quorate-region-of", address, "--quorate-region-secret", secret)
+	b.says("Reached")
+	b.press("Make us the home")
+	b.says("us is the home. Nothing was lost.")
+	b.press("Let all regions write")
+	b.says("Each region writes at once.")
+	b.fill("Keys", "lock:*", "Their home", "us")
+	b.press("Give them a home")
+	b.says("us is the home of lock:*.", "All others")
+	if err := other.Kill(); err != nil {
+		b.t.Fatal(err)
+	}
+	b.fill("To take over, type eu", "eu")
+	b.press("Promote this region")
+	b.says("us is given up", "There is no other region yet")
 }
 
 func (b *browser) ofDatabase(all []*machine, secret string) {
@@ -66,7 +86,7 @@ func (b *browser) ofDatabase(all []*machine, secret string) {
 	b.fill("From now on", "another copy leads")
 	b.press("Hand over")
 	b.ofBackups(all)
-	b.ofRegions()
+	b.ofRegions(all)
 
 	all[2].serve(b.t, 6379, "a password of clients")
 	b.press("Databases", "Create database", "can become a database")
