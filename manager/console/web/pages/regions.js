@@ -9,7 +9,7 @@ const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', active: 'Wr
 
 export async function regions(db) {
 	if (!db.region) return first(db)
-	const path = `/v1/bdbs/${db.uid}/regions`, list = h('div'), orders = h('div'), said = h('p', {role: 'status'})
+	const path = `/v1/bdbs/${db.uid}/regions`, list = h('div.stack'), orders = h('div.stack'), said = h('p', {role: 'status'})
 	let shown = ''
 
 	async function order(action, body = {}) {
@@ -32,7 +32,7 @@ export async function regions(db) {
 
 	await load()
 	listen(list, load)
-	return [h('section', list, said, orders),
+	return [h('section.stack', list, said, orders),
 		may('update_bdb', db.uid) && another(db, path)]
 }
 
@@ -84,8 +84,8 @@ function ordersFor(now, order) {
 
 function another(db, path) {
 	const secret = h('div'), at = db.endpoints?.[0]
-	return h('section', h('h2', 'Another region'), h('p', 'In the other cluster:'),
-		copyable(`quorate manager database create ${db.name} --region NAME --of ${at?.addr?.[0] ?? 'HOST'}:${at?.port ?? 'PORT'}${db.tls_mode === 'enabled' ? ' --set tls_mode=enabled' : ''}`),
+	return h('section.stack', h('h2', 'Another region'), h('p', 'In the other cluster:'),
+		copyable(`quorate manager database create ${db.name} --region NAME --of ${at?.addr?.[0] ?? 'HOST'}:${at?.port ?? 'PORT'} --client-password${db.tls_mode === 'enabled' ? ' --set tls_mode=enabled' : ''}`),
 		h('p.quiet', 'It asks for the secret of the regions. Who has that reads and writes everything.'),
 		act('Show the secret', async () => { replace(secret, copyable((await ask('POST', path + '/secret', {})).secret)) }), secret)
 }
