@@ -14,8 +14,10 @@ import (
 // able to start. What it finds out only later, it finds out in greet.go. Until it has read its log it doesn't even know whether there are regions, so this
 // holds for all nodes that have their secret.
 
-// How long the others are asked: while they aren't reached, and while they or this region's own shards are only slow.
-const wakeWithin, wakeSlowlyWithin = 3 * time.Second, 20 * time.Second
+const (
+	wakeWithin       = 3 * time.Second  // the others are asked while they aren't reached,
+	wakeSlowlyWithin = 20 * time.Second // and while they or this region's own shards are only slow
+)
 
 // waking is whether this node has done that.
 type waking chan struct{}
