@@ -55,6 +55,8 @@ M DELETE /v1/bdbs/{uid}/slowlog
 V GET /v1/bdbs/{uid}/regions
 M POST /v1/bdbs/{uid}/regions/secret
 M POST /v1/bdbs/{uid}/regions/{action}
+V GET /v1/crdbs
+M POST /v1/crdbs
 V GET /v1/nodes/{uid}
 A POST /v1/nodes/{uid}/actions/{action}
 V GET /v1/shards
