@@ -154,7 +154,7 @@ type links struct {
 	mu     sync.Mutex
 	idle   map[stamp.Life][]*link
 	last   map[stamp.Life]string // the address at which a region has answered
-	ownIP  net.IP                // from which this node has reached another machine
+	ownIP  net.IP                // from which this node has reached another region, if possible on another machine
 	closed bool
 }
 
@@ -186,9 +186,11 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 		l.close()
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
-	if own, ok := socket.LocalAddr().(*net.TCPAddr); ok && !own.IP.IsLoopback() {
+	if own, ok := socket.LocalAddr().(*net.TCPAddr); ok {
 		ls.mu.Lock()
-		ls.ownIP = own.IP
+		if ls.ownIP == nil || !own.IP.IsLoopback() {
+			ls.ownIP = own.IP
+		}
 		ls.mu.Unlock()
 	}
 	return l, nil
