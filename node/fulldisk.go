@@ -76,6 +76,9 @@ func (h *Health) lookForRoom() store.Shortage {
 		r.since.Store(time.Now().UnixMilli())
 	}
 	r.own.Store(int32(s))
+	if s != store.Enough || h.n.disk.LogRoom() < 0 {
+		h.replicas.deleteDamaged()
+	}
 	return s
 }
 

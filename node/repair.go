@@ -18,6 +18,10 @@ import (
 // A damaged log isn't the end of a node whose groups have other voters: it goes on without the damaged
 // part, and its replicas recover (store/recovering.go). Where nobody else has what may be lost, the operator
 // decides, by "quorate log repair".
+//
+// The damaged files are kept for who wants to look into them. They can be as large as the whole log, which then grows again beside them, so
+// a disk that was large enough would be full until somebody comes. They go when the disk is short of room, and the groups have all that was
+// in them. That isn't put off until the replicas have recovered: they may need the room for it.
 
 // openShared opens the shared log, repaired if others can bring its replicas up to date.
 func (r *replicas) openShared(o wal.Options) (*wal.WAL, error) {
@@ -38,6 +42,26 @@ func (r *replicas) openShared(o wal.Options) (*wal.WAL, error) {
 	r.n.log.Error("the log was damaged: this node goes on without the damaged part and votes when others have brought it up to date",
 		"file", damage.File, "offset", damage.Offset, "reason", damage.What, "kept", kept)
 	return wal.Open(dir, o)
+}
+
+// deleteDamaged deletes the files that repairs have kept, unless they may have what no other node has. The disk is short of room.
+func (r *replicas) deleteDamaged() {
+	w := r.wal.Load()
+	if w == nil {
+		return
+	}
+	for group := range r.n.identity().Groups {
+		if replica := r.n.replica(group); replica == nil || !replica.Covered() {
+			return
+		}
+	}
+	deleted, err := w.DeleteDamaged()
+	if len(deleted) > 0 {
+		r.n.log.Warn("damaged files of the log are deleted: the disk is short of room, and other nodes have their entries", "files", deleted)
+	}
+	if err != nil {
+		r.n.log.Debug("damaged files of the log stay until the next look at the disk", "error", err)
+	}
 }
 
 // RepairLog has a stopped node go on without what a damaged part of its log held. dir is its data directory.

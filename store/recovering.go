@@ -101,6 +101,12 @@ func (r *Replica) readRecovering() error {
 // Recovering reports whether this replica doesn't vote because it lacks what it has acknowledged.
 func (r *Replica) Recovering() bool { return r.recovering.Load() }
 
+// Covered reports whether the group has all that a damaged log of this replica may have lost: the replica doesn't recover, or a leader has
+// answered it. Of a replica without others nobody can say that.
+func (r *Replica) Covered() bool {
+	return (!r.recovering.Load() || r.leaderFound.Load()) && len(r.Members()) > 1
+}
+
 // recoverLoop ends when the replica doesn't recover any more.
 func (r *Replica) recoverLoop(stable raft.StableStore) {
 	defer r.wg.Done()
@@ -115,6 +121,7 @@ func (r *Replica) recoverLoop(stable raft.StableStore) {
 		}
 		if goal.LastIndex == 0 || r.raft.CurrentTerm() != goal.Term {
 			goal = r.leaderStatus()
+			r.leaderFound.Store(goal.LastIndex != 0)
 		}
 	}
 	if err := stable.Set([]byte(keyRecovering), nil); err != nil {

@@ -164,6 +164,9 @@ func TestRecoveringDoesNotVote(t *testing.T) {
 		if s := c.Raft().State; s != "Recovering" {
 			t.Errorf("its state is shown as %s", s)
 		}
+		if c.Covered() {
+			t.Error("its damaged files count as dispensable, and no leader has their entry")
+		}
 		x.stop("b")
 		x.stop("c")
 	}
@@ -175,6 +178,9 @@ func TestRecoveringDoesNotVote(t *testing.T) {
 	var got raft.Log
 	if err := c.files.Log.GetLog(index, &got); err != nil || string(got.Data) != "acknowledged" {
 		t.Errorf("the entry is %q: %v", got.Data, err)
+	}
+	if !c.Covered() {
+		t.Error("its damaged files are still needed")
 	}
 	x.stop("a")
 	if _, err := x.leader().Apply([]byte("with its vote")); err != nil {

@@ -114,8 +114,9 @@ type Replica struct {
 	couldNot time.Time   // when it last gave leadership away because it couldn't start to serve; of startServing, which runs once at a time
 	changing atomic.Bool // a change of the members is under way
 
-	recovering atomic.Bool // see recovering.go
-	doubted    atomic.Bool // see Doubt
+	recovering  atomic.Bool // see recovering.go
+	leaderFound atomic.Bool // while it recovers: the leader of its term has answered
+	doubted     atomic.Bool // see Doubt
 }
 
 // OpenReplica starts a replica on its files. A new group's first members are

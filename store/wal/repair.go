@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Repair has a damaged log end in front of what Open has reported with a DamageError. What followed, all
@@ -35,10 +36,30 @@ func repair(fs fileSystem, dir string, prepare func(*WAL) error) (kept []string,
 	return w.cut()
 }
 
+// damagedMark stands behind the name of a segment that Repair has kept.
+const damagedMark = ".damaged-"
+
+// DeleteDamaged deletes the files that repairs have kept, and returns their names.
+func (w *WAL) DeleteDamaged() (deleted []string, err error) {
+	names, err := w.opt.fs.list(w.dir)
+	for _, name := range names {
+		if !strings.Contains(name, segmentSuffix+damagedMark) {
+			continue
+		}
+		path := filepath.Join(w.dir, name)
+		if failed := w.opt.fs.remove(path); failed != nil {
+			err = errors.Join(err, failed)
+		} else {
+			deleted = append(deleted, path)
+		}
+	}
+	return deleted, err
+}
+
 // cut removes what load could not reach. Until its last step the damage is there to be found again.
 func (w *WAL) cut() (kept []string, err error) {
 	keep := func(path string) string {
-		name := fmt.Sprintf("%s.damaged-%d", path, w.seq)
+		name := fmt.Sprintf("%s%s%d", path, damagedMark, w.seq)
 		kept = append(kept, name)
 		return name
 	}

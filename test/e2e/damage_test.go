@@ -3,8 +3,10 @@ package e2e
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -100,6 +102,56 @@ func TestDamagedLogInCluster(t *testing.T) {
 	}
 	killAll(t, c) // it doesn't recover once more
 	must(t, recovering(c))
+	if len(damagedFiles(t, c)) == 0 {
+		t.Error("the damaged files are gone from a disk that has room")
+	}
+}
+
+// damagedFiles returns those that a repair has kept at the first node.
+func damagedFiles(t *testing.T, c *harness.Cluster) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(c.Node(0).Dir(), "quorate-data", "log", "*.damaged-*"))
+	must(t, err)
+	return files
+}
+
+// TestDamagedFilesFillDisk: what a repair keeps leaves less free on a disk than must be. The files stay as long as they may have what
+// nobody else has, and then make room.
+func TestDamagedFilesFillDisk(t *testing.T) {
+	t.Parallel()
+	disk := smallDisk(t, "86m") // two segments of 32 MB leave 22 MB
+	c := startNodes(t, "--quorate-min-free-bytes", "24mb")
+	own := homes(t, c)
+	for i := range 6 {
+		text(t, c.Addr(i%3), "SET", own[i%3].key("k", i), "v")
+	}
+	for i := range c.Len() {
+		must(t, c.Kill(i))
+	}
+	damageLog(t, c, 0, 1)
+	dir := c.Node(0).Dir()
+	if out, err := exec.Command("cp", "-a", dir, filepath.Join(disk, "node")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	must(t, errors.Join(os.RemoveAll(dir), os.Symlink(filepath.Join(disk, "node"), dir), c.Restart(0)))
+	eventually(t, "the node has had a full disk for a while, and nobody to ask", func() error {
+		if tail := c.Node(0).LogTail(1000); !strings.Contains(tail, "writes are refused") || !strings.Contains(tail, "the log was damaged") || !strings.Contains(tail, "waiting for other nodes") {
+			return errors.New("its log doesn't say so")
+		}
+		return nil
+	})
+	if len(damagedFiles(t, c)) == 0 {
+		t.Fatal("the damaged files are gone before another node was heard")
+	}
+	must(t, errors.Join(c.Restart(1), c.Restart(2)))
+	eventually(t, "the node is complete", func() error {
+		r, err := ask(c.Addr(0), "INFO", "quorate")
+		if !strings.Contains(string(r.Str), "cluster_complete:yes") {
+			return errors.Join(err, fmt.Errorf("it has kept %q, and says\n%s", damagedFiles(t, c), r.Str))
+		}
+		return nil
+	})
+	replicasAgree(t, c)
 }
 
 // recovering returns an error if a replica recovers from damage.
