@@ -42,34 +42,36 @@ type through struct {
 
 // heldWatch is a watch that a home has.
 type heldWatch struct {
-	link *link // nil: it is broken
-	keys [][]byte
+	link *link               // nil: it is broken
+	keys map[string]struct{} // guarded by through.mu
 }
 
 func newThrough(ctx context.Context, l *ledger, ls *links, g *greeter) *through {
 	return &through{ctx: ctx, ledger: l, links: ls, greeter: g, held: map[*fsm.Watch]heldWatch{}}
 }
 
-// heldFor returns what is known of a watch.
-func (t *through) heldFor(w *fsm.Watch) (h heldWatch, elsewhere bool) {
+// linkOf returns the link of a watch, and whether a home has that watch or had it.
+func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
 	if w == nil || t.watched.Load() == 0 {
-		return h, false
+		return nil, false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h, elsewhere = t.held[w]
-	return h, elsewhere
-}
-
-func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
-	h, elsewhere := t.heldFor(w)
+	h, elsewhere := t.held[w]
 	return h.link, elsewhere
 }
 
-// keysOf returns those that a home watches.
-func (t *through) keysOf(w *fsm.Watch) [][]byte {
-	h, _ := t.heldFor(w)
-	return h.keys
+// keysOf returns those that a home watches, each once and in no order.
+func (t *through) keysOf(w *fsm.Watch) (keys [][]byte) {
+	if w == nil || t.watched.Load() == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key := range t.held[w].keys {
+		keys = append(keys, []byte(key))
+	}
+	return keys
 }
 
 // has reports whether a watch was begun while this region was a copy.
@@ -86,8 +88,11 @@ func (t *through) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := heldWatch{l, t.held[w].keys}
+	if h.keys == nil {
+		h.keys = map[string]struct{}{}
+	}
 	for _, key := range keys {
-		h.keys = append(h.keys, slices.Clone(key))
+		h.keys[string(key)] = struct{}{}
 	}
 	t.held[w] = h
 	t.watched.Store(int32(len(t.held)))
