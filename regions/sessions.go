@@ -67,10 +67,10 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 		case u.Ops[0].Internal():
 			return local.Do(u)
 		case ss.asleep():
-			if ss.ledger.nudge(); ss.waking.wait(ss.home.ctx) {
-				continue
+			if err := ss.awaitWaking(); err != nil {
+				return err
 			}
-			return store.ErrLoading
+			continue
 		case ss.loads(s):
 			return store.ErrLoading
 		case !s.has():

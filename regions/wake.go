@@ -2,17 +2,19 @@ package regions
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/store"
 )
 
 // A node that starts can't tell whether its files are the newest, or were put back from a backup. So before it lets clients in at a region that writes, it
 // asks the others whether that is still so, and whether they have writes of this region that it lacks. It doesn't insist: a region that is cut off has to be
 // able to start. What it finds out only later, it finds out in greet.go. Until it has read its log it doesn't even know whether there are regions, so this
-// holds for all nodes that have their secret.
+// holds for all nodes that have their secret. Without a majority it can't find out: then its clients hear what they would without the secret.
 
 const (
 	wakeWithin       = 3 * time.Second  // the others are asked while they aren't reached,
@@ -46,6 +48,18 @@ func (w waking) wait(ctx context.Context) bool {
 func (r *Regions) Asleep() bool { return r.sessions.asleep() }
 
 func (ss *sessions) asleep() bool { return MayBeRegion(ss.opt.Config.Current()) && !ss.waking.over() }
+
+// awaitWaking has a client wait until the node has asked, or returns why its commands can't run. They aren't tried at the groups to find that out: a
+// majority might come meanwhile, and run them.
+func (ss *sessions) awaitWaking() error {
+	if _, err := ss.ledger.fresh(); errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrLoading) {
+		return err
+	}
+	if ss.ledger.nudge(); !ss.waking.wait(ss.home.ctx) {
+		return store.ErrLoading
+	}
+	return nil
+}
 
 // MayBeRegion reports whether a node with some settings can take part in regions.
 func MayBeRegion(s *config.Settings) bool { return s.Region.Secret != "" && !s.ClusterEnabled }
