@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store/fault"
 )
 
 // GroupOptions configure a data group's replica on this node.
@@ -182,7 +183,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 		o.Level = func() rules.Level { return rules.First }
 	}
 	if o.Wall == nil {
-		o.Wall = func() int64 { return time.Now().UnixMilli() }
+		o.Wall = func() int64 { return fault.Clock(time.Now().UnixMilli()) }
 	}
 	o.completeMachine()
 	begun, preloaded := o.Begun, o.preloaded

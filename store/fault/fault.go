@@ -4,7 +4,7 @@
 // With it, QUORATE_FAULT=ACTION:POINT:N acts when POINT is reached for the Nth
 // time: "kill" ends the process as kill -9 does, "error" has the operation there
 // fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
-// size of the log's segments.
+// size of the log's segments. QUORATE_FAULT_CLOCK names a file that says by how many milliseconds the groups' wall clock is ahead.
 package fault
 
 // Points are those that a node meets while it serves. Each stands between two steps that a crash must not

@@ -83,3 +83,16 @@ func SegmentBytes(n int64) int64 {
 	}
 	return n
 }
+
+var clockFile = os.Getenv("QUORATE_FAULT_CLOCK")
+
+// Clock returns the groups' wall clock in Unix ms, given the system's. The file is read each time, so that a test can move the clock of a
+// running server.
+func Clock(ms int64) int64 {
+	if clockFile == "" {
+		return ms
+	}
+	text, _ := os.ReadFile(clockFile) // until there is one the clock is right
+	ahead, _ := strconv.ParseInt(string(text), 10, 64)
+	return ms + ahead
+}

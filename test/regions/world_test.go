@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -109,15 +112,17 @@ func (g *gate) shut(on bool) {
 // region is a server in plain mode.
 type region struct {
 	*harness.Cluster
-	t    *testing.T
-	name string
-	gate *gate
+	t     *testing.T
+	name  string
+	gate  *gate
+	clock string // the file that says by how much its clock is ahead
 }
 
 func start(t *testing.T, name string, nodes int, args ...string) *region {
 	t.Helper()
-	r := &region{t: t, name: name, gate: newGate(t)}
+	r := &region{t: t, name: name, gate: newGate(t), clock: filepath.Join(t.TempDir(), "clock")}
 	r.Cluster = harness.New(t, harness.Options{Kind: answering{harness.Quorate{Plain: nodes > 1}}, Nodes: nodes, Loopback: true,
+		Env:  []string{"QUORATE_FAULT_CLOCK=" + r.clock},
 		Args: append([]string{"--quorate-region-secret", secret, "--quorate-region-addresses", r.gate.addr(), "--enable-debug-command", "yes"}, args...)})
 	addrs := r.Addrs()
 	r.gate.to.Store(&addrs)
@@ -331,4 +336,21 @@ func (r *region) divide(shards int) {
 		defer cancel()
 		return r.Divide(ctx, shards)
 	})
+}
+
+// needsClocks skips a test that moves clocks if the server is one that has no hook for it.
+func needsClocks(t *testing.T) {
+	t.Helper()
+	if !slab.Poison || os.Getenv("QUORATE_BIN") != "" {
+		t.Skip("only the server that is built with the tag hooks has a clock that can be moved")
+	}
+}
+
+// setClock has the clock of a region's groups be ahead of the machine's. By it they stamp writes, keep pieces and let keys expire.
+func (r *region) setClock(ahead time.Duration) {
+	r.t.Helper()
+	next := r.clock + ".next" // the server never reads half a number
+	if err := errors.Join(os.WriteFile(next, fmt.Append(nil, ahead.Milliseconds()), 0o600), os.Rename(next, r.clock)); err != nil {
+		r.t.Fatal(err)
+	}
 }
