@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -38,6 +39,12 @@ func (r *Regions) Sessions() transport.Group {
 		return r.sessions
 	}
 	return nil
+}
+
+// SharesWrites reports whether another region writes some keys, or all.
+func (r *Regions) SharesWrites() bool {
+	s := r.ledger.now()
+	return s.has() && (!s.IsHome() || s.All || slices.ContainsFunc(s.Homes, func(h roster.KeyHome) bool { return h.Region != s.ID }))
 }
 
 // writesHere reports whether this region takes writes. A recovery may have lost some before the roster says so.

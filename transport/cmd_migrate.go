@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 // with RESTORE, and deletes here, through the log, what the other server has
 // confirmed. Redis does nothing else meanwhile; here others go on, so the
 // deletion is a transaction that watches the keys: a key that has changed since
-// it was read is sent again.
+// it was read is sent again. One transaction can't watch keys in several
+// regions, so only a region that alone writes all keys moves them.
 
 func migrateCommand() *Command {
 	moves := command.KeyRW | command.KeyAccess | command.KeyDelete
@@ -26,7 +28,7 @@ func migrateCommand() *Command {
 		Extract: func(args [][]byte) ([]int, bool) { return migrateKeys(args), true },
 		Syntax:  "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH [password] | AUTH2 [username password]] [KEYS key [key ...]]",
 		Summary: "Moves keys to another server.",
-		Differs: "Doesn't stop others. A key that changes before it is deleted here is sent again, with `REPLACE`; after five times the reply is `TRYAGAIN`, and the key stays. `AUTH` or `SELECT` that the target refuses ends it before any key is sent. It connects each time. Scripts can't call it.", Tips: []string{"nondeterministic_output"}}}
+		Differs: "Doesn't stop others. A key that changes before it is deleted here is sent again, with `REPLACE`; after five times the reply is `TRYAGAIN`, and the key stays. `AUTH` or `SELECT` that the target refuses ends it before any key is sent. It connects each time. Scripts can't call it. In a database with regions it needs `COPY`, except at a home that alone writes all keys.", Tips: []string{"nondeterministic_output"}}}
 }
 
 // migrateOptions are the arguments of MIGRATE behind the fixed ones.
@@ -144,7 +146,10 @@ const (
 	migrateAttempts = 5       // times that a key is sent while it changes
 )
 
-const errMigrateChanged = "TRYAGAIN The keys changed while they were migrated, they are still here"
+const (
+	errMigrateChanged = "TRYAGAIN The keys changed while they were migrated, they are still here"
+	errMigrateShared  = "ERR MIGRATE without COPY is refused where another region writes: use COPY, and then DEL"
+)
 
 // run moves the keys and writes the reply, or returns the error.
 func (m *migration) run(host string, port []byte, keys [][]byte) (problem string) {
@@ -175,6 +180,10 @@ func (m *migration) run(host string, port []byte, keys [][]byte) (problem string
 	}
 	if keys, problem = m.existing(keys); problem != "" {
 		return problem
+	}
+	// Behind a read, by which a node that starts knows its regions.
+	if shared := m.s.srv.opts.SharesWrites; shared != nil && !m.o.copies && shared() {
+		return errMigrateShared
 	}
 	if len(keys) == 0 {
 		m.s.Simple("NOKEY")
@@ -340,19 +349,21 @@ func (m *migration) op(name string, keys ...[]byte) fsm.Op {
 
 // do runs steps and returns their replies in RESP2, or the error.
 func (m *migration) do(ops ...fsm.Op) (reply []byte, problem string) {
-	if len(ops) == 0 {
-		return nil, ""
-	}
 	w := resp.Writer{Proto: 2}
-	u := fsm.Unit{Ops: ops, Reply: &w, Client: m.s.id}
-	if err := m.group.Do(&u); err != nil {
-		return nil, m.problem(err)
-	}
-	if u.Index > 0 {
-		m.s.noteWrite(m.group, u.Index)
-	}
-	if len(w.Buf) > 0 && w.Buf[0] == '-' {
-		return nil, string(w.Buf[1 : resp.HeadLen(w.Buf)-2])
+	for len(ops) > 0 { // a group may run only the first ones
+		from, u := len(w.Buf), fsm.Unit{Ops: ops, Reply: &w, Client: m.s.id}
+		if err := m.group.Do(&u); err != nil {
+			return nil, m.problem(err)
+		}
+		if u.Index > 0 {
+			m.s.noteWrite(m.group, u.Index)
+		}
+		for rest := w.Buf[from:]; resp.Len(rest) > 0; rest = rest[resp.Len(rest):] {
+			if rest[0] == '-' {
+				return nil, string(rest[1 : resp.HeadLen(rest)-2])
+			}
+		}
+		ops = ops[cmp.Or(u.Ran, len(ops)):]
 	}
 	return w.Buf, ""
 }

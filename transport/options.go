@@ -73,6 +73,9 @@ type Options struct {
 	// InRegions reports whether the database has regions; nil: it never has.
 	InRegions func() bool
 
+	// SharesWrites reports whether another region writes some keys, or all; nil: none ever does.
+	SharesWrites func() bool
+
 	// Parts are what commands without keys are about in cluster mode, where it must be set.
 	Parts Parts
 

@@ -3,6 +3,7 @@ package regions
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"testing"
@@ -200,4 +201,38 @@ func TestLoneServers(t *testing.T) {
 	eu.await("REGIONS HOME * us", "OK")
 	eu.client(0).insist("SET k v", "OK")
 	us.client(0).must("GET k", "v")
+}
+
+// TestMigrate: keys are moved to another server only by a region that writes all of them by itself. Any region can copy them, wherever they have their home.
+func TestMigrate(t *testing.T) {
+	t.Parallel()
+	const refused = "-ERR MIGRATE without COPY is refused"
+	eu, us := pair(t, 1, 1)
+	target := start(t, "target", 1)
+	host, port, _ := net.SplitHostPort(target.Addr(0))
+	a, b, there := eu.client(0), us.client(0), target.client(0)
+	migrate := func(c client, keys, option, want string) {
+		t.Helper()
+		reply, err := c.Do(append([]string{"MIGRATE", host, port, "", "0", "60000"}, words(option+" KEYS "+keys)...)...)
+		if got := text(reply); !strings.HasPrefix(got, want) {
+			t.Fatalf("MIGRATE %s of %s: %s, and not %s: %v", option, keys, got, want, err)
+		}
+	}
+	a.must("MSET moved 1 free 2 eu:k 3 us:k 4", "OK", "REGIONS CONFIRM 1 60000", "1")
+	migrate(b, "moved", "", refused)
+	there.must("DBSIZE", "0")
+	migrate(b, "moved", "COPY", "OK")
+	migrate(a, "moved", "REPLACE", "OK")
+	there.must("GET moved", "1", "FLUSHALL", "OK")
+	us.await("EXISTS moved", "0")
+
+	a.must("REGIONS HOME * ALL", "OK", "REGIONS HOME eu:* eu", "OK", "REGIONS HOME us:* us", "OK")
+	for _, c := range []client{a, b} {
+		migrate(c, "free", "", refused)
+		migrate(c, "free eu:k us:k", "", refused)
+		there.must("DBSIZE", "0")
+		migrate(c, "free eu:k none us:k", "COPY", "OK")
+		there.must("MGET free eu:k us:k", "[2 3 4]", "FLUSHALL", "OK")
+		c.must("EXISTS free", "1", "EXISTS eu:k", "1", "EXISTS us:k", "1")
+	}
 }
