@@ -65,7 +65,8 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("listen for requests: %w. Does another manager run here? Each needs an --address or a --port-offset of its own", err)
 	}
-	m, err := machine.Open(machine.Options{Dir: o.Dir, Address: o.Address, PortOffset: o.PortOffset, Peers: o.Peers, Program: o.Program, Memory: o.Memory, Version: o.Version, Log: o.Log})
+	m, err := machine.Open(machine.Options{Dir: o.Dir, Address: o.Address, PortOffset: o.PortOffset, Peers: o.Peers, Program: o.Program, Memory: o.Memory, Version: o.Version, Log: o.Log,
+		Tasks: rest.Tasks})
 	if err != nil {
 		return false, errors.Join(err, listener.Close())
 	}

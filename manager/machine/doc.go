@@ -22,6 +22,7 @@
 //   - jobs.go: processes that run once; figures.go: what is measured
 //   - alerts.go: what people are told by it; logs.go: what servers here have written
 //   - users.go: who logs in, and who can't for a while; access.go: what package users needs
+//   - crdbs.go: how another cluster knows this one, and what else package crdb needs
 //   - rights.go: servers that start let nobody in who has lost his rights
 //   - clients.go, accounts.go: what clients of databases may do, and users that an adopted server has brought
 //   - report.go, about.go: how this machine is; peers.go: the others; door.go: what they ask

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -41,6 +42,7 @@ type joinMessage struct {
 	Format  int            `json:"format,omitempty"` // of the state, as far as the joining machine knows them
 	ID      int            `json:"id,omitempty"`
 	State   *state.State   `json:"state,omitempty"`
+	Trusted string         `json:"trusted,omitempty"` // for another cluster: the authorities of this one
 }
 
 // with returns the message with those of a proof, and messages gives them back.
@@ -80,18 +82,32 @@ func (m *Manager) introduce(ctx context.Context, node, user, password string, at
 	if _, _, err := net.SplitHostPort(node); err != nil {
 		node = net.JoinHostPort(node, fmt.Sprint(APIPort))
 	}
+	answer, err := prove(ctx, node, JoinPath, user, password, joinMessage{Machine: at, Format: state.Format})
+	if err != nil {
+		return 0, nil, err
+	}
+	if answer.State == nil || answer.State.Machines[answer.ID] == nil {
+		return 0, nil, impostor
+	}
+	return answer.ID, answer.State, nil
+}
+
+var impostor = &state.Problem{Code: "access_denied", Text: "it doesn't know the password itself: is it a machine of your cluster?"}
+
+// prove has this machine and another one prove a password to each other. It sends last with its last message, and returns the answer to that.
+func prove(ctx context.Context, node, path, user, password string, last joinMessage) (*joinMessage, error) {
 	// One connection for all of it, whoever is at its other end: that is for the proof to find out.
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}}
 	raw, err := d.DialContext(ctx, "tcp", node)
 	if err != nil {
-		return 0, nil, &state.Problem{Code: "connect_error", Text: err.Error()}
+		return nil, &state.Problem{Code: "connect_error", Text: err.Error()}
 	}
 	defer raw.Close()
 	conn := raw.(*tls.Conn)
 	secure := conn.ConnectionState()
 	claim, first, err := trust.Prove(user, password, &secure)
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	used := false
 	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialTLSContext: func(context.Context, string, string) (net.Conn, error) {
@@ -101,29 +117,30 @@ func (m *Manager) introduce(ctx context.Context, node, user, password string, at
 		used = true
 		return conn, nil
 	}}}
-	answer, err := say(ctx, client, node, joinMessage{}.with(first))
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	answer, err := say(ctx, client, node, path, joinMessage{}.with(first))
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	last := joinMessage{Talk: answer.Talk, Machine: at, Format: state.Format}.with(claim.Step(answer.messages()))
-	if answer, err = say(ctx, client, node, last); err != nil {
-		return 0, nil, err
+	last.Talk = answer.Talk
+	if answer, err = say(ctx, client, node, path, last.with(claim.Step(answer.messages()))); err != nil {
+		return nil, err
 	}
-	if !claim.Right(answer.messages()) || answer.State == nil || answer.State.Machines[answer.ID] == nil {
-		return 0, nil, &state.Problem{Code: "access_denied", Text: "it doesn't know the password itself: is it a machine of your cluster?"}
+	if !claim.Right(answer.messages()) {
+		return nil, impostor
 	}
-	return answer.ID, answer.State, nil
+	return answer, nil
 }
 
 var denied = &state.Problem{Code: "access_denied", Text: "the user or the password is wrong, or the name is locked after wrong ones"}
 
 // say sends a message and returns the answer.
-func say(ctx context.Context, client *http.Client, node string, msg *joinMessage) (*joinMessage, error) {
+func say(ctx context.Context, client *http.Client, node, path string, msg *joinMessage) (*joinMessage, error) {
 	b, err := json.Marshal(msg)
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+node+JoinPath, bytes.NewReader(b))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+node+path, bytes.NewReader(b))
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +150,11 @@ func say(ctx context.Context, client *http.Client, node string, msg *joinMessage
 		return nil, &state.Problem{Code: "connect_error", Text: err.Error()}
 	}
 	defer resp.Body.Close()
-	b, err = io.ReadAll(io.LimitReader(resp.Body, 256<<20))
+	most := int64(1 << 20)
+	if msg.Machine != nil { // the answer has the state
+		most = 256 << 20
+	}
+	b, err = io.ReadAll(io.LimitReader(resp.Body, most))
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +215,20 @@ func (t *talks) end(id string) *trust.Trial {
 
 // Admit answers a message of a machine that joins.
 func (m *Manager) Admit(ctx context.Context, remote string, secure *tls.ConnectionState, body []byte) (any, error) {
+	return m.judge(remote, secure, body, func(s *state.State, u *state.User, with *state.Login, in *joinMessage) (joinMessage, error) {
+		if in.Machine == nil {
+			return joinMessage{}, denied
+		}
+		if problem := cmp.Or(mayAdmit(s, u, with), s.Admit(in.Format)); problem != nil {
+			return joinMessage{}, problem
+		}
+		id, s, err := m.admit(ctx, u.Key(), in.Machine)
+		return joinMessage{ID: id, State: s}, err
+	})
+}
+
+// judge answers a message of prove. What proved returns goes with the last answer, if the password is right.
+func (m *Manager) judge(remote string, secure *tls.ConnectionState, body []byte, proved func(*state.State, *state.User, *state.Login, *joinMessage) (joinMessage, error)) (any, error) {
 	s := m.State()
 	if s == nil {
 		return nil, &state.Problem{Code: "config_error", Text: "this machine isn't in a cluster itself", Busy: true}
@@ -220,7 +255,7 @@ func (m *Manager) Admit(ctx context.Context, remote string, secure *tls.Connecti
 		return joinMessage{Talk: id}.with(answer), err
 	}
 	trial := m.talks.end(in.Talk)
-	if trial == nil || in.Machine == nil {
+	if trial == nil {
 		return nil, denied
 	}
 	u := s.Cluster.User(trial.User)
@@ -237,14 +272,8 @@ func (m *Manager) Admit(ctx context.Context, remote string, secure *tls.Connecti
 		return nil, denied
 	}
 	gate.Right()
-	if problem := mayAdmit(s, u, right); problem != nil {
-		return nil, problem
-	}
-	if problem := s.Admit(in.Format); problem != nil {
-		return nil, problem
-	}
-	id, s, err := m.admit(ctx, u.Key(), in.Machine)
-	return joinMessage{ID: id, State: s}.with(answer), err
+	last, err := proved(s, u, right, in)
+	return last.with(answer), err
 }
 
 // mayAdmit returns why somebody who has proved a password can't add a machine with it, nil if he can.
@@ -265,7 +294,7 @@ func unknown(s *state.State) *state.Problem {
 	if ldap.Of(s) == nil && sso.Of(s) == nil {
 		return denied
 	}
-	return &state.Problem{Code: denied.Code, Text: denied.Text + `. People of a directory or of single sign-on can't add machines, but users of the cluster: "quorate manager user create NAME --role Admin" makes one`}
+	return &state.Problem{Code: denied.Code, Text: denied.Text + `. People of a directory or of single sign-on can't add machines or instances, but users of the cluster: "quorate manager user create NAME --role Admin" makes one`}
 }
 
 // admit gives a machine its number, and the system database a member there. One that joins again, as it has lost its disk, gets its number

@@ -47,6 +47,8 @@ type Options struct {
 	Log     hclog.Logger
 	// PortOffset is added to all ports of this machine. Once it is in a cluster it can't be another one: the others know it.
 	PortOffset int
+	// Tasks returns further ones for the leading manager, of features that stand above this package; nil: there are none.
+	Tasks func(*Manager) []control.Task
 }
 
 // endsWithin is how long a manager may take to end.

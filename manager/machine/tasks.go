@@ -16,7 +16,7 @@ import (
 func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 	l := &leader{m}
 	databases := &control.Databases{Cluster: c, Machines: m.peers, Users: l, Log: m.opt.Log, Recover: l.conclude}
-	return []control.Task{
+	all := []control.Task{
 		databases.Task(),
 		databases.DefaultTask(),
 		ofRights(m.keeper.Task()),
@@ -32,6 +32,10 @@ func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 		backups.Task(c, m.peers.Up), backups.Forget(c), (&backups.Archiver{Servers: m.Operator()}).Task(),
 		(&alerts.Watcher{Cluster: c, Source: m}).Task(), alerts.ByMail(c), alerts.ByWebhook(c),
 	}
+	if m.opt.Tasks != nil {
+		all = append(all, m.opt.Tasks(m)...)
+	}
+	return all
 }
 
 // ofRights returns a task for which clients of a database wait that has just started.

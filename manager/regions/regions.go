@@ -34,13 +34,7 @@ func Routes(c Cluster) []*route.Route {
 		{Pattern: "GET /v1/bdbs/{uid}/regions", Right: access.ViewDatabases, Run: a.status},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/{action}", Right: access.UpdateDatabase, Run: a.act},
-		{Pattern: "GET /v1/crdbs", Right: access.ViewDatabases, Run: noCRDBs},
-		{Pattern: "POST /v1/crdbs", Right: access.UpdateDatabase, Run: noCRDBs},
 	}
-}
-
-func noCRDBs(*route.Request) (any, error) {
-	return nil, state.Invalid("not_supported", `there is no /v1/crdbs: give each cluster's database a region, and POST {"region": "ALL"} to /v1/bdbs/{uid}/regions/home`)
 }
 
 type answers struct{ Cluster }

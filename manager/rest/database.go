@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/version"
+	"github.com/quorate/quorate/manager/crdb"
 	"github.com/quorate/quorate/manager/machine"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
@@ -118,7 +119,7 @@ var writable = map[string]field{
 
 // onlyRead are fields that answers have, and that requests may bring back.
 var onlyRead = []string{"uid", "status", "endpoints", "shard_list", "created_time", "last_changed_time", "action_uid", "status_reason", "durability", "release",
-	"memory_size_per_copy", "open_to_all", "witness_node", "tls_certificate_ends", "last_recovery", "notices", "available"}
+	"memory_size_per_copy", "open_to_all", "witness_node", "tls_certificate_ends", "last_recovery", "notices", "available", "crdt_guid", "crdt_replica_id"}
 
 // fixed are fields that have one value here.
 var fixed = map[string]string{
@@ -135,6 +136,9 @@ func readWanted(body []byte, w *state.Wanted) error {
 		return err
 	}
 	maps.DeleteFunc(all, func(_ string, text json.RawMessage) bool { return string(text) == "null" })
+	if w.Region.Name != "" && len(all["crdt_guid"]) > len(`""`) { // an instance of an Active-Active database, as it was shown
+		delete(all, "crdt")
+	}
 	d := &draft{Wanted: *w}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		set := writable[name]
@@ -246,12 +250,14 @@ func database(s *state.State, d *state.Database) map[string]any {
 	if w.Dense {
 		placement = "dense"
 	}
+	guid, instance := crdb.Of(s, d.ID)
 	return map[string]any{
 		"uid": d.ID, "name": w.Name, "type": "redis", "status": d.Status, "status_reason": d.Reason, "memory_size": w.Size,
 		"memory_size_per_copy": w.Memory(), "port": port, "endpoints": endpoints(s, d), "replication": w.Replicated, "sharding": w.Shards > 1,
 		"shards_count": w.Shards, "shards_placement": placement, "proxy_policy": "all-nodes", "shard_list": survey.ShardIDs(d), "rack_aware": w.Zones,
 		"oss_cluster": w.Cluster, "data_persistence": persistence, "aof_policy": policy, "snapshot_policy": orEmpty(w.Save),
-		"eviction_policy": w.Eviction, "default_user": !w.Closed, "max_connections": w.Clients, "tags": orEmpty(w.Tags), grantsField: orEmpty(w.Grants), "crdt": false,
+		"eviction_policy": w.Eviction, "default_user": !w.Closed, "max_connections": w.Clients, "tags": orEmpty(w.Tags), grantsField: orEmpty(w.Grants),
+		"crdt": guid != "", "crdt_guid": guid, "crdt_replica_id": instance,
 		"bigstore": false, "internal": false, "tls_mode": tls, "enforce_client_authentication": enforced, "authentication_ssl_client_certs": certificates, "module_list": []string{}, "redis_version": redisVersion, "version": version.Redis,
 		"created_time": stamp(d.Created), "last_changed_time": stamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
 		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),

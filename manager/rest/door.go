@@ -36,7 +36,7 @@ func (a *api) muxOf(path string) *http.ServeMux {
 // unknown answers requests that no route takes.
 func (a *api) unknown(w http.ResponseWriter, r *http.Request) {
 	var allowed []string
-	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodDelete} {
+	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 		probe := r.Clone(r.Context())
 		probe.Method = method
 		if _, pattern := a.muxOf(r.URL.Path).Handler(probe); pattern != "/" {

@@ -7,6 +7,7 @@
 //   - recover.go: how it goes on when most machines are gone for good
 //   - authority.go: its certificate authority
 //   - databases.go, adopt.go, database.go, fields.go: databases, and how they are written in JSON
+//   - crdbs.go: those that are in several clusters, and what these ask each other
 //   - notices.go: what they get that somebody may not have in mind
 //   - shown.go: the certificates that their clients see
 //   - machines.go: machines, shards and the cluster
@@ -113,6 +114,7 @@ func routes(m *machine.Manager) *api {
 	a.recover()
 	a.authority()
 	a.databases()
+	a.otherClusters()
 	a.machines()
 	a.moving()
 	a.session()
@@ -140,6 +142,7 @@ func features(m *machine.Manager) []*route.Route {
 		alerts.Routes(m.Operator(), m),
 		logs.Routes(m.Operator()),
 		regions.Routes(m.Operator()),
+		crdbs(m).Routes(),
 		console.Routes(),
 		trial.Routes(m.Operator()),
 		logins.Routes(m.Operator()),

@@ -13,7 +13,7 @@ import (
 
 // who may use each route, as the reference of Redis Enterprise has it: V is every role but none, M db_member, cluster_member and admin, U user_manager
 // and admin, A admin, L all but db_viewer and none, D of these all but cluster_viewer, O everybody for himself, and - needs no login: a machine that is in no
-// cluster yet has nobody who could have one, one that joins proves a password, and so does who logs in.
+// cluster yet has nobody who could have one, one that joins proves a password, and so does who logs in. Another cluster proves one, or has a database's key.
 const who = `
 - GET /v1/bootstrap
 - POST /v1/bootstrap/join
@@ -57,6 +57,21 @@ M POST /v1/bdbs/{uid}/regions/secret
 M POST /v1/bdbs/{uid}/regions/{action}
 V GET /v1/crdbs
 M POST /v1/crdbs
+V GET /v1/crdbs/{guid}
+M PATCH /v1/crdbs/{guid}
+M DELETE /v1/crdbs/{guid}
+M POST /v1/crdbs/{guid}/updates
+M PUT /v1/crdbs/{guid}/flush
+M PUT /v1/crdbs/{guid}/purge
+V GET /v1/crdbs/{guid}/health_report
+M POST /v1/crdbs/{guid}/instance
+M POST /v1/crdbs/{guid}/upgrade
+- POST /v1/crdbs/{guid}/peer/order
+- POST /v1/crdbs/{guid}/peer/authorities
+- POST /v1/cluster/proof
+V GET /v1/crdb_tasks
+V GET /v1/crdb_tasks/{id}
+M POST /v1/crdb_tasks/{id}/actions/cancel
 V GET /v1/nodes/{uid}
 A POST /v1/nodes/{uid}/actions/{action}
 V GET /v1/shards

@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/xdg-go/scram"
 
@@ -66,7 +68,24 @@ func Prove(user, password string, c *tls.ConnectionState) (*Claim, []string, err
 }
 
 // Step answers the messages of the other side.
-func (c *Claim) Step(messages []string) []string { return steps(c.talks, messages) }
+func (c *Claim) Step(messages []string) []string {
+	messages = slices.Clone(messages)
+	for i, text := range messages {
+		if tooCostly(text) {
+			messages[i] = ""
+		}
+	}
+	return steps(c.talks, messages)
+}
+
+// tooCostly reports whether a message asks for far more iterations than any manager does. Nobody knows yet who has sent it, and nothing ends that work.
+func tooCostly(message string) bool {
+	return slices.ContainsFunc(strings.Split(message, ","), func(field string) bool {
+		text, counts := strings.CutPrefix(field, "i=")
+		n, err := strconv.Atoi(text)
+		return counts && (err != nil || n > 10*iterations)
+	})
+}
 
 // Right reports, after its last messages, whether the other side knows the password, too.
 func (c *Claim) Right(messages []string) bool {

@@ -1,0 +1,343 @@
+package crdb
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/manager/events"
+	"github.com/quorate/quorate/manager/route"
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/system"
+	"github.com/quorate/quorate/manager/trust"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// verb is what an instance is to do. Each can be repeated, and returns without waiting for the database.
+type verb string
+
+const (
+	doLook   verb = "look"   // nothing
+	doAdmit  verb = "admit"  // say whether create would succeed
+	doCreate verb = "create" // make the database
+	doTry    verb = "try"    // say whether store would succeed
+	doStore  verb = "store"  // keep the description, and change the database as it says
+	doGather verb = "gather" // have regions that are to leave hand over all that they write
+	doRemove verb = "remove" // give them up
+	doOpen   verb = "open"   // have all regions write
+	doFlush  verb = "flush"
+	doDelete verb = "delete"
+)
+
+// order is what one cluster sends to another.
+type order struct {
+	Do      verb         `json:"do"`
+	From    int          `json:"from"` // ID of the instance that sends it; 0: that isn't known yet
+	To      int          `json:"to"`
+	CRDB    *description `json:"crdb"`
+	Of      string       `json:"of,omitempty"`      // for create: HOST:PORT of a region that has the data
+	Regions []string     `json:"regions,omitempty"` // for gather and remove
+	Shared  []string     `json:"shared,omitempty"`  // for open: patterns that gather has given a home
+	Force   bool         `json:"force,omitempty"`   // for try and store: fields that haven't changed, too
+}
+
+// report is how an instance is, after an order.
+type report struct {
+	Cluster  string         `json:"cluster"` // its ID
+	Status   state.Status   `json:"status"`  // of the database; "": there is none
+	Reason   string         `json:"reason,omitempty"`
+	Database int            `json:"database,omitempty"`
+	Address  string         `json:"address,omitempty"` // where other regions reach it
+	Regions  *roster.Status `json:"regions,omitempty"` // nil: its servers don't say it
+	Version  int            `json:"version,omitempty"` // of the description that it has
+	Members  []instance     `json:"members,omitempty"` // by that, without their settings
+}
+
+// The routes that other clusters ask without a user.
+const (
+	OrderRoute = "POST /v1/crdbs/{guid}/peer/order"
+	VouchRoute = "POST /v1/crdbs/{guid}/peer/authorities"
+)
+
+// challenge asks for the authorities of an instance's cluster, and voucher has them.
+type (
+	challenge struct {
+		Nonce string `json:"nonce"`
+	}
+	voucher struct {
+		Authorities string `json:"authorities"`
+		Signature   []byte `json:"signature"`
+	}
+)
+
+// sign shows that somebody with a database's key names these authorities for an instance, now.
+func sign(key string, id int, nonce, authorities string) []byte {
+	mac := hmac.New(sha256.New, []byte(key))
+	fmt.Fprintf(mac, "%d %q %s", id, nonce, authorities)
+	return mac.Sum(nil)
+}
+
+// Vouch answers VouchRoute. Anybody may know the authorities, and the key is too long to be guessed by a signature.
+func (v *Service) Vouch(guid string, body []byte) (any, error) {
+	var in challenge
+	if err := route.Decode(body, &in); err != nil {
+		return nil, err
+	}
+	s := v.Cluster.State()
+	r := recordOf(s, guid)
+	if r == nil {
+		return nil, noInstance(guid)
+	}
+	all := trust.Trusted(&s.Cluster)
+	return voucher{all, sign(r.Key, r.Own, in.Nonce, all)}, nil
+}
+
+func readOrder(guid string, body []byte) (*order, error) {
+	o := &order{}
+	if err := route.Decode(body, o); err != nil {
+		return nil, err
+	}
+	if o.CRDB == nil || o.CRDB.GUID != guid {
+		return nil, invalid("this is no order for %.40q", guid)
+	}
+	return o, nil
+}
+
+func (r *record) hasKey(o *order) bool { return hmac.Equal([]byte(r.Key), []byte(o.CRDB.Key)) }
+
+// Obey answers OrderRoute, and returns whom the logs name for it: "" without the key.
+func (v *Service) Obey(ctx context.Context, guid string, body []byte) (answer any, who string, err error) {
+	o, err := readOrder(guid, body)
+	if err != nil {
+		return nil, "", err
+	}
+	if r := recordOf(v.Cluster.State(), guid); r == nil || !r.hasKey(o) {
+		return nil, "", noInstance(guid)
+	}
+	who = fmt.Sprintf("crdb:%s:%d", guid, o.From)
+	if o.Do == doAdmit || o.Do == doCreate { // else the key would bring back what somebody has deleted here
+		return nil, who, invalid("a new instance needs a user of its cluster")
+	}
+	answer, err = v.follow(ctx, who, o)
+	return answer, who, err
+}
+
+// obeyUser answers an order that comes with a user of this cluster.
+func (v *Service) obeyUser(q *route.Request) (any, error) {
+	o, err := readOrder(q.PathValue("guid"), q.Body)
+	if err != nil {
+		return nil, err
+	}
+	// Another machine may have got the order before. What is missing in a change is looked for in the newest state; if it isn't there, follow says so.
+	_, _ = v.Cluster.Change(q.Context(), q.Who.Name, func(s *state.State) ([]system.Event, error) {
+		_, err := find(s, o.CRDB.GUID)
+		return nil, err
+	})
+	return v.follow(q.Context(), q.Who.Name, o)
+}
+
+// follow does what an order says.
+func (v *Service) follow(ctx context.Context, who string, o *order) (*report, error) {
+	s := v.Cluster.State()
+	r := recordOf(s, o.CRDB.GUID)
+	var err error
+	switch {
+	case o.Do == doAdmit || o.Do == doCreate:
+		err = v.create(ctx, who, o)
+	case r == nil || s.Databases[r.Database] == nil:
+	case !r.hasKey(o) || r.Own != o.To:
+		err = invalid("this cluster has another instance of %s than number %d", r.GUID, o.To)
+	case r.instance(o.From) == nil && o.From <= r.LastID && r.Task != o.CRDB.Task: // a higher one was added without this cluster
+		err = state.Invalid("instance_removed", "instance %d was removed from the database: purge it", o.From)
+	default:
+		err = v.change(ctx, who, o, r, s.Databases[r.Database])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.report(ctx, o.CRDB.GUID), nil
+}
+
+func (v *Service) change(ctx context.Context, who string, o *order, r *record, d *state.Database) (err error) {
+	switch o.Do {
+	case doLook:
+	case doTry, doStore:
+		err = v.store(ctx, who, o, r)
+	case doGather, doRemove:
+		err = v.part(ctx, o, d)
+	case doOpen:
+		var commands [][]any
+		for _, pattern := range append([]string{"*"}, o.Shared...) {
+			commands = append(commands, []any{"REGIONS", "HOME", pattern, roster.All})
+		}
+		_, err = v.command(ctx, d, commands...)
+	case doFlush:
+		_, err = v.command(ctx, d, []any{"FLUSHALL"})
+	case doDelete:
+		if d.Status != state.Deleting {
+			_, err = v.Cluster.DeleteDatabase(ctx, who, d.ID)
+		}
+	default:
+		err = unsupported("this cluster doesn't know the order %.40q: upgrade its managers", o.Do)
+	}
+	return err
+}
+
+// addressed returns the instance that is to be like the description of an order.
+func (v *Service) addressed(o *order) (*instance, error) {
+	in := o.CRDB.instance(o.To)
+	if in == nil {
+		return nil, invalid("the database has no instance %d", o.To)
+	}
+	return in, v.check(o.CRDB)
+}
+
+func (v *Service) create(ctx context.Context, who string, o *order) error {
+	in, err := v.addressed(o)
+	if err != nil {
+		return err
+	}
+	vacant := func(s *state.State, but int) error {
+		if r, err := find(s, o.CRDB.GUID); err == nil && r.Database != but {
+			return state.Invalid(codeExists, "this cluster has instance %d of the database already: if that was removed by force, purge it first", r.Own)
+		}
+		return nil
+	}
+	s := v.Cluster.State()
+	if r := recordOf(s, o.CRDB.GUID); r != nil && r.hasKey(o) && r.Task == o.CRDB.Task && r.Own == o.To {
+		return nil // also if it is deleted by now: the order may be a late one
+	}
+	w, err := v.wanted(o.CRDB, in, o.Of)
+	if err = cmp.Or(err, vacant(s, 0)); err != nil {
+		return err
+	}
+	_, err = v.Cluster.CreateDatabase(ctx, who, 0, w, o.Do == doAdmit, func(s *state.State, d *state.Database) ([]system.Event, error) {
+		if err := vacant(s, d.ID); err != nil {
+			return nil, err
+		}
+		return keep(s, o, in, d.ID)
+	})
+	return err
+}
+
+// keep writes the description of an order into the state.
+func keep(s *state.State, o *order, in *instance, database int) ([]system.Event, error) {
+	d := o.CRDB
+	text := fmt.Sprintf("instance %d of %s (%s) has version %d of its settings", in.ID, d.Name, d.GUID, d.Version)
+	return []system.Event{{Type: events.InstanceUpdated, Database: database, Text: text}},
+		s.SetOther(recordField+d.GUID, &record{description: *d, Own: in.ID, Database: database, Applied: d.configOf(in)})
+}
+
+// outdates returns an error if a record has what the sender of an order didn't know.
+func (r *record) outdates(o *order) error {
+	if r.Version > o.CRDB.Version || r.Version == o.CRDB.Version && r.Task != o.CRDB.Task {
+		return state.Invalid("crdb_outdated", "another change has brought version %d of the settings here: ask this cluster, where \"crdb update --force\" gives them to all", r.Version)
+	}
+	return nil
+}
+
+func (v *Service) store(ctx context.Context, who string, o *order, r *record) error {
+	in, err := v.addressed(o)
+	if err = cmp.Or(err, r.outdates(o)); err != nil || r.Task == o.CRDB.Task {
+		return err
+	}
+	write := func(s *state.State) ([]system.Event, error) {
+		now, err := find(s, r.GUID)
+		if err != nil {
+			return nil, err
+		}
+		if err := now.outdates(o); err != nil {
+			return nil, err
+		}
+		return keep(s, o, in, r.Database)
+	}
+	fields := o.CRDB.configOf(in)
+	maps.DeleteFunc(fields, func(name string, text json.RawMessage) bool { return !o.Force && slices.Equal(text, r.Applied[name]) })
+	switch {
+	case len(fields) > 0:
+		_, err = v.Cluster.ChangeDatabase(ctx, who, r.Database, o.Do == doTry, func(w *state.Wanted) error { return v.apply(fields, w) },
+			func(s *state.State, _ *state.Database) ([]system.Event, error) { return write(s) })
+	case o.Do == doStore:
+		_, err = v.Cluster.Change(ctx, who, write)
+	}
+	return err
+}
+
+// part has this region go on without others. To give one up loses what only it has, however little that is while its clients go on. So gather comes first,
+// and makes a region that stays the home of all keys: that loses nothing, and from then on the others acknowledge only what the home has.
+func (v *Service) part(ctx context.Context, o *order, d *state.Database) error {
+	now, err := v.regions(ctx, d)
+	if err != nil {
+		return err
+	}
+	heir := now.Home
+	if slices.Contains(o.Regions, heir) {
+		heir = now.Name
+	}
+	var commands [][]any
+	for _, h := range now.Homes {
+		if o.Do == doGather && (h.Pattern == "*" || h.Region == roster.All || slices.Contains(o.Regions, h.Region)) {
+			commands = append(commands, []any{"REGIONS", "HOME", h.Pattern, heir})
+		}
+	}
+	for _, r := range now.Regions {
+		if o.Do == doRemove && slices.Contains(o.Regions, r.Name) {
+			commands = append(commands, []any{"REGIONS", "REMOVE", r.Name})
+		}
+	}
+	if len(commands) > 0 {
+		_, err = v.command(ctx, d, commands...)
+	}
+	return err
+}
+
+// command has a database run commands, and returns the reply to the first.
+func (v *Service) command(ctx context.Context, d *state.Database, commands ...[]any) (string, error) {
+	at := v.Cluster.Reachable(d)
+	if len(at) == 0 {
+		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}
+	}
+	texts, err := v.Cluster.Command(ctx, v.Cluster.State(), d, at[0], commands...)
+	if err != nil {
+		return "", &state.Problem{Code: "regions_refused", Text: strings.TrimPrefix(err.Error(), "REGIONS: ERR "), Busy: true}
+	}
+	return texts[0], nil
+}
+
+func (v *Service) regions(ctx context.Context, d *state.Database) (now *roster.Status, err error) {
+	text, err := v.command(ctx, d, []any{"REGIONS", "JSON"})
+	if err != nil {
+		return nil, err
+	}
+	if json.Unmarshal([]byte(text), &now) != nil || now == nil {
+		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + " is no region", Busy: true}
+	}
+	return now, nil
+}
+
+func (v *Service) report(ctx context.Context, guid string) *report {
+	s := v.Cluster.State()
+	all := &report{Cluster: s.Cluster.ID}
+	r, err := find(s, guid)
+	if err != nil {
+		return all
+	}
+	d := s.Databases[r.Database]
+	all.Status, all.Reason, all.Database, all.Version, all.Members = d.Status, d.Reason, d.ID, r.Version, r.Instances
+	for i := range all.Members {
+		all.Members[i].Config = nil
+	}
+	if at := v.Cluster.Reachable(d); len(at) > 0 {
+		all.Address = s.HostOf(d, at[0])
+	}
+	if all.Regions, err = v.regions(ctx, d); err != nil {
+		all.Reason = cmp.Or(all.Reason, err.Error())
+	}
+	return all
+}

@@ -1,0 +1,267 @@
+package crdb
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// Requests have the objects of Redis Enterprise. Programs send back what they have got, so fields that can only be read are skipped.
+
+// crdbObject is what people want of a database.
+type crdbObject struct {
+	GUID       string           `json:"guid"`
+	Name       string           `json:"name"`
+	Encryption *bool            `json:"encryption"`
+	Config     config           `json:"default_db_config"`
+	Instances  []instanceObject `json:"instances"`
+
+	Causal   bool     `json:"causal_consistency"`
+	Modules  []any    `json:"modules"`
+	Volatile []string `json:"volatile_config_fields"`
+
+	Local      any `json:"local_databases"`
+	FeatureSet any `json:"featureset_version"`
+	Protocol   any `json:"protocol_version"`
+	ManagedBy  any `json:"managed_by"`
+}
+
+// instanceObject is what they want of one instance.
+type instanceObject struct {
+	ID      int `json:"id"`
+	Cluster struct {
+		Name        string `json:"name"`
+		URL         string `json:"url"`
+		Credentials *login `json:"credentials"`
+		Certificate any    `json:"certificate_auth"`
+		Endpoint    string `json:"replication_endpoint"`
+		SNI         string `json:"replication_tls_sni"`
+	} `json:"cluster"`
+	Compression *int   `json:"compression"`
+	Config      config `json:"db_config"`
+	Database    any    `json:"db_uid"`
+}
+
+// login is a user of another cluster.
+type login struct {
+	User     string `json:"username"`
+	Password string `json:"password"`
+}
+
+// modification is a request to /updates.
+type modification struct {
+	CRDB        crdbObject       `json:"crdb"`
+	Add         []instanceObject `json:"add_instances"`
+	Remove      []int            `json:"remove_instances"`
+	ForceRemove bool             `json:"force_remove"`
+	Dotted      bool             `json:"remove_instances.force_remove"` // the same, as the reference writes it
+	Force       bool             `json:"force_update"`
+}
+
+// Bounds of a description, which each machine of each cluster keeps.
+const (
+	mostInstances = 16
+	mostBytes     = 256 << 10
+)
+
+var (
+	guidForm    = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	nameForm    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]{0,252}$`)
+	addressForm = regexp.MustCompile(`^[][A-Za-z0-9:._-]{1,255}:[0-9]{1,5}$`)
+	hashForm    = regexp.MustCompile(`^([0-9a-f]{64})?$`)
+)
+
+// ownFields are those of /v1/bdbs that a description can't have: it decides them by itself, or they are one cluster's secrets.
+var ownFields = []string{"uid", "region", "replica_sources", "replica_sync", "crdt", "crdt_guid", "crdt_replica_id", "tls_certificate", "tls_key"}
+
+// edit changes the description that a task brings about as an object says, but for its instances.
+func (v *Service) edit(t *task, in *crdbObject) error {
+	d := t.Wanted
+	switch {
+	case in.GUID != "" && in.GUID != d.GUID:
+		return invalid("guid: this is %s, and that stays", d.GUID)
+	case in.Causal:
+		return unsupported("causal_consistency can only be false here: REGIONS TOKEN and REGIONS AWAIT have a client wait for what it has seen elsewhere")
+	case len(in.Modules) > 0:
+		return unsupported("there are no modules")
+	case len(in.Volatile) > 0:
+		return unsupported("there are no volatile_config_fields: force_update sets all fields again")
+	}
+	fields, err := v.readConfig(in.Config)
+	if err != nil {
+		return err
+	}
+	if in.Encryption != nil && *in.Encryption != d.encrypted() {
+		fields["tls_mode"] = quoted(map[bool]string{true: "enabled", false: "disabled"}[*in.Encryption])
+	}
+	d.Name, d.Config = cmp.Or(in.Name, d.Name), d.Config.with(fields)
+	return nil
+}
+
+// readConfig returns the fields of a request as they are kept.
+func (v *Service) readConfig(in config) (config, error) {
+	fields := config{}.with(in)
+	maps.DeleteFunc(fields, func(_ string, text json.RawMessage) bool { return string(text) == "null" })
+	delete(fields, "oss_sharding") // keys are always divided by their hash slots
+	if text, given := fields[passwordField]; given {
+		var w state.Wanted
+		if err := v.Read(fmt.Appendf(nil, `{%q:%s}`, passwordField, text), &w); err != nil {
+			return nil, err
+		}
+		fields[passwordField] = quoted(strings.Join(w.Passwords, ""))
+	}
+	return fields, nil
+}
+
+// add gives the description further instances.
+func (v *Service) add(t *task, all []instanceObject) (ids []int, err error) {
+	for _, in := range all {
+		if in.Cluster.Name == "" || in.Cluster.URL == "" || in.Cluster.Credentials == nil && in.Cluster.Certificate == nil {
+			return nil, invalid("the cluster of a new instance needs name, url and credentials")
+		}
+		d := t.Wanted
+		d.LastID++
+		if in.ID != 0 && in.ID != d.LastID {
+			return nil, invalid("id: this instance gets %d: leave it out", d.LastID)
+		}
+		one := instance{ID: d.LastID, Name: in.Cluster.Name, Region: in.Cluster.Name}
+		if roster.CheckName(one.Region) != nil {
+			one.Region = fmt.Sprint("instance-", one.ID)
+		}
+		if err := v.editInstance(t, &one, &in); err != nil {
+			return nil, err
+		}
+		d.Instances, ids = append(d.Instances, one), append(ids, one.ID)
+	}
+	return ids, nil
+}
+
+// editInstance changes one as an object says.
+func (v *Service) editInstance(t *task, one *instance, in *instanceObject) (err error) {
+	c := &in.Cluster
+	switch {
+	case c.Certificate != nil:
+		return unsupported("certificate_auth: managers know users by their passwords: give credentials")
+	case c.Endpoint != "" || c.SNI != "":
+		return unsupported("there is no replication_endpoint and no replication_tls_sni: instances reach each other at the addresses of their machines")
+	case c.Name != "" && c.Name != one.Name:
+		return invalid("the cluster of instance %d keeps the name %s", one.ID, one.Name)
+	case in.Compression != nil && (*in.Compression < 0 || *in.Compression > 6):
+		return invalid("compression is from 0 to 6")
+	}
+	if l := c.Credentials; l != nil {
+		if l.User == "" || l.Password == "" || len(l.User) > 255 || len(l.Password) > 255 {
+			return invalid("credentials have a username and a password, of up to 255 bytes each")
+		}
+		t.Logins[one.ID] = l
+	}
+	if c.URL != "" {
+		if one.Address, err = addressOf(c.URL); err != nil {
+			return err
+		}
+	}
+	if in.Compression != nil {
+		one.Compression = *in.Compression
+	}
+	fields, err := v.readConfig(in.Config)
+	one.Config = one.Config.with(fields)
+	return err
+}
+
+// apiPort is where a cluster is asked if its URL doesn't say it.
+const apiPort = "9443"
+
+// addressOf returns HOST:PORT of a cluster's URL. The example in Redis Enterprise's reference has http://, which is taken: TLS is spoken all the same.
+func addressOf(text string) (string, error) {
+	u, err := url.Parse(text)
+	if err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil && u.Hostname() != "" && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == "" {
+		port := cmp.Or(u.Port(), apiPort)
+		if n, err := strconv.ParseUint(port, 10, 16); err == nil && n > 0 {
+			return net.JoinHostPort(u.Hostname(), port), nil
+		}
+	}
+	return "", invalid("the url of a cluster has the form https://HOST:9443") // it isn't shown: there may be a password in it
+}
+
+// check returns what is wrong with a description, be it from people or from another cluster. Whether a cluster has room, only that one knows.
+func (v *Service) check(d *description) error {
+	text, err := json.Marshal(d)
+	switch {
+	case err != nil || len(text) > mostBytes:
+		return invalid("all settings together have more than %d bytes", mostBytes)
+	case !guidForm.MatchString(d.GUID):
+		return invalid("guid: %.40q isn't a UUID in lower case: leave it out", d.GUID)
+	case !nameForm.MatchString(d.Name):
+		return invalid("name: it is missing, or has other characters than letters, digits, '.', '_', ':' and '-'")
+	case len(d.Instances) == 0 || len(d.Instances) > mostInstances:
+		return invalid("a database has 1 to %d instances", mostInstances)
+	case len(d.Key) < 16:
+		return invalid("the database has no key")
+	}
+	for i, in := range d.Instances {
+		same := func(other instance) bool {
+			return other.ID == in.ID || other.Name == in.Name || other.Region == in.Region || other.Address == in.Address
+		}
+		switch {
+		case in.ID < 1 || !nameForm.MatchString(in.Name) || !addressForm.MatchString(in.Address):
+			return invalid("instance %d: the name of a cluster and its host have letters, digits, '.', '_', ':' and '-'", in.ID)
+		case slices.ContainsFunc(d.Instances[:i], same):
+			return invalid("%s: another instance has this name or url: a cluster has only one", in.Name)
+		case in.Config["tls_mode"] != nil:
+			return invalid("tls_mode belongs into default_db_config: all instances have TLS, or none")
+		}
+		w, err := v.wanted(d, &in, "")
+		if err != nil {
+			return err
+		}
+		w.Port = cmp.Or(w.Port, state.FirstPort) // without one its cluster chooses
+		if problem := w.Check(); problem != nil {
+			return problem
+		}
+	}
+	return nil
+}
+
+// wanted returns the database of a new instance, which gets the data of the one at an address, if that isn't "".
+func (v *Service) wanted(d *description, in *instance, of string) (state.Wanted, error) {
+	w := v.Defaults
+	w.Eviction = "noeviction" // what one instance evicts all lose
+	err := v.apply(d.configOf(in), &w)
+	w.Region = state.Region{Name: in.Region, Of: of, Secret: d.Secret}
+	return w, err
+}
+
+// apply changes what is wanted of a database as fields say.
+func (v *Service) apply(fields config, w *state.Wanted) error {
+	for _, name := range ownFields {
+		if fields[name] != nil {
+			return invalid("%s can't be set for an Active-Active database", name)
+		}
+	}
+	fields = maps.Clone(fields)
+	if text, given := fields[passwordField]; given {
+		var hash string
+		if json.Unmarshal(text, &hash) != nil || !hashForm.MatchString(hash) {
+			return invalid("%s isn't as managers keep it", passwordField)
+		}
+		if w.Passwords = nil; hash != "" {
+			w.Passwords = []string{hash}
+		}
+		delete(fields, passwordField)
+	}
+	text, err := json.Marshal(fields)
+	if err != nil {
+		return err
+	}
+	return v.Read(text, w)
+}

@@ -1,0 +1,180 @@
+package crdb
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/manager/access"
+	"github.com/quorate/quorate/manager/route"
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/system"
+)
+
+// Routes are those for users. A change concerns other clusters, so a role for one database isn't enough for it.
+func (v *Service) Routes() []*route.Route {
+	return []*route.Route{
+		{Pattern: "GET /v1/crdbs", Right: access.ViewDatabases, Run: list},
+		{Pattern: "POST /v1/crdbs", Right: access.CreateDatabase, Tries: true, Run: v.post},
+		{Pattern: "GET /v1/crdbs/{guid}", Right: access.ViewDatabases, Run: get},
+		{Pattern: "PATCH /v1/crdbs/{guid}", Right: access.UpdateDatabase, Tries: true, Run: v.patch},
+		{Pattern: "DELETE /v1/crdbs/{guid}", Right: access.DeleteDatabase, Run: v.delete},
+		{Pattern: "POST /v1/crdbs/{guid}/updates", Right: access.UpdateDatabase, Tries: true, Run: v.updates},
+		{Pattern: "PUT /v1/crdbs/{guid}/flush", Right: access.DeleteDatabase, Run: v.flush},
+		{Pattern: "PUT /v1/crdbs/{guid}/purge", Right: access.DeleteDatabase, Run: v.purge},
+		{Pattern: "GET /v1/crdbs/{guid}/health_report", Right: access.ViewDatabases, Run: v.health},
+		{Pattern: "POST /v1/crdbs/{guid}/instance", Right: access.CreateDatabase, Run: v.obeyUser},
+		{Pattern: "POST /v1/crdbs/{guid}/upgrade", Right: access.UpgradeDatabase, Run: refuse("each cluster upgrades its instance by itself: POST /v1/bdbs/{uid}/upgrade")},
+		{Pattern: "GET /v1/crdb_tasks", Right: access.ViewDatabases, Run: listTasks},
+		{Pattern: "GET /v1/crdb_tasks/{id}", Right: access.ViewDatabases, Run: getTask},
+		{Pattern: "POST /v1/crdb_tasks/{id}/actions/cancel", Right: access.UpdateDatabase, Run: refuse("tasks can't be cancelled: one that gets no further fails by itself")},
+	}
+}
+
+func refuse(text string) func(*route.Request) (any, error) {
+	return func(*route.Request) (any, error) { return nil, unsupported("%s", text) }
+}
+
+func list(q *route.Request) (any, error) {
+	all := []any{}
+	for _, r := range objects[record](q.State, recordField) {
+		if q.State.Databases[r.Database] != nil {
+			all = append(all, r.shown())
+		}
+	}
+	return all, nil
+}
+
+func get(q *route.Request) (any, error) {
+	r, err := find(q.State, q.PathValue("guid"))
+	if err != nil {
+		return nil, err
+	}
+	if id := q.URL.Query().Get("instance_id"); id != "" && id != strconv.Itoa(r.Own) {
+		return nil, unsupported("instance_id: this is instance %d: ask the cluster of another one itself", r.Own)
+	}
+	return r.shown(), nil
+}
+
+// visibleTasks returns those of databases that exist for who asks.
+func visibleTasks(q *route.Request) []*task {
+	return slices.DeleteFunc(tasksOf(q.State), func(t *task) bool {
+		_, err := find(q.State, t.GUID)
+		return err != nil && !q.Who.SeesAll()
+	})
+}
+
+func listTasks(q *route.Request) (any, error) {
+	all := []any{}
+	for _, t := range visibleTasks(q) {
+		all = append(all, t.shown())
+	}
+	return all, nil
+}
+
+func getTask(q *route.Request) (any, error) {
+	for _, t := range visibleTasks(q) {
+		if t.ID == q.PathValue("id") {
+			return t.shown(), nil
+		}
+	}
+	return nil, &state.Problem{Code: "task_not_found", Text: fmt.Sprintf("there is no task %.40q: the cluster that was asked keeps one for a day", q.PathValue("id")), Missing: true}
+}
+
+func (v *Service) post(q *route.Request) (any, error) {
+	var in crdbObject
+	if err := q.Decode(&in); err != nil {
+		return nil, err
+	}
+	return v.accept(q, func(s *state.State) (*task, error) {
+		if _, err := find(s, in.GUID); err == nil {
+			return nil, invalid("guid: there is such a database already")
+		}
+		return v.planCreate(&in)
+	})
+}
+
+func (v *Service) patch(q *route.Request) (any, error) {
+	var m modification
+	if err := q.Decode(&m.CRDB); err != nil {
+		return nil, err
+	}
+	return v.acceptFor(q, func(r *record) (*task, error) { return v.planUpdate(r, &m) })
+}
+
+func (v *Service) updates(q *route.Request) (any, error) {
+	var m modification
+	if err := q.Decode(&m); err != nil {
+		return nil, err
+	}
+	return v.acceptFor(q, func(r *record) (*task, error) { return v.planUpdate(r, &m) })
+}
+
+func (v *Service) delete(q *route.Request) (any, error) {
+	return v.acceptFor(q, func(r *record) (*task, error) { return planDelete(r), nil })
+}
+
+func (v *Service) flush(q *route.Request) (any, error) {
+	return v.acceptFor(q, func(r *record) (*task, error) { return planOwn(r, opFlush, doFlush), nil })
+}
+
+func (v *Service) purge(q *route.Request) (any, error) {
+	var in struct {
+		Instances []int `json:"instances"`
+	}
+	if err := q.Decode(&in); err != nil {
+		return nil, err
+	}
+	return v.acceptFor(q, func(r *record) (*task, error) {
+		if !slices.Equal(in.Instances, []int{r.Own}) {
+			return nil, invalid("instances: a cluster purges only its own, and this one has %d", r.Own)
+		}
+		return planOwn(r, opPurge, doDelete), nil
+	})
+}
+
+// acceptFor is accept for the database that the path names.
+func (v *Service) acceptFor(q *route.Request, plan func(*record) (*task, error)) (any, error) {
+	return v.accept(q, func(s *state.State) (*task, error) {
+		r, err := find(s, q.PathValue("guid"))
+		if err != nil {
+			return nil, err
+		}
+		return plan(r)
+	})
+}
+
+// accept stores the task of a request, and returns it. plan may be called again, with a newer state.
+func (v *Service) accept(q *route.Request, plan func(*state.State) (*task, error)) (any, error) {
+	var t *task
+	_, err := v.Cluster.Change(q.Context(), q.Who.Name, func(s *state.State) (_ []system.Event, err error) {
+		if t, err = plan(s); err != nil || q.Try {
+			return nil, err
+		}
+		t.Who = q.Who.Name
+		return begin(s, t)
+	})
+	if err == nil && q.Try {
+		err = v.rehearse(q, t)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.shown(), nil
+}
+
+// rehearse takes the first steps of a task that isn't stored, which only ask.
+func (v *Service) rehearse(q *route.Request, t *task) error {
+	for peers := map[int]*peer{}; t.Steps[t.Done].Do == doAdmit || t.Steps[t.Done].Do == doTry; {
+		now, err := v.take(q.Context(), t, peers)
+		if err == nil {
+			err = t.succeed(now, q.State.Cluster.ID)
+		}
+		if err != nil {
+			t.fail(err)
+			return state.Invalid("crdb_refused", "%s: %s", t.Errors[0].Cluster, t.Errors[0].Text)
+		}
+	}
+	t.Status, t.work = finished, work{}
+	return nil
+}
