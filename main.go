@@ -59,15 +59,15 @@ func run(ctx context.Context, args []string) error {
 }
 
 // inWords translates "quorate version", "quorate help" and "quorate help TOOL" to the options that say the same. Under the name redis-cli,
-// valkey-cli or rladmin the program is the tool that does its work. A container image starts "quorate redis-server ...", with Redis's or
+// valkey-cli, rladmin or crdb-cli the program is the tool that does its work. A container image starts "quorate redis-server ...", with Redis's or
 // Valkey's name for what is wanted, and some add the script that begins their images.
 func inWords(args []string) []string {
 	switch {
 	case len(args) == 0:
 	case isProgram(args[0], "redis-cli", "valkey-cli"):
 		return append([]string{args[0], "cli"}, args[1:]...)
-	case isProgram(args[0], "rladmin"):
-		return append([]string{args[0], "rladmin"}, args[1:]...)
+	case isProgram(args[0], "rladmin", "crdb-cli"):
+		return append([]string{args[0], filepath.Base(args[0])}, args[1:]...)
 	case len(args) > 1 && isProgram(args[0], "docker-entrypoint.sh"):
 		if names(args[1]) || isProgram(args[1], "quorate") {
 			return inWords(args[1:])

@@ -16,7 +16,7 @@ func TestInWords(t *testing.T) {
 		"/usr/local/bin/docker-entrypoint.sh valkey-server": "valkey-server", "docker-entrypoint.sh --port 1": "quorate --port 1", "docker-entrypoint.sh a.conf": "quorate a.conf",
 		"quorate docker-entrypoint.sh redis-cli ping": "redis-cli cli ping", "quorate docker-entrypoint.sh": "docker-entrypoint.sh", "docker-entrypoint.sh quorate version": "quorate --version",
 		"/usr/bin/redis-cli -p 1 ping": "/usr/bin/redis-cli cli -p 1 ping", "quorate redis-cli ping": "redis-cli cli ping", "redis-cli redis-server": "redis-cli cli redis-server", "quorate cli ping": "quorate cli ping",
-		"/opt/redislabs/bin/rladmin status": "/opt/redislabs/bin/rladmin rladmin status", "rladmin help": "rladmin rladmin help", "quorate rladmin status": "quorate rladmin status",
+		"/opt/redislabs/bin/rladmin status": "/opt/redislabs/bin/rladmin rladmin status", "bin/crdb-cli task list": "bin/crdb-cli crdb-cli task list", "rladmin help": "rladmin rladmin help", "quorate rladmin status": "quorate rladmin status",
 	} {
 		if got := strings.Join(inWords(strings.Fields(words)), " "); got != want {
 			t.Errorf("%s: %s, want %s", words, got, want)

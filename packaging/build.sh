@@ -53,6 +53,7 @@ tarball() {
 	stage=$(mktemp -d)
 	install -D -m 755 "$DIST/bin/$1/quorate" "$stage/$name/quorate"
 	ln -s quorate "$stage/$name/rladmin"
+	ln -s quorate "$stage/$name/crdb-cli"
 	packaging/documents.sh "$stage/$name"
 	install -m 644 LICENSE packaging/{quorate,quorate-manager,quorate-databases}.service "$DIST"/share/{quorate.1,licenses.txt} "$stage/$name"
 	install -D -m 644 -t "$stage/$name/completion" "$DIST"/share/{quorate.bash,_quorate}

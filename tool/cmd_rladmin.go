@@ -27,8 +27,7 @@ func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {
 	if i := slices.Index(args, "password"); i >= 0 && i+1 < len(args) {
 		hide(args[i+1 : i+2])
 	}
-	c, err := remote.Open(remote.Access{Dir: managerDir(), Server: os.Getenv("QUORATE_MANAGER_SERVER"), CAFile: os.Getenv("QUORATE_MANAGER_CACERT"),
-		User: os.Getenv("QUORATE_MANAGER_USER"), Password: os.Getenv("QUORATE_MANAGER_PASSWORD")})
+	c, err := managerOfEnvironment()
 	if err != nil {
 		return err
 	}
@@ -37,4 +36,10 @@ func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {
 		return s.Prompt(ctx)
 	}
 	return s.Run(ctx, words)
+}
+
+// managerOfEnvironment returns how the manager is asked that the environment names.
+func managerOfEnvironment() (*remote.Client, error) {
+	return remote.Open(remote.Access{Dir: managerDir(), Server: os.Getenv("QUORATE_MANAGER_SERVER"), CAFile: os.Getenv("QUORATE_MANAGER_CACERT"),
+		User: os.Getenv("QUORATE_MANAGER_USER"), Password: os.Getenv("QUORATE_MANAGER_PASSWORD")})
 }

@@ -5,6 +5,7 @@
 //   - refusal.go: errors, with what to do about them
 //   - view.go: how a cluster is
 //   - status.go: the tables of that; table.go: how a table is written
+//   - crdbs.go: Active-Active databases and their tasks, as crdb-cli shows them
 //   - log.go: what has happened
 //   - membership.go, databases.go, shards.go, adopt.go, nodes.go, users.go: requests; wait.go: until they are done
 package remote

@@ -22,6 +22,7 @@ contents:
   - {src: packaging/quorate-databases.service, dst: /usr/lib/systemd/system/quorate-databases.service, file_info: *file}
   # Not in /usr/bin, where no two packages can have a file of the same name: this one is Redis Enterprise's.
   - {src: /usr/bin/quorate, dst: /usr/lib/quorate/rladmin, type: symlink}
+  - {src: /usr/bin/quorate, dst: /usr/lib/quorate/crdb-cli, type: symlink}
   # CONFIG REWRITE and ACL SAVE write new files beside the old ones.
   - {dst: /etc/quorate, type: dir, file_info: {mode: 0750, owner: quorate, group: quorate}}
   - {src: packaging/redis.conf, dst: /etc/quorate/redis.conf, type: config|noreplace, file_info: {mode: 0640, owner: quorate, group: quorate}}

@@ -115,7 +115,7 @@ func TestPackages(t *testing.T) {
 	files, lines := entries(t, member(t, deb, "data.tar.gz"))
 	for _, want := range []string{
 		"755 root /usr/bin/quorate", "644 root /usr/lib/systemd/system/quorate.service", "750 quorate /etc/quorate/",
-		"0 root /usr/lib/quorate/rladmin", "644 root /usr/lib/systemd/system/quorate-manager.service", "644 root /usr/lib/systemd/system/quorate-databases.service",
+		"0 root /usr/lib/quorate/rladmin", "0 root /usr/lib/quorate/crdb-cli", "644 root /usr/lib/systemd/system/quorate-manager.service", "644 root /usr/lib/systemd/system/quorate-databases.service",
 		"640 quorate /etc/quorate/redis.conf",
 		"700 quorate /var/lib/quorate/", "644 root /usr/share/man/man1/quorate.1.gz", "644 root /usr/share/doc/quorate/copyright",
 		"644 root /usr/share/doc/quorate/docs/install.md", "755 root /usr/share/doc/quorate/scripts/gen-certs.sh", "644 root /usr/share/bash-completion/completions/quorate",

@@ -9,7 +9,7 @@ RUN apt-get update && \
     rm -rf /var/lib/apt/lists/* && \
     useradd --uid 999 --user-group --home-dir /data --shell /bin/bash quorate && \
     install -d -o quorate -g quorate /data && \
-    for name in rladmin redis-server redis-cli; do ln -sf quorate "/usr/local/bin/$name"; done
+    for name in rladmin crdb-cli redis-server redis-cli; do ln -sf quorate "/usr/local/bin/$name"; done
 COPY --from=program /usr/local/bin/quorate /usr/local/bin/quorate
 COPY start.sh /usr/local/bin/start-manager
 # Commands in the container find its manager by this.

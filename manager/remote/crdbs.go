@@ -1,0 +1,171 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// CRDB is an Active-Active database: GET /v1/crdbs/{guid}.
+type CRDB struct {
+	GUID       string                     `json:"guid"`
+	Name       string                     `json:"name"`
+	Encryption json.RawMessage            `json:"encryption"`
+	Causal     json.RawMessage            `json:"causal_consistency"`
+	Protocol   int                        `json:"protocol_version"`
+	FeatureSet int                        `json:"featureset_version"`
+	Config     map[string]json.RawMessage `json:"default_db_config"`
+	Instances  []struct {
+		ID      int `json:"id"`
+		Cluster struct {
+			Name string `json:"name"`
+			URL  string `json:"url"`
+		} `json:"cluster"`
+		Compression int                        `json:"compression"`
+		Config      map[string]json.RawMessage `json:"db_config"`
+	} `json:"instances"`
+}
+
+// CRDBsTable shows a line for each instance.
+func CRDBsTable(all []CRDB) *Table {
+	t := &Table{Columns: []string{"CRDB-GUID", "NAME", "REPL-ID", "CLUSTER-FQDN"}}
+	for _, d := range all {
+		for _, in := range d.Instances {
+			t.Rows = append(t.Rows, []string{d.GUID, d.Name, strconv.Itoa(in.ID), in.Cluster.Name})
+		}
+	}
+	return t
+}
+
+// Text returns all of it, with the names that crdb-cli has.
+func (d *CRDB) Text() string {
+	var b strings.Builder
+	say := func(format string, args ...any) { b.WriteString(Clean(fmt.Sprintf(format, args...)) + "\n") }
+	fields := func(indent string, all map[string]json.RawMessage) {
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			say("%s%s: %s", indent, name, asPython(all[name]))
+		}
+	}
+	say("CRDB-GUID: %s", d.GUID)
+	say("Name: %s", d.Name)
+	say("Encryption: %s", asPython(d.Encryption))
+	say("Causal consistency: %s", asPython(d.Causal))
+	say("Protocol version: %d", d.Protocol)
+	say("FeatureSet version: %d", d.FeatureSet)
+	b.WriteString("Modules: []\nDefault-DB-Config:\n")
+	fields("  ", d.Config)
+	for _, in := range d.Instances {
+		fmt.Fprintf(&b, "Instance:\n  Id: %d\n  Cluster:\n", in.ID)
+		say("    FQDN: %s", in.Cluster.Name)
+		say("    URL: %s", in.Cluster.URL)
+		fmt.Fprintf(&b, "    Replication-Endpoint: <Default>\n    Replication TLS SNI: <Default>\n  Compression: %d\n  DB-Config:\n", in.Compression)
+		fields("    ", in.Config)
+	}
+	return b.String()
+}
+
+// asPython writes a value as scripts for crdb-cli expect it: texts without quotes, True and False.
+func asPython(value json.RawMessage) string {
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		return text
+	}
+	return cmp.Or(map[string]string{"true": "True", "false": "False"}[string(value)], string(value))
+}
+
+// CRDBTask is a change of an Active-Active database: GET /v1/crdb_tasks/{id}.
+type CRDBTask struct {
+	ID        string `json:"id"`
+	GUID      string `json:"crdb_guid"`
+	Operation string `json:"operation"`
+	Status    string `json:"status"`
+	Worker    string `json:"worker_name"`
+	Started   string `json:"started"`
+	Ended     string `json:"ended"`
+	Progress  struct {
+		Waiting string `json:"worker"`
+	} `json:"progress"`
+	Errors []struct {
+		Cluster string `json:"cluster_name"`
+		Text    string `json:"description"`
+	} `json:"errors"`
+}
+
+func (t *CRDBTask) cells() []string {
+	return []string{t.ID, t.GUID, t.Operation, t.Status, cmp.Or(t.Worker, "-"), cmp.Or(t.Started, "-"), cmp.Or(t.Ended, "-")}
+}
+
+// CRDBTasksTable shows a line for each.
+func CRDBTasksTable(all []CRDBTask) *Table {
+	t := &Table{Columns: []string{"TASK-ID", "CRDB-GUID", "OPERATION", "STATUS", "WORKER-NAME", "STARTED", "ENDED"}}
+	for _, one := range all {
+		t.Rows = append(t.Rows, one.cells())
+	}
+	return t
+}
+
+// Text returns all of it, with the names that crdb-cli has.
+func (t *CRDBTask) Text() string {
+	var b strings.Builder
+	for i, name := range []string{"Task-ID", "CRDB-GUID", "Operation", "Status", "Worker-Name", "Started", "Ended"} {
+		fmt.Fprintf(&b, "%s: %s\n", name, Clean(t.cells()[i]))
+	}
+	if t.Progress.Waiting != "" {
+		fmt.Fprintf(&b, "Progress: %s\n", Clean(t.Progress.Waiting))
+	}
+	if err := t.failure(); err != nil {
+		fmt.Fprintln(&b, err)
+	}
+	return b.String()
+}
+
+// failure returns what has gone wrong, a line for each cluster.
+func (t *CRDBTask) failure() (err error) {
+	for _, e := range t.Errors {
+		err = errors.Join(err, errors.New(Clean("Error: "+e.Cluster+": "+e.Text)))
+	}
+	return err
+}
+
+// CRDBTask returns how one is.
+func (c *Client) CRDBTask(ctx context.Context, id string) (*CRDBTask, error) {
+	t := &CRDBTask{}
+	return t, c.Ask(ctx, http.MethodGet, "/v1/crdb_tasks/"+url.PathEscape(id), nil, t)
+}
+
+// AwaitCRDBTask returns when a task that was just made has ended, with its errors. say gets the lines of crdb-cli, and tell what the task waits for.
+func (c *Client) AwaitCRDBTask(ctx context.Context, t *CRDBTask, say, tell Notify) error {
+	was := t.Status
+	moves := func(to string) {
+		if to != was {
+			say(Clean("  ---> Status changed: " + was + " -> " + to))
+		}
+		was = to
+	}
+	err := await(ctx, tell, func() (bool, string, error) {
+		now, err := c.CRDBTask(ctx, t.ID)
+		if err != nil {
+			return false, "", err
+		}
+		if t = now; was == "queued" && t.Status != was { // scripts wait for this line, however fast the task is
+			moves("started")
+		}
+		return t.Status == "finished" || t.Status == "failed", t.Progress.Waiting, nil
+	})
+	if err != nil {
+		return err
+	}
+	if t.Status == "finished" && t.Operation == "create_crdb" {
+		say(Clean("  ---> CRDB GUID Assigned: crdb:" + t.GUID))
+	}
+	moves(t.Status)
+	return t.failure()
+}

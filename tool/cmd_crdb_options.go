@@ -1,0 +1,188 @@
+package tool
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/manager/remote"
+)
+
+// The options of crdb-cli that describe a database. Those for what no database here can have are passed on: the manager says why it can't.
+
+// crdbWish is what they say.
+type crdbWish struct {
+	top, config map[string]any // fields of the database, and of its default_db_config
+	given       map[string]any // the latter as JSON: other options count more
+	instances   []map[string]any
+	compression *int
+}
+
+// object returns it as the API takes it, but for its instances.
+func (w *crdbWish) object() map[string]any {
+	maps.Copy(w.given, w.config)
+	w.top["default_db_config"] = w.given
+	return w.top
+}
+
+// compressed returns the instances, with what --compression says.
+func (w *crdbWish) compressed() []map[string]any {
+	for _, in := range w.instances {
+		in["compression"] = w.compression
+	}
+	return w.instances
+}
+
+func asText(text string) (any, error) { return text, nil }
+
+func asBytes(text string) (any, error) { return parseMemory(strings.ToLower(text)) }
+
+func asNumber(text string) (any, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		return nil, errors.New("it isn't a number")
+	}
+	return n, nil
+}
+
+func asTruth(text string) (any, error) {
+	is, known := map[string]bool{"true": true, "yes": true, "false": false, "no": false}[strings.ToLower(text)]
+	if !known {
+		return nil, errors.New("it is true or false")
+	}
+	return is, nil
+}
+
+// settings adds the options of create, or those of update.
+func (c *crdbCall) settings(create bool) *crdbWish {
+	w := &crdbWish{top: map[string]any{}, config: map[string]any{}, given: map[string]any{}}
+	field := func(of map[string]any, name, usage string, read func(string) (any, error)) {
+		c.option(name, usage, func(text string) (err error) {
+			of[strings.ReplaceAll(name, "-", "_")], err = read(text)
+			return err
+		})
+	}
+	refused := func(why string, names ...string) {
+		for _, name := range names {
+			c.option(name, "is refused: "+why, func(string) error { return errors.New(why) })
+		}
+	}
+	field(w.config, "memory-size", "`bytes` that each instance may have, such as 1gb", asBytes)
+	field(w.config, "eviction-policy", "`policy` for a full instance, which evicts for all; at first noeviction", asText)
+	field(w.config, "oss-cluster", "can only be `false`", asTruth)
+	field(w.top, "causal-consistency", "can only be `false`", asTruth)
+	field(w.top, "encryption", "`true`: instances speak TLS with each other, and so do clients", asTruth)
+	refused("all data is in memory", "bigstore-ram-size")
+	c.compression(w)
+	c.option("default-db-config", "`json` with fields of /v1/bdbs, for all instances", func(text string) error { return w.read([]byte(text)) })
+	c.option("default-db-config-file", "`file` with the same", func(path string) error {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return w.read(text)
+	})
+	if !create {
+		refused("there are no modules", "update-module", "update-db-config-modules")
+		refused("instances agree on their features by themselves", "featureset-version")
+		return w
+	}
+	field(w.config, "port", "`port` of the database in all clusters; without it each chooses one", asNumber)
+	field(w.config, "replication", "`true`: each instance is on three machines", asTruth)
+	field(w.config, "sharding", "`false` refuses more than one shard", asTruth)
+	field(w.config, "shards-count", "`number` of shards in each instance", asNumber)
+	field(w.config, "oss-sharding", "`true` or false changes nothing: keys are divided by their hash slots", asTruth)
+	field(w.config, "proxy-policy", "`policy`, which changes nothing: every machine answers", asText)
+	field(w.config, "bigstore", "can only be `false`", asTruth)
+	refused("there are no modules", "with-module")
+	refused("keys are divided by their hash slots, with {tags}", "shard-key-regex")
+	c.option("password", "`password` of clients", func(text string) error {
+		w.config["authentication_redis_pass"] = text
+		return nil
+	})
+	return w
+}
+
+func (w *crdbWish) read(text []byte) error {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(text, &fields) != nil {
+		return errors.New(`it isn't an object in JSON, such as {"shards_count": 2}`)
+	}
+	for name, value := range fields {
+		w.given[name] = value
+	}
+	return nil
+}
+
+func (c *crdbCall) compression(w *crdbWish) {
+	c.option("compression", "`level` from 0 to 6, which is shown and changes nothing", func(text string) error {
+		n, err := strconv.Atoi(text)
+		w.compression = &n
+		return err
+	})
+}
+
+// instances adds the option that names a cluster.
+func (c *crdbCall) instances(w *crdbWish) {
+	c.option("instance", "`fqdn=HOST,username=E-MAIL,password=PASSWORD` of a cluster, with url=https://HOST:PORT if that isn't its name and 9443; can be repeated", func(text string) error {
+		parts, cluster, err := clusterOf(text)
+		if err != nil || parts["fqdn"] == "" {
+			return cmp.Or(err, errors.New("fqdn= is missing"))
+		}
+		cluster["url"] = cmp.Or(parts["url"], "https://"+net.JoinHostPort(parts["fqdn"], remote.Port))
+		w.instances = append(w.instances, map[string]any{"cluster": cluster})
+		return nil
+	})
+}
+
+// credentials adds the option that names a user of an instance's cluster.
+func (c *crdbCall) credentials(w *crdbWish) {
+	c.option("credentials", "`id=NUMBER,username=E-MAIL,password=PASSWORD` for this update; none is needed, as no password is kept", func(text string) error {
+		parts, cluster, err := clusterOf(text)
+		if err != nil {
+			return err
+		}
+		id, err := strconv.Atoi(parts["id"])
+		if err != nil {
+			return errors.New("id= is the number of an instance")
+		}
+		w.instances = append(w.instances, map[string]any{"id": id, "cluster": cluster})
+		return nil
+	})
+}
+
+// partName is how a part begins. Other commas belong to a value, such as a password.
+var partName = regexp.MustCompile(`(?:^|,)(id|fqdn|url|username|password|replication_endpoint|replication_tls_sni|client_cert|client_key|trusted_ca)=`)
+
+// clusterOf returns the parts of NAME=VALUE,..., and the cluster that they describe as the API takes it.
+func clusterOf(text string) (parts map[string]string, cluster map[string]any, err error) {
+	found := partName.FindAllStringSubmatchIndex(text, -1)
+	if len(found) == 0 || found[0][0] != 0 {
+		return nil, nil, errors.New("it has parts such as username=E-MAIL, with commas between them")
+	}
+	parts = map[string]string{}
+	for i, at := range found {
+		name, end := text[at[2]:at[3]], len(text)
+		if i+1 < len(found) {
+			end = found[i+1][0]
+		}
+		if _, twice := parts[name]; twice {
+			return nil, nil, fmt.Errorf("%s= stands there twice", name)
+		}
+		parts[name] = text[at[1]:end]
+	}
+	if parts["client_cert"]+parts["client_key"]+parts["trusted_ca"] != "" {
+		return nil, nil, errors.New("managers know users by their passwords, not by certificates: give username= and password=")
+	}
+	return parts, map[string]any{
+		"name": parts["fqdn"], "url": parts["url"], "replication_endpoint": parts["replication_endpoint"], "replication_tls_sni": parts["replication_tls_sni"],
+		"credentials": map[string]string{"username": parts["username"], "password": parts["password"]},
+	}, nil
+}
