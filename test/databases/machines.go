@@ -9,7 +9,7 @@
 //   - answers_test.go: what requests get that can't be met, or have an effect that people may not expect
 //   - authority_test.go: the certificate authority is replaced
 //   - recover_test.go: most machines are lost, or seem to be
-//   - regions_test.go: a database is in two clusters, and one of them is lost
+//   - regions_test.go: a database is in two clusters, and one of them is lost; crdbs_test.go: crdb-cli and /v1/crdbs make such databases
 package databases
 
 import (

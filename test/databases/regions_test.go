@@ -18,7 +18,12 @@ import (
 
 // typed runs "quorate manager database" on a machine, and returns what it has written.
 func (w *world) typed(m *machine, input, words string) (string, error) {
-	program, args := m.command(append([]string{"manager", "database"}, strings.Fields(words)...)...)
+	return w.run(m, input, "manager database "+words)
+}
+
+// run is typed for any words behind "quorate".
+func (w *world) run(m *machine, input, words string) (string, error) {
+	program, args := m.command(strings.Fields(words)...)
 	cmd := exec.CommandContext(w.ctx, program, args...)
 	cmd.Env, cmd.Stdin = append(os.Environ(), "QUORATE_MANAGER_DIR="+m.dir), strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
@@ -29,7 +34,7 @@ func (w *world) typed(m *machine, input, words string) (string, error) {
 }
 
 // TestRegions does what the manual says: a database with TLS gets a copy with other shards in a cluster with another authority, the home moves there and back,
-// all write for a while, and the home is lost, and comes back as a copy.
+// all write for a while, and the home is lost, and comes back as a copy. Then the same clusters get Active-Active databases (crdbs_test.go).
 func TestRegions(t *testing.T) {
 	binary, err := harness.Binary()
 	if err != nil {
@@ -115,9 +120,6 @@ func TestRegions(t *testing.T) {
 	shows(eu, "", "regions db", "lock:* us writes * ALL writes")
 	w.must(inEU.SetNX(w.ctx, "lock:1", "eu", 0).Err())
 	w.must(inUS.Do(w.ctx, "REGIONS", "CONFIRM", 1, 2000).Err())
-	if err := w.api.ask(w.ctx, us.address, http.MethodGet, "/v1/crdbs", nil, nil); err == nil || !strings.Contains(err.Error(), "regions/home") {
-		t.Errorf("/v1/crdbs: %v", err)
-	}
 	shows(us, "", "regions db home eu", "eu is the home.")
 
 	w.must(eu.off())
@@ -131,4 +133,7 @@ func TestRegions(t *testing.T) {
 	shows(us, "", "regions db leave", "no regions any more")
 	shows(us, "", "change db --region again", "active")
 	shows(us, "", "regions db", "again home here")
+
+	w.byCRDBCLI(t, eu, us)
+	w.byCRDBRequests(t, eu, us)
 }
