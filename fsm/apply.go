@@ -223,7 +223,7 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 		}
 		return
 	}
-	if m.KeyLoans.lendingStep(tx, reply) {
+	if m.KeyLoans.lendingStep(tx, reply, seed) {
 		return
 	}
 	if (Region{m}).run(tx, reply, seed) {

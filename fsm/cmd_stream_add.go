@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -194,7 +195,13 @@ func xadd(c *WriteCall) {
 			return
 		}
 	}
+	shared, shares := Region{c.m}.shares(c.DB, key)
 	id, errText := c.newID(s, &o)
+	if shares && errText == "" && (o.auto || o.id.anySeq) {
+		if id = shared.ownID(id); id.IsZero() {
+			errText = errStreamExhausted
+		}
+	}
 	if errText == "" && !s.Fits(pairs) {
 		errText = errStreamLarge
 	}
@@ -205,7 +212,10 @@ func xadd(c *WriteCall) {
 	if isNew {
 		c.put(key, keyspace.NewStreamValue(s))
 	}
-	s.Add(id, pairs, c.Limits())
+	if s.Add(id, pairs, c.Limits()); shares {
+		shared.added(cells.EntryName(id))
+		o.trim.Gone = shared.hears()
+	}
 	if o.produced {
 		p := s.ModifyProducers()
 		p.Remember(message, id, c.now)
@@ -283,6 +293,9 @@ func xtrim(c *WriteCall) {
 	s, ok := c.modifyStream(c.Args[1])
 	if !ok {
 		return
+	}
+	if shared, is := (Region{c.m}).shares(c.DB, c.Args[1]); is {
+		o.trim.Gone = shared.hears()
 	}
 	removed := int64(0)
 	switch {

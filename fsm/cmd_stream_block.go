@@ -35,9 +35,10 @@ func (c *ReadCall) awaitStreams(r *streamRead) bool {
 			}
 			return noGroup([]byte(key), group, whereReadGroup)
 		}
+		region := Region{c.m}
 		w.Has = func(_ string, e *keyspace.Entry) bool {
 			g := e.Stream().Group(group)
-			return g == nil || g.LastID.Less(e.Stream().LastID()) // nil: an error
+			return g == nil || g.LastID.Less(e.Stream().LastID()) || region.hasUnread(e.Stream(), g) // nil: an error
 		}
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return idleAt(e.Stream().Group(group), minIdle, now) }

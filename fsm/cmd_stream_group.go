@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -140,6 +141,9 @@ func xgroupSetID(c *WriteCall) {
 		id = parsed.StreamID
 	}
 	g.LastID, g.Read = id, o.read
+	if shared, is := (Region{c.m}).shares(c.DB, c.Args[2]); is {
+		shared.added(cells.GroupName(c.Args[3]))
+	}
 	c.OK()
 	c.changedQuietly(c.Args[2])
 	c.notify('t', "xgroup-setid", c.Args[2])
@@ -191,6 +195,12 @@ func xgroupDelConsumer(c *WriteCall) {
 	}
 	pending := 0
 	if consumer := g.Consumer(c.Args[4]); consumer != nil {
+		if shared, is := (Region{c.m}).shares(c.DB, c.Args[2]); is {
+			consumer.Each(keyspace.StreamID{}, func(id keyspace.StreamID) bool {
+				shared.done(c.Args[3], id)
+				return true
+			})
+		}
 		pending = g.DeleteConsumer(consumer)
 		c.changedQuietly(c.Args[2])
 		c.notify('t', "xgroup-delconsumer", c.Args[2])

@@ -38,7 +38,7 @@ func (c delivery) streams() bool {
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
 		g, after := r.groups[i], r.after[i]
-		history, fresh := after != newEntries, s.Len() > 0 && g.LastID.Less(s.TopID())
+		history, fresh := after != newEntries, c.fresh(s, g)
 		var consumer *keyspace.StreamConsumer
 		if history || fresh || c.Rules().Has(rules.StreamConsumers) { // it takes part also if there is nothing for it
 			consumer = c.consumer(g, r.keys[i], r.consumer, r.noAck || history || !fresh)
@@ -50,9 +50,7 @@ func (c delivery) streams() bool {
 				served++
 			}
 			continue
-		case fresh:
-			after = g.LastID
-		default:
+		case !fresh:
 			// Nothing but the reply may depend on it that the command has waited.
 			if c.waitedFor(s, g.LastID) {
 				served++
@@ -63,12 +61,12 @@ func (c delivery) streams() bool {
 		}
 		served++
 		c.streamHead(r.keys[i])
-		start, _ := after.Next()
 		if history {
+			start, _ := after.Next()
 			c.history(s, g, consumer, start)
 		} else {
 			mark := c.Mark()
-			c.InsertArray(mark, int(c.entries(r.keys[i], s, g, consumer, start, 0)))
+			c.InsertArray(mark, int(c.entries(r.keys[i], s, g, consumer, 0)))
 			c.propagateGroupID(r.keys[i], g)
 		}
 		c.changedQuietly(r.keys[i])
@@ -78,6 +76,11 @@ func (c delivery) streams() bool {
 	}
 	c.insertStreams(mark, served)
 	return true
+}
+
+// fresh reports whether a group has entries to read.
+func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
+	return s.Len() > 0 && g.LastID.Less(s.TopID()) || Region{c.m}.hasUnread(s, g)
 }
 
 // consumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
@@ -124,7 +127,7 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	r := c.r
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
 	idle := s.Idle(g, c.now-r.minIdle, c.now, r.count)
-	fresh := s.Len() > 0 && g.LastID.Less(s.TopID())
+	fresh := c.fresh(s, g)
 	if len(idle) == 0 && !fresh {
 		return false
 	}
@@ -141,8 +144,7 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 		c.propagateClaim(key, g, consumer.Name(), id, p)
 	}
 	if fresh && (r.count == 0 || n < r.count) {
-		start, _ := g.LastID.Next()
-		n = c.entries(key, s, g, consumer, start, n)
+		n = c.entries(key, s, g, consumer, n)
 		c.propagateGroupID(key, g)
 	}
 	c.InsertArray(mark, int(n))
@@ -150,30 +152,40 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	return true
 }
 
-// entries replies the entries from start on as delivered to the consumer: unless NOACK
-// is given they are pending for it then, whoever had them before. n is how many entries of the stream are in the reply before
-// and, as the result, with them.
-func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, start keyspace.StreamID, n int64) int64 {
+// entries delivers those that the group hasn't read. n is how many entries of the stream are in the reply before and, as the result, with them.
+func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, n int64) int64 {
 	r, advance := c.r, s.Advance70
 	if c.Rules().Has(rules.StreamConsumers) {
 		advance = s.Advance
 	}
+	start, more := g.LastID.Next()
+	if n = c.unread(key, s, g, consumer, n); !more || n > 0 && n == r.count {
+		return n
+	}
+	shared, shares := Region{c.m}.shares(c.DB, key)
 	s.Walk(start, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
 		advance(g, e.ID)
-		if r.claims {
-			c.replyDelivered(e, 0, 0)
-		} else {
-			c.replyEntry(e)
-		}
-		if !r.noAck {
-			p := g.Assign(e.ID, consumer)
-			p.Time, p.Count, consumer.Active = c.now, 1, c.now
-			c.propagateClaim(key, g, consumer.Name(), e.ID, p)
+		if c.deliver(key, g, consumer, e); shares && r.noAck {
+			shared.done(r.group, e.ID)
 		}
 		n++
 		return n != r.count
 	})
 	return n
+}
+
+// deliver replies an entry. Unless NOACK is given it is pending for the consumer then, whoever had it before.
+func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, e *keyspace.StreamEntry) {
+	if c.r.claims {
+		c.replyDelivered(e, 0, 0)
+	} else {
+		c.replyEntry(e)
+	}
+	if !c.r.noAck {
+		p := g.Assign(e.ID, consumer)
+		p.Time, p.Count, consumer.Active = c.now, 1, c.now
+		c.propagateClaim(key, g, consumer.Name(), e.ID, p)
+	}
 }
 
 // history replies the consumer's pending entries from start on as delivered once

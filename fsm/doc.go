@@ -36,7 +36,8 @@
 //	                served.go, swapped.go, script_everywhere.go: commands about all keys where there are several groups
 //	regions         region.go: what a group knows of them, and vectors; region_pieces.go: what entries have done to each slot;
 //	                region_answers.go: what regions ask a group; region_arrivals.go: what has come from another one;
-//	                where several write, region_homes.go: who may; region_deeds.go: what commands have touched; region_merges.go: what comes is merged
+//	                region_bonds.go: pieces that belong together; region_bundles.go: they are taken so by several groups;
+//	                where several write, region_homes.go: who may; region_deeds.go, region_streams.go: what commands have touched; region_merges.go: what comes is merged
 //	other nodes     forward.go, forward_notification.go, forward_borrowed.go: units that run at the leader; wait_elsewhere.go: commands that wait there;
 //	                readonly.go: clients of a replica
 //	log entries     entry.go: their format, written; step_reader.go, entry_read.go: read; internal.go: the lines by

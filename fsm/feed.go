@@ -33,6 +33,7 @@ type feed struct {
 	timed   []byte // see Effects.Timed
 
 	tap  func(db int, args [][]byte) // hears of each effect, for other regions; may be nil
+	ends func()                      // and of the end of each step
 	mute bool                        // nobody else does
 }
 
@@ -110,6 +111,9 @@ func (f *feed) add(db int, args ...[]byte) {
 
 // end ends the running step.
 func (f *feed) end() {
+	if f.ends != nil {
+		f.ends()
+	}
 	if f.effects > 1 {
 		f.out = append(f.out, "*1\r\n$5\r\nMULTI\r\n"...)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 )
@@ -77,7 +78,7 @@ var forwardNames, commandOf = func() (map[*Command]string, map[string]*Command) 
 		enter(c.Name, c)
 	}
 	for _, c := range regionCommands {
-		if c.Read != nil || c.Name == "#ROSTER" || c.Name == "#TEXT" { // REGIONS, likewise
+		if c.Read != nil || c.Name == "#ROSTER" || c.Name == "#TEXT" || c.Name == "#BUNDLE" { // REGIONS, likewise, and pieces for several groups
 			enter(c.Name, c)
 		}
 	}
@@ -215,7 +216,7 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 			}
 			op.Tx = r.ops(held, i)
 		case kind == forwardCommand:
-			if flags := r.command(&op); tx < 0 {
+			if flags := r.command(&op, tx >= 0 && (&Op{Tx: ops}).Bundles()); tx < 0 {
 				r.reported.hook(&op, flags, i, 0)
 			} else {
 				r.reported.hook(&op, flags, tx, i)
@@ -228,7 +229,8 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 	return ops
 }
 
-func (r *forwardReader) command(op *Op) (flags byte) {
+// command reads one, which only in a bundle can be about what lies aside.
+func (r *forwardReader) command(op *Op, bundled bool) (flags byte) {
 	flags = r.Byte()
 	op.NoTouch = flags&forwardNoTouch != 0
 	db := r.Number()
@@ -240,7 +242,8 @@ func (r *forwardReader) command(op *Op) (flags byte) {
 	if flags&forwardAs != 0 {
 		op.RunAs = &RunAs{Rules: string(r.Bytes())}
 	}
-	if op.Cmd == nil || op.Cmd.Read == nil && op.Cmd.Write == nil && op.Cmd.Aside == nil || db >= r.databases || !op.Cmd.ArityOK(len(op.Args)) {
+	if op.Cmd == nil || op.Cmd.Read == nil && op.Cmd.Write == nil && op.Cmd.Aside == nil || !op.Cmd.ArityOK(len(op.Args)) ||
+		db >= r.databases && (!bundled || db != keyspace.Aside) {
 		r.Fail()
 		return 0
 	}

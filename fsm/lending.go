@@ -292,7 +292,7 @@ func (l *KeyLoans) add(lo *loan, k *lentKey, key []byte) {
 
 // takeBack implements a transaction that #back begins: a loan ends, with the values that stand there if they are of this very loan. False: parts
 // of them are missing, and nothing ends.
-func (l *KeyLoans) takeBack(tx []Op) bool {
+func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 	id, _ := unescapeAs(string(tx[0].Args[1])) // what is no ID has no loan
 	number, _ := strconv.ParseUint(string(tx[0].Args[2]), 10, 64)
 	lo := l.loanOf(id)
@@ -300,6 +300,7 @@ func (l *KeyLoans) takeBack(tx []Op) bool {
 		return true
 	}
 	back := map[*lentKey]bool{}
+	var bundled [][]byte
 	if number == lo.number || number != 0 && planted.On(planted.OtherLoanReturned) {
 		changed := make([]HeldKey, len(tx)-1)
 		for i := range changed {
@@ -314,21 +315,8 @@ func (l *KeyLoans) takeBack(tx []Op) bool {
 		if !l.fetch(id, changed) {
 			return false
 		}
-		if l.m.region.state.Merges() {
-			deeds{Region{l.m}}.takeBack(lo, changed)
-			defer deeds{Region{l.m}}.unheard()()
-		}
-		for i := range changed {
-			if k := l.lent[watchedKey{changed[i].DB, string(changed[i].Key)}]; k != nil && k.loan == lo {
-				tracker := l.m.tracker
-				if k.writes {
-					l.m.tracker = nil // lend has notified it, and nobody has read the key since
-				}
-				l.put(&changed[i])
-				l.m.tracker = tracker
-				back[k] = true
-			}
-		}
+		bundled = notesIn(changed, bundleName)
+		l.putAll(lo, changed, back)
 	}
 	l.loans = slices.DeleteFunc(l.loans, func(other *loan) bool { return other == lo })
 	l.forgetApart(func(a *grown) bool { return a.id == id && a.group == 0 })
@@ -347,7 +335,31 @@ func (l *KeyLoans) takeBack(tx []Op) bool {
 			l.m.Transfer.outgoing.changed(k.db, key) // it was copied without its expiry
 		}
 	}
+	Region{l.m}.takeBundled(bundled, seed)
 	return true
+}
+
+// putAll gives the keys of a loan the values with which they have come back, and notes in back which have.
+func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
+	r := Region{l.m}
+	defer r.bindReturn(len(l.m.region.effects.all), changed)
+	if r.State().Merges() {
+		deeds{r}.takeBack(lo, changed)
+		defer deeds{r}.unheard()()
+	}
+	for i := range changed {
+		k := l.lent[watchedKey{changed[i].DB, string(changed[i].Key)}]
+		if _, note := ownName(&changed[i]); k == nil || k.loan != lo || note {
+			continue
+		}
+		tracker := l.m.tracker
+		if k.writes {
+			l.m.tracker = nil // lend has notified it, and nobody has read the key since
+		}
+		l.put(&changed[i])
+		l.m.tracker = tracker
+		back[k] = true
+	}
 }
 
 // takePart implements a transaction that #part begins: a part of the new values, for a later #back. It may come twice.

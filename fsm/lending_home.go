@@ -110,6 +110,7 @@ type borrowing struct {
 	tx      Across
 	loans   []Loan
 	joiners int // so many steps of the entry are yet to have the keys: see Together
+	effects int // how many the entry had for other regions before it
 
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
@@ -187,7 +188,7 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	if !ok {
 		return TxOver // store.Do has looked
 	}
-	b.tx, b.loans, b.joiners, l.step = *tx, loans, joiners, b
+	b.tx, b.loans, b.joiners, b.effects, l.step = *tx, loans, joiners, len(l.m.region.effects.all), b
 	commands()
 	if joiners == 0 {
 		l.endBorrowing()
@@ -208,6 +209,9 @@ func (l *KeyLoans) endBorrowing() {
 	back := l.giveUp(b, len(b.loans))
 	if l.m.region.state.Merges() {
 		deeds{Region{l.m}}.giveBack(b, back)
+	}
+	if l.m.region.state.Has() {
+		Region{l.m}.bindBorrowing(b, back)
 	}
 	for i, changed := range back { // also where nothing has changed: the lender waits to hear that it is over
 		if !planted.On(planted.DebtForgotten) {

@@ -268,7 +268,7 @@ func (o *Op) OwnSlots() []uint16 {
 const errPartsMissing = "ERR parts of the values are missing"
 
 // lendingStep runs a transaction that is about lent keys, and reports whether it is one.
-func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer) bool {
+func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	if len(tx) == 0 || tx[0].Cmd == nil || !tx[0].Internal() {
 		return false
 	}
@@ -276,7 +276,7 @@ func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer) bool {
 	case lendCommand:
 		l.lend(tx)
 	case backCommand:
-		if !l.takeBack(tx) {
+		if !l.takeBack(tx, seed) {
 			reply.Error(errPartsMissing)
 		}
 	case partCommand:

@@ -99,6 +99,7 @@ type regionPart struct {
 	complete atomic.Int64                  // see pieces.Answer
 	brought  int64                         // the same of slots on their way here
 	progress atomic.Pointer[pieces.Answer] // with the View and Since for which it holds
+	held     atomic.Pointer[pieces.Answer] // likewise
 	totals   atomic.Pointer[pieces.Answer] // as they were at its Index
 }
 
@@ -115,7 +116,7 @@ func (r Region) State() *RegionState { return r.m.region.state }
 var regionCommands = []*Command{
 	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),
 	regionLine("#FROM", 4), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
-	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2),
+	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), regionLine("#BUNDLE", 2),
 	askCommand,
 	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
@@ -175,6 +176,8 @@ func (r Region) run(tx []Op, reply *resp.Writer, seed *Rand) bool {
 		reply.Bool(r.setRoster(tx))
 	case "#FROM":
 		r.arrive(tx, reply, seed)
+	case "#BUNDLE":
+		r.bundle(tx, reply, seed)
 	default:
 		return false
 	}

@@ -43,7 +43,11 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 
 // AsksLeader reports whether a unit asks what only the leader of a group knows.
 func AsksLeader(u *Unit) bool {
-	return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand && len(u.Ops[0].Args[2]) > 0 && pieces.Kind(u.Ops[0].Args[2][0]) == pieces.Progressed
+	if len(u.Ops) != 1 || u.Ops[0].Cmd != askCommand || len(u.Ops[0].Args[2]) == 0 {
+		return false
+	}
+	kind := pieces.Kind(u.Ops[0].Args[2][0])
+	return kind == pieces.Progressed || kind == pieces.Held
 }
 
 // HasNews reports whether the group has something to say to who waits with a question.
@@ -92,6 +96,35 @@ func (r Region) Progressed(view, since uint64, all []pieces.Progress) {
 	r.m.region.progress.Store(&pieces.Answer{View: view, Since: since, Progress: all})
 }
 
+// Holds notes what waits at the leader: Pieces and Rounds, with the View and Since for which they hold. Safe beside reads.
+func (r Region) Holds(held *pieces.Answer) { r.m.region.held.Store(held) }
+
+func (r Region) held(a *pieces.Answer, q *pieces.Question) {
+	held := r.m.region.held.Load()
+	if held == nil || held.View != a.View || held.Since != a.Since {
+		return
+	}
+	a.Rounds = held.Rounds
+	first, _ := a.Serves.First()
+	vectors := map[uint16]stamp.Vector{}
+	for _, p := range held.Pieces {
+		v, known := vectors[p.Slot]
+		if !known {
+			v = r.Vector(nil, p.Slot)
+			vectors[p.Slot], a.Copies = v, append(a.Copies, pieces.Copy{Slot: p.Slot, Vector: v})
+		}
+		if v.Has(p.Stamp) {
+			continue
+		}
+		if a.Pieces = append(a.Pieces, p); len(p.Bonds) > 0 {
+			a.Count++
+		}
+	}
+	if uint64(first) < q.After {
+		a.Pieces, a.Copies = nil, nil
+	}
+}
+
 // answerRegion implements #ask key question.
 func answerRegion(c *ReadCall) {
 	q, err := pieces.ParseQuestion(c.Args[2])
@@ -123,6 +156,8 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 		if p := m.region.progress.Load(); p != nil && p.View == a.View && p.Since == a.Since {
 			a.Progress = p.Progress
 		}
+	case pieces.Held:
+		r.held(a, q)
 	case pieces.Conflicts:
 		r.conflicts(a, &slots)
 	case pieces.Vectors:

@@ -55,7 +55,21 @@ func Untaken(reply []byte) (slots []uint16) {
 	return slots
 }
 
-// Piece adds a piece that has a body.
+// Pieces adds pieces that have bodies; with merges, several regions write.
+func (a *Arrival) Pieces(all []*pieces.Piece, merges bool) error {
+	if merges {
+		a.deltas(all)
+		return nil
+	}
+	for _, p := range all {
+		if err := a.Piece(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Piece adds one where one region writes.
 func (a *Arrival) Piece(p *pieces.Piece) (err error) {
 	if !p.Stamp.Life().Valid() || p.Stamp <= p.Before {
 		return pieces.ErrForm

@@ -46,7 +46,7 @@ func (d deeds) add(slot uint16, db int, key []byte, deed converge.Deed, borrowed
 	e := &d.m.region.effects
 	from := len(e.text)
 	e.text = deed.Append(e.text, db, key)
-	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed})
+	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed, looks: !deed.Writes()})
 }
 
 // countsString says that a number is about to be added to a string; e is nil if there is none.
@@ -177,7 +177,9 @@ func (d deeds) ofEffect(op *Op, key []byte) {
 	case "ZREM":
 		did(converge.Put(keyspace.KindZSet, args[2:]...))
 	default:
-		switch {
+		switch stream, shared := d.shares(db, key); {
+		case shared && writesStream(cmd):
+			stream.ofEffect(cmd, args)
 		case cmd.Name == "SET" && slices.ContainsFunc(args[3:], func(a []byte) bool { return isWord(a, "KEEPTTL") }):
 			did(converge.Put(keyspace.KindString, nil))
 		case writesStream(cmd), patchesString(cmd):
@@ -231,7 +233,7 @@ func (d deeds) ofListEffect(op *Op) bool {
 	return true
 }
 
-// Deeds about borrowed keys go back with them, as the value of a key aside that nobody has lent. Else a count in a transaction over several groups would be a
+// Deeds about borrowed keys go back with them, as a note. Else a count in a transaction over several groups would be a
 // new value for its lender, and lose against another region's.
 
 const deedsName = "deeds"
@@ -249,9 +251,8 @@ func (d deeds) giveBack(b *borrowing, changed [][]HeldKey) {
 		return one.borrowed
 	})
 	for lender, text := range texts {
-		if value := keyspace.NewRawString(text); len(text) > 0 {
-			name := asideName(nil, hashslot.Of(b.loans[lender].Keys[0].Key), deedsName)
-			changed[lender] = append(changed[lender], HeldKey{DB: keyspace.Aside, Key: name, Value: rdb.AppendWholeDump(nil, &value)})
+		if len(text) > 0 {
+			changed[lender] = append(changed[lender], noteFor(&b.loans[lender], deedsName, text))
 		}
 	}
 }
@@ -263,19 +264,8 @@ func (d deeds) takeBack(lo *loan, changed []HeldKey) {
 		k := d.m.KeyLoans.lent[watchedKey{db, string(key)}]
 		return k != nil && k.loan == lo
 	}
-	for i := range changed {
-		h := &changed[i]
-		if name, own := ownAside(hashslot.Of(h.Key), h.Key); h.DB != keyspace.Aside || !own || name != deedsName {
-			continue
-		}
-		value, err := h.value()
-		if h.Aside != nil {
-			value, err = *h.Aside, nil
-		}
-		if err != nil || value.Kind() != keyspace.KindString {
-			continue
-		}
-		converge.EachDeed(value.Str(nil), func(db int, key []byte, deed converge.Deed) {
+	for _, text := range notesIn(changed, deedsName) {
+		converge.EachDeed(text, func(db int, key []byte, deed converge.Deed) {
 			if isLent(db, key) {
 				told[watchedKey{db, string(key)}] = told[watchedKey{db, string(key)}] || deed.Writes()
 				d.did(db, key, deed)
@@ -283,12 +273,19 @@ func (d deeds) takeBack(lo *loan, changed []HeldKey) {
 		})
 	}
 	for _, h := range changed {
-		switch {
-		case !isLent(h.DB, h.Key), told[watchedKey{h.DB, string(h.Key)}]:
+		switch _, note := ownName(&h); {
+		case note, !isLent(h.DB, h.Key), told[watchedKey{h.DB, string(h.Key)}]:
 		case h.Value == nil && h.Aside == nil:
 			d.lapse(h.DB, h.Key)
-		default:
+		case !d.wasRead(&h):
 			d.did(h.DB, h.Key, converge.Replace())
 		}
 	}
+}
+
+// wasRead reports whether a key that comes back changed without a deed is a stream whose groups have read, which is this region's own matter.
+func (d deeds) wasRead(h *HeldKey) bool {
+	_, shared := d.shares(h.DB, h.Key)
+	e := d.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
+	return shared && e != nil && e.Kind() == keyspace.KindStream
 }

@@ -33,7 +33,7 @@ type KeyHome struct {
 type Homes struct {
 	Patterns []KeyHome `json:"patterns,omitempty"` // the first that matches counts
 	Rest     Writer    `json:"rest"`
-	// Steward says that this region writes what has to have one writer and has no home: streams, and functions.
+	// Steward says that this region changes functions, which have one writer.
 	Steward  bool         `json:"steward,omitempty"`
 	Inherits []stamp.Life `json:"inherits,omitempty"` // see converge.Slot
 }
@@ -48,14 +48,13 @@ func (h *Homes) writer(key []byte) Writer {
 }
 
 // errForeignKey is for a command of a script: all else is refused before anything has run.
-const errForeignKey = "ERR Another region is the home of that: scripts run where the keys that they declare have theirs, and a stream in a script needs one"
+const errForeignKey = "ERR Another region is the home of that: scripts run where the keys that they declare have theirs"
 
-func writesStream(cmd *Command) bool {
-	return cmd.Write != nil && (cmd.Group == "stream" || cmd.Parent() != nil && cmd.Parent().Group == "stream")
-}
+func writesStream(cmd *Command) bool { return cmd.Write != nil && cmd.Group == "stream" }
 
+// writesFunctions doesn't ask for the command's parent: only the table of sessions knows that, which has copies.
 func writesFunctions(cmd *Command) bool {
-	return cmd.Write != nil && cmd.Parent() != nil && cmd.Parent().Name == "FUNCTION"
+	return cmd.Group == "scripting" && writesByName["FUNCTION "+cmd.Name] == cmd
 }
 
 // eachCommand calls visit for the commands of a step, those that ONCE carries in its place.
@@ -75,15 +74,10 @@ func (o *Op) eachCommand(visit func(*Op)) {
 	}
 }
 
-// Stewarded calls visit for the streams that a step writes, and with nil if it changes functions.
-func (o *Op) Stewarded(visit func(key []byte)) {
-	o.eachCommand(func(op *Op) {
-		if writesFunctions(op.Cmd) {
-			visit(nil)
-		} else if writesStream(op.Cmd) {
-			op.commandUses(seesValue, func(_ int, key []byte, _ Use) { visit(key) })
-		}
-	})
+// Stewarded reports whether a step changes functions.
+func (o *Op) Stewarded() (is bool) {
+	o.eachCommand(func(op *Op) { is = is || writesFunctions(op.Cmd) })
+	return is
 }
 
 // refuses reports whether a step of a client writes what another region is the home of. Several regions write.
@@ -99,11 +93,10 @@ func (r Region) refuses(step *Op) (refused bool) {
 			refused = true
 		case writesFunctions(cmd):
 			refused = refused || !h.Steward
-		case len(h.Patterns) > 0 || h.Rest == OtherRegion || writesStream(cmd):
+		case len(h.Patterns) > 0 || h.Rest == OtherRegion:
 			op.commandUses(seesValue, func(db int, key []byte, use Use) {
 				if use.Writes && db != keyspace.Aside {
-					w := h.writer(key)
-					refused = refused || w == OtherRegion || w == Everybody && writesStream(cmd) && !h.Steward
+					refused = refused || h.writer(key) == OtherRegion
 				}
 			})
 		}

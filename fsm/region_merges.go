@@ -89,8 +89,7 @@ func carriedBy(commands []Op) []byte {
 	return commands[0].Args[2]
 }
 
-// Deltas adds pieces that have bodies, where several regions write.
-func (a *Arrival) Deltas(all []pieces.Piece) {
+func (a *Arrival) deltas(all []*pieces.Piece) {
 	var text []byte
 	for i := range all {
 		text = all[i].Append(text)

@@ -53,11 +53,18 @@ func (w *writers) send(from, to int) bool {
 		}
 		return len(p.Body) == 0
 	})
-	for _, slot := range takeIn(w.all[to], func(in *Arrival) error { in.Deltas(a.Pieces); return nil }) {
+	for _, slot := range takeIn(w.all[to], func(in *Arrival) error { return in.Pieces(pointers(a.Pieces), true) }) {
 		lacks.Add(slot)
 	}
 	w.copy(from, to, lacks)
 	return news
+}
+
+func pointers(all []pieces.Piece) (to []*pieces.Piece) {
+	for i := range all {
+		to = append(to, &all[i])
+	}
+	return to
 }
 
 func (w *writers) copy(from, to int, slots pieces.Slots) {
@@ -274,11 +281,23 @@ var conflicts = map[string]string{
 	"the later type":             "a SADD k x; b HSET k f 1; sync; all TYPE k = hash; a HDEL k f; sync; all EXISTS k = 0",
 	"a script":                   "a EVAL redis.call('INCR',KEYS[1])redis.call('SADD','s','a') 1 n; b INCR n; sync; all GET n = 2; all SCARD s = 1",
 	"a long string":              "a SETRANGE k 20000 x; sync; a APPEND k a; sync; b APPEND k b; c APPEND k c; sync; all GETRANGE k 20000 -1 = xac",
-	"a stream":                   "a XADD x 1-1 f v; sync; a XADD x 2-1 f v; a>c; b DEL x; sync; all XLEN x = 2",
+	"IDs of each region":         "a XADD x 5-* f a = 5-0; b XADD x 5-* f b = 5-1; c XADD x 5-* f c = 5-2; sync; a XADD x 5-* f a = 5-100; sync; all XLEN x = 4",
+	"the same ID":                "a XADD x 1 f a; b XADD x 1 f b; sync; all XRANGE x - + = 1-0 f b",
+	"a trim takes what it has seen": "a XADD x 1 f v; a XADD x 3 f v; b XADD x 2 f v; a XTRIM x MAXLEN 0; sync; all XRANGE x - + = 2-0 f v; b XDEL x 2; sync; all EXISTS x = 1;" +
+		"all XADD x 3 f v = -ERR The ID specified in XADD is equal or smaller than the target stream top item",
+	"a group passes nothing": "a XGROUP CREATE x g $ MKSTREAM; sync; a XADD x 5 f v; b XADD x 3 f v; c XADD x 4 f v; a XREADGROUP GROUP g c STREAMS x > = x 5-0 f v; sync;" +
+		"a XREADGROUP GROUP g c COUNT 1 STREAMS x > = x 3-0 f v; a XADD x 6 f v; a XREADGROUP GROUP g c STREAMS x > = x 4-0 f v 6-0 f v; a XPENDING x g = 4 3-0 6-0 c 4",
+	"a group made meanwhile": "b XADD x 3 f v; a XADD x 5 f v; a XGROUP CREATE x g $; sync; all XREADGROUP GROUP g c STREAMS x > = x 3-0 f v",
+	"XACK holds everywhere": "a XADD x 1 f v; a XADD x 2 f v; a XADD x 3 f v; a XGROUP CREATE x g 0; sync; a XREADGROUP GROUP g c COUNT 2 STREAMS x >; b XREADGROUP GROUP g d STREAMS x >;" +
+		"a XACK x g 2 3 = 1; sync; b XPENDING x g = 2 1-0 3-0 d 2; c XREADGROUP GROUP g e NOACK STREAMS x > = x 1-0 f v 3-0 f v; sync; all XPENDING x g = 0 nil nil",
+	"a group of two makers": "a XGROUP CREATE x g $ MKSTREAM; b XGROUP CREATE x g $ MKSTREAM; a XADD x 2 f v; b XADD x 1 f v; a XREADGROUP GROUP g c NOACK STREAMS x >; sync;" +
+		"all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v",
+	"a group begins anew": "a XADD x 1 f v; a XGROUP CREATE x g $; sync; b XGROUP SETID x g 0; a XADD x 2 f v; sync; all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v 2-0 f v",
+	"EXPIRE of a stream": "a XADD x 1 f v; a XGROUP CREATE x g 0; sync; b XADD x 2 f v; sync; b XREADGROUP GROUP g c STREAMS x >; a EXPIRE x 100; c DEL x; a>b; b XPENDING x g = 2 1-0 2-0 c 2;" +
+		"sync; all XLEN x = 2",
 }
 
-// ofRedisDocs are the cases of Redis's documentation of Active-Active (redis/docs, develop), but for those of streams, which have one writer here. All end as
-// they do there, unless a comment says why not.
+// ofRedisDocs are the cases of Redis's documentation of Active-Active (redis/docs, develop). All end as they do there, unless a comment says why not.
 var ofRedisDocs = map[string]string{
 	"strings":           "a SET k a; b SET k b; sync; all GET k = b; a SET k c; sync; b SET k d; sync; all GET k = d",
 	"counters":          "a INCRBY n 7; b INCRBY n 3; a GET n = 7; b GET n = 3; sync; all GET n = 10; a DECRBY n 3; b INCRBY n 6; sync; all GET n = 13",
@@ -295,6 +314,21 @@ var ofRedisDocs = map[string]string{
 	"scores that count": "a ZADD z 1.1 x; sync; a ZINCRBY z 1.0 x; b ZINCRBY z 1.0 x; sync; all ZSCORE z x = 3.1",
 	"ZREM and ZINCRBY":  "a ZADD z 4.1 x; sync; a ZREM z x; b ZINCRBY z 2.0 x = 6.1; sync; all ZSCORE z x = 2",
 	"HyperLogLogs":      "a PFADD p x; sync; b PFADD p y; sync; all PFCOUNT p = 2; a PFADD q x; b PFADD q y; sync; all PFCOUNT q = 2",
+	"entries":           "a XADD x * text hello; b XADD x * text goodbye; b XLEN x = 1; sync; all XLEN x = 2",
+	"an entry and DEL":  "a XADD x 1 text hello; sync; a DEL x; b XADD x 2 text goodbye; sync; all XRANGE x - + = 2-0 text goodbye",
+	"XREAD passes": "a XADD x 110 f v; b XADD x 115 f v; a XADD x 120 f v; a XADD x 130 f v; a XREAD COUNT 2 STREAMS x 0 = x 110-0 f v 120-0 f v; sync;" +
+		"a XREAD COUNT 2 STREAMS x 120-0 = x 130-0 f v; all XREAD STREAMS x 0 = x 110-0 f v 115-0 f v 120-0 f v 130-0 f v",
+	"two groups": "a XADD x 1 f v; sync; a XGROUP CREATE x g1 0; b XGROUP CREATE x g2 0; sync; all XPENDING x g1 = 0 nil nil; all XPENDING x g2 = 0 nil nil",
+	"pending entries": "a XADD x 110 f v; sync; a XGROUP CREATE x g 0; a XREADGROUP GROUP g Alice STREAMS x >; sync; a XPENDING x g = 1 110-0 110-0 Alice 1; b XPENDING x g = 0 nil nil;" +
+		"b XREADGROUP GROUP g Bob STREAMS x > = x 110-0 f v",
+	// There both stay. Here IDs are unique, as in Redis.
+	"an ID twice": "a XADD x 100-1 f v; b XADD x 100-1 f v; sync; all XLEN x = 1",
+	// There deletions win in these two. Here they never take what they haven't seen.
+	"a group and DEL":     "a XGROUP CREATE x g1 0 MKSTREAM; sync; a DEL x; b XGROUP CREATE x g2 0; sync; all XGROUP DESTROY x g1 = 0; all XPENDING x g2 = 0 nil nil",
+	"a group and DESTROY": "a XGROUP CREATE x g 0 MKSTREAM; a>b; b XGROUP DESTROY x g; c XGROUP CREATE x g 0 MKSTREAM; sync; all XPENDING x g = 0 nil nil",
+	// There only what has no gap in front of it holds elsewhere, and 130 would be read again.
+	"XACK with a gap": "a XADD x 110 f v; a XADD x 120 f v; a XADD x 130 f v; a XGROUP CREATE x g 0; sync; a XREADGROUP GROUP g Alice STREAMS x >; a XACK x g 110 130; sync;" +
+		"b XREADGROUP GROUP g Bob STREAMS x > = x 120-0 f v",
 	// There the first instance wins. Either is arbitrary.
 	"the same millisecond": "b +1; b ZADD z 2.1 x; a ZADD z 1.1 x; sync; all ZSCORE z x = 2.1",
 	// There DEL wins. Here a HyperLogLog is a string like any other, and a deletion never takes what it hasn't seen.
@@ -327,12 +361,12 @@ func TestSmallPieces(t *testing.T) {
 		}
 	}
 	w := newWriters(t, 2, before...)
-	w.play("a XADD x * f v; a APPEND k x; sync", false) // these go whole once
+	w.play("a XGROUP CREATE x g 0; a APPEND k x; sync", false) // the string goes whole once
 	w.after[[2]int{0, 1}] = w.all[0].index
 	w.play("a HSET h f1 w; a HINCRBY h n 1; a SPOP s; a ZPOPMIN z; a ZREMRANGEBYRANK z 5 6; a LPOP l; a RPUSH l x; a LINSERT l BEFORE e1500 y; a LSET l 7 z; a LTRIM l 1 -2;"+
-		"a LMOVE l l LEFT RIGHT; a XADD x MAXLEN 2000 * f v; a SETBIT k 7 1; a EXPIRE x 100", false)
+		"a LMOVE l l LEFT RIGHT; a XADD x MAXLEN 3000 * f v; a XREADGROUP GROUP g c STREAMS x >; a XACK x g 1-17; a SETBIT k 7 1; a EXPIRE k 100", false)
 	for _, p := range askPair(w.all[0], &pieces.Question{Kind: pieces.Pieces, Slots: pieces.AllSlots(), After: w.after[[2]int{0, 1}]}).Pieces {
-		if len(p.Body) == 0 || len(p.Body) > 80 {
+		if len(p.Body) == 0 || len(p.Body) > 90 {
 			t.Errorf("a piece has %d bytes: %.80q", len(p.Body), p.Body)
 		}
 	}
@@ -347,7 +381,7 @@ func TestHomesAtGroup(t *testing.T) {
 	p := regionPair(t, Standing{Epoch: 1, Since: 1, Life: lifeUS, Base: stamp.First(lifeEU), Writes: true,
 		Homes: &Homes{Patterns: []KeyHome{{"lock:us:*", ThisRegion}, {"lock:*", OtherRegion}}}})
 	for line, want := range map[string]string{"SET k v": "+OK", "SET lock:us:1 v": "+OK", "XADD lock:us:2 1-1 f v": "$3", "COPY lock:1 k2": ":0",
-		"MSET a 1 lock:1 2": "-" + errOtherHome, "XADD x * f v": "-" + errOtherHome, "XGROUP CREATE x g $ MKSTREAM": "-" + errOtherHome, "FUNCTION FLUSH": "-" + errOtherHome,
+		"MSET a 1 lock:1 2": "-" + errOtherHome, "XADD lock:2 * f v": "-" + errOtherHome, "XGROUP CREATE lock:2 g $ MKSTREAM": "-" + errOtherHome, "FUNCTION FLUSH": "-" + errOtherHome,
 		"EVAL redis.call('SET','a',1) 1 lock:1": "-" + errOtherHome, "EVAL redis.call('SET','lock:1',1) 0": "-" + errForeignKey} {
 		if got := p.doWords(line); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q", line, got)
@@ -363,14 +397,15 @@ func TestHomesAtGroup(t *testing.T) {
 func TestDamagedPieces(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 12))
 	w := newWriters(t, 2)
-	w.play("a HSET {t}h f 1 g 2; a RPUSH {t}l x y z; a ZADD {t}z 1 m 2 n; a XADD {t}x * f v; sync; a HINCRBY {t}h f 1; a LPOP {t}l; a ZINCRBY {t}z 2 m; a XADD {t}x * f v; a EXPIRE {t}l 9", false)
+	w.play("a HSET {t}h f 1 g 2; a RPUSH {t}l x y z; a ZADD {t}z 1 m 2 n; a XADD {t}x * f v; sync; a HINCRBY {t}h f 1; a LPOP {t}l; a ZINCRBY {t}z 2 m; a XADD {t}x * f v; a EXPIRE {t}l 9;"+
+		"a XGROUP CREATE {t}x g 0; a XREADGROUP GROUP g c NOACK STREAMS {t}x >", false)
 	sent := askPair(w.all[0], &pieces.Question{Kind: pieces.Pieces, Slots: pieces.AllSlots(), After: w.after[[2]int{0, 1}] - 5}).Pieces
 	for range 3000 {
 		p := sent[r.IntN(len(sent))]
 		p.Seen, p.Body = vectorOf(w.all[1], "t"), bytes.Clone(p.Body)
 		p.Stamp, p.Body[r.IntN(len(p.Body))] = stamp.Next(0, p.Seen.Newest(), lifeEU), byte(r.IntN(8)<<r.IntN(6))
-		takeIn(w.all[1], func(in *Arrival) error { in.Deltas([]pieces.Piece{p}); return nil })
-		w.all[1].doWords([]string{"HINCRBY {t}h f 1", "RPUSH {t}l w", "EXPIRE {t}z 100", "LPOP {t}l"}[r.IntN(4)])
+		takeIn(w.all[1], func(in *Arrival) error { return in.Pieces([]*pieces.Piece{&p}, true) })
+		w.all[1].doWords([]string{"HINCRBY {t}h f 1", "RPUSH {t}l w", "EXPIRE {t}z 100", "LPOP {t}l", "XADD {t}x * f v", "XREADGROUP GROUP g c STREAMS {t}x >"}[r.IntN(6)])
 	}
 	w.all[1].compare()
 }

@@ -23,13 +23,17 @@ type slotEffects struct {
 	all       []slotEffect
 	text      []byte
 	functions bool // they have changed, which is no slot's matter
+	step      int  // where those of the running step begin
+	sweeps    bool // that is about all keys
 }
 
 // slotEffect is a command or a deed for one slot, in slotEffects.text. Without any text it says that something has happened that no command tells.
 type slotEffect struct {
 	slot     uint16
 	from, to int
-	borrowed bool // the key is, and the deed goes back with it
+	borrowed bool        // the key is, and the deed goes back with it
+	looks    bool        // it is a deed that may come to nothing
+	bond     pieces.Bond // see region_bonds.go
 }
 
 // listen has the effects of the entry come here, if there are regions.
@@ -45,9 +49,9 @@ func (r Region) listen() {
 	case !has && m.feed.mute:
 		m.feed = nil
 	case !has:
-		m.feed.tap = nil
+		m.feed.tap, m.feed.ends = nil, nil
 	case m.feed.tap == nil:
-		m.feed.tap = r.effect
+		m.feed.tap, m.feed.ends = r.effect, m.region.effects.endStep
 	}
 }
 
@@ -96,6 +100,7 @@ func (r Region) noteFlush(db int) {
 	if !r.State().Has() {
 		return
 	}
+	r.m.region.effects.sweeps = true
 	for slot := range uint16(hashslot.Count) {
 		switch {
 		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
@@ -186,6 +191,7 @@ func (r Region) keyless(cmd *Command) {
 	case cmd.Group == "scripting":
 		e.functions = true
 	default: // SWAPDB
+		e.sweeps = true
 		for slot := range uint16(hashslot.Count) {
 			if r.stamps(0, slot, nil) {
 				e.all = append(e.all, slotEffect{slot: slot})
@@ -206,7 +212,9 @@ func (r Region) noteAside(key []byte) {
 }
 
 // back forgets the effects behind the first so many.
-func (e *slotEffects) back(n, bytes int) { e.all, e.text = e.all[:n], e.text[:bytes] }
+func (e *slotEffects) back(n, bytes int) {
+	e.all, e.text, e.step = e.all[:n], e.text[:bytes], min(e.step, n)
+}
 
 // makePieces gives each slot that the entry has changed a stamp.
 func (r Region) makePieces() {
@@ -218,7 +226,7 @@ func (r Region) makePieces() {
 	slices.SortStableFunc(e.all, func(a, b slotEffect) int { return cmp.Compare(a.slot, b.slot) })
 	var body []byte
 	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
-	merges := r.State().Merges()
+	merges, bond := r.State().Merges(), r.entryBond()
 	for rest := e.all; len(rest) > 0; {
 		p, whole := pieces.Piece{Slot: rest[0].slot}, true
 		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
@@ -226,7 +234,7 @@ func (r Region) makePieces() {
 			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
 				body = append(body, one...)
 			}
-			p.Writes++
+			p.Writes, p.Bonds = p.Writes+1, rest[0].appendBond(p.Bonds, bond)
 		}
 		if merges {
 			r.stampDeeds(&p, body)

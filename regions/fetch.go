@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -44,6 +45,7 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
 			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
+			f.room = newRoom(g, s.standing.View, t.since)
 			if t.fetches = true; f.slots != (pieces.Slots{}) {
 				wanted[t] = f.run
 			}
@@ -61,6 +63,7 @@ type fetcher struct {
 	greeter *greeter
 
 	progress *progress
+	room     *room
 }
 
 // troubleAfter is how long fetching may fail before people hear of it: leaders change, and slots move.
@@ -68,6 +71,9 @@ const troubleAfter = 5 * time.Second
 
 func (f *fetcher) run(ctx context.Context) {
 	s := f.state
+	var releasing sync.WaitGroup
+	defer releasing.Wait()
+	releasing.Go(func() { f.release(ctx) }) // Ends with ctx; waited for above.
 	if s.Merges {
 		f.progress.sources = len(s.Others())
 		f.runAll(ctx)
@@ -151,8 +157,11 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var wg sync.WaitGroup
-	for _, s := range streams {
+	for i, q := range f.room.begin(m.Life, len(streams)) {
+		s := streams[i]
+		s.queue = q
 		wg.Go(func() { // Ends with ctx; waited for below.
+			defer f.room.end(q)
 			if err := s.run(ctx); err != nil {
 				end(err)
 			}
@@ -176,6 +185,9 @@ type stream struct {
 
 	number int       // among those of the region
 	heard  time.Time // see hearsay
+
+	queue            *queue
+	round, roundFrom uint64 // see heardRound
 }
 
 var (
@@ -186,6 +198,10 @@ var (
 
 func (s *stream) run(ctx context.Context) error {
 	for ctx.Err() == nil {
+		round, err := s.makeRoom(ctx)
+		if err != nil {
+			return err
+		}
 		asked, none := time.Now(), s.lacks == pieces.Slots{}
 		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none})
 		if err != nil {
@@ -194,6 +210,8 @@ func (s *stream) run(ctx context.Context) error {
 		if err := errors.Join(s.takePieces(ctx, a), s.takeFunctions(ctx, a)); err != nil {
 			return err
 		}
+		s.heardRound(round, a)
+		waiting, _ := s.room.load(s.queue)
 		switch s.after = a.Index; {
 		case s.lacks != pieces.Slots{}:
 			if err := s.takeCopies(ctx); err != nil {
@@ -201,7 +219,11 @@ func (s *stream) run(ctx context.Context) error {
 			}
 		case s.writes:
 			s.reached(asked, !a.More && none)
-		case !a.More && none:
+		case a.More || !none:
+		case waiting > 0:
+			pause(ctx, lookSoon)
+		default:
+			s.room.finish(s.queue, math.MaxUint64)
 			return nil
 		}
 		if s.state.Merges {
@@ -224,7 +246,8 @@ func (s *stream) reached(asked time.Time, all bool) {
 	} else if s.greeter.fetching(from, nil) {
 		s.opt.Logger.Info("this region gets what another one has again", "region", s.from.Name)
 	}
-	s.progress.reach(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: s.after}, asked)
+	to := pieces.Progress{Life: s.from.Life, Since: s.since, Index: s.after}
+	s.room.behind(s.queue, func() { s.progress.reach(s.number, to, asked) })
 }
 
 func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
@@ -236,8 +259,8 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 	return a, err
 }
 
-func (s *stream) arrival() *fsm.Arrival {
-	return fsm.NewArrival(s.state.epoch(), s.progress.complete(), s.progress.since)
+func (f *fetcher) arrival() *fsm.Arrival {
+	return fsm.NewArrival(f.state.epoch(), f.progress.complete(), f.progress.since)
 }
 
 // propose has the group take something of so many bytes in, and returns the slots that it couldn't.
@@ -266,30 +289,6 @@ func (s *stream) miss(slot uint16) {
 	if !planted.On(planted.GapIgnored) {
 		s.lacks.Add(slot)
 	}
-}
-
-func (s *stream) takePieces(ctx context.Context, a *pieces.Answer) error {
-	if s.state.Merges {
-		return s.takeDeltas(ctx, a.Pieces)
-	}
-	in, bytes := s.arrival(), 0
-	for i := range a.Pieces {
-		switch p := &a.Pieces[i]; {
-		case !s.its.Has(p.Slot):
-			return pieces.ErrForm
-		case len(p.Body) == 0:
-			s.miss(p.Slot)
-		case !s.lacks.Has(p.Slot): // else the copy will have it
-			if err := in.Piece(p); err != nil {
-				return err
-			}
-			bytes += len(p.Body)
-		}
-	}
-	if in.Empty() {
-		return nil
-	}
-	return s.commit(in.Op(), bytes)
 }
 
 // wants reports whether a copy of a slot is to take the place of the one here, whose newest stamp it returns. The home's always does, unless the home has lost

@@ -17,8 +17,6 @@ import (
 // reached from here, it gets as copies of the slots.
 
 const (
-	// causeWithin is how long a piece waits for what its writer had seen of a third region. Then its slot comes whole, with that.
-	causeWithin = time.Second
 	// hearsayEvery is how often a region is asked for what it has of others.
 	hearsayEvery = time.Second
 	// slotsAtOnce is how many are asked for, or looked through, at a time.
@@ -65,79 +63,6 @@ func (f *fetcher) sweep(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// takeDeltas has the group take pieces in their order, those of one entry together.
-func (s *stream) takeDeltas(ctx context.Context, all []pieces.Piece) error {
-	var b backoff
-	for since := time.Now(); len(all) > 0; {
-		n, cause, err := s.ready(all)
-		if err != nil {
-			return s.forked(err)
-		}
-		if n == 0 && cause == s.state.Life {
-			return errors.Join(errBehind, s.greeter.suspect(ctx, s.state.standing.View, s.ahead(all)))
-		}
-		if n == 0 && time.Since(since) < causeWithin && s.comesFrom(cause) && b.wait(ctx, time.Millisecond/2, lookSoon) {
-			continue
-		}
-		if n == 0 {
-			n = len(all)
-		}
-		now, bytes := slices.DeleteFunc(slices.Clone(all[:n]), func(p pieces.Piece) bool { return s.lacks.Has(p.Slot) }), 0
-		for i := range now {
-			bytes += len(now[i].Body)
-		}
-		if in := s.arrival(); len(now) > 0 {
-			if in.Deltas(now); ctx.Err() == nil {
-				err = s.commit(in.Op(), bytes)
-			}
-		}
-		if err = errors.Join(err, ctx.Err()); err != nil {
-			return err
-		}
-		all, since, b = all[n:], time.Now(), backoff{}
-	}
-	return nil
-}
-
-// ready returns how many of the first pieces can be taken, or need a copy anyway, and of which life the next one lacks something.
-func (s *stream) ready(all []pieces.Piece) (n int, cause stamp.Life, err error) {
-	s.g.View(func(m *fsm.Machine) {
-		r, has := fsm.RegionOf(m), map[uint16]stamp.Vector{}
-		for i := 0; i < len(all) && r.State().Merges() && err == nil; i++ {
-			p := &all[i]
-			if !p.Follows {
-				n = i
-			}
-			v, known := has[p.Slot]
-			if !known {
-				v = r.Vector(nil, p.Slot)
-			}
-			switch last := v.Of(p.Stamp.Life()).Stamp; {
-			case !s.its.Has(p.Slot):
-				err = pieces.ErrForm
-			case s.lacks.Has(p.Slot), last >= p.Stamp:
-			case last > p.Before:
-				err = errForked
-			case len(p.Body) == 0, last < p.Before, len(v) == 0:
-				s.miss(p.Slot)
-			case !v.Covers(p.Seen):
-				cause = p.Seen[slices.IndexFunc(p.Seen, func(seen stamp.Seen) bool { return !v.Has(seen.Stamp) })].Stamp.Life()
-				return
-			default:
-				has[p.Slot] = v.With(p.Stamp, p.Writes)
-			}
-		}
-		n = len(all)
-	})
-	return n, cause, err
-}
-
-// ahead returns the first slot of which a piece has seen more of this region's writes than this has.
-func (s *stream) ahead(all []pieces.Piece) *pieces.Copy {
-	i := slices.IndexFunc(all, func(p pieces.Piece) bool { return !s.vector(p.Slot).Has(p.Seen.Of(s.state.Life).Stamp) })
-	return &pieces.Copy{Slot: all[max(i, 0)].Slot, Vector: all[max(i, 0)].Seen}
 }
 
 // comesFrom reports whether the pieces of a life come here.

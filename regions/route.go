@@ -78,11 +78,9 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 			}
 		})
 	})
-	op.Stewarded(func(key []byte) {
-		if key == nil || isFree(s, s.HomeOf(key)) {
-			r.bind(s.Home, s.Ready)
-		}
-	})
+	if op.Stewarded() {
+		r.bind(s.Home, s.Ready)
+	}
 	if r.to == 0 && (free || writes) {
 		r.to = s.ID
 	}

@@ -31,7 +31,7 @@ type Stamps struct {
 // Version is what a write has put into a cell.
 type Version struct {
 	Stamps
-	Value []byte // a score as ScoreText has it, a stream as a dump; nothing for a member of a set
+	Value []byte // a score as ScoreText has it, the fields and values of an entry each with its length; nothing for a member of a set
 }
 
 // Share is what one life has added to a counter. Sums are exact decimal numbers.
@@ -75,7 +75,7 @@ func (ts Times) Until() int64 {
 	return 0
 }
 
-// Cell is a string or a stream, which have no name, or a field, member or element of a key. An element's name is its place.
+// Cell is a string, which has no name, a field, member or element of a key, or a part of a stream. An element's name is its place.
 type Cell struct {
 	Kind     keyspace.Kind
 	Name     []byte

@@ -166,8 +166,10 @@ func (r *Reader) Key() (k Key) {
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		c := Cell{Kind: keyspace.Kind(min(r.Number(), math.MaxUint8)), Name: r.Bytes()}
 		switch c.Kind {
-		case keyspace.KindString, keyspace.KindStream:
+		case keyspace.KindString:
 			r.check(len(c.Name) == 0)
+		case keyspace.KindStream:
+			r.check(isOfStream(c.Name))
 		case keyspace.KindList:
 			r.check(isPlace(c.Name))
 		default:

@@ -16,6 +16,7 @@ const (
 	wholeKey          // likewise: it has no others
 	patchedKey        // bytes key, the stamp of its one version before, the stamps of the new one, times, commands: words
 	emptiedDB         // the database has no keys but those that are named, and these are whole
+	streamNews        // behind a record of a stream: bytes state, which may be empty, groups: bytes name, bytes IDs that it is done with
 )
 
 type bodyWriter struct {
@@ -46,7 +47,29 @@ func (w *bodyWriter) key(k *key, some *cells.Key, whole bool) {
 	}
 	w.begin(kind, k.db)
 	w.Bytes(k.name)
-	w.Key(some, whole)
+	if w.Key(some, whole); whole && k.shows(keyspace.KindStream) {
+		w.stream(k, true, nil)
+	}
+}
+
+func (w *bodyWriter) stream(k *key, withState bool, done []acks) {
+	if !withState && len(done) == 0 {
+		return
+	}
+	var state []byte
+	if withState {
+		state = dumpOf(k.value.Stream().Bare())
+	}
+	w.begin(streamNews, k.db)
+	w.Bytes(state)
+	w.Number(len(done))
+	for _, a := range done {
+		w.Bytes(a.group)
+		w.Number(len(a.ids) * cells.IDBytes)
+		for _, id := range a.ids {
+			w.Buf = cells.AppendID(w.Buf, id)
+		}
+	}
 }
 
 func (w *bodyWriter) patch(k *key, from stamp.Stamp, commands [][][]byte) {
@@ -73,6 +96,28 @@ type record struct {
 	from     stamp.Stamp
 	stamps   cells.Stamps
 	commands [][][]byte
+
+	state *keyspace.Stream // without entries; nil: there is none
+	done  []acks
+}
+
+// readStream reads the news of a stream, and reports whether they are such.
+func (rec *record) readStream(r *cells.Reader) bool {
+	if state := r.Bytes(); len(state) > 0 {
+		value, err := rdb.ParseDump(state, nil)
+		if err != nil || value.Kind() != keyspace.KindStream || value.Stream().Nodes() > 0 {
+			return false
+		}
+		rec.state = value.Stream()
+	}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		a := acks{group: r.Bytes()}
+		for ids := r.Bytes(); len(ids) >= cells.IDBytes; ids = ids[cells.IDBytes:] {
+			a.ids = append(a.ids, cells.ReadID(ids))
+		}
+		rec.done = append(rec.done, a)
+	}
+	return true
 }
 
 // Body is what another region says about a slot.
@@ -89,6 +134,12 @@ func ParseBody(b []byte, at stamp.Stamp, allowed func(db int, key []byte, comman
 		rec := record{kind: int(r.Number()), db: int(r.Number())}
 		if rec.kind == emptiedDB {
 			body.emptied = append(body.emptied, rec.db)
+			continue
+		}
+		if rec.kind == streamNews {
+			if len(body.records) == 0 || !body.records[len(body.records)-1].readStream(&r) {
+				return body, false
+			}
 			continue
 		}
 		switch rec.name = r.Bytes(); rec.kind {
@@ -116,6 +167,14 @@ func ParseBody(b []byte, at stamp.Stamp, allowed func(db int, key []byte, comman
 	return body, !r.Bad
 }
 
+// EachKey calls visit for the keys that it names, and reports whether it is about no others.
+func (b *Body) EachKey(visit func(db int, key []byte)) bool {
+	for i := range b.records {
+		visit(b.records[i].db, b.records[i].name)
+	}
+	return len(b.emptied) == 0
+}
+
 // canShow reports whether the values of a record that are new to this region are such as commands take.
 func (rec *record) canShow(own stamp.Vector) bool {
 	for i := range rec.Cells {
@@ -126,7 +185,7 @@ func (rec *record) canShow(own stamp.Vector) bool {
 			case c.Kind == keyspace.KindZSet && !cells.IsScore(v.Value):
 				return false
 			case c.Kind == keyspace.KindStream:
-				if value, err := rdb.ParseDump(v.Value, nil); err != nil || value.Kind() != keyspace.KindStream {
+				if _, entry := cells.EntryOf(c.Name); entry && pairsOf(v.Value) == nil {
 					return false
 				}
 			}

@@ -3,6 +3,7 @@ package converge
 import (
 	"encoding/binary"
 
+	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 )
@@ -25,6 +26,7 @@ const (
 	didSplice                  // a, b: words stand in the place of b elements from index a on
 	didThin                    // words: the indexes of elements that were removed
 	didPatch                   // words: a command that has changed a string or stream
+	didRead                    // words: a group of a stream, and the cells of entries that it is done with; none: the stream's counters were set
 	didTidy                    // nothing has happened, but there may be something to end
 	deedKinds
 )
@@ -102,6 +104,14 @@ func indexOf(word []byte) int {
 // Patch says that a command has changed a string or a stream, and would do the same to the same value elsewhere.
 func Patch(args [][]byte) Deed { return Deed{deed{kind: didPatch, words: args}} }
 
+// Done says that a group of a stream is done with an entry.
+func Done(group []byte, id keyspace.StreamID) Deed {
+	return Deed{deed{kind: didRead, words: [][]byte{group, cells.EntryName(id)}}}
+}
+
+// Recount says that the last ID or the counters of a stream were set.
+func Recount() Deed { return Deed{deed{kind: didRead}} }
+
 // Tidy has what is left of a key ended, as far as this region looks after it. With cells of a type only these are looked at.
 func Tidy(kind keyspace.Kind, names ...[]byte) Deed {
 	return Deed{deed{kind: didTidy, a: int64(kind), words: names}}
@@ -155,6 +165,8 @@ type draft struct {
 	length            int               // of a list, before the first edit
 	edits             []deed
 	patches           [][][]byte
+	reads             []deed
+	state             bool // of a stream has to travel
 
 	lapse *deed
 	tidy  []deed
@@ -190,6 +202,9 @@ func (d *draft) add(one deed) {
 	case didPut:
 		for _, name := range one.words {
 			*d.touch(kind, name) = touch{kind: kind, name: name, put: true}
+			if _, group := cells.GroupOf(name); group && kind == keyspace.KindStream {
+				d.state = true
+			}
 		}
 	case didCount:
 		if t := d.touch(kind, one.words[0]); !t.counted {
@@ -209,6 +224,8 @@ func (d *draft) add(one deed) {
 		d.edits = append(d.edits, one)
 	case didPatch:
 		d.patches = append(d.patches, one.words)
+	case didRead:
+		d.reads, d.state = append(d.reads, one), d.state || len(one.words) == 0
 	case didTidy:
 		d.tidy = append(d.tidy, one)
 	}

@@ -18,5 +18,6 @@
 //
 //	marks.go: where marks lie, and their forms; load.go: a key's cells, from values and marks; store.go: and back into marks
 //	deeds.go: what commands say; write.go: deeds become stamps and a piece; list.go: the places of a list's elements
+//	stream.go: the entries of a stream; groups.go: what its consumer groups are done with
 //	body.go: the form of pieces and copies; take.go: they are merged; show.go: the commands for the difference; look.go: copies, conflicts, what is to be tidied
 package converge

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
-	"github.com/quorate/quorate/fsm/rdb"
 )
 
 // shown is a cell as the keyspace has it.
@@ -33,6 +32,8 @@ func (k *key) length() int {
 		return v.ZSet().Len()
 	case keyspace.KindHash:
 		return v.Hash().Len()
+	case keyspace.KindStream:
+		return 1 + v.Stream().Len() + len(v.Stream().Groups())
 	}
 	return 1
 }
@@ -46,7 +47,7 @@ func (k *key) shownCell(kind keyspace.Kind, name []byte) (s shown) {
 	case keyspace.KindString:
 		return shown{value: v.Str(nil), there: true}
 	case keyspace.KindStream:
-		return shown{value: rdb.AppendWholeDump(nil, v), there: true}
+		return streamCell(v.Stream(), name)
 	case keyspace.KindSet:
 		s.there = v.Set().Contains(name)
 	case keyspace.KindZSet:
@@ -80,6 +81,8 @@ func (k *key) eachShown(visit func(name []byte, s shown)) {
 		v.ZSet().Range(0, v.ZSet().Len(), false, func(member []byte, score float64) bool { return one(member, cells.ScoreText(score), 0) })
 	case keyspace.KindHash:
 		v.Hash().EachTimed(one)
+	case keyspace.KindStream:
+		eachStreamCell(v.Stream(), visit)
 	default:
 		visit(nil, k.shownCell(v.Kind(), nil))
 	}

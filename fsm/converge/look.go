@@ -53,10 +53,20 @@ func (s *Slot) Conflicts(visit func(pieces.Conflict)) {
 				value, _ := c.Value()
 				lost = append(lost, cells.Version{Stamps: cells.Stamps{Made: c.Latest()}, Value: value})
 			}
-			if c.Kind == keyspace.KindList {
+			id, entry := cells.EntryOf(c.Name)
+			switch {
+			case c.Kind == keyspace.KindList:
 				c.Name = nil
+			case c.Kind != keyspace.KindStream:
+			case entry:
+				c.Name = idWord(id)
+			default:
+				continue
 			}
 			for _, v := range lost {
+				if c.Kind == keyspace.KindStream {
+					v.Value = bytes.Join(pairsOf(v.Value), []byte(" "))
+				}
 				visit(pieces.Conflict{DB: k.db, Key: k.name, Type: c.Kind.String(), Name: c.Name, Value: v.Value, Stamp: v.Made})
 			}
 		}

@@ -34,6 +34,8 @@ type Host interface {
 	Changed(name []byte)
 	// Run runs a command that leaves no deeds, and reports whether it has succeeded.
 	Run(db int, args [][]byte) bool
+	// Insert is keyspace.Stream.Insert for a key that is a stream.
+	Insert(db int, key []byte, entries []keyspace.StreamItem)
 	// ExpireAt returns that of a key that exists, also while it is lent.
 	ExpireAt(db int, e *keyspace.Entry) int64
 	// EachKey calls visit for the keys of a slot, and for what lies aside for clients. visit may keep the key.

@@ -24,7 +24,7 @@ func (k *key) runIfAny(command string, words [][]byte) {
 
 func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
-// show has the keyspace show the cells of a type, and the time of the head. It has no value of another type. Of a list these are all cells.
+// show has the keyspace show the cells of a type that isn't a stream, and the time of the head. It has no value of another type. Of a list these are all cells.
 func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
 	from := slices.IndexFunc(some, func(c cells.Cell) bool { return c.Kind == kind })
 	to := from
@@ -33,7 +33,7 @@ func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
 	}
 	switch some = some[max(from, 0):max(to, 0)]; {
 	case len(some) == 0:
-	case kind == keyspace.KindString, kind == keyspace.KindStream:
+	case kind == keyspace.KindString:
 		k.showValue(&some[0])
 	case kind == keyspace.KindList:
 		k.showList(some)
@@ -57,8 +57,6 @@ func (k *key) showValue(c *cells.Cell) {
 	value, _ := c.Value()
 	switch now, until := k.shownCell(c.Kind, nil), k.head.times.Until(); {
 	case now.there && bytes.Equal(now.value, value):
-	case c.Kind == keyspace.KindStream:
-		k.run("RESTORE", number(until), value, []byte("REPLACE"), []byte("ABSTTL"))
 	case until != 0:
 		k.run("SET", value, []byte("PXAT"), number(until))
 	default:

@@ -34,7 +34,8 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 	}
 	for i := range b.records {
 		rec := &b.records[i]
-		switch k := s.open(rec.db, rec.name); {
+		k := s.open(rec.db, rec.name)
+		switch {
 		case rec.kind == patchedKey:
 			k.head.rest = rec.stamps
 			k.head.times, _ = m.Times(k.head.times, rec.Times)
@@ -42,6 +43,12 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 			k.storeHead()
 		case rec.kind == wholeKey || !t.some(k, rec):
 			t.whole(k, rec)
+		}
+		if rec.kind != patchedKey && k.shows(keyspace.KindStream) {
+			for _, a := range rec.done {
+				k.acknowledge(a)
+			}
+			k.forgetUnread()
 		}
 	}
 	return true
@@ -81,7 +88,11 @@ func (s *Slot) isOver(ts cells.Times) bool { return ts.Until() != 0 && ts.Until(
 // whole merges a record with all of a key.
 func (t *taking) whole(k *key, rec *record) {
 	all := k.whole()
+	before := all.Cells
 	if !all.Merge(&rec.Key, rec.kind == wholeKey, t.Meeting) {
+		if rec.state != nil && k.shows(keyspace.KindStream) { // its groups may have read
+			t.showStream(k, before, all.Cells, rec)
+		}
 		return
 	}
 	if len(all.Cells) > 0 && k.shows(keyspace.KindString) { // which is about to be overwritten
@@ -96,7 +107,10 @@ func (t *taking) whole(k *key, rec *record) {
 	if k.value != nil && (!there || !k.shows(kind)) {
 		k.run("DEL")
 	}
-	if k.head.times = all.Times; there {
+	if k.head.times = all.Times; there && kind == keyspace.KindStream {
+		t.showStream(k, before, all.Cells, rec)
+		k.showTime()
+	} else if there {
 		k.show(kind, all.Cells)
 	}
 	k.storeWhole(all)
@@ -108,7 +122,7 @@ func (t *taking) whole(k *key, rec *record) {
 // some merges a record with only those cells of a collection that it names. False: nothing has changed, as more has to be looked at.
 func (t *taking) some(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
-	if k.value == nil || k.head.is(mixed) || t.isOver(times) || k.shows(keyspace.KindString) || k.shows(keyspace.KindStream) ||
+	if k.value == nil || k.head.is(mixed) || t.isOver(times) || k.shows(keyspace.KindString) || rec.state != nil ||
 		slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return !k.shows(c.Kind) }) {
 		return false
 	}
@@ -124,9 +138,14 @@ func (t *taking) some(k *key, rec *record) bool {
 		for i, c := range rec.Cells {
 			own.Cells[i] = k.cell(kind, c.Name)
 		}
+		before := own.Cells
 		own.Merge(&rec.Key, false, t.Meeting)
-		k.head.times = times
-		k.show(kind, own.Cells)
+		if k.head.times = times; kind == keyspace.KindStream {
+			k.showEntries(before, own.Cells)
+			k.showTime()
+		} else {
+			k.show(kind, own.Cells)
+		}
 		k.storeCells(own.Cells)
 		for _, c := range own.Cells {
 			if t.tidyCell(&c) {

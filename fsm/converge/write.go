@@ -98,7 +98,9 @@ func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
 	if !d.replaced && k.patch(d, at, out) {
 		return
 	}
-	if len(d.patches) > 0 && k.value != nil {
+	if len(d.patches) > 0 && k.shows(keyspace.KindStream) {
+		d.replaced = true
+	} else if len(d.patches) > 0 && k.value != nil {
 		*d.touch(k.value.Kind(), nil) = touch{kind: k.value.Kind(), put: true}
 	}
 	var some []cells.Cell
@@ -126,6 +128,9 @@ func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
 		k.storeCells(others)
 		k.storeHead()
 		out.key(k, &cells.Key{Times: k.head.times, Cells: overlay(others, some)}, false)
+		if k.shows(keyspace.KindStream) {
+			out.stream(k, d.state, acksOf(k.value.Stream(), d.reads))
+		}
 	}
 }
 
@@ -149,7 +154,7 @@ func (k *key) timesBehind(d *draft, at stamp.Stamp) cells.Times {
 
 // patch stamps a stream or a long string that only commands have changed which can run elsewhere, without a look at its value. False: it is no such.
 func (k *key) patch(d *draft, at stamp.Stamp, out *bodyWriter) bool {
-	if !k.isPatchable() || len(d.touched)+len(d.edits) > 0 || !k.known || k.shows(keyspace.KindString) && k.value.StrLen() < patchesFrom {
+	if !k.isPatchable() || len(d.touched)+len(d.edits)+len(d.reads) > 0 || !k.known || k.shows(keyspace.KindString) && k.value.StrLen() < patchesFrom {
 		return false
 	}
 	from := k.head.rest.At
@@ -161,7 +166,7 @@ func (k *key) patch(d *draft, at stamp.Stamp, out *bodyWriter) bool {
 	return true
 }
 
-// isPatchable reports whether the key is one value, which has the stamps of its head.
+// isPatchable reports whether the key is a string or a stream, all of which has the stamps of its head.
 func (k *key) isPatchable() bool {
 	return (k.shows(keyspace.KindStream) || k.shows(keyspace.KindString)) && k.head.flags == 0 && len(k.head.text) == 0
 }

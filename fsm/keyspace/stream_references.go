@@ -68,7 +68,9 @@ func (s *Stream) TrimReferred(t StreamTrim, gone func(id StreamID)) (removed int
 		s.removeIn(p, ids, int(count))
 		removed += int64(len(ids))
 		for _, id := range ids {
-			gone(id)
+			if gone(id); t.Gone != nil {
+				t.Gone(id)
+			}
 		}
 	}
 	s.settleFirst(removed > 0)

@@ -243,6 +243,8 @@ type StreamTrim struct {
 	Limit  int64 // the most entries to remove; 0: no limit
 
 	References StreamReferences // KeepReferences for Trim: see TrimReferred
+
+	Gone func(StreamID) // hears of each entry that is removed; may be nil
 }
 
 // Trim removes entries from the front and returns how many.
@@ -263,6 +265,7 @@ func (s *Stream) Trim(t StreamTrim) (removed int64) {
 			whole = ok && last.Less(t.MinID)
 		}
 		if whole {
+			s.tellGone(&t, count)
 			s.bytes -= len(n.v.lp)
 			s.nodes.delete(n.id)
 			s.length -= int(count)
@@ -280,6 +283,17 @@ func (s *Stream) Trim(t StreamTrim) (removed int64) {
 	}
 	s.settleFirst(removed > 0)
 	return removed
+}
+
+// tellGone has a trimming hear of the first so many entries.
+func (s *Stream) tellGone(t *StreamTrim, n int64) {
+	if gone := t.Gone; gone != nil && n > 0 {
+		s.Walk(StreamID{}, MaxStreamID, false, func(e *StreamEntry) bool {
+			gone(e.ID)
+			n--
+			return n > 0
+		})
+	}
 }
 
 // lastOfNode returns the ID of a node's last entry, deleted or not.
@@ -320,6 +334,9 @@ func (s *Stream) trimNode(n *idItem[streamNode], t *StreamTrim, maxLen int) (rem
 			}
 			s.length--
 			removed++
+			if t.Gone != nil {
+				t.Gone(e.ID)
+			}
 		}
 		at = next
 	}

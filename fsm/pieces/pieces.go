@@ -21,7 +21,7 @@ type Piece struct {
 	Before, Stamp stamp.Stamp
 	Seen          stamp.Vector // where several regions write: the vector before. Before is that of its own life then
 	Writes        uint64
-	Follows       bool   // it is of the same entry as the one in front of it
+	Bonds         []Bond
 	Body          []byte // empty: it was too large to be kept, and who needs it gets a copy
 }
 
@@ -36,13 +36,26 @@ type Copy struct {
 // Append appends the piece.
 func (p *Piece) Append(dst []byte) []byte {
 	dst = appendStamp(appendStamp(binary.AppendUvarint(dst, uint64(p.Slot)), p.Before), p.Stamp)
-	return wire.AppendBytes(appendNumbers(AppendVector(dst, p.Seen), p.Writes<<1|uint64(flags(p.Follows))), p.Body)
+	dst = appendNumbers(AppendVector(dst, p.Seen), p.Writes, uint64(len(p.Bonds)))
+	for _, b := range p.Bonds {
+		dst = AppendBond(dst, b)
+	}
+	return wire.AppendBytes(dst, p.Body)
 }
+
+// AppendBond appends a bond.
+func AppendBond(dst []byte, b Bond) []byte { return appendNumbers(dst, b.ID, b.Parts) }
+
+// ReadBond reads what AppendBond has written.
+func ReadBond(r *wire.Reader) Bond { return Bond{ID: r.Number(), Parts: r.Number()} }
 
 // ReadPiece reads what Append has written.
 func ReadPiece(r *wire.Reader) Piece {
-	p := Piece{Slot: readSlot(r), Before: readStamp(r), Stamp: readStamp(r), Seen: ReadVector(r, nil), Writes: r.Number(), Body: r.Bytes()}
-	p.Writes, p.Follows = p.Writes>>1, p.Writes&1 != 0
+	p := Piece{Slot: readSlot(r), Before: readStamp(r), Stamp: readStamp(r), Seen: ReadVector(r, nil), Writes: r.Number()}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		p.Bonds = append(p.Bonds, ReadBond(r))
+	}
+	p.Body = r.Bytes()
 	return p
 }
 

@@ -3,6 +3,8 @@ package pieces
 import (
 	"encoding/binary"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/wire"
@@ -21,6 +23,7 @@ const (
 	Libraries              // the code of the functions
 	Progressed             // Answer.Progress
 	Conflicts              // those of the slots, as far as there is room, and their number
+	Held                   // the pieces that wait at the leader, with a Copy without a body for each of their slots, and Answer.Rounds. See Question.After
 	kinds
 )
 
@@ -29,7 +32,7 @@ type Question struct {
 	Kind   Kind
 	View   uint64 // of the roster by which it is asked; a group that goes by another one says only that. 0: any
 	Slots  Slots
-	After  uint64         // an index in the group's log
+	After  uint64         // an index in the group's log. With Held a slot: a group that has a lower one only counts the pieces
 	Wait   bool           // for a while, if there is nothing behind that yet
 	Newest []stamp.Stamp  // for each of the slots; where several regions write, of the life that is asked
 	Has    []stamp.Vector // with Whole, where several regions write: for each of the slots
@@ -64,15 +67,16 @@ type Answer struct {
 	Codes      []string
 
 	Conflicts []Conflict
-	Count     uint64 // of conflicts
+	Count     uint64 // of conflicts; with Held, of pieces that have bonds
 
-	Loan     uint64       // index of the oldest entry whose keys are still lent, and may come back changed; 0: none are
-	Last     uint64       // index behind which there are no pieces so far
-	Progress []Progress   // for each region either of all that it fetches from, or of none
-	Keys     uint64       // that clients see
-	Writes   stamp.Vector // the totals of the slots
-	Missing  uint64       // slots that haven't arrived
-	Complete int64        // Unix ms up to which all that the home has acknowledged is here; 0: not known
+	Loan     uint64                // index of the oldest entry whose keys are still lent, and may come back changed; 0: none are
+	Last     uint64                // index behind which there are no pieces so far
+	Progress []Progress            // for each region either of all that it fetches from, or of none
+	Rounds   map[stamp.Life]uint64 // grows each time that the group has heard all that a life had begun to write
+	Keys     uint64                // that clients see
+	Writes   stamp.Vector          // the totals of the slots
+	Missing  uint64                // slots that haven't arrived
+	Complete int64                 // Unix ms up to which all that the home has acknowledged is here; 0: not known
 }
 
 // ErrForm says that a message isn't what it should be.
@@ -139,7 +143,10 @@ func (a *Answer) Append(dst []byte) []byte {
 	for _, code := range a.Codes {
 		dst = wire.AppendBytes(dst, code)
 	}
-	dst = AppendProgress(dst, a.Progress)
+	dst = appendNumbers(AppendProgress(dst, a.Progress), uint64(len(a.Rounds)))
+	for _, life := range slices.Sorted(maps.Keys(a.Rounds)) {
+		dst = appendNumbers(dst, uint64(life), a.Rounds[life])
+	}
 	dst = appendNumbers(dst, uint64(len(a.Conflicts)))
 	for _, c := range a.Conflicts {
 		dst = wire.AppendBytes(wire.AppendBytes(appendNumbers(dst, uint64(c.DB), uint64(c.Stamp)), c.Key), c.Type)
@@ -164,6 +171,13 @@ func ParseAnswer(b []byte) (*Answer, error) {
 		a.Codes = append(a.Codes, string(r.Bytes()))
 	}
 	a.Progress = ReadProgress(r)
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		if a.Rounds == nil {
+			a.Rounds = map[stamp.Life]uint64{}
+		}
+		life := stamp.Life(r.Number())
+		a.Rounds[life] = r.Number()
+	}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		a.Conflicts = append(a.Conflicts, Conflict{DB: int(r.Number()), Stamp: stamp.Stamp(r.Number()), Key: r.Bytes(), Type: string(r.Bytes()), Name: r.Bytes(), Value: r.Bytes()})
 	}

@@ -65,9 +65,8 @@ func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int
 			a.Index, a.More = e.index-1, true
 			return
 		}
-		for rest, begun := (wire.Reader{Rest: e.pieces}), false; len(rest.Rest) > 0; {
+		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {
 			if p := ReadPiece(&rest); slots.Has(p.Slot) {
-				p.Follows, begun = begun, true
 				a.Pieces, bytes = append(a.Pieces, p), bytes-len(p.Body)-entryCost
 			}
 		}

@@ -155,7 +155,9 @@ const (
 	ExpireWritesSums     Bug = "EXPIRE writes the sum of a counter"                               // 18
 	WriteLeavesTime      Bug = "a write under a time to live doesn't bring it along"              // 19
 	TimeWithoutKeyStays  Bug = "a time stays though its key is gone"                              // 20
-	TokenOfOneShard      Bug = "a token counts as arrived when one shard has it"                  // 25
-	SetSaysNoTime        Bug = "SET without a time to live doesn't say that there is none"        // 26
-	HomeBeginsAtOnce     Bug = "keys get a home that doesn't wait for the others"                 // 27
+	HalfTransactionSeen  Bug = "the pieces of a transaction don't wait for each other"            // 21
+	LateEntryPassed      Bug = "a consumer group passes an entry that has come below its last ID"
+	TokenOfOneShard      Bug = "a token counts as arrived when one shard has it"           // 25
+	SetSaysNoTime        Bug = "SET without a time to live doesn't say that there is none" // 26
+	HomeBeginsAtOnce     Bug = "keys get a home that doesn't wait for the others"          // 27
 )

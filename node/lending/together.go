@@ -80,7 +80,7 @@ func (l *Coordinator) newMember(s *step, parts []part, by *slots.Map) *member {
 	if !s.inTurn {
 		m.home = l.large.homeOf(parts)
 	}
-	m.alone = s.alone || s.inTurn || s.Ops[0].Watch != nil || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
+	m.alone = s.alone || s.inTurn || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
 	for i := range s.Ops[0].Tx {
 		m.bytes += bytesOf(s.Ops[0].Tx[i].Args)
 	}

@@ -136,6 +136,8 @@ var bugs = []entry{
 	{planted.WriteLeavesTime, []tests{{"fsm", "TestConflicts"}}},
 	{planted.TimeWithoutKeyStays, []tests{{"fsm", "TestConflicts"}}},
 	{planted.SetSaysNoTime, []tests{{"fsm", "TestConflicts"}}},
+	{planted.HalfTransactionSeen, []tests{{"test/regions", "TestTransactionsArriveWhole"}}},
+	{planted.LateEntryPassed, []tests{{"fsm", "TestConflicts"}}},
 	{planted.TokenOfOneShard, []tests{{"test/regions", "TestTokenOfAllShards"}}},
 	{planted.HomeBeginsAtOnce, []tests{{"test/regions", "TestKeysWithHome"}}},
 }

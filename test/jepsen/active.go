@@ -17,13 +17,16 @@ const (
 const families = 6
 
 // inFamilies are the workloads that the first two can have.
-var inFamilies = []string{"register", "append", "set", "counter", "bank", "queue", "lock"}
+var inFamilies = []string{"register", "append", "set", "counter", "bank", "queue", "lock", "stream"}
 
 // activate makes a plan one in which all regions write. Each second one is shared.
 func (p *Plan) activate() {
 	p.Active, p.Workload = activeShared, "shared"
 	if turn := p.Seed / 2; p.Seed%2 == 0 {
 		p.Active, p.Workload = []string{activeHomes, activeHomes, activeOwn}[turn%3], inFamilies[turn%uint64(len(inFamilies))]
+	}
+	if p.Workload == "stream" { // without a home, what is pending would be delivered in the other regions too
+		p.Active = activeHomes
 	}
 }
 

@@ -15,6 +15,7 @@ func TestRegionChecks(t *testing.T) {
 	lost := at(30, 0, "loss", "", `{"from":15,"took":25,"given_up":[0],"until":30}`)
 	lost.Outcome = Failed
 	first, next := at(10, 0, "append", "l", "a", "1"), at(20, 0, "append", "l", "b", "2")
+	added, entries := at(1, 0, "xadd", "x", "a", "1-0"), at(40, 1, "entries", "x", "", "1-0", "value", "a")
 	for _, c := range []struct {
 		check func([]Op) error
 		found string
@@ -28,6 +29,10 @@ func TestRegionChecks(t *testing.T) {
 		{checkShared, "stands behind", []Op{first, next, at(40, 1, "list", "l", "", "b", "a")}},
 		{checkShared, "was taken", []Op{first, at(20, 1, "take", "l", "", "a"), at(40, 1, "list", "l", "", "a")}},
 		{checkShared, "the sum is 1", []Op{at(1, 0, "incr", "n", "1"), at(1, 1, "incr", "n", "1"), at(40, 1, "get", "n", "", "1")}},
+		{checkShared, "is gone", []Op{added, at(40, 1, "entries", "x", "")}},
+		{checkShared, "has passed", []Op{added, entries, at(50, 1, "pending", "x", "")}},
+		{checkShared, "was acknowledged", []Op{added, at(5, 0, "ack", "x", "1-0", "1"), entries, at(50, 1, "pending", "x", "", "1-0", "last", "0", "1")}},
+		{checkShared, "", []Op{added, at(5, 0, "ack", "x", "1-0", "1"), entries, at(50, 1, "pending", "x", "")}},
 		{checkShared, "was overwritten", []Op{at(1, 0, "set", "k", "a"), at(5, 0, "set", "k", "b"), at(40, 1, "get", "k", "", "a")}},
 	} {
 		if err := c.check(c.ops); (err == nil) != (c.found == "") || err != nil && !strings.Contains(err.Error(), c.found) {

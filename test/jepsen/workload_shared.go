@@ -9,13 +9,19 @@ import (
 
 // All regions count on the same counters, add to the same sets and lists and take from them, and overwrite the same strings. In the end sums are exact, all that
 // was added and not taken is there, once, and what one region has pushed stands in its order. A string has a value that wasn't overwritten where it was
-// written. What a region has acknowledged that was then given up or restored counts as not known.
+// written. What a region has acknowledged that was then given up or restored counts as not known. For streams see workload_shared_stream.go.
 
 func shared() Workload {
 	var u unique
+	var events sharedStreams
 	return Workload{
+		First: func() [][]Step { return events.each("group") },
+		Done:  events.done,
 		Next: func(r *rand.Rand) []Step {
 			n, v := u.next()
+			if r.IntN(3) == 0 {
+				return []Step{events.next(r, v)}
+			}
 			key := func(kind string) string { return fmt.Sprintf("{%s%d}%d", kind, r.IntN(3), n/4000) }
 			all := []Step{{Do: "incr", Key: key("sum"), Value: "1"}, {Do: "add", Key: key("members"), Value: v}, {Do: "append", Key: key("list"), Value: v},
 				{Do: "set", Key: key("last"), Value: v}, {Do: "take", Key: key("list")}, {Do: "drop", Key: key("members")}}
@@ -33,7 +39,7 @@ func shared() Workload {
 					}
 				}
 			}
-			return last
+			return append(last, events.each("entries", "deliver-all", "pending")...)
 		},
 		Check: checkShared,
 	}
@@ -48,9 +54,14 @@ func checkShared(ops []Op) error {
 		return err
 	}
 	writes, final := map[string][]push{}, map[string][]string{}
+	var ofStreams []Op
 	for _, o := range ops {
 		if o.Outcome == OK && slices.ContainsFunc(losses, func(l loss) bool { return l.covers(o) && slices.Contains(l.GivenUp, o.Region) }) {
 			o.Outcome = Unknown
+		}
+		if streamCommands[o.Steps[0].Do] != nil {
+			ofStreams = append(ofStreams, o)
+			continue
 		}
 		for _, s := range o.Steps {
 			if sharedReads[s.Do] != "" {
@@ -69,7 +80,7 @@ func checkShared(ops []Op) error {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
-	return nil
+	return checkSharedStreams(ofStreams)
 }
 
 func checkSum(writes []push, end []string) error {

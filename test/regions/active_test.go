@@ -83,8 +83,8 @@ func TestAllWrite(t *testing.T) {
 	if got := b.receive(); got != "[queue job]" {
 		t.Errorf("the client that waited gets %s", got)
 	}
-	b.insist("XADD x 1-1 f v", "1-1") // this node may not have heard of the home again yet
-	b.must("XLEN x", "1", "XGROUP CREATE x g 0", "OK", "XREADGROUP GROUP g c STREAMS x >", "[[x [[1-1 [f v]]]]]", "FUNCTION DELETE lib", "OK")
+	b.insist("FUNCTION DELETE lib", "OK") // this node may not have heard of the home again yet
+	a.must("FCALL_RO get 1 k", "-ERR Function not found")
 	asia := start(t, "asia", 1, "--quorate-region", "asia", "--quorate-region-of", us.gate.addr())
 	asia.await("INCR n", "114")
 	token = b.reply("REGIONS TOKEN")
@@ -95,6 +95,26 @@ func TestAllWrite(t *testing.T) {
 	b.must("FLUSHALL", "OK")
 	asia.await("DBSIZE", "0")
 	eu.shows("only-here=0", "us.lacks=0", "asia.lacks=0", "us.late-ms=0")
+}
+
+// TestStreamOfAll: regions that are cut off add to a stream and read it. A consumer that waits gets what comes below the last ID.
+func TestStreamOfAll(t *testing.T) {
+	t.Parallel()
+	all := active(t, "eu", "us")
+	eu, us := all[0], all[1]
+	a, b := eu.client(0), us.client(0)
+	a.must("XGROUP CREATE x g $ MKSTREAM", "OK", "REGIONS CONFIRM 1 60000", "1")
+	part(true, eu, us)
+	a.must("XADD x 9-* f eu", "9-0", "XREADGROUP GROUP g c STREAMS x >", "[[x [[9-0 [f eu]]]]]", "XACK x g 9-0", "1")
+	b.must("XADD x 5-* f us", "5-1")
+	a.send("XREADGROUP GROUP g c BLOCK 0 STREAMS x >")
+	part(false, eu, us)
+	if got := a.receive(); got != "[[x [[5-1 [f us]]]]]" {
+		t.Errorf("the consumer that waited gets %s", got)
+	}
+	a.must("XPENDING x g", "[1 5-1 5-1 [[c 1]]]", "XACK x g 5-1", "1", "REGIONS CONFIRM 1 60000", "1")
+	b.must("XREADGROUP GROUP g c STREAMS x >", "nil", "XPENDING x g", "[0 ")
+	equal(eu, us)
 }
 
 // TestKeysWithHome: they are linearizable wherever they are used, and wait while their home isn't reached.

@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// The pieces of a step that has written several slots have a bond, by which other regions know to take them together (region_bundles.go). All such steps of
+// an entry share one. A transaction over several groups has its own, which goes back to the lenders with their keys: their pieces are made then.
+
+// ofEntry stands for the bond of the entry, whose parts are counted at its end.
+var ofEntry = pieces.Bond{ID: 1}
+
+// endStep binds the effects of a step.
+func (e *slotEffects) endStep() {
+	step := e.all[min(e.step, len(e.all)):]
+	first := slices.IndexFunc(step, func(one slotEffect) bool { return !one.looks })
+	if !e.sweeps && slices.ContainsFunc(step, func(one slotEffect) bool { return !one.looks && one.slot != step[first].slot }) {
+		bind(step, ofEntry)
+	}
+	e.step, e.sweeps = len(e.all), false
+}
+
+// bind gives effects a bond, unless they have that of a transaction over several groups.
+func bind(some []slotEffect, b pieces.Bond) {
+	for i := range some {
+		if one := &some[i]; !one.looks && one.bond.Parts == 0 {
+			one.bond = b
+		}
+	}
+}
+
+// entryBond returns what ofEntry stands for. The effects are in the order of their slots.
+func (r Region) entryBond() (b pieces.Bond) {
+	last := -1
+	for _, one := range r.m.region.effects.all {
+		if one.bond == ofEntry && int(one.slot) != last {
+			if last = int(one.slot); b.Parts == 0 { // a slot never has the same vector twice
+				who := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(r.State().Life)), one.slot)
+				b.ID = xxhash.Sum64(pieces.AppendVector(who, r.Vector(nil, one.slot)))
+			}
+			b.Parts++
+		}
+	}
+	return b
+}
+
+// appendBond appends that of an effect to those of its piece.
+func (one *slotEffect) appendBond(bonds []pieces.Bond, entry pieces.Bond) []pieces.Bond {
+	b := one.bond
+	if b == ofEntry {
+		b = entry
+	}
+	if b.Parts < 2 || slices.Contains(bonds, b) {
+		return bonds
+	}
+	return append(bonds, b)
+}
+
+const bondName = "bond"
+
+// bindBorrowing binds what transactions have done here to the keys that their lenders get back changed.
+func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
+	e, slots := &r.m.region.effects, map[uint16]bool{}
+	for _, keys := range changed {
+		for _, h := range keys {
+			if _, own := ownName(&h); !own {
+				slots[hashslot.Of(h.Key)] = true
+			}
+		}
+	}
+	if len(slots) == 0 {
+		return
+	}
+	own := e.all[min(b.effects, len(e.all)):]
+	for _, one := range own {
+		if !one.looks {
+			slots[one.slot] = true
+		}
+	}
+	bond := pieces.Bond{ID: xxhash.Sum64String(b.tx.ID), Parts: uint64(len(slots))}
+	bind(own, bond)
+	for lender, keys := range changed {
+		if len(keys) > 0 {
+			changed[lender] = append(keys, noteFor(&b.loans[lender], bondName, pieces.AppendBond(nil, bond)))
+		}
+	}
+}
+
+// bindReturn binds the effects from an index on, which are those of keys that have come back.
+func (r Region) bindReturn(from int, changed []HeldKey) {
+	for _, text := range notesIn(changed, bondName) {
+		bind(r.m.region.effects.all[from:], pieces.ReadBond(&wire.Reader{Rest: text}))
+	}
+}
+
+// noteFor returns a text for a lender, as the value of a key aside that nobody has lent.
+func noteFor(lo *Loan, name string, text []byte) HeldKey {
+	value := keyspace.NewRawString(text)
+	return HeldKey{DB: keyspace.Aside, Key: asideName(nil, hashslot.Of(lo.Keys[0].Key), name), Value: rdb.AppendWholeDump(nil, &value)}
+}
+
+// ownName is ownAside for a key between groups.
+func ownName(h *HeldKey) (name string, own bool) {
+	if h.DB != keyspace.Aside {
+		return "", false
+	}
+	return ownAside(hashslot.Of(h.Key), h.Key)
+}
+
+// notesIn returns the texts with a name among keys that have come back.
+func notesIn(changed []HeldKey, name string) (texts [][]byte) {
+	for i := range changed {
+		h := &changed[i]
+		if its, own := ownName(h); !own || its != name {
+			continue
+		}
+		value := h.Aside
+		if value == nil {
+			parsed, err := h.value()
+			if err != nil {
+				continue
+			}
+			value = &parsed
+		}
+		if value.Kind() == keyspace.KindString {
+			texts = append(texts, value.Str(nil))
+		}
+	}
+	return texts
+}

@@ -1,0 +1,123 @@
+package regions
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/wire"
+)
+
+const transfer = "redis.call('DECRBY',KEYS[1],ARGV[1]) return redis.call('INCRBY',KEYS[2],ARGV[1])"
+
+// bank is accounts whose sum is 0, as long as nobody sees half of a transfer.
+type bank struct {
+	t        *testing.T
+	accounts []string
+	moved    atomic.Int64 // how often a reader has seen other balances than before
+}
+
+// keep calls do with connections to a node until ctx ends. The node may die meanwhile.
+func keep(ctx context.Context, addr string, do func(*wire.Conn) error) {
+	for ctx.Err() == nil {
+		c, err := wire.Dial(ctx, addr, patience)
+		if err != nil {
+			return
+		}
+		for err == nil && ctx.Err() == nil {
+			err = do(c)
+		}
+		c.Close()
+	}
+}
+
+func (b *bank) write(ctx context.Context, addr string, r *rand.Rand) {
+	keep(ctx, addr, func(c *wire.Conn) error {
+		_, err := c.Do("EVAL", transfer, "2", b.accounts[r.IntN(len(b.accounts))], b.accounts[r.IntN(len(b.accounts))], strconv.Itoa(1+r.IntN(100)))
+		return err
+	})
+}
+
+func (b *bank) read(ctx context.Context, addr string) {
+	last := ""
+	keep(ctx, addr, func(c *wire.Conn) error {
+		reply, err := c.Do(append([]string{"MGET"}, b.accounts...)...)
+		sum := 0
+		for _, e := range reply.Elems {
+			n, _ := strconv.Atoi(string(e.Str)) // nothing is 0
+			sum += n
+		}
+		if sum != 0 && !b.t.Failed() {
+			b.t.Errorf("the accounts are %s", text(reply))
+		}
+		if err == nil && text(reply) != last {
+			last = text(reply)
+			b.moved.Add(1)
+		}
+		return err
+	})
+}
+
+// goesOn waits until readers have seen more transfers.
+func (b *bank) goesOn() {
+	b.t.Helper()
+	from := b.moved.Load()
+	until(b.t, "transfers arrive", func() error {
+		if n := b.moved.Load() - from; n < 40 && !b.t.Failed() {
+			return fmt.Errorf("%d have", n)
+		}
+		return nil
+	})
+}
+
+// TestTransactionsArriveWhole: nobody sees half of one in another region with other shards, as a copy or while all write, whatever happens to the link and the
+// leaders.
+func TestTransactionsArriveWhole(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 3, 3)
+	eu.divide(2)
+	us.divide(3)
+	b := &bank{t: t, accounts: []string{"a", "b", "c", "d", "e", "f", "{a}2", "{b}2"}}
+	run := func(writers, readers []string, faults func()) {
+		ctx, stop := context.WithCancel(context.Background())
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		for i, addr := range writers {
+			r := rand.New(rand.NewPCG(seeds.New(t), uint64(i)))
+			clients.Go(func() { b.write(ctx, addr, r) }) // Ends with ctx; waited for above.
+		}
+		for _, addr := range readers {
+			clients.Go(func() { b.read(ctx, addr) }) // Likewise.
+		}
+		b.goesOn()
+		faults()
+		b.goesOn()
+	}
+	eu.await("REGIONS CONFIRM 1 60000", "1")
+	run(eu.Addrs(), us.Addrs()[:2], func() {
+		for range 3 {
+			eu.gate.drop()
+			b.goesOn()
+		}
+	})
+	eu.await("REGIONS HOME * ALL", "OK")
+	us.shows("role=active")
+	run([]string{eu.Addr(0), eu.Addr(1), us.Addr(0)}, []string{us.Addr(1), eu.Addr(1)}, func() {
+		for _, r := range []*region{eu, us} {
+			if err := r.Kill(2); err != nil {
+				t.Fatal(err)
+			}
+			r.await("REGIONS CONFIRM 1 60000", "1")
+			if err := r.Restart(2); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	equal(eu, us)
+}
