@@ -7,7 +7,7 @@ type testCase struct {
 	ops      []command
 	clock    [regions]u // how far the clocks are ahead
 	merge    bool       // pieces may be gone: regions merge slots
-	repeats  u          // pieces that come again, where the rule against that is missing
+	repeats  bool       // pieces come again at any moment
 	lost     u          // regions that the others give up, one after the other, as bits
 	restored int        // region+1 that is backed up at any moment, and restored at any later one
 	twice    bool       // and once more
@@ -19,8 +19,8 @@ type testCase struct {
 }
 
 var cases = []testCase{
-	{name: "a removal and additions", regions: 3, ops: []command{{0, add, 0}, {1, rem, 0}, {2, add, 0}}, repeats: 1,
-		without: []string{"a piece waits for what its region had seen", "a repeated piece is ignored"}},
+	{name: "a removal and additions", regions: 3, ops: []command{{0, add, 0}, {1, rem, 0}, {2, add, 0}}, repeats: true,
+		without: []string{"a piece waits for what its region had seen"}},
 	{name: "order within a region", regions: 3, ops: []command{{0, set, 0}, {0, add, 0}, {1, inc, 0}},
 		without: []string{"a region's pieces are taken in order"}},
 	{name: "strings, and what lost", regions: 3, ops: []command{{0, set, 0}, {1, set, 0}, {1, del, 0}, {2, set, 0}},
@@ -42,8 +42,8 @@ var cases = []testCase{
 	{name: "a time that another region sets", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {1, due, 0}},
 		without: []string{"only who has set the time deletes"}},
 	{name: "a time is extended while it is over elsewhere", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}},
-		without: []string{"EXPIRE writes the values, too"}},
-	{name: "a limit on requests", regions: 2, ops: []command{{0, inc, 0}, {0, short, 0}, {0, due, 0}, {1, inc, 0}},
+		repeats: true, without: []string{"EXPIRE writes the values, too"}},
+	{name: "a limit on requests", regions: 2, ops: []command{{0, inc, 0}, {0, short, 0}, {0, due, 0}, {1, inc, 0}}, repeats: true,
 		without: []string{"a write under a time to live brings it along"}},
 	{name: "INCR and EXPIRE each time", regions: 2, ops: []command{{0, inc, 0}, {0, long, 0}, {1, inc, 0}, {1, long, 0}},
 		without: []string{"EXPIRE writes no sums"}},

@@ -5,11 +5,11 @@ import "fmt"
 // What must come of it. Nothing here looks at stamps or vectors to find out what has seen what: each write has noted which
 // others were in its region, and that alone says what all regions must have in the end.
 
-const order, half, early, unread, forked = 1, 2, 3, 4, 5 // problems that are seen at once
+const order, half, early, unread, forked, repeated = 1, 2, 3, 4, 5, 6 // problems that are seen at once
 
 var problems = []string{order: "a region sees a write without what came before it", half: "half of a transaction is seen",
 	early: "a key is gone before its time", unread: "a client doesn't see what it has written",
-	forked: "of a slot with a home two regions each have something that the other lacks"}
+	forked: "of a slot with a home two regions each have something that the other lacks", repeated: "a piece that comes again changes something"}
 
 // look finds what must never be seen.
 func (s *state) look() {

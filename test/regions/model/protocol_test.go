@@ -10,6 +10,8 @@
 // search of a case that leaves this rule out and must fail.
 package model
 
+import "cmp"
+
 const regions, lives, slots, cells, most = 3, 4, 2, 3, 14 // most: writes, with those that regions make by themselves
 const f, g, ttl, wholeKey = 0, 1, 2, 1<<f | 1<<g | 1<<ttl // cells, and all of them as bits
 const never = 1 << 8                                      // SET has written that there is no time to live
@@ -61,17 +63,21 @@ type slot struct {
 	has  u // a note for the checks: the writes that are in it
 }
 
-// piece is what a write has done to one slot, as other regions get it.
+// piece has the state of the cells that a write has touched in one slot, and not what it has done to them: so one function, mergeCells, decides
+// all conflicts.
 type piece struct {
-	at         stamp
-	seen       [lives]stamp // what its region had seen in the slot
-	clear, put u            // cells
+	at      stamp
+	seen    [lives]stamp // what its region had seen in the slot
+	touched u            // cells
+	ver     [cells][lives]version
+	inc     [lives]share
+
+	// What the command does. Only its own region and the checks read that.
+	clear, put u // cells
 	val        [cells]u
 	made       [cells]stamp // of the command that had the value
-	from, sum  u            // the share of its life, if from isn't 0
-	taken      [lives]struct{ at, sum u }
-	ended      u // life+1 whose share needs no memory any more
-	has        u // a note for the checks
+	ended      u            // life+1 whose share needs no memory any more
+	has        u            // the writes that were in the slot
 }
 
 // write is a command that has run, or something that a region has done by itself.
@@ -85,8 +91,6 @@ type write struct {
 
 type state struct {
 	at      [regions][slots]slot
-	w       [most]write // the commands of the case, then what regions did by themselves
-	own     u           // how many these are
 	life    [regions]u
 	lost    [regions]u  // given up by the others; perhaps it is only cut off, and goes on
 	refuses [regions]u  // lives from which a region takes nothing any more
@@ -97,6 +101,8 @@ type state struct {
 	used    u           // faults that happen so many times
 	home    u           // only without the rule about it
 	problem u           // that was seen at once
+	own     u           // how many writes regions have made by themselves
+	w       [most]write // the commands of the case, then these. It is last, so that hash can leave out the rest
 }
 
 // value returns what clients see in a cell, 0 for nothing.
@@ -285,18 +291,48 @@ func (s *state) commit(i, q int) {
 				p.made[cell] = p.at
 			}
 		}
-		for l, x := range d.inc {
-			if p.clear>>f&1 == 1 || int(p.ended) == l+1 {
-				p.taken[l].at, p.taken[l].sum = x.at, x.sum
-			}
-		}
-		if x := d.inc[life]; w.add > 0 && (x.at == 0 || p.clear>>f&1 == 1) {
-			p.from, p.sum = p.at, w.add
-		} else if w.add > 0 {
-			p.from, p.sum = x.from, x.sum+w.add
-		}
-		d.take(i, life, p)
+		d.write(p, w.add)
+		d.note(i, p.at)
 	}
+}
+
+// write does what a command says in the slot of its own region, and copies the cells that it has touched into the piece.
+func (d *slot) write(p *piece, add u) {
+	life := p.at & 3
+	for cell := range d.ver {
+		if (p.clear|p.put)>>cell&1 == 1 {
+			d.ver[cell] = [lives]version{}
+		}
+		if p.put>>cell&1 == 1 {
+			d.ver[cell][life] = version{p.at, p.made[cell], p.val[cell]}
+		}
+	}
+	for l := range d.inc {
+		switch x, cleared := &d.inc[l], p.clear>>f&1 == 1; {
+		case int(p.ended) == l+1, cleared && (l == int(life) || !rule("what was taken is remembered until its region knows")):
+			*x = share{}
+		case cleared:
+			x.gone, x.goneSum = x.at, x.sum
+		}
+	}
+	if x := &d.inc[life]; add > 0 {
+		x.from, x.at, x.sum = cmp.Or(x.from, p.at), p.at, x.sum+add
+	}
+	p.touched = p.clear | p.put | min(add+p.ended, 1)<<f | 1<<ttl // the times of a key go with each piece
+	for cell := range d.ver {
+		if p.touched>>cell&1 == 1 {
+			p.ver[cell] = d.ver[cell]
+		}
+	}
+	if p.touched>>f&1 == 1 {
+		p.inc = d.inc
+	}
+}
+
+// note records that write i, which has a stamp, is in the slot.
+func (d *slot) note(i int, at stamp) {
+	d.seen[at&3] = max(d.seen[at&3], at)
+	d.has |= 1 << i
 }
 
 // self is a write that a region makes by itself.
@@ -307,46 +343,15 @@ func (s *state) self(q, sl int, p piece) {
 	s.commit(i, q)
 }
 
-// take has a piece in a slot.
-func (d *slot) take(i int, life u, p *piece) {
-	for cell := range d.ver {
-		for l := range d.ver[cell] {
-			if (p.clear|p.put)>>cell&1 == 1 && d.ver[cell][l].at <= p.seen[l] {
-				d.ver[cell][l] = version{}
-			}
-		}
-		if p.put>>cell&1 == 1 {
-			d.ver[cell][life] = version{p.at, p.made[cell], p.val[cell]}
-		}
-	}
-	for l := range d.inc {
-		x, t := &d.inc[l], p.taken[l]
-		switch {
-		case x.at == 0 || x.from > t.at: // it is over, or a newer one
-		case l == int(life) || int(p.ended) == l+1 || !rule("only the sum that was seen is taken away"):
-			*x = share{}
-		case t.at > x.gone:
-			x.gone, x.goneSum = t.at, t.sum
-		}
-		if x.gone == x.at && !rule("what was taken is remembered until its region knows") {
-			*x = share{}
-		}
-	}
-	if x := &d.inc[life]; p.from != 0 {
-		if x.from != p.from {
-			*x = share{from: p.from}
-		}
-		x.at, x.sum = p.at, p.sum
-	}
-	d.seen[life] = max(d.seen[life], p.at)
-	d.has |= 1 << i
-	for cell := range d.ver {
-		for l, v := range d.ver[cell] {
-			if !rule("what lost stays until the next write") && v != d.winner(cell) {
-				d.ver[cell][l] = version{}
-			}
-		}
-	}
+// take merges the piece of write i. Its writer has seen its vector before, and the piece itself.
+//
+// No rule says that a repeated piece is ignored: to merge it again changes nothing, which the cases with repeats check. The server still needs
+// that rule where one region writes, as it sends commands there.
+func (d *slot) take(i int, p *piece) {
+	theirs := slot{seen: p.seen, ver: p.ver, inc: p.inc}
+	theirs.note(i, p.at)
+	d.mergeCells(&theirs, p.touched)
+	d.note(i, p.at)
 }
 
 // ready reports whether a slot can take a piece now.
@@ -357,15 +362,6 @@ func (d *slot) ready(life u, p *piece) bool {
 			return false
 		}
 	}
-	for cell, made := range p.made { // EXPIRE only names the values: who has deleted one, and can merge, does that
-		known := made == p.at || p.put>>cell&1 == 0 || !c.merge
-		for _, v := range d.ver[cell] {
-			known = known || v.made == made
-		}
-		if !known {
-			return false
-		}
-	}
 	return true
 }
 
@@ -373,7 +369,7 @@ func (d *slot) ready(life u, p *piece) bool {
 func (s *state) receive(i, q int, in u) {
 	for sl := range s.at[q] {
 		if d, p := &s.at[q][sl], &s.w[i].part[sl]; in>>sl&1 == 1 {
-			d.take(i, s.w[i].life, p)
+			d.take(i, p)
 		}
 	}
 }
@@ -408,29 +404,48 @@ func (d *slot) covers(o *slot) bool {
 	return true
 }
 
-// merge takes over what another region has of a slot, or had when it was asked. What is missing on one side was deleted there
-// if that side has seen it. So values that this side has seen needn't be sent: their stamps are enough.
+// merge takes over what another region has of a slot, or had when it was asked.
 func (d *slot) merge(o slot) {
-	before := *d
-	deleted := func(at stamp, l int, by *slot) bool {
-		return at <= by.seen[l] && rule("what is missing though it was seen was deleted")
+	d.mergeCells(&o, wholeKey)
+	for l := range d.seen {
+		if rule("a merge brings values and vector in one entry") {
+			d.seen[l] = max(d.seen[l], o.seen[l])
+		}
+	}
+	d.has |= o.has
+}
+
+// mergeCells takes over some cells of another region, from a piece or a whole slot. What is missing on one side was deleted there if that side
+// has seen it. So values that this side has seen needn't be sent: their stamps are enough.
+func (d *slot) mergeCells(o *slot, some u) {
+	deleted := func(at stamp, by *slot) bool {
+		return at <= by.seen[at&3] && rule("what is missing though it was seen was deleted")
 	}
 	for cell := range d.ver {
-		for l := range d.ver[cell] {
-			a, b := &d.ver[cell][l], o.ver[cell][l]
-			if a.at != b.at && deleted(a.at, l, &o) {
+		if some>>cell&1 == 0 {
+			continue
+		}
+		for l, b := range o.ver[cell] {
+			a := &d.ver[cell][l]
+			if a.at != b.at && deleted(a.at, o) {
 				*a = version{}
 			}
-			if b.at > a.at && !deleted(b.at, l, &before) {
+			if b.at > a.at && !deleted(b.at, d) {
 				*a = b
 			}
 		}
+		for l, v := range d.ver[cell] {
+			if !rule("what lost stays until the next write") && v != d.winner(cell) {
+				d.ver[cell][l] = version{}
+			}
+		}
 	}
-	for l := range d.inc {
-		switch a, b := &d.inc[l], o.inc[l]; {
-		case b.at == 0 && deleted(a.at, l, &o):
+	for l, b := range o.inc {
+		switch a := &d.inc[l]; {
+		case some>>f&1 == 0:
+		case b.at == 0 && deleted(a.at, o):
 			*a = share{}
-		case b.from > a.from && (a.at != 0 || !deleted(b.at, l, &before)):
+		case b.from > a.from && (a.at != 0 || !deleted(b.at, d)):
 			*a = b
 		case b.from == a.from:
 			if b.at > a.at {
@@ -439,12 +454,9 @@ func (d *slot) merge(o slot) {
 			if b.gone > a.gone {
 				a.gone, a.goneSum = b.gone, b.goneSum
 			}
+			if a.gone != 0 && !rule("only the sum that was seen is taken away") {
+				a.goneSum = a.sum
+			}
 		}
 	}
-	for l := range d.seen {
-		if rule("a merge brings values and vector in one entry") {
-			d.seen[l] = max(d.seen[l], o.seen[l])
-		}
-	}
-	d.has |= o.has
 }

@@ -88,8 +88,12 @@ func (s *state) nextPiece(i int, step step) {
 				if missing |= bit; d.ready(w.life, &w.part[sl]) {
 					ready |= bit
 				}
-			case s.used < c.repeats && !rule("a repeated piece is ignored"):
-				step("region %[1]d takes write %[2]d again (slots %02[3]b)", q, i, int(bit), func(n *state) { n.used++; n.receive(i, q, bit) })
+			case c.repeats:
+				step("region %[1]d takes write %[2]d again (slots %02[3]b)", q, i, int(bit), func(n *state) {
+					if n.receive(i, q, bit); n.at[q] != s.at[q] {
+						n.problem = repeated
+					}
+				})
 			}
 		}
 		for in := u(1); in < 1<<slots; in++ {
@@ -184,7 +188,8 @@ func (s *state) nextFault(q int, step step) {
 }
 
 func (s *state) hash() uint64 {
-	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), unsafe.Sizeof(*s)))
+	size := unsafe.Offsetof(s.w) + uintptr(len(c.ops)+int(s.own))*unsafe.Sizeof(write{})
+	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), size))
 }
 
 // search looks at all states of a case, nearest first, and returns how many there are and what is wrong, with the way to it.
@@ -233,7 +238,7 @@ func trace(s state, to uint64, from map[uint64]uint64) (way []string) {
 	return way
 }
 
-var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, which the server doesn't have")
+var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, which take longer")
 
 // hasHome reports whether all keys of a case have a home.
 func (c *testCase) hasHome() bool {
@@ -246,15 +251,17 @@ func TestModel(t *testing.T) {
 		if !c.hasHome() && !*allCases {
 			continue
 		}
-		for _, off = range append([]string{""}, c.without...) {
-			states, problem, way := search()
-			switch {
-			case off == "" && problem != "":
-				t.Errorf("%s: %s:\n%s", c.name, problem, strings.Join(way, "\n"))
-			case off != "" && problem == "":
-				t.Errorf("%s holds without the rule %q", c.name, off)
+		t.Run(c.name, func(t *testing.T) {
+			for _, off = range append([]string{""}, c.without...) {
+				states, problem, way := search()
+				switch {
+				case off == "" && problem != "":
+					t.Errorf("%s:\n%s", problem, strings.Join(way, "\n"))
+				case off != "" && problem == "":
+					t.Errorf("it holds without the rule %q", off)
+				}
+				t.Logf("without %q: %d states. %s", off, states, problem)
 			}
-			t.Logf("%s, without %q: %d states. %s", c.name, off, states, problem)
-		}
+		})
 	}
 }
