@@ -7,6 +7,7 @@ type testCase struct {
 	ops      []command
 	clock    [regions]u // how far the clocks are ahead
 	merge    bool       // pieces may be gone: regions merge slots
+	once     bool       // one slot is merged, once: all else has to come by pieces
 	repeats  bool       // pieces come again at any moment
 	lost     u          // regions that the others give up, one after the other, as bits
 	restored int        // region+1 that is backed up at any moment, and restored at any later one
@@ -53,6 +54,10 @@ var cases = []testCase{
 		without: []string{"a time without a key is deleted"}},
 	{name: "a transaction", regions: 3, ops: []command{{0, both, 0}, {1, set, 1}, {1, both, 0}},
 		without: []string{"pieces of a transaction wait for each other"}},
+	{name: "transactions cross", regions: 3, ops: []command{{0, across, 0}, {0, across, 1}, {1, set, 0}},
+		without: []string{"transactions that cross are taken together", "pieces of a transaction wait for each other"}},
+	{name: "transactions cross, and a slot is merged", regions: 2, ops: []command{{0, across, 0}, {0, across, 1}}, once: true,
+		without: []string{"a part goes on alone when another has come by a merge"}},
 	{name: "a lock whose home moves, and is restored", regions: 2, ops: []command{{0, lock, 1}, {0, give, 1}, {0, lock, 1}, {1, lock, 1}},
 		merge: true, restored: 1,
 		without: []string{"only the home writes", "the home moves in the slot's own pieces", "a home is a life, not a region"}},

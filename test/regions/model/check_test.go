@@ -23,7 +23,10 @@ func (s *state) look() {
 					}
 				}
 			}
-			if in != 0 && in != w.in && w.whole == 1 && !c.merge {
+			if s.life[q] == w.life {
+				in |= w.lent // nobody reads keys that are lent
+			}
+			if in != 0 && in != w.in && w.whole == 1 && s.merged[q]>>i&1 == 0 {
 				s.problem = half
 			}
 		}

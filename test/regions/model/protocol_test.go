@@ -29,6 +29,7 @@ const ( // what a command does
 	due           // by this region's clock a short time is over
 	fresh         // INCRBY f where this region's clock says that the key is over
 	both          // MULTI: SET f in both slots
+	across        // MULTI over two groups: the home has its slot, and borrows a key of the other. Each home has its own keys: f for slot 0, g for 1
 	lock          // SET f NX in slot 1, which has a home region: g says which
 	give          // the home hands slot 1 to region 1
 	beat          // writes nothing, but says in all slots how late it is
@@ -84,6 +85,7 @@ type piece struct {
 type write struct {
 	done, life u
 	in, whole  u // slots; others may see it only in all of them at once
+	lent       u // slots whose keys are still lent to it: their pieces are made when these come back
 	add        u // of INCRBY
 	timed      u // a note for the checks: the key had a time to live, and kept it
 	part       [slots]piece
@@ -100,10 +102,13 @@ type state struct {
 	copied  u           // 1: saved is there; 2: it was restored; 3: once more
 	used    u           // faults that happen so many times
 	home    u           // only without the rule about it
+	merged  [regions]u  // a note for the checks: transactions of which a part has come by a merge
 	problem u           // that was seen at once
 	own     u           // how many writes regions have made by themselves
 	w       [most]write // the commands of the case, then these. It is last, so that hash can leave out the rest
 }
+
+func (s *state) writes() []write { return s.w[:len(c.ops)+int(s.own)] }
 
 // value returns what clients see in a cell, 0 for nothing.
 func (d *slot) value(cell int) u {
@@ -152,6 +157,9 @@ func (s *state) run(i int) {
 		if t.do == both {
 			w.in, w.whole, w.part = 1<<slots-1, 1, [slots]piece{*p, *p}
 		}
+	case across:
+		p.put, p.val[t.slot] = 1<<t.slot, val
+		w.in, w.whole, w.lent, w.part = 1<<slots-1, 1, 1<<(1-t.slot), [slots]piece{*p, *p}
 	case add:
 		p.put, p.val[g] = 1<<g, val
 	case rem, remF:
@@ -269,27 +277,31 @@ func (s *state) refused(by int, life u) bool { return s.refuses[by]>>life&1 == 1
 
 // commit completes write i, whose pieces say what it does, and has it in its own region.
 func (s *state) commit(i, q int) {
-	w, life, latest := &s.w[i], s.life[q], c.clock[q]
-	w.done, w.life = yes, life
+	w := &s.w[i]
+	w.done, w.life = yes, s.life[q]
+	s.makePieces(i, q, w.in&^w.lent)
+}
+
+// makePieces stamps the parts of write i in some slots.
+func (s *state) makePieces(i, q int, in u) {
+	w, latest := &s.w[i], c.clock[q]
 	for sl := range w.part {
-		if w.in>>sl&1 == 0 {
+		if in>>sl&1 == 0 {
 			continue
 		}
 		d, p := &s.at[q][sl], &w.part[sl]
 		now := c.clock[q] // the slots of a transaction may be in several groups, each with its own time
 		for l, at := range d.seen {
-			if l == int(life) || rule("a stamp is above all that was seen") {
+			if l == int(w.life) || rule("a stamp is above all that was seen") {
 				now = max(now, at>>2)
 			}
 		}
 		if latest = max(latest, now); w.whole == 0 {
 			now = latest
 		}
-		p.at, p.seen, p.has = (now+1)<<2|life, d.seen, d.has
+		p.at, p.seen, p.has = (now+1)<<2|w.life, d.seen, d.has
 		for cell, made := range p.made {
-			if made == 0 {
-				p.made[cell] = p.at
-			}
+			p.made[cell] = cmp.Or(made, p.at)
 		}
 		d.write(p, w.add)
 		d.note(i, p.at)
@@ -365,13 +377,72 @@ func (d *slot) ready(life u, p *piece) bool {
 	return true
 }
 
-// receive has a region take the pieces of a write in some slots.
-func (s *state) receive(i, q int, in u) {
-	for sl := range s.at[q] {
-		if d, p := &s.at[q][sl], &s.w[i].part[sl]; in>>sl&1 == 1 {
-			d.take(i, p)
+// parts is a set of pieces.
+type parts uint32
+
+// partsOf returns those of write i in some slots.
+func partsOf(i int, in u) parts { return parts(in) << (i * slots) }
+
+// of returns the slots in which write i has one of them.
+func (set parts) of(i int) u { return u(set>>(i*slots)) & (1<<slots - 1) }
+
+// lacks returns the pieces that were made, and that region q would take if they came.
+func (s *state) lacks(q int) (set parts) {
+	for i := range s.writes() {
+		w := &s.w[i]
+		for sl := range w.part {
+			if s.gets(q, w, sl) && s.at[q][sl].seen[w.life] < w.part[sl].at {
+				set |= partsOf(i, 1<<sl)
+			}
 		}
 	}
+	return set
+}
+
+// gets reports whether a write has a piece in a slot that can come to region q.
+func (s *state) gets(q int, w *write, sl int) bool {
+	return w.done == yes && (w.in&^w.lent)>>sl&1 == 1 && s.life[q] != w.life && !s.refused(q, w.life)
+}
+
+// closed reports whether pieces may be taken in one step, as far as transactions go: of each they have all parts or none.
+//
+// The parts of a transaction get their stamps at different moments, so two can have one order in one slot and the other order in the other.
+// Neither can be taken alone then. The server takes the largest closed set of the pieces that have arrived. Any may have, so any closed set is tried.
+func (s *state) closed(set, lacks parts) bool {
+	writes, transactions := 0, 0
+	for i, w := range s.writes() {
+		in, all := set.of(i), w.in
+		if in == 0 {
+			continue
+		}
+		if writes++; w.whole == 0 || !rule("pieces of a transaction wait for each other") {
+			continue
+		}
+		if transactions++; rule("a part goes on alone when another has come by a merge") {
+			all = lacks.of(i) | w.lent
+		}
+		if in != all {
+			return false
+		}
+	}
+	// Other sets lead nowhere that these don't, one after the other.
+	return set&(set-1) == 0 || transactions > 0 && writes == 1 || transactions > 1 && rule("transactions that cross are taken together")
+}
+
+// receive has region q take pieces in one step, and reports whether each has found in its slot what it needs.
+func (s *state) receive(q int, set parts) bool {
+	for before := parts(0); set != before; {
+		before = set
+		for i := range s.writes() {
+			for sl := range s.at[q] {
+				if d, p := &s.at[q][sl], &s.w[i].part[sl]; set.of(i)>>sl&1 == 1 && d.ready(s.w[i].life, p) {
+					d.take(i, p)
+					set &^= partsOf(i, 1<<sl)
+				}
+			}
+		}
+	}
+	return set == 0
 }
 
 // merge has region q take over what another one has of a slot.
@@ -381,6 +452,9 @@ func (s *state) receive(i, q int, in u) {
 // given up has writes of its own beside the others': it takes nothing any more.
 func (s *state) merge(q, sl int, o slot) {
 	d := &s.at[q][sl]
+	for i := range s.writes() {
+		s.merged[q] |= o.has &^ d.has & (s.w[i].whole << i)
+	}
 	byCells := *d
 	byCells.merge(o)
 	if !c.hasHome() || off != "" {

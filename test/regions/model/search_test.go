@@ -19,7 +19,7 @@ var (
 	seed    = maphash.MakeSeed()
 	start   = state{life: [regions]u{0, 1, 2}}
 	names   = strings.Split("SET f,SADD g,SREM g,HDEL f,DEL,INCRBY f,EXPIRE with a short time,EXPIRE with a long time,the short time is over,"+
-		"INCRBY f of a key that is over here,MULTI,SET f NX,another home,nothing but the time,a client reads what it wrote", ",")
+		"INCRBY f of a key that is over here,MULTI,MULTI over two groups,SET f NX,another home,nothing but the time,a client reads what it wrote", ",")
 )
 
 func rule(name string) bool { return off != name }
@@ -44,11 +44,12 @@ func (s *state) next(emit func(text string, a, b, c int, n *state)) {
 		if s.w[i].done == 0 && s.may(i) {
 			step("region %[1]d runs command %[2]d: "+names[t.do], t.region, i, 0, func(n *state) { n.run(i) })
 		}
-	}
-	for i := range s.w[:len(c.ops)+int(s.own)] {
-		s.nextPiece(i, step)
+		if lent := s.w[i].lent; lent != 0 {
+			step("region %[1]d gives back the keys of command %[2]d", t.region, i, 0, func(n *state) { n.w[i].lent = 0; n.makePieces(i, t.region, lent) })
+		}
 	}
 	for q := range s.at[:c.regions] {
+		s.nextPieces(q, step)
 		s.nextMerge(q, step)
 		s.nextTidy(q, step)
 		s.nextFault(q, step)
@@ -73,33 +74,26 @@ func (s *state) may(i int) bool {
 	return late == 0 || late < slots && !rule("a region is as late as its latest slot")
 }
 
-// nextPiece has other regions get the pieces of a write, sooner or later, or never if they merge.
-func (s *state) nextPiece(i int, step step) {
-	w := &s.w[i]
-	for q := range s.at[:c.regions] {
-		if w.done != yes || s.life[q] == w.life || s.refused(q, w.life) {
-			continue
-		}
-		missing, ready := u(0), u(0)
-		for sl := range w.part {
-			switch d, bit := &s.at[q][sl], u(1)<<sl; {
-			case w.in&bit == 0:
-			case d.seen[w.life] < w.part[sl].at:
-				if missing |= bit; d.ready(w.life, &w.part[sl]) {
-					ready |= bit
+// nextPieces has a region get the pieces of others, sooner or later, or never if it merges.
+func (s *state) nextPieces(q int, step step) {
+	lacks := s.lacks(q)
+	for set := lacks; set != 0; set = (set - 1) & lacks {
+		if s.closed(set, lacks) {
+			step("region %[1]d takes pieces %#[2]b (from the right, two slots for each write)", q, int(set), 0, func(n *state) {
+				if !n.receive(q, set) {
+					n.at[q] = s.at[q]
 				}
-			case c.repeats:
-				step("region %[1]d takes write %[2]d again (slots %02[3]b)", q, i, int(bit), func(n *state) {
-					if n.receive(i, q, bit); n.at[q] != s.at[q] {
+			})
+		}
+	}
+	for i := range s.writes() {
+		for sl := range s.at[q] {
+			if c.repeats && s.gets(q, &s.w[i], sl) && lacks.of(i)>>sl&1 == 0 {
+				step("region %[1]d takes write %[2]d in slot %[3]d again", q, i, sl, func(n *state) {
+					if n.at[q][sl].take(i, &s.w[i].part[sl]); n.at[q] != s.at[q] {
 						n.problem = repeated
 					}
 				})
-			}
-		}
-		for in := u(1); in < 1<<slots; in++ {
-			together := w.whole == 1 && rule("pieces of a transaction wait for each other")
-			if together && in == missing && in == ready || !together && in&ready == in && in&(in-1) == 0 {
-				step("region %[1]d takes write %[2]d (slots %02[3]b)", q, i, int(in), func(n *state) { n.receive(i, q, in) })
 			}
 		}
 	}
@@ -110,6 +104,9 @@ func (s *state) nextMerge(q int, step step) {
 		for sl := range s.at[r] {
 			if c.merge && r != q && !s.refused(q, s.life[r]) && rule("who misses something merges") {
 				step("region %[1]d merges slot %[3]d of region %[2]d", q, r, sl, func(n *state) { n.merge(q, sl, s.at[r][sl]) })
+			}
+			if c.once && s.used == 0 && !s.at[q][sl].covers(&s.at[r][sl]) {
+				step("region %[1]d merges slot %[3]d of region %[2]d", q, r, sl, func(n *state) { n.used = 1; n.merge(q, sl, s.at[r][sl]) })
 			}
 			if c.late == r+1 && r != q && s.copied == 1 && (!s.refused(q, u(r)) || !rule("what is on its way is refused, too")) {
 				step("region %[1]d gets an old answer of region %[2]d about slot %[3]d", q, r, sl, func(n *state) { n.merge(q, sl, s.saved[sl]) })
@@ -188,7 +185,7 @@ func (s *state) nextFault(q int, step step) {
 }
 
 func (s *state) hash() uint64 {
-	size := unsafe.Offsetof(s.w) + uintptr(len(c.ops)+int(s.own))*unsafe.Sizeof(write{})
+	size := unsafe.Offsetof(s.w) + uintptr(len(s.writes()))*unsafe.Sizeof(write{})
 	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), size))
 }
 
