@@ -8,6 +8,7 @@ type testCase struct {
 	clock    [regions]u // how far the clocks are ahead
 	merge    bool       // pieces may be gone: regions merge slots
 	once     bool       // one slot is merged, once: all else has to come by pieces
+	oneGroup bool       // has both slots in each region; else each has its own
 	repeats  bool       // pieces come again at any moment
 	lost     u          // regions that the others give up, one after the other, as bits
 	restored int        // region+1 that is backed up at any moment, and restored at any later one
@@ -75,6 +76,8 @@ var cases = []testCase{
 		restored: 1, without: []string{"a home begins when all know it", "a restored region hears the others first"}},
 	{name: "SET beside a time to live", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, set, 0}},
 		without: []string{"SET without a time is for ever"}},
-	{name: "a client moves", regions: 2, ops: []command{{0, set, 0}, {1, follow, 0}, {0, beat, 0}},
-		without: []string{"a region is as late as its latest slot"}},
+	{name: "a client moves", regions: 2, ops: []command{{0, across, 0}, {0, set, 0}, {0, token, 0}, {1, follow, 0}}, merge: true,
+		without: []string{"a region is as late as its latest slot", "a token waits for keys that are lent"}},
+	{name: "a client moves while a piece waits", regions: 3, ops: []command{{2, add, 0}, {0, set, 0}, {0, set, 1}, {0, token, 0}, {1, follow, 0}},
+		oneGroup: true, without: []string{"an index is reported behind all pieces before it"}},
 }

@@ -1,10 +1,10 @@
 // A model of a database in several regions, searched to the end: every order of events, with pieces that are late, lost or
 // repeated, merges, clocks that are wrong, a region that is lost, and one that is restored from a backup.
 //
-// protocol_test.go is what regions do, check_test.go what must come of it, search_test.go the search, cases_test.go what is searched.
-// The unit is a
-// hash slot: which group of a region serves it doesn't matter. One step is one committed entry of a region. A slot has one
-// key with three cells: f, a string or a counter; g, an element of a collection; and the time to live.
+// protocol_test.go is what regions do, tokens_test.go how clients follow their writes, check_test.go what must come of it, search_test.go the
+// search, cases_test.go what is searched. The unit is a hash slot: which group of a region serves it matters only for tokens and transactions.
+// One step is one committed entry of a region. A slot has one key with three cells: f, a string or a counter; g, an element of a collection;
+// and the time to live.
 //
 // To change the protocol change it here, and have a rule for each thing that it needs: rule("...") is true, but in the one
 // search of a case that leaves this rule out and must fail.
@@ -32,8 +32,8 @@ const ( // what a command does
 	across        // MULTI over two groups: the home has its slot, and borrows a key of the other. Each home has its own keys: f for slot 0, g for 1
 	lock          // SET f NX in slot 1, which has a home region: g says which
 	give          // the home hands slot 1 to region 1
-	beat          // writes nothing, but says in all slots how late it is
-	follow        // a client comes here, and reads what it has written elsewhere by the command before
+	token         // REGIONS TOKEN
+	follow        // a client comes here with the token of the command before, and reads what that region had written
 )
 
 type u = uint16 // no other type in a state, so that it has no gaps and can be hashed as bytes
@@ -69,6 +69,7 @@ type slot struct {
 type piece struct {
 	at      stamp
 	seen    [lives]stamp // what its region had seen in the slot
+	index   u            // in the log of its group
 	touched u            // cells
 	ver     [cells][lives]version
 	inc     [lives]share
@@ -199,11 +200,18 @@ func (s *state) run(i int) {
 		if p.put, p.val[g], ok = 1<<g, 2, s.isHome(q); ok {
 			s.home = 2
 		}
-	case beat:
-		w.in = 1<<slots - 1
+	case token:
+		*w = write{done: no, life: s.life[q]}
+		for sl := range w.part {
+			w.part[sl] = piece{index: s.lastIndex(w.life, sl), has: s.written(w.life, sl)}
+		}
+		return
 	case follow:
-		if ok = false; d.has>>(i-1)&1 == 0 {
-			s.problem = unread
+		ok = false
+		for sl, p := range s.w[i-1].part {
+			if p.has&^s.at[q][sl].has != 0 {
+				s.problem = unread
+			}
 		}
 	}
 	if v := d.value(ttl); v != 0 && (p.put|p.clear)>>ttl&1 == 0 && p.put+w.add != 0 {
@@ -299,7 +307,7 @@ func (s *state) makePieces(i, q int, in u) {
 		if latest = max(latest, now); w.whole == 0 {
 			now = latest
 		}
-		p.at, p.seen, p.has = (now+1)<<2|w.life, d.seen, d.has
+		p.at, p.index, p.seen, p.has = (now+1)<<2|w.life, s.lastIndex(w.life, sl)+1, d.seen, d.has
 		for cell, made := range p.made {
 			p.made[cell] = cmp.Or(made, p.at)
 		}

@@ -19,7 +19,7 @@ var (
 	seed    = maphash.MakeSeed()
 	start   = state{life: [regions]u{0, 1, 2}}
 	names   = strings.Split("SET f,SADD g,SREM g,HDEL f,DEL,INCRBY f,EXPIRE with a short time,EXPIRE with a long time,the short time is over,"+
-		"INCRBY f of a key that is over here,MULTI,MULTI over two groups,SET f NX,another home,nothing but the time,a client reads what it wrote", ",")
+		"INCRBY f of a key that is over here,MULTI,MULTI over two groups,SET f NX,another home,REGIONS TOKEN,a client reads what it wrote", ",")
 )
 
 func rule(name string) bool { return off != name }
@@ -64,14 +64,14 @@ func (s *state) may(i int) bool {
 			return false
 		}
 	}
-	late := 0
-	for _, d := range s.at[t.region] {
-		// The token of a client that comes is the stamp of what it has written. Slots to which nothing happens hear the time.
-		if t.do == follow && (s.w[i-1].done != yes || d.seen[s.w[i-1].life] < s.w[i-1].part[c.ops[i-1].slot].at) {
-			late++
-		}
+	switch t.do {
+	case token:
+		lent := slices.ContainsFunc(s.writes(), func(w write) bool { return w.lent != 0 && w.life == s.life[t.region] })
+		return !lent || !rule("a token waits for keys that are lent")
+	case follow:
+		return s.w[i-1].done != 0 && s.arrived(t.region, &s.w[i-1])
 	}
-	return late == 0 || late < slots && !rule("a region is as late as its latest slot")
+	return true
 }
 
 // nextPieces has a region get the pieces of others, sooner or later, or never if it merges.
