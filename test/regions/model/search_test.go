@@ -189,17 +189,25 @@ func (s *state) hash() uint64 {
 	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), size))
 }
 
+// searchable is a pointer to the state of a model.
+type searchable[S any] interface {
+	*S
+	next(emit func(text string, a, b, c int, n *S))
+	hash() uint64
+	wrong() string // asked when nothing can follow
+}
+
 // search looks at all states of a case, nearest first, and returns how many there are and what is wrong, with the way to it.
-func search() (n int, problem string, way []string) {
-	from := map[uint64]uint64{start.hash(): 0}
-	for level := []state{start}; len(level) > 0; {
-		var following []state
+func search[S any, P searchable[S]](start S) (n int, problem string, way []string) {
+	from := map[uint64]uint64{P(&start).hash(): 0}
+	for level := []S{start}; len(level) > 0; {
+		var following []S
 		for i := range level {
-			s, end := &level[i], true
+			s, end := P(&level[i]), true
 			h := s.hash()
-			s.next(func(_ string, _, _, _ int, n *state) {
+			s.next(func(_ string, _, _, _ int, n *S) {
 				end = false
-				nh := n.hash()
+				nh := P(n).hash()
 				if _, known := from[nh]; !known {
 					from[nh] = h
 					following = append(following, *n)
@@ -207,7 +215,7 @@ func search() (n int, problem string, way []string) {
 			})
 			if end {
 				if problem = s.wrong(); problem != "" {
-					return len(from), problem, trace(start, h, from)
+					return len(from), problem, trace[S, P](start, h, from)
 				}
 			}
 		}
@@ -217,48 +225,49 @@ func search() (n int, problem string, way []string) {
 }
 
 // trace returns the steps to a state.
-func trace(s state, to uint64, from map[uint64]uint64) (way []string) {
+func trace[S any, P searchable[S]](s S, to uint64, from map[uint64]uint64) (way []string) {
 	var path []uint64
-	for h := to; h != s.hash(); h = from[h] {
+	for h := to; h != P(&s).hash(); h = from[h] {
 		path = append(path, h)
 	}
-	for i := len(path) - 1; i >= 0; i-- {
-		then := s
-		s.next(func(text string, a, b, c int, n *state) {
-			if then == s && n.hash() == path[i] {
+	for _, h := range slices.Backward(path) {
+		before, found := s, false
+		P(&before).next(func(text string, a, b, c int, n *S) {
+			if !found && P(n).hash() == h {
 				way = append(way, fmt.Sprintf(text, a, b, c))
-				then = *n
+				s, found = *n, true
 			}
 		})
-		s = then
 	}
 	return way
 }
 
-var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, which take longer")
+// holds searches a case to its end: it holds, and fails without any of its rules.
+func holds[S any, P searchable[S]](t *testing.T, start S, rules []string) {
+	for _, off = range append([]string{""}, rules...) {
+		states, problem, way := search[S, P](start)
+		switch {
+		case off == "" && problem != "":
+			t.Errorf("%s:\n%s", problem, strings.Join(way, "\n"))
+		case off != "" && problem == "":
+			t.Errorf("it holds without the rule %q", off)
+		default:
+			t.Logf("without %q: %d states. %s", off, states, strings.Join(append([]string{problem}, way...), "\n"))
+		}
+	}
+}
+
+var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, and the larger ones of consumer groups")
 
 // hasHome reports whether all keys of a case have a home.
 func (c *testCase) hasHome() bool {
 	return !c.all && !slices.ContainsFunc(c.ops, func(t command) bool { return t.do != lock && t.do != give })
 }
 
-// TestModel searches each case to its end: it holds, and fails without any of its rules.
 func TestModel(t *testing.T) {
 	for _, c = range cases {
-		if !c.hasHome() && !*allCases {
-			continue
+		if c.hasHome() || *allCases {
+			t.Run(c.name, func(t *testing.T) { holds(t, start, c.without) })
 		}
-		t.Run(c.name, func(t *testing.T) {
-			for _, off = range append([]string{""}, c.without...) {
-				states, problem, way := search()
-				switch {
-				case off == "" && problem != "":
-					t.Errorf("%s:\n%s", problem, strings.Join(way, "\n"))
-				case off != "" && problem == "":
-					t.Errorf("it holds without the rule %q", off)
-				}
-				t.Logf("without %q: %d states. %s", off, states, problem)
-			}
-		})
 	}
 }
