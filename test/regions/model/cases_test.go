@@ -7,7 +7,9 @@ type testCase struct {
 	ops      []command
 	clock    [regions]u // how far the clocks are ahead
 	merge    bool       // pieces may be gone: regions merge slots
-	repeats  u          // pieces that come again, where the rule against that is missing
+	once     bool       // one slot is merged, once: all else has to come by pieces
+	oneGroup bool       // has both slots in each region; else each has its own
+	repeats  bool       // pieces come again at any moment
 	lost     u          // regions that the others give up, one after the other, as bits
 	restored int        // region+1 that is backed up at any moment, and restored at any later one
 	twice    bool       // and once more
@@ -19,8 +21,8 @@ type testCase struct {
 }
 
 var cases = []testCase{
-	{name: "a removal and additions", regions: 3, ops: []command{{0, add, 0}, {1, rem, 0}, {2, add, 0}}, repeats: 1,
-		without: []string{"a piece waits for what its region had seen", "a repeated piece is ignored"}},
+	{name: "a removal and additions", regions: 3, ops: []command{{0, add, 0}, {1, rem, 0}, {2, add, 0}}, repeats: true,
+		without: []string{"a piece waits for what its region had seen"}},
 	{name: "order within a region", regions: 3, ops: []command{{0, set, 0}, {0, add, 0}, {1, inc, 0}},
 		without: []string{"a region's pieces are taken in order"}},
 	{name: "strings, and what lost", regions: 3, ops: []command{{0, set, 0}, {1, set, 0}, {1, del, 0}, {2, set, 0}},
@@ -42,8 +44,8 @@ var cases = []testCase{
 	{name: "a time that another region sets", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {1, due, 0}},
 		without: []string{"only who has set the time deletes"}},
 	{name: "a time is extended while it is over elsewhere", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}},
-		without: []string{"EXPIRE writes the values, too"}},
-	{name: "a limit on requests", regions: 2, ops: []command{{0, inc, 0}, {0, short, 0}, {0, due, 0}, {1, inc, 0}},
+		repeats: true, without: []string{"EXPIRE writes the values, too"}},
+	{name: "a limit on requests", regions: 2, ops: []command{{0, inc, 0}, {0, short, 0}, {0, due, 0}, {1, inc, 0}}, repeats: true,
 		without: []string{"a write under a time to live brings it along"}},
 	{name: "INCR and EXPIRE each time", regions: 2, ops: []command{{0, inc, 0}, {0, long, 0}, {1, inc, 0}, {1, long, 0}},
 		without: []string{"EXPIRE writes no sums"}},
@@ -53,6 +55,10 @@ var cases = []testCase{
 		without: []string{"a time without a key is deleted"}},
 	{name: "a transaction", regions: 3, ops: []command{{0, both, 0}, {1, set, 1}, {1, both, 0}},
 		without: []string{"pieces of a transaction wait for each other"}},
+	{name: "transactions cross", regions: 3, ops: []command{{0, across, 0}, {0, across, 1}, {1, set, 0}},
+		without: []string{"transactions that cross are taken together", "pieces of a transaction wait for each other"}},
+	{name: "transactions cross, and a slot is merged", regions: 2, ops: []command{{0, across, 0}, {0, across, 1}}, once: true,
+		without: []string{"a part goes on alone when another has come by a merge"}},
 	{name: "a lock whose home moves, and is restored", regions: 2, ops: []command{{0, lock, 1}, {0, give, 1}, {0, lock, 1}, {1, lock, 1}},
 		merge: true, restored: 1,
 		without: []string{"only the home writes", "the home moves in the slot's own pieces", "a home is a life, not a region"}},
@@ -70,6 +76,8 @@ var cases = []testCase{
 		restored: 1, without: []string{"a home begins when all know it", "a restored region hears the others first"}},
 	{name: "SET beside a time to live", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, set, 0}},
 		without: []string{"SET without a time is for ever"}},
-	{name: "a client moves", regions: 2, ops: []command{{0, set, 0}, {1, follow, 0}, {0, beat, 0}},
-		without: []string{"a region is as late as its latest slot"}},
+	{name: "a client moves", regions: 2, ops: []command{{0, across, 0}, {0, set, 0}, {0, token, 0}, {1, follow, 0}}, merge: true,
+		without: []string{"a region is as late as its latest slot", "a token waits for keys that are lent"}},
+	{name: "a client moves while a piece waits", regions: 3, ops: []command{{2, add, 0}, {0, set, 0}, {0, set, 1}, {0, token, 0}, {1, follow, 0}},
+		oneGroup: true, without: []string{"an index is reported behind all pieces before it"}},
 }

@@ -1,14 +1,16 @@
 // A model of a database in several regions, searched to the end: every order of events, with pieces that are late, lost or
 // repeated, merges, clocks that are wrong, a region that is lost, and one that is restored from a backup.
 //
-// protocol_test.go is what regions do, check_test.go what must come of it, search_test.go the search, cases_test.go what is searched.
-// The unit is a
-// hash slot: which group of a region serves it doesn't matter. One step is one committed entry of a region. A slot has one
-// key with three cells: f, a string or a counter; g, an element of a collection; and the time to live.
+// protocol_test.go is what regions do, tokens_test.go how clients follow their writes, check_test.go what must come of it, search_test.go the
+// search, cases_test.go what is searched. The unit is a hash slot: which group of a region serves it matters only for tokens and transactions.
+// One step is one committed entry of a region. A slot has one key with three cells: f, a string or a counter; g, an element of a collection;
+// and the time to live. groups_test.go is a model of its own, for the consumer groups of streams.
 //
 // To change the protocol change it here, and have a rule for each thing that it needs: rule("...") is true, but in the one
 // search of a case that leaves this rule out and must fail.
 package model
+
+import "cmp"
 
 const regions, lives, slots, cells, most = 3, 4, 2, 3, 14 // most: writes, with those that regions make by themselves
 const f, g, ttl, wholeKey = 0, 1, 2, 1<<f | 1<<g | 1<<ttl // cells, and all of them as bits
@@ -27,10 +29,11 @@ const ( // what a command does
 	due           // by this region's clock a short time is over
 	fresh         // INCRBY f where this region's clock says that the key is over
 	both          // MULTI: SET f in both slots
+	across        // MULTI over two groups: the home has its slot, and borrows a key of the other. Each home has its own keys: f for slot 0, g for 1
 	lock          // SET f NX in slot 1, which has a home region: g says which
 	give          // the home hands slot 1 to region 1
-	beat          // writes nothing, but says in all slots how late it is
-	follow        // a client comes here, and reads what it has written elsewhere by the command before
+	token         // REGIONS TOKEN
+	follow        // a client comes here with the token of the command before, and reads what that region had written
 )
 
 type u = uint16 // no other type in a state, so that it has no gaps and can be hashed as bytes
@@ -61,23 +64,29 @@ type slot struct {
 	has  u // a note for the checks: the writes that are in it
 }
 
-// piece is what a write has done to one slot, as other regions get it.
+// piece has the state of the cells that a write has touched in one slot, and not what it has done to them: so one function, mergeCells, decides
+// all conflicts.
 type piece struct {
-	at         stamp
-	seen       [lives]stamp // what its region had seen in the slot
-	clear, put u            // cells
+	at      stamp
+	seen    [lives]stamp // what its region had seen in the slot
+	index   u            // in the log of its group
+	touched u            // cells
+	ver     [cells][lives]version
+	inc     [lives]share
+
+	// What the command does. Only its own region and the checks read that.
+	clear, put u // cells
 	val        [cells]u
 	made       [cells]stamp // of the command that had the value
-	from, sum  u            // the share of its life, if from isn't 0
-	taken      [lives]struct{ at, sum u }
-	ended      u // life+1 whose share needs no memory any more
-	has        u // a note for the checks
+	ended      u            // life+1 whose share needs no memory any more
+	has        u            // the writes that were in the slot
 }
 
 // write is a command that has run, or something that a region has done by itself.
 type write struct {
 	done, life u
 	in, whole  u // slots; others may see it only in all of them at once
+	lent       u // slots whose keys are still lent to it: their pieces are made when these come back
 	add        u // of INCRBY
 	timed      u // a note for the checks: the key had a time to live, and kept it
 	part       [slots]piece
@@ -85,8 +94,6 @@ type write struct {
 
 type state struct {
 	at      [regions][slots]slot
-	w       [most]write // the commands of the case, then what regions did by themselves
-	own     u           // how many these are
 	life    [regions]u
 	lost    [regions]u  // given up by the others; perhaps it is only cut off, and goes on
 	refuses [regions]u  // lives from which a region takes nothing any more
@@ -96,8 +103,13 @@ type state struct {
 	copied  u           // 1: saved is there; 2: it was restored; 3: once more
 	used    u           // faults that happen so many times
 	home    u           // only without the rule about it
+	merged  [regions]u  // a note for the checks: transactions of which a part has come by a merge
 	problem u           // that was seen at once
+	own     u           // how many writes regions have made by themselves
+	w       [most]write // the commands of the case, then these. It is last, so that hash can leave out the rest
 }
+
+func (s *state) writes() []write { return s.w[:len(c.ops)+int(s.own)] }
 
 // value returns what clients see in a cell, 0 for nothing.
 func (d *slot) value(cell int) u {
@@ -146,6 +158,9 @@ func (s *state) run(i int) {
 		if t.do == both {
 			w.in, w.whole, w.part = 1<<slots-1, 1, [slots]piece{*p, *p}
 		}
+	case across:
+		p.put, p.val[t.slot] = 1<<t.slot, val
+		w.in, w.whole, w.lent, w.part = 1<<slots-1, 1, 1<<(1-t.slot), [slots]piece{*p, *p}
 	case add:
 		p.put, p.val[g] = 1<<g, val
 	case rem, remF:
@@ -185,11 +200,18 @@ func (s *state) run(i int) {
 		if p.put, p.val[g], ok = 1<<g, 2, s.isHome(q); ok {
 			s.home = 2
 		}
-	case beat:
-		w.in = 1<<slots - 1
+	case token:
+		*w = write{done: no, life: s.life[q]}
+		for sl := range w.part {
+			w.part[sl] = piece{index: s.lastIndex(w.life, sl), has: s.written(w.life, sl)}
+		}
+		return
 	case follow:
-		if ok = false; d.has>>(i-1)&1 == 0 {
-			s.problem = unread
+		ok = false
+		for sl, p := range s.w[i-1].part {
+			if p.has&^s.at[q][sl].has != 0 {
+				s.problem = unread
+			}
 		}
 	}
 	if v := d.value(ttl); v != 0 && (p.put|p.clear)>>ttl&1 == 0 && p.put+w.add != 0 {
@@ -263,40 +285,74 @@ func (s *state) refused(by int, life u) bool { return s.refuses[by]>>life&1 == 1
 
 // commit completes write i, whose pieces say what it does, and has it in its own region.
 func (s *state) commit(i, q int) {
-	w, life, latest := &s.w[i], s.life[q], c.clock[q]
-	w.done, w.life = yes, life
+	w := &s.w[i]
+	w.done, w.life = yes, s.life[q]
+	s.makePieces(i, q, w.in&^w.lent)
+}
+
+// makePieces stamps the parts of write i in some slots.
+func (s *state) makePieces(i, q int, in u) {
+	w, latest := &s.w[i], c.clock[q]
 	for sl := range w.part {
-		if w.in>>sl&1 == 0 {
+		if in>>sl&1 == 0 {
 			continue
 		}
 		d, p := &s.at[q][sl], &w.part[sl]
 		now := c.clock[q] // the slots of a transaction may be in several groups, each with its own time
 		for l, at := range d.seen {
-			if l == int(life) || rule("a stamp is above all that was seen") {
+			if l == int(w.life) || rule("a stamp is above all that was seen") {
 				now = max(now, at>>2)
 			}
 		}
 		if latest = max(latest, now); w.whole == 0 {
 			now = latest
 		}
-		p.at, p.seen, p.has = (now+1)<<2|life, d.seen, d.has
+		p.at, p.index, p.seen, p.has = (now+1)<<2|w.life, s.lastIndex(w.life, sl)+1, d.seen, d.has
 		for cell, made := range p.made {
-			if made == 0 {
-				p.made[cell] = p.at
-			}
+			p.made[cell] = cmp.Or(made, p.at)
 		}
-		for l, x := range d.inc {
-			if p.clear>>f&1 == 1 || int(p.ended) == l+1 {
-				p.taken[l].at, p.taken[l].sum = x.at, x.sum
-			}
-		}
-		if x := d.inc[life]; w.add > 0 && (x.at == 0 || p.clear>>f&1 == 1) {
-			p.from, p.sum = p.at, w.add
-		} else if w.add > 0 {
-			p.from, p.sum = x.from, x.sum+w.add
-		}
-		d.take(i, life, p)
+		d.write(p, w.add)
+		d.note(i, p.at)
 	}
+}
+
+// write does what a command says in the slot of its own region, and copies the cells that it has touched into the piece.
+func (d *slot) write(p *piece, add u) {
+	life := p.at & 3
+	for cell := range d.ver {
+		if (p.clear|p.put)>>cell&1 == 1 {
+			d.ver[cell] = [lives]version{}
+		}
+		if p.put>>cell&1 == 1 {
+			d.ver[cell][life] = version{p.at, p.made[cell], p.val[cell]}
+		}
+	}
+	for l := range d.inc {
+		switch x, cleared := &d.inc[l], p.clear>>f&1 == 1; {
+		case int(p.ended) == l+1, cleared && (l == int(life) || !rule("what was taken is remembered until its region knows")):
+			*x = share{}
+		case cleared:
+			x.gone, x.goneSum = x.at, x.sum
+		}
+	}
+	if x := &d.inc[life]; add > 0 {
+		x.from, x.at, x.sum = cmp.Or(x.from, p.at), p.at, x.sum+add
+	}
+	p.touched = p.clear | p.put | min(add+p.ended, 1)<<f | 1<<ttl // the times of a key go with each piece
+	for cell := range d.ver {
+		if p.touched>>cell&1 == 1 {
+			p.ver[cell] = d.ver[cell]
+		}
+	}
+	if p.touched>>f&1 == 1 {
+		p.inc = d.inc
+	}
+}
+
+// note records that write i, which has a stamp, is in the slot.
+func (d *slot) note(i int, at stamp) {
+	d.seen[at&3] = max(d.seen[at&3], at)
+	d.has |= 1 << i
 }
 
 // self is a write that a region makes by itself.
@@ -307,46 +363,15 @@ func (s *state) self(q, sl int, p piece) {
 	s.commit(i, q)
 }
 
-// take has a piece in a slot.
-func (d *slot) take(i int, life u, p *piece) {
-	for cell := range d.ver {
-		for l := range d.ver[cell] {
-			if (p.clear|p.put)>>cell&1 == 1 && d.ver[cell][l].at <= p.seen[l] {
-				d.ver[cell][l] = version{}
-			}
-		}
-		if p.put>>cell&1 == 1 {
-			d.ver[cell][life] = version{p.at, p.made[cell], p.val[cell]}
-		}
-	}
-	for l := range d.inc {
-		x, t := &d.inc[l], p.taken[l]
-		switch {
-		case x.at == 0 || x.from > t.at: // it is over, or a newer one
-		case l == int(life) || int(p.ended) == l+1 || !rule("only the sum that was seen is taken away"):
-			*x = share{}
-		case t.at > x.gone:
-			x.gone, x.goneSum = t.at, t.sum
-		}
-		if x.gone == x.at && !rule("what was taken is remembered until its region knows") {
-			*x = share{}
-		}
-	}
-	if x := &d.inc[life]; p.from != 0 {
-		if x.from != p.from {
-			*x = share{from: p.from}
-		}
-		x.at, x.sum = p.at, p.sum
-	}
-	d.seen[life] = max(d.seen[life], p.at)
-	d.has |= 1 << i
-	for cell := range d.ver {
-		for l, v := range d.ver[cell] {
-			if !rule("what lost stays until the next write") && v != d.winner(cell) {
-				d.ver[cell][l] = version{}
-			}
-		}
-	}
+// take merges the piece of write i. Its writer has seen its vector before, and the piece itself.
+//
+// No rule says that a repeated piece is ignored: to merge it again changes nothing, which the cases with repeats check. The server still needs
+// that rule where one region writes, as it sends commands there.
+func (d *slot) take(i int, p *piece) {
+	theirs := slot{seen: p.seen, ver: p.ver, inc: p.inc}
+	theirs.note(i, p.at)
+	d.mergeCells(&theirs, p.touched)
+	d.note(i, p.at)
 }
 
 // ready reports whether a slot can take a piece now.
@@ -357,25 +382,75 @@ func (d *slot) ready(life u, p *piece) bool {
 			return false
 		}
 	}
-	for cell, made := range p.made { // EXPIRE only names the values: who has deleted one, and can merge, does that
-		known := made == p.at || p.put>>cell&1 == 0 || !c.merge
-		for _, v := range d.ver[cell] {
-			known = known || v.made == made
-		}
-		if !known {
-			return false
-		}
-	}
 	return true
 }
 
-// receive has a region take the pieces of a write in some slots.
-func (s *state) receive(i, q int, in u) {
-	for sl := range s.at[q] {
-		if d, p := &s.at[q][sl], &s.w[i].part[sl]; in>>sl&1 == 1 {
-			d.take(i, s.w[i].life, p)
+// parts is a set of pieces.
+type parts uint32
+
+// partsOf returns those of write i in some slots.
+func partsOf(i int, in u) parts { return parts(in) << (i * slots) }
+
+// of returns the slots in which write i has one of them.
+func (set parts) of(i int) u { return u(set>>(i*slots)) & (1<<slots - 1) }
+
+// lacks returns the pieces that were made, and that region q would take if they came.
+func (s *state) lacks(q int) (set parts) {
+	for i := range s.writes() {
+		w := &s.w[i]
+		for sl := range w.part {
+			if s.gets(q, w, sl) && s.at[q][sl].seen[w.life] < w.part[sl].at {
+				set |= partsOf(i, 1<<sl)
+			}
 		}
 	}
+	return set
+}
+
+// gets reports whether a write has a piece in a slot that can come to region q.
+func (s *state) gets(q int, w *write, sl int) bool {
+	return w.done == yes && (w.in&^w.lent)>>sl&1 == 1 && s.life[q] != w.life && !s.refused(q, w.life)
+}
+
+// closed reports whether pieces may be taken in one step, as far as transactions go: of each they have all parts or none.
+//
+// The parts of a transaction get their stamps at different moments, so two can have one order in one slot and the other order in the other.
+// Neither can be taken alone then. The server takes the largest closed set of the pieces that have arrived. Any may have, so any closed set is tried.
+func (s *state) closed(set, lacks parts) bool {
+	writes, transactions := 0, 0
+	for i, w := range s.writes() {
+		in, all := set.of(i), w.in
+		if in == 0 {
+			continue
+		}
+		if writes++; w.whole == 0 || !rule("pieces of a transaction wait for each other") {
+			continue
+		}
+		if transactions++; rule("a part goes on alone when another has come by a merge") {
+			all = lacks.of(i) | w.lent
+		}
+		if in != all {
+			return false
+		}
+	}
+	// Other sets lead nowhere that these don't, one after the other.
+	return set&(set-1) == 0 || transactions > 0 && writes == 1 || transactions > 1 && rule("transactions that cross are taken together")
+}
+
+// receive has region q take pieces in one step, and reports whether each has found in its slot what it needs.
+func (s *state) receive(q int, set parts) bool {
+	for before := parts(0); set != before; {
+		before = set
+		for i := range s.writes() {
+			for sl := range s.at[q] {
+				if d, p := &s.at[q][sl], &s.w[i].part[sl]; set.of(i)>>sl&1 == 1 && d.ready(s.w[i].life, p) {
+					d.take(i, p)
+					set &^= partsOf(i, 1<<sl)
+				}
+			}
+		}
+	}
+	return set == 0
 }
 
 // merge has region q take over what another one has of a slot.
@@ -385,6 +460,9 @@ func (s *state) receive(i, q int, in u) {
 // given up has writes of its own beside the others': it takes nothing any more.
 func (s *state) merge(q, sl int, o slot) {
 	d := &s.at[q][sl]
+	for i := range s.writes() {
+		s.merged[q] |= o.has &^ d.has & (s.w[i].whole << i)
+	}
 	byCells := *d
 	byCells.merge(o)
 	if !c.hasHome() || off != "" {
@@ -408,29 +486,48 @@ func (d *slot) covers(o *slot) bool {
 	return true
 }
 
-// merge takes over what another region has of a slot, or had when it was asked. What is missing on one side was deleted there
-// if that side has seen it. So values that this side has seen needn't be sent: their stamps are enough.
+// merge takes over what another region has of a slot, or had when it was asked.
 func (d *slot) merge(o slot) {
-	before := *d
-	deleted := func(at stamp, l int, by *slot) bool {
-		return at <= by.seen[l] && rule("what is missing though it was seen was deleted")
+	d.mergeCells(&o, wholeKey)
+	for l := range d.seen {
+		if rule("a merge brings values and vector in one entry") {
+			d.seen[l] = max(d.seen[l], o.seen[l])
+		}
+	}
+	d.has |= o.has
+}
+
+// mergeCells takes over some cells of another region, from a piece or a whole slot. What is missing on one side was deleted there if that side
+// has seen it. So values that this side has seen needn't be sent: their stamps are enough.
+func (d *slot) mergeCells(o *slot, some u) {
+	deleted := func(at stamp, by *slot) bool {
+		return at <= by.seen[at&3] && rule("what is missing though it was seen was deleted")
 	}
 	for cell := range d.ver {
-		for l := range d.ver[cell] {
-			a, b := &d.ver[cell][l], o.ver[cell][l]
-			if a.at != b.at && deleted(a.at, l, &o) {
+		if some>>cell&1 == 0 {
+			continue
+		}
+		for l, b := range o.ver[cell] {
+			a := &d.ver[cell][l]
+			if a.at != b.at && deleted(a.at, o) {
 				*a = version{}
 			}
-			if b.at > a.at && !deleted(b.at, l, &before) {
+			if b.at > a.at && !deleted(b.at, d) {
 				*a = b
 			}
 		}
+		for l, v := range d.ver[cell] {
+			if !rule("what lost stays until the next write") && v != d.winner(cell) {
+				d.ver[cell][l] = version{}
+			}
+		}
 	}
-	for l := range d.inc {
-		switch a, b := &d.inc[l], o.inc[l]; {
-		case b.at == 0 && deleted(a.at, l, &o):
+	for l, b := range o.inc {
+		switch a := &d.inc[l]; {
+		case some>>f&1 == 0:
+		case b.at == 0 && deleted(a.at, o):
 			*a = share{}
-		case b.from > a.from && (a.at != 0 || !deleted(b.at, l, &before)):
+		case b.from > a.from && (a.at != 0 || !deleted(b.at, d)):
 			*a = b
 		case b.from == a.from:
 			if b.at > a.at {
@@ -439,12 +536,9 @@ func (d *slot) merge(o slot) {
 			if b.gone > a.gone {
 				a.gone, a.goneSum = b.gone, b.goneSum
 			}
+			if a.gone != 0 && !rule("only the sum that was seen is taken away") {
+				a.goneSum = a.sum
+			}
 		}
 	}
-	for l := range d.seen {
-		if rule("a merge brings values and vector in one entry") {
-			d.seen[l] = max(d.seen[l], o.seen[l])
-		}
-	}
-	d.has |= o.has
 }

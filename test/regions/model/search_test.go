@@ -19,7 +19,7 @@ var (
 	seed    = maphash.MakeSeed()
 	start   = state{life: [regions]u{0, 1, 2}}
 	names   = strings.Split("SET f,SADD g,SREM g,HDEL f,DEL,INCRBY f,EXPIRE with a short time,EXPIRE with a long time,the short time is over,"+
-		"INCRBY f of a key that is over here,MULTI,SET f NX,another home,nothing but the time,a client reads what it wrote", ",")
+		"INCRBY f of a key that is over here,MULTI,MULTI over two groups,SET f NX,another home,REGIONS TOKEN,a client reads what it wrote", ",")
 )
 
 func rule(name string) bool { return off != name }
@@ -44,11 +44,12 @@ func (s *state) next(emit func(text string, a, b, c int, n *state)) {
 		if s.w[i].done == 0 && s.may(i) {
 			step("region %[1]d runs command %[2]d: "+names[t.do], t.region, i, 0, func(n *state) { n.run(i) })
 		}
-	}
-	for i := range s.w[:len(c.ops)+int(s.own)] {
-		s.nextPiece(i, step)
+		if lent := s.w[i].lent; lent != 0 {
+			step("region %[1]d gives back the keys of command %[2]d", t.region, i, 0, func(n *state) { n.w[i].lent = 0; n.makePieces(i, t.region, lent) })
+		}
 	}
 	for q := range s.at[:c.regions] {
+		s.nextPieces(q, step)
 		s.nextMerge(q, step)
 		s.nextTidy(q, step)
 		s.nextFault(q, step)
@@ -63,39 +64,36 @@ func (s *state) may(i int) bool {
 			return false
 		}
 	}
-	late := 0
-	for _, d := range s.at[t.region] {
-		// The token of a client that comes is the stamp of what it has written. Slots to which nothing happens hear the time.
-		if t.do == follow && (s.w[i-1].done != yes || d.seen[s.w[i-1].life] < s.w[i-1].part[c.ops[i-1].slot].at) {
-			late++
-		}
+	switch t.do {
+	case token:
+		lent := slices.ContainsFunc(s.writes(), func(w write) bool { return w.lent != 0 && w.life == s.life[t.region] })
+		return !lent || !rule("a token waits for keys that are lent")
+	case follow:
+		return s.w[i-1].done != 0 && s.arrived(t.region, &s.w[i-1])
 	}
-	return late == 0 || late < slots && !rule("a region is as late as its latest slot")
+	return true
 }
 
-// nextPiece has other regions get the pieces of a write, sooner or later, or never if they merge.
-func (s *state) nextPiece(i int, step step) {
-	w := &s.w[i]
-	for q := range s.at[:c.regions] {
-		if w.done != yes || s.life[q] == w.life || s.refused(q, w.life) {
-			continue
-		}
-		missing, ready := u(0), u(0)
-		for sl := range w.part {
-			switch d, bit := &s.at[q][sl], u(1)<<sl; {
-			case w.in&bit == 0:
-			case d.seen[w.life] < w.part[sl].at:
-				if missing |= bit; d.ready(w.life, &w.part[sl]) {
-					ready |= bit
+// nextPieces has a region get the pieces of others, sooner or later, or never if it merges.
+func (s *state) nextPieces(q int, step step) {
+	lacks := s.lacks(q)
+	for set := lacks; set != 0; set = (set - 1) & lacks {
+		if s.closed(set, lacks) {
+			step("region %[1]d takes pieces %#[2]b (from the right, two slots for each write)", q, int(set), 0, func(n *state) {
+				if !n.receive(q, set) {
+					n.at[q] = s.at[q]
 				}
-			case s.used < c.repeats && !rule("a repeated piece is ignored"):
-				step("region %[1]d takes write %[2]d again (slots %02[3]b)", q, i, int(bit), func(n *state) { n.used++; n.receive(i, q, bit) })
-			}
+			})
 		}
-		for in := u(1); in < 1<<slots; in++ {
-			together := w.whole == 1 && rule("pieces of a transaction wait for each other")
-			if together && in == missing && in == ready || !together && in&ready == in && in&(in-1) == 0 {
-				step("region %[1]d takes write %[2]d (slots %02[3]b)", q, i, int(in), func(n *state) { n.receive(i, q, in) })
+	}
+	for i := range s.writes() {
+		for sl := range s.at[q] {
+			if c.repeats && s.gets(q, &s.w[i], sl) && lacks.of(i)>>sl&1 == 0 {
+				step("region %[1]d takes write %[2]d in slot %[3]d again", q, i, sl, func(n *state) {
+					if n.at[q][sl].take(i, &s.w[i].part[sl]); n.at[q] != s.at[q] {
+						n.problem = repeated
+					}
+				})
 			}
 		}
 	}
@@ -106,6 +104,9 @@ func (s *state) nextMerge(q int, step step) {
 		for sl := range s.at[r] {
 			if c.merge && r != q && !s.refused(q, s.life[r]) && rule("who misses something merges") {
 				step("region %[1]d merges slot %[3]d of region %[2]d", q, r, sl, func(n *state) { n.merge(q, sl, s.at[r][sl]) })
+			}
+			if c.once && s.used == 0 && !s.at[q][sl].covers(&s.at[r][sl]) {
+				step("region %[1]d merges slot %[3]d of region %[2]d", q, r, sl, func(n *state) { n.used = 1; n.merge(q, sl, s.at[r][sl]) })
 			}
 			if c.late == r+1 && r != q && s.copied == 1 && (!s.refused(q, u(r)) || !rule("what is on its way is refused, too")) {
 				step("region %[1]d gets an old answer of region %[2]d about slot %[3]d", q, r, sl, func(n *state) { n.merge(q, sl, s.saved[sl]) })
@@ -184,20 +185,29 @@ func (s *state) nextFault(q int, step step) {
 }
 
 func (s *state) hash() uint64 {
-	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), unsafe.Sizeof(*s)))
+	size := unsafe.Offsetof(s.w) + uintptr(len(s.writes()))*unsafe.Sizeof(write{})
+	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), size))
+}
+
+// searchable is a pointer to the state of a model.
+type searchable[S any] interface {
+	*S
+	next(emit func(text string, a, b, c int, n *S))
+	hash() uint64
+	wrong() string // asked when nothing can follow
 }
 
 // search looks at all states of a case, nearest first, and returns how many there are and what is wrong, with the way to it.
-func search() (n int, problem string, way []string) {
-	from := map[uint64]uint64{start.hash(): 0}
-	for level := []state{start}; len(level) > 0; {
-		var following []state
+func search[S any, P searchable[S]](start S) (n int, problem string, way []string) {
+	from := map[uint64]uint64{P(&start).hash(): 0}
+	for level := []S{start}; len(level) > 0; {
+		var following []S
 		for i := range level {
-			s, end := &level[i], true
+			s, end := P(&level[i]), true
 			h := s.hash()
-			s.next(func(_ string, _, _, _ int, n *state) {
+			s.next(func(_ string, _, _, _ int, n *S) {
 				end = false
-				nh := n.hash()
+				nh := P(n).hash()
 				if _, known := from[nh]; !known {
 					from[nh] = h
 					following = append(following, *n)
@@ -205,7 +215,7 @@ func search() (n int, problem string, way []string) {
 			})
 			if end {
 				if problem = s.wrong(); problem != "" {
-					return len(from), problem, trace(start, h, from)
+					return len(from), problem, trace[S, P](start, h, from)
 				}
 			}
 		}
@@ -215,46 +225,49 @@ func search() (n int, problem string, way []string) {
 }
 
 // trace returns the steps to a state.
-func trace(s state, to uint64, from map[uint64]uint64) (way []string) {
+func trace[S any, P searchable[S]](s S, to uint64, from map[uint64]uint64) (way []string) {
 	var path []uint64
-	for h := to; h != s.hash(); h = from[h] {
+	for h := to; h != P(&s).hash(); h = from[h] {
 		path = append(path, h)
 	}
-	for i := len(path) - 1; i >= 0; i-- {
-		then := s
-		s.next(func(text string, a, b, c int, n *state) {
-			if then == s && n.hash() == path[i] {
+	for _, h := range slices.Backward(path) {
+		before, found := s, false
+		P(&before).next(func(text string, a, b, c int, n *S) {
+			if !found && P(n).hash() == h {
 				way = append(way, fmt.Sprintf(text, a, b, c))
-				then = *n
+				s, found = *n, true
 			}
 		})
-		s = then
 	}
 	return way
 }
 
-var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, which the server doesn't have")
+// holds searches a case to its end: it holds, and fails without any of its rules.
+func holds[S any, P searchable[S]](t *testing.T, start S, rules []string) {
+	for _, off = range append([]string{""}, rules...) {
+		states, problem, way := search[S, P](start)
+		switch {
+		case off == "" && problem != "":
+			t.Errorf("%s:\n%s", problem, strings.Join(way, "\n"))
+		case off != "" && problem == "":
+			t.Errorf("it holds without the rule %q", off)
+		default:
+			t.Logf("without %q: %d states. %s", off, states, strings.Join(append([]string{problem}, way...), "\n"))
+		}
+	}
+}
+
+var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, and the larger ones of consumer groups")
 
 // hasHome reports whether all keys of a case have a home.
 func (c *testCase) hasHome() bool {
 	return !c.all && !slices.ContainsFunc(c.ops, func(t command) bool { return t.do != lock && t.do != give })
 }
 
-// TestModel searches each case to its end: it holds, and fails without any of its rules.
 func TestModel(t *testing.T) {
 	for _, c = range cases {
-		if !c.hasHome() && !*allCases {
-			continue
-		}
-		for _, off = range append([]string{""}, c.without...) {
-			states, problem, way := search()
-			switch {
-			case off == "" && problem != "":
-				t.Errorf("%s: %s:\n%s", c.name, problem, strings.Join(way, "\n"))
-			case off != "" && problem == "":
-				t.Errorf("%s holds without the rule %q", c.name, off)
-			}
-			t.Logf("%s, without %q: %d states. %s", c.name, off, states, problem)
+		if c.hasHome() || *allCases {
+			t.Run(c.name, func(t *testing.T) { holds(t, start, c.without) })
 		}
 	}
 }
