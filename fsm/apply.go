@@ -50,7 +50,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if m.region.state != nil {
 		Region{m}.listen()
 	}
-	if !m.region.state.IsCopy() {
+	if !(Region{m}).KeepsExpired() {
 		m.expireDue(h.Expire)
 	}
 	seed := NewRand(h.Seed)

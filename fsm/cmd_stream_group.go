@@ -249,10 +249,17 @@ func xack(c *WriteCall) {
 	if !ok {
 		return
 	}
+	shared, shares := Region{c.m}.shares(c.DB, c.Args[1])
+	if shares { // the effect has all IDs, also of entries that haven't arrived
+		saysDeeds(c)
+	}
 	acked := int64(0)
 	for _, id := range ids {
-		if g.Ack(id) {
-			acked++
+		if !g.Ack(id) {
+			continue
+		}
+		if acked++; shares {
+			shared.done(c.Args[2], id)
 		}
 	}
 	if acked > 0 {

@@ -24,7 +24,7 @@ const evictLine = "#evict"
 // expiry, is no matter.
 func evicted(c *WriteCall) {
 	for _, key := range c.Args[1:] {
-		if !c.m.region.state.IsCopy() && c.remove(key) {
+		if (Region{c.m}).evicts(c.DB, key) && c.remove(key) {
 			c.m.Stats.Evicted.Add(1)
 			c.changed('e', "evicted", key)
 			c.propagate([]byte("DEL"), key)

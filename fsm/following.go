@@ -211,8 +211,11 @@ func (m *Machine) standing() WriteRefusal {
 	return NoRefusal
 }
 
-// passed reports whether an expiry is over. To commands of a stream none is: the other server sends a DEL.
-func (c *ReadCall) passed(at int64) bool { return at <= c.now && !c.m.streaming }
+// passed reports whether an expiry is over. To commands of a stream none is: the other server sends a DEL. Nor is it to keys that another group brings
+// where there are regions: these would never hear that one is gone, and at a copy it isn't.
+func (c *ReadCall) passed(at int64) bool {
+	return at <= c.now && !c.m.streaming && (!c.m.Transfer.bringing || !c.m.region.state.Has())
+}
 
 func (f *Following) format() string {
 	return strings.Join(append([]string{f.Host, strconv.Itoa(f.Port)}, f.words()...), " ")

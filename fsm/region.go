@@ -112,6 +112,17 @@ func RegionOf(m *Machine) Region { return Region{m} }
 // State returns what the group knows of regions, nil if there never were any.
 func (r Region) State() *RegionState { return r.m.region.state }
 
+// KeepsExpired reports whether keys whose time is over stay until a command meets them: at a copy, and while slots come from another group. Of these it can
+// make no pieces yet, so other regions would keep for ever what it deletes there.
+func (r Region) KeepsExpired() bool {
+	return r.State().IsCopy() || r.State().Has() && len(r.m.Transfer.taking) > 0
+}
+
+// evicts reports whether the group may evict a key, for the same reasons.
+func (r Region) evicts(db int, key []byte) bool {
+	return !r.State().Has() || !r.State().IsCopy() && r.stamps(db, hashslot.Of(key), key)
+}
+
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
 	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),

@@ -290,6 +290,8 @@ var conflicts = map[string]string{
 	"a group made meanwhile": "b XADD x 3 f v; a XADD x 5 f v; a XGROUP CREATE x g $; sync; all XREADGROUP GROUP g c STREAMS x > = x 3-0 f v",
 	"XACK holds everywhere": "a XADD x 1 f v; a XADD x 2 f v; a XADD x 3 f v; a XGROUP CREATE x g 0; sync; a XREADGROUP GROUP g c COUNT 2 STREAMS x >; b XREADGROUP GROUP g d STREAMS x >;" +
 		"a XACK x g 2 3 = 1; sync; b XPENDING x g = 2 1-0 3-0 d 2; c XREADGROUP GROUP g e NOACK STREAMS x > = x 1-0 f v 3-0 f v; sync; all XPENDING x g = 0 nil nil",
+	"XACK of what hasn't come": "a XGROUP CREATE x g $ MKSTREAM; sync; a XADD x 1 f v; a XREADGROUP GROUP g c STREAMS x >; b XADD x 2 f v; b XREADGROUP GROUP g c STREAMS x >;" +
+		"b XACK x g 1 2 = 1; b>a; a XPENDING x g = 1 1-0 1-0 c 1",
 	"a group of two makers": "a XGROUP CREATE x g $ MKSTREAM; b XGROUP CREATE x g $ MKSTREAM; a XADD x 2 f v; b XADD x 1 f v; a XREADGROUP GROUP g c NOACK STREAMS x >; sync;" +
 		"all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v",
 	"a group begins anew": "a XADD x 1 f v; a XGROUP CREATE x g $; sync; b XGROUP SETID x g 0; a XADD x 2 f v; sync; all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v 2-0 f v",

@@ -325,6 +325,28 @@ func TestRegionMovesWithSlot(t *testing.T) {
 	}
 }
 
+// TestMoveDeletesNothing: the group that gets a key neither expires nor evicts it before it can tell other regions.
+func TestMoveDeletesNothing(t *testing.T) {
+	x := newMover(t, seeds.New(t))
+	x.slots.Add(0, hashslot.Count-1)
+	x.from.apply(0, Stand(homeEU))
+	x.from.doWords("SET k 1 PX 1000")
+	x.to.now += 3_600_000
+	x.begin()
+	for more := true; more; {
+		more, _ = x.piece(x.out.Next)
+	}
+	x.to.apply(100, Op{Cmd: evictCommand, Args: [][]byte{wordDel, []byte("k")}, Slot: -1})
+	if x.from.leader.Digest() != x.to.leader.Digest() {
+		t.Errorf("the other group has %s", dump(x.to.leader.ks))
+	}
+	x.from.apply(0, Seal(&x.slots)...)
+	x.must(Own(&x.slots, 2)...)
+	if x.to.apply(100); vectorOf(x.to, "k").Writes() != 2 {
+		t.Errorf("behind the move and its time the key has had %d writes", vectorOf(x.to, "k").Writes())
+	}
+}
+
 // TestCompleteMovesWithSlot: a promotion would announce too much if a group spoke for slots that it has only just got.
 func TestCompleteMovesWithSlot(t *testing.T) {
 	x := newMover(t, seeds.New(t))

@@ -102,7 +102,13 @@ func (r *Regions) wake(ctx context.Context) error {
 		own, err := r.greeter.figures(ctx, true) // after theirs, which were no more at any time
 		switch {
 		case err == nil && theirs > own.Writes.Of(s.Life).Writes:
-			return r.conclude(s, func(region *roster.Region) error { region.Lost(); return nil })
+			_, err := r.ledger.change(func(region *roster.Region) error { // whatever else the greetings have changed
+				if region.Life == s.Life && region.Takes() {
+					region.Lost()
+				}
+				return nil
+			})
+			return err
 		case r.ledger.now().epoch() != s.epoch():
 			return errOtherView
 		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.wait(within, lookSoon, lookOften):

@@ -52,7 +52,7 @@ func (g *Group) doWrite(u *fsm.Unit) error {
 
 // doRead is Do for a unit that only reads.
 func (g *Group) doRead(u *fsm.Unit) error {
-	u.Sweep = !g.paused()
+	u.Sweep = g.expiry.sweeps()
 	if u.Waiter != nil && len(u.Ops) == 1 {
 		if done, err := g.Blocked.lookAndWait(u); done || err != nil {
 			return err

@@ -75,7 +75,7 @@ func (e *expiry) run() {
 		case <-g.stopped:
 			return
 		case <-e.sweep:
-			if g.Serving() != 0 && !g.paused() {
+			if g.Serving() != 0 && e.sweeps() {
 				g.propose(&fsm.Unit{}) // an error is leadership lost or an overload: the next look tries again
 			}
 			continue
@@ -85,7 +85,7 @@ func (e *expiry) run() {
 		if e.waited() {
 			g.propose(&fsm.Unit{}) // likewise
 		}
-		for g.Serving() != 0 && e.on.Load() && !g.paused() && e.overdue() {
+		for g.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
 			start := time.Now()
 			if g.propose(&fsm.Unit{}) != nil {
 				break // likewise
@@ -114,6 +114,9 @@ func (e *expiry) sweepWaited() {
 		}
 	}
 }
+
+// sweeps reports whether an entry would delete keys whose time is over.
+func (e *expiry) sweeps() bool { return !e.g.paused() && !e.g.Region.keeps.Load() }
 
 // paused reports whether nothing may be deleted that no client deletes.
 func (g *Group) paused() bool {

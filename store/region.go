@@ -11,6 +11,7 @@ import (
 // Region is what a replica has heard of the regions of its database, for who can't wait for its lock.
 type Region struct {
 	state atomic.Pointer[fsm.RegionState]
+	keeps atomic.Bool // see fsm.Region.KeepsExpired
 }
 
 // Now returns that; nil: there never were any.
@@ -19,6 +20,9 @@ func (r *Region) Now() *fsm.RegionState { return r.state.Load() }
 // noteRegion notes what the state says. The caller holds g.mu for writing.
 func noteRegion(g *Group, m *fsm.Machine) {
 	before, now := g.Region.Now(), fsm.RegionOf(m).State()
+	if now != nil || before != nil {
+		g.Region.keeps.Store(fsm.RegionOf(m).KeepsExpired())
+	}
 	if before == now {
 		return
 	}

@@ -34,7 +34,7 @@ func isDone(g *keyspace.StreamGroup, id keyspace.StreamID) bool {
 	return g != nil && !g.LastID.Less(id) && g.Find(id) == nil
 }
 
-// acksOf returns what deeds name, as far as the groups are done with it: XACK says all IDs that it was given.
+// acksOf returns what deeds name, as far as the groups are still done with it at the end of the entry.
 func acksOf(s *keyspace.Stream, deeds []deed) (all []acks) {
 	for _, d := range deeds {
 		if len(d.words) == 0 {

@@ -177,6 +177,23 @@ func TestRestoredHome(t *testing.T) {
 	equal(eu, us)
 }
 
+// TestRestoredHomeHearsNews: so it does if the answer that has the copy's figures changes the roster, too.
+func TestRestoredHomeHearsNews(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	putBack := eu.backUp()
+	addresses := us.gate.addr() + " " + us.Addr(0)
+	us.await("CONFIG SET quorate-region-addresses "+strings.ReplaceAll(addresses, " ", "~"), "OK")
+	eu.await("SET k 1", "OK")
+	eu.await("REGIONS CONFIRM 1 60000", "1")
+	eu.gate.delay.Store(int64(300 * time.Millisecond)) // else the copy may be faster than the client
+	us.gate.delay.Store(int64(30 * time.Millisecond))
+	putBack()
+	eu.await("APPEND k 0", "")
+	eu.gate.delay.Store(0)
+	us.await("STRLEN k", "2")
+}
+
 // TestRestoredFormerHome: a region that is put back to when it was the home doesn't grant the lock that another one holds.
 func TestRestoredFormerHome(t *testing.T) {
 	t.Parallel()
