@@ -30,7 +30,6 @@ type groupCase struct {
 	adds    [entries]int // the region that adds each entry
 	acks    int          // how many XACK there are
 	copies  bool         // regions merge, too
-	large   bool         // it is searched only with -model.all
 	without []string     // rules, without each of which this case must fail
 }
 
@@ -40,8 +39,8 @@ var groupCases = []groupCase{
 		"a piece names what was acknowledged", "a piece names only what was pending"}},
 	{name: "copies", regions: 2, adds: [entries]int{0, 1, 0}, acks: 1, copies: true, without: []string{
 		"a copy says what its group is done with", "a copy says nothing of entries that its region hadn't seen", "what is pending in a copy isn't done"}},
-	{name: "two acknowledgements", regions: 2, adds: [entries]int{0, 1, 0}, acks: 2, copies: true, large: true},
-	{name: "three regions", regions: 3, adds: [entries]int{0, 1, 0}, acks: 1, copies: true, large: true,
+	{name: "two acknowledgements", regions: 2, adds: [entries]int{0, 1, 0}, acks: 2, copies: true},
+	{name: "three regions", regions: 3, adds: [entries]int{0, 1, 0}, acks: 1, copies: true,
 		without: []string{"a piece waits for what its region had seen"}},
 }
 
@@ -210,8 +209,6 @@ func (s *groupState) wrong() string {
 
 func TestGroups(t *testing.T) {
 	for _, gc = range groupCases {
-		if !gc.large || *allCases {
-			t.Run(gc.name, func(t *testing.T) { holds(t, groupState{}, gc.without) })
-		}
+		t.Run(gc.name, func(t *testing.T) { holds(t, groupState{}, gc.without) })
 	}
 }

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"flag"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -257,8 +256,6 @@ func holds[S any, P searchable[S]](t *testing.T, start S, rules []string) {
 	}
 }
 
-var allCases = flag.Bool("model.all", false, "also search the cases of keys that all regions write, and the larger ones of consumer groups")
-
 // hasHome reports whether all keys of a case have a home.
 func (c *testCase) hasHome() bool {
 	return !c.all && !slices.ContainsFunc(c.ops, func(t command) bool { return t.do != lock && t.do != give })
@@ -266,8 +263,6 @@ func (c *testCase) hasHome() bool {
 
 func TestModel(t *testing.T) {
 	for _, c = range cases {
-		if c.hasHome() || *allCases {
-			t.Run(c.name, func(t *testing.T) { holds(t, start, c.without) })
-		}
+		t.Run(c.name, func(t *testing.T) { holds(t, start, c.without) })
 	}
 }
