@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -100,7 +101,7 @@ func (f *fetcher) insist(ctx context.Context, from stamp.Life, fetch func() erro
 	for failing := time.Now(); ctx.Err() == nil; b.wait(ctx, lookSoon, 2*time.Second) {
 		began := time.Now()
 		err := fetch()
-		if time.Since(began) > 2*time.Second && !errors.Is(err, errFull) {
+		if errors.Is(err, errAgain) || time.Since(began) > 2*time.Second && !errors.Is(err, errFull) { // slots may move there several times a second
 			b, failing = backoff{}, time.Now()
 		}
 		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(from, err) {
@@ -119,14 +120,28 @@ func (f *fetcher) vector(slot uint16) (v stamp.Vector) {
 	return v
 }
 
+// eachVector calls visit with what the group has of some slots, which it mustn't keep. Writers wait for a few of them at a time.
+func (f *fetcher) eachVector(slots *pieces.Slots, visit func(slot uint16, v stamp.Vector)) {
+	for some := range slices.Chunk(slices.Collect(slots.All()), slotsAtOnce) {
+		f.g.View(func(m *fsm.Machine) {
+			var v stamp.Vector
+			for _, slot := range some {
+				if r := fsm.RegionOf(m); r.State().Has() {
+					v = r.Vector(v[:0], slot)
+				}
+				visit(slot, v)
+			}
+		})
+	}
+}
+
 // from gets what a region has: from one that writes all that is to come, too, until something goes wrong.
 func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error {
 	var missing pieces.Slots
 	ask := f.links.at(m, f.state.Seeds)
 	compare := func(left *pieces.Slots) *pieces.Question {
 		q := asking(pieces.Compare, f.state.standing.View)(left)
-		for slot := range left.All() {
-			v := f.vector(slot)
+		f.eachVector(left, func(slot uint16, v stamp.Vector) {
 			newest := v.Newest()
 			if f.state.Merges {
 				newest = v.Of(m.Life).Stamp
@@ -134,7 +149,7 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error
 			if q.Newest = append(q.Newest, newest); len(v) == 0 && f.state.Merges {
 				missing.Add(slot)
 			}
-		}
+		})
 		return q
 	}
 	var streams []*stream
@@ -197,13 +212,13 @@ var (
 )
 
 func (s *stream) run(ctx context.Context) error {
-	for ctx.Err() == nil {
+	for first := true; ctx.Err() == nil; first = false { // the first answer says how far it is, before slots move again
 		round, err := s.makeRoom(ctx)
 		if err != nil {
 			return err
 		}
 		asked, none := time.Now(), s.lacks == pieces.Slots{}
-		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none})
+		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none && !first})
 		if err != nil {
 			return err
 		}

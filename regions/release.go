@@ -153,7 +153,7 @@ func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) 
 // takeAll has the region take the transactions that are complete, if that is up to this group, and reports whether there were any.
 func (r releaser) takeAll(ctx context.Context, held []*heldPiece) bool {
 	bound := slices.DeleteFunc(slices.Clone(held), func(h *heldPiece) bool { return len(h.Bonds) == 0 })
-	late := slices.ContainsFunc(bound, func(h *heldPiece) bool { return time.Since(h.came) > lateFrom })
+	late := slices.ContainsFunc(bound, func(h *heldPiece) bool { return time.Since(h.first) > lateFrom })
 	if len(bound) == 0 || !late && r.slots.Len() == hashslot.Count {
 		return false
 	}
@@ -176,7 +176,7 @@ func (r releaser) letGo(bound []*heldPiece, g *gathered, asked time.Time) {
 			heard[h.queue.life] = r.heardUpTo(h.queue.life, g, asked)
 		}
 	}
-	if bound = slices.DeleteFunc(bound, func(h *heldPiece) bool { return h.came.After(heard[h.queue.life]) }); len(bound) == 0 {
+	if bound = slices.DeleteFunc(bound, func(h *heldPiece) bool { return h.first.After(heard[h.queue.life]) }); len(bound) == 0 {
 		return
 	}
 	parts := map[pieces.Bond]uint64{}

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -29,6 +30,9 @@ type source struct {
 	queues []*queue
 	round  uint64 // that is running, from 1
 	heard  bool   // there was one, and nothing that it has brought was dropped since
+
+	// When the pieces had first come that these streams have dropped, and those before them: streams may end sooner than rounds show that a part won't come.
+	dropped, before map[pieceName]time.Time
 }
 
 // queue has the pieces of one stream.
@@ -43,11 +47,16 @@ type queue struct {
 	round   uint64 // the last that it has finished
 }
 
+type pieceName struct {
+	slot  uint16
+	stamp stamp.Stamp
+}
+
 type heldPiece struct {
 	pieces.Piece
-	queue  *queue
-	number uint64
-	came   time.Time
+	queue       *queue
+	number      uint64
+	came, first time.Time // by this stream, and by any
 }
 
 // report says how far a stream is, when the first so many pieces of its queue are taken.
@@ -69,7 +78,7 @@ func (r *room) begin(life stamp.Life, streams int) []*queue {
 		s = &source{round: 1}
 		r.sources[life] = s
 	}
-	s.queues = make([]*queue, streams)
+	s.queues, s.before, s.dropped = make([]*queue, streams), s.dropped, map[pieceName]time.Time{}
 	for i := range s.queues {
 		s.queues[i] = &queue{source: s, life: life}
 	}
@@ -82,6 +91,9 @@ func (r *room) end(q *queue) {
 	defer r.mu.Unlock()
 	if len(q.held) > 0 {
 		q.round, q.source.heard = 0, false
+	}
+	for _, h := range q.held {
+		q.source.dropped[pieceName{h.Slot, h.Stamp}] = h.first
 	}
 	q.held, q.reports = nil, nil
 	r.publish()
@@ -97,7 +109,7 @@ func (r *room) add(q *queue, some []*pieces.Piece) {
 	now := time.Now()
 	for _, p := range some {
 		q.added, q.bytes = q.added+1, q.bytes+len(p.Body)+pieceCost
-		q.held = append(q.held, &heldPiece{Piece: *p, queue: q, number: q.added, came: now})
+		q.held = append(q.held, &heldPiece{Piece: *p, queue: q, number: q.added, came: now, first: cmp.Or(q.source.before[pieceName{p.Slot, p.Stamp}], now)})
 	}
 	r.publish()
 	select {
