@@ -123,12 +123,14 @@ func asking(kind pieces.Kind, view uint64) func(*pieces.Slots) *pieces.Question 
 	}
 }
 
-// totals returns the figures of all groups together.
+// totals returns the figures of all groups together. While slots move, keys may count twice.
 func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, err error) {
 	first := true
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Totals, view), func(a *pieces.Answer, its pieces.Slots) error {
-		if its != a.Serves {
-			return errors.New("slots are on their way to other shards") // some would count twice
+		if its != a.Serves { // it has got slots meanwhile that were counted
+			if err := ask.recount(ctx, view, a, its); err != nil {
+				return err
+			}
 		}
 		if first {
 			sum.Complete, sum.Libraries, first = a.Complete, a.Libraries, false
@@ -140,6 +142,19 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 		return nil
 	})
 	return sum, err
+}
+
+// recount has the writes of an answer be those of some of its slots.
+func (ask asker) recount(ctx context.Context, view uint64, total *pieces.Answer, slots pieces.Slots) error {
+	total.Writes, total.Missing = nil, 0
+	return ask.all(ctx, slots, asking(pieces.Vectors, view), func(a *pieces.Answer, _ pieces.Slots) error {
+		for _, c := range a.Copies {
+			if total.Writes = total.Writes.Plus(c.Vector); len(c.Vector) == 0 {
+				total.Missing++
+			}
+		}
+		return nil
+	})
 }
 
 // vectors returns those of all slots.
