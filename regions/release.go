@@ -80,7 +80,7 @@ func (r releaser) sweep() []*heldPiece {
 		last[of{h.Slot, h.Stamp.Life()}] = h.Stamp
 	}
 	taken := func(h *heldPiece) bool { return has[h.Slot].Has(h.Stamp) }
-	var lost []*heldPiece
+	lost := map[*heldPiece]bool{}
 	for _, h := range held {
 		lacks := func(cause stamp.Seen) bool {
 			return !has[h.Slot].Has(cause.Stamp) && last[of{h.Slot, cause.Stamp.Life()}] < cause.Stamp
@@ -88,13 +88,13 @@ func (r releaser) sweep() []*heldPiece {
 		switch age := time.Since(h.came); {
 		case taken(h):
 		case age > causeWithin && slices.ContainsFunc(h.Seen, lacks), age > longestHold:
-			lost = append(lost, h)
+			lost[h] = true
 		}
 	}
 	if len(lost) == 0 && !slices.ContainsFunc(held, taken) {
 		return held
 	}
-	r.room.remove(taken, lost)
+	r.room.remove(taken, func(h *heldPiece) bool { return lost[h] })
 	return r.room.all()
 }
 
@@ -110,7 +110,7 @@ func (r releaser) takeOwn(held []*heldPiece) bool {
 	for _, slot := range untaken {
 		whole.Add(slot)
 	}
-	r.room.remove(func(*heldPiece) bool { return false }, slices.DeleteFunc(slices.Clone(held), func(h *heldPiece) bool { return !whole.Has(h.Slot) }))
+	r.room.remove(func(*heldPiece) bool { return false }, func(h *heldPiece) bool { return whole.Has(h.Slot) })
 	return err == nil
 }
 
@@ -172,11 +172,11 @@ func (r releaser) takeAll(ctx context.Context, held []*heldPiece) bool {
 func (r releaser) letGo(bound []*heldPiece, g *gathered, asked time.Time) {
 	heard := map[stamp.Life]time.Time{}
 	for _, h := range bound {
-		if _, looked := heard[h.queue.life]; !looked {
-			heard[h.queue.life] = r.heardUpTo(h.queue.life, g, asked)
+		if _, looked := heard[h.life]; !looked {
+			heard[h.life] = r.heardUpTo(h.life, g, asked)
 		}
 	}
-	if bound = slices.DeleteFunc(bound, func(h *heldPiece) bool { return h.first.After(heard[h.queue.life]) }); len(bound) == 0 {
+	if bound = slices.DeleteFunc(bound, func(h *heldPiece) bool { return h.first.After(heard[h.life]) }); len(bound) == 0 {
 		return
 	}
 	parts := map[pieces.Bond]uint64{}

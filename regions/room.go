@@ -37,7 +37,6 @@ type source struct {
 
 // queue has the pieces of one stream.
 type queue struct {
-	source  *source
 	life    stamp.Life
 	held    []*heldPiece // in the order in which they came
 	added   uint64       // so far
@@ -54,7 +53,7 @@ type pieceName struct {
 
 type heldPiece struct {
 	pieces.Piece
-	queue       *queue
+	life        stamp.Life // of its queue
 	number      uint64
 	came, first time.Time // by this stream, and by any
 }
@@ -80,7 +79,7 @@ func (r *room) begin(life stamp.Life, streams int) []*queue {
 	}
 	s.queues, s.before, s.dropped = make([]*queue, streams), s.dropped, map[pieceName]time.Time{}
 	for i := range s.queues {
-		s.queues[i] = &queue{source: s, life: life}
+		s.queues[i] = &queue{life: life}
 	}
 	return s.queues
 }
@@ -89,11 +88,12 @@ func (r *room) begin(life stamp.Life, streams int) []*queue {
 func (r *room) end(q *queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	s := r.sources[q.life]
 	if len(q.held) > 0 {
-		q.round, q.source.heard = 0, false
+		q.round, s.heard = 0, false
 	}
 	for _, h := range q.held {
-		q.source.dropped[pieceName{h.Slot, h.Stamp}] = h.first
+		s.dropped[pieceName{h.Slot, h.Stamp}] = h.first
 	}
 	q.held, q.reports = nil, nil
 	r.publish()
@@ -106,10 +106,10 @@ func (r *room) add(q *queue, some []*pieces.Piece) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := time.Now()
+	now, before := time.Now(), r.sources[q.life].before
 	for _, p := range some {
 		q.added, q.bytes = q.added+1, q.bytes+len(p.Body)+pieceCost
-		q.held = append(q.held, &heldPiece{Piece: *p, queue: q, number: q.added, came: now, first: cmp.Or(q.source.before[pieceName{p.Slot, p.Stamp}], now)})
+		q.held = append(q.held, &heldPiece{Piece: *p, life: q.life, number: q.added, came: now, first: cmp.Or(before[pieceName{p.Slot, p.Stamp}], now)})
 	}
 	r.publish()
 	select {
@@ -137,14 +137,14 @@ func (r *room) state(q *queue) (last map[uint16]stamp.Stamp, missed pieces.Slots
 func (r *room) load(q *queue) (bytes int, round uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return q.bytes, q.source.round
+	return q.bytes, r.sources[q.life].round
 }
 
 // finish notes that a stream has finished the rounds up to one.
 func (r *room) finish(q *queue, round uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := q.source
+	s := r.sources[q.life]
 	if q.round = round; !slices.ContainsFunc(s.queues, func(other *queue) bool { return other.round < s.round }) {
 		s.round, s.heard = s.round+1, true
 		r.publish()
@@ -179,15 +179,17 @@ func (r *room) all() (all []*heldPiece) {
 }
 
 // remove removes the pieces that were taken, and those of slots that have to come whole.
-func (r *room) remove(taken func(*heldPiece) bool, lost []*heldPiece) {
+func (r *room) remove(taken, lost func(*heldPiece) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, h := range lost {
-		h.queue.missed.Add(h.Slot)
-		h.queue.reports = nil
-	}
 	for _, s := range r.sources {
 		for _, q := range s.queues {
+			for _, h := range q.held {
+				if lost(h) {
+					q.missed.Add(h.Slot)
+					q.reports = nil
+				}
+			}
 			q.held = slices.DeleteFunc(q.held, func(h *heldPiece) bool {
 				goes := q.missed.Has(h.Slot) || taken(h)
 				if goes {
