@@ -41,7 +41,7 @@ type Roster struct {
 	Term   uint64     `json:"term"`          // counts the homes
 	Former stamp.Life `json:"former"`        // the home before
 	Ready  bool       `json:"ready"`         // the home has all that the others have, and writes
-	All    bool       `json:"all,omitempty"` // all regions write keys that match no pattern, and the home only streams and functions
+	All    bool       `json:"all,omitempty"` // all regions write keys that match no pattern, and the home only functions
 
 	Homes  []KeyHome `json:"homes,omitempty"`  // the longest pattern first
 	Merges bool      `json:"merges,omitempty"` // several regions have begun to write, once and for all
