@@ -46,7 +46,7 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
 			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
-			f.room = newRoom(g, s.standing.View, t.since)
+			f.room = newRoom(g, s.standing.View, t.since, &r.dropped)
 			if t.fetches = true; f.slots != (pieces.Slots{}) {
 				wanted[t] = f.run
 			}

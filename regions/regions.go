@@ -48,6 +48,7 @@ type Regions struct {
 	greeter  *greeter
 	sessions *sessions
 	messages messages
+	dropped  droppedPieces
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc

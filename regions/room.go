@@ -1,7 +1,6 @@
 package regions
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -20,6 +19,7 @@ type room struct {
 	view, since uint64
 	base        uint64        // of the rounds that others see: no other room has these
 	wake        chan struct{} // capacity 1: there are pieces
+	dropped     *droppedPieces
 
 	mu      sync.Mutex
 	sources map[stamp.Life]*source
@@ -30,9 +30,6 @@ type source struct {
 	queues []*queue
 	round  uint64 // that is running, from 1
 	heard  bool   // there was one, and nothing that it has brought was dropped since
-
-	// When the pieces had first come that these streams have dropped, and those before them: streams may end sooner than rounds show that a part won't come.
-	dropped, before map[pieceName]time.Time
 }
 
 // queue has the pieces of one stream.
@@ -46,16 +43,12 @@ type queue struct {
 	round   uint64 // the last that it has finished
 }
 
-type pieceName struct {
-	slot  uint16
-	stamp stamp.Stamp
-}
-
 type heldPiece struct {
 	pieces.Piece
-	life        stamp.Life // of its queue
-	number      uint64
-	came, first time.Time // by this stream, and by any
+	life   stamp.Life // of its queue
+	number uint64
+	came   time.Time // by this stream
+	wait
 }
 
 // report says how far a stream is, when the first so many pieces of its queue are taken.
@@ -64,8 +57,8 @@ type report struct {
 	say    func()
 }
 
-func newRoom(g *store.Group, view, since uint64) *room {
-	return &room{g: g, view: view, since: since, base: uint64(time.Now().UnixNano()), wake: make(chan struct{}, 1), sources: map[stamp.Life]*source{}}
+func newRoom(g *store.Group, view, since uint64, dropped *droppedPieces) *room {
+	return &room{g: g, view: view, since: since, dropped: dropped, base: uint64(time.Now().UnixNano()), wake: make(chan struct{}, 1), sources: map[stamp.Life]*source{}}
 }
 
 // begin returns the queues for so many streams that begin for a life. Those before have ended.
@@ -77,7 +70,7 @@ func (r *room) begin(life stamp.Life, streams int) []*queue {
 		s = &source{round: 1}
 		r.sources[life] = s
 	}
-	s.queues, s.before, s.dropped = make([]*queue, streams), s.dropped, map[pieceName]time.Time{}
+	s.queues = make([]*queue, streams)
 	for i := range s.queues {
 		s.queues[i] = &queue{life: life}
 	}
@@ -93,7 +86,7 @@ func (r *room) end(q *queue) {
 		q.round, s.heard = 0, false
 	}
 	for _, h := range q.held {
-		s.dropped[pieceName{h.Slot, h.Stamp}] = h.first
+		r.dropped.note(pieceName{h.Slot, h.Stamp}, h.wait)
 	}
 	q.held, q.reports = nil, nil
 	r.publish()
@@ -106,10 +99,13 @@ func (r *room) add(q *queue, some []*pieces.Piece) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, before := time.Now(), r.sources[q.life].before
+	now := time.Now()
 	for _, p := range some {
 		q.added, q.bytes = q.added+1, q.bytes+len(p.Body)+pieceCost
-		q.held = append(q.held, &heldPiece{Piece: *p, life: q.life, number: q.added, came: now, first: cmp.Or(before[pieceName{p.Slot, p.Stamp}], now)})
+		h := &heldPiece{Piece: *p, life: q.life, number: q.added, came: now, wait: r.dropped.of(pieceName{p.Slot, p.Stamp}, now)}
+		if q.held = append(q.held, h); h.inVain() {
+			h.Bonds = nil
+		}
 	}
 	r.publish()
 	select {
