@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -87,6 +88,39 @@ func TestClusterAway(t *testing.T) {
 	eu.does("DELETE /v1/crdbs/GUID", "", "instance 1 was removed")
 	us.does("POST /v1/crdbs/GUID/updates", `{"add_instances":[`+eu.asInstance()+`]}`, "purge it first")
 	sizes(t, all, "[[10] [10] []]")
+}
+
+// TestHomesStay: after an instance has come or gone, all regions write the keys that all wrote before, and no others.
+func TestHomesStay(t *testing.T) {
+	for homes, want := range map[string]string{
+		`{"pattern":"lock:*","region":"eu"},{"pattern":"*","region":"ALL"}`:  "[* ALL]",
+		`{"pattern":"cache:*","region":"ALL"},{"pattern":"*","region":"eu"}`: "[cache:* ALL]",
+		`{"pattern":"*","region":"eu"}`:                                      "[]",
+	} {
+		all, eu, us, ap := created(t)
+		for _, f := range all {
+			f.told, f.regions = nil, `{"role":"active","home":"eu","homes":[`+homes+`]}`
+		}
+		if want != "[* ALL]" {
+			ap.regions = strings.Replace(ap.regions, "active", "copy", 1)
+		}
+		eu.does("POST /v1/crdbs/GUID/updates", `{"add_instances":[`+ap.asInstance()+`]}`)
+		eu.regions = "null" // its servers don't say it at first
+		us.before = func(*order) bool {
+			eu.regions = us.regions
+			return true
+		}
+		eu.does("POST /v1/crdbs/GUID/updates", `{"remove_instances":[2]}`)
+		var opened []string
+		for _, command := range eu.told {
+			if words, is := strings.CutPrefix(command, "REGIONS HOME "); is && strings.HasSuffix(words, " ALL") {
+				opened = append(opened, words)
+			}
+		}
+		if got := fmt.Sprint(slices.Compact(opened)); got != want {
+			t.Errorf("with %s it has ordered %s, want %s", homes, got, want)
+		}
+	}
 }
 
 // TestTwoChanges: of two at the same time one counts, and a cluster that has missed one gets it with the next.

@@ -30,7 +30,7 @@ const (
 	doStore  verb = "store"  // keep the description, and change the database as it says
 	doGather verb = "gather" // have regions that are to leave hand over all that they write
 	doRemove verb = "remove" // give them up
-	doOpen   verb = "open"   // have all regions write
+	doOpen   verb = "open"   // have all regions write some keys
 	doFlush  verb = "flush"
 	doDelete verb = "delete"
 )
@@ -43,7 +43,7 @@ type order struct {
 	CRDB    *description `json:"crdb"`
 	Of      string       `json:"of,omitempty"`      // for create: HOST:PORT of a region that has the data
 	Regions []string     `json:"regions,omitempty"` // for gather and remove
-	Shared  []string     `json:"shared,omitempty"`  // for open: patterns that gather has given a home
+	Shared  []string     `json:"shared,omitempty"`  // for open: their patterns
 	Force   bool         `json:"force,omitempty"`   // for try and store: fields that haven't changed, too
 }
 
@@ -173,7 +173,7 @@ func (v *Service) change(ctx context.Context, who string, o *order, r *record, d
 		err = v.part(ctx, o, d)
 	case doOpen:
 		var commands [][]any
-		for _, pattern := range append([]string{"*"}, o.Shared...) {
+		for _, pattern := range o.Shared {
 			commands = append(commands, []any{"REGIONS", "HOME", pattern, roster.All})
 		}
 		_, err = v.command(ctx, d, commands...)
@@ -291,14 +291,15 @@ func (v *Service) part(ctx context.Context, o *order, d *state.Database) error {
 			commands = append(commands, []any{"REGIONS", "REMOVE", r.Name})
 		}
 	}
-	if len(commands) > 0 {
-		_, err = v.command(ctx, d, commands...)
-	}
+	_, err = v.command(ctx, d, commands...)
 	return err
 }
 
 // command has a database run commands, and returns the reply to the first.
 func (v *Service) command(ctx context.Context, d *state.Database, commands ...[]any) (string, error) {
+	if len(commands) == 0 {
+		return "", nil
+	}
 	at := v.Cluster.Reachable(d)
 	if len(at) == 0 {
 		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}

@@ -17,6 +17,8 @@ type step struct {
 	Undo []step `json:"undo,omitempty"`
 	// Decides: when it is done nothing is undone any more, and after a step that fails the others are taken.
 	Decides bool `json:"decides,omitempty"`
+	// NotesShared: its report says which keys all regions write. No others are opened again: they may be locks.
+	NotesShared bool `json:"notes_shared,omitempty"`
 }
 
 // The operations of tasks.
@@ -66,6 +68,7 @@ func (v *Service) planCreate(in *crdbObject) (*task, error) {
 	for _, id := range ids {
 		t.Steps = append(t.Steps, step{Do: doCreate, At: id, Undo: []step{{Do: doDelete, At: id}}})
 	}
+	t.Shared = []string{"*"}
 	t.each(doOpen, ids[0])
 	t.each(doLook, ids...)
 	return t, v.check(t.Wanted)
@@ -121,7 +124,6 @@ func (t *task) planChange(staying, added []int) {
 	if len(added) > 0 {
 		first := &t.Steps[len(t.Steps)-len(added)] // so it is undone last, when none can join any more
 		first.Undo = append(first.Undo, step{Do: doRemove, At: t.Own})
-		t.each(doOpen, t.Own)
 		t.each(doLook, added...)
 	}
 	t.Steps = append(t.Steps, step{Do: doStore, At: staying[0], Decides: true})
@@ -142,7 +144,7 @@ func (t *task) planRemoval(staying []int, force bool) {
 	}
 	t.each(doTry, staying...)
 	t.each(doLook, idsOf(t.Leaving)...)
-	t.Steps = append(t.Steps, step{Do: doGather, At: first, Undo: []step{{Do: doOpen, At: first}}}, step{Do: doRemove, At: first, Decides: true})
+	t.Steps = append(t.Steps, step{Do: doLook, At: first, NotesShared: true}, step{Do: doGather, At: first, Undo: []step{{Do: doOpen, At: first}}}, step{Do: doRemove, At: first, Decides: true})
 	t.each(doOpen, first)
 	t.each(doStore, staying...)
 	t.each(doDelete, idsOf(t.Leaving)...)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -54,7 +55,7 @@ type work struct {
 	Decided  bool     `json:"decided,omitempty"`
 	Clusters []string `json:"clusters,omitempty"` // IDs of those that have admitted an instance
 	Source   string   `json:"source,omitempty"`   // HOST:PORT of a region that new ones get the data from
-	Shared   []string `json:"shared,omitempty"`   // patterns of keys that all regions wrote when the task began
+	Shared   []string `json:"shared,omitempty"`   // patterns of keys that all regions are to write
 }
 
 // failure is what has gone wrong at a cluster.
@@ -246,8 +247,10 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 		waits = now.Status != state.Active || now.Address == ""
 	case next.Do == doStore:
 		waits = now.Status == state.Changing
-	case next.Do == doLook && len(t.Leaving) == 0:
-		waits = now.Regions == nil || now.Regions.Role != "active"
+	case next.NotesShared:
+		waits = now.Regions == nil
+	case next.Do == doLook && len(t.Leaving) == 0: // a new one is a copy where people have given * a home
+		waits = now.Regions == nil || now.Regions.Role != "active" && (now.Regions.Role != "copy" || t.Operation == opCreate)
 	}
 	if waits {
 		return now, control.Later(cut(fmt.Sprintf("its database is %s: %s", now.Status, cmp.Or(now.Reason, "that takes a moment")), 500))
@@ -269,9 +272,9 @@ func (t *task) succeed(now *report, here string) error {
 			return invalid("neither this instance nor another one is in the cluster that was asked: ask one that takes part")
 		}
 	}
-	if t.Done == 0 && now.Regions != nil {
+	if next.NotesShared && now.Regions != nil {
 		for _, h := range now.Regions.Homes {
-			if h.Region == roster.All && h.Pattern != "*" {
+			if h.Region == roster.All {
 				t.Shared = append(t.Shared, h.Pattern)
 			}
 		}
@@ -326,7 +329,7 @@ func (t *task) left(at step, code string) string {
 	case at.Do == doRemove:
 		return `The new instance may be left as a region: "quorate manager database regions" shows it there, and removes it`
 	case at.Do == doOpen:
-		return `One region may still execute all writes: "quorate manager database regions DATABASE home ALL" ends that`
+		return fmt.Sprintf(`One region may still execute all writes of %.300q: "quorate manager database regions DATABASE home ALL --keys PATTERN" ends that`, strings.Join(t.Shared, " "))
 	}
 	return `It may still have the settings and instances from before: "crdb update --force" brings them there`
 }

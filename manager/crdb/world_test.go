@@ -36,13 +36,15 @@ type fake struct {
 	server  *httptest.Server
 	born    state.Status      // what a new database is
 	before  func(*order) bool // sees each order that comes, and reports whether it is answered
+	regions string            // what its servers answer
+	told    []string          // the commands that they have got
 }
 
 // world returns clusters with these names.
 func world(t *testing.T, names ...string) (clusters []*fake) {
 	all := map[string]*fake{}
 	for _, name := range names {
-		f := &fake{Cluster: clustertest.New(t, 1), t: t, name: name, all: all, born: state.Active}
+		f := &fake{Cluster: clustertest.New(t, 1), t: t, name: name, all: all, born: state.Active, regions: `{"role":"active"}`}
 		f.service = &Service{Cluster: f, Read: read, Defaults: state.Wanted{Sync: "always"}}
 		authority, err := trust.NewAuthority(name, time.Now())
 		must(t, err)
@@ -117,8 +119,11 @@ func (f *fake) Authorities(_ context.Context, address, _, password string) (stri
 
 func (f *fake) Reachable(d *state.Database) []*state.Member { return d.Members }
 
-func (f *fake) Command(context.Context, *state.State, *state.Database, *state.Member, ...[]any) ([]string, error) {
-	return []string{`{"role":"active"}`}, nil
+func (f *fake) Command(_ context.Context, _ *state.State, _ *state.Database, _ *state.Member, commands ...[]any) (replies []string, err error) {
+	for _, words := range commands {
+		f.told, replies = append(f.told, strings.TrimSpace(fmt.Sprintln(words...))), append(replies, f.regions)
+	}
+	return replies, nil
 }
 
 func (f *fake) edit(ctx context.Context, try bool, also []requests.Also, edit func(*state.State) (*state.Database, error)) (d *state.Database, err error) {

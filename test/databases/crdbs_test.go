@@ -72,6 +72,17 @@ func (w *world) counts(want int, all ...*redis.Client) {
 	}
 }
 
+// crdbShows waits until a cluster says this about the regions of database1.
+func (w *world) crdbShows(m *machine, want string) {
+	w.t.Helper()
+	w.until(want, func() error {
+		if said, err := w.typed(m, "", "regions database1"); !strings.Contains(strings.Join(strings.Fields(said), " "), want) {
+			return errors.Join(err, errors.New(said))
+		}
+		return nil
+	})
+}
+
 const taskFinished = "Status changed: started -> finished"
 
 // byCRDBCLI does what Redis Enterprise's tutorials do with crdb-cli, in two clusters.
@@ -121,12 +132,22 @@ func (w *world) byCRDBCLI(t *testing.T, eu, us *machine) {
 	one = w.clientOf(eu, "database1", "for-clients")
 	w.must(errors.Join(one.Incr(w.ctx, "n").Err(), other.Incr(w.ctx, "n").Err()))
 	w.counts(4, one, other)
+	w.crdbShows(us, "us.local active here")
 	w.crdbCLI(eu, "crdb flush"+of, taskFinished)
 	w.counts(0, one, other)
 
-	w.crdbCLI(us, "crdb remove-instance --instance-id 3 --force"+of, taskFinished)
-	w.crdbCLI(eu, "crdb delete"+of, "instance 3 was removed")
-	w.crdbCLI(eu, "crdb purge-instance --instance-id 3"+of, taskFinished)
+	// Homes that people have given stay.
+	for _, words := range []string{"home us.local", "home ALL --keys cache:*"} {
+		_, err := w.typed(us, "", "regions database1 "+words)
+		w.must(err)
+	}
+	w.crdbCLI(us, "crdb remove-instance --instance-id 3"+of, taskFinished)
+	w.crdbCLI(us, "crdb add-instance"+of+inEU, taskFinished)
+	w.crdbShows(eu, "STATE cache:* ALL writes * us.local writes")
+
+	w.crdbCLI(us, "crdb remove-instance --instance-id 4 --force"+of, taskFinished)
+	w.crdbCLI(eu, "crdb delete"+of, "instance 4 was removed")
+	w.crdbCLI(eu, "crdb purge-instance --instance-id 4"+of, taskFinished)
 	w.must(other.Incr(w.ctx, "n").Err())
 	w.crdbCLI(us, "crdb delete"+of, taskFinished)
 	w.crdbCLI(us, "task list", "delete_crdb finished")
