@@ -83,10 +83,11 @@ const tell = () => { for (const one of [...listeners]) one() }
 function machinesOf(nodes, health) {
 	const names = Object.values(nodes).map(n => n.hostname), ports = Object.values(nodes).some(n => n.port_offset)
 	return Object.entries(nodes).map(([uid, n]) => {
+		const host = n.addr.includes(':') ? `[${n.addr}]` : n.addr
 		const {stops_databases: stops = [], interrupts_databases: pauses = [], status} = health.find(h => h.uid === +uid) ?? {}
 		return {
 			uid: +uid, name: n.hostname && names.filter(name => name === n.hostname).length === 1 ? n.hostname : 'machine ' + uid, host: n.hostname,
-			addr: n.addr + (ports ? ':' + (9443 + n.port_offset) : ''), page: `https://${n.addr.includes(':') ? `[${n.addr}]` : n.addr}:${8443 + n.port_offset}/`,
+			addr: n.addr + (ports ? ':' + (9443 + n.port_offset) : ''), page: `https://${host}:${8443 + n.port_offset}/`, api: `${host}:${9443 + n.port_offset}`,
 			zone: n.rack_id, up: n.node_status === 'active', away: n.last_seen_seconds * 1000, serving: status !== 'error',
 			cores: n.cores, memory: n.total_memory, total: n.total_provisional_ram, free: n.free_provisional_ram, version: n.software_version,
 			maintenance: n.maintenance, leaving: n.leaving, syncing: n.syncing, problems: n.problems, manages: n.role === 'master', stops, pauses,

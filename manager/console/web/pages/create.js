@@ -8,6 +8,7 @@ import {plain} from '../health.js'
 import {about, trying} from '../trying.js'
 import {snippets} from '../snippets.js'
 import {adopt} from './adopt.js'
+import {everywhere} from './clusters.js'
 
 const kinds = {
 	last: ['Data that must last', 'Copies on three machines. Writes are refused when it is full.',
@@ -19,6 +20,7 @@ const kinds = {
 
 export default function ([part]) {
 	if (part === 'adopt') return {title: 'Take over a server', body: adopt()}
+	if (part === 'everywhere') return {title: 'Create an Active-Active database', body: everywhere()}
 	const place = h('div.steps', {tabindex: -1})
 	let kind = machines.length > 2 ? 'last' : 'try', kept = null // what was typed, if somebody goes back
 
@@ -35,7 +37,7 @@ export default function ([part]) {
 					h('input', {type: 'radio', name: 'kind', value: key, checked: key === kind, onchange: () => { kind = key; kept = null }}),
 					h('span', h('b', text), h('span.help', more))))),
 			h('div.tools', h('button.first', 'Next'), h('a.button', {href: '#/databases'}, 'Cancel')),
-			h('p.help.foot', 'A server of Quorate that runs already ', h('a', {href: '#/create/adopt'}, 'can become a database'), '.')))
+			h('p.help.foot', 'A server of Quorate that runs already ', h('a', {href: '#/create/adopt'}, 'can become a database'), '. Clusters in several places ', h('a', {href: '#/create/everywhere'}, 'can write one together'), '.')))
 	}
 
 	function second() {

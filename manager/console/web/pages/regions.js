@@ -4,6 +4,7 @@ import {ask, get} from '../api.js'
 import {listen, may, refresh} from '../data.js'
 import {act, announce, copyable, field, form, h, named, renew, replace, sentence, table} from '../dom.js'
 import {count, plural} from '../format.js'
+import {clusters} from './clusters.js'
 
 const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', active: 'Writes', joining: 'Gets the data', restored: 'Asks the others', 'given-up': 'Given up'}
 
@@ -33,7 +34,7 @@ export async function regions(db) {
 	await load()
 	listen(list, load)
 	return [h('section.stack', list, said, orders),
-		may('update_bdb', db.uid) && another(db, path)]
+		db.crdt_guid ? await clusters(db) : may('update_bdb', db.uid) && another(db, path)]
 }
 
 function row(r, i) {

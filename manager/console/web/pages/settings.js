@@ -140,5 +140,6 @@ function remove(db) {
 	}, {kind: '.danger', disabled: true}), button = deleting.firstChild
 	return h('section.remove', h('h2', 'Delete this database'),
 		h('p', 'All data of ', named(db.name), ' are lost, with their copies.', db.requests ? ` It gets ${count(db.requests)} requests a second now.` : ''),
+		db.crdt_guid && h('p', 'Other clusters keep their instances, and lack what only this one has. ', h('a', {href: `#/database/${db.uid}/regions`}, 'Removing this cluster'), ' loses nothing.'),
 		h('div.tools', field('Type its name', name), deleting))
 }

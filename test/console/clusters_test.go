@@ -1,0 +1,61 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// TestClusters makes a database that two clusters write (exercise E20), and has one of them leave and come back.
+func TestClusters(t *testing.T) {
+	all := start(t, 2)
+	b := open(t)
+	b.setUp(all[1:])
+	b.setUp(all[:1])
+	us := func(whose, secret string) {
+		b.fill("Name of "+whose, "us", "Address of "+whose, all[1].address, "User of "+whose, user, "Password of "+whose, secret)
+	}
+	b.press("Create database", "can write one together")
+	b.fill("Name", "both", "Memory limit", "100 MB", "Name of cluster 1", "eu", "User of cluster 1", user, "Password of cluster 1", password)
+	us("cluster 2", "not the password")
+	b.press("Another cluster", "One fewer", "Activate")
+	b.says("At us: the user or the password is wrong")
+	us("cluster 2", password)
+	b.press("Activate")
+	b.says("both is served by 2 clusters.")
+	secret := b.text("dd code")
+	counts := func(want int64) {
+		t.Helper()
+		var address string
+		b.press("Overview")
+		b.says("Where it is")
+		if err := b.eval(`quorate.text('dd code')[0]`, &address); err != nil {
+			t.Fatal(err)
+		}
+		c := redis.NewClient(&redis.Options{Addr: address, Password: secret})
+		defer c.Close()
+		if n, err := c.Incr(t.Context(), "n").Result(); n != want {
+			t.Fatalf("it counts %d, want %d: %v", n, want, err)
+		}
+		b.press("Regions")
+	}
+	b.press("Open it")
+	b.says("Each region writes at once.", "https://"+all[1].address+":9443")
+	counts(1)
+
+	b.press("Remove a cluster")
+	b.fill("To remove one", "ap")
+	b.press("Remove it")
+	b.says("No cluster of this database has that name.")
+	b.fill("To remove one", "us")
+	b.press("Remove it")
+	b.until("it has left", "quorate.value('To remove one') === '' && !quorate.text('td').includes('us')")
+	b.press("Add a cluster")
+	us("the cluster", password)
+	b.press("Add it")
+	b.until("it is back", "quorate.value('Name of the cluster') === '' && quorate.text('td').filter(t => t === 'Writes').length === 2")
+	counts(2)
+	b.press("Settings")
+	b.says("Other clusters keep their instances")
+	b.clean("create_cluster")
+}
