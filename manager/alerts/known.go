@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/manager/place"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
+	"github.com/quorate/quorate/regions/roster"
 )
 
 // Source is who knows how machines and databases are.
@@ -25,6 +26,8 @@ type Source interface {
 	Unserved(ctx context.Context, s *state.State, d *state.Database) string
 	// Measured returns the last figures; nil: there are none yet.
 	Measured() *figures.Last
+	// Regions returns how these are, by the IDs of databases.
+	Regions(ctx context.Context) map[int]*roster.Status
 }
 
 // Known gathers what health looks at. s has what exists for who asks.
@@ -47,12 +50,13 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 			busy[a.Databases[0]] = a
 		}
 	}
+	regions := from.Regions(ctx)
 	for _, id := range s.DatabaseIDs() {
 		one := knownOf(now, s.Databases[id])
 		saved, done := plan.Of(s, id), plan.RecordOf(s, id)
 		one.Backup = health.Backup{Age: plan.Age(saved, done, c.Now), Late: plan.Late(saved, done, c.Now), Reason: done.Reason}
 		one.Unserved = s.Databases[id].Status != state.Pending && from.Unserved(ctx, s, s.Databases[id]) != ""
-		one.Now = last.Databases[id]
+		one.Now, one.Regions = last.Databases[id], regions[id]
 		if a := busy[id]; a != nil {
 			one.BusyWith, one.BusySince = string(a.Kind), a.Began
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
+	"github.com/quorate/quorate/regions/roster"
 )
 
 // Port is where Prometheus asks.
@@ -24,6 +25,8 @@ type Cluster interface {
 	Survey(ctx context.Context) *survey.Survey
 	// Unserved returns why clients of a database aren't served, "" if they are.
 	Unserved(ctx context.Context, s *state.State, d *state.Database) string
+	// Regions returns how these are, by the IDs of databases.
+	Regions(ctx context.Context) map[int]*roster.Status
 }
 
 // Handler returns the pages: / and /metrics, /v2, and /v2/node of this machine alone.
@@ -38,7 +41,8 @@ func Handler(c Cluster, log hclog.Logger) http.Handler {
 			}
 			registry := prometheus.NewRegistry()
 			registry.MustRegister(collector(func(out chan<- prometheus.Metric) {
-				collect(&scrape{ctx: r.Context(), out: out, c: c, key: "bdb", state: s, present: c.Figures().Present(r.Context()), survey: c.Survey(r.Context())})
+				collect(&scrape{ctx: r.Context(), out: out, c: c, key: "bdb", state: s, present: c.Figures().Present(r.Context()), survey: c.Survey(r.Context()),
+					regions: c.Regions(r.Context())})
 			}))
 			// A metric that can't be shown is no reason to show none.
 			promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, ErrorLog: logger{log}}).ServeHTTP(w, r)
@@ -73,6 +77,7 @@ type scrape struct {
 	state   *state.State
 	present *figures.Present
 	survey  *survey.Survey
+	regions map[int]*roster.Status
 	key     string // the label with a database's number
 	bare    bool   // without the labels that all would have on one machine
 }

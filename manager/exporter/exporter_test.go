@@ -3,6 +3,7 @@ package exporter
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/quorate/quorate/manager/host"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
+	"github.com/quorate/quorate/regions/roster"
 )
 
 // fake is a cluster with two machines, of which one answers, and a database.
@@ -40,6 +42,10 @@ func (f *fake) Survey(context.Context) *survey.Survey {
 }
 
 func (f *fake) Unserved(context.Context, *state.State, *state.Database) string { return "" }
+
+func (f *fake) Regions(context.Context) map[int]*roster.Status {
+	return map[int]*roster.Status{1: {OnlyHere: 7, Regions: []roster.Row{{Name: "eu", Reached: true, Late: 1500}, {Name: "us", Late: -1, Lacks: -1}}}}
+}
 
 func newFake(t *testing.T, name string) *fake {
 	c := clustertest.New(t, 2)
@@ -123,5 +129,21 @@ func TestCounters(t *testing.T) {
 	one = here["endpoint_read_requests"].GetMetric()[0]
 	if one.GetCounter().GetValue() != 7 || label(one, "node") != "-" || label(one, "cluster") != "-" {
 		t.Errorf("%v", one)
+	}
+}
+
+// TestRegions: both versions show each region, without the figures that aren't known.
+func TestRegions(t *testing.T) {
+	for _, path := range []string{"/metrics", "/v2"} {
+		all := get(t, newFake(t, "db-1"), path)
+		for name, want := range map[string]string{"reached": "eu=1 us=0 ", "late_seconds": "eu=1.5 ", "lacking_writes": "eu=0 ", "only_here_writes": "-=7 "} {
+			got := ""
+			for _, m := range all["quorate_region_"+name].GetMetric() {
+				got += fmt.Sprintf("%s=%v ", label(m, "region"), m.GetGauge().GetValue())
+			}
+			if got != want {
+				t.Errorf("%s at %s: %s, want %s", name, path, got, want)
+			}
+		}
 	}
 }

@@ -42,18 +42,22 @@ var renamed = map[string]string{"keyspace_hits": "keyspace_read_hits", "keyspace
 
 // explained says what those metrics are that the name doesn't explain.
 var explained = map[string]string{
-	"bdb_up":                       "1 while clients of the database are served.",
-	"bdb_status":                   "Always 1: the label has the status.",
-	"bdb_memory_limit":             "Bytes that the database may have, the second copy of a replicated one included; 0: no limit.",
-	"bdb_used_memory":              "Bytes of data, with the second copy of a replicated database, as its limit counts them.",
-	"node_up":                      "1. A machine that doesn't answer isn't there: quorate_machine_up is 0 then.",
-	"quorate_machine_up":           "1 while the machine answers.",
-	"quorate_backup_age_seconds":   "How old the last good backup of the database is; if there is none, for how long there should have been one.",
-	"quorate_backup_failures":      "Attempts to take a backup that have failed since the last good one.",
-	"redis_up":                     "1 while the copy of the shard can be reached.",
-	"node_cert_expiration_seconds": "Seconds until a certificate of the machine ends.",
-	"redis_db0_keys":               "Keys of the shard, in whatever database of it.",
-	"cluster_shards_limit":         "There is none: a large number.",
+	"bdb_up":                          "1 while clients of the database are served.",
+	"bdb_status":                      "Always 1: the label has the status.",
+	"bdb_memory_limit":                "Bytes that the database may have, the second copy of a replicated one included; 0: no limit.",
+	"bdb_used_memory":                 "Bytes of data, with the second copy of a replicated database, as its limit counts them.",
+	"node_up":                         "1. A machine that doesn't answer isn't there: quorate_machine_up is 0 then.",
+	"quorate_machine_up":              "1 while the machine answers.",
+	"quorate_backup_age_seconds":      "How old the last good backup of the database is; if there is none, for how long there should have been one.",
+	"quorate_backup_failures":         "Attempts to take a backup that have failed since the last good one.",
+	"quorate_region_reached":          "1 while this region of the database reaches that one.",
+	"quorate_region_late_seconds":     "The region has all writes that were acknowledged so long ago.",
+	"quorate_region_lacking_writes":   "Writes that the region hasn't got yet.",
+	"quorate_region_only_here_writes": "Writes that would be lost with this region.",
+	"redis_up":                        "1 while the copy of the shard can be reached.",
+	"node_cert_expiration_seconds":    "Seconds until a certificate of the machine ends.",
+	"redis_db0_keys":                  "Keys of the shard, in whatever database of it.",
+	"cluster_shards_limit":            "There is none: a large number.",
 }
 
 // help returns the line above a metric.

@@ -78,6 +78,7 @@ func (s *scrape) bdb(d *state.Database, shards int) {
 	s.gauge("bdb_status", 1, append(of, "status", string(d.Status)))
 	s.gauge("bdb_memory_limit", float64(d.Wanted.Size), of)
 	s.saved(d)
+	s.inRegions(d)
 	s.gauge("bdb_shards_used", float64(shards), append(of, "shard_type", "ram"))
 	for _, name := range bdbStates {
 		s.gauge("bdb_"+name, n.Now[name], of)

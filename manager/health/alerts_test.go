@@ -56,6 +56,9 @@ var provoked = map[string]struct {
 	events.DatabaseIdle:        {func(c *Cluster) { c.Databases[0].Now.CommandsPerSec = 0 }, "orders gets only 0 commands a second."},
 	events.DatabaseSlow:        {func(c *Cluster) { c.Databases[0].Now.Latency = 20 * time.Millisecond }, "orders takes 20ms for a command."},
 	events.DatabaseLongAction:  {func(c *Cluster) { c.Databases[0].BusyWith, c.Databases[0].BusySince = "backup", now.Add(-3*time.Hour) }, "orders has been busy with backup for 3h0m0s."},
+	events.RegionLate:          {func(c *Cluster) { inRegions(c).Regions[1].Late = 90_400 }, "orders is 1m30s late in region us, which lacks 5 writes."},
+	events.RegionAway:          {func(c *Cluster) { inRegions(c).Regions[1].Reached = false }, "orders doesn't reach region us."},
+	events.RegionStuck:         {func(c *Cluster) { inRegions(c).Regions[0].Problem = "no such\ncommand" }, "orders doesn't get what other regions write: no such\\ncommand."},
 	events.BackupDelayed: {func(c *Cluster) {
 		c.Databases[0].Backup = Backup{Age: 26 * time.Hour, Late: 2 * time.Hour, Reason: "s3://b/orders: access is denied."}
 	}, "orders has had no good backup for 26 hours: s3://b/orders: access is denied."},

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/bytesize"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/figures"
+	"github.com/quorate/quorate/regions/roster"
 )
 
 // Database is what is known of one.
@@ -39,6 +40,8 @@ type Database struct {
 	// Loss is what its last recovery has cost, in words that follow its name, and LossAt when; "": there was none.
 	Loss   string
 	LossAt time.Time
+	// Regions is how these are; nil: it has none, or doesn't say it.
+	Regions *roster.Status
 }
 
 // Backup is how the backups of a database are that are made by themselves.

@@ -3,6 +3,7 @@
 //
 //   - health.go: what is known, and what follows from it
 //   - databases.go: what is said of a database
+//   - regions.go: and of its regions
 //   - machines.go: what is said of machines
 //   - measures.go: what figures say of both, and what concerns the whole cluster
 //   - alerts.go: what of that people can be told of, and from which values on
@@ -79,7 +80,7 @@ func (m *Machine) gone() bool { return m.Away > 0 && !m.Serving }
 
 // Report returns all that people should know, the most urgent first.
 func (c *Cluster) Report() []Finding {
-	all := slices.Concat(c.databases(), c.machines(), c.measures(), c.whole())
+	all := slices.Concat(c.databases(), c.regions(), c.machines(), c.measures(), c.whole())
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Level.rank(), b.Level.rank()) })
 	return all
 }

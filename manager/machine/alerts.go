@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/figures"
+	"github.com/quorate/quorate/regions/roster"
 )
 
 // Measured returns how all machines and databases were when they were last measured; nil: nobody has measured them yet.
@@ -14,6 +15,11 @@ func (m *Manager) Measured() *figures.Last {
 		return k.Last()
 	}
 	return nil
+}
+
+// Regions returns how these are, by the IDs of databases that have some. Nobody asks before this machine is in a cluster.
+func (m *Manager) Regions(ctx context.Context) map[int]*roster.Status {
+	return m.regions.All(ctx, m.State())
 }
 
 // saysSoIn is how long a manager that is to end may take to say so.

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/manager/host"
+	"github.com/quorate/quorate/manager/regions"
 	"github.com/quorate/quorate/manager/requests"
 	"github.com/quorate/quorate/manager/servers"
 	"github.com/quorate/quorate/manager/state"
@@ -74,6 +75,7 @@ type Manager struct {
 	talks     talks
 	jobs      *actions.Runner
 	keeper    *users.Keeper
+	regions   *regions.Watch
 	figures   atomic.Pointer[figures.Keeper]
 	audit     *audit.Log
 	leader    atomic.Pointer[control.Leader] // nil like cluster
@@ -115,6 +117,7 @@ func Open(o Options) (*Manager, error) {
 	m.lockout.Locked = Users{m}.LockedOut
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.keeper = &users.Keeper{Cluster: m.Operator(), Log: o.Log}
+	m.regions = &regions.Watch{Servers: m.Operator()}
 	if m.servers, err = servers.Open(o.Dir, o.Program, o.Version, o.Log); err == nil {
 		m.host = host.New(host.Options{Dir: o.Dir, Version: o.Version, Servers: m.servers, Log: o.Log, DefaultUser: defaultUser, Settle: rightsOf{m}.settle})
 		m.servers.Started = rightsOf{m}.started

@@ -17,10 +17,15 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Cluster is what this package needs of a manager.
+// Cluster is what the routes need of a manager.
 type Cluster interface {
+	Servers
 	// Change edits the state, and returns the new one when it is stored.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
+}
+
+// Servers are those of a manager's databases.
+type Servers interface {
 	// Reachable returns the members of a database that answer, the best first.
 	Reachable(d *state.Database) []*state.Member
 	// Command has one of them run commands, and returns their replies.
@@ -48,13 +53,17 @@ func database(r *route.Request) (*state.Database, error) {
 	return d, err
 }
 
-// run has a database run commands, and returns the reply to the first.
 func (a answers) run(r *route.Request, d *state.Database, commands ...[]any) (string, error) {
-	at := a.Reachable(d)
+	return run(r.Context(), a, r.State, d, commands...)
+}
+
+// run has a database run commands, and returns the reply to the first.
+func run(ctx context.Context, servers Servers, s *state.State, d *state.Database, commands ...[]any) (string, error) {
+	at := servers.Reachable(d)
 	if len(at) == 0 {
 		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}
 	}
-	texts, err := a.Command(r.Context(), r.State, d, at[0], commands...)
+	texts, err := servers.Command(ctx, s, d, at[0], commands...)
 	if err != nil {
 		return "", &state.Problem{Code: "regions_refused", Text: strings.TrimPrefix(err.Error(), "REGIONS: ERR "), Busy: true}
 	}

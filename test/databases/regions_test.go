@@ -122,13 +122,25 @@ func TestRegions(t *testing.T) {
 	w.must(inUS.Do(w.ctx, "REGIONS", "CONFIRM", 1, 2000).Err())
 	shows(us, "", "regions db home eu", "eu is the home.")
 
+	says := func(m *machine, sentence string, want bool) {
+		t.Helper()
+		w.until(fmt.Sprintf("status says %q: %v", sentence, want), func() error {
+			if said, _ := w.run(m, "", "manager status"); strings.Contains(said, sentence) != want { // it fails while something is wrong
+				return errors.New(said)
+			}
+			return nil
+		})
+	}
 	w.must(eu.off())
+	says(us, "db doesn't reach region eu, and refuses writes without its home.", true)
 	shows(us, "", "regions db promote --yes", "us is the home. eu is given up")
 	w.must(inUS.Incr(w.ctx, "n").Err())
 	w.must(eu.start())
 	shows(eu, "", "regions db", "eu given-up here")
+	says(eu, "db was given up by the other regions", true)
 	shows(eu, "", "regions db join "+us.address+":12000", "is a copy then")
 	has(inEU, "5")
+	says(eu, "database regions db", false)
 	shows(us, "", "regions db remove eu", "eu is given up.")
 	shows(us, "", "regions db leave", "no regions any more")
 	shows(us, "", "change db --region again", "active")

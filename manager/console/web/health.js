@@ -12,6 +12,7 @@ const words = {
 	node_memory: 'Memory is full', node_persistent_storage: 'Disk is full', node_ephemeral_storage: 'Disk is full', node_insufficient_disk_aofrw: 'Disk is full', node_cpu_utilization: 'Busy', node_net_throughput: 'Much traffic',
 	node_aof_slow_disk_io: 'Slow disk', cluster_ram_overcommit: 'Memory', cluster_certs_about_to_expire: 'Certificates end', bdb_size: 'Nearly full', bdb_high_throughput: 'Many requests', bdb_low_throughput: 'Few requests',
 	bdb_backup_delayed: 'No backup', bdb_high_latency: 'Slow', bdb_long_running_action: 'Takes long',
+	bdb_replica_src_high_syncer_lag: 'A region is late', bdb_replica_src_syncer_connection_error: 'A region is away', bdb_replica_src_syncer_general_error: 'Out of step',
 }
 const under = {pending: 'Being made', 'active-change-pending': 'Changing', 'delete-pending': 'Being deleted', 'import-pending': 'Importing', 'creation-failed': 'Not made', recovery: 'Recovering'}
 
@@ -78,6 +79,7 @@ export function todo(f) {
 		open_to_all: open && ['Set a password', '#/database/' + open.uid], no_memory_limit: endless && ['Set a limit', settings(endless.uid)],
 		two_machines: ['Add a machine', '#/machines'], alerts_undelivered: ['Who hears of it', '#/log/alerts'],
 	}[f.type]
+	if (f.type.startsWith('bdb_replica_src_')) return [' ', h('a.go', {href: `#/database/${f.bdb_uid}/regions`}, 'Its regions')]
 	if (page) return [' ', h('a.go', {href: page[1]}, page[0])]
 	if (!f.action) return null
 	return /^quorate |: quorate /.test(f.action) ? [' ', h('code', f.action)] : [' ', said(f.action)]

@@ -1,0 +1,95 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/manager/events"
+	"github.com/quorate/quorate/regions/roster"
+)
+
+// regions returns what is wrong between the regions of each database. One sentence names the cause: a region that isn't reached is late, too.
+func (c *Cluster) regions() (all []Finding) {
+	for i := range c.Databases {
+		d := &c.Databases[i]
+		if d.Regions == nil || len(d.Regions.Regions) == 0 || d.Unserved {
+			continue
+		}
+		if f := cmp.Or(c.givenUp(d), c.cutOff(d), c.stuck(d), c.late(d)); f != nil {
+			all = append(all, *f)
+		}
+	}
+	return all
+}
+
+// ofRegions returns a finding with its alert. words follow "quorate manager database regions NAME" in what people can do.
+func (c *Cluster) ofRegions(d *Database, level Level, alert string, value float64, words, text string) *Finding {
+	return &Finding{Level: level, Type: alert, Database: d.ID, Text: d.Name + " " + text, Alerts: c.raises(alert, d.ID, value),
+		Action: strings.TrimSpace("quorate manager database regions " + d.Name + " " + words)}
+}
+
+// onlyHere says how many writes would be lost with this region, if any.
+func onlyHere(now *roster.Status) string {
+	if now.OnlyHere <= 0 {
+		return ""
+	}
+	return " " + counted(int(now.OnlyHere), "write is", "writes are") + " only here."
+}
+
+func (c *Cluster) givenUp(d *Database) *Finding {
+	if d.Regions.Role != "given-up" {
+		return nil
+	}
+	return c.ofRegions(d, Error, events.RegionStuck, 0, "join HOST:PORT", "was given up by the other regions, and refuses writes."+onlyHere(d.Regions))
+}
+
+func (c *Cluster) cutOff(d *Database) *Finding {
+	var away, waiting []string
+	for _, r := range d.Regions.Regions[1:] {
+		if !r.Reached {
+			away = append(away, r.Name)
+		}
+	}
+	if len(away) == 0 {
+		return nil
+	}
+	for _, h := range d.Regions.Homes {
+		if slices.Contains(away, h.Region) {
+			waiting = append(waiting, h.Pattern)
+		}
+	}
+	level, text := Warning, "doesn't reach region "+list(away, "or")
+	if slices.Contains(waiting, "*") {
+		level, text = Error, text+", and refuses writes without its home"
+	} else if len(waiting) > 0 {
+		level, text = Error, text+", and refuses commands for "+list(waiting, "and")
+	}
+	return c.ofRegions(d, level, events.RegionAway, 0, "", text+"."+onlyHere(d.Regions))
+}
+
+func (c *Cluster) stuck(d *Database) *Finding {
+	why := d.Regions.Regions[0].Problem
+	if why == "" {
+		return nil
+	}
+	return c.ofRegions(d, Warning, events.RegionStuck, 0, "", "doesn't get what other regions write: "+strings.TrimSuffix(events.Line(why), ".")+".")
+}
+
+func (c *Cluster) late(d *Database) *Finding {
+	var latest roster.Row
+	for _, r := range d.Regions.Regions {
+		if r.Role != "joining" && r.Late > latest.Late {
+			latest = r
+		}
+	}
+	by := time.Duration(latest.Late) * time.Millisecond
+	f := c.ofRegions(d, Warning, events.RegionLate, by.Seconds(), "",
+		fmt.Sprintf("is %s late in region %s, which lacks %s.", by.Round(time.Second), latest.Name, counted(int(latest.Lacks), "write", "writes")))
+	if f.Alerts == nil {
+		return nil
+	}
+	return f
+}
