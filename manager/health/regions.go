@@ -31,12 +31,16 @@ func (c *Cluster) ofRegions(d *Database, level Level, alert string, value float6
 		Action: strings.TrimSpace("quorate manager database regions " + d.Name + " " + words)}
 }
 
-// onlyHere says how many writes would be lost with this region, if any.
+// onlyHere says how many writes would be lost with this region, if any. A region that isn't reached may have got some since it last said what it has.
 func onlyHere(now *roster.Status) string {
 	if now.OnlyHere <= 0 {
 		return ""
 	}
-	return " " + counted(int(now.OnlyHere), "write is", "writes are") + " only here."
+	before := " Up to "
+	if now.Role == "given-up" {
+		before = " "
+	}
+	return before + counted(int(now.OnlyHere), "write is", "writes are") + " only here."
 }
 
 func (c *Cluster) givenUp(d *Database) *Finding {

@@ -18,7 +18,7 @@ func inRegions(c *Cluster) *roster.Status {
 func TestRegions(t *testing.T) {
 	for want, change := range map[string]func(*roster.Status){
 		"[]": func(*roster.Status) {},
-		"[warning: orders doesn't reach region us. 7 writes are only here.]": func(s *roster.Status) {
+		"[warning: orders doesn't reach region us. Up to 7 writes are only here.]": func(s *roster.Status) {
 			s.Regions[1].Reached, s.Regions[1].Late, s.OnlyHere = false, 1e6, 7
 		},
 		"[error: orders doesn't reach region us, and refuses writes without its home.]": func(s *roster.Status) {
