@@ -411,3 +411,21 @@ func TestDamagedPieces(t *testing.T) {
 	}
 	w.all[1].compare()
 }
+
+// TestWriteBesideNewLife: a write can be in the entry with which a group goes on in another life. Other regions get it, and what follows.
+func TestWriteBesideNewLife(t *testing.T) {
+	w := newWriters(t, 2)
+	p, next := w.all[0], RegionOf(w.all[0].leader).State().Standing
+	next.Epoch, next.Life = 2, stamp.LifeOf(0, 2)
+	p.apply(0, Stand(next), p.op("SET", "a", "1"))
+	p.doWords("SET b 2")
+	a := askPair(p, &pieces.Question{Kind: pieces.Compare, Slots: pieces.AllSlots(), Newest: make([]stamp.Stamp, hashslot.Count)})
+	for _, c := range a.Copies {
+		var slots pieces.Slots
+		slots.Add(c.Slot)
+		w.copy(0, 1, slots)
+	}
+	w.after[[2]int{0, 1}] = a.Index
+	w.send(0, 1)
+	w.all[1].want("MGET a b", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n")
+}

@@ -206,7 +206,8 @@ type stream struct {
 }
 
 var (
-	errAgain = errors.New("the other region's shards have changed, or this one has fallen behind")
+	errAgain = errors.New("the other region's shards have changed")
+	errLost  = errors.New("the other region no longer has the pieces that come next")
 	errFull  = errors.New("this node has no memory left")
 	errAhead = errors.New("this region has writes that the home has lost")
 )
@@ -268,10 +269,15 @@ func (s *stream) reached(asked time.Time, all bool) {
 func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
 	q.View = s.state.standing.View
 	a, err := s.ask.one(ctx, q)
-	if err == nil && (a.Lost || a.Since != s.since) {
+	switch {
+	case err != nil:
+		return nil, err
+	case a.Since != s.since:
 		return nil, errAgain
+	case a.Lost: // comparing mends that; if it doesn't, people have to hear of it
+		return nil, errLost
 	}
-	return a, err
+	return a, nil
 }
 
 func (f *fetcher) arrival() *fsm.Arrival {

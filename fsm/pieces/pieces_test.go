@@ -59,3 +59,25 @@ func TestRecentIsBounded(t *testing.T) {
 		t.Errorf("after their time %d entries are kept", len(r.entries))
 	}
 }
+
+// TestFollowStaysAboveFloor: an entry makes pieces several times, and may have lost some: those before a reset, or the first when they go. Who is told to
+// ask behind an index mustn't hear that this is lost, or he compares again for ever.
+func TestFollowStaysAboveFloor(t *testing.T) {
+	piece := func(slot uint16) []byte {
+		return (&Piece{Slot: slot, Before: 1, Stamp: 2, Body: []byte("x")}).Append(nil)
+	}
+	for name, begin := range map[string]func(*Recent){
+		"reset":   func(r *Recent) { r.Reset(7) },
+		"too old": func(r *Recent) { r.Add(7, 0, piece(0)) },
+	} {
+		var r Recent
+		begin(&r)
+		r.Add(7, 1, piece(1))
+		r.Add(8, keepFor+1, piece(2))
+		has, all := map[uint16]stamp.Stamp{1: 1, 2: 1}, AllSlots()
+		var a Answer
+		if r.After(&a, r.Follow(has, 8), 8, &all, 1<<20); a.Lost || len(a.Pieces) != 1 || has[1] != 1 || has[2] != 2 {
+			t.Errorf("%s: lost: %v, %d pieces come, and lead to %v", name, a.Lost, len(a.Pieces), has)
+		}
+	}
+}

@@ -78,6 +78,9 @@ func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int
 func (r *Recent) Follow(has map[uint16]stamp.Stamp, applied uint64) (index uint64) {
 	index = applied
 	for _, e := range r.entries {
+		if e.index <= r.floor { // only some of that entry's pieces are here, and After gives none
+			continue
+		}
 		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {
 			p := ReadPiece(&rest)
 			if at, behind := has[p.Slot]; behind && at == p.Before && len(p.Body) > 0 {
