@@ -2,6 +2,7 @@ package forward
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -183,7 +184,7 @@ func (e *allGroups) each(groups []*Group, ops ...fsm.Op) (replies [][]byte, err 
 		units[i].Flushed, units[i].Index = &flushed, 0
 		wait.Go(func() { // Waited for below.
 			part := allGroups{s: e.s, u: &units[i], hold: e.hold}
-			replies[i], errs[i] = part.do(f, ops...)
+			replies[i], errs[i] = part.do(f, slices.Clone(ops)...) // a group writes into them how long they took
 		})
 	}
 	wait.Wait()

@@ -33,6 +33,7 @@ type fakeNode struct {
 	stopping chan struct{}
 	wg       sync.WaitGroup
 
+	ticks  atomic.Int64 // of the clock by which steps are measured
 	leads  atomic.Bool
 	leader atomic.Pointer[fakeNode] // by what this node knows
 	second *fakeNode                // that leads the second group with its replica; nil: there is none
@@ -75,7 +76,8 @@ func (n *fakeNode) open() {
 	must(err)
 	addr, transport := raft.NewInmemTransport("")
 	mem := raft.NewInmemStore()
-	n.g, err = store.OpenGroup(store.GroupOptions{Machine: fsm.Options{Databases: 1}, Level: func() rules.Level { return rules.Newest }, SnapshotBytes: 1 << 40,
+	n.g, err = store.OpenGroup(store.GroupOptions{Machine: fsm.Options{Databases: 1, Clock: func() int64 { return n.ticks.Add(1) }},
+		Level: func() rules.Level { return rules.Newest }, SnapshotBytes: 1 << 40,
 		Replica: store.ReplicaOptions{Group: First, NodeID: n.id, Transport: lonely{transport}, Logger: hclog.NewNullLogger(),
 			Files: &store.Files{Log: mem, Stable: mem, Snapshots: raft.NewInmemSnapshotStore(), Close: func() error { return nil }}}})
 	must(err)

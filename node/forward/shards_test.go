@@ -65,3 +65,17 @@ func TestWantedKeysMayChange(t *testing.T) {
 		}
 	}
 }
+
+// TestGroupsShareNoSteps: groups that run a step at the same time each note how long it took, so each needs its own.
+func TestGroupsShareNoSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newFakes(t, 1)
+		defer closeFakes(nodes)
+		n, u := nodes[0], unit("DBSIZE")
+		n.leads.Store(true)
+		replies, err := (&allGroups{s: n.fw.shards, u: u}).each([]*Group{n.fw.first, n.fw.first}, u.Ops...)
+		if err != nil || len(replies) != 2 || u.Ops[0].Took() != 0 {
+			t.Errorf("%q, %v; the step that all were given took %d", replies, err, u.Ops[0].Took())
+		}
+	})
+}
