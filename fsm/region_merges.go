@@ -112,6 +112,9 @@ func (a *Arrival) Tidy(slot uint16) { a.tx = append(a.tx, internalOp("#tidy", sl
 
 // Untidy reports whether that would do something. The group writes, as others do.
 func (r Region) Untidy(slot uint16) (is bool) {
+	if !r.m.serves(int(slot)) { // it has moved meanwhile, and only some of its keys and marks may be left
+		return false
+	}
 	r.slot(slot, nil).Untidy(func(int, []byte, converge.Deed) { is = true })
 	return is
 }

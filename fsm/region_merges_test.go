@@ -429,3 +429,24 @@ func TestWriteBesideNewLife(t *testing.T) {
 	w.send(0, 1)
 	w.all[1].want("MGET a b", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n")
 }
+
+// TestUntidyWhilePurged: who tidies may still look at a slot that has moved away, and of whose keys and marks only some are left.
+func TestUntidyWhilePurged(t *testing.T) {
+	p, slot := newWriters(t, 2).all[0], hashslot.Of([]byte("l"))
+	for i := range 8 {
+		p.apply(0, p.op("RPUSH", fmt.Sprint("{l}", i), "a"))
+		p.apply(0, p.op("LPUSH", fmt.Sprint("{l}", i), "b"))
+	}
+	var gone, rest SlotSet
+	gone.Add(slot, slot)
+	rest.Add(0, slot-1)
+	p.apply(0, Own(&rest, 2)...)
+	for range 20 {
+		if p.apply(0, Purge(&gone, 1)...); RegionOf(p.leader).Untidy(slot) {
+			t.Fatal("a slot of another group is to be tidied")
+		}
+	}
+	if n := marksOf(p) + p.leader.ks.DB(0).Len(); n > 0 {
+		t.Errorf("%d keys and marks weren't purged", n)
+	}
+}
