@@ -138,10 +138,10 @@ func (l *listener) Replaced() {
 	}
 }
 
-// ReplacedAgain is Replaced for a further group of the same command: see package forward.
-func (l *listener) ReplacedAgain() {
+// ReplacedIn is Replaced for one of a server's groups: see package forward.
+func (l *listener) ReplacedIn(group uint32) {
 	if s := l.srv.Load(); s != nil {
-		s.ReplacedAgain()
+		s.ReplacedIn(group)
 	}
 }
 

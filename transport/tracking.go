@@ -2,6 +2,7 @@ package transport
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,7 +33,9 @@ type tracking struct {
 	prefixes                     []string    // of BCAST, sorted; guarded by the tracker's lock
 	broken                       atomic.Bool // the other session is gone
 	caching                      bool        // CLIENT CACHING came; the session's own
-	empty                        bool        // it was notified of all keys, and has read none since; guarded by the tracker's lock
+	// emptiedBy is the number of the group's notice for which it was told to forget all keys; 0: there was none, or it has read a key
+	// since. Guarded by the tracker's lock.
+	emptiedBy uint64
 }
 
 // tracker is the tracking table of a node. Safe for concurrent use.
@@ -46,8 +49,10 @@ type tracker struct {
 	keys     map[string]map[int64]struct{} // who has read a key
 	items    int                           // sum of those
 	prefixes map[string]*prefix
-	lengths  map[int]int // prefixes by length
-	pending  []*prefix   // prefixes with changed keys
+	lengths  map[int]int       // prefixes by length
+	pending  []*prefix         // prefixes with changed keys
+	notices  uint64            // how often groups have said that any of their keys may have changed
+	noticeOf map[uint32]uint64 // the number of each group's last one
 	lookup   func(id int64) *Session
 	send     func(c *tracking, keys []string) // to a session of another node; must not block
 }
@@ -65,6 +70,7 @@ func (t *tracker) start(c *tracking, prefixes []string) {
 	if t.tracked == nil {
 		t.tracked, t.keys = map[int64]*tracking{}, map[string]map[int64]struct{}{}
 		t.prefixes, t.lengths = map[string]*prefix{}, map[int]int{}
+		t.noticeOf = map[uint32]uint64{}
 	}
 	if old := t.tracked[c.session.id]; old == nil {
 		t.clients.Add(1)
@@ -132,7 +138,7 @@ func (t *tracker) remember(c *tracking, key []byte) {
 		who[c.session.id] = struct{}{}
 		t.items++
 	}
-	t.tracked[c.session.id].empty = false
+	t.tracked[c.session.id].emptiedBy = 0
 	for limit := t.limit.Load(); limit > 0 && int64(len(t.keys)) > limit; {
 		for victim := range t.keys { // any will do
 			t.notifyLocked(victim, -1)
@@ -225,21 +231,36 @@ func (t *tracker) Applied() {
 }
 
 // Replaced implements fsm.Tracker: nobody may use any key of its cache.
-func (t *tracker) Replaced() { t.replaced(false) }
-
-// replaced notifies clients that any key may have changed; again: only those who may have something in their caches since the last time.
-// With BCAST that isn't known.
-func (t *tracker) replaced(again bool) {
+func (t *tracker) Replaced() {
 	if t.clients.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.forgetAllLocked(0, math.MaxUint64)
+}
+
+// replacedIn is Replaced for one group. A client with an empty cache needs no message, but is to get one for each FLUSHALL, as from Redis.
+// A group speaks once in each: if it hasn't since the client's last message, this is still the same command.
+func (t *tracker) replacedIn(group uint32) {
+	if t.clients.Load() == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.notices++
+	t.forgetAllLocked(t.notices, t.noticeOf[group])
+	t.noticeOf[group] = t.notices
+}
+
+// forgetAllLocked notifies clients that any key may have changed, but for those that a notice later than before has left with an empty
+// cache. With BCAST it isn't known whether it still is.
+func (t *tracker) forgetAllLocked(notice, before uint64) {
 	t.keys, t.items = map[string]map[int64]struct{}{}, 0
 	m := &invalidation{}
 	for _, id := range slices.Sorted(maps.Keys(t.tracked)) {
-		if c := t.tracked[id]; !again || c.bcast || !c.empty {
-			c.empty = true
+		if c := t.tracked[id]; c.bcast || c.emptiedBy <= before {
+			c.emptiedBy = notice
 			t.sendLocked(c, m)
 		}
 	}
@@ -369,9 +390,9 @@ func (c *tracking) breakRedirect() {
 // Tracker returns what has to be notified of changed keys.
 func (s *Server) Tracker() fsm.Tracker { return &s.tracker }
 
-// ReplacedAgain is Replaced of the Tracker for a further group of which a command has replaced the keys: clients that have read nothing
-// since the first needn't hear it twice.
-func (s *Server) ReplacedAgain() { s.tracker.replaced(true) }
+// ReplacedIn is Replaced of the Tracker for one of a server's groups. A command that replaces the keys of all groups is one message to a
+// client that reads nothing meanwhile, in whatever order they come.
+func (s *Server) ReplacedIn(group uint32) { s.tracker.replacedIn(group) }
 
 // SetTrackingLimit bounds the keys that are remembered for clients that track
 // them (tracking-table-max-keys); 0: no bound.

@@ -117,35 +117,12 @@ func (c changes) Replaced() {
 	}
 }
 
-// replacements are the groups that have said that any of their keys may have changed, since clients were last notified of all. A FLUSHALL
-// has each group say so, and is one message to clients. Safe for concurrent use.
-type replacements struct {
-	mu    sync.Mutex
-	since time.Time
-	by    map[uint32]bool
-}
-
-// oneFlush is longer than the groups take for one FLUSHALL.
-const oneFlush = time.Second
-
-// first reports whether a group is the first of those that say so.
-func (r *replacements) first(group uint32, now time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.by[group] || len(r.by) == 0 || now.Sub(r.since) > oneFlush {
-		r.since, r.by = now, map[uint32]bool{group: true}
-		return true
-	}
-	r.by[group] = true
-	return false
-}
-
-// replaced notifies this node's clients that any key of the group may have changed. Who has read nothing since he was told the same of
-// all groups needn't be notified again.
+// replaced notifies this node's clients that any key of the group may have changed. A FLUSHALL has each group say so, and a tracker that
+// knows of groups makes one message of that.
 func (f *Group) replaced() {
 	t := f.fw.opt.Tracker
-	if again, ok := t.(interface{ ReplacedAgain() }); ok && !f.fw.replacements.first(f.id, time.Now()) {
-		again.ReplacedAgain()
+	if byGroup, ok := t.(interface{ ReplacedIn(group uint32) }); ok {
+		byGroup.ReplacedIn(f.id)
 		return
 	}
 	t.Replaced()

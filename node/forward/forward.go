@@ -66,8 +66,7 @@ type Forwarder struct {
 	mu     sync.Mutex
 	others atomic.Pointer[map[uint32]*Group] // by ID, as far as they were needed
 
-	changeover   changeover
-	replacements replacements
+	changeover changeover
 
 	next       atomic.Uint64 // number of the last watch or wait
 	places     chan struct{} // one for each unit under way to another node
