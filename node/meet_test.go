@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"path/filepath"
 	"strings"
@@ -43,11 +44,17 @@ func startLoneWith(t *testing.T, n int, adjust func(i int, o *Options)) *cluster
 func meet(n *Node, addr string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := n.Join.Meet(ctx, addr); err != nil {
+	m, err := n.Join.beginMeeting(addr, false) // Meet doesn't tell of a refusal that takes more than answersMeet, as on a busy machine
+	if err != nil {
 		return err
 	}
+	select {
+	case <-m.done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	n.await(ctx, func() bool { return n.Join.Met() == nil })
-	return ctx.Err()
+	return errors.Join(m.err, ctx.Err())
 }
 
 // one waits until all nodes are one cluster, in which every slot is served.
