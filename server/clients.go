@@ -42,11 +42,11 @@ func (s *server) clientOptions() transport.Options {
 }
 
 // router returns how sessions find their groups.
-func (s *server) router() router {
+func (s *server) router() *router {
 	if s.node.Router.Cluster() {
-		return router{n: s.node}
+		return &router{n: s.node}
 	}
-	return router{s.node, s.regions}
+	return &router{s.node, s.regions}
 }
 
 // crossGroups returns what runs commands with keys of several groups in cluster mode, if the operator has them run.
@@ -160,7 +160,7 @@ func replicas(n *node.Node, cfg *config.Config) func(slot int) transport.Group {
 	return func(slot int) transport.Group {
 		if cfg.Current().ReplicaReads != "linearizable" {
 			n.Reads.ReadsReplica(slot)
-			return router{n: n}.Local(slot)
+			return (&router{n: n}).Local(slot)
 		}
 		if f := n.Reads.FollowerReplica(slot); f != nil {
 			return f

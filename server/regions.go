@@ -25,7 +25,7 @@ func (r region) Groups() transport.Group {
 	if r.n.Router.Cluster() {
 		return nil
 	}
-	g, _ := router{n: r.n}.Route(0)
+	g, _ := (&router{n: r.n}).Route(0)
 	return g
 }
 

@@ -15,15 +15,15 @@ type router struct {
 	regions *regions.Regions // nil: the groups themselves are wanted
 }
 
-func (r router) Cluster() bool { return r.n.Router.Cluster() }
+func (r *router) Cluster() bool { return r.n.Router.Cluster() }
 
-func (r router) Redirect(slot int) string { return r.n.Router.Redirect(slot) }
+func (r *router) Redirect(slot int) string { return r.n.Router.Redirect(slot) }
 
-func (r router) Level() rules.Level { return r.n.Level() }
+func (r *router) Level() rules.Level { return r.n.Level() }
 
-func (r router) ForTLS() transport.Router { return tlsRouter{r} }
+func (r *router) ForTLS() transport.Router { return tlsRouter{r} }
 
-func (r router) Route(slot int) (g transport.Group, redirect string) {
+func (r *router) Route(slot int) (g transport.Group, redirect string) {
 	if f := r.n.Forwarder.Sessions(); f != nil && r.n.Replacement.Refusal() == "" {
 		g = f
 	} else {
@@ -33,7 +33,7 @@ func (r router) Route(slot int) (g transport.Group, redirect string) {
 }
 
 // inRegions returns what sessions use in the place of a plain server's groups, which may be nil.
-func (r router) inRegions(g transport.Group) transport.Group {
+func (r *router) inRegions(g transport.Group) transport.Group {
 	if g != nil && r.regions != nil {
 		if several := r.regions.Sessions(); several != nil {
 			return several
@@ -42,23 +42,23 @@ func (r router) inRegions(g transport.Group) transport.Group {
 	return g
 }
 
-func (r router) Together(slots []uint16) bool { return r.n.Router.Together(slots) }
+func (r *router) Together(slots []uint16) bool { return r.n.Router.Together(slots) }
 
-func (r router) Local(slot int) transport.Group {
+func (r *router) Local(slot int) transport.Group {
 	if g := r.n.Router.Local(slot); g != nil {
 		return g
 	}
 	return nil
 }
 
-func (r router) Authority(slot int) transport.Group {
+func (r *router) Authority(slot int) transport.Group {
 	if f := r.n.Forwarder.Sessions(); f != nil {
 		return r.inRegions(f)
 	}
 	return r.inRegions(r.Local(slot))
 }
 
-func (r router) Led() []transport.Group {
+func (r *router) Led() []transport.Group {
 	if f := r.n.Forwarder.Sessions(); f != nil {
 		return []transport.Group{f}
 	}
@@ -78,8 +78,8 @@ func routed(g *store.Group, redirect string) (transport.Group, string) {
 	return g, ""
 }
 
-// tlsRouter is a router for clients with TLS.
-type tlsRouter struct{ router }
+// tlsRouter is a router for clients with TLS. As it is one pointer, it becomes an interface without an allocation.
+type tlsRouter struct{ *router }
 
 func (r tlsRouter) Redirect(slot int) string { return r.n.Router.RedirectTLS(slot) }
 
