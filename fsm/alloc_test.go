@@ -86,6 +86,30 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
+// TestEffectsCostNothingUnheard: without regions, replicas of Redis's kind and an append-only file, an entry allocates nothing, and a
+// command that has another one as its effect only what its values need.
+func TestEffectsCostNothingUnheard(t *testing.T) {
+	for commands, most := range map[string]float64{
+		"":                                0,
+		"GETSET k v":                      1,
+		"SET k v; GETDEL k":               1,
+		"SET k v; EXPIRE k 0":             1,
+		"SET k v EX 100; GETEX k PERSIST": 0,
+		"SADD k a; SPOP k 5":              4,
+		"RPUSH k a; BLMOVE k k LEFT LEFT 0; LPOP k": 9,
+	} {
+		var lines [][]string
+		for command := range strings.FieldsFuncSeq(commands, func(r rune) bool { return r == ';' }) {
+			lines = append(lines, strings.Fields(command))
+		}
+		b := newBench(lines...)
+		u := []*Unit{b.unit}
+		if got := testing.AllocsPerRun(200, func() { b.apply(u) }); got > most {
+			t.Errorf("%q allocates %v times, at most %v", commands, got, most)
+		}
+	}
+}
+
 func BenchmarkApply(b *testing.B) {
 	for _, name := range []string{"GET", "SET", "INCR"} {
 		var lines [][]string

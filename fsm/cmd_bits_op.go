@@ -76,7 +76,7 @@ func bitop(c *WriteCall) {
 		if c.remove(dest) {
 			c.changed('g', "del", dest)
 			if op.later {
-				c.propagate([]byte("DEL"), dest)
+				c.propagate(wordDel, dest)
 			}
 		}
 		c.Int(0)

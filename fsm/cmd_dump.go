@@ -190,7 +190,7 @@ func restoreValue(c *WriteCall) {
 	if at != 0 && c.passed(at) {
 		if replaced {
 			c.changed('g', "del", key)
-			c.propagate([]byte("DEL"), key)
+			c.propagate(wordDel, key)
 		}
 		c.OK()
 		return

@@ -120,7 +120,7 @@ func (c *WriteCall) expireOrDelete(key []byte, at int64, options [][]byte) {
 	if c.passed(at) {
 		c.remove(key)
 		c.changed('g', "del", key)
-		c.propagate([]byte("DEL"), key)
+		c.propagate(wordDel, key)
 		return
 	}
 	c.expireAt(key, at)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 
@@ -84,7 +85,9 @@ func hincrbyfloat(c *WriteCall) {
 	at := h.ExpireAt(c.Args[2])
 	h.SetExpiring(c.Args[2], sum, at, c.Limits())
 	c.changed('h', "hincrbyfloat", c.Args[1])
-	c.propagate([]byte("HSET"), c.Args[1], c.Args[2], sum)
+	if c.feeding() {
+		c.propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum)) // a copy, so that buf stays on the stack
+	}
 	if at != 0 {
 		fieldWrites{c}.propagateExpiry(c.Args[1], at, c.Args[2])
 	}

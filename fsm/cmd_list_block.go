@@ -156,9 +156,9 @@ func (c *WriteCall) blockingMove(w Wait, from, to listEnd) {
 		return
 	}
 	if len(c.Args) == 4 {
-		c.propagate([]byte("RPOPLPUSH"), c.Args[1], c.Args[2])
+		c.propagate(wordRPopLPush, c.Args[1], c.Args[2])
 	} else {
-		c.propagate([]byte("LMOVE"), c.Args[1], c.Args[2], c.Args[3], c.Args[4])
+		c.propagate(wordLMove, c.Args[1], c.Args[2], c.Args[3], c.Args[4])
 	}
 }
 

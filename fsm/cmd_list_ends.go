@@ -60,9 +60,9 @@ func (e listEnd) popEvent() string {
 
 func (e listEnd) popName() []byte {
 	if e == leftEnd {
-		return []byte("LPOP")
+		return wordLPop
 	}
-	return []byte("RPOP")
+	return wordRPop
 }
 
 // lpush implements LPUSH key element [element ...]: the last one given ends up

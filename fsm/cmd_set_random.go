@@ -78,7 +78,7 @@ func spop(c *WriteCall) {
 	s := e.Set()
 	out := popped{c: c, key: key}
 	if withCount && count >= int64(s.Len()) {
-		c.propagate([]byte("DEL"), key)
+		c.propagate(wordDel, key)
 		out.c = nil
 	}
 	k := int(min(count, int64(s.Len())))

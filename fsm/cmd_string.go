@@ -273,7 +273,7 @@ func getset(c *WriteCall) {
 	c.replyString(e)
 	c.putString(key, c.Args[2], false)
 	c.changed('$', "set", key)
-	c.propagate([]byte("SET"), key, c.Args[2])
+	c.propagate(wordSet, key, c.Args[2])
 }
 
 // getdel implements GETDEL key. Reply: the string, or null if the key is missing.
@@ -287,7 +287,7 @@ func getdel(c *WriteCall) {
 	if e != nil {
 		c.remove(key)
 		c.changed('g', "del", key)
-		c.propagate([]byte("DEL"), key)
+		c.propagate(wordDel, key)
 	}
 }
 

@@ -144,6 +144,6 @@ func (w *condition) delete(c *WriteCall) {
 		return
 	}
 	c.changed('g', "del", key)
-	c.propagate([]byte("DEL"), key)
+	c.propagate(wordDel, key)
 	c.Int(1)
 }

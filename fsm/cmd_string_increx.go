@@ -219,7 +219,7 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 		c.propagateNothing()
 		if c.remove(key) {
 			c.changed('g', "del", key)
-			c.propagate([]byte("DEL"), key)
+			c.propagate(wordDel, key)
 		}
 		return
 	}

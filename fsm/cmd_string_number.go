@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -115,6 +116,8 @@ func incrbyfloat(c *WriteCall) {
 		e.SetValue(keyspace.NewText(sum))
 	}
 	c.changed('$', "incrbyfloat", key)
-	c.propagate([]byte("SET"), key, sum, []byte("KEEPTTL"))
+	if c.feeding() {
+		c.propagate(wordSet, key, bytes.Clone(sum), []byte("KEEPTTL")) // a copy, so that buf stays on the stack
+	}
 	c.Bulk(sum)
 }

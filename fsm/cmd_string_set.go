@@ -289,7 +289,7 @@ func getex(c *WriteCall) {
 		c.expireOrDelete(key, at, nil)
 	case o.persist && c.persist(key):
 		c.changed('g', "persist", key)
-		c.propagate([]byte("PERSIST"), key)
+		c.propagate(wordPersist, key)
 	}
 }
 

@@ -71,9 +71,9 @@ func (c *WriteCall) popMembers(key []byte, z *keyspace.ZSet, n int, highest, inP
 
 func zpopName(highest bool) []byte {
 	if highest {
-		return []byte("ZPOPMAX")
+		return wordZPopMax
 	}
-	return []byte("ZPOPMIN")
+	return wordZPopMin
 }
 
 // zmpop implements ZMPOP numkeys key [key ...] <MIN | MAX> [COUNT count]. Reply:

@@ -27,7 +27,7 @@ func evicted(c *WriteCall) {
 		if (Region{c.m}).evicts(c.DB, key) && c.remove(key) {
 			c.m.Stats.Evicted.Add(1)
 			c.changed('e', "evicted", key)
-			c.propagate([]byte("DEL"), key)
+			c.propagate(wordDel, key)
 			c.m.endStep()
 		}
 	}

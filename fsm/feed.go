@@ -148,6 +148,15 @@ func (m *Machine) changes() int64 { return m.Stats.Changes.Load() + m.changed }
 // before they compute them.
 func (c *WriteCall) feeding() bool { return c.m.feed != nil }
 
+// Words of effects. What is given to propagate is on the heap, also while nobody listens, as the tap may see it: so handlers use these,
+// or ask feeding first.
+var (
+	wordDel, wordPersist, wordSwapDB = []byte("DEL"), []byte("PERSIST"), []byte("SWAPDB")
+	wordLPop, wordRPop               = []byte("LPOP"), []byte("RPOP")
+	wordLMove, wordRPopLPush         = []byte("LMOVE"), []byte("RPOPLPUSH")
+	wordZPopMin, wordZPopMax         = []byte("ZPOPMIN"), []byte("ZPOPMAX")
+)
+
 // propagate notes an effect in place of the command itself.
 func (c *WriteCall) propagate(args ...[]byte) {
 	if c.m.feed != nil {

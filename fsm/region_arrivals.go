@@ -167,7 +167,7 @@ func staysIn(op *Op, slot uint16) bool {
 // arriving is a transaction of that kind while it runs.
 type arriving struct {
 	Region
-	seed    *Rand
+	seed    Rand        // a copy: a pointer would put that of every entry on the heap
 	replies resp.Writer // the same on all replicas, which so agree on what has failed
 	untaken []byte
 }
@@ -185,7 +185,7 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	r.makePieces()
 	refusal, deny := m.writeRefusal, m.deny
 	m.streaming, m.writeRefusal, m.deny = true, NoRefusal, 0
-	a := arriving{Region: r, seed: seed, replies: resp.Writer{Proto: 2}}
+	a := arriving{Region: r, seed: *seed, replies: resp.Writer{Proto: 2}}
 	for rest := tx[1:]; len(rest) > 0; {
 		n := 1 + slices.IndexFunc(rest[1:], func(op Op) bool { return op.Internal() && op.Cmd.Name != "#EMPTY" })
 		if n == 0 {
@@ -194,7 +194,7 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 		a.take(&rest[0], rest[1:n])
 		rest = rest[n:]
 	}
-	m.streaming, m.writeRefusal, m.deny = false, refusal, deny
+	m.streaming, m.writeRefusal, m.deny, *seed = false, refusal, deny, a.seed
 	reply.Bulk(a.untaken)
 }
 
@@ -342,10 +342,10 @@ func (a *arriving) runAll(slot uint16, commands []Op) bool {
 		case op.DB == keyspace.Aside: // nobody hears of it
 			feed, heard, tracker := m.feed, m.heard, m.tracker
 			m.feed, m.heard, m.tracker = nil, false, nil
-			m.runCmd(op, &a.replies, nil, a.seed)
+			m.runCmd(op, &a.replies, nil, &a.seed)
 			m.feed, m.heard, m.tracker = feed, heard, tracker
 		default:
-			m.runCmd(op, &a.replies, nil, a.seed)
+			m.runCmd(op, &a.replies, nil, &a.seed)
 		}
 		a.replies.Buf = a.replies.Buf[:0]
 	}

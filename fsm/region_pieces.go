@@ -112,8 +112,6 @@ func (r Region) noteFlush(db int) {
 	}
 }
 
-var wordDel = []byte("DEL")
-
 // effect hears what a command has done, when it has.
 func (r Region) effect(db int, args [][]byte) {
 	cmd := findWrite(args)

@@ -29,7 +29,7 @@ func swapOnce(c *WriteCall) {
 	if number > c.m.swapped {
 		c.m.swapped = number
 		c.swap(a, b)
-		c.propagate([]byte("SWAPDB"), c.Args[2], c.Args[3])
+		c.propagate(wordSwapDB, c.Args[2], c.Args[3])
 	}
 	c.OK()
 }
