@@ -27,7 +27,8 @@ func TestRegroup(t *testing.T) {
 	t.Parallel()
 	c := startClusterWith(t, 6, func(i int, o *Options) {
 		stays(i, o)
-		o.NodeTimeout = 300 * time.Millisecond
+		// With the race detector on a busy machine, 42 replicas in one process miss the usual timeouts, and elect for minutes.
+		o.Timeout, o.NodeTimeout = 500*time.Millisecond, time.Second
 	})
 	c.wait("all slots served by the newest rules", func() bool { return c.serves() && c.atLevel(rules.Newest) })
 	// Of the nodes that are lost one has no vote in the control group: the others are its majority.
