@@ -13,13 +13,21 @@ import (
 
 // What a node that leaves gives to others before its replicas go: what it leads, and its vote in the control group.
 
-// controlNodes returns the nodes that are to have a replica of the control group: all but those that are about to be removed. They
+// controlNodes returns the nodes that are to have a replica of the control group in the end: all but those that are about to be removed. They
 // are members no longer than the map names them, or the others could miss their votes.
 func controlNodes(m *slots.Map) []string {
-	return slices.DeleteFunc(m.NodeIDs(), func(id string) bool {
-		node := m.Nodes[id]
-		return node.Leaving && !node.Stays && m.Holds(id) == 0
-	})
+	return slices.DeleteFunc(m.NodeIDs(), func(id string) bool { return isSpare(m, id) })
+}
+
+// controlNodesNow is controlNodes with those that a data group may still have. One of them may lead it, and without the map would never give it away.
+func (w *failureDetector) controlNodesNow(m *slots.Map) []string {
+	return slices.DeleteFunc(m.NodeIDs(), func(id string) bool { return isSpare(m, id) && !w.mayNeed(m, id) })
+}
+
+// isSpare reports whether a node is to be removed, and the map gives it no replica any more.
+func isSpare(m *slots.Map, id string) bool {
+	node := m.Nodes[id]
+	return node.Leaving && !node.Stays && m.Holds(id) == 0
 }
 
 // spareVotes has others vote in the control group for nodes that are down or leave, so that the next failures find a majority.

@@ -52,7 +52,7 @@ func (w *failureDetector) look(ctx context.Context, m *slots.Map) {
 		return
 	}
 	if w.since.IsZero() {
-		w.since = now
+		w.first, w.since = n.Map().Version, now // m may be from before it led
 	}
 	w.health.lastContacts.keep(m.Nodes)
 	w.polled.keep(func(id string) bool { return m.Nodes[id] != nil })

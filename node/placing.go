@@ -70,8 +70,13 @@ func (w *failureDetector) without(m *slots.Map, node string) bool {
 	if c == nil || !m.Nodes[node].Stays && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == node }) {
 		return false
 	}
+	return !w.mayNeed(m, node)
+}
+
+// mayNeed reports whether a node, to which the map gives no replica, may still be a member of a data group.
+func (w *failureDetector) mayNeed(m *slots.Map, node string) bool {
 	standing := w.progress(m)
-	return !slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool {
+	return w.since.IsZero() || slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool {
 		st := standing(id)
 		return !st.Known || slices.Contains(st.Removed, node)
 	})

@@ -69,6 +69,7 @@ func (n *Node) reconcileLoop() {
 		}
 		n.Leadership.returning.look(n.core, m)
 		n.leadGroups(ctx, m)
+		n.leadControl(ctx, m, w)
 		n.Placement.leadAsWitness(ctx, m)
 		n.Moves.tendSlots(m)
 		n.finishSwap(m)
@@ -199,6 +200,10 @@ func (n *Node) leadGroups(ctx context.Context, m *slots.Map) {
 		}
 		n.Leadership.leadAsWanted(ctx, m, mg, g)
 	}
+}
+
+// leadControl is leadGroups for the control group.
+func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *failureDetector) {
 	c := n.Control()
 	if c == nil || c.Serving() == 0 {
 		return
@@ -208,7 +213,7 @@ func (n *Node) leadGroups(ctx context.Context, m *slots.Map) {
 			n.Placement.fixVotes(ctx, m, c, mg.Leader)
 		}
 	} else {
-		want := controlNodes(m)
+		want := w.controlNodesNow(m)
 		if !slices.Contains(want, n.ID()) {
 			if err := c.HandOver(ctx); err != nil {
 				n.log.Debug("leadership not handed over", "group", controlGroup, "error", err)

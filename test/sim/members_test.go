@@ -94,14 +94,38 @@ func (c *cluster) holds(id string) (n int) {
 
 // ask has a node that runs do something until it succeeds.
 func (c *cluster) ask(what string, not int, do func(ctx context.Context, n *node.Node) error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
 	var err error
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 		n, _ := c.view(not)
-		if err = do(context.Background(), n); err == nil {
+		if err = do(ctx, n); err == nil {
 			return
 		}
 	}
-	c.t.Fatalf("%s: %v", what, err)
+	c.t.Fatalf("%s: %v\n%s", what, err, c.replicas())
+}
+
+// replicas describes where each node that runs thinks that replicas are to be, and what its own know.
+func (c *cluster) replicas() string {
+	var b strings.Builder
+	for i, member := range c.members {
+		n := c.nodeAt(i)
+		if n == nil {
+			continue
+		}
+		m := n.Map()
+		leader, _ := n.Control().Leader()
+		fmt.Fprintf(&b, "%s is %s: %+v\n  control group: led by %q, %v\n", member.name, n.ID(), m.Nodes[n.ID()], leader, n.Control().Members())
+		for id, g := range m.Groups {
+			fmt.Fprintf(&b, "  group %d: in the map %+v\n", id, *g)
+			if own := n.Groups()[id]; own != nil {
+				leader, _ := own.Leader()
+				fmt.Fprintf(&b, "    here led by %q, %v\n", leader, own.Members())
+			}
+		}
+	}
+	return b.String()
 }
 
 // TestMembersComeAndGo adds nodes to a cluster that is written to, drains them and takes them back, has dead ones replaced and
@@ -230,6 +254,34 @@ func TestRemovedAndReplaced(t *testing.T) {
 			c.crash(left)
 			c.get(50)
 		}
+	})
+}
+
+// TestLeavesUnaware: a node is removed while the leader of the control group doesn't reach it, and goes on leading a group by an old map. It must get the
+// new one when it is reached again: nobody else can change that group's members.
+func TestLeavesUnaware(t *testing.T) {
+	seed := seeds.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := newGrowing(t, 1, seed, func(_ int, o *node.Options) { o.ReplaceAfter = nil })
+		defer c.close()
+		c.set(20)
+		c.start(3)
+		c.wait("replicas are spread over four nodes", time.Minute, func() bool { return c.holds(c.nodeAt(3).ID()) > 0 && c.inPlace() && c.complete() })
+		time.Sleep(time.Minute) // leaders go where they are wanted
+		control := slices.IndexFunc(c.members, func(m *member) bool { return m.node.Control().Serving() != 0 })
+		leaver := slices.IndexFunc(c.members, func(m *member) bool { return m != c.members[control] && len(m.node.Router.Led()) > 0 })
+		from, to, id := c.members[control].name, c.members[leaver].name, c.nodeAt(leaver).ID()
+		c.net.Cut(from, to)
+		c.net.Cut(to, from)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		t.Log("while it isn't reached:", c.nodeAt(control).Removal.Forget(ctx, id, true))
+		c.net.Heal(from, to)
+		c.net.Heal(to, from)
+		c.ask("remove", leaver, func(ctx context.Context, n *node.Node) error { return n.Removal.Forget(ctx, id, true) })
+		c.crash(leaver)
+		c.wait("all groups have their replicas", time.Minute, c.inPlace)
+		c.get(20)
 	})
 }
 
