@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -86,6 +87,7 @@ func (sn *Snapshots) takeTurn() (end func()) {
 
 // spareLog is a log that keeps files for later.
 type spareLog interface {
+	Compact() error    // gives up an old file of which little is needed
 	TrimSpares() error // deletes all but one
 	GiveSpares() error // deletes all, and makes none before it needs one
 	SpareBytes() int64
@@ -101,7 +103,7 @@ var _ interface {
 	sizedLog
 } = (*wal.Log)(nil)
 
-// trimSpares has the log give back files that it keeps for later, if the next snapshot needs their room.
+// trimSpares has the log give back files that it keeps for later or hardly needs, if the next snapshot needs their room.
 func (sn *Snapshots) trimSpares() {
 	d := sn.g.opt.Replica.Disk
 	log, ok := sn.g.opt.Replica.Files.Log.(spareLog)
@@ -109,7 +111,7 @@ func (sn *Snapshots) trimSpares() {
 		return
 	}
 	if d.lookAfter(idleAge); d.LogRoom() < 0 {
-		sn.warnSpares(log.TrimSpares())
+		sn.warnSpares(errors.Join(log.Compact(), log.TrimSpares()))
 		d.measure()
 	}
 }

@@ -1,11 +1,14 @@
 package store
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store/wal"
 )
 
 // TestOutlook: what the next snapshot takes follows the data, and one that is being written
@@ -82,5 +85,42 @@ func TestCrammed(t *testing.T) {
 	g.logBytes.Store(249)
 	if refused(op("SET")) {
 		t.Error("a snapshot would bring nothing, and SET is refused")
+	}
+}
+
+// TestFullDiskGetsOldSegments: segments of which other groups need a little are given up when the disk is full, though nobody writes any more.
+func TestFullDiskGetsOldSegments(t *testing.T) {
+	dir := t.TempDir()
+	w, err := wal.Open(dir, wal.Options{SegmentBytes: 1 << 20})
+	must(t, err)
+	t.Cleanup(func() { must(t, w.Close()) })
+	segments := func() int {
+		names, err := filepath.Glob(filepath.Join(dir, "*.log"))
+		must(t, err)
+		return len(names)
+	}
+	quiet, ended, last := w.Group(2), w.Group(3), uint64(0)
+	for segments() < 3 {
+		last++
+		must(t, quiet.StoreLog(&raft.Log{Index: last, Term: 1, Data: make([]byte, 10<<10)}))
+		must(t, ended.StoreLog(&raft.Log{Index: last, Term: 1, Data: make([]byte, 50<<10)}))
+	}
+	must(t, w.Drop(3))
+	if n := segments(); n != 3 {
+		t.Fatalf("%d segments while there is room: nothing is worth copying", n)
+	}
+
+	files, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
+	must(t, err)
+	files.Log = w.Group(1)
+	disk := NewDisk(dir, 0, 1<<60, nil, nil, func(bool, int64) {})
+	t.Cleanup(disk.Close)
+	openLonely(t, files, disk, 0)
+	waitUntil(t, "one segment is left", func() bool { return segments() == 1 })
+	for index := range last {
+		var entry raft.Log
+		if err := quiet.GetLog(index+1, &entry); err != nil || len(entry.Data) != 10<<10 {
+			t.Errorf("entry %d has %d bytes: %v", index+1, len(entry.Data), err)
+		}
 	}
 }

@@ -45,5 +45,5 @@
 //
 // For each group the place of each entry. Segments are deleted oldest first
 // when nothing in them is needed; entries of an idle group that alone keep an
-// old segment are copied to the end.
+// old segment are copied to the end, and more of them where the disk is short of room.
 package wal

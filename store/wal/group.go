@@ -121,7 +121,7 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	if err := l.w.append(func(b *batch) { b.mark(l.group, k, at) }); err != nil {
 		return err
 	}
-	return l.w.release()
+	return l.w.release(false)
 }
 
 // Clear deletes all entries, as if there had never been any.
@@ -132,7 +132,7 @@ func (w *WAL) Drop(group uint32) error {
 	if err := w.append(func(b *batch) { b.mark(group, kindDrop, 0) }); err != nil {
 		return err
 	}
-	return w.release()
+	return w.release(false)
 }
 
 // copyShare is the part of a segment that is worth copying to be rid of it. When
@@ -143,10 +143,10 @@ const copyShare = 8
 // of one that would have to be made.
 const copyAnyway = 64 << 10
 
-// worthCopyingLocked reports whether the oldest segment should be emptied.
-func (w *WAL) worthCopyingLocked() bool {
+// worthCopyingLocked reports whether the oldest segment should be emptied. tight says that the disk is short of room.
+func (w *WAL) worthCopyingLocked(tight bool) bool {
 	oldest := w.segments[0]
-	if oldest.live <= min(copyAnyway, oldest.size/copyShare) {
+	if oldest.live <= min(copyAnyway, oldest.size/copyShare) || tight && oldest.live <= oldest.size/2 {
 		return true
 	}
 	if len(w.segments) < 4 {
@@ -202,10 +202,10 @@ func (w *WAL) discard(s *segment) error {
 // release deletes the oldest segments that nobody needs. A few entries of idle
 // groups that keep one are copied to the end first; no more than one segment's
 // at a time, or a log that is all needed would be copied for ever.
-func (w *WAL) release() error {
+func (w *WAL) release(tight bool) error {
 	w.releasing.Lock()
 	defer w.releasing.Unlock()
-	err := w.releaseOldest()
+	err := w.releaseOldest(tight)
 	if err == nil {
 		err = w.dropSpares()
 	}
@@ -217,7 +217,7 @@ func (w *WAL) release() error {
 	return nil
 }
 
-func (w *WAL) releaseOldest() error {
+func (w *WAL) releaseOldest(tight bool) error {
 	for copied, given := false, false; ; {
 		w.mu.Lock()
 		if len(w.segments) < 2 || w.err != nil {
@@ -249,7 +249,7 @@ func (w *WAL) releaseOldest() error {
 			}
 			continue
 		}
-		if copied || !w.worthCopyingLocked() {
+		if copied || !w.worthCopyingLocked(tight) {
 			w.mu.Unlock()
 			return nil
 		}

@@ -54,6 +54,10 @@ func (w *WAL) roomLeftLocked() int64 {
 // Room is that of the log that the group shares with others.
 func (l *Log) Room() int64 { return l.w.Room() }
 
+// Compact gives up the oldest segment if at most half of it is needed, where the disk is short of room. Otherwise that waits until the log has
+// grown, which it doesn't while writes are refused.
+func (l *Log) Compact() error { return l.w.release(true) }
+
 // TrimSpares deletes all spares but one, where somebody else needs their room.
 func (l *Log) TrimSpares() error {
 	l.w.mu.Lock()
