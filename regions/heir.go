@@ -57,10 +57,12 @@ func (r *Regions) step(ctx context.Context, s *state) error {
 		return r.conclude(s, func(region *roster.Region) error { region.Recovered = recovered; region.Lost(); return nil })
 	case next.Member(s.ID).Said != s.Member(s.ID).Said:
 		return r.conclude(s, func(region *roster.Region) error { *region = next; return nil })
+	case s.Restored: // first, as it fetches nothing until then
+		return r.renew(ctx, s)
 	case s.Joining:
 		return r.finishJoining(ctx, s)
-	case s.Restored:
-		return r.renew(ctx, s)
+	case s.Regains:
+		return r.regain(ctx, s)
 	case s.IsHome() && !s.Ready:
 		return r.inherit(ctx, s)
 	case s.IsHome() && s.Switching():
@@ -90,6 +92,11 @@ func (r *Regions) finishJoining(ctx context.Context, s *state) error {
 	if err != nil || sum.Missing > 0 {
 		return err
 	}
+	if s.Merges && s.Life.Count() > 1 { // the IDs of streams that it chooses were those of a region that is gone
+		if err := r.compare(ctx, s, hasOwnWrites(s)); err != nil {
+			return err
+		}
+	}
 	return r.conclude(s, func(region *roster.Region) error { region.Joining = false; return nil })
 }
 
@@ -107,6 +114,32 @@ func (r *Regions) renew(ctx context.Context, s *state) error {
 		return r.conclude(s, func(region *roster.Region) error { region.Resign(); return nil })
 	}
 	return r.conclude(s, func(region *roster.Region) error { return region.Renew() })
+}
+
+// regain has a region that was restored write again, when it has all that the others have of its former lives, and they take no more of these.
+func (r *Regions) regain(ctx context.Context, s *state) error {
+	if err := r.compare(ctx, s, hasOwnWrites(s)); err != nil {
+		return err
+	}
+	own, err := r.greeter.figures(ctx, true)
+	if err != nil {
+		return err
+	}
+	return r.conclude(s, func(region *roster.Region) error {
+		if region.Regains = false; own.Writes.Of(s.Life).Writes > 0 { // it was put back once more, to a backup from this very step
+			region.Lost()
+		}
+		return nil
+	})
+}
+
+// hasOwnWrites returns whether a slot has all that another region's has of the lives with this region's number.
+func hasOwnWrites(s *state) func(mine, theirs stamp.Vector) bool {
+	return func(mine, theirs stamp.Vector) bool {
+		return !slices.ContainsFunc(theirs, func(seen stamp.Seen) bool {
+			return seen.Stamp.Life().Region() == s.Life.Region() && !mine.Has(seen.Stamp)
+		})
+	}
 }
 
 // forkAfter is how much later than a lost write, in ms, another one must be to have come after the restore. A backup doesn't have all shards at one moment.

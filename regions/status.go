@@ -21,7 +21,7 @@ const statusWithin = time.Second
 // roleOf returns what a region is: one word.
 func roleOf(s *state, m *roster.Member, missing bool) string {
 	switch {
-	case m.ID == s.ID && s.Restored && s.Merges:
+	case m.ID == s.ID && (s.Restored && s.Merges || s.Regains):
 		return "restored"
 	case s.All && s.Merges && !missing:
 		return "active"

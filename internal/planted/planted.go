@@ -160,4 +160,5 @@ const (
 	TokenOfOneShard      Bug = "a token counts as arrived when one shard has it"           // 25
 	SetSaysNoTime        Bug = "SET without a time to live doesn't say that there is none" // 26
 	HomeBeginsAtOnce     Bug = "keys get a home that doesn't wait for the others"          // 27
+	RestoredWritesAtOnce Bug = "a restored region writes before it has its own writes back"
 )

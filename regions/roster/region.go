@@ -19,6 +19,7 @@ type Region struct {
 
 	Joining   bool   `json:"joining,omitempty"`   // some slots haven't arrived yet
 	Restored  bool   `json:"restored,omitempty"`  // it writes, and may have lost writes: it hears all others, and then gets another life
+	Regains   bool   `json:"regains,omitempty"`   // it has that life, and before it writes fetches what the others have of its former ones
 	Recovered string `json:"recovered,omitempty"` // names the last recovery of the cluster that it has dealt with
 
 	Inherited []stamp.Life `json:"inherited,omitempty"` // lives that are over, of which it has seen as the home that all have the same
@@ -91,7 +92,7 @@ func (r *Region) Writes() bool { return r.IsHome() && r.Ready }
 // Takes reports whether the region takes any writes.
 func (r *Region) Takes() bool {
 	if r.Merges {
-		return !r.Out && !r.Joining && !r.Restored
+		return !r.Out && !r.Joining && !r.Restored && !r.Regains
 	}
 	return r.Writes()
 }
@@ -108,13 +109,15 @@ func (r *Region) Lost() {
 	}
 }
 
-// Renew gives a region that was restored another life. Of what it is the home, it waits for what the others have.
+// Renew gives a region that was restored another life. Of what it is the home, it waits for what the others have. Where several write, it waits for its own
+// writes, too: else it would push in front of its elements, and choose the IDs of a stream again, which no other region does.
 func (r *Region) Renew() error {
 	life, ok := r.nextLife(r.ID.Region())
 	if !ok {
 		return ErrNoLives
 	}
 	r.Life, r.Member(r.ID).Life, r.Restored = life, life, false
+	r.Regains = r.Merges && !planted.On(planted.RestoredWritesAtOnce)
 	if r.IsHome() {
 		r.MoveHome(r.ID)
 	}
@@ -201,7 +204,7 @@ func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
 }
 
 func (r *Region) stepAside(theirs *Roster) {
-	r.Roster, r.Out, r.Aside, r.Restored = theirs.Clone(), true, -1, false
+	r.Roster, r.Out, r.Aside, r.Restored, r.Regains = theirs.Clone(), true, -1, false, false
 }
 
 func (r *Region) learn(theirs *Roster) {

@@ -136,6 +136,20 @@ func TestRestoredHome(t *testing.T) {
 	}
 }
 
+// TestRestoredWriter: where all write, another life isn't enough to take writes, and who is given up waits for nothing any more.
+func TestRestoredWriter(t *testing.T) {
+	all := world(t, 2)
+	eu, us := all[0], all[1]
+	eu.All, eu.Merges, us.All, us.Merges, us.Joining = true, true, true, true, false
+	if us.Lost(); us.Takes() || us.Renew() != nil || us.Takes() || !us.Regains {
+		t.Fatalf("%+v", us)
+	}
+	eu.GiveUp(us.ID)
+	if meet(t, us, eu); !us.Out || us.Regains {
+		t.Errorf("%+v", us)
+	}
+}
+
 // TestForeignRosters: what no region says is refused.
 func TestForeignRosters(t *testing.T) {
 	for what, spoil := range map[string]func(*Roster){

@@ -140,4 +140,5 @@ var bugs = []entry{
 	{planted.LateEntryPassed, []tests{{"fsm", "TestConflicts"}}},
 	{planted.TokenOfOneShard, []tests{{"test/regions", "TestTokenOfAllShards"}}},
 	{planted.HomeBeginsAtOnce, []tests{{"test/regions", "TestKeysWithHome"}}},
+	{planted.RestoredWritesAtOnce, []tests{{"test/regions", "TestRestoredWriterWaits"}}},
 }

@@ -213,6 +213,27 @@ func TestRestoredWriter(t *testing.T) {
 	eu.await("GET n", "13")
 }
 
+// TestRestoredWriterWaits: a region whose files are put back writes only when it has its own writes back. Else it would push in front of them, and give
+// an ID of a stream again that lies in the future.
+func TestRestoredWriterWaits(t *testing.T) {
+	t.Parallel()
+	all := active(t, "eu", "us")
+	eu, us := all[0], all[1]
+	us.await("XADD {k}stream 99999999999999-1 n 1", "99999999999999-1")
+	putBack := us.backUp()
+	us.await("RPUSH {k}list first", "1")
+	us.client(0).must("XADD {k}stream * n 2", "99999999999999-101", "SETRANGE {k}large 4000000 x", "4000001", "REGIONS CONFIRM 1 60000", "1")
+	eu.gate.delay.Store(int64(30 * time.Millisecond)) // the slot takes its time
+	putBack()
+	us.await("PING", "PONG")
+	b := us.client(0)
+	b.insist("XADD {k}stream * n 3", "99999999999999-201")
+	eu.gate.delay.Store(0)
+	b.must("RPUSH {k}list second", "2", "REGIONS CONFIRM 1 60000", "1")
+	eu.client(0).must("XLEN {k}stream", "3", "LRANGE {k}list 0 -1", "[first second]")
+	equal(eu, us)
+}
+
 // TestTokenOfAllShards: a token has arrived when the slowest shard has.
 func TestTokenOfAllShards(t *testing.T) {
 	t.Parallel()

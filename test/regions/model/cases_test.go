@@ -41,6 +41,8 @@ var cases = []testCase{
 		without: []string{"heirs wait until all have the same", "heirs wait until all refuse the same"}},
 	{name: "a region is restored", regions: 2, ops: []command{{0, set, 0}, {0, add, 0}, {1, rem, 0}}, merge: true, restored: 1,
 		without: []string{"a restored region has a new life"}},
+	{name: "a restored region adds to what it has lost", regions: 3, ops: []command{{0, add, 0}, {0, add, 0}}, merge: true, restored: 1,
+		without: []string{"a restored region has its own writes back before it writes"}},
 	{name: "a time that another region sets", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {1, due, 0}},
 		without: []string{"only who has set the time deletes"}},
 	{name: "a time is extended while it is over elsewhere", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}},

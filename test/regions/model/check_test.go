@@ -1,6 +1,9 @@
 package model
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // What must come of it. Nothing here looks at stamps or vectors to find out what has seen what: each write has noted which
 // others were in its region, and that alone says what all regions must have in the end.
@@ -75,8 +78,21 @@ func (s *state) wrong() string {
 				return "something deleted takes memory for ever"
 			}
 		}
-		if why := s.times(first, sl); why != "" {
+		if why := cmp.Or(s.times(first, sl), s.ownOrder(sl, d.has)); why != "" {
 			return why
+		}
+	}
+	return ""
+}
+
+// ownOrder says so if, of two commands of one region that are among some writes, the second hasn't seen the first.
+func (s *state) ownOrder(sl int, has u) string {
+	for j, later := range c.ops {
+		for i, earlier := range c.ops[:j] {
+			bound := earlier.region == later.region && later.do != lock && earlier.do != across // the piece of a lent key is made later
+			if bound && has>>i&1 == 1 && has>>j&1 == 1 && s.w[j].part[sl].has>>i&1 == 0 {
+				return fmt.Sprintf("write %d hasn't seen write %d of its own region", j, i)
+			}
 		}
 	}
 	return ""

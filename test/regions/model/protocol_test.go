@@ -257,6 +257,24 @@ func (s *state) known(q int) bool {
 	return true
 }
 
+// regained reports whether a region that was restored has all that the others have, or can still get, of its former lives. Clients count on it that what it
+// writes comes after these: an element at the end of a list, and an ID of a stream that it hasn't given before.
+func (s *state) regained(q int) bool {
+	if c.restored != q+1 || s.ended == 0 {
+		return true
+	}
+	for r := range s.at[:c.regions] {
+		for sl := range s.at[r] {
+			for l, at := range s.at[r][sl].seen {
+				if !s.refused(q, s.life[r]) && (s.refuses[r] != s.refuses[q] || s.ended>>l&1 == 1 && at > s.at[q][sl].seen[l]) {
+					return false
+				}
+			}
+		}
+	}
+	return true
+}
+
 // mine reports whether a region looks after what a life has left in a slot: that life is its own; or nobody takes anything more
 // from it and others that are over, all have the same of them, and this is the first region that is left.
 func (s *state) mine(q, life, sl int) bool {

@@ -69,8 +69,10 @@ func (s *state) may(i int) bool {
 		return !lent || !rule("a token waits for keys that are lent")
 	case follow:
 		return s.w[i-1].done != 0 && s.arrived(t.region, &s.w[i-1])
+	case lock, give: // a home waits by its own rules
+		return true
 	}
-	return true
+	return s.regained(t.region) || !rule("a restored region has its own writes back before it writes")
 }
 
 // nextPieces has a region get the pieces of others, sooner or later, or never if it merges.
