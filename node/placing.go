@@ -43,9 +43,6 @@ func (w *failureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 		w.placed[ch.Group] = n.Map().Version
 		return
 	}
-	if !n.clusterMode() {
-		return // nodes are removed by partWith
-	}
 	for _, id := range m.NodeIDs() {
 		if node := m.Nodes[id]; node.Leaving && !node.Drained && m.Holds(id) == 0 && w.without(m, id) {
 			n.report(ctx, slots.Change{Remove: id})
@@ -64,10 +61,14 @@ func (w *failureDetector) looksStill(m *slots.Map, now time.Time) bool {
 	return false
 }
 
-// without reports whether all groups do without a node: none counts on a replica there any more.
+// without reports whether all groups do without a node: none counts on a replica there any more. In plain mode the control group has all nodes of the
+// map, so there it is enough that the node has no vote.
 func (w *failureDetector) without(m *slots.Map, node string) bool {
 	c := w.n.Control()
-	if c == nil || !m.Nodes[node].Stays && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == node }) {
+	counts := func(s raft.Server) bool {
+		return string(s.ID) == node && (w.n.clusterMode() || s.Suffrage == raft.Voter)
+	}
+	if c == nil || !m.Nodes[node].Stays && slices.ContainsFunc(c.Members(), counts) {
 		return false
 	}
 	return !w.mayNeed(m, node)

@@ -111,7 +111,7 @@ func (rm *Removal) serveRemoved(_ context.Context, _ string, req []byte) ([]byte
 }
 
 // partWith takes the next step with nodes that leave, in a group that this node leads and in which they don't vote any more. It
-// reports whether there was one. In cluster mode placing.go does that, when no group needs the node any more.
+// reports whether there was one. Where there are shards placing.go takes the last step, when none of them needs the node any more.
 func (p *Placement) partWith(ctx context.Context, m *slots.Map, r *store.Replica) bool {
 	if !p.n.oneServer() {
 		return false
@@ -122,7 +122,7 @@ func (p *Placement) partWith(ctx context.Context, m *slots.Map, r *store.Replica
 			continue
 		}
 		switch has := slices.Contains(mg.Members, id); {
-		case r.ID() == controlGroup && m.Holds(id) > 0: // others get its replicas first
+		case r.ID() == controlGroup && (m.Holds(id) > 0 || m.Sharded()): // others get its replicas first
 		case r.ID() == plainGroup && has:
 			p.n.report(ctx, slots.Change{Members: &slots.Members{Group: plainGroup, Nodes: slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })}})
 			return true

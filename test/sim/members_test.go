@@ -258,31 +258,59 @@ func TestRemovedAndReplaced(t *testing.T) {
 }
 
 // TestLeavesUnaware: a node is removed while the leader of the control group doesn't reach it, and goes on leading a group by an old map. It must get the
-// new one when it is reached again: nobody else can change that group's members.
+// new one when it is reached again: nobody else can change that group's members. And it is removed only when no group counts on it.
 func TestLeavesUnaware(t *testing.T) {
-	seed := seeds.New(t)
-	synctest.Test(t, func(t *testing.T) {
-		c := newGrowing(t, 1, seed, func(_ int, o *node.Options) { o.ReplaceAfter = nil })
-		defer c.close()
-		c.set(20)
-		c.start(3)
-		c.wait("replicas are spread over four nodes", time.Minute, func() bool { return c.holds(c.nodeAt(3).ID()) > 0 && c.inPlace() && c.complete() })
-		time.Sleep(time.Minute) // leaders go where they are wanted
-		control := slices.IndexFunc(c.members, func(m *member) bool { return m.node.Control().Serving() != 0 })
-		leaver := slices.IndexFunc(c.members, func(m *member) bool { return m != c.members[control] && len(m.node.Router.Led()) > 0 })
-		from, to, id := c.members[control].name, c.members[leaver].name, c.nodeAt(leaver).ID()
-		c.net.Cut(from, to)
-		c.net.Cut(to, from)
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		t.Log("while it isn't reached:", c.nodeAt(control).Removal.Forget(ctx, id, true))
-		c.net.Heal(from, to)
-		c.net.Heal(to, from)
-		c.ask("remove", leaver, func(ctx context.Context, n *node.Node) error { return n.Removal.Forget(ctx, id, true) })
-		c.crash(leaver)
-		c.wait("all groups have their replicas", time.Minute, c.inPlace)
-		c.get(20)
+	for mode, fourNodes := range map[string]func(t *testing.T) *cluster{
+		"cluster": func(t *testing.T) *cluster {
+			c := newGrowing(t, 1, seeds.New(t), func(_ int, o *node.Options) { o.ReplaceAfter = nil })
+			c.start(3)
+			c.wait("the fourth node has replicas", time.Minute, func() bool { return c.holds(c.nodeAt(3).ID()) > 0 })
+			return c
+		},
+		"plain": func(t *testing.T) *cluster {
+			c := newCluster(t, 4, seeds.New(t), func(_ int, o *node.Options) { o.Plain, o.InitialGroups = true, 1 })
+			c.wait("the server is complete", time.Minute, c.complete)
+			c.ask("divide", -1, func(ctx context.Context, n *node.Node) error { _, err := n.Slots.SetShards(ctx, 4, 0); return err })
+			c.divided(4)
+			return c
+		},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := fourNodes(t)
+				defer c.close()
+				c.set(20)
+				time.Sleep(time.Minute) // replicas and leaders go where they are wanted
+				c.removeUnaware()
+				c.wait("all groups have their replicas", time.Minute, c.inPlace)
+				c.get(20)
+			})
+		})
+	}
+}
+
+// removeUnaware removes a node that leads a shard, at first while the leader of the control group doesn't reach it, and stops it.
+func (c *cluster) removeUnaware() {
+	control := slices.IndexFunc(c.members, func(m *member) bool { return m.node.Control().Serving() != 0 })
+	leaver := slices.IndexFunc(c.members, func(m *member) bool {
+		first := m.node.Groups()[slots.FirstGroup]
+		return m != c.members[control] && len(m.node.Router.Led()) > 0 && (first == nil || first.Serving() == 0)
 	})
+	from, to, id := c.members[control].name, c.members[leaver].name, c.nodeAt(leaver).ID()
+	c.net.Cut(from, to)
+	c.net.Cut(to, from)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	if err := c.nodeAt(control).Removal.Forget(ctx, id, true); err == nil && c.votes(id) > 0 {
+		c.t.Errorf("it was removed, and votes in %d groups", c.votes(id))
+	}
+	c.net.Heal(from, to)
+	c.net.Heal(to, from)
+	c.ask("remove", leaver, func(ctx context.Context, n *node.Node) error { return n.Removal.Forget(ctx, id, true) })
+	if n := c.votes(id); n > 0 {
+		c.t.Errorf("it was removed, and votes in %d groups", n)
+	}
+	c.crash(leaver)
 }
 
 // TestSlowIsNotLost: who answers now and then, or has been away under another leader of the control group, keeps its replicas.
