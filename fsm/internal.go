@@ -99,6 +99,7 @@ func own(c *WriteCall) {
 	}
 	m.epoch = epoch
 	before, owned := m.Transfer.held(), *m.owned
+	first := owned == SlotSet{} && m.Transfer.sealed == nil
 	m.Waiting.waiters.ownerChanged()
 	if all {
 		owned = SlotSet{}
@@ -120,7 +121,7 @@ func own(c *WriteCall) {
 	}
 	m.owned = &owned
 	if coming := m.Transfer.coming(); coming != nil && coming.meets(gained) {
-		Region{m}.gained()
+		Region{m}.gained(first)
 	}
 	m.Transfer.settleTaken()
 	if now := m.Transfer.held(); now != before {

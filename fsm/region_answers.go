@@ -85,9 +85,12 @@ func (r Region) Complete(at int64, since uint64) {
 	}
 }
 
-// gained notes that the group has got slots: they are no more complete than they were where they come from.
-func (r Region) gained() {
+// gained notes that the group has got slots, perhaps its first: they are no more complete than they were where they come from.
+func (r Region) gained(first bool) {
 	part := &r.m.region
+	if first {
+		part.complete.Store(part.brought)
+	}
 	part.complete.Store(min(part.complete.Load(), part.brought))
 }
 

@@ -347,26 +347,48 @@ func TestMoveDeletesNothing(t *testing.T) {
 	}
 }
 
-// TestCompleteMovesWithSlot: a promotion would announce too much if a group spoke for slots that it has only just got.
+// TestCompleteMovesWithSlot: a promotion would announce too much if a group spoke for slots that it has only just got. A new group knows as much as the
+// old one, or the region would seem later than it is.
 func TestCompleteMovesWithSlot(t *testing.T) {
+	for _, c := range []struct {
+		hasSlot   bool
+		had, want int64
+	}{{true, 2000, 1000}, {true, 500, 500}, {true, 0, 0}, {false, 2000, 1000}, {false, 0, 1000}} {
+		if at := completeAfterMove(t, c.hasSlot, c.had); at != c.want {
+			t.Errorf("%+v: the group says that it has all up to %d", c, at)
+		}
+	}
+}
+
+// completeAfterMove returns up to when a group says that it has all, after it has got slots that are complete up to 1000.
+func completeAfterMove(t *testing.T, hasSlot bool, had int64) int64 {
 	x := newMover(t, seeds.New(t))
 	x.slots.Add(0, 99)
+	owned := x.slots
+	if hasSlot {
+		other := uint16(100)
+		for x.slots.Has(other) {
+			other++
+		}
+		var one SlotSet
+		one.Add(other, other)
+		owned.Add(other, other)
+		x.to.apply(0, Own(&one, 1)...)
+	}
 	complete := func(p *pair, at int64) (since uint64) {
 		_, since = RegionOf(p.leader).Serves()
 		p.apply(0, Stand(copyUS), NewArrival(copyUS.Epoch, at, since).Op())
 		return since
 	}
 	complete(x.from, 1000)
-	before := complete(x.to, 2000)
+	before := complete(x.to, had)
 	x.begin()
 	for more := true; more; {
 		more, _ = x.piece(x.out.Next)
 	}
-	x.must(Own(&x.slots, 2)...)
+	x.must(Own(&owned, 2)...)
 	x.to.apply(0, NewArrival(copyUS.Epoch, 3000, before).Op())
-	if at := askPair(x.to, &pieces.Question{Kind: pieces.Totals}).Complete; at != 1000 {
-		t.Errorf("the group says that it has all up to %d", at)
-	}
+	return askPair(x.to, &pieces.Question{Kind: pieces.Totals}).Complete
 }
 
 // TestNewGroupGetsLibraries: a group may hear that its region is a copy before it gets its first slots, and with them the functions.

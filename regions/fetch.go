@@ -43,7 +43,7 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 				}
 			}
 		case at == t.epoch && s.has() && !s.Out && (s.Merges && !s.Restored && !r.Asleep() || !s.Merges && !s.Writes()):
-			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter}
+			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter, ends: &r.ends}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
 			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
 			f.room = newRoom(g, s.standing.View, t.since, &r.dropped)
@@ -62,6 +62,7 @@ type fetcher struct {
 	opt     Options
 	links   *links
 	greeter *greeter
+	ends    *logEnds
 
 	progress *progress
 	room     *room
@@ -213,15 +214,25 @@ var (
 )
 
 func (s *stream) run(ctx context.Context) error {
+	log, start, told := logName{s.state.standing.View, s.since, s.from.Life}, s.after, !s.writes
 	for first := true; ctx.Err() == nil; first = false { // the first answer says how far it is, before slots move again
 		round, err := s.makeRoom(ctx)
 		if err != nil {
 			return err
 		}
 		asked, none := time.Now(), s.lacks == pieces.Slots{}
+		if none && !told { // the group has all up to where the stream began
+			told = true
+			if at := s.ends.timeOf(log, start); !at.IsZero() {
+				s.progress.reach(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: start}, at)
+			}
+		}
 		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none && !first})
 		if err != nil {
 			return err
+		}
+		if !a.More {
+			s.ends.note(log, logEnd{a.Index, asked})
 		}
 		if err := errors.Join(s.takePieces(ctx, a), s.takeFunctions(ctx, a)); err != nil {
 			return err

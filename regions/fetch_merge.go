@@ -120,12 +120,8 @@ func (s *stream) hearsay(ctx context.Context) error {
 	}
 	s.heard = time.Now()
 	lives := slices.DeleteFunc(slices.Clone(s.greeter.of(s.from.ID).figures.Writes), func(seen stamp.Seen) bool { return s.comesFrom(seen.Stamp.Life()) })
-	if len(lives) == 0 {
+	if lives.Beyond(s.greeter.lastFigures().Writes) == 0 {
 		return nil
-	}
-	own, err := s.greeter.figures(ctx, false)
-	if err != nil || lives.Beyond(own.Writes) == 0 {
-		return nil // slots are on their way: it is tried again
 	}
 	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Vectors, Slots: s.its})
 	if err != nil {

@@ -138,6 +138,13 @@ func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
 	return g.own, nil
 }
 
+// lastFigures returns this region's as they were for the last greeting. To count anew asks all groups, which takes long while slots move.
+func (g *greeter) lastFigures() figures {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.own
+}
+
 // fetching notes how that goes, and reports whether that is news.
 func (g *greeter) fetching(from stamp.Life, trouble error) (news bool) {
 	g.mu.Lock()

@@ -49,6 +49,7 @@ type Regions struct {
 	sessions *sessions
 	messages messages
 	dropped  droppedPieces
+	ends     logEnds
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
