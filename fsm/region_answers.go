@@ -85,6 +85,13 @@ func (r Region) Complete(at int64, since uint64) {
 	}
 }
 
+// DoubtComplete forgets what Complete has noted if that is later than a time. It would hide behind the time of the next slots that come. Safe beside reads.
+func (r Region) DoubtComplete(latest int64) {
+	if at := r.m.region.complete.Load(); at > latest {
+		r.m.region.complete.CompareAndSwap(at, 0)
+	}
+}
+
 // gained notes that the group has got slots, perhaps its first: they are no more complete than they were where they come from.
 func (r Region) gained(first bool) {
 	part := &r.m.region

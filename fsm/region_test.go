@@ -353,14 +353,14 @@ func TestCompleteMovesWithSlot(t *testing.T) {
 	for _, c := range []struct {
 		hasSlot   bool
 		had, want int64
-	}{{true, 2000, 1000}, {true, 500, 500}, {true, 0, 0}, {false, 2000, 1000}, {false, 0, 1000}} {
+	}{{true, 2000, 1000}, {true, 500, 500}, {true, 0, 0}, {true, 9000, 0}, {false, 2000, 1000}, {false, 0, 1000}} {
 		if at := completeAfterMove(t, c.hasSlot, c.had); at != c.want {
 			t.Errorf("%+v: the group says that it has all up to %d", c, at)
 		}
 	}
 }
 
-// completeAfterMove returns up to when a group says that it has all, after it has got slots that are complete up to 1000.
+// completeAfterMove returns up to when a group says that it has all, after it has got slots that are complete up to 1000. It is 5000.
 func completeAfterMove(t *testing.T, hasSlot bool, had int64) int64 {
 	x := newMover(t, seeds.New(t))
 	x.slots.Add(0, 99)
@@ -382,6 +382,8 @@ func completeAfterMove(t *testing.T, hasSlot bool, had int64) int64 {
 	}
 	complete(x.from, 1000)
 	before := complete(x.to, had)
+	RegionOf(x.to.leader).DoubtComplete(5000)
+	RegionOf(x.to.follower).DoubtComplete(5000)
 	x.begin()
 	for more := true; more; {
 		more, _ = x.piece(x.out.Next)

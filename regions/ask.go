@@ -123,6 +123,9 @@ func asking(kind pieces.Kind, view uint64) func(*pieces.Slots) *pieces.Question 
 	}
 }
 
+// latestComplete returns the time, in Unix ms, behind which only a clock that was wrong has said that a group is complete.
+func latestComplete() int64 { return time.Now().Add(time.Second).UnixMilli() }
+
 // totals returns the figures of all groups together. While slots move, keys may count twice.
 func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, err error) {
 	first := true
@@ -131,6 +134,9 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 			if err := ask.recount(ctx, view, a, its); err != nil {
 				return err
 			}
+		}
+		if a.Complete > latestComplete() { // the other groups' times don't hold for this one
+			a.Complete = 0
 		}
 		if first {
 			sum.Complete, sum.Libraries, first = a.Complete, a.Libraries, false

@@ -14,7 +14,7 @@
 //
 //	this region     regions.go: the parts, and the loop that runs them; ledger.go: its roster, and changes of that; ask.go: questions to all groups of a region
 //	links           link.go: connections with another region, and the proof of the secret; serve.go: their other end; greet.go: what regions know of each other
-//	data            fetch.go: a group's leader gets what the others have; fetch_merge.go: where several write; progress.go: how far it is;
+//	data            fetch.go: a group's leader gets what the others have; fetch_merge.go: where several write; progress.go, logends.go: how far it is;
 //	                fetch_pieces.go: it takes them, or has them wait in room.go; release.go: these are taken, transactions as a whole;
 //	                dropped.go: those that wait again and again;
 //	                heir.go: a new home begins, and one that was given up counts what it has; wake.go: a node that starts asks whether its files are old

@@ -35,6 +35,9 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 		fetches            bool
 	}
 	for _, g := range r.opt.Server.Replicas() {
+		if s.has() {
+			g.View(func(m *fsm.Machine) { fsm.RegionOf(m).DoubtComplete(latestComplete()) })
+		}
 		switch t, at := (task{g: g, term: g.Serving(), epoch: s.epoch()}), g.Region.Now().At(); {
 		case t.term == 0:
 		case at < t.epoch:

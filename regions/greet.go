@@ -128,7 +128,7 @@ func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
 	if sum.Complete > 0 {
 		g.complete = time.UnixMilli(sum.Complete)
 	}
-	if time.Until(g.complete) > time.Second { // a clock that was wrong has said so
+	if g.complete.UnixMilli() > latestComplete() {
 		g.complete = time.Time{}
 	}
 	g.own, g.counted = figures{Writes: sum.Writes, Missing: min(sum.Missing, hashslot.Count), Late: -1}, time.Now()

@@ -25,7 +25,7 @@ type progress struct {
 // reach is how far a stream has brought all.
 type reach struct {
 	pieces.Progress
-	at int64 // Unix ms; 0: not known
+	at time.Time // zero: not known
 }
 
 // begin notes that so many streams begin for a life.
@@ -44,7 +44,7 @@ func (p *progress) reach(stream int, to pieces.Progress, at time.Time) {
 	defer p.mu.Unlock()
 	its := p.streams[to.Life]
 	if its[stream].Progress = to; !at.IsZero() {
-		its[stream].at = at.UnixMilli()
+		its[stream].at = at
 	}
 	if slices.ContainsFunc(its, func(r reach) bool { return r.Life == 0 }) {
 		return
@@ -69,15 +69,17 @@ func (p *progress) complete() int64 {
 	return p.earliest()
 }
 
+// earliest goes by how long ago the streams were that far, and not by what the clock said then: a time from when it was ahead would never be the earliest.
 func (p *progress) earliest() int64 {
-	var times []int64
+	var times []time.Time
 	for _, known := range p.known {
 		for _, r := range known {
 			times = append(times, r.at)
 		}
 	}
-	if len(p.known) < p.sources || len(times) == 0 {
+	if len(p.known) < p.sources || len(times) == 0 || slices.ContainsFunc(times, time.Time.IsZero) {
 		return 0
 	}
-	return slices.Min(times)
+	now := time.Now()
+	return now.Add(-now.Sub(slices.MinFunc(times, time.Time.Compare))).UnixMilli()
 }
