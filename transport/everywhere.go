@@ -105,7 +105,8 @@ func (s *Server) Answer(request []byte) ([]byte, error) {
 	if args = args[1:]; run == nil || len(args) < deputyArgs(name) {
 		return nil, errRequest
 	}
-	d := (&Session{srv: s, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}).connect()
+	// A deputy's replies never reach a client, so they are counted apart from the server's statistics.
+	d := (&Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}).connect()
 	d.fanout.deputy = true
 	d.out.Proto, d.side.Proto = 2, 2
 	d.Writer = &d.out
