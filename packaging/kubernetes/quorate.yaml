@@ -116,7 +116,7 @@ spec:
               app.kubernetes.io/instance: "quorate"
       containers:
         - name: quorate
-          image: "ghcr.io/quorate/quorate:0.6.0"
+          image: "ghcr.io/quorate/quorate:0.7.0"
           imagePullPolicy: IfNotPresent
           args:
             - redis-server
