@@ -147,8 +147,8 @@ func awaitRevision(ctx context.Context, now func() uint64, old uint64) {
 func (a *Admin) settingsNow(change map[string]string) map[string]string {
 	now := map[string]string{}
 	for name := range change {
-		for _, p := range a.Config.Get(name) {
-			now[p.Name] = p.Value
+		if value, ok := a.Config.Value(name); ok {
+			now[name] = value
 		}
 	}
 	return now

@@ -132,8 +132,8 @@ func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]st
 func (c *ClusterSettings) inForce(values map[string]string) map[string]string {
 	now := map[string]string{}
 	for name := range values {
-		for _, p := range c.Config.Get(name) {
-			now[p.Name] = p.Value
+		if value, ok := c.Config.Value(name); ok {
+			now[name] = value
 		}
 	}
 	return now

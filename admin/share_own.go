@@ -35,10 +35,8 @@ func (a *Admin) ShareOwn(srv *transport.Server) {
 	}
 	var values []string
 	for name, unset := range sharedByFirst {
-		for _, p := range a.Config.Get(name) {
-			if p.Value != unset {
-				values = append(values, name, p.Value)
-			}
+		if value, ok := a.Config.Value(name); ok && value != unset {
+			values = append(values, name, value)
 		}
 	}
 	if a.Node.Settings.SettingsRevision() > 0 || len(values) == 0 || !a.Node.Settings.AwaitSharing(ctx) {

@@ -23,7 +23,11 @@ func (c *Config) Get(patterns ...string) []Pair {
 		key := strings.ToLower(shown)
 		if d := named(key); d != nil && d.flags&lineOnly == 0 && !seen[key] {
 			seen[key] = true
-			out = append(out, Pair{shown, d.value.get(s)})
+			text := d.value.get(s)
+			if v, ok := d.value.(abridged); ok {
+				text = v.abridge(s)
+			}
+			out = append(out, Pair{shown, text})
 		}
 	}
 	for _, pattern := range patterns {
@@ -38,4 +42,14 @@ func (c *Config) Get(patterns ...string) []Pair {
 		}
 	}
 	return out
+}
+
+// Value returns the complete value of a directive, which Set accepts again. Get may show less. It
+// reports false if there is no such directive.
+func (c *Config) Value(name string) (value string, ok bool) {
+	d := named(strings.ToLower(name))
+	if d == nil || d.flags&lineOnly != 0 {
+		return "", false
+	}
+	return d.value.get(c.Current()), true
 }

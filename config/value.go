@@ -15,10 +15,16 @@ type value interface {
 	// set parses args into s. While loading, a value may add to what earlier
 	// lines gave; CONFIG SET replaces. On an error s may be half changed.
 	set(s *Settings, args []string, loading bool) error
-	// get prints the value as CONFIG GET does.
+	// get prints the value as CONFIG SET takes it. CONFIG GET shows the same, unless the value is
+	// abridged.
 	get(s *Settings) string
 	// lines prints the value as lines of a configuration file.
 	lines(s *Settings, name string) []string
+}
+
+// abridged is a value of which CONFIG GET shows only a part, as Redis does.
+type abridged interface {
+	abridge(s *Settings) string
 }
 
 // scalar is a directive with exactly one argument.

@@ -17,14 +17,17 @@ var errEvents = errors.New("Invalid event class character. Use 'Ag$lshzxeKEtmdn'
 
 // events is notify-keyspace-events, kept in Redis's own order.
 func events(at func(*Settings) *string) value {
-	return scalar[string]{at: at, parse: parseEvents, format: formatEvents, file: Quote}
+	return eventsValue{scalar[string]{at: at, parse: parseEvents, format: asIs, file: Quote}}
 }
 
-func formatEvents(s string) string {
-	if rest, all := strings.CutPrefix(s, "A"); all {
+// eventsValue is an abridged value: like Redis, CONFIG GET omits n next to A.
+type eventsValue struct{ scalar[string] }
+
+func (v eventsValue) abridge(s *Settings) string {
+	if rest, all := strings.CutPrefix(v.get(s), "A"); all {
 		return "A" + strings.TrimPrefix(rest, eventsBeyond)
 	}
-	return s
+	return v.get(s)
 }
 
 func parseEvents(arg string) (string, error) {
