@@ -34,16 +34,19 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		m.now = h.Time
 	}
 	m.runs, m.level = h.Rules, max(m.level, h.Rules)
+	if !m.runs.Has(rules.OwnerExpires) {
+		m.ks.Unpark() // a new primary may not know the cluster's level yet
+	}
 	m.index = index
 	m.mix(data)
 	m.step, m.deny, m.writeRefusal, m.Scripting.letAll, m.entryNames, m.budget = 0, 0, m.standing(), false, nil, scriptBudget{}
 	m.Scripting.everywhere, m.Scripting.flushed, m.Scripting.seen, m.Scripting.anyKey = false, nil, nil, false
-	m.answers = units != nil
-	m.heard = m.Events != nil && (m.listening == nil || m.listening())
+	m.source, m.ordering = Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil}, ordering{}
+	m.heard = listened(m)
 	m.setClock()
 	defer m.catch(&err)
 	defer m.tally()
-	defer func() { m.call = WriteCall{} }() // nothing may keep the entry's bytes
+	defer func() { m.call, m.source = WriteCall{}, Source{} }() // nothing may keep the entry's bytes
 	if m.tracker != nil {
 		defer m.tracker.Applied()
 	}
@@ -74,6 +77,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 				}
 				took.done(u.Ops, i)
 			}
+			u.Stopped = m.ordering.stopped
 		}
 		m.client, m.flushed = 0, nil
 		m.endEntry()
@@ -98,6 +102,8 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 			o := &ops[i]
 			if o.tx == nil {
 				m.runOp(&o.op, nobody, nil, seed, last)
+			} else if m.ordering.stopped {
+				continue
 			} else if borrows(o.tx) {
 				m.KeyLoans.runLogged(o.tx, o.watch < 0 || uint64(o.watch) == last, nobody, seed)
 				m.endStep()
@@ -126,18 +132,29 @@ func (m *Machine) setClock() {
 
 // expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
 func (m *Machine) expireDue(budget int) {
-	for ; budget > 0; budget-- {
+	// Parking does not use the budget: a replica restored from a snapshot has nothing parked yet.
+	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
+	for budget > 0 {
 		db, slot, key, ok := m.ks.NextExpired(m.now)
 		if !ok {
 			break
 		}
+		if foreign(slot) {
+			m.ks.ParkExpired()
+			continue
+		}
 		m.expire(db, slot, key)
 		m.endStep()
+		budget--
 	}
 	for budget > 0 {
 		at, db, slot, key, ok := m.ks.NextTimed()
 		if !ok || at > m.now {
 			return
+		}
+		if foreign(slot) {
+			m.ks.ParkTimed()
+			continue
 		}
 		e, most := m.ks.DB(db).Find(slot, key), budget
 		if m.runs.Has(rules.HashExpiresWhole) && m.allDue(e) {
@@ -158,6 +175,8 @@ func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last 
 		defer m.feed.end()
 	}
 	switch {
+	case m.ordering.stopped && op.Cmd != orderedCommand:
+		skip(op, reply)
 	case op.Borrowed != nil:
 		m.KeyLoans.runOwn(op, reply, seed, last)
 	case op.Tx != nil:
@@ -276,8 +295,10 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 }
 
 func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
-	if op.Before != nil {
-		op.Before()
+	if op.Before != nil && m.savepoint != nil {
+		m.savepoint.held.hold(0, op.Before) // in order with the step's invalidations
+	} else {
+		op.begin()
 	}
 	call := &m.call
 	// Field by field: a literal would be put together on the stack and copied.
@@ -348,6 +369,10 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	call := u.call
 	defer func() {
 		*call = ReadCall{} // it knows the machine, which may be replaced
+		if good {
+			u.held.notify()
+		}
+		u.held = attempt{}
 		u.Reply.Most = 0
 		if recover() != nil {
 			u.Reply.Buf = u.Reply.Buf[:mark]
@@ -359,14 +384,15 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		}
 	}()
 	*call = ReadCall{Request: Request{Writer: u.Reply}, now: max(now, m.now), m: m, rand: Rand{seed}, patient: !u.Stale, attempt: a, readonly: u.ReadOnly}
-	call.seen, call.sweep = seenAt(call.now, m.memory.Load()), u.Sweep
+	call.seen, call.sweep, call.held = seenAt(call.now, m.memory.Load()), u.Sweep, &u.held
+	holder := holderOf(call)
 	m.warmOps(u.Ops)
-	took, ran := m.startStopwatch(), 0
+	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors
 	u.Ran, u.Missing = 0, 0
 	u.Reply.Most, u.Reply.Missing, u.Reply.From = u.Measure, 0, mark
 	for i := range u.Ops {
-		op, from := &u.Ops[i], len(u.Reply.Buf)
-		call.later = nil
+		op, from, kept := &u.Ops[i], len(u.Reply.Buf), len(holder.kept)
+		call.later, call.wanted = nil, nil
 		switch {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
@@ -378,6 +404,9 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 				call.later = u
 			}
 			m.readOne(call, op, u)
+		}
+		if call.wanted.any() {
+			holder.kept = holder.kept[:kept] // the step runs again
 		}
 		if u.steps != nil {
 			took.done(u.Ops[:i+1], i)
@@ -394,7 +423,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			u.Reply.Buf = u.Reply.Buf[:mark]
 			return false
 		}
-		if u.Room > 0 && len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room && i+1 < len(u.Ops) && a == nil {
+		full := u.Room > 0 && len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room && a == nil
+		if i+1 < len(u.Ops) && (full || u.Reply.Errors > failed && u.Order.stopsAt(u.Reply.Buf[from:])) {
 			ran = i + 1
 			break
 		}

@@ -71,6 +71,7 @@ type ReadCall struct {
 	scripted bool        // a script runs the command
 	patient  bool        // the read isn't stale: no script is looked for among those that clients brought to a replica
 	attempt  *attempt    // of a script that is tried as a read; else nil
+	held     *attempt    // holds back the events of a read until it is known not to be repeated
 	wanted   *wantedKeys // of a script on the read path; nil: none yet
 	readonly bool        // Unit.ReadOnly
 
@@ -173,22 +174,21 @@ func (c *ReadCall) look(key []byte) *keyspace.Entry {
 
 // miss announces that a key isn't there.
 func (c *ReadCall) miss(key []byte) {
-	switch {
-	case c.aged, c.m.Events == nil: // the call is repeated, or nobody listens
-	case holderOf(c) != nil:
-		m, db, name := c.m, c.DB, string(key)
-		holderOf(c).hold(len(key), func() { m.Events('m', "keymiss", db, []byte(name)) })
-	default:
-		c.m.Events('m', "keymiss", c.DB, key)
+	// An aged call is repeated, and so is one that wants keys of other groups.
+	if !c.aged && !c.wanted.any() && listened(c.m) && (c.m.scratch == nil || c.attempt != nil) {
+		outletOf(c.m).event(holderOf(c), 'm', "keymiss", c.DB, key)
 	}
 }
 
 // holderOf returns what holds back what others are to hear; nil: they hear it at once.
 func holderOf(c *ReadCall) *attempt {
-	if c.attempt == nil && c.m.savepoint != nil {
+	switch {
+	case c.attempt != nil:
+		return c.attempt
+	case c.m.savepoint != nil:
 		return &c.m.savepoint.held
 	}
-	return c.attempt
+	return c.held
 }
 
 // findKind is find for a value of one type. It returns nil, true for a missing

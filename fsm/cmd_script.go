@@ -85,6 +85,8 @@ func eval(c *WriteCall) {
 func evalsha(c *WriteCall) {
 	if s, nkeys, ok := c.cachedScript(); ok {
 		c.runScript(s, nkeys)
+	} else if m := c.m; !m.inTx && m.owned != nil && !m.owned.All() && m.Scripting.scripts.find(c.Args[1]) == nil {
+		c.m.ordering.stop(StopOnRetry) // another shard may have the script
 	}
 }
 

@@ -284,5 +284,6 @@ func (c *WriteCall) newStream(key []byte) *keyspace.Stream {
 func (c *WriteCall) changedQuietly(key []byte) {
 	c.m.mix(key)
 	c.m.changed++
+	c.m.Waiting.watches.touchLooks(c.DB, key, false)
 	c.m.Transfer.copyAgain(c.DB, key)
 }

@@ -162,6 +162,7 @@ func xgroupDestroy(c *WriteCall) {
 	c.Bool(gone)
 	if gone {
 		c.m.Waiting.waiters.touch(c.DB, c.Args[2]) // it ends the waits of its consumers
+		c.m.Waiting.watches.touchLooks(c.DB, c.Args[2], true)
 		c.changedQuietly(c.Args[2])
 		c.notify('t', "xgroup-destroy", c.Args[2])
 	}

@@ -69,6 +69,10 @@ type Command struct {
 	try   func(*ReadCall)
 	wrote func(m *Machine, args [][]byte) bool
 
+	// binary marks an internal command whose arguments may hold any bytes. It is logged as a RESP
+	// array, because an annotation line is split at white space.
+	binary bool
+
 	// here runs a write on a replica whose client changes only what this node keeps for itself: SCRIPT LOAD.
 	here func(*ReadCall)
 

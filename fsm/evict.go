@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -24,6 +25,9 @@ const evictLine = "#evict"
 // expiry, is no matter.
 func evicted(c *WriteCall) {
 	for _, key := range c.Args[1:] {
+		if c.Rules().Has(rules.OwnerExpires) && !c.m.serves(int(hashslot.Of(key))) {
+			continue
+		}
 		if (Region{c.m}).evicts(c.DB, key) && c.remove(key) {
 			c.m.Stats.Evicted.Add(1)
 			c.changed('e', "evicted", key)
@@ -139,6 +143,9 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	for most := 1 + 100*l.Tenacity; need > 0 && len(chosen) < min(candidates, most); {
 		db, k := v.next(m, l, now, chosen)
 		if k == nil {
+			if m.Transfer.strangers.Load() {
+				candidates = len(chosen) // the others may all be in slots that are migrating
+			}
 			break
 		}
 		if l.Least > 0 {
@@ -182,7 +189,7 @@ func (v *Evictor) next(m *Machine, l *MemoryLimit, now int64, chosen map[*keyspa
 		best := v.pool[len(v.pool)-1]
 		v.pool = v.pool[:len(v.pool)-1]
 		k := m.ks.DB(best.db).Find(hashslot.Of([]byte(best.key)), []byte(best.key))
-		if k == nil || l.Policy.volatile() && k.ExpireAt() == 0 || m.KeyLoans.lentEntry(best.db, best.key) {
+		if k == nil || l.Policy.volatile() && k.ExpireAt() == 0 || !evictable(m, best.db, k) {
 			continue
 		}
 		if _, twice := chosen[k]; twice {
@@ -238,18 +245,31 @@ func (v *Evictor) draw(m *Machine, l *MemoryLimit, chosen map[*keyspace.Entry]st
 	}
 	for range drawTries {
 		db, k := at(v.rand.IntN(n))
-		if _, twice := chosen[k]; !twice && db != keyspace.Aside && !m.KeyLoans.lentEntry(db, k.Key()) {
+		if _, twice := chosen[k]; !twice && evictable(m, db, k) {
 			return db, k
 		}
 	}
 	aside := m.ks.VolatileAll() - m.ks.Volatile()
-	for i, from := 0, v.rand.IntN(n); i < min(n, 2*(len(chosen)+m.KeyLoans.there)+aside+1); i++ {
+	tries := 2*(len(chosen)+m.KeyLoans.there) + aside + 1
+	if m.Transfer.strangers.Load() {
+		tries += migratingTries
+	}
+	for i, from := 0, v.rand.IntN(n); i < min(n, tries); i++ {
 		db, k := at((from + i) % n)
-		if _, twice := chosen[k]; !twice && db != keyspace.Aside && !m.KeyLoans.lentEntry(db, k.Key()) {
+		if _, twice := chosen[k]; !twice && evictable(m, db, k) {
 			return db, k
 		}
 	}
 	return 0, nil
+}
+
+// migratingTries is how many more keys draw looks at while the shard holds keys that it does not serve.
+const migratingTries = 1024
+
+// evictable reports whether a key may be evicted. A key of a migrating slot may only be evicted by
+// the shard that serves it.
+func evictable(m *Machine, db int, k *keyspace.Entry) bool {
+	return db != keyspace.Aside && !m.KeyLoans.lentEntry(db, k.Key()) && m.Transfer.shows(k)
 }
 
 // anyKey returns the i-th key of all databases.

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
 // A state can follow another server: it takes what that server's stream of replication says, until it is asked to go on
@@ -211,10 +212,10 @@ func (m *Machine) standing() WriteRefusal {
 	return NoRefusal
 }
 
-// passed reports whether an expiry is over. To commands of a stream none is: the other server sends a DEL. Nor is it to keys that another group brings
-// where there are regions: these would never hear that one is gone, and at a copy it isn't.
+// passed reports whether an expiry is over. To commands of a stream none is: the other server sends a DEL. Nor is it to keys that another group brings:
+// they expire once this group serves them. Below rules.OwnerExpires that holds only where there are regions.
 func (c *ReadCall) passed(at int64) bool {
-	return at <= c.now && !c.m.streaming && (!c.m.Transfer.bringing || !c.m.region.state.Has())
+	return at <= c.now && !c.m.streaming && (!c.m.Transfer.bringing || !c.m.region.state.Has() && !c.m.runs.Has(rules.OwnerExpires))
 }
 
 func (f *Following) format() string {

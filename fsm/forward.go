@@ -42,6 +42,7 @@ const (
 	forwardReadOnly             // see Unit.ReadOnly
 	forwardBorrowed             // the unit has borrowed keys, which follow Measure
 	forwardTogether             // there is more to say about them: see appendClients
+	forwardOrder                // Unit.Order takes this bit and the next
 )
 
 const (
@@ -74,7 +75,7 @@ var forwardNames, commandOf = func() (map[*Command]string, map[string]*Command) 
 			enter(c.Name, c)
 		}
 	}
-	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand} { // for groups of one server
+	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand, publishCommand} { // for groups of one server
 		enter(c.Name, c)
 	}
 	for _, c := range regionCommands {
@@ -92,7 +93,7 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 	dst = binary.AppendUvarint(dst, uint64(u.Client))
 	b := u.Borrowed()
 	dst = append(dst, bitIf(u.Waiter != nil, forwardWaits)|bitIf(u.ReadOnly, forwardReadOnly)|bitIf(b != nil, forwardBorrowed)|
-		bitIf(b != nil && (b.Now || b.to != nil), forwardTogether))
+		bitIf(b != nil && (b.Now || b.to != nil), forwardTogether)|byte(u.Order)*forwardOrder)
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(u.Room)), uint64(u.Measure))
 	if b != nil {
 		dst = b.append(dst)
@@ -155,7 +156,7 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 	u := &Unit{Reply: &resp.Writer{Proto: int(r.Byte())}}
 	u.Client = int64(r.Number())
 	flags := r.Byte()
-	u.ReadOnly = flags&forwardReadOnly != 0
+	u.ReadOnly, u.Order = flags&forwardReadOnly != 0, min(Order(flags/forwardOrder&3), StopOnRetry)
 	if flags&forwardWaits != 0 {
 		u.Waiter = &Waiter{Client: u.Client}
 	}

@@ -36,6 +36,8 @@ var internalCommands = []*Command{
 	{Write: anyKey, Level: rules.ScriptKeys, Spec: command.Spec{Name: "#ANYKEY", Arity: 1}},
 	everywhereCommand,
 	seenCommand,
+	clockCommand,
+	orderedCommand,
 	{Write: panicNow, Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 }
 
@@ -120,6 +122,7 @@ func own(c *WriteCall) {
 		owned[i] |= gained[i]
 	}
 	m.owned = &owned
+	m.ks.Unpark() // keys that came due while another shard served them
 	if coming := m.Transfer.coming(); coming != nil && coming.meets(gained) {
 		Region{m}.gained(first)
 	}

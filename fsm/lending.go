@@ -347,6 +347,7 @@ func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 		deeds{r}.takeBack(lo, changed)
 		defer deeds{r}.unheard()()
 	}
+	quiet := quietKeys(changed)
 	for i := range changed {
 		k := l.lent[watchedKey{changed[i].DB, string(changed[i].Key)}]
 		if _, note := ownName(&changed[i]); k == nil || k.loan != lo || note {
@@ -356,7 +357,7 @@ func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 		if k.writes {
 			l.m.tracker = nil // lend has notified it, and nobody has read the key since
 		}
-		l.put(&changed[i])
+		l.put(&changed[i], quiet[k.watchedKey])
 		l.m.tracker = tracker
 		back[k] = true
 	}
@@ -377,12 +378,15 @@ func (l *KeyLoans) takePart(tx []Op) {
 }
 
 // put gives a key the value with which it has come back. Events were announced at home.
-func (l *KeyLoans) put(h *HeldKey) {
+// quiet means that WATCH ignores the change.
+func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 	m, slot := l.m, hashslot.Of(h.Key)
 	if h.Aside != nil {
 		m.ks.Set(h.DB, slot, h.Key, *h.Aside, false)
 	} else if h.Value == nil {
 		if !m.ks.Delete(h.DB, slot, h.Key) {
+			// The transaction created the key and deleted it again.
+			m.Waiting.watches.touch(m.ks, h.DB, h.Key)
 			return
 		}
 	} else {
@@ -402,7 +406,13 @@ func (l *KeyLoans) put(h *HeldKey) {
 		Region{m}.noteAside(h.Key)
 		return
 	}
-	m.modified(h.DB, h.Key)
+	if quiet {
+		m.mix(h.Key) // as modified does: the digest does not depend on the note
+		m.changed++
+		m.Waiting.watches.touchLooks(h.DB, h.Key, true)
+	} else {
+		m.modified(h.DB, h.Key)
+	}
 	if m.feed != nil {
 		m.feed.add(h.DB, h.op().Args...)
 	}

@@ -8,7 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -275,7 +277,7 @@ func (l *KeyLoans) place(db int, slot uint16, key []byte, v keyspace.Value, expi
 // giveUp takes the borrowed keys out of the keyspace, and returns for each loan those that have changed. One whose time is over by the clock
 // of home is deleted: clients of home may have seen that.
 func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
-	m, changed := l.m, make([][]HeldKey, loans)
+	m, changed, quiet := l.m, make([][]HeldKey, loans), make([][]NeededKey, loans)
 	for _, k := range slices.Backward(b.order) {
 		slot := hashslot.Of(k.Key)
 		e := m.ks.DB(k.DB).Find(slot, k.Key)
@@ -292,6 +294,9 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 		}
 		// Groups of a stream change without a word to those who watch it, and so do keys that are flushed.
 		if (e == nil) != (k.Value == nil) || e != nil && e.Kind() == keyspace.KindStream && !bytes.Equal(rdb.AppendWholeDump(nil, &e.Value), k.Value) {
+			if !k.changed && e != nil && k.Value != nil {
+				quiet[k.lender] = append(quiet[k.lender], NeededKey{DB: k.DB, Key: k.Key})
+			}
 			k.changed = true
 		}
 		if k.changed {
@@ -304,7 +309,28 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 		}
 	}
 	m.ks.Settle()
+	for lender, keys := range quiet {
+		if len(keys) > 0 && m.runs.Has(rules.QuietReturns) {
+			changed[lender] = append(changed[lender], noteFor(&b.loans[lender], quietName, appendNeededKeys(nil, keys)))
+		}
+	}
 	return changed
+}
+
+// quietName names the note that tells a participant which of its streams changed in a way that
+// WATCH ignores.
+const quietName = "quiet"
+
+// quietKeys returns the keys that such a note among returned keys lists.
+func quietKeys(changed []HeldKey) (quiet map[watchedKey]bool) {
+	for _, text := range notesIn(changed, quietName) {
+		r := forwardReader{Reader: wire.Reader{Rest: text}}
+		quiet = map[watchedKey]bool{}
+		for _, k := range r.neededKeys() {
+			quiet[watchedKey{k.DB, string(k.Key)}] = true
+		}
+	}
+	return quiet
 }
 
 // mixes reports whether a command uses borrowed keys.

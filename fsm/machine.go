@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"math/bits"
 	"sync/atomic"
 
@@ -63,6 +62,8 @@ type Machine struct {
 	// listens. It must not block.
 	Events func(class byte, event string, db int, key []byte)
 
+	messages  Messages    // see Options
+	source    Source      // the running entry; zero during reads
 	listening func() bool // see Options
 	heard     bool        // somebody hears the running entry's events
 
@@ -74,7 +75,6 @@ type Machine struct {
 	// Publish is called with what scripts publish, on the replica that answers,
 	// while the script runs. nil: it is dropped. It must not block.
 	Publish func(shard bool, channel, payload []byte)
-	answers bool // the running entry is one of this replica's own
 
 	flushed *bool // Unit.Flushed of the unit that runs; may be nil
 
@@ -98,6 +98,7 @@ type Machine struct {
 
 	savepoint *savepoint // of the step that runs; nil: it is never undone
 	inTx      bool       // a transaction of an entry runs
+	ordering  ordering   // of the unit that runs
 
 	// What the running entry adds to Stats, at its end: an atomic addition in the
 	// middle would wait for all that the CPU has under way.
@@ -139,6 +140,8 @@ type Options struct {
 	Events    func(class byte, event string, db int, key []byte)
 	Listening func() bool
 	Tracker   Tracker
+	// Messages, if set, is used instead of Events and Publish.
+	Messages Messages
 	// Skip are steps that panicked before and are left out.
 	Skip []Poison
 	// Memory says what may be used; nil: no limit.
@@ -150,6 +153,9 @@ type Options struct {
 	Publish func(shard bool, channel, payload []byte)
 	// Clock is read for Op.Took, in ns; nil: nothing is measured.
 	Clock func() int64
+	// Micros returns the wall clock in Unix microseconds, for TIME in scripts that are not logged.
+	// If it is nil, they get the time of the read.
+	Micros func() int64
 	// Running are the scripts that run on the node; nil: the machine's own.
 	Running *Running
 	// Brought are the scripts that clients bring to a replica; nil: the machine's own.
@@ -182,7 +188,7 @@ func New(o Options) *Machine {
 	m := &Machine{ks: keyspace.New(o.Databases, keyspace.DefaultLimits()), redirect: o.Redirect, memory: o.Memory, share: o.Share, Stats: &Stats{},
 		tracker: o.Tracker, Events: o.Events, listening: o.Listening, Publish: o.Publish, interp: &lua.Interpreter{}, brought: o.Brought, clock: o.Clock, room: o.Room, dumps: o.Dumps,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{}, level: rules.First, runs: rules.First,
-		names: o.Names}
+		names: o.Names, messages: o.Messages}
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
 	}
@@ -197,7 +203,7 @@ func New(o Options) *Machine {
 	if m.commands == nil {
 		m.commands = ownCommands()
 	}
-	m.slotted, m.Scripting.anyKeyHere = o.Cluster, o.AnyKey
+	m.slotted, m.Scripting.anyKeyHere, m.Scripting.wallMicros = o.Cluster, o.AnyKey, o.Micros
 	if m.redirect == nil {
 		m.redirect = func(reply *resp.Writer, _ uint16) { reply.Error(Strayed) }
 	}
@@ -237,10 +243,10 @@ func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 // and not to the replicated state: the watches, the waiters, the hooks, the counters.
 func (m *Machine) TakeOver(old *Machine) {
 	m.Waiting.watches, m.Waiting.waiters, m.redirect, m.memory, m.share = old.Waiting.watches, old.Waiting.waiters, old.redirect, old.memory, old.share
-	m.Events, m.listening = old.Events, old.listening
+	m.Events, m.listening, m.messages = old.Events, old.listening, old.messages
 	m.Stats, m.ScriptLog, m.Publish = old.Stats, old.ScriptLog, old.Publish
 	m.clock, m.interp, m.Scripting.running, m.brought, m.Scripting.letReads = old.clock, old.interp, old.Scripting.running, old.brought, old.Scripting.letReads
-	m.dumps, m.room = old.dumps, old.room
+	m.dumps, m.room, m.Scripting.wallMicros = old.dumps, old.room, old.Scripting.wallMicros
 	m.commands, m.rules = old.commands, old.rules
 	m.names, m.Scripting.renamed = old.names, old.Scripting.renamed
 	m.Scripting.countFunctions()
@@ -289,11 +295,15 @@ func (m *Machine) modified(db int, key []byte) {
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
 		return
 	}
-	m.Waiting.watches.touch(m.ks, db, key)
 	m.Waiting.waiters.touch(db, key)
 	if m.Transfer.outgoing != nil {
 		m.Transfer.outgoing.changed(db, key)
 	}
+	if m.savepoint != nil {
+		m.savepoint.modified(m, db, key)
+		return
+	}
+	m.Waiting.watches.touch(m.ks, db, key)
 	if m.tracker != nil {
 		m.tracker.Changed(m.client, key)
 	}
@@ -303,10 +313,9 @@ func (m *Machine) notify(class byte, event string, db int, key []byte) {
 	switch {
 	case !m.heard:
 	case m.savepoint != nil:
-		name := bytes.Clone(key)
-		m.savepoint.held.hold(len(key), func() { m.Events(class, event, db, name) })
+		outletOf(m).event(&m.savepoint.held, class, event, db, key)
 	default:
-		m.Events(class, event, db, key)
+		outletOf(m).event(nil, class, event, db, key)
 	}
 }
 

@@ -145,7 +145,7 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
 	}
-	dst = o.appendStanding(dst)
+	dst = o.appendScriptTime(o.appendStanding(dst))
 	if o.parts != nil {
 		if !o.partsLeft() {
 			return dst, 1, true, nil // it has changed meanwhile: others get their turn first
@@ -189,6 +189,17 @@ const (
 	_
 	partOfKey
 )
+
+// scriptTimeKind is followed by the source shard's script time instead of a key: see script_time.go.
+const scriptTimeKind byte = 8
+
+// appendScriptTime appends the shard's script time once no script can use the slots any more.
+func (o *Outgoing) appendScriptTime(dst []byte) []byte {
+	if !o.sealed || o.m.Scripting.lastMicros == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(append(dst, scriptTimeKind), uint64(o.m.Scripting.lastMicros))
+}
 
 // accessedKey is added to the kind of a key with a value if what is known about the accesses to it stands behind its expiry: for how
 // many seconds there was none, and the counter of how many there were, each plus one, or 0. From rules.KeepsForm on.
@@ -263,6 +274,10 @@ func Incoming(b []byte) (ops []Op, err error) {
 		kind, db := b[0]&^accessedKey, uint64(0)
 		accessed := b[0]&accessedKey != 0
 		b = b[1:]
+		if kind == scriptTimeKind {
+			ops = append(ops, ScriptTime(int64(number())))
+			continue
+		}
 		if kind&inOtherDB != 0 {
 			used := 0
 			if db, used = binary.Uvarint(b); used <= 0 {

@@ -17,7 +17,9 @@ func (c *ReadCall) readOnly(cmd *Command, u *Unit) {
 	c.attempt = a
 	cmd.try(c)
 	c.attempt = nil
-	a.notify()
+	if !c.wanted.any() {
+		holderOf(c).keep(a.notify)
+	}
 	if u.Stale {
 		c.m.brought.add(a.loads.order...)
 		return

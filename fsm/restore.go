@@ -215,6 +215,12 @@ func (m restorer) restoreState(own map[string]string, cluster bool) (err error) 
 		}
 		delete(own, auxSwapped)
 	}
+	if text := own[auxScriptTime]; text != "" {
+		if m.Scripting.lastMicros, err = strconv.ParseInt(text, 10, 64); err != nil {
+			return fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxScriptTime, text)
+		}
+		delete(own, auxScriptTime)
+	}
 	// A field too many is a part of the state that would be lost.
 	if len(own) != len(auxOwn) {
 		return fmt.Errorf("%w: %d fields of state, %d are known", ErrSnapshot, len(own), len(auxOwn))

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"bytes"
+
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
@@ -25,6 +27,18 @@ type savepoint struct {
 	pieces struct{ effects, bytes int }
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // which of the borrowed keys had changed
+}
+
+// modified holds back what watching and tracking clients learn of a changed key.
+func (s *savepoint) modified(m *Machine, db int, key []byte) {
+	if watches := &m.Waiting.watches; watches.keys[watchedKey{db, string(key)}] != nil {
+		k, exists := watchedKey{db, string(key)}, m.ks.DB(db).Find(hashslot.Of(key), key) != nil
+		s.held.keep(func() { watches.touchAs(k, exists) })
+	}
+	if tracker, client := m.tracker, m.client; tracker != nil {
+		key := bytes.Clone(key)
+		s.held.hold(len(key), func() { tracker.Changed(client, key) })
+	}
 }
 
 // rollback undoes steps of a machine.
@@ -62,6 +76,7 @@ func (r rollback) run(reply *resp.Writer, step func()) {
 	}
 	reply.Buf, reply.Errors = reply.Buf[:mark], errors
 	s.wanted.reply(reply)
+	m.ordering.stop(StopOnWants)
 }
 
 func (r rollback) begin() *savepoint {
@@ -94,7 +109,7 @@ func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	})
 }
 
-// undo makes everything what it was. Who watches or waits for one of the keys has heard that it was touched, which does no harm.
+// undo makes everything what it was. Blocked clients look at the keys once more, which does no harm.
 func (r rollback) undo() {
 	m, s := r.m, r.m.savepoint
 	m.savepoint = nil

@@ -22,6 +22,8 @@ type Scripting struct {
 	anyKey     bool        // see AnyKey
 	anyKeyHere func() bool // Options.AnyKey
 	running    *Running
+	lastMicros int64        // see script_time.go
+	wallMicros func() int64 // Options.Micros
 	scripts    scriptCache
 	hosts      scriptHosts
 }

@@ -28,6 +28,7 @@ type scriptHost struct {
 	reply     resp.Writer
 	call      WriteCall // of the command that runs
 	left      int64     // bytes that the script may still allocate
+	micros    int64     // what TIME replies; 0 until the script calls it
 	script    lua.Call
 
 	// Of the command that is about to run.
@@ -274,7 +275,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 	}
 	call := &h.call
 	*call = WriteCall{ReadCall: ReadCall{Request: Request{&h.reply, args}, DB: h.db, now: c.now, m: c.m,
-		rand: Rand{c.rand.Uint64()}, seen: c.seen, scripted: true, attempt: c.attempt, wanted: h.wanted(), as: c.as}}
+		rand: Rand{c.rand.Uint64()}, seen: c.seen, scripted: true, attempt: c.attempt, held: c.held, wanted: h.wanted(), as: c.as}}
 	if asksAll[cmd.Name] && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
 		h.runAll(&call.ReadCall)
 	} else if cmd.Write == nil {
@@ -403,10 +404,10 @@ var sessionCommands = map[string]*sessionCommand{
 	}},
 	"ECHO": {arity: 2, run: func(h *scriptHost, args [][]byte) { h.reply.Bulk(args[1]) }},
 	"TIME": {arity: 1, run: func(h *scriptHost, _ [][]byte) {
-		// The time of the entry, which stands still while the script runs.
+		micros := h.time()
 		h.reply.Array(2)
-		h.reply.BulkInt(h.read.now / 1000)
-		h.reply.BulkInt(h.read.now % 1000 * 1000)
+		h.reply.BulkInt(micros / 1e6)
+		h.reply.BulkInt(micros % 1e6)
 	}},
 	"SELECT": {arity: 2, run: func(h *scriptHost, args [][]byte) {
 		n, err := strconv.ParseInt(string(args[1]), 10, 64)

@@ -21,28 +21,39 @@ import (
 type attempt struct {
 	wrote bool        // a script has reached a write
 	loads scriptCache // scripts that aren't cached and have run
-	held  []func()    // what others see of it
-	bytes int
+	held  []func()    // statistics, MONITOR lines and client tracking
+	bytes int         // of held
+	kept  []func()    // messages and changes for WATCH
 }
 
 // maxHeld bounds what is held back. An attempt that has more to report has run for
 // long, and reports it at once.
 const maxHeld = 1 << 20
 
-// hold keeps what others see of an attempt until it is known to count.
+// hold keeps what others see of an attempt until it is known to count. It is for reports that do no
+// harm if the attempt is dropped after they were made.
 func (a *attempt) hold(bytes int, report func()) {
 	if a.bytes += bytes + 64; a.bytes > maxHeld {
-		a.notify()
+		a.held, a.bytes = callAll(a.held), 0
 	}
 	a.held = append(a.held, report)
 }
 
+// keep is hold for a report that must never be made early. The script's budget bounds their number.
+func (a *attempt) keep(report func()) { a.kept = append(a.kept, report) }
+
 func (a *attempt) notify() {
-	for i, f := range a.held {
+	a.held, a.bytes = callAll(a.held), 0
+	a.kept = callAll(a.kept)
+}
+
+// callAll calls functions in order and returns their slice, emptied.
+func callAll(reports []func()) []func() {
+	for i, f := range reports {
 		f()
-		a.held[i] = nil
+		reports[i] = nil
 	}
-	a.held, a.bytes = a.held[:0], 0
+	return reports[:0]
 }
 
 // Tries reports whether the unit is to be tried as a read: but for steps that are to

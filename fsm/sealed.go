@@ -139,6 +139,7 @@ func seal(c *WriteCall) {
 	m.owned, m.Transfer.sealed, m.Transfer.sealedAt = &owned, &sealed, m.index
 	m.Transfer.strangers.Store(true)
 	m.Waiting.watches.breakIn(&set) // what happens to the keys elsewhere isn't seen here
+	m.notifyReplaced()              // before another group can answer a write to them
 	c.OK()
 }
 

@@ -396,6 +396,8 @@ const (
 	auxDatabases = "quorate-databases"
 	// Only after a SWAPDB of several groups: its number.
 	auxSwapped = "quorate-swapped"
+	// The latest time given to a script, in Unix microseconds: see script_time.go.
+	auxScriptTime = "quorate-script-time"
 
 	snapshotFormat = "1"
 	ownsAll        = "all"
@@ -464,6 +466,9 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	}
 	if m.swapped > 0 {
 		e.Aux(auxSwapped, strconv.FormatUint(m.swapped, 10))
+	}
+	if m.Scripting.lastMicros > 0 {
+		e.Aux(auxScriptTime, strconv.FormatInt(m.Scripting.lastMicros, 10))
 	}
 }
 

@@ -35,6 +35,15 @@ type Unit struct {
 	// there, though its expiry is committed: the caller then deletes it.
 	Sweep bool
 
+	// Order says whether steps may run behind one that must run again. Stopped becomes true when an
+	// entry skips the rest of the unit for that reason.
+	Order   Order
+	Stopped bool
+
+	// Window limits how many steps are sent at once after steps were skipped; 0: no limit. It belongs
+	// to package forward, and lasts from one use of a session's unit to the next.
+	Window int
+
 	// Held names the hold on the group's commands that this unit belongs to, and passes; 0: none. See package forward.
 	Held uint64
 
@@ -70,6 +79,7 @@ type Unit struct {
 
 	steps *stepwise // what Finish has to do
 	call  *ReadCall // of Machine.Read, kept for the next
+	held  attempt   // events of Machine.Read that are held back
 	loads []Op      // see Loads
 }
 

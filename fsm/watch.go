@@ -139,14 +139,33 @@ func (s *Watches) touch(ks *keyspace.Keyspace, db int, key []byte) {
 	if len(s.keys) == 0 {
 		return
 	}
-	k := watchedKey{db, string(key)}
+	if k := (watchedKey{db, string(key)}); s.keys[k] != nil {
+		s.touchAs(k, ks.DB(db).Find(hashslot.Of(key), key) != nil)
+	}
+}
+
+// touchAs is touch for a key that existed, or did not, right after the change.
+func (s *Watches) touchAs(k watchedKey, exists bool) {
 	for w := range s.keys[k] {
 		if w.waiter != nil {
 			continue // it hears when it is its turn
 		}
-		if w.keys[k] && ks.DB(db).Find(hashslot.Of(key), key) == nil {
+		if w.keys[k] && !exists {
 			w.keys[k] = false
 		} else {
+			w.Break()
+		}
+	}
+}
+
+// touchLooks marks a change that WATCH ignores, such as one of a consumer group. Cross-shard reads
+// of the key must see it. With wake set, so must commands blocked on keys of several shards.
+func (s *Watches) touchLooks(db int, key []byte, wake bool) {
+	if len(s.keys) == 0 {
+		return
+	}
+	for w := range s.keys[watchedKey{db, string(key)}] {
+		if w.Looks && w.waiter == nil && (wake || w.Touched == nil) {
 			w.Break()
 		}
 	}

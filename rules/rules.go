@@ -201,6 +201,31 @@ const (
 
 	// Regions has a database be in several regions: slots have vectors, and groups take what another region has written.
 	Regions Level = 6
+
+	// ScriptMicros gives TIME in scripts microseconds that rise with each logged script. Before, all
+	// scripts of an entry got the entry's milliseconds.
+	ScriptMicros Level = 7
+
+	// OwnerExpires stops a shard from expiring and evicting keys of slots that it does not serve.
+	// Before, a migrating key could expire at both shards, or at neither.
+	OwnerExpires Level = 7
+
+	// QuietReturns marks the streams that a cross-shard transaction changed in a way that WATCH
+	// ignores, such as by XACK.
+	QuietReturns Level = 7
+
+	// OrderedUnits skips the rest of a pipeline's batch when one of its scripts must run again.
+	OrderedUnits Level = 7
+
+	// OrderedMessages makes a shard's primary deliver its keyspace events and messages to all nodes
+	// before it replies, and publishes a transaction's messages when it commits.
+	OrderedMessages Level = 7
+
+	// KeyDiscovery lets a node find a script's undeclared keys by a dry run.
+	KeyDiscovery Level = 7
+
+	// ServerQueries lets scripts call PUBSUB and COMMAND, whose replies are logged.
+	ServerQueries Level = 7
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.
@@ -215,7 +240,7 @@ var History = []struct {
 	{4, "0.4.0", "groups that have lost their majority for good go on from a replica that is left, while the others serve; scripts have a budget that directives set, and take strings that are numbers; maxmemory limits the data of a node; commands may have keys in several slots of one group, and in several groups; a server in plain mode may have several groups; programs that operate a server can have terms"},
 	{5, "0.5.0", "fields of hashes may expire; ONCE runs a command once, however often it is sent; a cluster may have as many groups as somebody asks for, and their leaders be together or spread; consumers of streams count as seen also where they find nothing; commands and options of Redis 7.2 to 8 and Valkey 8 and 9, whose version 7.2.4 scripts see; clusters may have several databases, and the log says how many there are"},
 	{6, "0.6.0", "numbers in replies and scripts are written as by Redis 7.2, and arguments that it refuses are refused; scripts have os.clock and the server's name; HGETDEL, HPERSIST and HTTL want the word FIELDS; HGETEX needs the right to write; IFDEQ and IFDNE judge a digest only where there is a string; LMOVEM replies null without a list; RESTORE takes payloads of Redis 8.8 and 8.10, and streams of Redis from 8.6 on; a hash whose fields are all due is deleted at once; transactions over several groups go without values that they don't need, ask all groups at once, and go together with others; clusters without keys become part of others that they meet; clusters agree on the password for a directory of users; a process without memory runs writes that replace what is there; the logs of several groups say what belongs to one FLUSHALL; scripts use keys of any shard without declaring them; keys stay held as they were when they are in a transaction over several groups, or move to another one; slots move with keys of any size, and transactions over several groups use them; groups answer what a transaction asks them; a server can be a witness; a new group counts a node that is away among its members; a database can have regions"},
-	{7, "0.7.0", "TIME in scripts has microseconds and rises with each script"},
+	{7, "0.7.0", "TIME in scripts has microseconds and rises with each script; only the shard that serves a key expires or evicts it; pipelines keep the order of each key with shards; messages and keyspace events follow commit order at all nodes; scripts may use any number of undeclared keys, and call PUBSUB and COMMAND"},
 }
 
 // Has reports whether a rule holds at the level.

@@ -20,13 +20,14 @@ type batch struct {
 	head     []byte // the entry's first line, which no other entry has
 	applied  bool
 
-	served []*fsm.Unit         // of waiters, among units
-	waits  map[string]struct{} // keys for which somebody may wait after the entry
-	closed bool                // nothing may follow in the entry
-	now    int64               // its time
-	short  bool                // of memory: writes may be refused
-	cut    *request            // the last, if only its first steps are in the entry
-	upTo   int                 // so many of them
+	served  []*fsm.Unit         // of waiters, among units
+	waits   map[string]struct{} // keys for which somebody may wait after the entry
+	closed  bool                // nothing may follow in the entry
+	now     int64               // its time
+	short   bool                // of memory: writes may be refused
+	cut     *request            // the last, if only its first steps are in the entry
+	upTo    int                 // so many of them
+	cutPart *fsm.Unit           // the last of these steps
 
 	// For those that wait for others' disks: see stuck.go.
 	began  time.Time
@@ -62,6 +63,7 @@ type draft struct {
 	db      int    // that its last command has selected
 	applied uint64 // index of the state that it will run on
 	holds   bool   // it says what belongs to a hold
+	ordered bool   // it may skip the rest of a unit: see fsm.Order
 }
 
 func (d *draft) add(u *fsm.Unit) {
@@ -70,6 +72,18 @@ func (d *draft) add(u *fsm.Unit) {
 	}
 	d.text, d.db = fsm.AppendUnit(d.text, u, d.db, d.now, d.applied)
 	d.units = append(d.units, u)
+}
+
+// addOrdered adds u, which holds steps of the client's unit whole, so that those behind a script are
+// skipped if the script must run again.
+func (d *draft) addOrdered(u, whole *fsm.Unit) {
+	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() {
+		d.add(u)
+		return
+	}
+	d.addOwn([]fsm.Op{fsm.Ordered(whole.Order)})
+	d.add(u)
+	d.addOwn([]fsm.Op{fsm.Ordered(fsm.Unordered)})
 }
 
 // addOwn adds steps that the group itself puts into the entry, if there are any.
@@ -96,7 +110,8 @@ func (p *proposer) build(dst []byte, reqs []*request) (*batch, []byte, []*reques
 	if dst == nil {
 		dst = scratch.Bytes(128 + int(requestBytes(reqs)))
 	}
-	d := draft{batch: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds)}
+	d := draft{batch: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
+		ordered: s.head.Rules.Has(rules.OrderedUnits)}
 	b.head = append([]byte(nil), d.text...)
 	d.addOwn(s.databases)
 	for _, u := range b.served {
@@ -144,7 +159,8 @@ func (p *proposer) preface(reqs []*request) (s preface) {
 	s.paid = g.Participant.payments(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() }) {
-		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(scriptMemory()), g.machine.Scripting.AnyKey())
+		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(scriptMemory()), g.machine.Scripting.AnyKey(),
+			[]fsm.Op{fsm.ScriptTime(microsWithin(now))})
 		s.limits = fsm.Known(s.limits, level)
 	}
 	g.mu.RUnlock()
@@ -204,12 +220,12 @@ func (p *proposer) addRequest(d *draft, q *request) (whole bool) {
 			}
 		}
 		d.served = append(d.served, served...)
-		d.add(u)
+		d.addOrdered(u, q.unit)
 		for _, u := range served {
 			d.add(u)
 		}
 		if more && d.closed {
-			d.cut, d.upTo = q, n
+			d.cut, d.upTo, d.cutPart = q, n, u
 			return false
 		}
 		from = n

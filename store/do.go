@@ -16,6 +16,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 		return nil
 	}
 	if u.Borrowed() != nil {
+		defer g.awaitDelivery()
 		return g.Participant.run(u)
 	}
 	awaitPieces(g, u)
@@ -25,11 +26,49 @@ func (g *Group) Do(u *fsm.Unit) error {
 		if waited && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
 		}
+		if u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster {
+			return g.doServed(u)
+		}
 	}
+	return g.doAll(u)
+}
+
+// doServed runs the steps of a unit up to the first whose slot has left the shard, and skips the
+// rest. The caller is inside the gate, so no further slot can leave meanwhile.
+func (g *Group) doServed(u *fsm.Unit) error {
+	ops, waiter, served := u.Ops, u.Waiter, 0
+	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })
+	if served == len(ops) {
+		return g.doAll(u)
+	}
+	if served > 0 {
+		u.Ops, u.Waiter = ops[:served], nil
+		err := g.doAll(u)
+		if u.Ops, u.Waiter = ops, waiter; err != nil || u.Ran > 0 {
+			return err
+		}
+	}
+	fsm.Skip(ops[served:], u.Reply)
+	return nil
+}
+
+// doAll runs all steps of a unit.
+func (g *Group) doAll(u *fsm.Unit) (err error) {
 	if u.Writes() {
-		return g.doWrite(u)
+		err = g.doWrite(u)
+	} else {
+		err = g.doRead(u)
 	}
-	return g.doRead(u)
+	g.awaitDelivery()
+	return err
+}
+
+// awaitDelivery waits until the messages caused so far have reached the other nodes. It is called
+// before the outcome of a command or an entry is passed on. The caller holds no lock.
+func (g *Group) awaitDelivery() {
+	if g.opt.AwaitDelivery != nil {
+		g.opt.AwaitDelivery()
+	}
 }
 
 // doWrite is Do for a unit that writes.
@@ -166,5 +205,6 @@ func (g *Group) readCopy(u *fsm.Unit, now int64) error {
 	}
 	g.mu.RUnlock()
 	u.Finish(g.mu.RLocker())
+	g.awaitDelivery()
 	return err
 }

@@ -69,6 +69,10 @@ type GroupOptions struct {
 	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set; it must not block.
 	OnGrowth func()
 
+	// AwaitDelivery, if set, waits until the messages, keyspace events and invalidations that this
+	// node has caused have reached the other nodes. The wait must be bounded.
+	AwaitDelivery func()
+
 	Observer Observer // may be nil
 	Feed     Feed     // may be nil
 
@@ -86,6 +90,11 @@ func (o *GroupOptions) completeMachine() {
 	if o.Loading == nil {
 		o.Loading = &Loading{}
 	}
+	if o.Wall == nil {
+		o.Wall = func() int64 { return fault.Clock(time.Now().UnixMilli()) }
+	}
+	wall := o.Wall
+	o.Machine.Micros = func() int64 { return microsWithin(wall()) }
 	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
 }
 
@@ -181,9 +190,6 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	}
 	if o.Level == nil {
 		o.Level = func() rules.Level { return rules.First }
-	}
-	if o.Wall == nil {
-		o.Wall = func() int64 { return fault.Clock(time.Now().UnixMilli()) }
 	}
 	o.completeMachine()
 	begun, preloaded := o.Begun, o.preloaded
@@ -296,7 +302,10 @@ func (g *Group) onFollower() {
 
 // Propose runs internal steps (fsm.Own, fsm.Limit) through the log. It works
 // from the moment this replica has won an election, before it serves.
-func (g *Group) Propose(u *fsm.Unit) error { return g.propose(u) }
+func (g *Group) Propose(u *fsm.Unit) error {
+	defer g.awaitDelivery() // such as the last events of slots that leave
+	return g.propose(u)
+}
 
 // Origin returns what names this replica, as long as it is open, in the entries that it proposes.
 func (g *Group) Origin() uint64 { return g.origin }
@@ -368,6 +377,12 @@ func (g *Group) now() int64 {
 			return now
 		}
 	}
+}
+
+// microsWithin refines a time in Unix milliseconds that was just read to microseconds. The result
+// stays within that millisecond, because a shard's time can differ from the system clock.
+func microsWithin(ms int64) int64 {
+	return min(max(time.Now().UnixMicro(), ms*1000), ms*1000+999)
 }
 
 // groupFSM adapts a group to hashicorp/raft. Its methods run on the library's

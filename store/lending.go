@@ -107,6 +107,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	if err := l.wait(at.ctx, u, at); err != nil {
 		return lent, large, err
 	}
+	g.awaitDelivery()         // the keys' next events come from the coordinating shard
 	if len(u.Reply.Buf) > 0 { // the null of a transaction whose watched keys have changed
 		return lent, large, ErrWatched
 	}
@@ -314,6 +315,7 @@ func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, chan
 		}
 		l.g.View(look) // it may have run just before
 	}
+	l.g.awaitDelivery() // see Debts
 	return number, changed, nil
 }
 
@@ -363,6 +365,9 @@ func (l *Participant) Debts() (debts []Debt) {
 	l.g.View(func(m *fsm.Machine) {
 		m.KeyLoans.Debts(func(d fsm.Debt, since uint64) { debts = append(debts, Debt{d, l.age(since)}) })
 	})
+	if len(debts) > 0 {
+		l.g.awaitDelivery() // once the keys are back, their next events come from the participant
+	}
 	return debts
 }
 

@@ -116,14 +116,27 @@ func (p *proposer) run() {
 				break // and all that waited behind it were answered
 			}
 			if err == nil && b.cut != nil {
-				b.cut.from = b.upTo
-				reqs = append([]*request{b.cut}, reqs...)
+				reqs = b.continueCut(reqs)
 			}
 			if err != nil && len(b.served) > 0 {
 				time.Sleep(retryServe)
 			}
 		}
 	}
+}
+
+// continueCut returns the requests for the next entry, after the entry of b has run only the first
+// steps of its last request.
+func (b *batch) continueCut(reqs []*request) []*request {
+	q := b.cut
+	if !b.cutPart.Stopped {
+		q.from = b.upTo
+		return append([]*request{q}, reqs...)
+	}
+	fsm.Skip(q.unit.Ops[b.upTo:], q.unit.Reply)
+	q.unit.Index = b.cutPart.Index
+	q.answer(nil)
+	return reqs
 }
 
 // commit proposes an entry and answers its units. It returns how long that took,

@@ -151,6 +151,7 @@ func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
 // node's clock may be wrong. False: the leader has to run it, for a key has expired by then and not yet by the group's time, or
 // there is something to store, or keys are lent and come back with new values.
 func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
+	defer g.awaitDelivery()
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.Participant.hides(u) && !planted.On(planted.LentKeyShown) {

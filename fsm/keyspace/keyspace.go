@@ -18,6 +18,7 @@ type Keyspace struct {
 	aside     *DB
 	due       expires
 	timed     timedHashes
+	parked    bool // see parked.go
 	hooks     []*beforeWrite
 	opened    []opened
 	freed     []freed       // in the order in which it was
@@ -310,7 +311,7 @@ func (ks *Keyspace) NextExpiry() (at int64, ok bool) {
 func (ks *Keyspace) ExpirySum(db int) (sum float64) {
 	for i := range ks.due.heap {
 		if long(ks.due.heap[i].db) == db {
-			sum += float64(ks.due.heap[i].at)
+			sum += float64(ks.due.expiry(i))
 		}
 	}
 	return sum
