@@ -52,7 +52,7 @@ func (d *directive) everywhere() bool {
 }
 
 // laterEverywhere begins the names of directives that hold on all nodes, too, and aren't listed: programs know the released list.
-var laterEverywhere = []string{"quorate-ldap-", "quorate-archive", "quorate-slow-disk", "quorate-region"}
+var laterEverywhere = []string{"quorate-ldap-", "quorate-archive", "quorate-slow-disk", "quorate-region", "quorate-pipeline-order"}
 
 // everywhereNames is the value of quorate-cluster-settings: the names of the directives that hold on all nodes.
 type everywhereNames struct{}

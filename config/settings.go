@@ -172,6 +172,7 @@ type Settings struct {
 	ReadLease       int64  // ms
 	ReplicaReads    string
 	CrossSlot       string
+	PipelineOrder   string
 	LogStore        string
 	GatherMax       int64 // microseconds
 	MaxEntrySize    int64 // bytes

@@ -11,8 +11,10 @@ func newNode(o Options) *Node {
 	w := mapWriter{c}
 	n := &Node{mapWriter: w, replicas: newReplicas(c), leaders: &leaders{n: c}}
 	n.replicas.open, n.replicas.leads = n.openGroup, w.foundMap
+	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)
+	n.Messages = Messages{hub: n.delivery, await: n.Forwarder.AwaitDelivery}
 
 	n.Memory = Memory{n: c}
 	n.Clock = Clock{n: c}

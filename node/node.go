@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/delivery"
 	"github.com/quorate/quorate/node/lending"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -113,16 +114,20 @@ type Options struct {
 	Notifies    func() bool                                        // whether OnEventAway has to be called for anything; nil: it hasn't
 	OnEventAway func(class byte, event string, db int, key []byte, // the same for nodes without a replica of the group
 		send func(channel, payload []byte))
-	OnMove         func()                           // slots or leaderships may have left this node; must not block
-	OnUsers        func(u slots.Users)              // the users of ACL were changed; must not block
-	OnMessage      func(channel, payload []byte)    // a message published on another node
-	OnShardMessage func(channel, payload []byte)    // the same of SPUBLISH
-	OnServer       func(req []byte) ([]byte, error) // the server of another node asks this one's: transport.Server.Answer
-	OnForwarded    func(u *fsm.Unit, from string)   // this node has run a unit of another one's client, whose address it gets; may be nil
-	ErrorReply     func(error) string               // the reply to a command for which its group has returned an error
-	Protection     Protection                       // of the links between nodes
-	Fatal          func(error)                      // must not return
-	Logger         hclog.Logger
+	// Clients are this node's subscribers and tracking clients, in plain mode; nil: it has none.
+	Clients Clients
+	// StrictPipelines reports whether pipelines keep their order between keys; nil: they do not.
+	StrictPipelines func() bool
+	OnMove          func()                           // slots or leaderships may have left this node; must not block
+	OnUsers         func(u slots.Users)              // the users of ACL were changed; must not block
+	OnMessage       func(channel, payload []byte)    // a message published on another node
+	OnShardMessage  func(channel, payload []byte)    // the same of SPUBLISH
+	OnServer        func(req []byte) ([]byte, error) // the server of another node asks this one's: transport.Server.Answer
+	OnForwarded     func(u *fsm.Unit, from string)   // this node has run a unit of another one's client, whose address it gets; may be nil
+	ErrorReply      func(error) string               // the reply to a command for which its group has returned an error
+	Protection      Protection                       // of the links between nodes
+	Fatal           func(error)                      // must not return
+	Logger          hclog.Logger
 }
 
 // OpenFiles opens the files of a group's replica.
@@ -135,10 +140,12 @@ type Node struct {
 	replicas *replicas
 	leaders  *leaders
 	swaps    swaps
+	delivery *delivery.Hub
 
 	departures departures
 
 	// Each has its own state, and its own methods for other packages.
+	Messages    Messages
 	Forwarder   *forward.Forwarder
 	Lending     *lending.Coordinator
 	Addresses   Addresses

@@ -135,6 +135,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 			if !n.clusterMode() && n.opt.Tracker != nil {
 				n.Forwarder.Of(group).Lead()
 				n.opt.Tracker.Replaced() // what clients have read elsewhere, they got no messages about
+				n.delivery.Lead(group)
 			}
 			return nil
 		},
@@ -150,6 +151,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	if n.opt.Group != nil {
 		n.opt.Group(&o)
 	}
+	n.deliverMessages(group, &o)
 	o.Machine.Share = n.Memory.shareMemory(group)
 	return o
 }
@@ -159,6 +161,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 func (n *Node) onFollower(g *store.Group) {
 	n.Reads.losePart(g.ID())
 	n.Forwarder.Of(g.ID()).Follow()
+	n.delivery.Follow(g.ID())
 	if n.opt.Tracker != nil {
 		n.opt.Tracker.Replaced()
 	}

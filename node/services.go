@@ -144,6 +144,7 @@ func (n *Node) offerServices() {
 	n.mux.HandleInline(svcClock, n.Clock.serve)
 	n.mux.Handle(svcSum, n.Repair.serveSum)
 	n.mux.Handle(svcRenew, n.Repair.serveRenew)
+	n.delivery.Offer()
 	n.Forwarder.Offer()
 	n.Lending.Offer()
 	n.Replacement.offerVacancies()

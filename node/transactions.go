@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/lending"
 	"github.com/quorate/quorate/slots"
@@ -16,6 +18,16 @@ func newLending(n *Node) *lending.Coordinator {
 	if n.opt.Group != nil {
 		n.opt.Group(&o)
 	}
+	if n.opt.OnEvent != nil { // reads over several groups cause keymiss events
+		o.Machine.Listening = n.opt.Listening
+		o.Machine.Events = func(class byte, event string, db int, key []byte) {
+			if n.opt.WantsEvent(class) {
+				n.opt.OnEvent(class, event, db, key)
+			}
+		}
+	}
+	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
+	n.deliverMessages(0, &o)
 	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.log.Named("lending")})
 }
 

@@ -21,7 +21,7 @@ import (
 func (s *server) clientOptions() transport.Options {
 	cfg, adm, n := s.cfg, s.adm, s.node
 	return transport.Options{
-		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n),
+		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n), Delivery: s.delivery(),
 		Table: s.table, Users: s.users, Directory: s.logins, Databases: s.start.DatabaseCount(), Version: cfg.Current().RedisVersion,
 		Limits:   clientLimits(cfg, process.RequestMemory(headroom.Left())),
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),

@@ -21,13 +21,14 @@ type listener struct {
 	srv atomic.Pointer[transport.Server]
 	aof *aof.Keeper
 
-	asleep func() bool // see regions.Regions.Asleep
+	toRegions func(channel, payload []byte) // see regions.Regions.Publish; set before srv
+	asleep    func() bool                   // see regions.Regions.Asleep
 }
 
 // attach has a node's options pass to the listener what clients may want to hear.
 func (l *listener) attach(o *node.Options, users *admin.ClusterUsers) {
 	o.OnUsers = func(u slots.Users) { users.Sync(l.srv.Load(), u) }
-	o.Tracker = l
+	o.Tracker, o.Clients = l, l
 	o.Listening = func() bool {
 		s := l.srv.Load()
 		return s != nil && s.Listening()

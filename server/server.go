@@ -230,6 +230,7 @@ func (s *server) followConfiguration() {
 	s.logins.Follow(cfg, s.clients.ReviewUsers)
 	s.archive, s.beginArchive = archiveKeeper(cfg, n, s.log)
 	s.adm.Archive = archiveFigures(s.archive)
+	s.hears.toRegions = s.regions.Publish
 	s.hears.listen(s.clients, cfg)
 	followSettings(n, s.agreed)
 }

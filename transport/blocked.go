@@ -72,7 +72,11 @@ func (bl *blocking) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group
 		}
 		end, reply, err = w.Result()
 	}
+	if d := bl.s.srv.opts.Delivery; d != nil && end == fsm.Served {
+		d.Await()
+	}
 	bl.answerWait(w, g, end, reply, err)
+	bl.s.pushes.precede() // the commands that arrived during the wait
 	spec := bl.s.srv.specOf(&op)
 	bl.s.batch.observe(spec, 1, took, bl.s.errors != before)
 	if end == fsm.Served {

@@ -115,13 +115,11 @@ func allowedSubscribed(spec *command.Spec) bool {
 // publish implements PUBLISH channel message. As in Redis Cluster the reply
 // counts the receivers at this node only, unless several are one server.
 func publish(s *Session, args [][]byte) {
-	if s.srv.opts.Spread != nil {
-		if err := s.srv.opts.Spread(args[1], args[2]); err != nil {
-			s.Error("ERR " + err.Error())
-			return
-		}
+	n, err := s.fanout.publish(args)
+	if err != nil {
+		s.Error("ERR " + err.Error())
+		return
 	}
-	n := s.srv.hub.publish(channels, args[1], args[2]) + s.fanout.countElsewhere("PUBLISH", args[:2])
 	s.srv.feedMessage(s.db, args)
 	s.drainOwn()
 	s.Int(n)
@@ -134,11 +132,11 @@ func spublish(s *Session, args [][]byte) {
 	if !s.hasSlot(args[1:2]) || s.fanout.tooLarge(args[2]) {
 		return
 	}
-	if err := s.srv.spreadShard(args[1], args[2]); err != nil {
+	n, err := s.fanout.publishShard(args)
+	if err != nil {
 		s.Error("ERR " + err.Error())
 		return
 	}
-	n := s.srv.hub.publish(shardChannels, args[1], args[2]) + s.fanout.countElsewhere("SPUBLISH", args)
 	s.drainOwn()
 	s.Int(n)
 }
@@ -154,31 +152,37 @@ func (s *Session) drainOwn() {
 // hasSlot reports whether clients of this node can hear the one slot of shard
 // channels. If not, it has replied why.
 func (s *Session) hasSlot(names [][]byte) bool {
-	router := s.srv.opts.Router
+	problem := s.srv.slotProblem(names)
+	if problem != "" {
+		s.Error(problem)
+	}
+	return problem == ""
+}
+
+// slotProblem returns the error reply for shard channels that this node does not serve, or "".
+func (s *Server) slotProblem(names [][]byte) string {
+	router := s.opts.Router
 	if !router.Cluster() || len(names) == 0 {
-		return true
+		return ""
 	}
 	slot := hashslot.Of(names[0])
 	for _, n := range names[1:] {
 		if hashslot.Of(n) != slot {
-			s.Error(errCrossSlot)
-			return false
+			return errCrossSlot
 		}
 	}
-	if down := s.srv.opts.ClusterDown; down != nil {
+	if down := s.opts.ClusterDown; down != nil {
 		if problem := down(int(slot), ShardMessages); problem != "" {
-			s.Error(problem)
-			return false
+			return problem
 		}
 	}
-	if hears := s.srv.opts.Hears; hears != nil && hears(int(slot)) {
-		return true
+	if hears := s.opts.Hears; hears != nil && hears(int(slot)) {
+		return ""
 	}
 	if g, redirect := router.Route(int(slot)); g == nil {
-		s.Error(redirect)
-		return false
+		return redirect
 	}
-	return true
+	return ""
 }
 
 // subscribe implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE name [name ...].
@@ -193,6 +197,7 @@ func subscribe(s *Session, kind int, args [][]byte) {
 		}
 	}
 	s.pushes.ownPushes()
+	s.srv.listen()
 	for _, a := range args[1:] {
 		name := string(a)
 		s.srv.hub.subscribe(s, kind, name)

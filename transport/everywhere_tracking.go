@@ -41,6 +41,14 @@ func (s *Server) notifyElsewhere(c *tracking, keys []string) {
 			request = r
 		}
 	}
+	if d := s.ordered(); d != nil {
+		d.Request(c.away, request, func(result int64) {
+			if result != 1 {
+				c.breakRedirect()
+			}
+		})
+		return
+	}
 	s.opts.Others.Ask(c.away, request, othersPatience, func(b []byte, err error) {
 		if err != nil || string(b) != ":1\r\n" {
 			c.breakRedirect()

@@ -34,6 +34,10 @@ type queuedCommand struct {
 	args  [][]byte
 	slot  int
 	slots []uint16 // of all keys if they are several
+
+	// Of PUBLISH and SPUBLISH: see multi_publish.go.
+	published bool
+	receivers int64
 }
 
 // needsData reports whether a collected command can't run while data is loaded.
@@ -66,7 +70,8 @@ func transactionCommands() []*Command {
 	return []*Command{
 		{Run: multi, Pure: true, Spec: spec("MULTI", 1, flags|command.Fast|command.AllowBusy, "1.2.0",
 			"Starts a transaction: commands are collected until EXEC.", "O(1)").Differing(
-			"Commands about the server or the connection reply in their place, and take effect behind the data commands of the `EXEC`.")},
+			"Commands about the server or the connection reply in their place, and take effect behind the data commands of the `EXEC`. " +
+				"`PUBLISH` and `SPUBLISH` take effect in their place if the transaction writes.")},
 		// EXEC decides itself whether it must wait for the unit before it.
 		{Run: execTx, Pure: true, Spec: spec("EXEC", 1, flags|command.SkipSlowlog, "1.2.0",
 			"Runs the collected commands as one piece.", "Depends on commands in the transaction")},
@@ -120,7 +125,7 @@ func (t *transactions) enqueue(node *Node, args [][]byte, at *slotLocation) {
 		t.s.killed.Store(true)
 		return
 	}
-	t.s.tx.queue = append(t.s.tx.queue, queuedCommand{node, copied, at.slot, at.slots})
+	t.s.tx.queue = append(t.s.tx.queue, queuedCommand{node: node, args: copied, slot: at.slot, slots: at.slots})
 	t.s.tx.db = t.selected(&t.s.tx.queue[len(t.s.tx.queue)-1], t.s.tx.db)
 	t.s.batch.direct(func() { t.s.Simple("QUEUED") })
 }
@@ -328,6 +333,9 @@ func (t *transactions) execute(tx transaction) {
 	if watched || own || shown {
 		t.settle()
 	}
+	if own {
+		t.publishAtCommit(&tx, &op)
+	}
 	// The reply comes with the unit's, not from the writer the caller chose.
 	t.s.batch.endSide()
 	mark, muted := len(t.s.out.Buf), t.s.out.Discard
@@ -427,6 +435,10 @@ func (t *transactions) selected(q *queuedCommand, db int) int {
 func (t *transactions) runQueued(q *queuedCommand) {
 	t.s.last, t.s.executing = q.node.Spec, true
 	defer func() { t.s.executing = false }()
+	if q.published {
+		t.s.batch.observed(q.node.Spec, func() { t.replyPublished(q) })
+		return
+	}
 	if reply := t.s.auth.deniedReply(t.s.User(), q, t.s.db); reply != nil {
 		t.s.Raw(reply)
 		return

@@ -47,6 +47,9 @@ type Options struct {
 	Others  Others
 	FirstID int64
 
+	// Delivery carries messages to those servers in order; nil: there are none.
+	Delivery Delivery
+
 	// Busy returns the error that commands get while a script has been running
 	// for too long, or ""; nil: none ever does.
 	Busy func() string

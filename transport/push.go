@@ -21,8 +21,9 @@ type pushWriter struct {
 // have publishers wait for the slowest subscriber, and a writing goroutine for each session would
 // cost every reply two switches.
 //
-// While the session runs commands it writes what is queued itself, behind the
-// replies of the commands that are done; while it waits for input, a goroutine
+// While the session runs commands it writes what is queued itself: before the replies
+// of commands that arrived later, and otherwise behind the replies of the commands that
+// are done. While it waits for input, a goroutine
 // that lives as long as there is something to write does. So a message never
 // stands inside a reply, and one that was caused by a change after a read is
 // never written before the reply to that read.
@@ -253,6 +254,22 @@ func (p *pushWriter) drain() {
 	}
 	p.s.out.Buf = q.waiting.appendTo(p.s.out.Buf)
 	p.backlog.Store(0)
+}
+
+// precede puts the messages that wait in front of the replies to commands that have just arrived. It
+// has the preconditions of drain, but does not wait: write does, before it sends anything.
+func (p *pushWriter) precede() {
+	if q := p.push.Load(); q != nil && p.backlog.Load() > 0 {
+		p.s.out.Buf = q.takeAll(p.s.out.Buf, &p.backlog)
+	}
+}
+
+// takeAll appends the messages that wait to dst, and zeroes backlog, which counts them.
+func (q *pushes) takeAll(dst []byte, backlog *atomic.Int64) []byte {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	backlog.Store(0)
+	return q.waiting.appendTo(dst)
 }
 
 // endPushes ends the queue: the connection is closed.

@@ -243,12 +243,14 @@ func (s *Session) more(left *int) bool {
 	s.counts.input.Add(int64(n))
 	s.counts.reads.Add(1)
 	*left -= n
+	s.pushes.precede()
 	return n > 0 && err == nil
 }
 
 // round runs all complete commands that have arrived and writes their replies.
 func (s *Session) round() bool {
 	s.pushes.begin()
+	s.pushes.precede()
 	s.sendAway()
 	s.again.forget()
 	left := runOn

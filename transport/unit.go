@@ -130,8 +130,8 @@ func (b *batch) direct(write func()) {
 	b.endSide()
 }
 
-// flush sends the unit to its group, waits for the replies and empties it. Reads with large replies go in several
-// parts, each when the client has taken what came before.
+// flush sends the unit to its group, waits for the replies and empties it. The group may run it in several
+// parts. After large replies, the next part waits until the client has taken them.
 func (b *batch) flush() {
 	for len(b.s.unit.Ops) > 0 {
 		if b.s.gone.Load() && !b.s.unit.Writes() { // nobody takes the replies, and they may be large and come from another node
@@ -139,7 +139,8 @@ func (b *batch) flush() {
 			return
 		}
 		b.runUnit()
-		if len(b.s.unit.Ops) > 0 && !b.s.write() {
+		small := len(b.s.out.Buf) < flushAt && b.s.large.charged == 0
+		if len(b.s.unit.Ops) > 0 && !small && !b.s.write() {
 			b.s.killed.Store(true)
 			b.emptyUnit(len(b.s.unit.Ops))
 		}

@@ -69,7 +69,7 @@ func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
 		if time.Now().After(deadline) {
 			return nil, store.ErrNoQuorum
 		}
-		e.s.awaitMap()
+		e.s.awaitMap(e.s.fw.n.Map())
 	}
 }
 
@@ -200,7 +200,7 @@ func (e *allGroups) scan(op *fsm.Op) ([]byte, error) {
 			if time.Now().After(deadline) {
 				return nil, store.ErrNoQuorum
 			}
-			e.s.awaitMap()
+			e.s.awaitMap(e.s.fw.n.Map())
 			continue
 		}
 		if err != nil {

@@ -77,7 +77,7 @@ type allGroups struct {
 	hold *hold     // nil: the groups go on with others' commands
 }
 
-// broadcast runs the first step of a unit, which isn't for one group. What fails is that step alone, so that the error is its reply.
+// broadcast runs the only step of a unit, which isn't for one group. What fails is that step alone, so that the error is its reply.
 func (s *Shards) broadcast(u *fsm.Unit) {
 	how := broadcastModes[u.Ops[0].Cmd]
 	if u.Ops[0].Tx != nil {
@@ -100,9 +100,7 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 		}
 		u.Reply.Raw(reply)
 	}
-	if u.Missing = 0; len(u.Ops) > 1 {
-		u.Ran = 1
-	}
+	u.Missing = 0
 }
 
 func (s *Shards) tryBroadcast(u *fsm.Unit, how broadcastMode) ([]byte, error) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store"
 )
 
 // In plain mode on several nodes the leader notifies the others of the keys that change, as far as these have clients
@@ -47,9 +48,11 @@ type subscriber struct {
 
 	mu       sync.Mutex
 	unsent   []byte
-	first    uint64 // number of the first in unsent
-	next     uint64 // and of the one that comes after the last
-	onTheWay int    // bytes sent and not confirmed
+	first    uint64    // number of the first in unsent
+	next     uint64    // and of the one that comes after the last
+	onTheWay int       // bytes sent and not confirmed
+	acked    uint64    // so many notices have reached the node's clients
+	progress sync.Cond // signalled when acked or gone changes; its lock is mu
 	asked    time.Time
 	gone     bool
 	wake     chan struct{} // capacity 1
@@ -199,8 +202,8 @@ func (f *Group) serveSubscribe(_ context.Context, from string, req []byte) ([]by
 	if len(req) != 8 {
 		return nil, fsm.ErrForward
 	}
-	if _, err := f.leading(); err != nil {
-		return nil, err
+	if !f.subscribers.leads.Load() { // it need not serve yet: see Lead
+		return nil, store.ErrNotLeader
 	}
 	number := binary.BigEndian.Uint64(req)
 	if h := f.subscribers.of(from, number); h != nil {
@@ -210,6 +213,7 @@ func (f *Group) serveSubscribe(_ context.Context, from string, req []byte) ([]by
 		return nil, nil
 	}
 	h := &subscriber{of: f, node: from, number: number, asked: time.Now(), wake: make(chan struct{}, 1)}
+	h.progress.L = &h.mu
 	f.subscribers.set(from, h)
 	// Owned by Node. It stops when the other node doesn't renew its wish or begins anew, or n.Stopping() closes; Close waits.
 	if !f.fw.n.Spawn(h.send) {
@@ -276,6 +280,7 @@ func (h *subscriber) poke() {
 func (h *subscriber) end() {
 	h.mu.Lock()
 	h.gone = true
+	h.progress.Broadcast()
 	h.mu.Unlock()
 	h.poke()
 }
@@ -307,13 +312,14 @@ func (h *subscriber) send() {
 		req = append(req, h.unsent...)
 		h.unsent, h.first = h.unsent[:0], h.next
 		h.onTheWay += len(req)
+		upTo := h.next
 		h.mu.Unlock()
-		h.of.send(to, SvcChanged, req, subscriptionLasts, func(_ []byte, err error) {
-			h.mu.Lock()
-			h.onTheWay -= len(req)
-			h.gone = h.gone || err != nil // it will notice that something is missing
-			h.mu.Unlock()
-			h.poke()
+		h.of.send(to, SvcChanged, req, subscriptionLasts, func(redirected []byte, err error) {
+			if err != nil || len(redirected) == 0 {
+				h.acknowledge(len(req), upTo, err)
+				return
+			}
+			h.of.send(to, SvcDelivered, nil, subscriptionLasts, func(_ []byte, err error) { h.acknowledge(len(req), upTo, err) })
 		})
 	}
 }

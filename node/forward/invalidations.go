@@ -68,10 +68,7 @@ func (s *Servers) Subscribe(wanted func() bool) error {
 
 // Subscribe has this node's clients notified of what changes in the group from now on, if there are some that cache keys.
 func (f *Group) Subscribe() error {
-	f.fw.mu.Lock()
-	wanted := f.fw.subscribed
-	f.fw.mu.Unlock()
-	if !wanted {
+	if !f.fw.wantsChanges() {
 		return nil
 	}
 	return f.attempt(true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
@@ -239,6 +236,9 @@ func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 	}
 	h.seen = max(h.seen, next)
 	h.more.Broadcast()
+	if d := f.fw.opt.Delivery; d != nil && d.Pending() {
+		return append(dst, 1) // see SvcDelivered
+	}
 	return dst
 }
 

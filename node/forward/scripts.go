@@ -41,7 +41,7 @@ func (s *Shards) scriptAgain(u *fsm.Unit, i int, reply []byte) {
 // untilItRuns runs the only step of a unit until its scripts have what they want.
 func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 	op, brought := &one.Ops[0], false
-	deadline := time.Now().Add(retryLimit)
+	deadline, m := time.Now().Add(retryLimit), s.fw.n.Map()
 	for turn := 0; ; turn++ {
 		switch w := fsm.WantsOf(reply); {
 		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
@@ -59,14 +59,14 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 				return reply, nil
 			}
 		case fsm.HasStrayed(reply):
-			s.awaitMap()
+			s.awaitMap(m)
 		default:
 			return reply, nil
 		}
 		if turn >= freeTurns && time.Now().After(deadline) {
 			return nil, store.ErrOverloaded
 		}
-		one.Reply = &resp.Writer{Proto: one.Reply.Proto, TLS: one.Reply.TLS}
+		one.Reply, m = &resp.Writer{Proto: one.Reply.Proto, TLS: one.Reply.TLS}, s.fw.n.Map()
 		if err := s.once(one, (*Group).Do); err != nil {
 			return nil, err
 		}
@@ -138,22 +138,17 @@ var (
 	evalsha    = map[*fsm.Command]bool{fsm.CommandOf("EVALSHA"): true, fsm.CommandOf("EVALSHA_RO"): true}
 )
 
-// bringToTx gives groups the scripts that transactions of a unit name: a transaction can't run again.
-func (s *Shards) bringToTx(u *fsm.Unit) {
-	for i := range u.Ops {
-		for j := range u.Ops[i].Tx {
-			op := &u.Ops[i].Tx[j]
-			if !evalsha[op.Cmd] {
-				continue
-			}
-			Locate(&u.Ops[i])
-			f := s.groupOf(&u.Ops[i])
-			if _, known := f.ScriptAccess(op.Cmd, op.Args); !known {
-				e := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(u.Reply.Proto)}}
-				to := *op
-				to.Slot = u.Ops[i].Slot
-				_, _ = e.bring(&to) // else EVALSHA says that it isn't there
-			}
+// bringToTx gives groups the scripts that a transaction names: a transaction can't run again.
+func (s *Shards) bringToTx(tx *fsm.Op, proto int) {
+	for i := range tx.Tx {
+		op := &tx.Tx[i]
+		if !evalsha[op.Cmd] {
+			continue
+		}
+		Locate(tx)
+		if _, known := s.groupOf(tx).ScriptAccess(op.Cmd, op.Args); !known {
+			e := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(proto)}}
+			_, _ = e.bring(op) // else EVALSHA says that it isn't there
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (e *allGroups) whereverItIs(step fsm.Op) ([]byte, error) {
 		if err = e.s.once(&one, (*Group).doHeld); err != nil || !fsm.HasStrayed(one.Reply.Buf) || time.Now().After(deadline) {
 			break
 		}
-		e.s.awaitMap() // it is older than the hold
+		e.s.awaitMap(e.s.fw.n.Map()) // it is older than the hold
 		one.Reply = newReply(e.u.Reply.Proto)
 	}
 	if one.Index > 0 {

@@ -147,18 +147,13 @@ func (h *habits) confirm(pieces []piece) {
 	h.patterns = append(h.patterns, pattern{pieces: pieces, credit: 2})
 }
 
-// foresee gives the scripts of a unit the keys that they will probably want.
-func (k *keyPatterns) foresee(m *slots.Map, u *fsm.Unit) {
-	if !k.some.Load() {
+// foresee gives a step the keys that its script will probably want, once.
+func (k *keyPatterns) foresee(m *slots.Map, op *fsm.Op) {
+	if !k.some.Load() || op.Also != nil {
 		return
 	}
-	for i := range u.Ops {
-		op := &u.Ops[i]
-		if id, is := scriptOf(op); is && len(op.Also) == 0 {
-			if keys := k.guess(m, id, op); len(keys) > 0 {
-				needsAlso(op, keys)
-			}
-		}
+	if id, is := scriptOf(op); is {
+		needsAlso(op, k.guess(m, id, op))
 	}
 }
 

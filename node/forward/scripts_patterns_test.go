@@ -32,7 +32,7 @@ func (c *patternCaller) call(script string, args []string, uses ...string) (aske
 		op.Args = append(op.Args, []byte(a))
 	}
 	u := fsm.Unit{Ops: []fsm.Op{op}}
-	c.patterns.foresee(&c.m, &u)
+	c.patterns.foresee(&c.m, &u.Ops[0])
 	var wanted []fsm.NeededKey
 	for _, key := range uses {
 		sent := slices.ContainsFunc(u.Ops[0].Also, func(k fsm.NeededKey) bool { return string(k.Key) == key && k.Writes })

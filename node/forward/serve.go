@@ -67,7 +67,7 @@ func (f *Group) services() map[byte]service {
 	f.offered.Do(func() {
 		f.offers = map[byte]service{SvcUnit: f.serveUnit, SvcEndWait: f.serveEndWait, SvcWaitEnded: f.serveWaitEnded, SvcWatch: f.serveWatch, SvcUnwatch: f.serveUnwatch,
 			SvcAcked: f.serveAcked, SvcReadIndex: f.serveReadIndex, SvcRest: f.serveRest, SvcSubscribe: f.serveSubscribe, SvcRoom: f.serveRoom,
-			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo}
+			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered}
 	})
 	return f.offers
 }
@@ -215,6 +215,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 // reportWait reports to the session's node how a wait has ended. If that node can't be reached its clients are gone, too.
 func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	f.serving.dropWait(of)
+	f.fw.AwaitDelivery()
 	end, reply, err := w.Result()
 	req := binary.BigEndian.AppendUint64(nil, of.number)
 	req = append(req, byte(end), codeOf(err))

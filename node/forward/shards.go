@@ -15,9 +15,7 @@ import (
 // Shards are all groups of a server in plain mode as its sessions use them (transport.Group): one, or several among which the keys
 // are divided. Clients see no difference.
 //
-// The commands of a pipeline that are for several groups run there beside each other, as what they cost is waiting: one after the other a
-// pipeline of a hundred commands would take a hundred times as long as at one group. Each group runs its own in their order, and the replies
-// have the order of the pipeline. Who needs an order between keys waits for a reply, or uses a transaction.
+// A pipeline is cut into segments that run one after the other: see segments.go.
 type Shards struct {
 	fw       *Forwarder
 	watches  watchParts
@@ -66,49 +64,39 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 		u.Reply = &resp.Writer{Proto: unread.Proto, TLS: unread.TLS}
 		defer func() { u.Reply = unread }()
 	}
-	mark, failed := len(u.Reply.Buf), u.Reply.Errors
-	if m := s.fw.n.Map(); m.Sharded() {
-		s.bringToTx(u)
-		s.patterns.foresee(m, u)
-	}
-	err := s.once(u, do)
-	if err == nil && u.Reply.Errors > failed && u.Missing == 0 {
-		s.follow(u, mark, do)
-	}
-	return err
+	return s.runSegment(u, do)
 }
 
-// once is run, and leaves steps whose slots have moved with the error that says so.
+// once runs a unit of one step. If the step must run again, its reply says so.
 func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
 		return do(s.fw.first, u)
 	}
+	return s.onceAt(u, []uint32{s.groupNumber(m, &u.Ops[0])}, do)
+}
+
+// onceAt is once for a segment, whose steps are for the groups in places.
+func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit) error) error {
 	writes := u.Writes()
 	if writes {
 		if _, err := s.fw.announce(u); err != nil {
 			return err
 		}
 	}
-	places := make([]uint32, 0, 16)
-	for i := range u.Ops {
-		at := s.groupNumber(m, &u.Ops[i])
-		if at == several || isBroadcast(&u.Ops[i]) {
-			break
-		}
-		places = append(places, at)
-	}
 	switch {
-	case len(places) > 0:
 	case isBroadcast(&u.Ops[0]):
 		s.broadcast(u)
 		return nil
+	case places[0] != several:
+		return s.divide(u, places, writes, do)
 	case s.watchLost(u):
 		return nil
-	default:
-		return s.runAcross(u)
+	case s.fw.opt.Across == nil:
+		return store.ErrClosed
 	}
-	return s.divide(u, places, writes, do)
+	defer s.fw.AwaitDelivery() // a read over several groups runs at this node
+	return s.fw.opt.Across.Do(u)
 }
 
 // What stands for the group of a step in its place.
@@ -156,27 +144,7 @@ func (s *Shards) watchLost(u *fsm.Unit) bool {
 		return false
 	}
 	u.Reply.NullArray()
-	if len(u.Ops) > 1 {
-		u.Ran = 1
-	}
 	return true
-}
-
-// runAcross runs the first step, whose keys lie in several groups.
-func (s *Shards) runAcross(u *fsm.Unit) error {
-	if s.fw.opt.Across == nil {
-		return store.ErrClosed
-	}
-	if len(u.Ops) == 1 {
-		return s.fw.opt.Across.Do(u)
-	}
-	one := *u
-	one.Ops, one.Waiter = u.Ops[:1:1], nil
-	if err := s.fw.opt.Across.Do(&one); err != nil {
-		return err
-	}
-	u.Ran, u.Missing, u.Index = 1, one.Missing, one.Index
-	return nil
 }
 
 // portion is the steps of a unit that are for one group.
@@ -188,16 +156,16 @@ type portion struct {
 	err     error
 }
 
-// divide runs the first steps, whose groups places has, at these groups.
+// divide runs the steps of a segment at their groups, which places has.
 func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Group, *fsm.Unit) error) error {
 	portions := s.portions(u, places)
-	if len(portions) == 1 && len(places) == len(u.Ops) {
+	if len(portions) == 1 {
 		return s.whole(u, portions[0].f, do)
 	}
 	var wait sync.WaitGroup
 	for i, p := range portions {
 		p.unit.Client, p.unit.Seed, p.unit.ReadOnly, p.unit.Flushed = u.Client, u.Seed, u.ReadOnly, &p.flushed
-		p.unit.Abandoned = u.Abandoned
+		p.unit.Abandoned, p.unit.Order = u.Abandoned, u.Order
 		p.unit.Reply = &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
 		if !writes { // else what has run can't be dropped
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
@@ -212,7 +180,7 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 		wait.Go(func() { s.runPortion(p, do) }) // Waited for below.
 	}
 	wait.Wait()
-	return s.join(u, portions, len(places))
+	return s.join(u, portions, writes)
 }
 
 // whole runs a unit at one group.
@@ -271,9 +239,9 @@ func (s *Shards) portions(u *fsm.Unit, places []uint32) (all []*portion) {
 	return all
 }
 
-// join puts the replies of portions together, for the first of so many steps.
-func (s *Shards) join(u *fsm.Unit, portions []*portion, steps int) error {
-	failed := 0
+// join puts the replies of portions together. writes says that some portion has written.
+func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
+	steps, failed := len(u.Ops), 0
 	var first error
 	for _, p := range portions {
 		if p.err != nil {
@@ -300,6 +268,10 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, steps int) error {
 				replies[step] = w.Buf
 			}
 			continue
+		}
+		if p.unit.Ran > 0 && writes { // the segment cannot end here: later steps have run elsewhere
+			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
+			p.unit.Ran = 0
 		}
 		rest := p.unit.Reply.Buf
 		u.Missing += p.unit.Missing
@@ -331,83 +303,6 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, steps int) error {
 	return nil
 }
 
-// follow runs the steps again that have met slots on their way to another group, or a script that needs more than their group has. Their
-// replies are behind mark.
-func (s *Shards) follow(u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
-	found := false
-	for r := u.Reply.Buf[mark:]; len(r) > 0 && !found; {
-		n := resp.Len(r)
-		if n == 0 {
-			return
-		}
-		found, r = runsAgain(r[:n]), r[n:]
-	}
-	if !found {
-		return
-	}
-	rest := slices.Clone(u.Reply.Buf[mark:])
-	u.Reply.Buf = u.Reply.Buf[:mark]
-	for i := 0; len(rest) > 0; i++ {
-		n := resp.Len(rest)
-		if n == 0 { // no reply of ours is like that
-			u.Reply.Raw(rest)
-			return
-		}
-		switch reply := rest[:n]; {
-		case i >= len(u.Ops) || !runsAgain(reply):
-			u.Reply.Raw(reply)
-		case fsm.HasStrayed(reply):
-			u.Reply.Errors--
-			s.again(u, i, do)
-		default:
-			u.Reply.Errors--
-			s.scriptAgain(u, i, reply)
-		}
-		rest = rest[n:]
-	}
-}
-
-func runsAgain(reply []byte) bool {
-	if reply[0] != '-' {
-		return false
-	}
-	return wantsKeys(reply) || fsm.HasStrayed(reply) || fsm.HasNoScript(reply) || fsm.NeedsHold(reply)
-}
-
-// again runs one step of a unit until its slots have arrived somewhere.
-func (s *Shards) again(u *fsm.Unit, i int, do func(*Group, *fsm.Unit) error) {
-	one := fsm.Unit{Ops: u.Ops[i : i+1 : i+1], Client: u.Client, ReadOnly: u.ReadOnly, Flushed: u.Flushed, Abandoned: u.Abandoned}
-	waiter := u.Waiter
-	if i < len(u.Ops)-1 {
-		waiter = nil
-	}
-	for deadline := time.Now().Add(retryLimit); ; {
-		s.awaitMap()
-		if one.Waiter = nil; waiter != nil {
-			one.Waiter = waiter.Again()
-		}
-		one.Reply = &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
-		if err := s.once(&one, do); err != nil {
-			one.Reply.Error(s.fw.opt.Refusal(err))
-		}
-		if !fsm.HasStrayed(one.Reply.Buf) || time.Now().After(deadline) {
-			break
-		}
-	}
-	if waiter != nil {
-		u.Waiter = one.Waiter
-	}
-	if r := one.Reply.Buf; len(r) > 0 && runsAgain(r) && !fsm.HasStrayed(r) {
-		s.scriptAgain(u, i, r)
-		return
-	}
-	u.Reply.Errors += one.Reply.Errors
-	u.Reply.Raw(one.Reply.Buf)
-	if one.Index > 0 {
-		u.Index = one.Index
-	}
-}
-
 // awaitFirstMap waits until this node, which has just started, knows which groups there are, and reports whether it does: a command about
 // all keys would find fewer.
 func (s *Shards) awaitFirstMap() bool {
@@ -424,9 +319,8 @@ func (s *Shards) awaitFirstMap() bool {
 	return true
 }
 
-// awaitMap waits a moment for the next map, which says where the slots are. It may have come already.
-func (s *Shards) awaitMap() {
-	m := s.fw.n.Map()
+// awaitMap waits a moment for a later map than m, which says where the slots are.
+func (s *Shards) awaitMap(m *slots.Map) {
 	for range nextMap {
 		if s.fw.n.Map() != m {
 			return

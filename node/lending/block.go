@@ -93,8 +93,8 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 		if !ok {
 			return 0, errAgain
 		}
-		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, valuesOf(looks), l.n.Map().Level, time.Now().UnixMilli()); err != nil {
-			l.leave(looks)
+		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, valuesOf(looks), l.n.Map().Level, time.Now().UnixMilli()); err != nil || what == nil {
+			l.leave(looks) // a command that found something runs as a transaction, which looks again
 			return 0, err
 		}
 		same, err := l.unchanged(looks)

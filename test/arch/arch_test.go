@@ -47,7 +47,7 @@ var layers = [][]string{
 	{"follow"},
 	{"node"},
 	{"node/forward", "node/lending", "node/offline"},
-	{"node/datadir"},
+	{"node/datadir", "node/internal/delivery"},
 	{"transport/peer"},
 	{"store"},
 	{"slots"},

@@ -1,0 +1,119 @@
+package delivery
+
+import (
+	"context"
+	"encoding/binary"
+	"maps"
+	"sync"
+
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots"
+)
+
+// inbox drops what this node has received before. The zero value is ready. Safe for concurrent use.
+type inbox struct {
+	mu      sync.Mutex
+	senders map[string]*sender
+	shards  map[uint32]delivered
+	pruned  *slots.Map
+}
+
+// delivered is the last entry of a shard whose messages were delivered, and the node that sent them.
+type delivered struct {
+	Position
+	from string
+}
+
+// repeats reports whether a message was delivered before, from another primary or from the same one
+// in an earlier term. The time tells a shard's log from an earlier one with the same number.
+func (d delivered) repeats(at Position, from string) bool {
+	return at.Time <= d.Time && (at.Index < d.Index || at.Index == d.Index && from != d.from)
+}
+
+// deliver hands a message to the clients unless they have it, and returns the number of receivers.
+func (in *inbox) deliver(from string, m *message, clients Clients) int64 {
+	if m.at.Index == 0 {
+		return clients.Deliver(m.kind, m.channel, m.payload)
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.shards[m.at.Group].repeats(m.at, from) {
+		return 0
+	}
+	if in.shards == nil {
+		in.shards = map[uint32]delivered{}
+	}
+	in.shards[m.at.Group] = delivered{m.at, from}
+	return clients.Deliver(m.kind, m.channel, m.payload)
+}
+
+// sender returns what has come from a node, and forgets the nodes that are not in the map.
+func (in *inbox) sender(node string, m *slots.Map) *sender {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.pruned != m {
+		maps.DeleteFunc(in.senders, func(id string, _ *sender) bool { return m.Nodes[id] == nil && id != node })
+		in.pruned = m
+	}
+	if in.senders == nil {
+		in.senders = map[string]*sender{}
+	}
+	if in.senders[node] == nil {
+		in.senders[node] = &sender{}
+	}
+	return in.senders[node]
+}
+
+// sender is the last batch of a node. Its lock keeps that node's batches apart.
+type sender struct {
+	mu          sync.Mutex
+	run, number uint64
+	results     []byte
+}
+
+// receive passes the messages of a batch to handle, and returns the results of the counted ones. It
+// ignores a batch that comes again, or behind a later one.
+func (s *sender) receive(batch []byte, handle func(*message) int64) (results []byte, err error) {
+	r := wire.Reader{Rest: batch}
+	run, number := r.Number(), r.Number()
+	if r.Bad {
+		return nil, errMalformed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if run == s.run && number <= s.number {
+		return s.results, nil
+	}
+	for len(r.Rest) > 0 {
+		m, ok := readMessage(&r)
+		if !ok {
+			return nil, errMalformed
+		}
+		if n := handle(&m); m.counted {
+			results = binary.AppendUvarint(results, uint64(n))
+		}
+	}
+	s.run, s.number, s.results = run, number, results
+	return results, nil
+}
+
+// serveBatch implements svcBatch.
+func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, error) {
+	results, err := h.inbox.sender(from, h.n.Map()).receive(batch, func(m *message) int64 {
+		switch m.kind {
+		case Published, ShardPublished, Event:
+			return h.inbox.deliver(from, m, h.clients)
+		case kindRequest:
+			return h.clients.Answer(m.payload)
+		case kindPrimary:
+			h.clients.NewPrimary(m.at.Group, from)
+		case kindLapse:
+			h.noteLapse(string(m.channel))
+		}
+		return 0
+	})
+	if err != nil {
+		return nil, err
+	}
+	return append(h.listener.current().append(nil), results...), nil
+}

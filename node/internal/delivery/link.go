@@ -1,0 +1,266 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// state is what a sender knows of another node.
+type state uint8
+
+const (
+	unknown   state = iota // it is sent messages until it says otherwise
+	listening              // it has listeners
+	idle                   // it has none, and announces its first one
+	dropped                // it did not answer, and misses messages until it does
+)
+
+const (
+	queueBytes = 64 << 20 // may wait for one node; with more, the node is dropped
+	batchBytes = 1 << 20  // are sent together
+	slowest    = 8 << 20  // bytes a second, by which a large batch gets more time
+)
+
+var (
+	errQueueFull     = errors.New("more than 64 MiB of messages are waiting")
+	errInvalidations = errors.New("invalidations were not acknowledged")
+	errRemoved       = errors.New("the node has left")
+)
+
+// link is the stream to one node. It is guarded by Hub.mu.
+type link struct {
+	node     string
+	state    state
+	status   status    // the newest that the node has reported
+	since    time.Time // when its listeners became known; zero unless it is listening
+	heard    time.Time // when it last answered or announced itself
+	lapses   uint64    // how often it may have missed messages
+	reported time.Time // when the other nodes were last told that it misses messages
+
+	queue    []byte    // encoded messages, each with its length
+	receipts []receipt // for the counted messages that are queued or in flight
+	batches  uint64    // sent so far
+	sending  bool      // a goroutine empties the queue
+
+	// Counts of messages.
+	queued, taken, acked uint64
+	awaited              uint64 // Hub.Await waits for so many
+}
+
+// receipt takes the result of a counted message.
+type receipt struct {
+	number uint64 // of the message on its link
+	done   func(int64)
+}
+
+// discard gives up all messages that are not acknowledged.
+func (l *link) discard() {
+	for _, r := range l.receipts {
+		r.done(0)
+	}
+	l.queue, l.receipts, l.taken, l.acked = nil, nil, l.queued, l.queued
+}
+
+// take removes the next batch from the queue.
+func (l *link) take() (messages []byte) {
+	r := wire.Reader{Rest: l.queue}
+	for len(r.Rest) > 0 && len(l.queue)-len(r.Rest) < batchBytes {
+		r.Bytes()
+		l.taken++
+	}
+	messages, l.queue = l.queue[:len(l.queue)-len(r.Rest)], r.Rest
+	if len(l.queue) == 0 {
+		l.queue = nil
+	}
+	return messages
+}
+
+// acknowledge records that the messages up to a number were delivered, with these results.
+func (l *link) acknowledge(upTo uint64, results *wire.Reader) {
+	for len(l.receipts) > 0 && l.receipts[0].number <= upTo {
+		l.receipts[0].done(int64(results.Number()))
+		l.receipts = l.receipts[1:]
+	}
+	l.acked = max(l.acked, upTo)
+}
+
+// learn records what the node says of its listeners. An answer can be overtaken by an announcement.
+func (l *link) learn(s status) {
+	l.heard = time.Now()
+	if s.run == l.status.run && s.epoch < l.status.epoch {
+		s = l.status
+	}
+	switch {
+	case !s.listening() && l.state != idle:
+		l.state, l.since = idle, time.Time{}
+		l.lapses++ // in case its next announcement comes late
+	case s.listening() && (l.state != listening || s != l.status):
+		if l.state == dropped {
+			l.lapses++ // clients may have subscribed since it last asked
+		}
+		l.state, l.since = listening, l.heard
+	}
+	l.status = s
+}
+
+// timeout returns how long a batch of so many bytes may take. A node that should have announced
+// itself meanwhile has used part of its time already.
+func (l *link) timeout(bytes int) time.Duration {
+	left := ackLimit
+	if l.state == listening {
+		left = min(max(ackLimit+heartbeat-time.Since(l.heard), heartbeat), ackLimit)
+	}
+	return left + time.Duration(bytes)*time.Second/slowest
+}
+
+// offerLocked queues a message for a node that may have listeners, and reports whether it did.
+func (h *Hub) offerLocked(l *link, m *message, done func(int64)) bool {
+	if l.state == dropped && time.Since(l.reported) > ackLimit {
+		h.reportLocked(l)
+		h.probeLocked(l)
+	}
+	return (l.state == listening || l.state == unknown) && h.queueLocked(l, m, done)
+}
+
+// queueLocked queues a message and reports whether it is on its way. done must be set if the message
+// is counted.
+func (h *Hub) queueLocked(l *link, m *message, done func(int64)) bool {
+	l.queued++
+	if m.counted {
+		l.receipts = append(l.receipts, receipt{l.queued, done})
+	}
+	if len(l.queue)+len(m.channel)+len(m.payload) > queueBytes {
+		h.dropLocked(l, errQueueFull)
+		return false
+	}
+	l.queue = m.append(l.queue)
+	// Owned by Node. It stops when the queue is empty; each call has a time limit. Close waits.
+	if l.sending = l.sending || h.n.Spawn(func() { h.send(l) }); !l.sending {
+		l.discard()
+		h.changedLocked()
+	}
+	return l.sending
+}
+
+// probeLocked asks a node for its status, unless an answer is expected anyway.
+func (h *Hub) probeLocked(l *link) {
+	if l.acked == l.queued {
+		h.queueLocked(l, &message{kind: kindProbe}, nil)
+	}
+}
+
+// probeUnknownLocked finds out which nodes have listeners.
+func (h *Hub) probeUnknownLocked() {
+	for _, l := range h.links {
+		if l.state == unknown {
+			h.probeLocked(l)
+		}
+	}
+}
+
+// dropLocked stops sending to a node and releases everybody who waits for it.
+func (h *Hub) dropLocked(l *link, reason error) {
+	was := l.state
+	l.discard()
+	if was != idle {
+		l.state, l.since = dropped, time.Time{}
+		l.lapses++
+	}
+	if was == listening {
+		h.log.Warn("a node misses messages; its subscribers and tracking clients will be disconnected", "node", l.node, "reason", reason)
+		h.reportLocked(l)
+	}
+	h.changedLocked()
+}
+
+// reportLocked tells the other nodes that one misses messages. It may still reach them.
+func (h *Hub) reportLocked(missing *link) {
+	missing.reported = time.Now()
+	for _, l := range h.links {
+		if l.state != dropped {
+			h.queueLocked(l, &message{kind: kindLapse, channel: []byte(missing.node)}, nil)
+		}
+	}
+}
+
+// send sends a link's queue, one batch at a time.
+func (h *Hub) send(l *link) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for len(l.queue) > 0 {
+		l.batches++
+		batch := append(appendNumbers(nil, h.run, l.batches), l.take()...)
+		upTo, limit := l.taken, l.timeout(len(batch))
+		h.mu.Unlock()
+		answer, err := h.call(l.node, batch, limit)
+		h.mu.Lock()
+		r := wire.Reader{Rest: answer}
+		s := readStatus(&r)
+		switch {
+		case err == nil && !r.Bad:
+			l.acknowledge(upTo, &r)
+			l.learn(s)
+			h.changedLocked()
+		case err == nil:
+			h.dropLocked(l, errMalformed)
+		default:
+			h.dropLocked(l, err)
+		}
+	}
+	l.sending = false
+}
+
+// call sends one batch. It tries a second time if the connection breaks; the receiver recognizes a
+// batch that it has delivered.
+func (h *Hub) call(node string, batch []byte, limit time.Duration) (answer []byte, err error) {
+	to := h.n.Map().Nodes[node]
+	if to == nil {
+		return nil, errRemoved
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	answer, err = h.n.Mux().Call(ctx, node, to.PeerAddr(), svcBatch, batch)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, peer.ErrTimeout) {
+		answer, err = h.n.Mux().Call(ctx, node, to.PeerAddr(), svcBatch, batch)
+	}
+	return answer, err
+}
+
+// serveAnnounce implements svcAnnounce.
+func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte, error) {
+	r := wire.Reader{Rest: req}
+	s := readStatus(&r)
+	if r.Bad {
+		return nil, errMalformed
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.syncLocked()
+	l := h.links[from]
+	if l == nil { // this node's map is older; when the sender appears in it, its state is unknown
+		return appendNumbers(nil, h.run, 0), nil
+	}
+	if l.state == dropped && s.listening() {
+		// That it reaches this node does not mean that this node reaches it.
+		h.probeLocked(l)
+		if h.awaitLocked([]target{{l, l.queued}}); l.state == dropped {
+			return appendNumbers(nil, h.run, l.lapses), nil
+		}
+	}
+	l.learn(s)
+	h.changedLocked()
+	return appendNumbers(nil, h.run, l.lapses), nil
+}
+
+// noteLapse records that a node misses the messages of a third one.
+func (h *Hub) noteLapse(node string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if l := h.links[node]; l != nil {
+		l.lapses++
+	}
+}

@@ -1,0 +1,236 @@
+package delivery
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots"
+)
+
+// linger is how long a node still asks for messages after its last listener has gone, so that clients
+// that subscribe briefly do not each wait for a round of announcements.
+const linger = 5 * time.Second
+
+// listener announces to the other nodes that this one has listeners, and disconnects these when they
+// may have missed a message. Safe for concurrent use.
+type listener struct {
+	n       Node
+	clients Clients
+	wake    chan struct{} // capacity 1
+
+	mu       sync.Mutex
+	answered sync.Cond // signalled when an announcement has its outcome; its lock is mu
+	status   status
+	since    time.Time // when it began to listen; zero while it does not
+	used     time.Time // when it last had a listener
+	running  bool      // watch runs
+	missed   bool      // the listeners must be disconnected
+	peers    map[string]*contact
+}
+
+// contact is what a listener knows of another node.
+type contact struct {
+	told        uint64 // the epoch of the last announcement that has an outcome
+	asked       uint64 // that of the one in flight; 0: none is
+	failed      bool   // the last one got no answer
+	run, lapses uint64 // its last answer
+}
+
+func newListener(n Node, clients Clients, run uint64) *listener {
+	l := &listener{n: n, clients: clients, wake: make(chan struct{}, 1), status: status{run: run}, peers: map[string]*contact{}}
+	l.answered.L = &l.mu
+	return l
+}
+
+func (l *listener) current() status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.status
+}
+
+func (l *listener) listeningSince() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.since
+}
+
+func (l *listener) poke() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// listen returns when each other node knows that this one listens, or has failed to answer.
+func (l *listener) listen() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used = time.Now()
+	if !l.status.listening() {
+		l.status.epoch++
+		l.since = l.used
+		l.syncLocked()
+		l.poke()
+	}
+	// Owned by Node. It stops when nobody listens any more, or Stopping closes; Close waits.
+	l.running = l.running || l.n.Spawn(l.watch)
+	for l.running && !l.allToldLocked() {
+		l.answered.Wait()
+	}
+}
+
+// allToldLocked reports whether the current status has been announced to all nodes.
+func (l *listener) allToldLocked() bool {
+	for _, c := range l.peers {
+		if c.told != l.status.epoch {
+			return false
+		}
+	}
+	return true
+}
+
+// syncLocked makes the contacts those of the current map.
+func (l *listener) syncLocked() {
+	m := l.n.Map()
+	maps.DeleteFunc(l.peers, func(id string, _ *contact) bool { return m.Nodes[id] == nil || !isPeer(l.n, m.Nodes[id]) })
+	for id, node := range m.Nodes {
+		if l.peers[id] == nil && isPeer(l.n, node) && ordered(l.n) {
+			l.peers[id] = &contact{}
+		}
+	}
+	l.answered.Broadcast()
+}
+
+// watch announces this node's status for as long as it has listeners, and once more after that.
+func (l *listener) watch() {
+	tick := time.NewTicker(heartbeat)
+	defer tick.Stop()
+	var cut isolation
+	for beat := true; ; {
+		s, due, missed, more := l.plan(beat)
+		for _, to := range due {
+			l.n.Mux().Go(to.ID, to.PeerAddr(), svcAnnounce, s.append(nil), ackLimit, func(answer []byte, err error) {
+				l.hear(to.ID, s.epoch, answer, err)
+			})
+		}
+		if missed {
+			l.clients.Disconnect("this node has missed messages of another node")
+		}
+		if cut.begins(l.isolated()) {
+			l.clients.Disconnect("this node cannot reach the primary or a majority of the nodes")
+		}
+		if !more {
+			return
+		}
+		select {
+		case <-tick.C:
+			beat = true
+		case <-l.wake:
+			beat = false
+		case <-l.n.Stopping():
+			l.stop()
+			return
+		}
+	}
+}
+
+func (l *listener) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running = false
+	l.answered.Broadcast()
+}
+
+// plan returns the status and the nodes to announce it to: those that do not know it, or with beat
+// all. It also reports whether messages were missed, and whether watch has more to do.
+func (l *listener) plan(beat bool) (s status, due []*slots.Node, missed, more bool) {
+	used := l.clients.Listening()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if used {
+		l.used = time.Now()
+	} else if l.status.listening() && time.Since(l.used) > linger {
+		l.status.epoch++
+		l.since = time.Time{}
+	}
+	l.syncLocked()
+	m := l.n.Map()
+	for id, c := range l.peers {
+		to := m.Nodes[id]
+		if to == nil {
+			continue
+		}
+		if c.asked == 0 && (c.told != l.status.epoch || beat && l.status.listening()) {
+			c.asked, due = l.status.epoch, append(due, to)
+		}
+		if to.Failed && c.told != l.status.epoch { // no client waits for it
+			c.told = l.status.epoch
+			l.answered.Broadcast()
+		}
+	}
+	missed, l.missed = l.missed, false
+	l.running = l.status.listening() || !l.allToldLocked()
+	return l.status, due, missed, l.running
+}
+
+// hear records the outcome of announcing an epoch to a node.
+func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
+	r := wire.Reader{Rest: answer}
+	run, lapses := r.Number(), r.Number()
+	exposed := l.clients.Listening() // clients that still wait in listen have missed nothing
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.peers[node]
+	if c == nil {
+		return
+	}
+	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
+	if !c.failed {
+		l.missed = l.missed || exposed && lapses > 0 && (run != c.run || lapses != c.lapses)
+		c.run, c.lapses = run, lapses
+	}
+	l.answered.Broadcast()
+	if l.missed || c.told != l.status.epoch {
+		l.poke()
+	}
+}
+
+// isolated reports whether this node reaches neither the primary nor a majority of the nodes. The
+// others may then be serving without it, and cannot tell it so.
+func (l *listener) isolated() bool {
+	primary := l.n.Primary()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	reached := 1
+	for id, c := range l.peers {
+		if c.failed {
+			continue
+		}
+		if reached++; id == primary {
+			return false
+		}
+	}
+	return primary != l.n.ID() && 2*reached <= len(l.peers)+1
+}
+
+// isolation tells a lasting isolation from the pause of a failover.
+type isolation struct {
+	since    time.Time
+	reported bool
+}
+
+// begins reports, once, that the node has been isolated for ackLimit.
+func (i *isolation) begins(isolated bool) bool {
+	switch {
+	case !isolated:
+		*i = isolation{}
+	case i.since.IsZero():
+		i.since = time.Now()
+	case !i.reported && time.Since(i.since) >= ackLimit:
+		i.reported = true
+		return true
+	}
+	return false
+}

@@ -1,0 +1,183 @@
+package node
+
+import (
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/delivery"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store"
+)
+
+// In plain mode on several nodes, the messages and keyspace events of shards go through package
+// delivery. A single node, cluster mode and entries below rules.OrderedMessages use the machine's
+// plain hooks instead: see watch.go and spread.go.
+
+// Clients are the clients of a node that receive messages. Safe for concurrent use.
+type Clients interface {
+	// Deliver queues a published message for this node's subscribers, and returns their number.
+	Deliver(shard bool, channel, payload []byte) int64
+	// DeliverEvent does the same for a keyspace event.
+	DeliverEvent(channel, payload []byte)
+	// Execute runs a request of Messages.Request and returns its result.
+	Execute(request []byte) int64
+	// Published reports a script's or transaction's PUBLISH, at the node that answers it.
+	Published(channel, payload []byte)
+	// HasListeners reports whether a client subscribes to something or tracks keys.
+	HasListeners() bool
+	// DisconnectListeners closes the connections of those clients.
+	DisconnectListeners(reason string)
+}
+
+// Messages is how sessions send messages to the clients of all nodes.
+type Messages struct {
+	hub   *delivery.Hub
+	await func()
+}
+
+// Ordered reports whether Publish and Request can be used.
+func (m *Messages) Ordered() bool { return m.hub.Ordered() }
+
+// Listen returns once the other nodes send their messages to this one.
+func (m *Messages) Listen() { m.hub.Listen() }
+
+// Wanted reports whether another node may have subscribers.
+func (m *Messages) Wanted() bool { return m.hub.Wanted() }
+
+// Publish delivers a message at all nodes and returns the number of its receivers.
+func (m *Messages) Publish(shard bool, channel, payload []byte) int64 {
+	return m.hub.Publish(messageKind(shard), channel, payload)
+}
+
+// Request has another node's Clients execute a request. done gets the result, and must not block.
+func (m *Messages) Request(node string, request []byte, done func(result int64)) {
+	m.hub.Request(node, request, done)
+}
+
+// Await waits until what this node's shards have caused so far has reached the other nodes.
+func (m *Messages) Await() { m.await() }
+
+func messageKind(shard bool) delivery.Kind {
+	if shard {
+		return delivery.ShardPublished
+	}
+	return delivery.Published
+}
+
+// newDelivery returns the node's hub.
+func newDelivery(n *Node) *delivery.Hub {
+	return delivery.New(forwarding{n}, receivers{n.opt.Clients, func(group uint32, node string) {
+		n.Forwarder.Of(group).FollowPrimary(node)
+	}}, n.log.Named("messages"))
+}
+
+// OneServer implements delivery.Node.
+func (f forwarding) OneServer() bool { return f.oneServer() }
+
+// Primary implements delivery.Node.
+func (f forwarding) Primary() string {
+	if f.Forwarder.Here() != nil {
+		return f.ID()
+	}
+	if to := f.Leader(plainGroup); to != nil {
+		return to.ID
+	}
+	return ""
+}
+
+// receivers adapts a node's clients, which may be nil, to delivery.Clients.
+type receivers struct {
+	clients    Clients
+	newPrimary func(group uint32, node string)
+}
+
+// Deliver implements delivery.Clients.
+func (r receivers) Deliver(kind delivery.Kind, channel, payload []byte) int64 {
+	switch {
+	case r.clients == nil:
+	case kind == delivery.Event:
+		r.clients.DeliverEvent(channel, payload)
+	default:
+		return r.clients.Deliver(kind == delivery.ShardPublished, channel, payload)
+	}
+	return 0
+}
+
+// Answer implements delivery.Clients.
+func (r receivers) Answer(request []byte) int64 {
+	if r.clients == nil {
+		return 0
+	}
+	return r.clients.Execute(request)
+}
+
+// NewPrimary implements delivery.Clients.
+func (r receivers) NewPrimary(group uint32, node string) { r.newPrimary(group, node) }
+
+// Listening implements delivery.Clients.
+func (r receivers) Listening() bool { return r.clients != nil && r.clients.HasListeners() }
+
+// Disconnect implements delivery.Clients.
+func (r receivers) Disconnect(reason string) {
+	if r.clients != nil {
+		r.clients.DisconnectListeners(reason)
+	}
+}
+
+// deliverMessages connects a group's machine to the hub. o must have its plain hooks already.
+func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
+	if n.clusterMode() || n.opt.Clients == nil {
+		return
+	}
+	m := &shardMessages{n: n.core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
+	listening := o.Machine.Listening
+	o.Machine.Messages = m
+	o.Machine.Listening = func() bool { return listening() || n.opt.Notifies() && m.hub.Ordered() && m.hub.Wanted() }
+	o.AwaitDelivery = func() { n.Forwarder.AwaitDelivery() }
+}
+
+// shardMessages passes the messages of one group's machine on (fsm.Messages).
+type shardMessages struct {
+	n       *core
+	hub     *delivery.Hub
+	group   uint32
+	events  func(class byte, event string, db int, key []byte)
+	publish func(shard bool, channel, payload []byte)
+}
+
+// ordered reports whether a message goes through the hub. The entry's level decides, so that all
+// replicas agree on who delivers it.
+func (m *shardMessages) ordered(from fsm.Source) bool {
+	if from.Index == 0 {
+		return m.hub.Ordered()
+	}
+	return m.n.oneServer() && from.Level.Has(rules.OrderedMessages)
+}
+
+func (m *shardMessages) emit(from fsm.Source, kind delivery.Kind, channel, payload []byte) {
+	m.hub.Emit(delivery.Position{Group: m.group, Index: from.Index, Time: from.Time}, from.Answered(), kind, channel, payload)
+}
+
+// Event implements fsm.Messages.
+func (m *shardMessages) Event(from fsm.Source, class byte, event string, db int, key []byte) {
+	switch {
+	case !m.ordered(from):
+		m.events(class, event, db, key)
+	case m.n.opt.Notifies():
+		m.n.opt.OnEventAway(class, event, db, key, func(channel, payload []byte) { m.emit(from, delivery.Event, channel, payload) })
+	}
+}
+
+// Publish implements fsm.Messages.
+func (m *shardMessages) Publish(from fsm.Source, shard bool, channel, payload []byte) {
+	if !m.ordered(from) {
+		if from.Answered() {
+			m.publish(shard, channel, payload)
+		}
+		return
+	}
+	if from.Answered() || m.hub.Wanted() || m.n.opt.Clients.HasListeners() {
+		m.emit(from, messageKind(shard), channel, payload)
+	}
+	if from.Answered() && !shard {
+		m.n.opt.Clients.Published(channel, payload)
+	}
+}

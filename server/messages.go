@@ -1,0 +1,71 @@
+package server
+
+import (
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/transport"
+)
+
+// delivery returns what carries the messages of sessions to other nodes; nil in cluster mode.
+func (s *server) delivery() transport.Delivery {
+	if s.node.Router.Cluster() {
+		return nil
+	}
+	return messages{&s.node.Messages, &s.hears}
+}
+
+// messages is transport.Delivery: the node's, which also reaches other regions.
+type messages struct {
+	*node.Messages
+	hears *listener
+}
+
+// Publish implements transport.Delivery.
+func (m messages) Publish(shard bool, channel, payload []byte) int64 {
+	if !shard {
+		m.hears.Published(channel, payload)
+	}
+	return m.Messages.Publish(shard, channel, payload)
+}
+
+// Deliver implements node.Clients.
+func (l *listener) Deliver(shard bool, channel, payload []byte) int64 {
+	if s := l.srv.Load(); s != nil {
+		return transport.ListenersOf(s).Deliver(shard, channel, payload)
+	}
+	return 0
+}
+
+// DeliverEvent implements node.Clients.
+func (l *listener) DeliverEvent(channel, payload []byte) {
+	if s := l.srv.Load(); s != nil {
+		transport.ListenersOf(s).DeliverEvent(channel, payload)
+	}
+}
+
+// Execute implements node.Clients.
+func (l *listener) Execute(request []byte) int64 {
+	if s := l.srv.Load(); s != nil {
+		return transport.ListenersOf(s).Execute(request)
+	}
+	return 0
+}
+
+// Published implements node.Clients.
+func (l *listener) Published(channel, payload []byte) {
+	if l.srv.Load() != nil {
+		l.toRegions(channel, payload)
+	}
+}
+
+// HasListeners implements node.Clients.
+func (l *listener) HasListeners() bool {
+	s := l.srv.Load()
+	return s != nil && transport.ListenersOf(s).Any()
+}
+
+// DisconnectListeners implements node.Clients.
+func (l *listener) DisconnectListeners(reason string) {
+	if s := l.srv.Load(); s != nil {
+		transport.ListenersOf(s).Disconnect(reason)
+	}
+}

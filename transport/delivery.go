@@ -1,0 +1,130 @@
+package transport
+
+import "errors"
+
+// Delivery carries messages to the clients of all nodes of a plain server, in order. Safe for
+// concurrent use.
+type Delivery interface {
+	// Ordered reports whether Publish and Request can be used. That takes several nodes, and a feature
+	// level that all of them know.
+	Ordered() bool
+	// Listen returns once the other nodes send their messages to this one.
+	Listen()
+	// Wanted reports whether another node may have subscribers.
+	Wanted() bool
+	// Publish delivers a message at all nodes, this one included, and returns the number of receivers.
+	Publish(shard bool, channel, payload []byte) int64
+	// Request has another node run Server.Execute. done gets the result, or 0, and must not block.
+	Request(node string, request []byte, done func(result int64))
+	// Await waits until what this node's shards have caused so far has reached the other nodes.
+	Await()
+}
+
+var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
+
+// ordered returns the server's Delivery if it can be used, else nil.
+func (s *Server) ordered() Delivery {
+	if d := s.opts.Delivery; d != nil && d.Ordered() {
+		return d
+	}
+	return nil
+}
+
+// listen precedes whatever makes a session receive messages of other nodes.
+func (s *Server) listen() {
+	if d := s.opts.Delivery; d != nil {
+		d.Listen()
+	}
+}
+
+// publish delivers the message of a PUBLISH command and returns the number of its receivers.
+func (f *fanout) publish(args [][]byte) (int64, error) {
+	srv, channel, payload := f.s.srv, args[1], args[2]
+	if d := srv.ordered(); d != nil {
+		if len(channel)+len(payload) > maxElsewhere {
+			return 0, errMessageSize
+		}
+		return d.Publish(false, channel, payload), nil
+	}
+	if srv.opts.Spread != nil {
+		if err := srv.opts.Spread(channel, payload); err != nil {
+			return 0, err
+		}
+	}
+	return srv.hub.publish(channels, channel, payload) + f.countElsewhere("PUBLISH", args[:2]), nil
+}
+
+// publishShard is publish for SPUBLISH.
+func (f *fanout) publishShard(args [][]byte) (int64, error) {
+	srv, channel, payload := f.s.srv, args[1], args[2]
+	if d := srv.ordered(); d != nil {
+		return d.Publish(true, channel, payload), nil
+	}
+	if err := srv.spreadShard(channel, payload); err != nil {
+		return 0, err
+	}
+	return srv.hub.publish(shardChannels, channel, payload) + f.countElsewhere("SPUBLISH", args), nil
+}
+
+// Listeners are a server's subscribers and tracking clients, as its Delivery sees them.
+type Listeners struct{ srv *Server }
+
+// ListenersOf returns those of a server.
+func ListenersOf(s *Server) Listeners { return Listeners{s} }
+
+// Deliver queues a published message for this node's subscribers and returns their number.
+func (l Listeners) Deliver(shard bool, channel, payload []byte) int64 {
+	if shard {
+		return l.srv.hub.publish(shardChannels, channel, payload)
+	}
+	l.srv.showStreamed([]byte("publish"), channel, payload)
+	return l.srv.hub.publish(channels, channel, payload)
+}
+
+// DeliverEvent queues a keyspace event for this node's subscribers.
+func (l Listeners) DeliverEvent(channel, payload []byte) {
+	l.srv.hub.publish(channels, channel, payload)
+}
+
+// Execute runs a request of Delivery.Request. The result is 1 if it has found its client.
+func (l Listeners) Execute(request []byte) int64 {
+	if reply, err := l.srv.Answer(request); err == nil && string(reply) == ":1\r\n" {
+		return 1
+	}
+	return 0
+}
+
+// Any reports whether a client receives messages of other nodes.
+func (l Listeners) Any() bool {
+	s := l.srv
+	return s.tracker.clients.Load() > 0 || s.monitors.n.Load() > 0 || s.hub.any()
+}
+
+// Disconnect closes the connections of all subscribers and tracking clients, which is how they learn
+// that they may have missed messages.
+func (l Listeners) Disconnect(reason string) {
+	closed := 0
+	for _, c := range l.srv.sessions.all() {
+		if c.subs.any() || l.srv.tracker.tracks(c.id) {
+			c.kill()
+			closed++
+		}
+	}
+	if closed > 0 {
+		l.srv.log.Warn("disconnecting subscribers and tracking clients", "clients", closed, "reason", reason)
+	}
+}
+
+// any reports whether a session subscribes to something.
+func (h *hub) any() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.topics[channels])+len(h.topics[patterns])+len(h.topics[shardChannels]) > 0
+}
+
+// tracks reports whether a session has CLIENT TRACKING on.
+func (t *tracker) tracks(id int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.tracked[id] != nil
+}

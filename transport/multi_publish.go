@@ -1,0 +1,74 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/security"
+)
+
+// Other commands of the session run after the transaction (splice.go). For PUBLISH that is too late:
+// the message of a later transaction could overtake it. So in a transaction that writes, it becomes
+// a step that the shard runs at the commit. Its receivers are counted just before, because one may
+// unsubscribe as soon as it has the message.
+
+// publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such steps.
+func (t *transactions) publishAtCommit(tx *transaction, op *fsm.Op) {
+	srv := t.s.srv
+	if !op.Writes() || t.s.role.Has(RefusesWrites) || !srv.opts.Router.Level().Has(rules.OrderedMessages) ||
+		srv.opts.SharesWrites != nil && srv.opts.SharesWrites() || // the other region's level is not known
+		slices.ContainsFunc(tx.queue, changesReceivers) {
+		return
+	}
+	for i := range tx.queue {
+		q := &tx.queue[i]
+		shard := q.node.Spec.Name == "SPUBLISH"
+		if q.node.Item.Conn == nil || !shard && q.node.Spec.Name != "PUBLISH" {
+			continue
+		}
+		// A command that will be refused keeps its placeholder, and gets its error later.
+		if len(q.args[1])+len(q.args[2]) > maxElsewhere || shard && srv.slotProblem(q.args[1:2]) != "" ||
+			t.s.User().Rules().Check(q.node.Spec, q.args, t.s.db).Reason != security.Allowed {
+			continue
+		}
+		op.Tx[i] = fsm.PublishStep(shard, q.args[1], q.args[2])
+		q.published, q.receivers = true, t.s.fanout.receivers(shard, q.args[1])
+	}
+}
+
+// changesReceivers reports whether a queued command may change who gets, or may send, a later message
+// of the same transaction.
+func changesReceivers(q queuedCommand) bool {
+	if parent := q.node.Spec.Parent(); parent != nil {
+		return parent.Name == "ACL"
+	}
+	switch q.node.Spec.Name {
+	case "SUBSCRIBE", "PSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE", "AUTH", "HELLO":
+		return true
+	}
+	return false
+}
+
+// receivers returns how many clients would get a message on a channel.
+func (f *fanout) receivers(shard bool, channel []byte) int64 {
+	hub, d := &f.s.srv.hub, f.s.srv.ordered()
+	remote := d != nil && d.Wanted()
+	switch {
+	case shard && remote:
+		return hub.subscribers(shardChannels, channel) + f.countsElsewhere("PUBSUB SHARDNUMSUB", [][]byte{nil, nil, channel}, 1)[0]
+	case shard:
+		return hub.subscribers(shardChannels, channel)
+	case remote:
+		return hub.receivers(channel) + f.countElsewhere("PUBLISH", [][]byte{nil, channel})
+	}
+	return hub.receivers(channel)
+}
+
+// replyPublished completes a command whose message was published at the commit.
+func (t *transactions) replyPublished(q *queuedCommand) {
+	if q.node.Spec.Name == "PUBLISH" {
+		t.s.srv.feedMessage(t.s.db, q.args)
+	}
+	t.s.Int(q.receivers)
+}
