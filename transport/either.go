@@ -63,10 +63,9 @@ const handshakeRecord = 22
 func (c *eitherConn) choose(ends func() bool) *tlsConn {
 	for {
 		err := nonblock.Await(c.Conn)
-		if errors.Is(err, os.ErrDeadlineExceeded) && !ends() {
-			if c.Conn.SetReadDeadline(time.Time{}) == nil {
-				continue // somebody wanted it to give back memory
-			}
+		// Clear the deadline before calling ends, or a wake-up between the two would be lost.
+		if errors.Is(err, os.ErrDeadlineExceeded) && c.Conn.SetReadDeadline(time.Time{}) == nil && !ends() {
+			continue // somebody wanted it to give back memory
 		}
 		if err != nil || nonblock.First(c.Conn) != handshakeRecord {
 			return nil

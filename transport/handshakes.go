@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"errors"
 	"net"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -85,11 +86,22 @@ func (g *greeting) read(w *wire, b []byte) (int, error) {
 	if g.bytes > handshakeBytes {
 		return 0, errLongHandshake
 	}
-	began := time.Now()
+	// Other goroutines wake a session by setting a read deadline in the past, as the janitor does
+	// with idle ones. That is not the handshake's timeout, so the read is repeated.
+	for began := time.Now(); ; {
+		n, err := g.readSince(began, w, b)
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) >= handshakeIdle {
+			return n, err
+		}
+	}
+}
+
+// readSince is one attempt of a read that has been waiting for the client since began.
+func (g *greeting) readSince(began time.Time, w *wire, b []byte) (int, error) {
 	if err := w.Conn.SetReadDeadline(began.Add(handshakeIdle)); err != nil {
 		return 0, err
 	}
-	if g.session.srv.closing.Load() { // its deadline may have come before this one
+	if g.session.srv.closing.Load() || g.session.retired.Load() { // its deadline may have come before this one
 		return 0, net.ErrClosed
 	}
 	g.since.Store(began.UnixNano())

@@ -276,6 +276,71 @@ func TestStoppedHandshakes(t *testing.T) {
 	}
 }
 
+// pausingConn is a client's socket that calls pause before one of its writes.
+type pausingConn struct {
+	net.Conn
+	writesBefore int
+	pause        func()
+}
+
+func (c *pausingConn) Write(b []byte) (int, error) {
+	if c.writesBefore--; c.writesBefore == -1 {
+		c.pause()
+	}
+	return c.Conn.Write(b)
+}
+
+// TestPausedHandshake checks that a handshake survives the janitor, which interrupts the reads of
+// idle sessions so that they release their buffers.
+func TestPausedHandshake(t *testing.T) {
+	for _, test := range []struct {
+		name         string
+		optional     bool
+		writesBefore int
+	}{
+		{"before the hello", false, 0},
+		{"after the hello", false, 1},
+		{"before the hello, optional TLS", true, 0},
+		{"after the hello, optional TLS", true, 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
+			addr := s.addr
+			if test.optional {
+				l, err := net.Listen("tcp", "127.0.0.1:0")
+				if err != nil {
+					t.Fatal(err)
+				}
+				addr = l.Addr().String()
+				s.start(ListenEither(l, func() (*TLS, string) { return s.tls, OptionalTLS }))
+			}
+			socket, err := net.Dial("tcp", addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer socket.Close()
+			socket.SetDeadline(time.Now().Add(20 * time.Second))
+			config := s.client.Clone()
+			config.ServerName = "127.0.0.1"
+			conn := tls.Client(&pausingConn{socket, test.writesBefore, func() {
+				waitFor(t, "the server waits for the client", func() bool {
+					return s.sessions.users() == 1 && (test.optional && test.writesBefore == 0 || s.awaitsHandshake())
+				})
+				janitor{s.Server}.tidy(time.Now().Add(2 * shrinkAfter))
+			}}, config)
+			(&client{t, conn, bufio.NewReader(conn)}).do("PING", "+PONG\r\n")
+		})
+	}
+}
+
+// awaitsHandshake reports whether the oldest handshake is waiting for input from its client.
+func (s *secureServer) awaitsHandshake() bool {
+	s.handshakes.mu.Lock()
+	defer s.handshakes.mu.Unlock()
+	first := s.handshakes.underWay.Front()
+	return first != nil && first.Value.(*greeting).since.Load() > 0
+}
+
 // TestManyHandshakes: more clients than may be in a handshake come at the same time, and all get in.
 func TestManyHandshakes(t *testing.T) {
 	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
