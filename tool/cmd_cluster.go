@@ -43,7 +43,7 @@ func clusters() Command {
 				Summary: "Moves slots until all primaries have as many, or as many as their weights say."},
 			{Name: "shards", Usage: "N [--placement dense|sparse] [--rate 50mb] [--detach] [--json] " + accessUsage, Run: clusterShards,
 				Summary: "Divides the keys of a server evenly among N shards, while clients use it.\n" +
-					"Each shard has its own primary, and clients in plain mode see one server. 1 makes it one again.\nScripts that use keys which they don't declare are refused while there are several."},
+					"Each shard has its own primary, and clients in plain mode see one server. 1 makes it one again.\nWith several shards, scripts that use undeclared keys still work, but are slower."},
 			clusterRecoverCommand(),
 		}
 	})
