@@ -92,11 +92,12 @@ func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logge
 	over := make(chan struct{})
 	wg.Go(func() { adm.Sample(clients, over) }) // both owned by serve; they stop when over closes
 	wg.Go(func() { secure.Watch(over) })
-	listening.Begin(clients, &wg)
 	ready := make(chan struct{})
 	wg.Go(func() { manager.AwaitReady(ready, over) })
 	process.Milestone(log, "Running mode=sentinel", "version", version.Release(), "port", s.ClientPort(), "pid", os.Getpid())
-	if err = p.Start(clients); err == nil {
+	err = p.Start(clients)
+	listening.Begin(clients, &wg) // after Start, so that the first reply already knows the masters
+	if err == nil {
 		close(ready)
 		<-ctx.Done()
 		process.Milestone(log, "stopping")
