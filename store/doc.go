@@ -27,6 +27,7 @@
 //	reads           confirm.go: asks a majority whether this replica still leads; lease.go: does without that for a while;
 //	                readindex.go: new ones at followers; commit_flush.go: when followers learn what is committed
 //	leadership      leadership_begin.go: from when a leader serves; leadership_succession.go: who stands when one has ended;
+//	                leadership_restart.go: the first election after a restart;
 //	                ballot.go: votes for candidates that have come meanwhile; signed.go: which replica one is; failure_detector.go: when silence is a failure;
 //	                raft_timers.go: the library's timers; calm.go: a group in which nothing happens; crowd.go: one with very many learners; running_clock.go: time in which this process was running
 //	snapshots       snapshot.go: when one is taken; snapshotfiles.go: their files; pace.go: leaves time to others;

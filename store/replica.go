@@ -192,6 +192,10 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	r.wg.Add(2)
 	go r.watchLeadership()
 	go r.confirmLoop()
+	if ok {
+		r.wg.Add(1)
+		go r.campaignAfterRestart(own)
+	}
 	if r.recovering.Load() {
 		r.wg.Add(1)
 		go r.recoverLoop(stable)

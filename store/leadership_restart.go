@@ -1,0 +1,79 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A replica that restarts waits one to two election timeouts for a leader before the Raft library
+// starts an election. After a restart of all nodes there is no leader to wait for, and the wait
+// occurs twice in a row, because a node opens its shards only after the control group has a leader.
+//
+// A restarted replica therefore campaigns as soon as a majority of the voters is reachable. Raft's
+// safety does not depend on when an election starts, and the usual guards still apply: voters that
+// know a leader refuse the pre-vote, and a replica that is bound by a read lease promise or is
+// recovering its log neither requests nor grants votes.
+
+// longestProbePause is the longest pause between two attempts to reach the other voters.
+const longestProbePause = 20 * time.Millisecond
+
+// campaignAfterRestart makes one attempt to become leader, if this replica is the best candidate
+// among the reachable voters. It gives up after one election timeout, when the library takes over.
+func (r *Replica) campaignAfterRestart(own ownTransport) {
+	defer r.wg.Done()
+	term := r.raft.CurrentTerm()
+	// In term 1 the group is being founded. A sole voter is started by its node.
+	if others, _ := r.voters(); term <= 1 || len(others) == 0 || !r.serves(raft.Server{ID: r.id}) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), r.opt.Timeout)
+	defer cancel()
+	go func() { // ends with ctx
+		select {
+		case <-r.stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	if !r.awaitVoters(ctx, term) {
+		return
+	}
+	voters, place := r.successors(ctx, "")
+	if place == 0 && ctx.Err() == nil && r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
+		r.log.Info("standing for election after a restart")
+		_, _ = own.Own(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}) // fails only when closing
+	}
+}
+
+// awaitVoters waits until a majority of the voters is reachable. If some are still missing, it
+// waits one more pause for them, since one of them may be the preferred leader. It returns false if
+// a leader or a later term appears, or ctx ends.
+func (r *Replica) awaitVoters(ctx context.Context, term uint64) bool {
+	for wait := askAgain; r.leaderless(term); wait = min(2*wait, longestProbePause) {
+		others, need := r.voters()
+		answers := make(chan bool, len(others))
+		for _, s := range others {
+			go func() { // ends with the answer or ctx; waited for below
+				_, err := statusOf(ctx, r.trans, s.ID, s.Address, r.opt.Timeout/4)
+				answers <- err == nil
+			}()
+		}
+		reached := 0
+		for range others {
+			if <-answers {
+				reached++
+			}
+		}
+		switch {
+		case reached == len(others):
+			return true
+		case reached >= need:
+			return pause(ctx, longestProbePause)
+		case !pause(ctx, wait):
+			return false
+		}
+	}
+	return false
+}
