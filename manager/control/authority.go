@@ -81,6 +81,13 @@ func takeStep(s *state.State, step trust.Step, now time.Time) ([]system.Event, e
 	case trust.Sign:
 		c.FormerAuthority, c.Authority, c.NextAuthority, c.NextSigns = c.Authority.Certificate, *c.NextAuthority, nil, false
 		return []system.Event{{Type: events.AuthoritySigns, Text: "machines get certificates of the new authority"}}, nil
+	case trust.Extend:
+		extended, err := trust.AsOf(*c, now)
+		if err != nil {
+			return nil, err
+		}
+		*c = extended
+		return []system.Event{{Type: events.AuthorityCreated, Text: "the CA had expired and was extended: clients that verify certificates need the new ca.pem"}}, nil
 	case trust.Forget:
 		c.FormerAuthority = ""
 		return []system.Event{{Type: events.AuthorityReplaced, Text: "the old authority isn't trusted any more"}}, nil

@@ -113,6 +113,10 @@ type Trust struct {
 // FollowAuthority has the machine trust whom a state says, and show a certificate that the others trust. If that is news connect has its own
 // connections use it.
 func (h *Host) FollowAuthority(s *state.State, machine int, connect func(*state.State) error) error {
+	s, err := withValidAuthority(s)
+	if err != nil {
+		return err
+	}
 	now := Trust{Trusted: trust.Digest(trust.Trusted(&s.Cluster)), Signer: trust.Digest(s.Cluster.Authority.Certificate)}
 	if was := h.trust.Load(); was != nil && was.Trusted == now.Trusted && was.Signer == now.Signer {
 		return nil
@@ -126,6 +130,14 @@ func (h *Host) FollowAuthority(s *state.State, machine int, connect func(*state.
 	now.For = time.Now().Unix()
 	h.trust.Store(&now)
 	return nil
+}
+
+// withValidAuthority returns a shallow copy of the state whose CA has not expired.
+func withValidAuthority(s *state.State) (*state.State, error) {
+	valid := *s
+	var err error
+	valid.Cluster, err = trust.AsOf(s.Cluster, time.Now())
+	return &valid, err
 }
 
 // Trusts returns how far the machine is.
@@ -143,8 +155,12 @@ func (h *Host) Certificate() *tls.Certificate { return h.pair.Load() }
 // Certify makes the machine's certificate if it needs one.
 func (h *Host) Certify(s *state.State, machine int) error {
 	var has struct{ Certificate, Key string }
+	s, err := withValidAuthority(s)
+	if err != nil {
+		return err
+	}
 	at := s.Machines[machine]
-	err := state.ReadJSON(h.path("certificate.json"), &has)
+	err = state.ReadJSON(h.path("certificate.json"), &has)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -210,8 +210,15 @@ func (m *Manager) begin(own *identity, s *state.State) error {
 // keepCertified renews the machine's certificate in time. Who shows it reads it again: the API and the other managers' links at once, servers from
 // their files.
 func (m *Manager) keepCertified() {
-	for m.pause(time.Hour); m.ctx.Err() == nil; m.pause(time.Hour) {
-		if err := m.host.Certify(m.State(), m.Machine()); err != nil {
+	// The hour is measured by the wall clock, because timers stop while a machine is suspended.
+	checked := time.Now().Round(0)
+	for m.pause(time.Minute); m.ctx.Err() == nil; m.pause(time.Minute) {
+		if time.Since(checked).Abs() < time.Hour {
+			continue
+		}
+		checked = time.Now().Round(0)
+		s, id := m.State(), m.Machine()
+		if err := errors.Join(m.host.FollowAuthority(s, id, m.peers.connect), m.host.Certify(s, id)); err != nil {
 			m.opt.Log.Error("the machine's certificate can't be renewed", "reason", err)
 		}
 	}

@@ -33,6 +33,7 @@ const (
 	Introduce
 	Sign
 	Forget
+	Extend // the CA has expired without a successor: see AsOf
 )
 
 // Next returns the step that can be taken now. trusted says whether all machines trust those that they are to trust, and shown whether all have
@@ -46,6 +47,8 @@ func Next(c *state.Cluster, trusted, shown bool, now time.Time) Step {
 		return Forget
 	case c.FormerAuthority != "":
 		return Stay
+	case c.NextAuthority == nil && expired(c.Authority, now):
+		return Extend
 	case c.NextAuthority == nil && left < introduceBefore:
 		return Introduce
 	case c.NextAuthority == nil:

@@ -57,3 +57,31 @@ func TestReplace(t *testing.T) {
 		t.Error("the old authority is still trusted")
 	}
 }
+
+// TestExtend checks that all machines derive the same CA from an expired one, and that the regular
+// replacement follows without excluding a machine that is still switched off.
+func TestExtend(t *testing.T) {
+	c := state.Cluster{ID: "one", Name: "cluster.local", Authority: authority(t, "one")}
+	if same, err := AsOf(c, now.AddDate(19, 0, 0)); err != nil || same.Authority != c.Authority {
+		t.Fatalf("a valid CA was changed: %v", err)
+	}
+	at := now.AddDate(25, 6, 0)
+	if step := Next(&c, false, false, at); step != Extend {
+		t.Errorf("step with an expired CA: %d", step)
+	}
+	first, err := AsOf(c, at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if second, err := AsOf(c, at.Add(time.Hour)); err != nil || second.Authority != first.Authority {
+		t.Errorf("two machines derive different CAs: %v", err)
+	}
+	if step := Next(&first, false, false, at); step != Introduce {
+		t.Errorf("step after the extension: %d", step)
+	}
+	next := authority(t, "one")
+	first.NextAuthority = &next
+	if step := Next(&first, false, false, at); step != Stay {
+		t.Errorf("step while a machine is off: %d", step)
+	}
+}
