@@ -255,7 +255,9 @@ func (c *ReadCall) runRead(call *lua.Call, s *runningScript, run func(*lua.Call)
 	call.Stop = &s.stop
 	defer c.m.Scripting.inTurn(call, s)()
 	mark := c.Mark()
+	wanted := c.wanted.any()
 	finished = run(call)
+	c.forgetKeysIfKilled(s, mark, wanted)
 	distinguish(c.Writer, mark)
 	call.Host.(*scriptHost).free()
 	return finished

@@ -1,6 +1,10 @@
 package fsm
 
-import "sync/atomic"
+import (
+	"bytes"
+	"cmp"
+	"sync/atomic"
+)
 
 // Running are the scripts that run on a node, in all its groups: what SCRIPT KILL
 // ends and what others get BUSY because of. The zero value is ready. Safe
@@ -46,12 +50,17 @@ func (r *Running) end(s *runningScript) {
 }
 
 // oldest returns the script that has been running for the longest time, or nil.
-func (r *Running) oldest() (first *runningScript) {
+func (r *Running) oldest() *runningScript {
+	return r.oldestOf(func(*runningScript) bool { return true })
+}
+
+// oldestOf is oldest among the scripts that match.
+func (r *Running) oldestOf(match func(*runningScript) bool) (first *runningScript) {
 	if r.n.Load() == 0 {
 		return nil
 	}
 	for i := range r.slots {
-		if s := r.slots[i].Load(); s != nil && (first == nil || s.since < first.since) {
+		if s := r.slots[i].Load(); s != nil && match(s) && (first == nil || s.since < first.since) {
 			first = s
 		}
 	}
@@ -77,6 +86,10 @@ func (r *Running) Any() bool { return r.n.Load() > 0 }
 // kill is SCRIPT KILL or FUNCTION KILL. It returns the error reply, or "".
 func (r *Running) kill(function bool) string {
 	s := r.oldest()
+	if s != nil && s.logged {
+		// A logged script in one shard must not shield a script that can be killed in another.
+		s = cmp.Or(r.oldestOf(func(s *runningScript) bool { return !s.logged && s.function == function }), s)
+	}
 	switch {
 	case s == nil:
 		return errNotBusy
@@ -95,6 +108,28 @@ func (r *Running) kill(function bool) string {
 func (s *runningScript) end(r *Running) {
 	s.stop.Store(true)
 	r.large.look()
+}
+
+// killedPrefix starts the reply of a script that was killed.
+const killedPrefix = "ERR Script killed by user with SCRIPT KILL..."
+
+// WasKilled reports whether a reply is that of a script stopped by SCRIPT KILL or FUNCTION KILL.
+// Such a script must not be retried.
+func WasKilled(reply []byte) bool { return bytes.HasPrefix(reply, []byte("-"+killedPrefix)) }
+
+// forgetKeysIfKilled makes a kill final for a script that used keys of other shards, which would
+// otherwise be run again with those keys. Its reply starts at mark. wantedBefore is true if an
+// earlier command of the same transaction lacked keys: then the transaction must still be repeated.
+func (c *ReadCall) forgetKeysIfKilled(s *runningScript, mark int, wantedBefore bool) {
+	if wantedBefore || !c.wanted.any() || !s.stop.Load() {
+		return
+	}
+	c.wanted = nil
+	// The script may have ended before it saw the kill. Its result lacks keys and must not be sent.
+	if mark <= len(c.Buf) && !WasKilled(c.Buf[mark:]) {
+		c.Buf = c.Buf[:mark]
+		c.Error(killedPrefix)
+	}
 }
 
 // EndAll ends the scripts of one group, nil: of all, that can be ended: it has lost

@@ -226,6 +226,11 @@ func TestKill(t *testing.T) {
 	if got := r.kill(false); got != errUnkillable {
 		t.Errorf("KILL of a script from the log says %q", got)
 	}
+	later := &runningScript{since: 1}
+	r.begin(later)
+	if got := r.kill(false); got != "" || !later.stop.Load() {
+		t.Errorf("KILL of a read beside an older logged script says %q", got)
+	}
 }
 
 // TestScriptsPublish makes sure that a script's messages are published once, by
