@@ -282,6 +282,10 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 		l.leave(looks)
 		return false, err
 	}
+	if fsm.WasKilled(u.Reply.Buf[mark:]) { // final, even if the keys have changed meanwhile
+		l.leave(looks)
+		return true, nil
+	}
 	same, err := l.unchanged(looks)
 	if planted.On(planted.TwoMomentsRead) {
 		same = true
