@@ -64,7 +64,7 @@ var layers = [][]string{
 	{"directory"},
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/journal", "internal/nonblock", "internal/planted", "internal/ticks", "internal/wire", "rules", "test/oracle", "test/ports"},
-	{"internal/aio", "internal/scratch", "internal/slab", "internal/version"},
+	{"internal/aio", "internal/panics", "internal/scratch", "internal/slab", "internal/version"},
 	{"test/seeds"},
 }
 

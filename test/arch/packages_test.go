@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/packages.md")
+var update = flag.Bool("update", false, "write docs/packages.md and internal/panics/critical.txt")
 
 // TestPackagesDocument: the map of the packages is what their documentation says, in the order of the layers.
 func TestPackagesDocument(t *testing.T) {
