@@ -5,6 +5,8 @@
 // time: "kill" ends the process as kill -9 does, "error" has the operation there
 // fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
 // size of the log's segments. QUORATE_FAULT_CLOCK names a file that says by how many milliseconds the groups' wall clock is ahead.
+//
+// The action "panic" raises a panic for each request that contains PanicMarker, from the Nth on.
 package fault
 
 // Points are those that a node meets while it serves. Each stands between two steps that a crash must not
@@ -29,3 +31,11 @@ var Errors = []string{
 	"log: write",
 	"log: sync",
 }
+
+// The points at which a request can be made to panic, and the text that the request must contain.
+const (
+	ClientCommand = "client: after a command" // the marker is in the last argument
+	PeerRequest   = "peer: after a request"
+
+	PanicMarker = "panic-now"
+)

@@ -13,3 +13,6 @@ func SegmentBytes(n int64) int64 { return n }
 
 // Clock returns the groups' wall clock in Unix ms, given the system's.
 func Clock(ms int64) int64 { return ms }
+
+// Panic is a place where a request can be made to panic.
+func Panic(string, []byte) {}

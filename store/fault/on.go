@@ -3,6 +3,7 @@
 package fault
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/panics"
 )
 
 var plan = sync.OnceValue(func() (p struct {
@@ -27,7 +30,8 @@ var plan = sync.OnceValue(func() (p struct {
 	}
 	p.action, p.point = text[:first], text[first+1:last]
 	n, err := strconv.Atoi(text[last+1:])
-	if err != nil || !slices.Contains(map[string][]string{"kill": slices.Concat(Points, StartPoints), "slow": Points, "error": Errors}[p.action], p.point) {
+	if err != nil || !slices.Contains(map[string][]string{"kill": slices.Concat(Points, StartPoints), "slow": Points, "error": Errors,
+		"panic": {ClientCommand, PeerRequest}}[p.action], p.point) {
 		panic("QUORATE_FAULT: no such fault: " + text)
 	}
 	p.n = n
@@ -74,6 +78,13 @@ func Error(name string) error {
 		return syscall.EIO
 	}
 	return nil
+}
+
+// Panic is a place where a request can be made to panic.
+func Panic(name string, request []byte) {
+	if plan().action == "panic" && bytes.Contains(request, []byte(PanicMarker)) && reached("panic", name) {
+		panic(panics.Provoked(name))
+	}
 }
 
 // SegmentBytes returns the size of the log's segments, given the ordinary one.
