@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -349,7 +350,9 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	defer func() {
 		*call = ReadCall{} // it knows the machine, which may be replaced
 		u.Reply.Most = 0
-		if recover() != nil {
+		if v := recover(); v != nil {
+			panics.Report(v, "in", "a read")
+			u.dropSteps()
 			u.Reply.Buf = u.Reply.Buf[:mark]
 			for range u.Ops {
 				u.Reply.Error(errPoison)

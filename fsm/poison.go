@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -56,6 +57,9 @@ func (e *DivergedError) Error() string {
 
 const errPoison = "ERR internal error: this command could not be executed and changed nothing"
 
+// IsPanicReply reports whether a reply stands for a command that was left out because of a panic.
+func IsPanicReply(reply []byte) bool { return string(reply) == "-"+errPoison+"\r\n" }
+
 // catch turns a panic of a handler into a PanicError.
 func (m *Machine) catch(err *error) {
 	if v := recover(); v != nil {
@@ -64,7 +68,7 @@ func (m *Machine) catch(err *error) {
 }
 
 // panicNow is an internal command for tests of what happens then.
-func panicNow(*WriteCall) { panic("asked for by a test") }
+func panicNow(*WriteCall) { panic(panics.Provoked("a write")) }
 
 // Panic returns a step whose handler panics: tests only.
 func Panic() Op {

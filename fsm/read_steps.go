@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/panics"
 )
 
 // Reads of large values in steps, which take the lock that Apply takes by themselves. A read holds the group's lock, and a write that waits for it holds up all
@@ -30,15 +31,31 @@ func (c *ReadCall) inSteps(e *keyspace.Entry, begin func(c *ReadCall, f *keyspac
 	if c.later == nil || c.scripted || !e.Large() {
 		return false
 	}
-	freezing.Lock()
-	f := e.Freeze()
-	freezing.Unlock()
+	f, begun := freezeValue(e), false
+	defer func() {
+		if !begun { // begin has panicked
+			thawValue(f)
+		}
+	}()
 	own := *c
 	own.later = nil
 	s := begin(&own, f)
 	s.value, s.call = f, &own
-	c.later.steps = &s
+	c.later.steps, begun = &s, true
 	return true
+}
+
+// freezeValue and thawValue release their lock even if they panic, because reads recover.
+func freezeValue(e *keyspace.Entry) *keyspace.Frozen {
+	freezing.Lock()
+	defer freezing.Unlock()
+	return e.Freeze()
+}
+
+func thawValue(f *keyspace.Frozen) {
+	freezing.Lock()
+	defer freezing.Unlock()
+	f.Thaw()
 }
 
 // Finish does what is left of a unit that Read has run with InSteps, without the group's lock, of which rlock is the half for
@@ -51,25 +68,16 @@ func (u *Unit) Finish(rlock sync.Locker) {
 	m, mark := s.call.m, len(u.Reply.Buf)
 	took := m.startStopwatch()
 	took.from, took.start = s.at, took.start-u.Ops[s.at].took
-	for next, n := 0, s.value.Len(); next < n; {
-		rlock.Lock()
-		for i := 0; i < gathered && next < n; i++ {
-			next = s.gather(next)
-		}
-		rlock.Unlock()
-		s.keep()
-	}
-	rlock.Lock()
-	u.dropSteps()
-	rlock.Unlock()
 	defer func() {
 		u.Reply.Most = 0
-		if recover() != nil {
+		if v := recover(); v != nil {
+			panics.Report(v, "in", "a read")
 			u.Reply.Buf = u.Reply.Buf[:mark]
 			u.Reply.Error(errPoison)
 			m.Stats.Panics.Add(1)
 		}
 	}()
+	u.gatherSteps(rlock)
 	u.Reply.Most, u.Reply.From = u.Measure, mark
 	s.finish()
 	if u.Reply.Full {
@@ -79,12 +87,33 @@ func (u *Unit) Finish(rlock sync.Locker) {
 	took.done(u.Ops[:s.at+1], s.at)
 }
 
+// gatherSteps collects the elements of the frozen value. It thaws the value and releases the lock
+// even if it panics.
+func (u *Unit) gatherSteps(rlock sync.Locker) {
+	s, locked := u.steps, false
+	defer func() {
+		if !locked {
+			rlock.Lock()
+		}
+		defer rlock.Unlock()
+		u.dropSteps()
+	}()
+	for next, n := 0, s.value.Len(); next < n; {
+		rlock.Lock()
+		locked = true
+		for i := 0; i < gathered && next < n; i++ {
+			next = s.gather(next)
+		}
+		locked = false
+		rlock.Unlock()
+		s.keep()
+	}
+}
+
 // dropSteps forgets what is left to do. The caller has the group's lock for reading.
 func (u *Unit) dropSteps() {
 	if u.steps != nil {
-		freezing.Lock()
-		u.steps.value.Thaw()
-		freezing.Unlock()
+		thawValue(u.steps.value)
 		u.steps = nil
 	}
 }

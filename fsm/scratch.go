@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -188,7 +189,8 @@ type Blocked struct {
 func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules.Level, now int64) (b *Blocked, gone []byte, err error) {
 	s := p.take()
 	defer func() {
-		if recover() != nil {
+		if v := recover(); v != nil {
+			panics.Report(v, "in", "a blocking command")
 			s.Drop() // the group that runs it will see to that
 			return
 		}
