@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checksum"
 )
@@ -30,6 +31,7 @@ func (rp *Repair) loadPoison(group uint32) ([]fsm.Poison, error) {
 func (rp *Repair) heal(group uint32, g *store.Group, e *fsm.PanicError) {
 	rp.n.log.Error("a command panicked: rebuilding the group without it; please report this",
 		"group", group, "error", e, "stack", string(e.Stack))
+	panics.Note(e.Value)
 	err := rp.leaveOut(group, e.Poison)
 	if err == nil {
 		err = rp.replicas.openAgain(g)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/panics"
 )
 
 // logTime is the format of times in the log.
@@ -33,6 +34,7 @@ func openLog(cfg *config.Config) (hclog.Logger, func(), error) {
 	log := hclog.New(&hclog.LoggerOptions{Name: "quorate", Output: out, Level: logLevel(s.LogLevel), TimeFormat: logTime,
 		Exclude: leftOut(cfg)})
 	cfg.OnChange("loglevel", func(s *config.Settings) { log.SetLevel(logLevel(s.LogLevel)) })
+	panics.LogTo(log)
 	return log, closeLog, nil
 }
 
