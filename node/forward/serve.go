@@ -184,6 +184,8 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 			w.Found = func() { sub.found(of.number) }
 		}
 	}
+	kept := false
+	defer abandonWait(w, &kept)
 	if !u.Writes() {
 		makeRoom(g) // as sessions do
 	}
@@ -205,11 +207,19 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	if w != nil && w.Blocked() {
 		a.waits, a.timeout, a.slot = true, w.Timeout(), w.Slot()
 		s.keepWait(of, w)
+		kept = true
 		if ctx.Err() != nil { // the client's node will never know that it waits
 			w.End(fsm.Left)
 		}
 	}
 	return a.append(nil), nil
+}
+
+// abandonWait ends a wait that the client's node will not learn of, as after a panic.
+func abandonWait(w *fsm.Waiter, kept *bool) {
+	if w != nil && !*kept && w.Blocked() {
+		w.End(fsm.Left)
+	}
 }
 
 // reportWait reports to the session's node how a wait has ended. If that node can't be reached its clients are gone, too.
