@@ -252,7 +252,7 @@ func (s *Server) accept(conn net.Conn) {
 	s.wg.Add(1)
 	// Owned by Server, as are those that go on after the session was parked. Stops when its connection closes; Close closes it and waits.
 	go func() {
-		if s.greet(c) {
+		if greetGuarded(c) {
 			attendant{s, c}.attend()
 		} else {
 			attendant{s, c}.leave()
@@ -268,7 +268,7 @@ type attendant struct {
 
 // attend serves the session until it ends or is parked.
 func (a attendant) attend() {
-	for idle := a.session.serve(); idle; idle = a.session.serve() {
+	for idle := serveGuarded(a.session); idle; idle = serveGuarded(a.session) {
 		if nonblock.Park(a.session.conn, a.attend) {
 			return
 		}

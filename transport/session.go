@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
+	"github.com/quorate/quorate/store/fault"
 )
 
 const (
@@ -153,12 +154,8 @@ func (s *Session) Server() *Server { return s.srv }
 // longer than all the rest of a read. After an answer the next commands are there more often than not, so that the poller isn't needed.
 //
 // It also returns when the client has been idle for a while, and says so: then the session is open, and it is to be called again.
+// Otherwise the caller closes the session.
 func (s *Session) serve() (idle bool) {
-	defer func() {
-		if !idle {
-			s.close()
-		}
-	}()
 	for !s.ending && !s.killed.Load() {
 		if came, idle := s.read(); !came {
 			return idle
@@ -271,6 +268,7 @@ func (s *Session) round() bool {
 			continue
 		}
 		s.run(args)
+		fault.Panic(fault.ClientCommand, args[len(args)-1])
 		if s.killed.Load() {
 			return false
 		}

@@ -372,6 +372,9 @@ func rejection(reply []byte) bool {
 // of its commands' has been counted.
 func (b *batch) observeReply(spec *command.Spec, reply []byte, took time.Duration) {
 	failed := reply[0] == '-'
+	if failed && fsm.IsPanicReply(reply) {
+		b.s.kill() // see panics.go
+	}
 	script := spec != nil && spec.Group == "scripting"
 	if failed && !(script && len(b.s.tracking.nestedError) > 0 && bytes.HasPrefix(reply[1:], b.s.tracking.nestedError)) {
 		b.s.counts.countError(errorCode(reply[1:]))

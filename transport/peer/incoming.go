@@ -96,7 +96,7 @@ func (m *Mux) receive(raw net.Conn) (net.Conn, visitor, error) {
 	late := atomic.Bool{}
 	timer := time.AfterFunc(m.opts.DialTimeout, func() { late.Store(true); raw.Close() })
 	defer timer.Stop()
-	conn, v, err := m.identify(raw)
+	conn, v, err := m.identifyGuarded(raw)
 	if err != nil { // let the reason arrive, but not beyond the timer
 		_, _ = io.CopyN(io.Discard, conn, maxField)
 	}
@@ -164,7 +164,7 @@ func (s *incoming) read() error {
 		if err != nil {
 			return err
 		}
-		if err := s.handle(f); err != nil {
+		if err := s.handleGuarded(f); err != nil {
 			return err
 		}
 		if s.cluster != "" {
@@ -187,11 +187,7 @@ func (s *incoming) handle(f frame) error {
 	case kindService:
 		return s.handleService(f)
 	case kindCancel:
-		s.mu.Lock()
-		if cancel := s.running[f.id]; cancel != nil {
-			cancel()
-		}
-		s.mu.Unlock()
+		s.cancelCall(f.id)
 		return nil
 	case kindPing:
 		s.answer(f.id, nil, false)
@@ -211,6 +207,15 @@ func (s *incoming) handle(f frame) error {
 		return nil
 	}
 	return fmt.Errorf("%w: frame kind %d from the dialling end", ErrProtocol, f.kind)
+}
+
+// cancelCall ends the context of a running call.
+func (s *incoming) cancelCall(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if cancel := s.running[id]; cancel != nil {
+		cancel()
+	}
 }
 
 // answer queues a successful answer; body must not change any more. The reader

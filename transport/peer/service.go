@@ -194,12 +194,14 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 		return
 	}
 	begun := s.m.spawn(func() {
-		resp, err := h(ctx, s.node, req)
+		resp, err := s.callGuarded(ctx, h, req)
 		cancel()
 		s.mu.Lock()
 		delete(s.running, id)
 		s.mu.Unlock()
 		switch {
+		case err == errPanicked:
+			s.conn.Close()
 		case err != nil:
 			s.answerError(id, codeHandler, err, true)
 		case len(resp) > s.m.opts.MaxFrame-headerLen:
