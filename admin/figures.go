@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -69,7 +70,7 @@ func (a *Admin) GroupFigures() []metrics.GroupFigures {
 // ServerFigures is what /metrics shows about the process. srv may be nil before
 // clients are served.
 func (a *Admin) ServerFigures(srv *transport.Server) metrics.ServerFigures {
-	f := metrics.ServerFigures{ClusterComplete: a.Node.Placement.Redundancy().Complete}
+	f := metrics.ServerFigures{ClusterComplete: a.Node.Placement.Redundancy().Complete, Panics: float64(panics.Count())}
 	for _, g := range a.Node.Groups() {
 		g.View(func(m *fsm.Machine) {
 			f.Hits += float64(m.Stats.Hits.Load())

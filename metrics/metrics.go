@@ -57,6 +57,7 @@ type ServerFigures struct {
 	Compared                 float64
 	ReplicasDiffered         float64
 	ReplicasRenewed          float64
+	Panics                   float64
 }
 
 // New returns an empty set of figures. Groups and server are asked at each scrape.

@@ -55,6 +55,7 @@ var (
 	descAOFFailed  = serverDesc("aof_last_write_failed", "1 if the last write of the append-only files failed.")
 	descCertEnds   = prometheus.NewDesc("quorate_tls_certificate_end_timestamp_seconds", "When a certificate that this server shows, or its CA's, is valid no longer.", []string{"directive"}, nil)
 	descCompared   = serverDesc("replicas_compared_total", "Comparisons of the replicas of a group that this node has led.")
+	descPanics     = prometheus.NewDesc("quorate_panics_total", "Panics that the process recovered from. Each is a bug; the log has its stack.", nil, nil)
 	descDiffered   = serverDesc("replicas_differed_total", "Comparisons in which a replica held something else than others.")
 	descRenewed    = serverDesc("replicas_renewed_total", "Replicas of this node that were wrong and got their data from the others.")
 	descHandshakes = serverDesc("tls_failed_handshakes_total", "Clients that did not get through the handshake of TLS.")
@@ -113,6 +114,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	gauge(descAOFFailed, truth(f.AOFWriteFailed))
 	gauge(descComplete, truth(f.ClusterComplete))
 	counter(descCompared, f.Compared)
+	counter(descPanics, f.Panics)
 	counter(descDiffered, f.ReplicasDiffered)
 	counter(descRenewed, f.ReplicasRenewed)
 	if f.ArchiveBehind >= 0 {

@@ -34,6 +34,8 @@ groups:
         for: 10m
       - alert: QuorateReplicasDiffered # a fault of the memory, or of this program: the log names the replica
         expr: increase(quorate_replicas_differed_total[1h]) > 0
+      - alert: QuoratePanic # a bug in the server: report it with the stack from the log
+        expr: increase(quorate_panics_total[1h]) > 0
       - alert: QuorateClientsRefused
         expr: increase(quorate_clients_rejected_total[5m]) > 0
 
