@@ -161,8 +161,10 @@ func (p *Process) Signal(sig os.Signal) error {
 }
 
 // Kill ends the process with SIGKILL and waits until it is gone. A process
-// that is not running is left as it is.
-func (p *Process) Kill() error {
+// that is not running is left as it is. A panic in the log is an error.
+func (p *Process) Kill() error { return errors.Join(p.kill(), p.Panicked()) }
+
+func (p *Process) kill() error {
 	p.mu.Lock()
 	if !p.runningLocked() {
 		p.mu.Unlock()
@@ -180,8 +182,10 @@ func (p *Process) Kill() error {
 }
 
 // Stop sends SIGTERM and waits. A process that has not left after grace is
-// killed, and that is an error.
-func (p *Process) Stop(grace time.Duration) error {
+// killed, and that is an error. So is a panic in the log.
+func (p *Process) Stop(grace time.Duration) error { return errors.Join(p.stop(grace), p.Panicked()) }
+
+func (p *Process) stop(grace time.Duration) error {
 	p.mu.Lock()
 	if !p.runningLocked() {
 		p.mu.Unlock()
@@ -198,7 +202,7 @@ func (p *Process) Stop(grace time.Duration) error {
 	case <-done:
 		return nil
 	case <-time.After(grace):
-		return errors.Join(fmt.Errorf("stop %s: still running %v after SIGTERM", p.name, grace), p.Kill())
+		return errors.Join(fmt.Errorf("stop %s: still running %v after SIGTERM", p.name, grace), p.kill())
 	}
 }
 
