@@ -132,6 +132,7 @@ func (j *Join) begin(next *datadir.Identity) error {
 	if err := j.n.mayBeginAnew(); err != nil {
 		return err
 	}
+	unpause := j.replicas.pause() // a replica that is being opened reads the ID more than once
 	before := j.n.ID()
 	was := j.n.clustered()
 	j.n.nodeID.Store(&next.Node)
@@ -139,6 +140,7 @@ func (j *Join) begin(next *datadir.Identity) error {
 	back := func(err error) error {
 		j.n.nodeID.Store(&before)
 		j.n.present(old)
+		unpause()
 		return err
 	}
 	if !was {

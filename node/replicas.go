@@ -368,14 +368,32 @@ func (r *replicas) keeps(id *datadir.Identity, m *slots.Map, group uint32) bool 
 func (r *replicas) halt(first func()) []io.Closer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.pauseLocked()
+	first()
+	return r.takeLocked()
+}
+
+// pause waits until no replica is being opened or deleted. None is opened afterwards, until undo or
+// resume is called.
+func (r *replicas) pause() (undo func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	was := r.resting
+	r.pauseLocked()
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.resting = was
+	}
+}
+
+func (r *replicas) pauseLocked() {
 	r.resting = true
 	for len(r.busy) > 0 {
 		r.mu.Unlock()
 		time.Sleep(time.Millisecond)
 		r.mu.Lock()
 	}
-	first()
-	return r.takeLocked()
 }
 
 func (r *replicas) takeLocked() (all []io.Closer) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"runtime"
 	"testing"
 )
 
@@ -24,4 +25,23 @@ func TestResetOfRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.one()
+}
+
+// TestResetWhileReplicaOpens repeats CLUSTER RESET just when the replica that the previous one
+// founded is being opened. The node's ID must not change under that replica.
+func TestResetWhileReplicaOpens(t *testing.T) {
+	t.Parallel()
+	c := startClusterWith(t, 1, stays)
+	c.wait("all slots are served", c.serves)
+	n := c.nodes[0]
+	for range 10 {
+		if err := n.Removal.Reset(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for opening := false; !opening && len(n.Groups()) == 0 && !t.Failed(); runtime.Gosched() {
+			n.replicas.mu.Lock()
+			opening = len(n.replicas.busy) > 0
+			n.replicas.mu.Unlock()
+		}
+	}
 }
