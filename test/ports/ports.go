@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // The distances between a node's client port and its others.
@@ -96,12 +97,17 @@ func usual(port int) bool {
 	return p >= 6379 && p < 6400 || p >= 7000 && p < 7100
 }
 
+// free reports whether a server could listen on a port. It only binds: a process that another
+// goroutine is starting briefly inherits the socket, and a listening one would block the port.
 func free(port int) bool {
-	l, err := net.Listen("tcp", addr(port))
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
 		return false
 	}
-	return l.Close() == nil
+	syscall.CloseOnExec(fd)
+	defer syscall.Close(fd)
+	return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) == nil &&
+		syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
 
 func addr(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
