@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/panics"
@@ -225,7 +224,7 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		}
 		return
 	}
-	if (rollback{m}).needed(op.reaches()) {
+	if op.reaches() && (rollback{m}).needed([]Op{*op}) {
 		(rollback{m}).run(reply, func() { m.runCmd(op, reply, w, seed) })
 		return
 	}
@@ -269,7 +268,7 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 		reply.Error(errExecRefused + errOtherHome)
 		return
 	}
-	if (rollback{m}).needed(slices.ContainsFunc(tx, func(o Op) bool { return o.reaches() })) {
+	if (rollback{m}).needed(tx) {
 		(rollback{m}).run(reply, func() { m.runSteps(tx, reply, seed) })
 		return
 	}
@@ -279,12 +278,22 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 // runSteps runs the commands of a transaction.
 func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 	m.inTx = true
-	defer func() { m.inTx = false }()
+	scope, mark, errors := &m.Scripting.tx, len(reply.Buf), reply.Errors
+	defer func() { m.inTx, *scope = false, txScope{} }()
+	if onlyReads(tx) && m.level.Has(rules.ScriptKeys) {
+		scope.wanted = &wantedKeys{queriesOnly: !m.Scripting.spread(false)}
+		defer scope.wanted.answer(&Request{Writer: reply}, mark, errors)
+	}
 	reply.Array(len(tx))
 	for i := range tx {
-		switch {
+		if scope.seed != nil {
+			seed = scope.seed
+		}
+		switch d := m.Scripting.dryRun; {
 		case tx[i].Raw != nil:
 			reply.Raw(tx[i].Raw)
+		case !m.savepoint.allows(tx[i].Cmd), d != nil && tx[i].Cmd.ACL&command.Scripting == 0 && !d.load(m, tx[i].Cmd, tx[i].Args, tx[i].DB):
+			return // nobody gets this reply
 		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // a script, as there is no write
 			reply.Error(m.writeRefusal.replyInTx())
 		case m.deny > 0 && planted.On(planted.HalfTransaction) && m.refuses(&tx[i]):
@@ -491,6 +500,7 @@ func (m *Machine) readTx(call *ReadCall, op *Op, u *Unit) {
 		return
 	}
 	mark, errors := call.Mark(), call.Errors
+	defer func() { call.answers = nil }()
 	call.Array(len(op.Tx))
 	for i := range op.Tx {
 		if o := &op.Tx[i]; o.Raw != nil {

@@ -68,12 +68,13 @@ type ReadCall struct {
 	// stores is set by a read that would store something: see logged.go.
 	stores bool
 
-	scripted bool        // a script runs the command
-	patient  bool        // the read isn't stale: no script is looked for among those that clients brought to a replica
-	attempt  *attempt    // of a script that is tried as a read; else nil
-	held     *attempt    // holds back the events of a read until it is known not to be repeated
-	wanted   *wantedKeys // of a script on the read path; nil: none yet
-	readonly bool        // Unit.ReadOnly
+	scripted bool              // a script runs the command
+	patient  bool              // the read isn't stale: no script is looked for among those that clients brought to a replica
+	attempt  *attempt          // of a script that is tried as a read; else nil
+	held     *attempt          // holds back the events of a read until it is known not to be repeated
+	wanted   *wantedKeys       // of a script on the read path; nil: none yet
+	answers  map[string][]byte // for the scripts of a transaction on the read path
+	readonly bool              // Unit.ReadOnly
 
 	slotted *byte    // where the key begins whose slot is known, or nil
 	slot    uint16   // that slot

@@ -75,7 +75,8 @@ var forwardNames, commandOf = func() (map[*Command]string, map[string]*Command) 
 			enter(c.Name, c)
 		}
 	}
-	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand, publishCommand} { // for groups of one server
+	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand,
+		publishCommand, peekCommand, pinCommand, clockCommand, answerCommand, readAnswerCommand} { // for groups of one server
 		enter(c.Name, c)
 	}
 	for _, c := range regionCommands {

@@ -24,7 +24,7 @@ type Notification struct {
 	mu    sync.Mutex // nothing in the replicated state depends on what it guards
 	buf   []byte
 	cut   bool
-	begun int // 1 more than the last step that has begun, in its transaction if it is in one
+	begun int64 // position of the last step that has begun: see hook; 0: none has
 }
 
 const (
@@ -65,7 +65,7 @@ func (t *Notification) add(kind byte, step, inTx int, rest func([]byte) []byte) 
 }
 
 // again forgets what an attempt has noted if the unit begins anew, as it does when it has met expired keys.
-func (t *Notification) again(begun int) {
+func (t *Notification) again(begun int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if begun <= t.begun {
@@ -86,7 +86,7 @@ func (t *Notification) hook(op *Op, flags byte, step, inTx int) {
 	if flags&forwardTracked != 0 {
 		op.Before = func() {
 			at := t.place()
-			t.again(step + inTx + 1)
+			t.again(int64(step)<<32 + int64(inTx) + 1)
 			t.add(noteBegun, step, inTx, func(b []byte) []byte { return binary.AppendUvarint(b, at) })
 		}
 	}

@@ -38,6 +38,8 @@ var internalCommands = []*Command{
 	seenCommand,
 	clockCommand,
 	orderedCommand,
+	pinCommand,
+	answerCommand,
 	{Write: panicNow, Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 }
 

@@ -88,9 +88,17 @@ func skip(op *Op, reply *resp.Writer) {
 // Reaches reports whether the step may use keys that it does not name.
 func (o *Op) Reaches() bool {
 	if o.Cmd != nil {
-		return o.runsScript() || o.looksUp() || len(o.Cmd.Keys) > 0 && o.Cmd.ACL&command.Scripting != 0
+		return o.runsScript() || o.looksUp() || o.ReadsByScript()
 	}
 	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.Reaches() })
+}
+
+// ReadsByScript reports whether the step has EVAL_RO, EVALSHA_RO or FCALL_RO.
+func (o *Op) ReadsByScript() bool {
+	if o.Cmd != nil {
+		return o.Cmd.ACL&command.Scripting != 0 && o.Cmd.Read != nil && len(o.Cmd.Keys) > 0
+	}
+	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.ReadsByScript() })
 }
 
 // StopsUnit reports whether all replicas skip the rest of an ordered unit if the step must run

@@ -149,7 +149,7 @@ func (p *pair) compare() {
 
 // ofOneReplica are the fields of a Machine that replicas needn't agree about.
 const ofOneReplica = " strangers bringing runs steps call step deny bar seen skip outgoing streaming foreign watches memory waiters commands rules redirect" +
-	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros flushed Stats interp running brought letAll letReads names renamed" +
+	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros dryRun flushed Stats interp running brought letAll letReads names renamed" +
 	" everywhere entryNames budget room dumps clock changed hits misses hosts "
 
 // compareState fails unless all else that two machines know is the same. What a snapshot doesn't hold differs after one was restored, and

@@ -49,9 +49,19 @@ func (o *Op) reaches() bool {
 	return o.runsScript() || o.Cmd != nil && o.looksUp() && readingSort(o.Args) == nil
 }
 
-// needed reports whether steps may have to be undone of which one reaches for other keys, or none does.
-func (r rollback) needed(reaches bool) bool {
-	return reaches && r.m.runs.Has(rules.ScriptKeys) && !r.m.Scripting.everywhere && r.m.Scripting.spread(true)
+// needed reports whether steps may have to be undone, because they reach for keys that may be
+// elsewhere or query the server.
+func (r rollback) needed(steps []Op) bool {
+	sc := &r.m.Scripting
+	if !r.m.runs.Has(rules.ScriptKeys) || sc.everywhere {
+		return false
+	}
+	for i := range steps {
+		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i])) {
+			return true
+		}
+	}
+	return false
 }
 
 // run runs a step that may have to be undone.
@@ -81,6 +91,7 @@ func (r rollback) run(reply *resp.Writer, step func()) {
 
 func (r rollback) begin() *savepoint {
 	s, m := &savepoint{}, r.m
+	s.wanted.queriesOnly = !m.Scripting.spread(true)
 	s.stats.changed, s.stats.hits, s.stats.misses = m.changed, m.hits, m.misses
 	if m.feed != nil {
 		s.feed = *m.feed

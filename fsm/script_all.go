@@ -50,24 +50,23 @@ type answered struct {
 // Seen returns the transaction that runs a step for which groups have answered questions: the replies that belong to the step stand behind the first
 // ones, whose number it returns, too.
 func Seen(op Op, questions []Question, answers [][]Answer) (tx Op, first int) {
-	tx = Op{Slot: op.Slot, Across: op.Across, Also: op.Also, Watch: op.Watch}
+	var steps []Op
 	for i, q := range questions {
-		for _, a := range answers[i] {
-			step := Op{Cmd: seenCommand, DB: q.DB, Slot: -1, Args: [][]byte{[]byte("#seen"), strconv.AppendInt(nil, int64(q.DB), 10), strconv.AppendInt(nil, int64(len(q.Args)), 10)}}
-			step.Args = append(step.Args, q.Args...)
-			step.Args = append(step.Args, strconv.AppendUint(nil, uint64(a.Slot), 10), strconv.AppendInt(nil, int64(a.Keys), 10))
-			step.Args = append(step.Args, a.Names...)
-			tx.Tx = append(tx.Tx, step)
-		}
+		steps = append(steps, SeenSteps(&q, answers[i])...)
 	}
-	first = len(tx.Tx)
-	if op.Tx != nil {
-		tx.Tx = append(tx.Tx, op.Tx...)
-	} else {
-		op.Also, op.Watch = nil, nil
-		tx.Tx = append(tx.Tx, op)
+	return Prefixed(op, steps), len(steps)
+}
+
+// SeenSteps returns the steps that give the answers to a question to the rest of a transaction.
+func SeenSteps(q *Question, answers []Answer) (steps []Op) {
+	for _, a := range answers {
+		step := Op{Cmd: seenCommand, DB: q.DB, Slot: -1, Args: [][]byte{[]byte("#seen"), strconv.AppendInt(nil, int64(q.DB), 10), strconv.AppendInt(nil, int64(len(q.Args)), 10)}}
+		step.Args = append(step.Args, q.Args...)
+		step.Args = append(step.Args, strconv.AppendUint(nil, uint64(a.Slot), 10), strconv.AppendInt(nil, int64(a.Keys), 10))
+		step.Args = append(step.Args, a.Names...)
+		steps = append(steps, step)
 	}
-	return tx, first
+	return steps
 }
 
 // hearSeen implements #seen.

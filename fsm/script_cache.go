@@ -21,6 +21,8 @@ type Scripting struct {
 	seen       []answered  // see script_all.go
 	anyKey     bool        // see AnyKey
 	anyKeyHere func() bool // Options.AnyKey
+	tx         txScope
+	dryRun     *dryRun // nil: the machine has all its keys
 	running    *Running
 	lastMicros int64        // see script_time.go
 	wallMicros func() int64 // Options.Micros

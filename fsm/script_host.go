@@ -246,8 +246,13 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 		h.read.attempt.wrote = !h.read.wanted.any() // else it runs again anyway
 		return nil, lua.Abandon
 	}
-	if h.beyond(args) {
+	if h.beyond(args) || h.write != nil && !h.read.m.savepoint.allows(cmd) {
 		return nil, lua.Abandon
+	}
+	if d := h.read.m.Scripting.dryRun; d != nil {
+		if answered, refused := d.call(h, args); answered || refused != "" {
+			return h.reply.Buf, refused
+		}
 	}
 	h.wrote = h.wrote || cmd.Write != nil
 	if refused := h.checkSlots(args); refused != "" {
@@ -358,6 +363,7 @@ func (h *scriptHost) checkDeclared(args [][]byte, keys []int) (refused string) {
 type sessionCommand struct {
 	arity int
 	run   func(h *scriptHost, args [][]byte) // nil: not allowed in scripts
+	level rules.Level                        // from which run is allowed
 	flags command.Flags                      // NoScript: allowed only if DEBUG SET-DISABLE-DENY-SCRIPTS says so
 }
 
@@ -381,7 +387,7 @@ func (h *scriptHost) callSession(args [][]byte) (reply []byte, refused string) {
 	switch {
 	case s.flags.Has(command.MayReplicate) && (h.readOnly || h.write == nil && h.read.attempt == nil):
 		return nil, errScriptReadOnly
-	case s.run == nil:
+	case s.run == nil || s.level > h.rules():
 		return nil, errScriptForbidden
 	}
 	s.run(h, args)
@@ -424,11 +430,11 @@ var sessionCommands = map[string]*sessionCommand{
 		}
 	}},
 	"ACL": {arity: -2}, "ASKING": {arity: 1}, "AUTH": {arity: -2}, "BGREWRITEAOF": {arity: 1}, "BGSAVE": {arity: -1},
-	"CLIENT": {arity: -2}, "CLUSTER": {arity: -2}, "COMMAND": {arity: -1}, "CONFIG": {arity: -2}, "DEBUG": {arity: -2, run: debugInScript, flags: command.NoScript},
+	"CLIENT": {arity: -2}, "CLUSTER": {arity: -2}, "COMMAND": {arity: -1, run: query, level: rules.ServerQueries}, "CONFIG": {arity: -2}, "DEBUG": {arity: -2, run: debugInScript, flags: command.NoScript},
 	"DISCARD": {arity: 1}, "EXEC": {arity: 1}, "FAILOVER": {arity: -1}, "HELLO": {arity: -1}, "INFO": {arity: -1},
 	"LASTSAVE": {arity: 1}, "LATENCY": {arity: -2}, "LOLWUT": {arity: -1}, "MIGRATE": {arity: -6}, "MODULE": {arity: -2},
 	"MONITOR": {arity: 1}, "MULTI": {arity: 1}, "PFSELFTEST": {arity: 1}, "PSUBSCRIBE": {arity: -2}, "PSYNC": {arity: -3},
-	"PUBLISH": {arity: 3, run: func(h *scriptHost, args [][]byte) { h.publish(false, args[1], args[2]) }, flags: command.MayReplicate}, "PUBSUB": {arity: -2}, "PUNSUBSCRIBE": {arity: -1}, "QUIT": {arity: -1}, "READONLY": {arity: 1},
+	"PUBLISH": {arity: 3, run: func(h *scriptHost, args [][]byte) { h.publish(false, args[1], args[2]) }, flags: command.MayReplicate}, "PUBSUB": {arity: -2, run: query, level: rules.ServerQueries}, "PUNSUBSCRIBE": {arity: -1}, "QUIT": {arity: -1}, "READONLY": {arity: 1},
 	"READWRITE": {arity: 1}, "REPLCONF": {arity: -1}, "REPLICAOF": {arity: 3}, "RESET": {arity: 1}, "RESTORE-ASKING": {arity: -4},
 	"ROLE": {arity: 1}, "SAVE": {arity: 1}, "SHUTDOWN": {arity: -1}, "SLAVEOF": {arity: 3}, "SLOWLOG": {arity: -2},
 	"SPUBLISH": {arity: 3, run: publishShard, flags: command.MayReplicate}, "SSUBSCRIBE": {arity: -2}, "SUBSCRIBE": {arity: -2}, "SUNSUBSCRIBE": {arity: -1}, "SYNC": {arity: 1},

@@ -28,12 +28,12 @@ func ScriptTime(micros int64) Op {
 	return Op{Cmd: clockCommand, Slot: -1, Args: [][]byte{[]byte("#clock"), strconv.AppendInt(nil, micros, 10)}}
 }
 
-// raiseScriptTime implements #clock.
+// raiseScriptTime implements #clock. Reply: the script time.
 func raiseScriptTime(c *WriteCall) {
 	if micros, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil && micros < math.MaxInt64/2 {
 		c.m.Scripting.lastMicros = max(c.m.Scripting.lastMicros, micros)
 	}
-	c.OK()
+	c.Int(c.m.Scripting.lastMicros)
 }
 
 // time returns what TIME replies in this run of a script, in Unix microseconds.
@@ -45,6 +45,10 @@ func (h *scriptHost) time() int64 {
 	switch {
 	case !h.rules().Has(rules.ScriptMicros):
 		h.micros = now
+	case sc.tx.micros != 0:
+		if h.micros = sc.tx.micros; h.write != nil {
+			sc.tx.micros, sc.lastMicros = h.micros+1, max(sc.lastMicros, h.micros)
+		}
 	case h.write != nil:
 		sc.lastMicros = max(sc.lastMicros+1, now)
 		h.micros = sc.lastMicros

@@ -25,6 +25,10 @@ type wantedKeys struct {
 	calls     int        // of commands, since the first of them
 	questions []Question // about all keys: see script_all.go
 	flushes   bool       // it calls FLUSHALL or FLUSHDB, for which all groups are held
+
+	// Where all keys are here, it only collects calls of PUBSUB and COMMAND: see script_queries.go.
+	queriesOnly bool
+	final       bool // the step can no longer be undone
 }
 
 // A script that goes on without keys that it relies on may not come to an end.
@@ -56,19 +60,29 @@ func (sc *Scripting) spread(writes bool) bool {
 }
 
 // lacking returns where keys are noted that the call needs and the group doesn't have; nil: it has to do with what is here. writes says that it is in the
-// log. What only reads is there on one replica alone, so that a transaction can't be undone because of it.
+// log. What only reads is there on one replica alone, so that a transaction which writes can't be undone because of it.
 func lacking(c *ReadCall, writes bool) *wantedKeys {
 	m := c.m
 	switch {
 	case c.wanted != nil:
-		return c.wanted
+		return c.wanted.forKeys()
 	case writes && m.savepoint != nil:
-		return &m.savepoint.wanted
-	case writes || m.inTx || !m.level.Has(rules.ScriptKeys) || m.scratch == nil && !m.Scripting.spread(false):
+		return m.savepoint.wanted.forKeys()
+	case !writes && m.inTx:
+		return m.Scripting.tx.wanted.forKeys()
+	case writes || !m.level.Has(rules.ScriptKeys) || m.scratch == nil && !m.Scripting.spread(false):
 		return nil
 	}
 	c.wanted = &wantedKeys{}
 	return c.wanted
+}
+
+// forKeys returns w if it collects keys, else nil.
+func (w *wantedKeys) forKeys() *wantedKeys {
+	if w == nil || w.queriesOnly {
+		return nil
+	}
+	return w
 }
 
 // wanted is lacking for what a script does.
@@ -114,6 +128,9 @@ func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refu
 
 // wantsPrefix begins the reply of a script that wants keys. No other reply does: see distinguish.
 const wantsPrefix = "WANTS "
+
+// WantsStart is how a reply begins for which WantsOf is not nil.
+const WantsStart = "-" + wantsPrefix
 
 // reply writes what the script wants.
 func (w *wantedKeys) reply(to *resp.Writer) {

@@ -14,7 +14,7 @@ type forwarding struct{ *Node }
 func newForwarder(n *Node) *forward.Forwarder {
 	return forward.New(forwarding{n}, forward.Options{Cluster: n.clusterMode(), Databases: n.opt.Databases, Logger: n.log,
 		Tracker: n.opt.Tracker, OnServer: n.opt.OnServer, OnUnit: n.opt.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swapDatabases,
-		Strict: n.opt.StrictPipelines, Delivery: n.delivery})
+		Machine: n.sharedOptions().Machine, Strict: n.opt.StrictPipelines, Delivery: n.delivery})
 }
 
 // refusal returns the reply to a command for which its group has returned an error.

@@ -14,10 +14,7 @@ import (
 type transactions struct{ *Node }
 
 func newLending(n *Node) *lending.Coordinator {
-	o := store.GroupOptions{Machine: fsm.Options{Databases: n.opt.Databases}}
-	if n.opt.Group != nil {
-		n.opt.Group(&o)
-	}
+	o := n.sharedOptions()
 	if n.opt.OnEvent != nil { // reads over several groups cause keymiss events
 		o.Machine.Listening = n.opt.Listening
 		o.Machine.Events = func(class byte, event string, db int, key []byte) {
@@ -78,3 +75,12 @@ type shardOf struct {
 
 // Do implements lending.Shard.
 func (s shardOf) Do(u *fsm.Unit) error { return s.n.Forwarder.DoAt(s.group, u) }
+
+// sharedOptions returns what the options of all groups have in common, for machines outside them.
+func (n *Node) sharedOptions() store.GroupOptions {
+	o := store.GroupOptions{Machine: fsm.Options{Databases: n.opt.Databases}}
+	if n.opt.Group != nil {
+		n.opt.Group(&o)
+	}
+	return o
+}

@@ -200,7 +200,7 @@ func first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
 
 // send has the other end of a link run a unit.
 func (t *through) send(s *state, l *link, u *fsm.Unit) error {
-	sent := fsm.Unit{Ops: withoutHooks(u.Ops), Reply: u.Reply, Waiter: u.Waiter}
+	sent := fsm.Unit{Ops: withoutHooks(u.Ops), Reply: u.Reply, Waiter: u.Waiter, Order: u.Order}
 	if first := t.ledger.server.First(); s.Merges && first != nil && u.Scripts() { // they were loaded here
 		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
 	}

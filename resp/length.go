@@ -48,3 +48,15 @@ func Len(b []byte) int {
 	}
 	return pos
 }
+
+// Split returns the replies in b, which refer to it. An incomplete rest is returned as one more.
+func Split(b []byte) (replies [][]byte) {
+	for len(b) > 0 {
+		n := Len(b)
+		if n <= 0 {
+			n = len(b)
+		}
+		replies, b = append(replies, b[:n:n]), b[n:]
+	}
+	return replies
+}

@@ -27,7 +27,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 			return ErrAbandoned
 		}
 		if u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster {
-			return g.doServed(u)
+			return doServed(g, u)
 		}
 	}
 	return g.doAll(u)
@@ -35,7 +35,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 
 // doServed runs the steps of a unit up to the first whose slot has left the shard, and skips the
 // rest. The caller is inside the gate, so no further slot can leave meanwhile.
-func (g *Group) doServed(u *fsm.Unit) error {
+func doServed(g *Group, u *fsm.Unit) error {
 	ops, waiter, served := u.Ops, u.Waiter, 0
 	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })
 	if served == len(ops) {

@@ -197,7 +197,7 @@ func subscribe(s *Session, kind int, args [][]byte) {
 		}
 	}
 	s.pushes.ownPushes()
-	s.srv.listen()
+	listenToOthers(s.srv)
 	for _, a := range args[1:] {
 		name := string(a)
 		s.srv.hub.subscribe(s, kind, name)

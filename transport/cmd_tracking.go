@@ -161,7 +161,7 @@ func (t *tracker) prefixesOf(c *tracking) []string {
 
 func (tk *trackingClient) startTracking(o *trackingOptions) error {
 	tk.s.pushes.ownPushes()
-	tk.s.srv.listen()
+	listenToOthers(tk.s.srv)
 	if others := tk.s.srv.opts.Others; others != nil {
 		t := &tk.s.srv.tracker
 		t.starting.Add(1)

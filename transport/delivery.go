@@ -22,16 +22,16 @@ type Delivery interface {
 
 var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
 
-// ordered returns the server's Delivery if it can be used, else nil.
-func (s *Server) ordered() Delivery {
+// orderedDelivery returns the server's Delivery if it can be used, else nil.
+func orderedDelivery(s *Server) Delivery {
 	if d := s.opts.Delivery; d != nil && d.Ordered() {
 		return d
 	}
 	return nil
 }
 
-// listen precedes whatever makes a session receive messages of other nodes.
-func (s *Server) listen() {
+// listenToOthers precedes whatever makes a session receive messages of other nodes.
+func listenToOthers(s *Server) {
 	if d := s.opts.Delivery; d != nil {
 		d.Listen()
 	}
@@ -40,7 +40,7 @@ func (s *Server) listen() {
 // publish delivers the message of a PUBLISH command and returns the number of its receivers.
 func (f *fanout) publish(args [][]byte) (int64, error) {
 	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := srv.ordered(); d != nil {
+	if d := orderedDelivery(srv); d != nil {
 		if len(channel)+len(payload) > maxElsewhere {
 			return 0, errMessageSize
 		}
@@ -57,7 +57,7 @@ func (f *fanout) publish(args [][]byte) (int64, error) {
 // publishShard is publish for SPUBLISH.
 func (f *fanout) publishShard(args [][]byte) (int64, error) {
 	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := srv.ordered(); d != nil {
+	if d := orderedDelivery(srv); d != nil {
 		return d.Publish(true, channel, payload), nil
 	}
 	if err := srv.spreadShard(channel, payload); err != nil {

@@ -105,14 +105,20 @@ func (s *Server) Answer(request []byte) ([]byte, error) {
 	if args = args[1:]; run == nil || len(args) < deputyArgs(name) {
 		return nil, errRequest
 	}
-	// A deputy's replies never reach a client, so they are counted apart from the server's statistics.
-	d := (&Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}).connect()
+	d := detachedSession(s, 2)
 	d.fanout.deputy = true
-	d.out.Proto, d.side.Proto = 2, 2
-	d.Writer = &d.out
-	d.auth.beDefault()
 	run(d, args)
 	return d.out.Buf, nil
+}
+
+// detachedSession returns a session without a connection. Its replies never reach a client, so they are
+// counted apart from the server's statistics.
+func detachedSession(s *Server, proto int) *Session {
+	d := (&Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}).connect()
+	d.out.Proto, d.side.Proto = proto, proto
+	d.Writer = &d.out
+	d.auth.beDefault()
+	return d
 }
 
 // busy returns the error that commands get while a script has been running for too long, or "".

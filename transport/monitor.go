@@ -53,7 +53,7 @@ func monitor(s *Session, _ [][]byte) {
 		return
 	}
 	s.pushes.ownPushes()
-	s.srv.listen() // a replica shows the messages of its primary
+	listenToOthers(s.srv) // a replica shows the messages of its primary
 	s.monitoring = true
 	s.srv.monitors.add(s)
 	if s.srv.role().Has(IsReplica) {

@@ -52,7 +52,7 @@ func changesReceivers(q queuedCommand) bool {
 
 // receivers returns how many clients would get a message on a channel.
 func (f *fanout) receivers(shard bool, channel []byte) int64 {
-	hub, d := &f.s.srv.hub, f.s.srv.ordered()
+	hub, d := &f.s.srv.hub, orderedDelivery(f.s.srv)
 	remote := d != nil && d.Wanted()
 	switch {
 	case shard && remote:

@@ -125,7 +125,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s.out.Proto, s.side.Proto = 2, 2
 	s.out.TLS, s.out.Room = s.TLS(), headroom.Fits
 	s.Writer = &s.out
-	s.unit.Abandoned = s.abandoned
+	s.unit.Abandoned, s.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
 	s.perOp = unitReply / firstUnit
 	s.used = s.created

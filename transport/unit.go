@@ -18,6 +18,7 @@ type batch struct {
 	stale     bool // the unit runs on a local replica that may lag
 	unitBytes int
 	unitLogs  bool // it has writes
+	unitAsks  bool // it has read-only scripts, which cannot keep later writes from running: see fsm.Order
 	unitTries bool // it has scripts that are to be tried as reads: see separate
 }
 
@@ -77,10 +78,11 @@ func (b *batch) join(op *fsm.Op, g Group, stale bool) {
 // tried as reads and what is to be logged don't mix, or the scripts would be logged, too.
 func (b *batch) separate(op *fsm.Op) {
 	logged := !op.Try && !b.s.unit.ReadOnly && (op.Tx != nil || op.Writes())
-	if len(b.s.unit.Ops) > 0 && (b.unitTries && logged || b.unitLogs && op.Try || b.unitLogs != logged && b.s.large.mayBeLarge()) {
+	if len(b.s.unit.Ops) > 0 && (b.unitTries && logged || b.unitAsks && op.Writes() || b.unitLogs && op.Try || b.unitLogs != logged && b.s.large.mayBeLarge()) {
 		b.flush()
 	}
 	b.unitTries, b.unitLogs = b.unitTries || op.Try, b.unitLogs || logged
+	b.unitAsks = b.unitAsks || !op.Writes() && op.ReadsByScript()
 }
 
 // unitReply is how many bytes of replies a unit should lead to at the most, as
@@ -130,17 +132,26 @@ func (b *batch) direct(write func()) {
 	b.endSide()
 }
 
+// partsTogether is for how long the small replies of a unit's parts are collected for one write.
+const partsTogether = 5 * time.Millisecond
+
 // flush sends the unit to its group, waits for the replies and empties it. The group may run it in several
 // parts. After large replies, the next part waits until the client has taken them.
 func (b *batch) flush() {
+	var written time.Time // when the client last got replies of this unit
 	for len(b.s.unit.Ops) > 0 {
 		if b.s.gone.Load() && !b.s.unit.Writes() { // nobody takes the replies, and they may be large and come from another node
 			b.emptyUnit(len(b.s.unit.Ops))
 			return
 		}
 		b.runUnit()
-		small := len(b.s.out.Buf) < flushAt && b.s.large.charged == 0
-		if len(b.s.unit.Ops) > 0 && !small && !b.s.write() {
+		if written.IsZero() {
+			written = b.s.used
+		}
+		if len(b.s.unit.Ops) == 0 || len(b.s.out.Buf) < flushAt && b.s.large.charged == 0 && b.s.used.Sub(written) < partsTogether {
+			continue
+		}
+		if written = b.s.used; !b.s.write() {
 			b.s.killed.Store(true)
 			b.emptyUnit(len(b.s.unit.Ops))
 		}
@@ -159,7 +170,7 @@ func (b *batch) emptyUnit(n int) {
 	b.s.unit.Waiter = nil
 	b.s.side.Buf = b.s.side.Buf[:0]
 	b.unitBytes = 0
-	b.unitTries, b.unitLogs = false, false
+	b.unitTries, b.unitLogs, b.unitAsks = false, false, false
 	b.s.group = nil
 }
 
@@ -181,10 +192,16 @@ func (b *batch) runUnit() {
 	b.s.sentUnit.Store(start.UnixNano())
 	b.s.publish(false)
 	var err error
+	muted := b.s.out.Discard
+	b.s.out.Discard = muted && !b.s.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
 		err = b.doUnit()
 		again = err == nil && len(b.s.out.Buf)-mark+b.s.unit.Missing > largeData && b.s.large.awaitRoom(mark)
 	}
+	if err == nil && b.s.out.Errors > 0 {
+		b.answerQueries(mark)
+	}
+	b.s.out.Discard = muted
 	took := time.Since(start)
 	// A command that waits is reported when its wait is over, as in Redis.
 	waits := b.s.unit.Waiter != nil && err == nil && b.s.unit.Waiter.Blocked()

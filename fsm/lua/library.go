@@ -18,6 +18,7 @@ type Library struct {
 	Name      string
 	Code      string // with its first line
 	Functions []*Function
+	Queries   bool // NamesQuery of Code
 	proto     *glua.FunctionProto
 
 	// stateless says that nothing that a call does is there for the next one,
@@ -56,7 +57,7 @@ func (in *Interpreter) LoadLibrary(code string, redis72 bool, log func(level int
 	if err := allowed(l.Name); err != nil {
 		return nil, err
 	}
-	l.Code = code
+	l.Code, l.Queries = code, NamesQuery(code)
 	proto, err := compile(code[skip:], "user_function")
 	if err != nil {
 		return nil, errors.New("ERR Error compiling function: " + err.Error())

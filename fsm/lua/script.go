@@ -62,6 +62,8 @@ type Script struct {
 	Flags Flags
 	proto *glua.FunctionProto
 
+	Queries bool // NamesQuery of Body
+
 	// Wrote says that the last run reached a command that writes. It is a hint
 	// of this process.
 	Wrote atomic.Bool
@@ -83,7 +85,7 @@ func NewScript(body string) (*Script, error) {
 	if err != nil {
 		return nil, errors.New("ERR Error compiling script (new function): " + err.Error())
 	}
-	return &Script{SHA: SHA1([]byte(body)), Body: body, Flags: flags, proto: proto}, nil
+	return &Script{SHA: SHA1([]byte(body)), Body: body, Flags: flags, proto: proto, Queries: NamesQuery(body)}, nil
 }
 
 // ScriptFlags returns the flags that a script's first line gives it; false: the

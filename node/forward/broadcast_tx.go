@@ -48,8 +48,11 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 		} else {
 			reply, err = e.whereverItIs(whole)
 		}
-		if wants := fsm.WantsOf(reply); err == nil && wants != nil {
+		if wants := fsm.WantsOf(reply); err == nil && wants != nil && wants.Queries() == nil {
 			reply, err = e.satisfied(&whole, wants)
+		}
+		if fsm.WantsOf(reply) != nil {
+			reply = errorReply(errQueryInBroadcast)
 		}
 		switch {
 		case err != nil:
@@ -70,7 +73,7 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	return w.Buf, nil
 }
 
-func wantsKeys(reply []byte) bool { return fsm.WantsOf(reply) != nil }
+const errQueryInBroadcast = "ERR Scripts cannot call PUBSUB or COMMAND in a transaction with a command about all keys"
 
 // run returns the group of the first step, and how many steps from there on it can run; nil and one if the keys of that lie in several.
 func (e *allGroups) run(steps []fsm.Op) (f *Group, n int) {

@@ -18,5 +18,7 @@
 //	                scripts_patterns.go: which keys a script will want
 //	at the leader   serve.go: what it runs for sessions of other nodes; serving.go: what it holds for them
 //	CLIENT TRACKING changes.go: the leader sends which keys change; invalidations.go: the others pass that on
+//	                changes_await.go: replies wait for invalidations
+//	pipelines       segments.go: the order of a pipeline over several groups; discover.go: dry runs of scripts
 //	clients         clients.go: servers ask each other about theirs
 package forward

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"time"
@@ -44,6 +45,8 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 	deadline, m := time.Now().Add(retryLimit), s.fw.n.Map()
 	for turn := 0; ; turn++ {
 		switch w := fsm.WantsOf(reply); {
+		case w.Queries() != nil:
+			return reply, nil // for the session
 		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
 			return s.whileHeld(one, w)
 		case w != nil:
@@ -51,11 +54,14 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 				s.patterns.learn(op, w.Keys)
 			}
 			needsAlso(op, w.Keys)
+			if err := (&allGroups{s: s, u: one}).discover(op, *op, budgetAt(turn)); err != nil {
+				return errorReply(err.Error()), nil
+			}
 		case fsm.NeedsHold(reply):
 			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})
 		case fsm.HasNoScript(reply) && !brought:
 			brought = true
-			if known, err := (&allGroups{s: s, u: one}).bring(op); !known || err != nil {
+			if digests, _ := op.Scripts(); !(&allGroups{s: s, u: one}).bring(digests) {
 				return reply, nil
 			}
 		case fsm.HasStrayed(reply):
@@ -67,6 +73,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 			return nil, store.ErrOverloaded
 		}
 		one.Reply, m = &resp.Writer{Proto: one.Reply.Proto, TLS: one.Reply.TLS}, s.fw.n.Map()
+		s.bringToTx(op)
 		if err := s.once(one, (*Group).Do); err != nil {
 			return nil, err
 		}
@@ -113,44 +120,66 @@ func (s *Shards) groupOf(op *fsm.Op) *Group {
 	return s.fw.Of(s.fw.n.Map().Slots[op.Slot])
 }
 
-// bring gives all groups the script that a step names, and reports whether one of them has it.
-func (e *allGroups) bring(op *fsm.Op) (known bool, err error) {
-	if len(op.Args) < 2 {
-		return false, nil
+func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
+
+var scriptLoad, scriptExists = fsm.CommandOf("SCRIPT LOAD"), fsm.CommandOf("SCRIPT EXISTS")
+
+// bring gives all groups the scripts with these digests, as far as one of them has them. It reports
+// whether all groups have one of them now.
+func (e *allGroups) bring(digests [][]byte) (known bool) {
+	if digests = distinct(digests); len(digests) == 0 {
+		return false
 	}
-	replies, err := e.each(e.groups(), fsm.ScriptText(op.Args[1]))
+	groups := e.groups()
+	replies, err := e.each(groups, fsm.Op{Cmd: scriptExists, Args: append([][]byte{[]byte("SCRIPT"), []byte("EXISTS")}, digests...), Slot: -1})
 	if err != nil {
-		return false, err
+		return false
 	}
-	for _, r := range replies {
-		if r[0] != '$' || isNull(r) {
-			continue
+	for i, digest := range digests {
+		var lacking []*Group
+		for g, reply := range replies {
+			if has := items(reply); i >= len(has) || string(has[i]) != ":1\r\n" {
+				lacking = append(lacking, groups[g])
+			}
 		}
-		load := fsm.Op{Cmd: scriptLoad, Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), bulk(r)}, Slot: -1}
-		_, err = e.each(e.groups(), load)
-		return err == nil, err
+		if len(lacking) == 0 {
+			known = true
+		} else if load, err := e.scriptLoader(digest); err == nil && load != nil {
+			_, err = e.each(lacking, *load)
+			known = known || err == nil
+		}
 	}
-	return false, nil
+	return known
 }
 
-var (
-	scriptLoad = fsm.CommandOf("SCRIPT LOAD")
-	evalsha    = map[*fsm.Command]bool{fsm.CommandOf("EVALSHA"): true, fsm.CommandOf("EVALSHA_RO"): true}
-)
-
-// bringToTx gives groups the scripts that a transaction names: a transaction can't run again.
-func (s *Shards) bringToTx(tx *fsm.Op, proto int) {
-	for i := range tx.Tx {
-		op := &tx.Tx[i]
-		if !evalsha[op.Cmd] {
-			continue
-		}
-		Locate(tx)
-		if _, known := s.groupOf(tx).ScriptAccess(op.Cmd, op.Args); !known {
-			e := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(proto)}}
-			_, _ = e.bring(op) // else EVALSHA says that it isn't there
+// scriptLoader returns the step that loads the script with a digest, or nil if no group has it.
+func (e *allGroups) scriptLoader(digest []byte) (*fsm.Op, error) {
+	replies, err := e.each(e.groups(), fsm.ScriptText(digest))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range replies {
+		if r[0] == '$' && !isNull(r) {
+			return &fsm.Op{Cmd: scriptLoad, Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), bulk(r)}, Slot: -1}, nil
 		}
 	}
+	return nil, nil
+}
+
+// distinct sorts words and removes repetitions.
+func distinct(words [][]byte) [][]byte {
+	slices.SortFunc(words, bytes.Compare)
+	return slices.CompactFunc(words, bytes.Equal)
+}
+
+// bringToTx gives all groups the scripts that a transaction or ONCE names. It may run at any of them,
+// and cannot run again after one of its commands has failed with NOSCRIPT.
+func (s *Shards) bringToTx(op *fsm.Op) {
+	if scriptCalls[op.Cmd] {
+		return
+	}
+	digests, _ := op.Scripts()
+	(&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
 }
 
 // script runs a script that calls FLUSHALL or FLUSHDB, and has the other groups do the same.

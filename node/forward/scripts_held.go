@@ -2,10 +2,13 @@ package forward
 
 import (
 	"math"
+	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -28,65 +31,84 @@ func (s *Shards) whileHeld(one *fsm.Unit, w *fsm.Wants) ([]byte, error) {
 
 // satisfied runs a step, whose scripts want something, until they have it.
 func (e *allGroups) satisfied(op *fsm.Op, w *fsm.Wants) ([]byte, error) {
-	var answers [][]fsm.Answer
-	var questions []fsm.Question
-	for range mostHeldTurns {
+	pin, err := e.pin()
+	if err != nil {
+		return nil, err
+	}
+	var seen []fsm.Op
+	for turn := range mostHeldTurns {
 		for i := range w.Questions {
 			a, err := e.answers(&w.Questions[i])
 			if err != nil {
 				return nil, err
 			}
-			questions, answers = append(questions, w.Questions[i]), append(answers, a)
+			seen = append(seen, fsm.SeenSteps(&w.Questions[i], a)...)
 		}
 		needsAlso(op, w.Keys)
-		step, first := *op, 0
-		if len(questions) > 0 {
-			step, first = fsm.Seen(step, questions, answers)
+		prefix := slices.Concat(seen, pin)
+		if turn%dryRunEvery == 1 {
+			if err := e.discover(op, withPrefix(op, prefix), lastBudget); err != nil {
+				return errorReply(err.Error()), nil
+			}
 		}
-		reply, err := e.whereverItIs(step)
+		reply, err := e.whereverItIs(withPrefix(op, prefix))
 		if err != nil {
 			return nil, err
 		}
-		if w = fsm.WantsOf(reply); w == nil {
-			return e.behind(reply, first, op.Tx != nil), nil
+		if w = fsm.WantsOf(reply); w == nil || w.Queries() != nil {
+			return fsm.Unprefixed(reply, op, len(prefix)), nil
 		}
 	}
-	return nil, store.ErrOverloaded
+	return errorReply(errUndeclared), nil
+}
+
+// errUndeclared is the reply to a script that would not get its keys if the client sent it again.
+const errUndeclared = "ERR The script's undeclared keys could not be determined, nothing was executed: declare them, or give them one hash tag"
+
+func withPrefix(op *fsm.Op, prefix []fsm.Op) fsm.Op {
+	if len(prefix) == 0 {
+		return *op
+	}
+	return fsm.Prefixed(*op, prefix)
+}
+
+// pin returns the step that gives all runs under the hold the same random numbers and script time.
+func (e *allGroups) pin() ([]fsm.Op, error) {
+	if !e.s.fw.n.Map().Level.Has(rules.KeyDiscovery) {
+		return nil, nil
+	}
+	times, err := e.each(e.hold.groups, fsm.ScriptTime(0))
+	if err != nil {
+		return nil, store.ErrNotLeader // whatever became of that, the script has not run
+	}
+	latest := time.Now().UnixMicro()
+	for _, t := range times {
+		micros, _ := strconv.ParseInt(string(t[1:max(len(t)-2, 1)]), 10, 64) // an error counts as 0
+		latest = max(latest, micros)
+	}
+	return []fsm.Op{fsm.Pin(rand.Uint64(), latest+1)}, nil
 }
 
 // whereverItIs runs a step at the group of its keys, or at one of them with what the others lend.
 func (e *allGroups) whereverItIs(step fsm.Op) ([]byte, error) {
-	one := *e.u
-	one.Ops, one.Held, one.Reply = []fsm.Op{step}, e.hold.number, newReply(e.u.Reply.Proto)
+	one, do := *e.u, (*Group).Do
+	if e.hold != nil {
+		one.Held, do = e.hold.number, (*Group).doHeld
+	}
+	one.Ops, one.Reply, one.Measure = []fsm.Op{step}, newReply(e.u.Reply.Proto), 0
 	var err error
 	for deadline := time.Now().Add(retryLimit); ; {
-		if err = e.s.once(&one, (*Group).doHeld); err != nil || !fsm.HasStrayed(one.Reply.Buf) || time.Now().After(deadline) {
+		m := e.s.fw.n.Map()
+		if err = e.s.once(&one, do); err != nil || !fsm.HasStrayed(one.Reply.Buf) || time.Now().After(deadline) {
 			break
 		}
-		e.s.awaitMap(e.s.fw.n.Map()) // it is older than the hold
+		e.s.awaitMap(m) // it is older than the hold
 		one.Reply = newReply(e.u.Reply.Proto)
 	}
 	if one.Index > 0 {
 		e.u.Index = one.Index
 	}
 	return one.Reply.Buf, err
-}
-
-// behind returns the reply of a step, a transaction or a command, in front of which so many others have run.
-func (e *allGroups) behind(reply []byte, first int, tx bool) []byte {
-	if first == 0 || len(reply) == 0 || reply[0] != '*' {
-		return reply
-	}
-	all := items(reply)[first:]
-	if !tx {
-		return all[0]
-	}
-	w := newReply(e.u.Reply.Proto)
-	w.Array(len(all))
-	for _, r := range all {
-		w.Raw(r)
-	}
-	return w.Buf
 }
 
 var keysCommand, scanCommand = fsm.CommandOf("KEYS"), fsm.CommandOf("SCAN")

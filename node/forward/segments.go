@@ -72,7 +72,6 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 		op := &ops[i]
 		reaches := op.Reaches()
 		if reaches {
-			s.bringToTx(op, u.Reply.Proto)
 			s.patterns.foresee(m, op)
 			oneShard = true
 		}
@@ -84,7 +83,9 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 		if mixed = mixed || at != anywhere && at != first; i > 0 && (alone || mixed && oneShard) {
 			break
 		}
-		places = append(places, at)
+		if places = append(places, at); reaches {
+			s.bringToTx(op)
+		}
 		if alone || reaches && !stopsBehind(u, op) {
 			break
 		}
@@ -101,10 +102,10 @@ func stopsBehind(u *fsm.Unit, op *fsm.Op) bool {
 // follow runs those steps of a segment again that met a migrating slot, or whose script needs more
 // than its shard has. The segment was sent by the slot map m, and its replies are behind mark.
 func (s *Shards) follow(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
-	if !slices.ContainsFunc(splitReplies(u.Reply.Buf[mark:]), fsm.RunsAgain) {
+	if !slices.ContainsFunc(resp.Split(u.Reply.Buf[mark:]), fsm.RunsAgain) {
 		return
 	}
-	replies := splitReplies(slices.Clone(u.Reply.Buf[mark:]))
+	replies := resp.Split(slices.Clone(u.Reply.Buf[mark:]))
 	u.Reply.Buf = u.Reply.Buf[:mark]
 	for i, reply := range replies {
 		if i >= len(u.Ops) || !fsm.RunsAgain(reply) {
@@ -124,18 +125,6 @@ func (s *Shards) follow(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fs
 	}
 }
 
-// splitReplies returns the replies in a buffer.
-func splitReplies(buf []byte) (replies [][]byte) {
-	for len(buf) > 0 {
-		n := resp.Len(buf)
-		if n == 0 { // no reply of ours is like that
-			n = len(buf)
-		}
-		replies, buf = append(replies, buf[:n:n]), buf[n:]
-	}
-	return replies
-}
-
 // again runs one step of a unit until its slots have arrived somewhere. It was last sent by the slot
 // map m.
 func (s *Shards) again(m *slots.Map, u *fsm.Unit, i int, do func(*Group, *fsm.Unit) error) {
@@ -150,6 +139,7 @@ func (s *Shards) again(m *slots.Map, u *fsm.Unit, i int, do func(*Group, *fsm.Un
 			one.Waiter = waiter.Again()
 		}
 		one.Reply, m = &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}, s.fw.n.Map()
+		s.bringToTx(&one.Ops[0])
 		if err := s.once(&one, do); err != nil {
 			one.Reply.Error(s.fw.opt.Refusal(err))
 		}

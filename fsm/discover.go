@@ -1,0 +1,204 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A script that needs the value of one undeclared key to reach the next reveals one key per run
+// (wanted.go), so n keys would take n runs. A dry run finds them all at once: the client's node runs
+// the script on a private machine, which fetches a copy of each key when the script first uses it.
+// Nothing of a dry run takes effect. Its result is only a guess, which the real run checks.
+//
+// The alternative was to suspend the real run while a key is fetched. That would stop the shard's
+// apply loop for a network round trip per key, on every replica.
+
+// DataSource gives a dry run the server's data. An error ends the run.
+type DataSource interface {
+	// Fetch returns a copy of a key.
+	Fetch(db int, key []byte) (HeldKey, error)
+	// Ask returns the answers of all shards to a command about all keys.
+	Ask(q *Question) ([]Answer, error)
+}
+
+// DryRun is a step to run on copies, and what it needs for that.
+type DryRun struct {
+	Step    Op
+	Prepare []Op // loads the step's scripts and functions
+	Source  DataSource
+	Level   rules.Level
+	Now     int64 // Unix ms
+	Seed    uint64
+}
+
+// ErrKilled is returned for a dry run that SCRIPT KILL or FUNCTION KILL has stopped.
+var ErrKilled = errors.New(killedPrefix)
+
+// Discover returns the keys that a step uses in a dry run. After an error of the source, it returns
+// the keys found so far together with that error. o are the options of the node's shards.
+func Discover(o Options, run *DryRun) ([]NeededKey, error) {
+	limit := o.Memory.Load()
+	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room})
+	defer m.Drop()
+	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
+	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}
+	m.setClock()
+	d := &dryRun{source: run.Source, known: run.Step.Also}
+	steps := run.Step.Tx
+	if steps == nil {
+		steps = []Op{run.Step}
+	}
+	tx := append([]Op{}, run.Prepare...)
+	for _, step := range steps {
+		step.Before, step.Nested, step.Also, step.Slot, step.Across = nil, nil, nil, -1, nil
+		tx = append(tx, step)
+	}
+	m.Scripting.dryRun = d
+	// A discarded reply keeps a script that may write from counting as busy.
+	reply := &resp.Writer{Proto: 2, Discard: !onlyReads(steps)}
+	m.runSteps(tx, reply, NewRand(run.Seed))
+	if bytes.Contains(reply.Buf, []byte("\r\n-"+killedPrefix)) {
+		return nil, ErrKilled
+	}
+	return d.used.keys, d.err
+}
+
+// dryRun is the state of a machine that fetches keys on demand.
+type dryRun struct {
+	source DataSource
+	known  []NeededKey // that earlier runs have wanted
+	used   neededKeys
+	err    error
+}
+
+// load fetches the keys of a command that the run has not used yet. It reports false if the run has to
+// end.
+func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
+	op := Op{Cmd: cmd, Args: args, DB: db}
+	if op.looksUp() { // the patterns of SORT name no keys, but a real run finds them all at once
+		op.Also = d.known
+	}
+	op.Uses(func(db int, key []byte, use Use) {
+		if d.err != nil || db < 0 || db >= MostDatabases || d.used.find(db, key) >= 0 {
+			return
+		}
+		key = bytes.Clone(key)
+		d.used.add(db, key, Use{Writes: use.Writes})
+		var h HeldKey
+		if h, d.err = d.source.Fetch(db, key); d.err != nil || h.Value == nil {
+			return
+		}
+		var v keyspace.Value
+		if v, d.err = h.value(); d.err == nil {
+			m.KeyLoans.place(db, hashslot.Of(key), key, v, h.ExpireAt)
+		}
+	})
+	return d.err == nil
+}
+
+// call prepares a command of a script. It answers a command about all keys itself, without regard to
+// what the run has changed, and then reports true.
+func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused string) {
+	if !asksAll[h.cmd.Name] {
+		if !d.load(h.read.m, h.cmd, args, h.db) {
+			return false, lua.Abandon
+		}
+		return false, ""
+	}
+	var groups []Answer
+	if groups, d.err = d.source.Ask(&Question{DB: h.db, Args: args}); d.err != nil {
+		return false, lua.Abandon
+	}
+	var names [][]byte
+	total := 0
+	for i := range groups {
+		names, total = append(names, groups[i].Names...), total+groups[i].Keys
+	}
+	switch w := &h.reply; {
+	case h.cmd.Name == "DBSIZE":
+		w.Int(int64(total))
+	case h.cmd.Name == "RANDOMKEY" && len(names) == 0:
+		w.Null()
+	case h.cmd.Name == "RANDOMKEY":
+		w.Bulk(names[0])
+	default:
+		if h.cmd.Name == "SCAN" {
+			w.Array(2)
+			w.BulkString("0")
+		}
+		w.Array(len(names))
+		for _, name := range names {
+			w.Bulk(name)
+		}
+	}
+	return true, ""
+}
+
+var peekCommand = &Command{Read: peekKey, Level: rules.KeyDiscovery,
+	Spec: command.Spec{Name: "#PEEK", Arity: 3, Keys: command.FirstArg(command.KeyRO)}}
+
+// Peek returns the step that replies a copy of a key, unless its value takes more than most bytes of
+// memory. It does not count as an access to the key. ParsePeek reads the reply.
+func Peek(db int, key []byte, most int64) Op {
+	return Op{Cmd: peekCommand, DB: db, Slot: -1, Args: [][]byte{[]byte(peekCommand.Name), key, strconv.AppendInt(nil, most, 10)}}
+}
+
+// peekKey implements #peek key bytes. Reply: null for a missing key, else a string with the size in
+// memory and, if that is within the limit, the expiry and the value.
+func peekKey(c *ReadCall) {
+	most, ok := c.intArg(2)
+	if !ok {
+		return
+	}
+	e := c.peek(c.Args[1])
+	if e == nil {
+		c.Null()
+		return
+	}
+	b := wire.AppendBytes(nil, strconv.Itoa(e.MemUsage()))
+	if int64(e.MemUsage()) <= most {
+		b = append(wire.AppendBytes(b, strconv.FormatInt(e.ExpireAt(), 10)), c.m.KeyLoans.payloadOf(&e.Value)...)
+	}
+	c.Bulk(b)
+}
+
+// ParsePeek returns the value and expiry in the string that Peek's step has replied, and the value's
+// size in memory. The value is nil if it was too large.
+func ParsePeek(text []byte) (h HeldKey, size int64) {
+	r := wire.Reader{Rest: text}
+	size, _ = keyspace.ParseInt(r.Bytes())
+	if len(r.Rest) > 0 {
+		h.ExpireAt, _ = keyspace.ParseInt(r.Bytes())
+		h.Value = r.Rest
+	}
+	return h, size
+}
+
+// Scripts returns the SHA-1 digests of the cached scripts that a step calls, and whether it calls a
+// function.
+func (o *Op) Scripts() (digests [][]byte, functions bool) {
+	steps := o.Tx
+	if o.Cmd != nil {
+		switch o.Cmd.Name {
+		case "EVALSHA", "EVALSHA_RO":
+			return [][]byte{o.Args[1]}, false
+		case "FCALL", "FCALL_RO":
+			return nil, true
+		}
+		steps, _ = o.carried()
+	}
+	for i := range steps {
+		more, calls := steps[i].Scripts()
+		digests, functions = append(digests, more...), functions || calls
+	}
+	return digests, functions
+}

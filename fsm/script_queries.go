@@ -1,0 +1,182 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
+)
+
+// PUBSUB and COMMAND depend on a node's clients and on its build, so replicas cannot answer them for
+// a script. The client's session does. The script goes on with an empty reply, is undone, and reports
+// its queries as it reports keys of other shards (wanted.go). The session sends it again, in a
+// transaction that logs the replies:
+//
+//	#answer <query> <reply>
+//
+// Undoing takes a savepoint, which most scripts should not pay for. So only a script whose text
+// contains one of the two names in quotes can call them in the log.
+
+// Query is a call of PUBSUB or COMMAND by a script.
+type Query struct {
+	Proto int // in which the script wants the reply
+	Args  [][]byte
+}
+
+// key identifies the query.
+func (q *Query) key() []byte {
+	key := []byte{byte(q.Proto)}
+	for _, a := range q.Args {
+		key = wire.AppendBytes(key, a)
+	}
+	return key
+}
+
+// queryWord begins a Question that stands for a Query. Its key follows.
+const queryWord = "#query"
+
+// Queries returns the calls of PUBSUB and COMMAND that a step wants answered.
+func (w *Wants) Queries() (queries []Query) {
+	if w == nil {
+		return nil
+	}
+	for _, question := range w.Questions {
+		if len(question.Args) != 2 || string(question.Args[0]) != queryWord {
+			continue
+		}
+		r := wire.Reader{Rest: question.Args[1]}
+		q := Query{Proto: int(r.Byte())}
+		for len(r.Rest) > 0 && !r.Bad {
+			q.Args = append(q.Args, r.Bytes())
+		}
+		if !r.Bad && len(q.Args) > 0 && (q.Proto == 2 || q.Proto == 3) {
+			queries = append(queries, q)
+		}
+	}
+	return queries
+}
+
+// The two forms of #answer: for a step that may write, and for one that must stay a read.
+var (
+	answerCommand = &Command{Write: func(c *WriteCall) { takeAnswer(&c.ReadCall) }, binary: true, Level: rules.ServerQueries,
+		Spec: command.Spec{Name: "#ANSWER", Arity: 3}}
+	readAnswerCommand = &Command{Read: takeAnswer, Level: rules.ServerQueries, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
+)
+
+// Answer returns the step that gives the query's reply to the later steps of a transaction. writes
+// says that those are logged.
+func (q *Query) Answer(reply []byte, writes bool) Op {
+	cmd := readAnswerCommand
+	if writes {
+		cmd = answerCommand
+	}
+	return Op{Cmd: cmd, Slot: -1, Args: [][]byte{[]byte(cmd.Name), q.key(), reply}}
+}
+
+// takeAnswer implements #answer.
+func takeAnswer(c *ReadCall) {
+	answers := answersOf(c)
+	if *answers == nil {
+		*answers = map[string][]byte{}
+	}
+	(*answers)[string(c.Args[1])] = c.Args[2]
+	c.OK()
+}
+
+// answersOf returns where the answers for a call's transaction are. Reads run beside each other, so
+// each has its own.
+func answersOf(c *ReadCall) *map[string][]byte {
+	if c.m.inTx {
+		return &c.m.Scripting.tx.answers
+	}
+	return &c.answers
+}
+
+// mayQuery reports whether a logged step runs a script that may call PUBSUB or COMMAND.
+func (sc *Scripting) mayQuery(op *Op) bool {
+	if op.Cmd == nil || !sc.m.runs.Has(rules.ServerQueries) {
+		return false
+	}
+	switch op.Cmd.Name {
+	case "EVAL":
+		if s := sc.scripts.byBody[string(op.Args[1])]; s != nil {
+			return s.Queries
+		}
+		return lua.NamesQuery(string(op.Args[1]))
+	case "EVALSHA":
+		s := sc.scripts.find(op.Args[1])
+		return s != nil && s.Queries
+	case "FCALL":
+		f := sc.m.libraries.byName(op.Args[1])
+		return f != nil && f.Library.Queries
+	}
+	return false
+}
+
+// mostQueries is how many unanswered queries one run may collect.
+const mostQueries = 10_000
+
+const errScriptQuery = "ERR This Redis command cannot be called from this script: " +
+	"write its name as a string literal, and call it before FLUSHALL, FLUSHDB or SWAPDB, outside ONCE"
+
+// query implements PUBSUB and COMMAND in a script.
+func query(h *scriptHost, args [][]byte) {
+	q := Query{Proto: h.reply.Proto, Args: args}
+	key := q.key()
+	if reply, ok := (*answersOf(h.read))[string(key)]; ok {
+		h.reply.Raw(reply)
+		return
+	}
+	w := h.queried()
+	if w == nil || w.final || len(w.questions) >= mostQueries {
+		h.reply.Error(errScriptQuery)
+		return
+	}
+	if !slices.ContainsFunc(w.questions, func(other Question) bool { return len(other.Args) == 2 && string(other.Args[1]) == string(key) }) {
+		w.questions = append(w.questions, Question{Args: [][]byte{[]byte(queryWord), key}})
+	}
+	// A plausible reply lets the script reach its other queries in the same run.
+	if len(args) < 2 || !isWord(args[1], "NUMSUB") && !isWord(args[1], "SHARDNUMSUB") {
+		h.reply.Array(0)
+		return
+	}
+	h.reply.Array(2 * len(args[2:]))
+	for _, channel := range args[2:] {
+		h.reply.Bulk(channel)
+		h.reply.Int(0)
+	}
+}
+
+// queried returns where the script's unanswered queries are noted, or nil if it cannot run again.
+func (h *scriptHost) queried() *wantedKeys {
+	m := h.read.m
+	switch {
+	case h.write != nil && m.savepoint != nil:
+		return &m.savepoint.wanted
+	case h.write != nil:
+		return nil
+	case m.inTx:
+		return m.Scripting.tx.wanted
+	case h.wanted() == nil && h.read.wanted == nil:
+		h.read.wanted = &wantedKeys{queriesOnly: true}
+	}
+	return h.read.wanted
+}
+
+// irreversible reports whether a savepoint cannot undo a write: one without keys, such as FLUSHALL.
+func irreversible(cmd *Command) bool {
+	return cmd != nil && cmd.Write != nil && len(cmd.Keys) == 0 && cmd.Extract == nil && cmd.Name[0] != '#'
+}
+
+// allows reports whether a command may run under the savepoint. An irreversible one may only if the
+// step is not going to be undone, and from then on it cannot be. With several shards such commands
+// have rules of their own: see script_everywhere.go.
+func (s *savepoint) allows(cmd *Command) bool {
+	if s == nil || !s.wanted.queriesOnly || !irreversible(cmd) {
+		return true
+	}
+	s.wanted.final = !s.wanted.any()
+	return s.wanted.final
+}

@@ -1,0 +1,106 @@
+package forward
+
+import (
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/rules"
+)
+
+// A script that still wants keys after a few runs gets a dry run at this node: see fsm/discover.go.
+// That copies the values which the script uses. To keep a large value from being copied for a script
+// that needs only a few more runs, the copies have a budget, which doubles with each dry run.
+
+const (
+	dryRunEvery = 3       // real runs
+	firstBudget = 4 << 20 // bytes
+	lastBudget  = 1 << 30
+)
+
+var (
+	errBudget   = errors.New("the values are too large to copy")
+	errNotHeld  = errors.New("a question about all keys needs a hold")
+	errNoAnswer = errors.New("a shard did not answer")
+)
+
+// budgetAt returns how many bytes the dry run behind a turn may copy; 0: there is none.
+func budgetAt(turn int) int64 {
+	if turn%dryRunEvery != dryRunEvery-1 {
+		return 0
+	}
+	return min(int64(firstBudget)<<min(turn/dryRunEvery, 16), lastBudget)
+}
+
+// discover adds to op the keys that step uses in a dry run. step is op, possibly with a prefix. The
+// only error is fsm.ErrKilled: after any other, the real runs find the remaining keys.
+func (e *allGroups) discover(op *fsm.Op, step fsm.Op, budget int64) error {
+	fw := e.s.fw
+	level := fw.n.Map().Level
+	if budget == 0 || !level.Has(rules.KeyDiscovery) {
+		return nil
+	}
+	source := &copies{e: e, left: budget}
+	defer func() { headroom.Give(source.taken) }()
+	keys, err := fsm.Discover(fw.opt.Machine, &fsm.DryRun{Step: step, Prepare: e.scriptsOf(&step), Source: source, Level: level,
+		Now: time.Now().UnixMilli(), Seed: rand.Uint64()})
+	if errors.Is(err, fsm.ErrKilled) {
+		return err
+	}
+	needsAlso(op, keys)
+	return nil
+}
+
+// scriptsOf returns the steps that load the cached scripts and the functions which a step calls.
+func (e *allGroups) scriptsOf(step *fsm.Op) (loads []fsm.Op) {
+	digests, functions := step.Scripts()
+	for _, digest := range distinct(digests) {
+		if load, err := e.scriptLoader(digest); err == nil && load != nil {
+			loads = append(loads, *load)
+		}
+	}
+	if !functions {
+		return loads
+	}
+	dump, err := e.do(e.s.fw.first, fsm.Op{Cmd: functionDump, Args: [][]byte{[]byte("FUNCTION"), []byte("DUMP")}, Slot: -1})
+	if err != nil || dump[0] != '$' {
+		return loads
+	}
+	return append(loads, fsm.Op{Cmd: functionRestore, Args: [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), bulk(dump)}, Slot: -1})
+}
+
+// copies is the server's data for a dry run (fsm.DataSource).
+type copies struct {
+	e     *allGroups
+	left  int64 // bytes that may still be copied
+	taken int64 // of the process's headroom
+}
+
+// Fetch implements fsm.DataSource.
+func (c *copies) Fetch(db int, key []byte) (fsm.HeldKey, error) {
+	reply, err := c.e.whereverItIs(fsm.Peek(db, key, min(c.left, headroom.Left()/4)))
+	switch {
+	case err != nil || isNull(reply):
+		return fsm.HeldKey{}, err
+	case reply[0] != '$':
+		return fsm.HeldKey{}, errNoAnswer
+	}
+	h, size := fsm.ParsePeek(bulk(reply))
+	if h.Value == nil || size >= headroom.Asking && !headroom.Take(size) {
+		return h, errBudget
+	}
+	if c.left -= size; size >= headroom.Asking {
+		c.taken += size
+	}
+	return h, nil
+}
+
+// Ask implements fsm.DataSource.
+func (c *copies) Ask(q *fsm.Question) ([]fsm.Answer, error) {
+	if c.e.hold == nil {
+		return nil, errNotHeld
+	}
+	return c.e.answers(q)
+}
