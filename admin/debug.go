@@ -77,6 +77,8 @@ func (a *Admin) debug(s *transport.Session, args [][]byte) {
 			return
 		}
 		s.OK()
+	case word(sub, "STEPDOWN") && len(args) == 2:
+		a.debugStepDown(s)
 	case word(sub, "RELOAD"), word(sub, "LOADAOF") && len(args) == 2:
 		a.debugReload(s, args[2:])
 	case word(sub, "LOG") && len(args) == 3:
@@ -113,6 +115,7 @@ func (a *Admin) debug(s *transport.Session, args [][]byte) {
 			"SET-ACTIVE-EXPIRE <0|1>", "    Turn the deletion of expired keys that nobody asks for off or on.",
 			"SET-DISABLE-DENY-SCRIPTS <0|1>", "    1 lets scripts call commands that are not allowed from scripts, where they can run there.",
 			"SLEEP <seconds>", "    Keep this connection waiting.",
+			"STEPDOWN", "    Transfer the leadership of every shard that this node leads, to test how clients handle an election.",
 			"STRINGMATCH-LEN <length> <pattern>", "    Match <length> times the letter a against a pattern.")
 	default:
 		name, _, _ := strings.Cut(string(sub), "\x00") // Redis prints it so
@@ -150,6 +153,19 @@ func (a *Admin) debugSleep(s *transport.Session, arg []byte) {
 	}
 	if seconds > 0 {
 		time.Sleep(time.Duration(seconds * float64(time.Second)))
+	}
+	s.OK()
+}
+
+// debugStepDown forces an election in every shard that this node leads, while the node stays up.
+func (a *Admin) debugStepDown(s *transport.Session) {
+	ctx, cancel := context.WithTimeout(context.Background(), handOverLimit)
+	defer cancel()
+	for _, g := range a.Node.Groups() {
+		if err := g.HandOver(ctx); err != nil {
+			s.Error("ERR cannot transfer leadership: " + err.Error())
+			return
+		}
 	}
 	s.OK()
 }
