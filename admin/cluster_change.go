@@ -276,7 +276,7 @@ func (cc *ClusterCommands) nodeArg(s *transport.Session, arg []byte, unknown str
 // clusterSetSlot implements CLUSTER SETSLOT.
 func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 	m, self := cc.a.Node.Map(), cc.a.Node.ID()
-	if n := m.Nodes[self]; n != nil && m.MasterOf(n) != nil {
+	if n := m.Nodes[self]; n != nil && m.MasterOf(n) != nil && !cc.takenForMaster(args[3]) {
 		s.Error("ERR Please use SETSLOT only with masters.")
 		return
 	}
@@ -291,16 +291,19 @@ func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 	if leader := m.LeaderOf(m.Serving(slot)); leader != nil {
 		owner = leader.ID
 	}
+	// After an election the slot's master and its current leader differ for a while, and redis-cli
+	// may have seen either as the owner.
+	preferred := m.Serving(slot) != nil && m.Serving(slot).Preferred == self
 	switch how := args[3]; {
 	case word(how, "MIGRATING") && len(args) == 5:
-		if owner != self {
+		if owner != self && !preferred {
 			s.Error("ERR I'm not the owner of hash slot " + strconv.Itoa(slot))
 		} else if to := cc.masterArg(s, m, args[4], "I don't know about node"); to != nil {
 			cc.a.marks.set(slot, to.ID, "")
 			s.OK()
 		}
 	case word(how, "IMPORTING") && len(args) == 5:
-		if owner == self {
+		if owner == self && preferred {
 			s.Error("ERR I'm already the owner of hash slot " + strconv.Itoa(slot))
 		} else if from := cc.masterArg(s, m, args[4], "I don't know about node"); from != nil {
 			cc.a.marks.set(slot, "", from.ID)
@@ -316,7 +319,7 @@ func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 		if to == nil {
 			return
 		}
-		if owner == self && to.ID != self && !cc.a.Node.Slots.Assigned(slot) {
+		if owner == self && (preferred || cc.a.marks.migratingTo(slot) != "") && to.ID != self && !cc.a.Node.Slots.Assigned(slot) {
 			keys, problem := cc.keysIn(slot)
 			if keys > 0 {
 				problem = "ERR Can't assign hashslot " + strconv.Itoa(slot) + " to a different node while I still hold keys for this hash slot."
@@ -335,6 +338,17 @@ func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 	default:
 		s.Error("ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP")
 	}
+}
+
+// formerMasterFor is how long after losing its slots a node assumes that a tool which read the
+// roles before may still be running.
+const formerMasterFor = 10 * time.Minute
+
+// takenForMaster reports whether this replica accepts a SETSLOT action because it was a master a
+// short time ago. redis-cli sends NODE to every node that was a master when it started, and aborts
+// on an error. Any node can execute NODE and STABLE correctly.
+func (cc *ClusterCommands) takenForMaster(action []byte) bool {
+	return (word(action, "NODE") || word(action, "STABLE")) && time.Since(cc.a.Node.Reads.LedSlotsUntil()) < formerMasterFor
 }
 
 // masterArg is nodeArg for a master.

@@ -16,6 +16,9 @@ import (
 //
 // What nobody has led before is given to its leader at once: groups of a new cluster, or after a change of the map. So it is after a
 // start of the whole cluster, which this node knows by not having seen the former leader lead.
+//
+// A leader that lost an election but never went away also gets its group back at once, and keeps
+// its role. Tools such as redis-cli --cluster read the roles once and rely on them.
 
 // returning is what this node knows of leaders that may get their groups back. Only the reconcile loop uses it.
 type returning struct {
@@ -28,6 +31,7 @@ type returning struct {
 type preference struct {
 	node string
 	led  bool // it has been seen to
+	away bool // it has been unreachable or marked as failed since then
 }
 
 // returnPause is the part of Options.SpreadAfter that lies between two groups that a node gives back.
@@ -49,7 +53,10 @@ func (r *returning) look(n *core, m *slots.Map) {
 			p = preference{node: mg.Preferred}
 		}
 		if leader, _ := g.Leader(); leader == p.node {
-			p.led = true
+			p.led, p.away = true, false
+		}
+		if node := m.Nodes[p.node]; p.led && (node == nil || node.Failed || !n.mux.Up(p.node)) {
+			p.away = true
 		}
 		r.groups[id] = p
 	}
@@ -64,7 +71,7 @@ func (r *returning) look(n *core, m *slots.Map) {
 
 // due reports whether this node is to give a group to another one now.
 func (r *returning) due(n *core, group uint32, to *slots.Node) bool {
-	if n.opt.SpreadAfter == nil || !r.groups[group].led || r.groups[group].node != to.ID {
+	if n.opt.SpreadAfter == nil || !r.groups[group].away || r.groups[group].node != to.ID {
 		return true
 	}
 	after := n.opt.SpreadAfter()
@@ -78,7 +85,7 @@ func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Gr
 	if _, there := ld.returning.there[mg.Preferred]; !there { // the map may not say yet that it has failed
 		return false
 	}
-	if ld.n.opt.SpreadAfter == nil || ld.n.opt.SpreadAfter() == 0 || !ld.returning.groups[mg.ID].led ||
+	if ld.n.opt.SpreadAfter == nil || ld.n.opt.SpreadAfter() == 0 || !ld.returning.groups[mg.ID].away ||
 		self == nil || master == nil || self.Of != master.ID || ld.n.mayMoveSlots() != nil {
 		return false
 	}
@@ -106,7 +113,7 @@ func (ld *Leadership) leadAsWanted(ctx context.Context, m *slots.Map, mg *slots.
 		return
 	}
 	ld.n.log.Info("leadership given to the preferred node", "group", mg.ID, "node", p.ID)
-	if ld.returning.groups[mg.ID].led {
+	if ld.returning.groups[mg.ID].away {
 		ld.returning.last = time.Now()
 	}
 }

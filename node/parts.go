@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -33,7 +34,36 @@ type Part struct {
 
 // PartsLed returns the groups that this node leads, for commands that write or run scripts. It waits for those that are about to elect
 // this node. The problem is an error reply: one of them has no leader.
+//
+// A master that leads nothing waits for up to redirectWait, because after a short election its own
+// group returns to it.
 func (rd *Reads) PartsLed() (all []Part, problem string) {
+	for arrived, waited := time.Now(), false; ; waited = true {
+		all, problem = rd.partsLedNow()
+		if len(all) > 0 || problem != "" {
+			if waited {
+				rd.leaders.found(ownGroup)
+			}
+			return all, problem
+		}
+		// Commands that follow one that has waited in vain do not wait again.
+		if rd.n.Map().HomeOf(rd.n.ID()) == nil || time.Since(arrived) > redirectWait || rd.leaders.missing(ownGroup) > redirectWait {
+			return nil, ""
+		}
+		select {
+		case <-rd.n.stop:
+			return nil, ""
+		case <-time.After(leaderPoll):
+		}
+	}
+}
+
+// ownGroup is the key under which leaders.missing counts how long this node has led nothing. No
+// group has this number.
+const ownGroup = ^uint32(0)
+
+// partsLedNow is PartsLed without the wait for this node's own group.
+func (rd *Reads) partsLedNow() (all []Part, problem string) {
 	return rd.parts(func(m *slots.Map, mg *slots.Group) bool { return rd.leaders.leaderOf(mg) == rd.n.ID() }, true)
 }
 
@@ -42,7 +72,7 @@ func (rd *Reads) ledComplete() (all []*store.Group) {
 	if !rd.n.clusterMode() {
 		return rd.router.Led()
 	}
-	parts, _ := rd.PartsLed() // none with a problem
+	parts, _ := rd.partsLedNow() // none with a problem
 	for _, p := range parts {
 		all = append(all, p.Group)
 	}
@@ -225,6 +255,8 @@ type lostParts struct {
 	mu     sync.Mutex
 	count  int
 	groups []uint32 // the last ones, oldest first
+
+	withSlots atomic.Int64 // when the last group with slots was lost, in Unix ns
 }
 
 // lostRemembered is how many losses are remembered. A node has rarely more while a client walks through its keys.
@@ -258,4 +290,13 @@ func (l *lostParts) times() int {
 func (rd *Reads) LostParts() int { return rd.lostParts.times() }
 
 // losePart notes that this node no longer answers for a group's keys.
-func (rd *Reads) losePart(group uint32) { rd.lostParts.add(group) }
+func (rd *Reads) losePart(group uint32) {
+	rd.lostParts.add(group)
+	if len(rd.n.Map().RangesOf(group)) > 0 {
+		rd.lostParts.withSlots.Store(time.Now().UnixNano())
+	}
+}
+
+// LedSlotsUntil returns when this node last lost the leadership of a group with slots, or the start
+// of the Unix epoch if it never has.
+func (rd *Reads) LedSlotsUntil() time.Time { return time.Unix(0, rd.lostParts.withSlots.Load()) }

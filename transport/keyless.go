@@ -75,7 +75,9 @@ func (f *fanout) parts(c *fsm.Command, lost int) (all []Part, problem string) {
 	if all, problem = known.Writable(); len(all) > 0 || problem != "" || !scripts {
 		return all, problem
 	}
-	all, problem = known.Followed()
+	if all, problem = known.Followed(); len(all) == 0 && problem == "" {
+		all, problem = known.Readable(0) // a master whose group is led elsewhere, for example after a restart
+	}
 	return all[:min(len(all), 1)], problem
 }
 
