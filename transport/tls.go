@@ -118,7 +118,7 @@ func (s *Server) shakeHands(t *tlsConn, g *greeting) (err error) {
 		return g.alert.Explain(err)
 	}
 	t.ready.Store(true)
-	g.session.quiet.Store(false) // the handshake may have consumed the janitor's wake-up
+	g.session.quiet.Store(false)      // the handshake may have consumed the janitor's wake-up
 	return t.SetDeadline(time.Time{}) // closing is looked at behind this, as Close sets one
 }
 
