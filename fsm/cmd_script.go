@@ -257,7 +257,7 @@ func (c *ReadCall) runRead(call *lua.Call, s *runningScript, run func(*lua.Call)
 	mark := c.Mark()
 	wanted := c.wanted.any()
 	finished = run(call)
-	c.forgetKeysIfKilled(s, mark, wanted)
+	s.forgetKeysIfKilled(c, mark, wanted)
 	distinguish(c.Writer, mark)
 	call.Host.(*scriptHost).free()
 	return finished

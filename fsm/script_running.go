@@ -120,7 +120,7 @@ func WasKilled(reply []byte) bool { return bytes.HasPrefix(reply, []byte("-"+kil
 // forgetKeysIfKilled makes a kill final for a script that used keys of other shards, which would
 // otherwise be run again with those keys. Its reply starts at mark. wantedBefore is true if an
 // earlier command of the same transaction lacked keys: then the transaction must still be repeated.
-func (c *ReadCall) forgetKeysIfKilled(s *runningScript, mark int, wantedBefore bool) {
+func (s *runningScript) forgetKeysIfKilled(c *ReadCall, mark int, wantedBefore bool) {
 	if wantedBefore || !c.wanted.any() || !s.stop.Load() {
 		return
 	}
