@@ -1,15 +1,17 @@
 #!/bin/bash
-# Runs the test suite of a client library against redis-server and then against
-# Quorate, and says which tests pass only on redis-server.
+# Runs the test suite of a client library against a reference server and then
+# against Quorate, and says which tests pass only on the reference. That is
+# valkey-server for bullmq and rq, and redis-server for the others.
 #
-#   test/suites/clients.sh [-o DIR] [-q] [-f] SUITE [argument ...]
+#   test/suites/clients.sh [-o DIR] [-q] [-f] [-g N] SUITE [argument ...]
 #
 #   -o DIR   where output, reports and the servers' data are kept (a directory under TMPDIR)
-#   -q       not against redis-server again: its report is in DIR from an earlier run
+#   -q       not against the reference again: its report is in DIR from an earlier run
 #   -f       against three plain nodes: the suite talks to one that doesn't lead
+#   -g N     divide the keys of a plain server among N shards
 #
 # Arguments go to the suite: -ginkgo.focus=REGEX to go-redis, -k EXPR to pytest,
-# -g REGEX to ioredis.
+# -g REGEX to ioredis, -t REGEX or file names to BullMQ, file names to RQ.
 #
 #   go-redis          the module that go.mod names, copied from the module cache;
 #                     GOREDIS_SUITE, a directory, takes its place
@@ -18,13 +20,20 @@
 #   go-redis-cluster, redis-py-cluster, ioredis-cluster
 #                     three masters with a replica each, made by redis-cli --cluster create.
 #                     IOREDIS_SUITE is a checkout of ioredis v5.9.3, after npm ci
+#   bullmq            one server; BULLMQ_SUITE is a checkout of BullMQ v6.2.0, after
+#                     npm install --ignore-scripts --legacy-peer-deps
+#   rq                one server; RQ_SUITE is a checkout of RQ v2.10. Needs python3
+#                     with redis, click, croniter, psutil, pytest and pytest-timeout
 #
-# Each server has a network namespace of its own, so the suites' fixed ports are
-# free; that needs root, or unprivileged user namespaces. outside-clients.txt
+# PYTHON names another interpreter than python3.
+#
+# Each run has network and PID namespaces of its own, so the suites' fixed ports
+# are free, and they can reach no other host or process; that needs root, or
+# unprivileged user namespaces. outside-clients.txt
 # beside this script lists, as regular expressions, the tests that need what
 # this server doesn't have.
 #
-# Exit status: 0 if every other test that passes on redis-server passes here, 1
+# Exit status: 0 if every other test that passes on the reference passes here, 1
 # if not, 2 if it could not be run.
 set -u
 
@@ -44,7 +53,7 @@ start() {
     local data=$files/$port bin=$root/bin/quorate
     mkdir -p "$data"
     set -- --port "$port" --dir "$data" --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
-    if [ "$kind" = redis ]; then bin=redis-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
+    if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
 }
@@ -60,7 +69,22 @@ await() {
 
 # start_one: one server for clients that know nothing of clusters
 start_one() {
-    if [ "$kind" = redis ] || [ -z "${FOLLOWER-}" ]; then
+    start_nodes
+    [ "$kind" = quorate ] && [ -n "${SHARDS-}" ] || return 0
+    redis-cli -p 6379 CLUSTER MIGRATION SHARDS "$SHARDS"
+    for _ in $(seq 600); do
+        redis-cli -p 6379 CLUSTER STATE | python3 -c '
+import json, sys
+state = json.load(sys.stdin)
+moving = any(m["state"] in ("moving", "paused") for m in state.get("moves") or [])
+sys.exit(moving or sum(bool(g.get("slots")) for g in state["groups"]) != int(sys.argv[1]))' "$SHARDS" && return
+        sleep 0.1
+    done
+    die "the keys were not divided among $SHARDS shards"
+}
+
+start_nodes() {
+    if [ "$kind" != quorate ] || [ -z "${FOLLOWER-}" ]; then
         start "$kind" 6379
         await 6379 PING PONG
         return
@@ -131,6 +155,21 @@ run_redis_py() {
         -m "not redismod and not ssl and not graph and not replica and not cp_integration and not experimental and not $marker" "$@" tests)
 }
 
+# run_bullmq leaves out connection.test.ts, which names outside addresses.
+run_bullmq() {
+    start_one
+    (cd "$suite" && node_modules/.bin/vitest run --no-file-parallelism --exclude tests/connection.test.ts \
+        --reporter verbose --reporter junit --outputFile.junit="$out/$kind.xml" "$@")
+}
+
+# run_rq leaves out no_horse, which signals a fixed process ID, and the webhook tests, which name
+# outside addresses. Its filter comes last, so that no argument replaces it.
+run_rq() {
+    start_one
+    (cd "$suite" && "${PYTHON:-python3}" -m pytest -q -p no:cacheprovider --timeout 120 -rfE --junitxml="$out/$kind.xml" \
+        "$@" --ignore=tests/test_webhooks.py -k 'not no_horse and not webhook')
+}
+
 run_one() {
     ip link set lo up || exit 2
     trap stop EXIT
@@ -146,6 +185,8 @@ run_one() {
             run_redis_py redis://127.0.0.1:16379/0 onlynoncluster "" --redis-cluster-nodes 6 "$@" ;;
         go-redis-cluster) run_go_redis_cluster "$@" ;;
         ioredis-cluster) run_ioredis_cluster "$@" ;;
+        bullmq) run_bullmq "$@" ;;
+        rq) run_rq "$@" ;;
     esac
 }
 
@@ -158,12 +199,13 @@ if [ "${1-}" = --inside ]; then
     exit
 fi
 
-out='' quick=''
-while getopts o:qfh opt; do
+out='' quick='' reference=redis
+while getopts o:qfg:h opt; do
     case $opt in
         o) out=$OPTARG ;;
         q) quick=yes ;;
         f) export FOLLOWER=yes ;;
+        g) export SHARDS=$OPTARG ;;
         h) usage; exit 0 ;;
         *) usage >&2; exit 2 ;;
     esac
@@ -174,6 +216,8 @@ case $what in
     go-redis | go-redis-cluster) suite=${GOREDIS_SUITE-} ;;
     redis-py | redis-py-cluster) suite=${REDISPY_SUITE-} ;;
     ioredis-cluster) suite=${IOREDIS_SUITE-} ;;
+    bullmq) suite=${BULLMQ_SUITE-} reference=valkey ;;
+    rq) suite=${RQ_SUITE-} reference=valkey ;;
     *) usage >&2; exit 2 ;;
 esac
 shift
@@ -191,24 +235,27 @@ if [[ $what = go-redis* ]]; then
     fi
     (cd "$suite" && go test -c -o goredis.test .) || exit 2
 fi
-[ -d "$suite" ] || die "no directory ${suite:-named: set REDISPY_SUITE or IOREDIS_SUITE}"
+[ -d "$suite" ] || die "no directory ${suite:-named: set REDISPY_SUITE, IOREDIS_SUITE, BULLMQ_SUITE or RQ_SUITE}"
 suite=$(realpath -- "$suite")
 
-unshare=(unshare -n)
-[ "$(id -u)" = 0 ] || unshare=(unshare -rn)
-for kind in redis quorate; do
-    if [ $kind = redis ] && [ -n "$quick" ]; then continue; fi
+unshare=(unshare -n -p -f --mount-proc --kill-child)
+[ "$(id -u)" = 0 ] || unshare+=(-r)
+if [ "$what" = bullmq ] && [ ! -d "$suite/src/scripts" ]; then
+    (cd "$suite" && "${unshare[@]}" sh -c 'npm run generate:raw:scripts && npm run transform:commands') || exit 2
+fi
+for kind in $reference quorate; do
+    if [ $kind = $reference ] && [ -n "$quick" ]; then continue; fi
     rm -rf "${out:?}/$kind-data" "$out/$kind.xml"
     echo "$what on $kind ..."
     "${unshare[@]}" "$0" --inside "$out" "$suite" "$what" $kind "$@" >"$out/$kind.txt" 2>&1
     [ -s "$out/$kind.xml" ] || die "no report; see $out/$kind.txt"
 done
 
-python3 - "$out" "$here/outside-clients.txt" <<'END'
+python3 - "$out" "$here/outside-clients.txt" $reference <<'END'
 import re, sys
 import xml.etree.ElementTree as xml
 
-out, list_file = sys.argv[1:]
+out, list_file, reference = sys.argv[1:]
 
 def results(kind):
     """The tests that ran, by name: whether they passed. A test may stand twice, with an error of its cleanup."""
@@ -221,13 +268,13 @@ def results(kind):
     return passed
 
 outside = [re.compile(line.rstrip("\n")) for line in open(list_file) if line.strip() and not line.startswith("#")]
-redis, quorate = results("redis"), results("quorate")
-for kind, r in ("redis", redis), ("quorate", quorate):
+redis, quorate = results(reference), results("quorate")
+for kind, r in (reference, redis), ("quorate", quorate):
     print(f"{kind}: {sum(r.values())} of {len(r)} passed")
 missing = [n for n, ok in redis.items() if ok and not quorate.get(n)]
 listed = [n for n in missing if any(p.search(n) for p in outside)]
 wrong = [n for n in missing if n not in listed]
-print(f"{len(missing)} passed on redis only, {len(listed)} of them listed in outside-clients.txt")
+print(f"{len(missing)} passed on {reference} only, {len(listed)} of them listed in outside-clients.txt")
 for n in wrong:
     print("  not listed:", n)
 sys.exit(1 if wrong else 0)
