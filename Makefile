@@ -120,6 +120,12 @@ faults: ## servers killed at named points of log, snapshots and votes, three tim
 compat: build ## a million random commands compared with redis-server
 	$(GO) test ./test/compat -run 'TestCompat|TestRDBRoundTrip' -timeout 60m -args -n 1000000
 
+.PHONY: conversations
+CONVERSATIONS_TIME ?= 10m
+conversations: export QUORATE_SEED ?= new
+conversations: ## random conversations of several clients compared with Valkey on five topologies; CONVERSATIONS_TIME=1h, CONVERSATIONS_ARGS=-conversation.keep-going
+	$(GO) test $(HOOKS) ./test/compat/conversation -run TestConversations -timeout 0 -v -count=1 -conversation.time=$(CONVERSATIONS_TIME) $(CONVERSATIONS_ARGS)
+
 SUITE_ADDRESS ?= 127.0.0.1:6379
 SUITE_MODE ?= A
 suites: build ## Redis's own TCL suite; REDIS_SUITE is its source tree, SUITE_ADDRESS a server, SUITE_MODE A (plain) or D (cluster), SUITE_ARGS more for test/suites/run.sh

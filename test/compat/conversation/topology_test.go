@@ -1,0 +1,112 @@
+package conversation
+
+import (
+	"context"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// topology describes a Quorate server in plain mode, and the node that most clients connect to.
+type topology struct {
+	name          string
+	nodes, shards int
+	entry         string // the quorate_role of the entry node, if there are several nodes
+	migrating     bool
+}
+
+var topologies = []topology{
+	{name: "single", nodes: 1, shards: 1},
+	{name: "primary", nodes: 3, shards: 1, entry: "leader"},
+	{name: "follower", nodes: 3, shards: 1, entry: "follower"},
+	{name: "shards", nodes: 3, shards: 4, entry: "follower"},
+	{name: "migrating", nodes: 3, shards: 4, entry: "leader", migrating: true},
+}
+
+// startOracle starts the oracle, or skips the test if it is not installed.
+func startOracle(t *testing.T, program string) *server {
+	t.Helper()
+	if _, err := exec.LookPath(program); err != nil {
+		t.Skip(program, "is not installed: test/oracle/peers.sh installs it")
+	}
+	c := harness.New(t, harness.Options{Kind: harness.Redis{Program: program}, Nodes: 1})
+	return &server{addrs: c.Addrs()}
+}
+
+// start starts the nodes, which run until the test ends.
+func (top topology) start(t *testing.T) *server {
+	t.Helper()
+	// The long node timeout prevents elections on a busy machine. No test here needs durability.
+	args := slices.Concat(harness.Patient, []string{"--appendfsync", "no"})
+	kind := harness.Quorate{Plain: top.nodes > 1}
+	c := harness.New(t, harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args})
+	if top.shards > 1 {
+		if err := c.Divide(t.Context(), top.shards); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := &server{addrs: c.Addrs(), sharded: top.shards > 1, migrating: top.migrating}
+	if top.nodes > 1 {
+		s.addrs = entryFirst(t, s.addrs, top.entry)
+	}
+	if top.migrating {
+		migrate(t, c)
+	}
+	return s
+}
+
+// entryFirst orders the addresses so that the first node has the given role. If that node is a
+// follower, the second is the primary.
+func entryFirst(t *testing.T, addrs []string, role string) []string {
+	t.Helper()
+	primary := -1
+	found, err := poll(replyTimeout, func() (bool, error) {
+		for i, addr := range addrs {
+			r, err := wire.Once(t.Context(), addr, replyTimeout, "INFO", "replication")
+			if err != nil {
+				return false, err
+			}
+			if strings.Contains(string(r.Str), "quorate_role:leader") {
+				primary = i
+			}
+		}
+		return primary >= 0, nil
+	})
+	if !found {
+		t.Fatalf("no node is the primary (error: %v)", err)
+	}
+	at := 0
+	if role == "follower" {
+		at = 1
+	}
+	addrs[at], addrs[primary] = addrs[primary], addrs[at]
+	return addrs
+}
+
+// migrate keeps changing the number of shards until the test ends.
+func migrate(t *testing.T, c *harness.Cluster) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	completed := 0
+	// Owned by the test. The cleanup stops it and waits for it before the nodes stop.
+	wg.Go(func() {
+		for counts := []int{2, 4, 3, 4}; ctx.Err() == nil; completed++ {
+			if err := c.Divide(ctx, counts[completed%len(counts)]); err != nil {
+				if ctx.Err() == nil {
+					t.Errorf("change the number of shards: %v", err)
+				}
+				return
+			}
+		}
+	})
+	t.Cleanup(func() {
+		cancel()
+		wg.Wait()
+		t.Logf("the number of shards changed %d times", completed)
+	})
+}
