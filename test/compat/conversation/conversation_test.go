@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +24,10 @@ var (
 		"continue after a failure, report each kind once, and print a summary")
 	shrinkFlag = flag.Duration("conversation.shrink", 10*time.Second,
 		"time limit for shrinking each failure")
+	kindFlag = flag.String("conversation.kind", "",
+		"report only the failures whose kind matches this regular expression")
+	placementFlag = flag.String("conversation.placement", "",
+		"placement of the shards' primaries, dense or sparse; empty keeps the default")
 	oracleFlag = flag.String("conversation.oracle", "valkey-server", "program to compare with")
 )
 
@@ -51,6 +56,10 @@ func firstSeed(t *testing.T) uint64 {
 
 // runPrograms compares the programs of consecutive seeds.
 func runPrograms(t *testing.T, first uint64, sut, oracle *server) {
+	wanted, err := regexp.Compile(*kindFlag)
+	if err != nil {
+		t.Fatalf("-conversation.kind: %v", err)
+	}
 	start, lastProgress := time.Now(), time.Now()
 	more := func(n int) bool {
 		if *timeFlag > 0 {
@@ -68,6 +77,9 @@ func runPrograms(t *testing.T, first uint64, sut, oracle *server) {
 			t.Fatalf("seed %d: oracle: %v", seed, err)
 		}
 		for _, f := range failures {
+			if !wanted.MatchString(f.kind) {
+				continue
+			}
 			if seedsByKind[f.kind] == nil {
 				t.Error(report(t, seed, p, f, sut, oracle))
 			}

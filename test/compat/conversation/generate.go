@@ -70,7 +70,7 @@ func (g *generator) chooseActions() []func() {
 	}
 	if g.chance(40) {
 		g.addBlockers()
-		actions = append(actions, g.block)
+		actions = append(actions, g.block, g.block)
 	}
 	if g.scripts {
 		actions = append(actions, g.cacheScript)
@@ -128,6 +128,9 @@ func (g *generator) command(inMulti bool) command {
 		return g.scriptCall(inMulti)
 	case g.publish && g.chance(20):
 		return g.message()
+	case inMulti && g.chance(5): // a blocking command does not block in a transaction
+		kind := pick(g, typeList, typeZSet)
+		return g.blockingCommand(kind, "", g.keys(kind, 2))
 	case g.chance(30):
 		return g.read(pick(g, g.types...))
 	}

@@ -1,6 +1,9 @@
 package conversation
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+)
 
 // producer is the client that wakes blocked clients. It never watches keys, so its transactions
 // cannot be aborted by a slot migration.
@@ -43,11 +46,16 @@ func (g *generator) block() {
 		s.waits = append(s.waits, wait{name, g.blockingCommand(kind, name, keys)})
 	}
 	s.units = repeat(1+g.IntN(3), func() unit { return g.wake(kind, pick(g, keys...)) })
+	if kind == typeStream && g.chance(35) { // this wakes XREADGROUP with an error
+		key := pick(g, keys...)
+		destroy := command{"XGROUP", "DESTROY", key, "g"}
+		s.units[0] = unit{pick(g, destroy, destroy, command{"DEL", key})}
+	}
 	g.p.steps = append(g.p.steps, s)
 }
 
 func (g *generator) blockingCommand(kind, consumer string, keys []string) command {
-	count := string(rune('0' + len(keys)))
+	count := strconv.Itoa(len(keys))
 	ids := func(id string) []string { return slices.Repeat([]string{id}, len(keys)) }
 	switch {
 	case kind == typeList && len(keys) == 2 && g.chance(40):
@@ -82,9 +90,6 @@ func (g *generator) wake(kind, key string) unit {
 		return unit{readAll(kind, key)}
 	case n <= 5 && kind == typeList:
 		return unit{g.call("enqueue", "1", key, g.unique())}
-	case n <= 5 && kind == typeStream:
-		return unit{pick(g, command{"XGROUP", "DESTROY", key, "g"},
-			command{"XGROUP", "DESTROY", key, "g"}, command{"DEL", key})}
 	}
 	return unit{g.create(kind, key)}
 }

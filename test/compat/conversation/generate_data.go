@@ -17,6 +17,8 @@ var allTypes = []string{typeString, typeList, typeHash, typeSet, typeZSet, typeS
 // Command templates by data type. K and L are distinct keys, V is a unique number, and M is one of
 // a few members. Commands whose replies have no fixed order, such as SMEMBERS, are left to package
 // compat. So are KEYS, SCAN and DBSIZE, which are documented to read each shard separately.
+// LTRIM always removes an element: one that removes nothing modifies the key in Redis 7, which
+// Quorate follows, but not in Valkey.
 var (
 	reads = map[string][]string{
 		typeString: {"GET K", "GET K", "MGET K L", "STRLEN K", "EXISTS K L"},
@@ -29,7 +31,7 @@ var (
 	writes = map[string][]string{
 		typeString: {"SET K V", "SET K V GET", "SET K V NX", "SET K V EX 10000", "APPEND K V",
 			"GETDEL K", "MSET K V L V", "MSET K V L V", "MSETNX K V L V"},
-		typeList: {"RPUSH K V", "RPUSH K V V", "LPUSH K V", "LPOP K", "RPOP K 2", "LTRIM K 0 1",
+		typeList: {"RPUSH K V", "RPUSH K V V", "LPUSH K V", "LPOP K", "RPOP K 2", "LTRIM K 1 -1",
 			"LMOVE K L LEFT RIGHT", "LMPOP 2 K L LEFT"},
 		typeHash: {"HSET K M V", "HSETNX K M V", "HDEL K M", "HINCRBY K n 1"},
 		typeSet:  {"SADD K M", "SADD K M M", "SREM K M", "SMOVE K L M", "SUNIONSTORE K K L"},

@@ -59,7 +59,8 @@ func (g *generator) addTrackers() {
 		}
 		if g.chance(30) {
 			c.redirect, c.resp3 = "r"+strconv.Itoa(i), g.chance(30)
-			target := client{name: c.redirect, node: c.node, resp3: g.chance(30), subscriber: true}
+			target := client{name: c.redirect, resp3: g.chance(30), subscriber: true}
+			target.node = pick(g, c.node, g.IntN(3))
 			g.p.clients = append(g.p.clients, target)
 		}
 		g.p.clients = append(g.p.clients, c)

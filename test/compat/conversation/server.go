@@ -4,16 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// server is the oracle or a topology of Quorate nodes.
+// server is the oracle or a topology of Quorate nodes. It serves one session at a time.
 type server struct {
 	addrs     []string // the entry node first
 	sharded   bool
 	migrating bool
+
+	hasOrder bool              // whether it has orderDirective; Valkey and release 0.6.0 do not
+	settings map[string]string // the directives that were set; nil before the first session
 }
+
+const orderDirective = "quorate-pipeline-order"
 
 // session is the set of a program's connections to one server.
 type session struct {
@@ -69,31 +75,57 @@ func (s *session) reset(p *program) error {
 			return errors.Join(errors.New("closed clients are still subscribed or blocked"), err)
 		}
 	}
-	const directive = "quorate-pipeline-order"
-	replies, err := s.control[0].must(
-		command{"CONFIG", "GET", directive}, command{"FLUSHALL"}, command{"SCRIPT", "FLUSH"},
-		command{"FUNCTION", "LOAD", "REPLACE", library()},
-		command{"CONFIG", "SET", "notify-keyspace-events", p.events})
-	if err != nil {
+	if s.settings == nil {
+		if err := s.prepare(); err != nil {
+			return err
+		}
+	}
+	if _, err := s.control[0].must(command{"FLUSHALL"}, command{"SCRIPT", "FLUSH"}); err != nil {
 		return err
 	}
-	s.ordered = !s.sharded
-	if len(replies[0].Elems) > 0 { // the oracle and earlier releases do not have the directive
+	s.ordered = !s.sharded || s.hasOrder && p.strict
+	if s.hasOrder {
 		order := "key"
 		if p.strict {
-			order, s.ordered = "strict", true
+			order = "strict"
 		}
-		_, err = s.control[0].do("CONFIG", "SET", directive, order)
+		if err := s.configure(orderDirective, order); err != nil {
+			return err
+		}
+	}
+	return s.configure("notify-keyspace-events", p.events)
+}
+
+// prepare loads the functions and finds out whether the server has orderDirective.
+func (s *session) prepare() error {
+	replies, err := s.control[0].must(
+		command{"CONFIG", "GET", orderDirective}, command{"FUNCTION", "LOAD", "REPLACE", library()})
+	if err == nil {
+		s.hasOrder, s.settings = len(replies[0].Elems) > 0, map[string]string{}
 	}
 	return err
 }
 
+// configure sets a directive unless it already has the value. CONFIG SET is slow on Quorate.
+func (s *session) configure(directive, value string) error {
+	if old, ok := s.settings[directive]; ok && old == value {
+		return nil
+	}
+	delete(s.settings, directive)
+	_, err := s.control[0].do("CONFIG", "SET", directive, value)
+	if err == nil {
+		s.settings[directive] = value
+	}
+	return err
+}
+
+// busyClients matches an INFO reply that counts subscribed or blocked clients.
+var busyClients = regexp.MustCompile(`(?m)^(blocked|pubsub)_clients:[1-9]`)
+
 // isIdle reports whether the node has no subscribed or blocked clients.
 func isIdle(c *conn) (bool, error) {
 	r, err := c.do("INFO", "clients")
-	info := string(r.Str)
-	return strings.Contains(info, "\nblocked_clients:0\r") &&
-		strings.Contains(info, "\npubsub_clients:0\r"), err
+	return !busyClients.Match(r.Str), err
 }
 
 // connect opens the connection of a client. The target of its redirection must be connected.

@@ -10,11 +10,9 @@ type shrinker struct {
 	best     *program
 	failure  *failure                  // of best
 	run      func(*program) []*failure // runs a candidate
+	attempts int                       // how often a candidate runs before it counts as passing
 	deadline time.Time
 }
-
-// attempts is how often a candidate runs before it counts as passing. Many failures are races.
-const attempts = 3
 
 // shrink returns the shortest program that it finds within the time limit, and its failure.
 func shrink(p *program, f *failure, limit time.Duration, run func(*program) []*failure) (*program, *failure) {
@@ -25,8 +23,10 @@ func shrink(p *program, f *failure, limit time.Duration, run func(*program) []*f
 	}
 	start.steps, start.phase = p.steps[:f.steps], nil
 	s := &shrinker{best: &start, failure: f, run: run, deadline: time.Now().Add(limit)}
-	for before := (*program)(nil); before != s.best; {
-		before = s.best
+	s.attempts = 2
+	s.removeRounds()
+	// Many failures are races, so later passes, on a shorter program, make more attempts.
+	for _, s.attempts = range []int{1, 2, 4} {
 		s.removeSteps()
 		s.removeClients()
 		s.removeCommands()
@@ -39,7 +39,7 @@ func (s *shrinker) try(modify func(*program)) bool {
 	p := *s.best
 	p.clients, p.steps = slices.Clone(p.clients), slices.Clone(p.steps)
 	modify(&p)
-	for i := 0; i < attempts && len(p.steps) > 0 && time.Now().Before(s.deadline); i++ {
+	for i := 0; i < s.attempts && len(p.steps) > 0 && time.Now().Before(s.deadline); i++ {
 		for _, f := range s.run(&p) {
 			if f.kind == s.failure.kind {
 				p.steps = p.steps[:f.steps]
@@ -49,6 +49,20 @@ func (s *shrinker) try(modify func(*program)) bool {
 		}
 	}
 	return false
+}
+
+// removeRounds tries to keep only the last steps and the subscriptions, which is often enough.
+func (s *shrinker) removeRounds() {
+	for keep := 4; keep < len(s.best.steps); keep *= 2 {
+		if s.try(func(p *program) {
+			last := slices.Clone(p.steps[len(p.steps)-keep:])
+			p.steps = append(slices.DeleteFunc(p.steps[:len(p.steps)-keep], func(st step) bool {
+				return !p.client(st.client).subscriber
+			}), last...)
+		}) {
+			return
+		}
+	}
 }
 
 func (s *shrinker) removeSteps() {

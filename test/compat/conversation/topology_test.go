@@ -54,6 +54,12 @@ func (top topology) start(t *testing.T) *server {
 	if top.nodes > 1 {
 		s.addrs = entryFirst(t, s.addrs, top.entry)
 	}
+	if s.sharded && *placementFlag != "" {
+		place := []string{"CLUSTER", "MIGRATION", "PLACEMENT", *placementFlag}
+		if _, err := wire.Once(t.Context(), s.addrs[0], replyTimeout, place...); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if top.migrating {
 		migrate(t, c)
 	}
