@@ -3,6 +3,7 @@ package conversation
 import (
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // scriptCall returns a call of a script with few keys.
@@ -81,6 +82,13 @@ func (g *generator) cacheScript() {
 		g.add(g.writer(), unit{append(command{"EVAL", source}, g.scriptArgs(name)...)})
 	}
 	g.cached = append(g.cached, source)
+	if g.chance(50) { // call it at once, followed by other commands on its first key
+		args := g.scriptArgs(name)
+		key := args[1]
+		_, kind, _ := strings.Cut(key, "}")
+		g.add(g.writer(), unit{append(command{"EVALSHA", digest(source)}, args...)},
+			unit{pick(g, readAll(kind, key), g.create(kind, key))}, g.unit())
+	}
 }
 
 // limit pipelines a rate limiter that uses TIME as a unique member. It never does so within a

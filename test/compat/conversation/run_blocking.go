@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// blockingGap separates two blocking commands. Documented: clients that block within 3 ms of each
-// other are served in the order of their connections' age.
+// blockingGap follows each command that blocks. Documented: clients that block within 3 ms of each
+// other are served in the order of their connections' age. Also, CLIENT LIST can show a client as
+// blocked before its first check of the keys has ended, and a write at that time needs no wake-up.
 const blockingGap = 10 * time.Millisecond
 
 // runBlocking runs a step with blocked clients. Here the oracle goes first, because only it can
@@ -18,11 +19,11 @@ const blockingGap = 10 * time.Millisecond
 func (r *run) runBlocking(s step) (err error) {
 	var blocked []wait
 	for _, w := range s.waits {
-		if len(blocked) > 0 {
-			time.Sleep(blockingGap)
-		}
 		if blocked, err = r.startWait(blocked, w); err != nil {
 			return err
+		}
+		if len(blocked) > 0 {
+			time.Sleep(blockingGap)
 		}
 	}
 	pipelines := []unit{s.commands()}
