@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	countFlag = flag.Int("conversation.n", 16, "number of programs for each topology")
+	countFlag = flag.Int("conversation.n", len(phases), "number of programs for each topology")
 	timeFlag  = flag.Duration("conversation.time", 0,
 		"run for this long instead, divided equally among the five topologies")
 	seedFlag = flag.Uint64("conversation.seed", 0,
