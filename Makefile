@@ -120,7 +120,11 @@ faults: ## servers killed at named points of log, snapshots and votes, three tim
 compat: build ## a million random commands compared with redis-server
 	$(GO) test ./test/compat -run 'TestCompat|TestRDBRoundTrip' -timeout 60m -args -n 1000000
 
-.PHONY: conversations
+.PHONY: conversations sweep
+SWEEP_TIME ?= 10m
+sweep: ## every command, with valid, boundary and wrong arguments, sent to every role; SWEEP_TIME=1h
+	$(GO) test $(HOOKS) ./test/compat/sweep -v -count=1 -timeout 0 -duration $(SWEEP_TIME)
+
 CONVERSATIONS_TIME ?= 10m
 conversations: export QUORATE_SEED ?= new
 conversations: ## random conversations of several clients compared with Valkey on five topologies; CONVERSATIONS_TIME=1h, CONVERSATIONS_ARGS=-conversation.keep-going
@@ -131,10 +135,12 @@ SUITE_MODE ?= A
 suites: build ## Redis's own TCL suite; REDIS_SUITE is its source tree, SUITE_ADDRESS a server, SUITE_MODE A (plain) or D (cluster), SUITE_ARGS more for test/suites/run.sh
 	test/suites/run.sh -m $(SUITE_MODE) $(SUITE_ARGS) $(SUITE_ADDRESS)
 
-client-suites: ## the suites of go-redis and, with REDISPY_SUITE, its checkout, of redis-py against redis-server and Quorate
+client-suites: ## the suites of go-redis and, given their checkouts in REDISPY_SUITE, BULLMQ_SUITE and RQ_SUITE, of redis-py, BullMQ and RQ, beside the oracle
 	test/suites/clients.sh go-redis
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py-cluster
+	[ -z "$$RQ_SUITE" ] || { test/suites/clients.sh rq && test/suites/clients.sh -g 4 rq; }
+	[ -z "$$BULLMQ_SUITE" ] || { test/suites/clients.sh bullmq && test/suites/clients.sh -g 4 bullmq; }
 
 clients: build ## go-redis, ioredis and redis-py through a failover
 	$(GO) test ./test/clients -clients.long -timeout 30m -v -count=1

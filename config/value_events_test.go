@@ -16,8 +16,11 @@ func TestKeyspaceEvents(t *testing.T) {
 		if err := c.Set([]string{"notify-keyspace-events", x.set}, true); err != nil {
 			t.Errorf("%q: %v", x.set, err)
 		}
-		if got := mustFind("notify-keyspace-events").value.get(c.Current()); got != x.get {
+		if got := c.Get([]string{"notify-keyspace-events"})[1]; got != x.get {
 			t.Errorf("%q is shown as %q, want %q", x.set, got, x.get)
+		}
+		if got := mustFind("notify-keyspace-events").value.get(c.Current()); got != x.inForce {
+			t.Errorf("%q is stored and replicated as %q, want %q", x.set, got, x.inForce)
 		}
 		if got := c.Current().NotifyKeyspaceEvents; got != x.inForce {
 			t.Errorf("%q is in force as %q, want %q", x.set, got, x.inForce)

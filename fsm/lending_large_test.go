@@ -99,7 +99,7 @@ func TestLargeValuesAcrossGroups(t *testing.T) {
 	home.restart()
 
 	number, changed := home.lead.KeyLoans.Owed(tx.ID, a.id)
-	if len(changed) != 5 { // and not what was only read
+	if len(changed) != 6 { // five changed keys and one note, but no key that was only read
 		t.Errorf("%d keys go back", len(changed))
 	}
 	back := a.grow(tx, 0, number, changed)

@@ -200,7 +200,9 @@ func TestTransactionAcrossGroups(t *testing.T) {
 	names := map[uint32][]string{}
 	home.lead.KeyLoans.Debts(func(d Debt, _ uint64) {
 		for _, k := range d.Changed {
-			names[d.Lender] = append(names[d.Lender], string(k.Key))
+			if _, note := ownName(&k); !note {
+				names[d.Lender] = append(names[d.Lender], string(k.Key))
+			}
 		}
 		slices.Sort(names[d.Lender])
 	})

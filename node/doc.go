@@ -57,7 +57,7 @@
 //	plain mode      plain.go: one server; forwarding.go: several that look like one (package forward); shards.go: several groups; swapdb.go:
 //	                SWAPDB there; transactions.go: commands with keys of several groups (package lending)
 //	for all nodes   settings.go, settings_change.go: directives; users.go: ACL; operator_term.go: whose changes count; spread.go, shard.go:
-//	                PUBLISH and SPUBLISH
+//	                PUBLISH and SPUBLISH in cluster mode; messages.go: messages and keyspace events in plain mode
 //	files           loading.go: what a start reads; log.go, migrate.go: the log; seed.go, dump.go, dump_fetch.go, written.go, follow.go,
 //	                backup.go: RDB and append-only files; replicas.go, open.go: replicas; heal.go: a command that panics; compare.go,
 //	                diverged.go, renew.go: replicas that differ; repair.go: a damaged log;

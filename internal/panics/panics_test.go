@@ -39,6 +39,7 @@ func fail() { _ = []int{}[count.Load()] }
 func recurse(n int) {
 	if n == 0 {
 		fail()
+		return
 	}
 	recurse(n - 1)
 }

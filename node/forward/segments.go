@@ -21,7 +21,7 @@ import (
 //
 // With quorate-pipeline-order strict, no segment spans shards, so different keys keep their order
 // too. Committing a pipeline as one cross-shard transaction would also do that, but it changes what
-// blocked clients get and what happens when memory is full, and it costs about as much.
+// blocked clients get and what happens when memory is full.
 
 // runSegment runs the first segment of a unit, and sets Unit.Ran if steps are left.
 func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err error) {

@@ -170,6 +170,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		"quorate-node (one in plain mode), quorate-plain and quorate-forwarded (three in plain mode, with all clients at the one that leads or at another), quorate-node-tls, redis-aof-tls, redis-mem-tls (clients speak TLS), "+
 		"quorate-relayed (quorate-plain behind the manager's relay), valkey-repl and redis8-repl (redis-repl with valkey-server and redis8-server of test/oracle/peers.sh), "+
 		"quorate-shards-1, -2 and -4 (three in plain mode with so many groups, and clients at all of them), "+
+		"quorate-shards-4-strict (quorate-shards-4 with quorate-pipeline-order strict), "+
 		"and each of the server's own with -other behind it (the program in QUORATE_OTHER_BIN, to compare two builds; quorate-other is quorate-one with more arguments in QUORATE_OTHER_ARGS, too)")
 	seconds := fs.Float64("seconds", 3, "measured time per cell, target and round")
 	rounds := fs.Int("rounds", 3, "rounds; medians are reported")

@@ -93,6 +93,10 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 	case "quorate-shards-1", "quorate-shards-2", "quorate-shards-4":
 		c.options.Kind, c.options.Args = harness.Quorate{Plain: true}, []string{"--appendfsync", "always", "--save", ""}
 		return &shardsTarget{clustered: c, groups: int(name[len(name)-1] - '0')}, nil
+	case "quorate-shards-4-strict":
+		c.options.Kind = harness.Quorate{Plain: true}
+		c.options.Args = []string{"--appendfsync", "always", "--save", "", "--quorate-pipeline-order", "strict"}
+		return &shardsTarget{clustered: c, groups: 4}, nil
 	case "redis-repl", "redis8-repl", "valkey-repl":
 		c.options.Kind, c.options.Args = redisReplicated{harness.Redis{Program: strings.TrimSuffix(name, "repl") + "server"}}, always
 		return &redisTarget{clustered: c, wait: true}, nil

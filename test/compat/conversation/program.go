@@ -72,6 +72,12 @@ func (c client) String() string {
 // commands returns the commands of all units in order.
 func (s step) commands() []command { return slices.Concat(s.units...) }
 
+// readsStream reports whether the step has XREAD or XREADGROUP.
+func (s step) readsStream() bool {
+	reads := func(c command) bool { return strings.HasPrefix(c[0], "XREAD") }
+	return slices.ContainsFunc(s.commands(), reads) || slices.ContainsFunc(s.waits, func(w wait) bool { return reads(w.cmd) })
+}
+
 // firstKey returns the first key that the unit declares, or "" if there is none. All generated
 // keys, and no other arguments, begin with a hash tag.
 func (u unit) firstKey() string {

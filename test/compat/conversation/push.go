@@ -74,6 +74,8 @@ func invalidations(kind byte, keys wire.Reply) []push {
 
 func (p push) String() string { return p.text }
 
+func (p push) invalidates() bool { return p.class == classInvalidation }
+
 // label describes the push in the kind of a failure.
 func (p push) label() string {
 	switch p.event {

@@ -29,24 +29,40 @@ func (r *run) comparePushes() error {
 		c := r.sut.conns[cl.name]
 		tracker, tracks := r.tracker(cl.name)
 		flushed := slices.ContainsFunc(c.pushes, func(p push) bool { return p.key == allKeys })
-		switch {
-		case tracks && flushed && r.sut.migrating:
-			// Documented: when slots move, tracking clients are told to drop all keys. That covers
-			// every invalidation in this round. Both servers start again with no tracked keys.
+		// Documented: when slots move, tracking clients are told to drop all keys. That covers every
+		// invalidation in this round.
+		flushed = flushed && tracks && r.sut.migrating
+		if !flushed && !r.muted[cl.name] {
+			if err := r.record(r.checkPushes(cl, slices.Contains(tracker.tracking, "BCAST"))); err != nil {
+				return err
+			}
+		}
+		if flushed || tracks && r.invalidatedMore(cl) { // both servers start again with no tracked keys
 			if err := r.oracle.reconnect(tracker); err != nil {
 				return err
 			}
 			if err := r.sut.reconnect(tracker); err != nil {
 				return asFailure(err)
 			}
-		case !r.muted[cl.name]:
-			if err := r.record(r.checkPushes(cl, slices.Contains(tracker.tracking, "BCAST"))); err != nil {
-				return err
-			}
 		}
 		c.pushes = nil
 	}
 	return nil
+}
+
+// invalidatedMore reports whether a sharded server has invalidated keys that the oracle still tracks.
+func (r *run) invalidatedMore(cl client) bool {
+	return r.sut.sharded && slices.ContainsFunc(r.sut.conns[cl.name].pushes, push.invalidates)
+}
+
+// comparable returns a client's pushes without those that are documented to differ in this round.
+func (r *run) comparable(cl client, pushes []push) []push {
+	readsStream := slices.ContainsFunc(r.expected[cl.name], func(b batch) bool { return b.step.readsStream() })
+	return slices.DeleteFunc(slices.Clone(pushes), func(p push) bool {
+		// XREAD causes one keymiss where Redis causes two. XREADGROUP on several shards creates its
+		// consumer only when it is served.
+		return readsStream && (p.event == "keymiss" || r.sut.sharded && p.event == "xgroup-createconsumer")
+	})
 }
 
 // checkPushes checks that a client has received the oracle's pushes, in time and in order.
@@ -57,7 +73,7 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 	c, batches := r.sut.conns[cl.name], r.expected[cl.name]
 	before := func(step int) (pushes []push) {
 		for _, b := range batches[:step] {
-			pushes = append(pushes, b.pushes...)
+			pushes = append(pushes, r.comparable(cl, b.pushes)...)
 		}
 		if broadcast {
 			return distinct(pushes)
@@ -74,7 +90,7 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 	if err != nil {
 		return asFailure(err)
 	}
-	got := c.pushes
+	got := r.comparable(cl, c.pushes)
 	if broadcast {
 		got = distinct(got)
 	}
@@ -83,12 +99,20 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 		return failf("missing "+missing[0].label(), "%s did not receive %s\n  got: %s",
 			cl.name, excerpt(missing), excerpt(got))
 	}
-	if extra := without(got, want); len(extra) > 0 {
+	// Documented: a cross-shard write also invalidates keys that it only locks, in the order of their
+	// shards. And keymiss has no fixed place among the other pushes of a transaction that only reads.
+	early := func(p push) bool { return r.sut.sharded && p.invalidates() }
+	unordered := func(p push) bool { return early(p) || p.event == "keymiss" }
+	if extra := slices.DeleteFunc(without(got, want), early); len(extra) > 0 {
 		return failf("unexpected "+extra[0].label(), "%s also received %s\n  want: %s",
 			cl.name, excerpt(extra), excerpt(want))
 	}
 	if !broadcast {
-		if err := r.record(r.checkOrder(cl.name, got, batches)); err != nil {
+		ordered := slices.Clone(batches)
+		for i := range ordered {
+			ordered[i].pushes = slices.DeleteFunc(r.comparable(cl, ordered[i].pushes), unordered)
+		}
+		if err := r.record(r.checkOrder(cl.name, slices.DeleteFunc(got, unordered), ordered)); err != nil {
 			return err
 		}
 	}
