@@ -16,7 +16,7 @@ func TestKeyspaceEvents(t *testing.T) {
 		if err := c.Set([]string{"notify-keyspace-events", x.set}, true); err != nil {
 			t.Errorf("%q: %v", x.set, err)
 		}
-		if got := c.Get([]string{"notify-keyspace-events"})[1]; got != x.get {
+		if got := c.Get("notify-keyspace-events")[0].Value; got != x.get {
 			t.Errorf("%q is shown as %q, want %q", x.set, got, x.get)
 		}
 		if got := mustFind("notify-keyspace-events").value.get(c.Current()); got != x.inForce {

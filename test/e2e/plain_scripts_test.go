@@ -1,0 +1,139 @@
+package e2e
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// onPlainTopologies runs a test on one node, at a follower of three, and on four shards. The test
+// gets the node to send its commands to, and another node if there is one.
+func onPlainTopologies(t *testing.T, test func(t *testing.T, c *harness.Cluster, node, other int)) {
+	t.Run("one node", func(t *testing.T) { test(t, startPlain(t), 0, 0) })
+	t.Run("follower", func(t *testing.T) {
+		c := startPlainShards(t, 1)
+		primary := leaderOf(t, c)
+		test(t, c, (primary+1)%3, (primary+2)%3)
+	})
+	t.Run("four shards", func(t *testing.T) { test(t, startPlainShards(t, 4), 0, 1) })
+}
+
+// startPlainShards starts a plain server of three nodes.
+func startPlainShards(t *testing.T, shards int) *harness.Cluster {
+	t.Helper()
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,
+		Args: []string{"--enable-debug-command", "yes"}})
+	if shards > 1 {
+		must(t, c.Divide(t.Context(), shards))
+	}
+	return c
+}
+
+// expectRaw sends a command and compares its reply, byte for byte.
+func expectRaw(t *testing.T, conn *wire.Conn, want string, args ...string) {
+	t.Helper()
+	if got := string(say(t, conn, args...).Raw); got != want {
+		t.Errorf("%.200q: got %q, want %q", args, got, want)
+	}
+}
+
+func TestScriptsWithManyUndeclaredKeys(t *testing.T) {
+	const (
+		items = 1000
+		fill  = `for i = 1, tonumber(ARGV[1]) do
+			redis.call('SET', 'item:' .. i, i)
+			redis.call('SET', 'next:' .. i, i + 1)
+			redis.call('SADD', 'all', 'item:' .. i)
+		end`
+		sum = `local n = 0
+			for _, k in ipairs(redis.call('SMEMBERS', 'all')) do n = n + redis.call('GET', k) end
+			return n`
+		chain = `local at, n = '1', -1
+			while at do at, n = redis.call('GET', 'next:' .. at), n + 1 end
+			return n`
+		byPattern = `local n = 0
+			for _, k in ipairs(redis.call('KEYS', 'item:*')) do n = n + redis.call('GET', k) end
+			return n`
+		increment = `for _, k in ipairs(redis.call('SMEMBERS', 'all')) do redis.call('INCR', k) end
+			return redis.call('INCR', 'runs')`
+		byTime = `local t = redis.call('TIME')
+			for i = 1, 50 do redis.call('SET', 'at:' .. i .. ':' .. t[1] .. t[2], i) end
+			return 50`
+		random = `for i = 1, 100 do redis.call('DEL', redis.call('SPOP', 'all')) end
+			return redis.call('SCARD', 'all')`
+	)
+	total := fmt.Sprintf(":%d\r\n", items*(items+1)/2)
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn := dialed(t, c, node)
+		say(t, conn, "EVAL", fill, "0", strconv.Itoa(items))
+		expectRaw(t, conn, total, "EVAL", sum, "0")
+		expectRaw(t, conn, total, "EVAL_RO", sum, "0")
+		expectRaw(t, conn, total, "EVAL", byPattern, "0")
+		expectRaw(t, conn, fmt.Sprintf(":%d\r\n", items), "EVAL", chain, "0")
+		say(t, conn, "FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('sum', function() "+sum+" end)")
+		expectRaw(t, conn, total, "FCALL", "sum", "0")
+
+		// However often a script is tried, it takes effect once.
+		expectRaw(t, conn, ":1\r\n", "EVAL", increment, "0")
+		expectRaw(t, conn, fmt.Sprintf(":%d\r\n", items*(items+1)/2+items), "EVAL", sum, "0")
+
+		// These two would name other keys in every run.
+		expectRaw(t, conn, ":50\r\n", "EVAL", byTime, "0")
+		expectRaw(t, conn, fmt.Sprintf(":%d\r\n", items-100), "EVAL", random, "0")
+		expectRaw(t, conn, fmt.Sprintf(":%d\r\n", 2*items+2+50-100), "DBSIZE")
+	})
+}
+
+func TestScriptsQueryTheServer(t *testing.T) {
+	const count = `redis.call('INCR', KEYS[1]) return redis.call('PUBSUB', 'NUMSUB', 'news')[2]`
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+		say(t, dialed(t, c, other), "SUBSCRIBE", "news")
+		conn := dialed(t, c, node)
+		expectRaw(t, conn, ":1\r\n", "EVAL", count, "1", "runs")
+		expectRaw(t, conn, "*1\r\n$4\r\nnews\r\n", "EVAL_RO", `return redis.call('pubsub', 'channels')`, "0")
+		expectRaw(t, conn, ":2\r\n", "EVAL", `return redis.call('COMMAND', 'INFO', 'get')[1][2]`, "0")
+
+		say(t, conn, "MULTI")
+		say(t, conn, "EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(count))), "1", "runs")
+		say(t, conn, "INCR", "runs")
+		expectRaw(t, conn, "*2\r\n:1\r\n:3\r\n", "EXEC")
+
+		conn.Send("INCR", "runs")
+		conn.Send("EVAL", count, "1", "runs")
+		conn.Send("INCR", "runs")
+		must(t, conn.Flush())
+		var got strings.Builder
+		for range 3 {
+			r, err := conn.Receive()
+			must(t, err)
+			got.Write(r.Raw)
+		}
+		if want := ":4\r\n:1\r\n:6\r\n"; got.String() != want {
+			t.Errorf("pipeline: got %q, want %q", got.String(), want)
+		}
+	})
+}
+
+func TestScriptTimeRises(t *testing.T) {
+	const calls = 500
+	const add = `local t = redis.call('TIME')
+		return redis.call('ZADD', KEYS[1], 0, t[1] .. string.format('%06d', t[2]))`
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn := dialed(t, c, node)
+		say(t, conn, "SET", "ready", "1")
+		for range calls {
+			conn.Send("EVAL", add, "1", "times")
+		}
+		must(t, conn.Flush())
+		for i := range calls {
+			if r, err := conn.Receive(); err != nil || string(r.Raw) != ":1\r\n" {
+				t.Fatalf("call %d did not add a new time: %q, %v", i, r.Raw, err)
+			}
+		}
+	})
+}
