@@ -86,7 +86,7 @@ var streamCommands = []*Command{
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
 		Syntax:  "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
 		Summary: "Returns the entries of streams behind given IDs.",
-		Differs: "`BLOCK` isn't served by replicas of a cluster. A missing stream causes one `keymiss` event, where Redis sends two.",
+		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
 	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,

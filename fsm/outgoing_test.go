@@ -140,6 +140,7 @@ func (x *mover) move() {
 		}
 	}
 	x.from.apply(0, Seal(&x.slots)...)
+	x.out.Seal() // as the node does before the last batches
 	x.sealed = true
 	if x.r.IntN(2) == 0 {
 		x.write(3) // refused where they are about these slots

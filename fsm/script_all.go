@@ -47,16 +47,6 @@ type answered struct {
 	groups []Answer
 }
 
-// Seen returns the transaction that runs a step for which groups have answered questions: the replies that belong to the step stand behind the first
-// ones, whose number it returns, too.
-func Seen(op Op, questions []Question, answers [][]Answer) (tx Op, first int) {
-	var steps []Op
-	for i, q := range questions {
-		steps = append(steps, SeenSteps(&q, answers[i])...)
-	}
-	return Prefixed(op, steps), len(steps)
-}
-
 // SeenSteps returns the steps that give the answers to a question to the rest of a transaction.
 func SeenSteps(q *Question, answers []Answer) (steps []Op) {
 	for _, a := range answers {

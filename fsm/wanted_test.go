@@ -182,11 +182,11 @@ func TestScriptAsksForAllKeys(t *testing.T) {
 			if strings.HasPrefix(c.command, "SCAN") {
 				all = nil
 			}
-			tx, first := Seen(op, w.Questions, [][]Answer{{{Slot: 100, Keys: 2}, {Slot: 9000, Keys: 4, Names: all}}})
-			if first != 2 {
-				t.Fatalf("%d steps are in front", first)
+			seen := SeenSteps(&w.Questions[0], []Answer{{Slot: 100, Keys: 2}, {Slot: 9000, Keys: 4, Names: all}})
+			if len(seen) != 2 {
+				t.Fatalf("%d steps are in front", len(seen))
 			}
-			if r := string(p.apply(0, tx)); r != "*3\r\n+OK\r\n+OK\r\n"+c.want {
+			if r := string(p.apply(0, Prefixed(op, seen))); r != "*3\r\n+OK\r\n+OK\r\n"+c.want {
 				t.Errorf("%q, not %q", r, c.want)
 			}
 			p.compare()
@@ -243,4 +243,20 @@ func TestClusterScriptsWantKeys(t *testing.T) {
 	if r := g.run(lendingNow, append(g.lead.Scripting.AnyKey(), op)...); !strings.Contains(r, errScriptNonLocal) {
 		t.Errorf("%q", r)
 	}
+}
+
+// Key names from other shards reach the replicas through the log, so the log must keep every byte.
+func TestKeysOfOtherShardsAreBinarySafe(t *testing.T) {
+	p := shardOf(t)
+	op := evalOp("local keys = redis.call('KEYS', '*') redis.call('RPUSH', KEYS[1], unpack(keys)) return #keys")
+	w := WantsOf(p.apply(0, op))
+	if w == nil || len(w.Questions) != 1 {
+		t.Fatalf("the script wants %+v", w)
+	}
+	names := [][]byte{[]byte("two words"), []byte("line\r\nbreak"), []byte("\x00\t\xff")}
+	seen := SeenSteps(&w.Questions[0], []Answer{{Slot: 9000, Keys: len(names), Names: names}})
+	if got, want := string(p.apply(0, Prefixed(op, seen))), "*2\r\n+OK\r\n:3\r\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	p.compare()
 }

@@ -19,7 +19,7 @@ type Delivery interface {
 	// Await waits until the messages sent so far are delivered. Pending reports whether it would wait.
 	Await()
 	Pending() bool
-	// Drop gives up on a node for now, whose clients are then disconnected. Reaches is false for it
+	// Drop stops waiting for a node, whose clients are then disconnected. Reaches is false for it
 	// until it answers again.
 	Drop(node string)
 	Reaches(node string) bool

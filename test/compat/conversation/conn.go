@@ -12,7 +12,7 @@ import (
 
 // replyTimeout bounds every wait for something that must happen. It exceeds the five seconds after
 // which Quorate replies -TRYAGAIN. It must stay below the ten seconds after which a blocked command
-// checks its keys again by itself, or a lost wake-up would go unnoticed.
+// checks its keys again on a timer, or a lost wake-up would go unnoticed.
 const replyTimeout = 8 * time.Second
 
 // conn is a connection that separates pushes from replies. Not safe for concurrent use.
