@@ -57,6 +57,9 @@ func (r rollback) needed(steps []Op) bool {
 		return false
 	}
 	for i := range steps {
+		if steps[i].Cmd == everywhereCommand && r.m.runs.Has(rules.WholeFlushes) {
+			return false // a flush cannot be undone, so keys of other shards are refused
+		}
 		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i])) {
 			return true
 		}

@@ -224,6 +224,10 @@ const (
 	// KeyDiscovery lets a node find a script's undeclared keys by a dry run.
 	KeyDiscovery Level = 7
 
+	// WholeFlushes lets a script's FLUSHALL or FLUSHDB reach all shards even if the script also uses
+	// a key of another shard. Before, only the script's own shard was flushed.
+	WholeFlushes Level = 7
+
 	// ServerQueries lets scripts call PUBSUB and COMMAND, whose replies are logged.
 	ServerQueries Level = 7
 )

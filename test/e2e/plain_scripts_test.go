@@ -137,3 +137,23 @@ func TestScriptTimeRises(t *testing.T) {
 		}
 	})
 }
+
+// A script that flushes cannot use keys of other shards. It must not leave some shards unflushed.
+func TestScriptFlushesAllShardsOrNone(t *testing.T) {
+	const touch = `for i = 1, 100 do redis.call('GET', 'k' .. i) end `
+	c := startPlainShards(t, 4)
+	conn := dialed(t, c, 0)
+	for _, x := range []struct{ script, size string }{
+		{`redis.call('FLUSHALL') ` + touch, ":0\r\n"},
+		{`redis.call('FLUSHDB') ` + touch, ":0\r\n"},
+		{touch + `redis.call('FLUSHALL')`, ":100\r\n"},
+	} {
+		say(t, conn, "EVAL", `for i = 1, 100 do redis.call('SET', 'k' .. i, i) end`, "0")
+		r, err := conn.Do("EVAL", x.script, "0")
+		if err != nil || !strings.HasPrefix(string(r.Raw), "-ERR ") {
+			t.Errorf("%s: got %q, %v, want an error", x.script, r.Raw, err)
+		}
+		t.Logf("%s", r.Raw)
+		expectRaw(t, conn, x.size, "DBSIZE")
+	}
+}
