@@ -40,6 +40,9 @@ func TestSubscribersOfAStoppedNodeAreDisconnected(t *testing.T) {
 		expectMessage(t, complete, strconv.Itoa(i))
 	}
 	sendSignal(t, c, stopped, syscall.SIGCONT)
+	for range 1000 { // these follow the gap, so the old subscriber must not get them
+		say(t, writer, "PUBLISH", "news", "after the gap")
+	}
 
 	for i := 0; ; i++ {
 		r, err := missing.Receive()

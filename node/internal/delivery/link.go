@@ -57,7 +57,7 @@ type receipt struct {
 	done   func(int64)
 }
 
-// discard gives up all messages that are not acknowledged.
+// discard drops all messages that are not acknowledged.
 func (l *link) discard() {
 	for _, r := range l.receipts {
 		r.done(0)
@@ -162,7 +162,7 @@ func (h *Hub) probeUnknownLocked() {
 	}
 }
 
-// dropLocked stops sending to a node and releases everybody who waits for it.
+// dropLocked stops sending to a node and releases all callers that wait for it.
 func (h *Hub) dropLocked(l *link, reason error) {
 	was := l.state
 	l.discard()
@@ -193,7 +193,11 @@ func (h *Hub) send(l *link) {
 	defer h.mu.Unlock()
 	for len(l.queue) > 0 {
 		l.batches++
-		batch := append(appendNumbers(nil, h.run, l.batches), l.take()...)
+		batch := appendNumbers(nil, h.run, l.batches)
+		if l.state == dropped { // its listeners must be gone before any message from after the gap arrives
+			batch = (&message{kind: kindLapse, channel: []byte(l.node)}).append(batch)
+		}
+		batch = append(batch, l.take()...)
 		upTo, limit := l.taken, l.timeout(len(batch))
 		h.mu.Unlock()
 		answer, err := h.call(l.node, batch, limit)
@@ -256,8 +260,14 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 	return appendNumbers(nil, h.run, l.lapses), nil
 }
 
-// noteLapse records that a node misses the messages of a third one.
+// noteLapse acts on the report that a node, which may be this one, has missed the sender's messages.
 func (h *Hub) noteLapse(node string) {
+	if node == h.n.ID() {
+		if h.clients.Listening() {
+			h.clients.Disconnect(reasonMissed)
+		}
+		return
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if l := h.links[node]; l != nil {

@@ -13,6 +13,8 @@ import (
 // that subscribe briefly do not each wait for a round of announcements.
 const linger = 5 * time.Second
 
+const reasonMissed = "this node has missed messages of another node"
+
 // listener announces to the other nodes that this one has listeners, and disconnects these when they
 // may have missed a message. Safe for concurrent use.
 type listener struct {
@@ -116,7 +118,7 @@ func (l *listener) watch() {
 			})
 		}
 		if missed {
-			l.clients.Disconnect("this node has missed messages of another node")
+			l.clients.Disconnect(reasonMissed)
 		}
 		if cut.begins(l.isolated()) {
 			l.clients.Disconnect("this node cannot reach the primary or a majority of the nodes")
