@@ -119,7 +119,8 @@ func (sc *Scripting) mayQuery(op *Op) bool {
 const mostQueries = 10_000
 
 const errScriptQuery = "ERR This Redis command cannot be called from this script: " +
-	"write its name as a string literal, and call it before FLUSHALL, FLUSHDB or SWAPDB, outside ONCE"
+	"write its name as a string literal, and do not combine it with FLUSHALL, FLUSHDB, SWAPDB, ONCE, " +
+	"or a read-only script in a transaction that writes"
 
 // query implements PUBSUB and COMMAND in a script.
 func query(h *scriptHost, args [][]byte) {

@@ -16,7 +16,8 @@ const (
 	queryBytes  = 16 << 20 // of all answers for one script
 )
 
-const errQueries = "ERR The script calls PUBSUB or COMMAND too often, nothing was executed"
+const errQueries = "ERR The script's calls of PUBSUB or COMMAND return too much data, or their arguments " +
+	"change with each run (TIME, random values); nothing was executed"
 
 // answerQueries completes the steps of the unit that have asked for answers. Their replies are behind
 // mark.
