@@ -60,8 +60,9 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		case fsm.NeedsHold(reply):
 			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})
 		case fsm.HasNoScript(reply) && !brought:
-			brought = true
-			if digests, _ := op.Scripts(); !(&allGroups{s: s, u: one}).bring(digests) {
+			// If the map changes meanwhile, the search may have failed at a shard that was removed.
+			digests, _ := op.Scripts()
+			if brought = (&allGroups{s: s, u: one}).bring(digests); !brought && s.fw.n.Map() == m {
 				return reply, nil
 			}
 		case fsm.HasStrayed(reply):
