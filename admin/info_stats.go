@@ -86,7 +86,7 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("reply_buffer_expands", 0)
 	f.add("client_query_buffer_limit_disconnections", st.OverInput)   // clients that were closed because of what they had sent
 	f.add("client_output_buffer_limit_disconnections", st.OverOutput) // clients that were closed because of replies and messages that they hadn't read
-	f.add("total_panics", panics.Count())                             // panics that the process recovered from; each is a bug, and the log has its stack
+	f.add("quorate_panics", panics.Count())                           // panics that the process recovered from; each is a bug, and the log has its stack
 	log := &s.Server().Users().Log
 	f.add("acl_access_denied_auth", log.Refused(security.Auth))       // logins that were refused
 	f.add("acl_access_denied_cmd", log.Refused(security.Command))     // commands that their user may not run

@@ -213,8 +213,6 @@ func attachReplica(t *testing.T, addr string) {
 func TestInfoCounts(t *testing.T) {
 	tool(t, "redis-server")
 	theirs := harness.New(t, harness.Options{Kind: harness.Redis{}, Nodes: 1}).Addr(0)
-	// The first two depend on the harness and on INFO's own length. Redis does not have the third.
-	notCompared := []string{"total_connections_received", "total_net_output_bytes", "total_panics"}
 	figures := func(addr string) string {
 		conn := dial(t, addr, askTimeout)
 		say(t, conn, "CONFIG", "SET", "latency-tracking-info-percentiles", "0 25.5 100")
@@ -225,7 +223,7 @@ func TestInfoCounts(t *testing.T) {
 		var out []string
 		for _, s := range parseInfo(t, string(say(t, conn, "INFO", "stats").Str)) {
 			for _, f := range s.fields {
-				if strings.HasPrefix(f[0], "total_") && !slices.Contains(notCompared, f[0]) {
+				if strings.HasPrefix(f[0], "total_") && f[0] != "total_connections_received" && f[0] != "total_net_output_bytes" {
 					out = append(out, f[0]+"="+f[1])
 				}
 			}

@@ -33,8 +33,8 @@ func startPanicking(t *testing.T, point string) (c *harness.Cluster, primary, fo
 // wantPanics checks a node's INFO field, metric and log.
 func wantPanics(t *testing.T, c *harness.Cluster, node, n int) {
 	t.Helper()
-	if info := text(t, c.Addr(node), "INFO", "stats"); !strings.Contains(info, fmt.Sprintf("total_panics:%d\r\n", n)) {
-		t.Errorf("node %d: want total_panics:%d in\n%s", node, n, info)
+	if info := text(t, c.Addr(node), "INFO", "stats"); !strings.Contains(info, fmt.Sprintf("quorate_panics:%d\r\n", n)) {
+		t.Errorf("node %d: want quorate_panics:%d in\n%s", node, n, info)
 	}
 	const metric = "quorate_panics_total"
 	page, err := runTool("", tool(t, "curl"), "-s", "--noproxy", "*", "http://"+c.PagesAddr(node)+"/metrics")

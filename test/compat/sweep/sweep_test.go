@@ -293,7 +293,7 @@ func (s *sweeper) checkRunning() {
 	}
 }
 
-var somePanics = regexp.MustCompile(`total_panics:[1-9]\d*`)
+var somePanics = regexp.MustCompile(`quorate_panics:[1-9]\d*`)
 
 // checkPanics checks a server's panic counter. The harness also reads all logs at the end.
 func (s *sweeper) checkPanics(addr string) {
