@@ -346,9 +346,9 @@ const formerMasterFor = 10 * time.Minute
 
 // takenForMaster reports whether this replica accepts a SETSLOT action because it was a master a
 // short time ago. redis-cli sends NODE to every node that was a master when it started, and aborts
-// on an error. Any node can execute NODE and STABLE correctly.
+// on an error. Any node can execute NODE correctly.
 func (cc *ClusterCommands) takenForMaster(action []byte) bool {
-	return (word(action, "NODE") || word(action, "STABLE")) && time.Since(cc.a.Node.Reads.LedSlotsUntil()) < formerMasterFor
+	return word(action, "NODE") && time.Since(cc.a.Node.Reads.LedSlotsUntil()) < formerMasterFor
 }
 
 // masterArg is nodeArg for a master.
