@@ -57,7 +57,11 @@ func (b *Databases) renew(ctx context.Context, s *state.State, d *state.Database
 			continue // it starts the right one when it comes back
 		}
 		i := slices.IndexFunc(r.Servers, func(one servers.Status) bool { return one.Name == state.ServerName(d.ID, member) })
-		if i < 0 || r.Servers[i].Release == "" || r.Servers[i].Release == d.Release {
+		next := d.Release
+		if !slices.Contains(r.Releases, next) {
+			next = r.Newest // what a machine starts if it lacks the database's release
+		}
+		if i < 0 || r.Servers[i].Release == "" || r.Servers[i].Release == next {
 			continue
 		}
 		if len(d.Members) > 2 && now.Complete != "yes" {
