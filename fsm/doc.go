@@ -58,7 +58,8 @@
 //	several groups  needed.go: the keys that a transaction needs; scratch.go: reads on values that came from elsewhere; answers.go: those that a group answers
 //	messages        messages.go: keyspace events and published messages, with the entry that caused them
 //	pipelines       ordered.go: skips the steps behind a script that must run again
-//	script support  script_time.go: TIME; discover.go: dry runs that find undeclared keys; script_pin.go: repeatable runs;
+//	script support  script_time.go: TIME; script_moved.go: the cache during migration;
+//	                discover.go: dry runs that find undeclared keys; script_pin.go: repeatable runs;
 //	                script_queries.go: PUBSUB and COMMAND
 //	safety          digest.go: compares replicas; poison.go: leaves a command out that panics
 //

@@ -37,6 +37,7 @@ var internalCommands = []*Command{
 	everywhereCommand,
 	seenCommand,
 	clockCommand,
+	cacheCommand,
 	orderedCommand,
 	pinCommand,
 	answerCommand,

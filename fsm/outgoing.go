@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/lua"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -34,6 +35,9 @@ type Outgoing struct {
 	hot     map[watchedKey]*hotKey
 	sealed  bool   // see Seal
 	told    uint64 // the epoch of the last standing that was sent: see region.go
+
+	scriptsSent int         // the length of the script cache's prefix that was sent: see script_moved.go
+	lastScript  *lua.Script // the last script of that prefix
 }
 
 // copyAgain has a key that has changed copied once more, if its slot is on its way to another group. For what counts as a change
@@ -276,6 +280,10 @@ func Incoming(b []byte) (ops []Op, err error) {
 		b = b[1:]
 		if kind == scriptTimeKind {
 			ops = append(ops, ScriptTime(int64(number())))
+			continue
+		}
+		if kind == movedScriptKind {
+			ops = append(ops, Op{Cmd: cacheCommand, Slot: -1, Args: [][]byte{[]byte("#cache"), piece()}})
 			continue
 		}
 		if kind&inOtherDB != 0 {

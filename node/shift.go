@@ -179,6 +179,9 @@ func (s *shift) run(ctx context.Context) error {
 		}
 	}
 	hotBytes := s.leaveHot()
+	if err := s.sendScripts(ctx); err != nil {
+		return err
+	}
 	began := time.Now()
 	open, err := s.g.Hold(ctx, drainFor, &s.set)
 	if err != nil {
@@ -303,6 +306,23 @@ func (s *shift) copy(ctx context.Context) error {
 	return nil
 }
 
+// sendScripts sends the script cache if the shard is giving away its last slots. In cluster mode,
+// clients load scripts at each primary themselves.
+func (s *shift) sendScripts(ctx context.Context) (err error) {
+	if s.to == 0 || s.of.n.clusterMode() || !s.of.n.Map().Level.Has(rules.ScriptsMove) {
+		return nil
+	}
+	more := false
+	s.g.View(func(m *fsm.Machine) {
+		count, _ := m.Scripting.Scripts()
+		more = count > 0 && s.out.TakesLastSlots()
+	})
+	for more && err == nil {
+		more, err = s.send(ctx, s.out.NextScripts)
+	}
+	return err
+}
+
 // sendAndRest is send, and then a rest as long as it took, if clients write meanwhile: for half of the time processors, disks and the
 // other group's log are theirs.
 func (s *shift) sendAndRest(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
@@ -399,6 +419,9 @@ func (s *shift) handOver(ctx context.Context) error {
 	}
 	if s.move == "" && (s.empty || s.to != 0) && left > 0 {
 		return errHasKeys // they have just come
+	}
+	if err := s.sendScripts(ctx); err != nil { // those that were cached since the first call
+		return err
 	}
 	// The last piece is sent even if it is empty: by it the other group says that it has all the others, and that no other attempt,
 	// of a leader that this node has had in between, has taken their place.

@@ -228,6 +228,10 @@ const (
 	// a key of another shard. Before, only the script's own shard was flushed.
 	WholeFlushes Level = 7
 
+	// ScriptsMove sends a shard's script cache along with its last slots. Before, scripts that only
+	// EVAL had cached were lost when their shard was removed.
+	ScriptsMove Level = 7
+
 	// ServerQueries lets scripts call PUBSUB and COMMAND, whose replies are logged.
 	ServerQueries Level = 7
 )

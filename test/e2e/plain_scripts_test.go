@@ -157,3 +157,25 @@ func TestScriptFlushesAllShardsOrNone(t *testing.T) {
 		expectRaw(t, conn, x.size, "DBSIZE")
 	}
 }
+
+// EVALSHA finds a script that EVAL has cached in a shard that was removed since.
+func TestCachedScriptsOutliveTheirShard(t *testing.T) {
+	c := startPlainShards(t, 4)
+	conn := dialed(t, c, 0)
+	source := func(tag string) string { return "return '" + tag + "'" }
+	tags := []string{"{a}", "{b}", "{c}", "{d}"} // one in each shard
+	for _, tag := range tags {
+		say(t, conn, "EVAL", source(tag), "1", tag)
+	}
+	must(t, c.Divide(t.Context(), 1))
+	eventually(t, "the empty shards are removed", func() error {
+		r, err := conn.Do("CLUSTER", "STATE")
+		if n := strings.Count(string(r.Raw), `"members"`); err == nil && n > 2 { // with the control group
+			err = fmt.Errorf("%d groups", n)
+		}
+		return err
+	})
+	for _, tag := range tags {
+		expectRaw(t, conn, "$3\r\n"+tag+"\r\n", "EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(source(tag)))), "1", tag)
+	}
+}

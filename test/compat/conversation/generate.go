@@ -17,10 +17,6 @@ type generator struct {
 	cached  []string // sources of the scripts that earlier steps have cached
 	scripts bool     // whether pipelines and transactions contain scripts
 	publish bool     // whether they contain messages
-
-	// mustLoad caches scripts with SCRIPT LOAD only. A script that EVAL has cached is documented to
-	// disappear with its shard.
-	mustLoad bool
 }
 
 // actionsPerProgram is the number of actions in a program. An action adds one or more steps.
@@ -30,9 +26,9 @@ const actionsPerProgram = 30
 // than the entry node.
 var writers = []string{"w0", "w1", "w2"}
 
-// generate returns the program for a seed. migrating says that shards come and go while it runs.
-func generate(seed uint64, migrating bool) *program {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), mustLoad: migrating}
+// generate returns the program for a seed.
+func generate(seed uint64) *program {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	g.p = &program{strict: g.chance(50), scripts: map[string]string{}}
 	g.tags = subset(g, 2+g.IntN(3), "{a}", "{b}", "{c}", "{d}") // one in each of four shards
 	g.types = subset(g, 1+g.IntN(3), allTypes...)

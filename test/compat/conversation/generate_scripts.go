@@ -76,7 +76,7 @@ func (g *generator) cacheScript() {
 	g.serial++
 	source := scriptSource(name, g.serial)
 	g.p.scripts[digest(source)] = source
-	if g.chance(25) || g.mustLoad {
+	if g.chance(25) {
 		g.add(g.writer(), unit{{"SCRIPT", "LOAD", source}})
 	} else {
 		g.add(g.writer(), unit{append(command{"EVAL", source}, g.scriptArgs(name)...)})

@@ -1,0 +1,45 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/rules"
+)
+
+// EVAL caches a script only in the shard that runs it, and EVALSHA fetches it from there. A shard
+// that gives away its last slots may be removed, so it sends its script cache along with them.
+
+// movedScriptKind is followed by a script's source instead of a key.
+const movedScriptKind byte = 9
+
+var cacheCommand = &Command{Write: cacheMovedScript, binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}
+
+// cacheMovedScript implements #cache source. Unlike SCRIPT LOAD it never fails, because a full
+// script cache must not stop a migration. Reply: whether the script is cached.
+func cacheMovedScript(c *WriteCall) {
+	cache := &c.m.Scripting.scripts
+	s := cache.byBody[string(c.Args[1])]
+	if s == nil {
+		s, _ = lua.NewScript(string(c.Args[1]))
+	}
+	c.Bool(s != nil && cache.add(s))
+}
+
+// TakesLastSlots reports whether the shard will have no slots left after this migration step.
+func (o *Outgoing) TakesLastSlots() bool { return o.m.owned != nil && *o.m.owned == o.slots }
+
+// NextScripts is like Next, for the cached scripts that have not been sent yet. It reports no keys.
+func (o *Outgoing) NextScripts(dst []byte, bytes int) (_ []byte, keys int, more bool, err error) {
+	order := o.m.Scripting.scripts.order
+	if n := o.scriptsSent; n > len(order) || n > 0 && order[n-1] != o.lastScript {
+		o.scriptsSent = 0 // SCRIPT FLUSH has replaced the cache
+	}
+	for o.scriptsSent < len(order) {
+		o.lastScript = order[o.scriptsSent]
+		o.scriptsSent++
+		if dst = appendPiece(append(dst, movedScriptKind), []byte(o.lastScript.Body)); len(dst) >= bytes {
+			break
+		}
+	}
+	return dst, 0, o.scriptsSent < len(order), nil
+}
