@@ -75,8 +75,8 @@ var exactlySpecified = []string{
 	"RoundToEven", "Signbit", "Sqrt",
 }
 
-// TestSourceIsPortable rejects products that the compiler may fuse, and inexact functions of package
-// math. Either could change so few results that TestChecksum misses it.
+// TestSourceIsPortable rejects products that the compiler may fuse, and inexact functions of
+// package math. Either could change so few results that TestChecksum misses it.
 func TestSourceIsPortable(t *testing.T) {
 	fset := token.NewFileSet()
 	files, info := typeCheck(t, fset)
