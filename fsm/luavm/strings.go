@@ -1,0 +1,131 @@
+package luavm
+
+import "github.com/quorate/quorate/fsm/luavm/number"
+
+// Costs of strings.
+const (
+	stringBytes = 8 // rounding by the allocator
+	formatSteps = 3
+)
+
+// NewString returns text, which the caller has just allocated, as a Lua string and charges for it.
+// If the text can be much longer than the function's input, use a Buffer instead.
+func (s *State) NewString(text string) Value {
+	s.Allocate(int64(len(text)) + stringBytes)
+	s.Spend(int64(1 + len(text)/bytesPerStep))
+	return String(text)
+}
+
+// ToNumber converts a number or a numeric string.
+func (s *State) ToNumber(v Value) (float64, bool) {
+	if v.IsNumber() {
+		return v.Float(), true
+	}
+	return s.parseNumber(v)
+}
+
+func (s *State) parseNumber(v Value) (float64, bool) {
+	s.SpendBytes(len(v.Str()))
+	return number.Parse(v.Str())
+}
+
+// ToText converts a string or a number.
+func (s *State) ToText(v Value) (string, bool) {
+	if v.IsNumber() {
+		s.Spend(formatSteps)
+		return s.NewString(number.Format(v.Float())).str(), true
+	}
+	return v.Str(), v.IsString()
+}
+
+// Buffer builds a string, and charges for it while it grows.
+type Buffer struct {
+	state *State
+	bytes []byte
+	paid  int // the length up to which the buffer has been charged
+}
+
+// freeBuffer is the length up to which a buffer is only charged when it is finished.
+const freeBuffer = 1 << 10
+
+// NewBuffer returns an empty buffer. Buffers may be nested.
+func (s *State) NewBuffer() Buffer {
+	b := Buffer{state: s, bytes: s.scratch[:0], paid: freeBuffer}
+	s.scratch = nil
+	return b
+}
+
+// reserve charges for n more bytes.
+func (b *Buffer) reserve(n int) {
+	if len(b.bytes)+n > b.paid {
+		b.pay(len(b.bytes) + n)
+	}
+}
+
+func (b *Buffer) pay(length int) {
+	if length > MaxString {
+		b.state.Abort(ErrMemory)
+	}
+	length += min(length/4, 1<<20)
+	b.state.Allocate(int64(length - b.paid))
+	b.state.Spend(int64((length - b.paid) / bytesPerStep))
+	b.paid = length
+}
+
+// Add appends text.
+func (b *Buffer) Add(text string) {
+	b.reserve(len(text))
+	b.bytes = append(b.bytes, text...)
+}
+
+// AddBytes appends bytes.
+func (b *Buffer) AddBytes(bytes ...byte) {
+	b.reserve(len(bytes))
+	b.bytes = append(b.bytes, bytes...)
+}
+
+// AddByte appends one byte.
+func (b *Buffer) AddByte(c byte) {
+	b.reserve(1)
+	b.bytes = append(b.bytes, c)
+}
+
+// AddNumber appends a number with the given number of significant digits.
+func (b *Buffer) AddNumber(f float64, digits int) {
+	b.state.Spend(formatSteps)
+	b.reserve(32)
+	b.bytes = number.Append(b.bytes, f, digits)
+}
+
+// AddValue appends a string or a number. It reports false for other kinds.
+func (b *Buffer) AddValue(v Value) bool {
+	switch {
+	case v.IsString():
+		b.Add(v.str())
+	case v.IsNumber():
+		b.AddNumber(v.Float(), number.Digits)
+	default:
+		return false
+	}
+	return true
+}
+
+// Bytes returns the contents, which the caller may change in place.
+func (b *Buffer) Bytes() []byte { return b.bytes }
+
+// Len returns the number of bytes in the buffer.
+func (b *Buffer) Len() int { return len(b.bytes) }
+
+// Finish returns the contents as a Lua string. The buffer must not be used afterwards.
+func (b *Buffer) Finish() Value {
+	s, n := b.state, len(b.bytes)
+	s.Allocate(int64(min(n, freeBuffer)) + stringBytes)
+	s.Spend(int64(1 + min(n, freeBuffer)/bytesPerStep))
+	if n > keptBytes/2 {
+		return ownedString(b.bytes)
+	}
+	if cap(b.bytes) <= keptBytes {
+		s.scratch = b.bytes
+	}
+	return String(string(b.bytes))
+}
