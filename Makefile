@@ -130,6 +130,12 @@ conversations: export QUORATE_SEED ?= new
 conversations: ## random conversations of several clients compared with Valkey on five topologies; CONVERSATIONS_TIME=1h, CONVERSATIONS_ARGS=-conversation.keep-going
 	$(GO) test $(HOOKS) ./test/compat/conversation -run TestConversations -timeout 0 -v -count=1 -conversation.time=$(CONVERSATIONS_TIME) $(CONVERSATIONS_ARGS)
 
+.PHONY: lua-programs
+LUA_PROGRAMS ?= 1000000
+lua-programs: export QUORATE_SEED ?= new
+lua-programs: ## generated Lua programs compared with redis-server; LUA_PROGRAMS=100000, LUA_PROGRAMS_ARGS=-luagen.keep-going
+	$(GO) test $(HOOKS) ./test/compat/luagen -run TestPrograms -timeout 0 -v -count=1 -luagen.n=$(LUA_PROGRAMS) $(LUA_PROGRAMS_ARGS)
+
 SUITE_ADDRESS ?= 127.0.0.1:6379
 SUITE_MODE ?= A
 suites: build ## Redis's own TCL suite; REDIS_SUITE is its source tree, SUITE_ADDRESS a server, SUITE_MODE A (plain) or D (cluster), SUITE_ARGS more for test/suites/run.sh
