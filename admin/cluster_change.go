@@ -329,7 +329,7 @@ func (cc *ClusterCommands) clusterSetSlot(s *transport.Session, args [][]byte) {
 				return
 			}
 		}
-		if err := cc.a.Node.Slots.SetSlot(slot, to.ID); err != nil {
+		if err := cc.a.Node.Slots.SetSlot(s.Context(), slot, to.ID); err != nil {
 			s.Error(problemOf(err))
 			return
 		}
@@ -363,13 +363,13 @@ func (cc *ClusterCommands) masterArg(s *transport.Session, m *slots.Map, arg []b
 
 // MigrateSlot moves the slot of keys that redis-cli moves with MIGRATE, if it was marked as migrating to the node at that
 // address. False: this is no such command.
-func (cc *ClusterCommands) MigrateSlot(slot int, host, port string) (done bool, problem string) {
+func (cc *ClusterCommands) MigrateSlot(ctx context.Context, slot int, host, port string) (done bool, problem string) {
 	to := cc.a.Node.Map().Nodes[cc.a.marks.migratingTo(slot)]
 	n, _ := strconv.Atoi(port)
 	if to == nil || n != to.Port && n != to.TLSPort || host != to.Host && host != to.Hostname && !sameHost(host, to.Host) {
 		return false, ""
 	}
-	if err := cc.a.Node.Slots.SetSlot(slot, to.ID); err != nil {
+	if err := cc.a.Node.Slots.SetSlot(ctx, slot, to.ID); err != nil {
 		return true, problemOf(err)
 	}
 	return true, ""

@@ -47,16 +47,17 @@ const (
 )
 
 // SetSlot gives a slot to a node, with its keys. It returns when that is done, or for one of many in a row when it is noted.
-func (s *Slots) SetSlot(slot int, id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), electionTakes)
+// If ctx ends first, the slot may still move.
+func (s *Slots) SetSlot(ctx context.Context, slot int, id string) error {
+	election, cancel := context.WithTimeout(ctx, electionTakes)
 	defer cancel()
-	if s.n.await(ctx, func() bool { return s.n.Map().Cluster != "" }); s.n.stopping() {
+	if s.n.await(election, func() bool { return s.n.Map().Cluster != "" }); s.n.stopping() {
 		return errStopping
 	}
 	if err := s.n.mayMoveSlots(); err != nil {
 		return err
 	}
-	if err := s.n.confirmMaster(ctx, id); err != nil {
+	if err := s.n.confirmMaster(election, id); err != nil {
 		return err
 	}
 	m := s.n.Map()
@@ -67,11 +68,11 @@ func (s *Slots) SetSlot(slot int, id string) error {
 		return nil
 	}
 	// What carries it out is owned by Node. It ends when nothing is waiting, or with n.stop; Close waits.
-	return s.assigning.want(slot, id, func() bool { return s.n.spawn(s.assignAll) })
+	return s.assigning.want(ctx, slot, id, func() bool { return s.n.spawn(s.assignAll) })
 }
 
 // want notes that a node is to have a slot, and has start carry it out if nobody does. It returns as SetSlot does.
-func (a *assigning) want(slot int, id string, start func() bool) error {
+func (a *assigning) want(ctx context.Context, slot int, id string, start func() bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.wanted == nil {
@@ -97,8 +98,14 @@ func (a *assigning) want(slot int, id string, start func() bool) error {
 	for late := time.Since(a.began) > mayLag; a.through != nil && (late || !follows && a.wanted[slot]+a.now[slot] != ""); late = false {
 		through := a.through
 		a.mu.Unlock()
-		<-through
+		select {
+		case <-through:
+		case <-ctx.Done():
+		}
 		a.mu.Lock()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 	}
 	a.last.slot, a.last.to, a.last.at = slot, id, time.Now()
 	err := a.failed
@@ -252,8 +259,8 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 			if err := s.n.insist(ctx, slots.Change{Assign: id}); err != nil {
 				return err
 			}
-			if !soon(ctx, func() bool { return s.n.Map().HomeOf(id) != nil }) {
-				return ctx.Err()
+			if err := s.n.awaitApplied(ctx, func(m *slots.Map) bool { return m.HomeOf(id) != nil }); err != nil {
+				return err
 			}
 			continue
 		}

@@ -54,6 +54,21 @@ func (w mapWriter) insistOn(ctx context.Context, ch slots.Change, made func(*slo
 	}
 }
 
+// awaitApplied waits until this node has applied a change that is already committed. made reports
+// whether a map shows the change. A later change may undo it, so the wait also ends once this node
+// has the newest map.
+func (w mapWriter) awaitApplied(ctx context.Context, made func(*slots.Map) bool) error {
+	briefly, cancel := context.WithTimeout(ctx, attemptAgain)
+	defer cancel()
+	if soon(briefly, func() bool { return made(w.Map()) }) || w.newestHas(ctx, made) {
+		return nil
+	}
+	if w.stopping() {
+		return errStopping
+	}
+	return ctx.Err()
+}
+
 // newestHas reports whether the newest map has something.
 func (w mapWriter) newestHas(ctx context.Context, made func(*slots.Map) bool) bool {
 	for {

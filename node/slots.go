@@ -37,7 +37,7 @@ func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
 	inRow := time.Since(s.assigning.lastAdded()) < rowEnds
 	defer s.assigning.noteAdded()
 	if inRow && slots.Count(ranges) == 1 {
-		return s.SetSlot(ranges[0].First, s.n.ID())
+		return s.SetSlot(ctx, ranges[0].First, s.n.ID())
 	}
 	done, err := s.join.stayHere(ctx)
 	if err != nil {
@@ -105,11 +105,14 @@ func unserved(ranges []slots.Range) func(*slots.Map) bool {
 
 // awaitSlot waits until a slot is served by whom the map says.
 func (s *Slots) awaitSlot(ctx context.Context, slot int) error {
-	var m *slots.Map
-	if !soon(ctx, func() bool { m = s.n.Map(); return m.Slots[slot] != 0 }) {
-		return ctx.Err()
+	if err := s.n.awaitApplied(ctx, func(m *slots.Map) bool { return m.Slots[slot] != 0 }); err != nil {
+		return err
 	}
+	m := s.n.Map()
 	group := m.Slots[slot]
+	if group == 0 { // a later DELSLOTS has removed it
+		return nil
+	}
 	return s.leaders.askLed(ctx, group, svcOwn, ownRequest{group, m.RangesOf(group), m.Epoch})
 }
 

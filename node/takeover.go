@@ -74,10 +74,7 @@ func (w mapWriter) confirmMaster(ctx context.Context, id string) error {
 	if err := w.insist(ctx, slots.Change{Follow: &slots.Follow{Node: id, Lead: true}}); err != nil {
 		return err
 	}
-	if !soon(ctx, func() bool { node := w.Map().Nodes[id]; return node == nil || node.Of == "" }) {
-		return ctx.Err()
-	}
-	return nil
+	return w.awaitApplied(ctx, func(m *slots.Map) bool { return m.Nodes[id] == nil || m.Nodes[id].Of == "" })
 }
 
 // votesIn reports whether this node has a replica of a group that could lead it.

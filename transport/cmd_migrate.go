@@ -165,7 +165,7 @@ func (m *migration) run(host string, port []byte, keys [][]byte) (problem string
 		route = m.slot
 	}
 	if move := m.s.srv.opts.MigrateSlot; move != nil && m.slot >= 0 && !m.o.copies {
-		if done, problem := move(m.slot, host, string(port)); done {
+		if done, problem := move(m.s.Context(), m.slot, host, string(port)); done {
 			if problem == "" {
 				m.s.OK()
 			}

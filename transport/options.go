@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"sync/atomic"
@@ -137,7 +138,7 @@ type Options struct {
 	Replica func(slot int) Group
 	// MigrateSlot moves the whole slot of keys that MIGRATE names, if that is how keys get to the server at an address. False: it isn't.
 	// It may be nil.
-	MigrateSlot func(slot int, host, port string) (done bool, problem string)
+	MigrateSlot func(ctx context.Context, slot int, host, port string) (done bool, problem string)
 	// TargetTLS returns how MIGRATE speaks TLS with other servers, or nil: without. It may be nil itself.
 	TargetTLS func() *tls.Config
 
