@@ -202,8 +202,26 @@ func (p *Process) stop(grace time.Duration) error {
 	case <-done:
 		return nil
 	case <-time.After(grace):
-		return errors.Join(fmt.Errorf("stop %s: still running %v after SIGTERM", p.name, grace), p.kill())
+		return errors.Join(fmt.Errorf("stop %s: still running %v after SIGTERM\n%s", p.name, grace, p.stacks(done)), p.kill())
 	}
+}
+
+// stacks ends a process that hangs, and returns the stacks of its goroutines, which a Go program
+// prints on SIGQUIT.
+func (p *Process) stacks(done <-chan struct{}) string {
+	p.mu.Lock()
+	err := p.cmd.Process.Signal(syscall.SIGQUIT)
+	p.mu.Unlock()
+	if err != nil {
+		return ""
+	}
+	select {
+	case <-done:
+	case <-time.After(5 * time.Second):
+	}
+	log, _ := os.ReadFile(p.LogPath()) // the stacks only add to an error
+	_, stacks, _ := strings.Cut(string(log), "SIGQUIT")
+	return stacks
 }
 
 // Crashed returns an error if the process has exited although neither Kill nor

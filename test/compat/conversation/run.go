@@ -56,7 +56,11 @@ func compare(ctx context.Context, p *program, sut, oracle *server) ([]*failure, 
 		}
 	}
 	if p.phase != nil {
-		if err := p.phase.check(ctx, p.strict, oracle); err != nil {
+		err := p.phase.check(ctx, p.strict, oracle)
+		if err != nil { // Valkey's clock occasionally steps back by some microseconds
+			err = p.phase.check(ctx, p.strict, oracle)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("the oracle violates an invariant: %v", err)
 		}
 		r.done = 0

@@ -103,6 +103,9 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 	// shards. And keymiss has no fixed place among the other pushes of a transaction that only reads.
 	early := func(p push) bool { return r.sut.sharded && p.invalidates() }
 	unordered := func(p push) bool { return early(p) || p.event == "keymiss" }
+	if len(r.sut.addrs) > 1 && !broadcast {
+		got = withoutRepeats(got, want)
+	}
 	if extra := slices.DeleteFunc(without(got, want), early); len(extra) > 0 {
 		return failf("unexpected "+extra[0].label(), "%s also received %s\n  want: %s",
 			cl.name, excerpt(extra), excerpt(want))
@@ -123,6 +126,25 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 		}
 	}
 	return nil
+}
+
+// withoutRepeats drops an invalidation that repeats an expected one. Documented: a node that is not
+// the primary sends it again if the key changes while a second read of it is under way.
+func withoutRepeats(got, want []push) []push {
+	got = slices.Clone(got)
+	for _, extra := range without(got, want) {
+		same := func(p push) bool { return p.text == extra.text }
+		if !extra.invalidates() || !slices.ContainsFunc(want, same) {
+			continue
+		}
+		for i, p := range slices.Backward(got) {
+			if same(p) {
+				got = slices.Delete(got, i, i+1)
+				break
+			}
+		}
+	}
+	return got
 }
 
 // checkOrder checks the order of got, which is a permutation of the batches' pushes. It reports
