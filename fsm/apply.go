@@ -33,7 +33,8 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if planted.On(planted.TimeGoesBack) {
 		m.now = h.Time
 	}
-	m.runs, m.level = h.Rules, max(m.level, h.Rules)
+	m.runs = h.Rules
+	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // a new primary may not know the cluster's level yet
 	}

@@ -5,7 +5,8 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/glob"
 )
 
@@ -57,15 +58,15 @@ func fcallRO(c *ReadCall) {
 }
 
 // readFunction runs a function that may only read, or one that is tried.
-func (c *ReadCall) readFunction(f *lua.Function, call *lua.Call) (finished bool) {
-	return c.runRead(call, &runningScript{function: true, name: f.Name, command: c.Args}, func(call *lua.Call) bool {
+func (c *ReadCall) readFunction(f *script.Function, call *script.Call) (finished bool) {
+	return c.runRead(call, &runningScript{function: true, name: f.Name, command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.CallFunction(f, call, c.Writer)
 	})
 }
 
 // function finds the function and the number of keys of FCALL, or writes the
 // error.
-func (c *ReadCall) function() (*lua.Function, int, bool) {
+func (c *ReadCall) function() (*script.Function, int, bool) {
 	f := c.m.libraries.functions[strings.ToLower(string(c.Args[1]))]
 	if f == nil {
 		c.Error("ERR Function not found")
@@ -104,7 +105,7 @@ func functionList(c *ReadCall) {
 			return
 		}
 	}
-	var found []*lua.Library
+	var found []library
 	for _, lib := range c.m.libraries.list {
 		if pattern == nil || glob.Match(pattern, []byte(lib.Name), true) {
 			found = append(found, lib)
@@ -116,7 +117,7 @@ func functionList(c *ReadCall) {
 	}
 }
 
-func (c *Request) describeLibrary(lib *lua.Library, withCode bool) {
+func (c *Request) describeLibrary(lib library, withCode bool) {
 	if withCode {
 		c.Map(4)
 	} else {
@@ -125,10 +126,10 @@ func (c *Request) describeLibrary(lib *lua.Library, withCode bool) {
 	c.BulkString("library_name")
 	c.BulkString(lib.Name)
 	c.BulkString("engine")
-	c.BulkString(lua.Engine)
+	c.BulkString(shebang.Engine)
 	c.BulkString("functions")
-	c.Array(len(lib.Functions))
-	for _, f := range lib.Functions {
+	c.Array(len(lib.functions))
+	for _, f := range lib.functions {
 		c.Map(3)
 		c.BulkString("name")
 		c.BulkString(f.Name)
@@ -178,7 +179,7 @@ func functionStatsAside(c *AsideCall) {
 	}
 	c.BulkString("engines")
 	c.Map(1)
-	c.BulkString(lua.Engine)
+	c.BulkString(shebang.Engine)
 	c.Map(2)
 	c.BulkString("libraries_count")
 	c.Int(c.Stats.Libraries.Load())

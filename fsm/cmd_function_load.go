@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
 )
 
 var functionContainer = &Command{Spec: command.Spec{
@@ -66,13 +66,13 @@ func functionLoad(c *WriteCall) {
 		}
 		replace = true
 	}
-	lib, err := c.m.libraries.load(c.m.interp, string(c.Args[last]), replace, c.Rules(), c.logScript)
+	name, err := c.m.libraries.load(c.m, string(c.Args[last]), libraryLoad{replace: replace, level: c.Rules(), log: c.logScript})
 	if err != nil {
 		c.Error(err.Error())
 		return
 	}
 	c.m.changed++
-	c.BulkString(lib.Name)
+	c.BulkString(name)
 }
 
 // logScript passes on what a library writes to the log while it is loaded.
@@ -145,7 +145,8 @@ func functionRestore(c *WriteCall) {
 	}
 	var brought libraries
 	for _, code := range codes {
-		if _, err := brought.load(c.m.interp, code, false, c.Rules(), c.logScript); err != nil {
+		how := libraryLoad{level: c.Rules(), stored: c.Rules().Has(rules.LuaEngine), log: c.logScript}
+		if _, err := brought.load(c.m, code, how); err != nil {
 			c.Error(err.Error())
 			return
 		}
@@ -165,9 +166,9 @@ func (l *libraries) join(brought *libraries, policy string) (problem string) {
 		*l = *brought
 		return ""
 	}
-	joined := libraries{list: append([]*lua.Library(nil), l.list...), functions: map[string]*lua.Function{}}
-	for name, f := range l.functions {
-		joined.functions[name] = f
+	var joined libraries
+	for _, lib := range l.list {
+		joined.push(lib)
 	}
 	for _, lib := range brought.list {
 		if joined.remove(lib.Name) && policy != "REPLACE" {

@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/fsm/shebang"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -71,7 +73,7 @@ func eval(c *WriteCall) {
 	if !ok {
 		return
 	}
-	s, known := c.scriptOf(c.Args[1])
+	s, known := c.scriptOf(c.Args[1], c.Rules())
 	if s == nil {
 		return
 	}
@@ -96,33 +98,33 @@ func evalReadOnly(c *ReadCall) {
 	if !ok {
 		return
 	}
-	if s, _ := c.scriptOf(c.Args[1]); s != nil {
+	if s, _ := c.scriptOf(c.Args[1], c.m.level); s != nil {
 		c.readScript(s, nkeys)
 	}
 }
 
-// scriptOf returns a script by its text, and whether it is cached; nil: it can't
-// be compiled and the error is written.
-func (c *ReadCall) scriptOf(body []byte) (s *lua.Script, known bool) {
-	if s = c.m.Scripting.scripts.byBody[string(body)]; s != nil {
-		return s, true
+// scriptOf returns a script by its text, and whether it is cached. If it does not compile at the
+// given level, scriptOf writes the error and returns nil.
+func (c *ReadCall) scriptOf(body []byte, level rules.Level) (s *script.Script, known bool) {
+	s = c.m.Scripting.scripts.byBody[string(body)]
+	if s == nil && c.attempt != nil {
+		s = c.attempt.loads.byBody[string(body)] // it will be cached
 	}
-	if c.attempt != nil {
-		if s = c.attempt.loads.byBody[string(body)]; s != nil {
-			return s, true // it will be
-		}
+	if s == nil && !c.patient {
+		s = c.m.brought.withBody(body)
 	}
-	if !c.patient {
-		if s = c.m.brought.withBody(body); s != nil {
-			return s, true
-		}
+	var err error
+	if known = s != nil; !known {
+		s, err = script.New(string(body))
 	}
-	s, err := lua.NewScript(string(body))
+	if err == nil {
+		err = s.Compile(level)
+	}
 	if err != nil {
 		c.Error(err.Error())
 		return nil, false
 	}
-	return s, false
+	return s, known
 }
 
 // evalshaRO implements EVALSHA_RO sha1 numkeys [key ...] [arg ...].
@@ -134,7 +136,7 @@ func evalshaRO(c *ReadCall) {
 
 // cachedScript finds the script and the number of keys of EVALSHA, or writes
 // the error.
-func (c *ReadCall) cachedScript() (*lua.Script, int, bool) {
+func (c *ReadCall) cachedScript() (*script.Script, int, bool) {
 	if len(c.Args[1]) != 40 {
 		c.Error(errNoScript)
 		return nil, 0, false
@@ -153,7 +155,7 @@ func (c *ReadCall) cachedScript() (*lua.Script, int, bool) {
 
 // findScript returns a script by its SHA1 in any case, or nil: one that is cached, or
 // that a step in front of this one brings, which isn't in the log yet.
-func (c *ReadCall) findScript(sha []byte) *lua.Script {
+func (c *ReadCall) findScript(sha []byte) *script.Script {
 	s := c.m.Scripting.scripts.find(sha)
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.find(sha)
@@ -181,15 +183,15 @@ func (c *Request) scriptNumKeys() (int, bool) {
 }
 
 // checkFlags writes an error if a script's flags don't let it run.
-func (c *ReadCall) checkFlags(f lua.Flags, readOnly bool) bool {
-	if f.Has(lua.Compat) {
+func (c *ReadCall) checkFlags(f shebang.Flags, readOnly bool) bool {
+	if f.Has(shebang.Compat) {
 		return true
 	}
-	if f.Has(lua.NoCluster) && c.m.slotted {
+	if f.Has(shebang.NoCluster) && c.m.slotted {
 		c.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.")
 		return false
 	}
-	if readOnly && !f.Has(lua.NoWrites) {
+	if readOnly && !f.Has(shebang.NoWrites) {
 		c.Error("ERR Can not execute a script with write flag using *_ro command.")
 		return false
 	}
@@ -197,11 +199,11 @@ func (c *ReadCall) checkFlags(f lua.Flags, readOnly bool) bool {
 }
 
 // host returns what a script of the given flags runs on.
-func (c *ReadCall) host(f lua.Flags, nkeys int, readOnly bool) *scriptHost {
+func (c *ReadCall) host(f shebang.Flags, nkeys int, readOnly bool) *scriptHost {
 	h := c.m.Scripting.hosts.take()
 	h.read, h.db, h.slot = c, c.DB, -1
-	h.readOnly = readOnly || !f.Has(lua.Compat) && f.Has(lua.NoWrites)
-	h.crossSlot = f.Has(lua.Compat) || f.Has(lua.AllowCrossSlot)
+	h.readOnly = readOnly || !f.Has(shebang.Compat) && f.Has(shebang.NoWrites)
+	h.crossSlot = f.Has(shebang.Compat) || f.Has(shebang.AllowCrossSlot)
 	if nkeys > 0 {
 		h.slot = int(hashslot.Of(c.Args[3]))
 	}
@@ -209,25 +211,25 @@ func (c *ReadCall) host(f lua.Flags, nkeys int, readOnly bool) *scriptHost {
 }
 
 // writeHost is host for a script from the log.
-func (c *WriteCall) writeHost(f lua.Flags, nkeys int) *scriptHost {
+func (c *WriteCall) writeHost(f shebang.Flags, nkeys int) *scriptHost {
 	h := c.host(f, nkeys, false)
 	h.write = c
-	h.full = !f.Has(lua.AllowOOM) && c.m.Full()
+	h.full = !f.Has(shebang.AllowOOM) && c.m.Full()
 	return h
 }
 
-func (c *ReadCall) scriptCall(h *scriptHost, nkeys int) *lua.Call {
+func (c *ReadCall) scriptCall(h *scriptHost, nkeys int) *script.Call {
 	seed := c.rand.Uint64()
 	if c.m.Scripting.verbatim() {
 		seed = verbatimSeed
 	}
-	h.script = lua.Call{Host: h, Keys: c.Args[3 : 3+nkeys], Args: c.Args[3+nkeys:], Seed: seed}
+	h.script = script.Call{Host: h, Keys: c.Args[3 : 3+nkeys], Args: c.Args[3+nkeys:], Seed: seed}
 	h.give(&h.script)
 	return &h.script
 }
 
 // runScript runs a script from the log.
-func (c *WriteCall) runScript(s *lua.Script, nkeys int) {
+func (c *WriteCall) runScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, false) {
 		return
 	}
@@ -242,17 +244,17 @@ func (c *WriteCall) runScript(s *lua.Script, nkeys int) {
 }
 
 // readScript runs a script that may only read.
-func (c *ReadCall) readScript(s *lua.Script, nkeys int) {
+func (c *ReadCall) readScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, true) {
 		return
 	}
-	c.runRead(c.scriptCall(c.host(s.Flags, nkeys, true), nkeys), &runningScript{command: c.Args}, func(call *lua.Call) bool {
+	c.runRead(c.scriptCall(c.host(s.Flags, nkeys, true), nkeys), &runningScript{command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.Run(s, call, c.Writer)
 	})
 }
 
 // runRead runs a script or a function that can be ended.
-func (c *ReadCall) runRead(call *lua.Call, s *runningScript, run func(*lua.Call) bool) (finished bool) {
+func (c *ReadCall) runRead(call *script.Call, s *runningScript, run func(*script.Call) bool) (finished bool) {
 	defer c.enter(s)()
 	call.Stop = &s.stop
 	defer c.m.Scripting.inTurn(call, s)()

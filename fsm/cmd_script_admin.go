@@ -57,7 +57,7 @@ var scriptContainer = &Command{Spec: command.Spec{
 
 // scriptLoad implements SCRIPT LOAD script. Reply: its SHA1.
 func scriptLoad(c *WriteCall) {
-	s, known := c.scriptOf(c.Args[2])
+	s, known := c.scriptOf(c.Args[2], c.Rules())
 	if s == nil {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -62,7 +62,7 @@ type Command struct {
 
 	// script says for which flags the script runs that these arguments name;
 	// false: they name none. Only commands that run scripts have it.
-	script func(m *Machine, args [][]byte) (lua.Flags, bool)
+	script func(m *Machine, args [][]byte) (shebang.Flags, bool)
 
 	// try runs such a command as a read, and wrote says that it isn't worth
 	// trying: see script_try.go.

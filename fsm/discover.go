@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -110,13 +110,13 @@ func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
 func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused string) {
 	if !asksAll[h.cmd.Name] {
 		if !d.load(h.read.m, h.cmd, args, h.db) {
-			return false, lua.Abandon
+			return false, script.Abandon
 		}
 		return false, ""
 	}
 	var groups []Answer
 	if groups, d.err = d.source.Ask(&Question{DB: h.db, Args: args}); d.err != nil {
-		return false, lua.Abandon
+		return false, script.Abandon
 	}
 	var names [][]byte
 	total := 0

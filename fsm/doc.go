@@ -60,9 +60,9 @@
 //	pipelines       ordered.go: skips the steps behind a script that must run again
 //	script support  script_time.go: TIME; script_moved.go: the cache during migration;
 //	                discover.go: dry runs that find undeclared keys; script_pin.go: repeatable runs;
-//	                script_queries.go: PUBSUB and COMMAND
+//	                script_queries.go: PUBSUB and COMMAND; script_engine.go: the change of Lua engine
 //	safety          digest.go: compares replicas; poison.go: leaves a command out that panics
 //
-// Below are the packages keyspace (values, expiry, encodings, memory), rdb (the codec), lua (the interpreter), listpack,
-// geo, hyperloglog, crc64, and for regions stamp, pieces, cells and converge.
+// Below are the packages keyspace (values, expiry, encodings, memory), rdb (the codec), script (runs Lua with
+// luavm, or with lua below feature level 7), shebang, listpack, geo, hyperloglog, crc64, and for regions stamp, pieces, cells and converge.
 package fsm

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/fsm/xxh3"
 )
 
@@ -230,7 +230,7 @@ func (g *generator) argument(c *Command, word, name string) []byte {
 		return fmt.Appendf(nil, "%016x", xxh3.Sum64(g.word()))
 	case "sha1":
 		if g.r.IntN(2) == 0 {
-			return []byte(lua.SHA1([]byte(scriptSamples[g.r.IntN(len(scriptSamples))])))
+			return []byte(script.SHA1([]byte(scriptSamples[g.r.IntN(len(scriptSamples))])))
 		}
 		return g.word()
 	case "pattern":

@@ -54,7 +54,7 @@ type Loaded struct{ Keys, Expired, Bytes int64 }
 // of the same name. After an error the machine is good for nothing.
 func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded, err error) {
 	m.now = max(m.now, now)
-	m.level = max(m.level, o.Level) // what the file has is kept as servers of that level keep it
+	m.Scripting.raiseLevel(o.Level) // what the file has is kept as servers of that level keep it
 	m.setClock()
 	to, l := restorer{m}, o.Loaded
 	d := rdb.NewDecoder(r)
@@ -81,7 +81,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 		case rdb.AuxField:
 			l.aux(rec.Name, rec.Text)
 		case rdb.FunctionLibrary:
-			if _, err := m.libraries.load(m.interp, string(rec.Text), merge, rules.Newest, nil); err != nil {
+			if _, err := m.libraries.load(m, string(rec.Text), fileLoad(o.Level, merge)); err != nil {
 				return n, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)
 			}
 		case rdb.KeyValue:
@@ -118,7 +118,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 func CheckFunctions(codes []string) error {
 	m := New(Options{Databases: 1})
 	for _, code := range codes {
-		if _, err := m.libraries.load(m.interp, code, false, rules.Newest, nil); err != nil {
+		if _, err := m.libraries.load(m, code, fileLoad(0, false)); err != nil {
 			return fmt.Errorf("a function library can't be loaded: %w", err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/lua"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -81,7 +81,7 @@ type Machine struct {
 	Stats *Stats
 
 	libraries libraries
-	interp    *lua.Interpreter // shared by the machines of a process; holds no state
+	interp    *script.Interpreter // shared by the machines of a process; holds no state
 	brought   *BroughtScripts
 
 	names      command.Names // Options.Names
@@ -186,7 +186,7 @@ type Options struct {
 // New returns an empty machine.
 func New(o Options) *Machine {
 	m := &Machine{ks: keyspace.New(o.Databases, keyspace.DefaultLimits()), redirect: o.Redirect, memory: o.Memory, share: o.Share, Stats: &Stats{},
-		tracker: o.Tracker, Events: o.Events, listening: o.Listening, Publish: o.Publish, interp: &lua.Interpreter{}, brought: o.Brought, clock: o.Clock, room: o.Room, dumps: o.Dumps,
+		tracker: o.Tracker, Events: o.Events, listening: o.Listening, Publish: o.Publish, interp: &script.Interpreter{}, brought: o.Brought, clock: o.Clock, room: o.Room, dumps: o.Dumps,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{}, level: rules.First, runs: rules.First,
 		names: o.Names, messages: o.Messages}
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {

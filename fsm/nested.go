@@ -3,7 +3,7 @@ package fsm
 import (
 	"bytes"
 
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 // Nested is what hears of the commands of a script: called like Op.Before, and of
@@ -28,16 +28,16 @@ const (
 	NestedOther                    // it ran, and Before hasn't announced it: it is no data command
 )
 
-// Call implements lua.Host.
+// Call implements script.Host.
 func (h *scriptHost) Call(args [][]byte, proto int, room int64) (reply []byte, refused string) {
 	other := h.cmd == nil
 	h.left = room
 	reply, refused = h.dispatch(args, proto)
 	if h.reply.Full {
 		h.reply.Full, h.reply.Discard = false, false
-		return nil, lua.TooLong
+		return nil, script.TooLong
 	}
-	if h.read.nested == nil || refused == lua.Abandon {
+	if h.read.nested == nil || refused == script.Abandon {
 		return reply, refused
 	}
 	failed := len(reply) > 0 && reply[0] == '-'

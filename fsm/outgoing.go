@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/lua"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -36,8 +36,8 @@ type Outgoing struct {
 	sealed  bool   // see Seal
 	told    uint64 // the epoch of the last standing that was sent: see region.go
 
-	scriptsSent int         // the length of the script cache's prefix that was sent: see script_moved.go
-	lastScript  *lua.Script // the last script of that prefix
+	scriptsSent int            // the length of the script cache's prefix that was sent: see script_moved.go
+	lastScript  *script.Script // the last script of that prefix
 }
 
 // copyAgain has a key that has changed copied once more, if its slot is on its way to another group. For what counts as a change
@@ -346,18 +346,8 @@ func (tr *Transfer) KeysIn(slots *SlotSet) (n int) {
 func (tr *Transfer) Libraries() []string { return tr.m.libraries.codes() }
 
 // ReplaceLibraries returns the steps by which a group has these function libraries and no others.
+// Unlike FUNCTION LOAD, FUNCTION RESTORE accepts a library that only the other Lua engine can load.
 func ReplaceLibraries(codes []string) []Op {
-	step := func(words ...string) Op {
-		op := Op{Slot: -1}
-		for _, w := range words {
-			op.Args = append(op.Args, []byte(w))
-		}
-		op.Cmd = findWrite(op.Args)
-		return op
-	}
-	tx := []Op{step("FUNCTION", "FLUSH")}
-	for _, code := range codes {
-		tx = append(tx, step("FUNCTION", "LOAD", code))
-	}
-	return []Op{{Tx: tx, Slot: -1}}
+	args := [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), rdb.AppendFunctions(nil, codes), []byte("FLUSH")}
+	return []Op{{Tx: []Op{{Cmd: findWrite(args), Args: args, Slot: -1}}, Slot: -1}}
 }

@@ -35,12 +35,20 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 	records, done := o.records(d)
 	defer done()
 	own := map[string]string{}
+	var codes []string
 	for {
 		rec, err := records.Next()
 		switch {
 		case errors.Is(err, io.EOF):
+			how := libraryLoad{stored: true, snapshot: len(own) > 0}
 			if err := m.restoreState(own, o.Cluster); err != nil {
 				return nil, err
+			}
+			how.level = max(m.level, rules.LuaEngine-1)
+			for _, code := range codes {
+				if _, err := m.libraries.load(m.Machine, code, how); err != nil {
+					return nil, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)
+				}
 			}
 			m.expectNothing()
 			return m.Machine, nil
@@ -68,9 +76,7 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 			}
 			m.expect(&rec)
 		case rdb.FunctionLibrary:
-			if _, err := m.libraries.load(m.interp, string(rec.Text), false, rules.Newest, nil); err != nil {
-				return nil, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)
-			}
+			codes = append(codes, string(rec.Text)) // loaded when the level is known
 		case rdb.KeyValue:
 			if len(own) == 0 {
 				err = m.selectable(rec.DB)

@@ -3,7 +3,7 @@ package fsm
 import (
 	"sync"
 
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 // BroughtScripts are the scripts that clients have brought to a replica of a cluster: it can't put them into the log, and client
@@ -14,7 +14,7 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-func (b *BroughtScripts) add(scripts ...*lua.Script) bool {
+func (b *BroughtScripts) add(scripts ...*script.Script) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range scripts {
@@ -25,13 +25,13 @@ func (b *BroughtScripts) add(scripts ...*lua.Script) bool {
 	return true
 }
 
-func (b *BroughtScripts) find(sha []byte) *lua.Script {
+func (b *BroughtScripts) find(sha []byte) *script.Script {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	return b.cache.find(sha)
 }
 
-func (b *BroughtScripts) withBody(body []byte) *lua.Script {
+func (b *BroughtScripts) withBody(body []byte) *script.Script {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	return b.cache.byBody[string(body)]
@@ -39,7 +39,7 @@ func (b *BroughtScripts) withBody(body []byte) *lua.Script {
 
 // scriptLoadHere is SCRIPT LOAD on a replica.
 func scriptLoadHere(c *ReadCall) {
-	s, known := c.scriptOf(c.Args[2])
+	s, known := c.scriptOf(c.Args[2], c.m.level)
 	if s == nil {
 		return
 	}

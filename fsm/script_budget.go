@@ -4,8 +4,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/fsm/lua"
-	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 // What a script may use up is a matter of the configuration: quorate-script-steps and quorate-script-memory. Where a
@@ -40,17 +39,13 @@ func budget(c *WriteCall) {
 }
 
 // give lets a run use up what it may, by the rules of what runs it.
-func (h *scriptHost) give(call *lua.Call) {
-	call.ShortNumbers = h.rules().Has(rules.ShortNumbers) // also for reads: they look for keys and fields that others have named so
-	if h.write != nil {
+func (h *scriptHost) give(call *script.Call) {
+	if call.Level, call.Logged = h.rules(), h.write != nil; call.Logged {
 		call.Steps, call.Bytes = h.read.m.budget.steps, h.read.m.budget.bytes
-		call.Numerals, call.Redis72 = h.rules().Has(rules.ScriptNumerals), h.rules().Has(rules.ScriptVersion)
-		call.Clock = h.rules().Has(rules.ScriptClock)
 		return
 	}
 	l := h.read.m.memory.Load()
-	call.Steps, call.Bytes, call.Numerals, call.Redis72 = l.ScriptSteps, l.ScriptBytes, true, true
-	call.Clock = true
+	call.Steps, call.Bytes = l.ScriptSteps, l.ScriptBytes
 }
 
 // smallScript is how much memory each script on the read path may allocate, however many there are, and smallest where memory is
@@ -58,7 +53,7 @@ func (h *scriptHost) give(call *lua.Call) {
 const smallScript, smallestScript = 256 << 20, 32 << 20
 
 // inTurn has a script on the read path allocate more than others when it is its turn. end must be called after it.
-func (sc *Scripting) inTurn(call *lua.Call, s *runningScript) (end func()) {
+func (sc *Scripting) inTurn(call *script.Call, s *runningScript) (end func()) {
 	mine := false
 	call.First = smallScript
 	if sc.m.room != nil {

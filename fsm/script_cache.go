@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 // Scripting has the scripts and functions that clients loaded, and says what they may use.
@@ -34,9 +34,9 @@ type Scripting struct {
 // replicated: EVALSHA finds the same on every replica and after a change of
 // leader. Only writes change it.
 type scriptCache struct {
-	byName map[string]*lua.Script
-	byBody map[string]*lua.Script // the same: EVAL needn't name them first
-	order  []*lua.Script          // as they came
+	byName map[string]*script.Script
+	byBody map[string]*script.Script // the same: EVAL needn't name them first
+	order  []*script.Script          // as they came
 	bytes  int
 }
 
@@ -45,7 +45,7 @@ type scriptCache struct {
 const maxScripts = 256 << 20
 
 // find returns a script by its SHA1 in any case, or nil.
-func (s *scriptCache) find(sha []byte) *lua.Script {
+func (s *scriptCache) find(sha []byte) *script.Script {
 	if len(sha) != 40 {
 		return nil
 	}
@@ -53,32 +53,32 @@ func (s *scriptCache) find(sha []byte) *lua.Script {
 }
 
 // room reports whether a script can be added.
-func (s *scriptCache) room(script *lua.Script) bool { return s.bytes+len(script.Body) <= maxScripts }
+func (s *scriptCache) room(cached *script.Script) bool { return s.bytes+len(cached.Body) <= maxScripts }
 
 // add keeps a script if there is room.
-func (s *scriptCache) add(script *lua.Script) bool {
-	if s.byName[script.SHA] != nil {
+func (s *scriptCache) add(cached *script.Script) bool {
+	if s.byName[cached.SHA] != nil {
 		return true
 	}
-	if !s.room(script) {
+	if !s.room(cached) {
 		return false
 	}
 	if s.byName == nil {
-		s.byName, s.byBody = map[string]*lua.Script{}, map[string]*lua.Script{}
+		s.byName, s.byBody = map[string]*script.Script{}, map[string]*script.Script{}
 	}
-	s.byName[script.SHA], s.byBody[script.Body] = script, script
-	s.order = append(s.order, script)
-	s.bytes += len(script.Body)
+	s.byName[cached.SHA], s.byBody[cached.Body] = cached, cached
+	s.order = append(s.order, cached)
+	s.bytes += len(cached.Body)
 	return true
 }
 
 // format returns all scripts as text: length, space and body of each.
 func (s *scriptCache) format() string {
 	var b strings.Builder
-	for _, script := range s.order {
-		b.WriteString(strconv.Itoa(len(script.Body)))
+	for _, cached := range s.order {
+		b.WriteString(strconv.Itoa(len(cached.Body)))
 		b.WriteByte(' ')
-		b.WriteString(script.Body)
+		b.WriteString(cached.Body)
 	}
 	return b.String()
 }
@@ -91,8 +91,8 @@ func (s *scriptCache) parse(text string) error {
 		if err != nil || n < 0 || n > len(rest) {
 			return fmt.Errorf("%w: field %s is damaged", ErrSnapshot, auxScripts)
 		}
-		script, err := lua.NewScript(rest[:n])
-		if err != nil || !s.add(script) {
+		cached, err := script.New(rest[:n])
+		if err != nil || !s.add(cached) {
 			return fmt.Errorf("%w: a script in field %s: %w", ErrSnapshot, auxScripts, err)
 		}
 		text = rest[n:]

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -94,7 +94,7 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 		return errScriptAllKeys
 	case !m.Scripting.everywhere && w != nil:
 		w.flushes = true
-		return lua.Abandon
+		return script.Abandon
 	case !m.Scripting.everywhere && h.wrote:
 		return errScriptHold
 	case !m.Scripting.everywhere:

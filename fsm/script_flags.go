@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/shebang"
 )
 
 // A script that says what it does, by a first line "#!lua", or a function is
@@ -21,7 +21,7 @@ func (sc *Scripting) scriptNeedsMemory(op *Op) bool {
 		return false
 	}
 	f, ok := op.Cmd.script(sc.m, op.Args)
-	return ok && f&(lua.Compat|lua.AllowOOM|lua.NoWrites) == 0
+	return ok && f&(shebang.Compat|shebang.AllowOOM|shebang.NoWrites) == 0
 }
 
 // ScriptAccess returns what a command does to the data: what its table entry says, or, if it runs a script that has
@@ -32,26 +32,27 @@ func (sc *Scripting) ScriptAccess(cmd *Command, args [][]byte) (a command.Access
 	}
 	f, known := cmd.script(sc.m, args)
 	switch {
-	case !known, f&lua.Compat != 0:
+	case !known, f&shebang.Compat != 0:
 		return cmd.Access(), known
-	case f&lua.NoWrites != 0:
+	case f&shebang.NoWrites != 0:
 		return command.AccessReads, true
 	}
 	return command.AccessWrites, true
 }
 
-func evalFlagsOf(_ *Machine, args [][]byte) (lua.Flags, bool) {
-	return lua.ScriptFlags(string(args[1]))
+func evalFlagsOf(_ *Machine, args [][]byte) (shebang.Flags, bool) {
+	flags, _, problem := shebang.Script(string(args[1]))
+	return flags, problem == ""
 }
 
-func evalshaFlagsOf(m *Machine, args [][]byte) (lua.Flags, bool) {
+func evalshaFlagsOf(m *Machine, args [][]byte) (shebang.Flags, bool) {
 	if s := m.Scripting.scripts.find(args[1]); s != nil {
 		return s.Flags, true
 	}
 	return 0, false
 }
 
-func fcallFlagsOf(m *Machine, args [][]byte) (lua.Flags, bool) {
+func fcallFlagsOf(m *Machine, args [][]byte) (shebang.Flags, bool) {
 	if f := m.libraries.functions[strings.ToLower(string(args[1]))]; f != nil {
 		return f.Flags, true
 	}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
@@ -29,7 +29,7 @@ type scriptHost struct {
 	call      WriteCall // of the command that runs
 	left      int64     // bytes that the script may still allocate
 	micros    int64     // what TIME replies; 0 until the script calls it
-	script    lua.Call
+	script    script.Call
 
 	// Of the command that is about to run.
 	cmd     *Command
@@ -128,7 +128,7 @@ func (h *scriptHost) databases() int {
 	return h.read.m.Databases.number()
 }
 
-// Cost implements lua.Host: commands that aren't fast are taken to look at all
+// Cost implements script.Host: commands that aren't fast are taken to look at all
 // of their keys, or at all keys.
 func (h *scriptHost) Cost(args [][]byte) int64 {
 	h.resolve(args)
@@ -159,7 +159,7 @@ func (h *scriptHost) Cost(args [][]byte) int64 {
 	return total
 }
 
-// Needs implements lua.Host: a script from the log pays for what its commands need.
+// Needs implements script.Host: a script from the log pays for what its commands need.
 func (h *scriptHost) Needs(args [][]byte) int64 {
 	if h.write == nil || h.cmd == nil || h.cmd.Needs == nil || !h.cmd.ArityOK(len(args)) || !h.rules().Has(rules.ScriptBudget) || !h.Permitted(args) {
 		return 0
@@ -186,13 +186,13 @@ func (h *scriptHost) rules() rules.Level {
 	return h.read.m.runs
 }
 
-// Known implements lua.Host.
+// Known implements script.Host.
 func (h *scriptHost) Known(args [][]byte) bool {
 	h.resolve(args)
 	return h.cmd != nil || h.session != nil
 }
 
-// Permitted implements lua.Host.
+// Permitted implements script.Host.
 func (h *scriptHost) Permitted(args [][]byte) bool {
 	if h.read.as == nil {
 		return true
@@ -201,7 +201,7 @@ func (h *scriptHost) Permitted(args [][]byte) bool {
 	return d.Reason == security.Allowed
 }
 
-// Log implements lua.Host.
+// Log implements script.Host.
 func (h *scriptHost) Log(level int, text string) {
 	f := h.read.m.ScriptLog
 	switch {
@@ -244,10 +244,10 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	}
 	if h.read.attempt != nil && !h.read.readonly && h.mustLog(args) {
 		h.read.attempt.wrote = !h.read.wanted.any() // else it runs again anyway
-		return nil, lua.Abandon
+		return nil, script.Abandon
 	}
 	if h.beyond(args) || h.write != nil && !h.read.m.savepoint.allows(cmd) {
-		return nil, lua.Abandon
+		return nil, script.Abandon
 	}
 	if d := h.read.m.Scripting.dryRun; d != nil {
 		if answered, refused := d.call(h, args); answered || refused != "" {
@@ -261,7 +261,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	h.announce(args)
 	if !h.run(args) {
 		h.read.attempt.wrote = true
-		return nil, lua.Abandon
+		return nil, script.Abandon
 	}
 	return h.reply.Buf, ""
 }
@@ -441,4 +441,4 @@ var sessionCommands = map[string]*sessionCommand{
 	"UNSUBSCRIBE": {arity: -1}, "UNWATCH": {arity: 1}, "WAIT": {arity: 3}, "WATCH": {arity: -2},
 }
 
-var _ lua.Host = (*scriptHost)(nil)
+var _ script.Host = (*scriptHost)(nil)

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -20,7 +20,7 @@ func cacheMovedScript(c *WriteCall) {
 	cache := &c.m.Scripting.scripts
 	s := cache.byBody[string(c.Args[1])]
 	if s == nil {
-		s, _ = lua.NewScript(string(c.Args[1]))
+		s, _ = script.New(string(c.Args[1]))
 	}
 	c.Bool(s != nil && cache.add(s))
 }

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 func TestCachedScriptsMoveWithTheLastSlots(t *testing.T) {
@@ -24,7 +24,7 @@ func TestCachedScriptsMoveWithTheLastSlots(t *testing.T) {
 			}
 		}
 		for _, source := range sources {
-			s, err := lua.NewScript(source)
+			s, err := script.New(source)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 )
@@ -104,7 +104,7 @@ func (sc *Scripting) mayQuery(op *Op) bool {
 		if s := sc.scripts.byBody[string(op.Args[1])]; s != nil {
 			return s.Queries
 		}
-		return lua.NamesQuery(string(op.Args[1]))
+		return script.NamesQuery(string(op.Args[1]))
 	case "EVALSHA":
 		s := sc.scripts.find(op.Args[1])
 		return s != nil && s.Queries

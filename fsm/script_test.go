@@ -35,7 +35,7 @@ var (
 //	# differs why          Redis replies something else to the next command
 //	# later                redis-server 7.0 doesn't know what comes from here on
 //	## anything            a comment
-type script struct {
+type scriptFile struct {
 	path  string
 	items []scriptItem
 }
@@ -50,12 +50,12 @@ type scriptItem struct {
 	differs bool
 }
 
-func readScript(t *testing.T, path string) *script {
+func readScript(t *testing.T, path string) *scriptFile {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &script{path: path}
+	s := &scriptFile{path: path}
 	sorted, differs, later := false, false, false
 	for n, line := range strings.Split(strings.TrimRight(string(b), "\n"), "\n") {
 		switch {
@@ -83,7 +83,7 @@ func readScript(t *testing.T, path string) *script {
 }
 
 // write replaces the script's file.
-func (s *script) write(t *testing.T) {
+func (s *scriptFile) write(t *testing.T) {
 	var b strings.Builder
 	for i := range s.items {
 		fmt.Fprintln(&b, s.items[i].line)
@@ -107,7 +107,7 @@ type scriptRunner interface {
 }
 
 // play runs the script and calls check with what every command replied.
-func (s *script) play(t *testing.T, r scriptRunner, check func(item *scriptItem, got []string)) {
+func (s *scriptFile) play(t *testing.T, r scriptRunner, check func(item *scriptItem, got []string)) {
 	now, db := int64(scriptTime), 0
 	r.setTime(now)
 	r.setProto(2)
@@ -195,7 +195,7 @@ func scriptFiles(t testing.TB) []string {
 }
 
 // checkReply compares a reply with the script's, or takes it over.
-func checkReply(t *testing.T, s *script, update bool) func(item *scriptItem, got []string) {
+func checkReply(t *testing.T, s *scriptFile, update bool) func(item *scriptItem, got []string) {
 	return func(item *scriptItem, got []string) {
 		if update {
 			item.want = got

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 )
 
 // A script may write, so EVAL, EVALSHA and FCALL are writes. Most don't, though,
@@ -124,7 +124,7 @@ func evalTried(c *ReadCall) {
 	if !ok {
 		return
 	}
-	s, known := c.scriptOf(c.Args[1])
+	s, known := c.scriptOf(c.Args[1], c.m.level)
 	if s == nil {
 		return
 	}
@@ -140,11 +140,11 @@ func evalshaTried(c *ReadCall) {
 	}
 }
 
-func (c *ReadCall) tryScript(s *lua.Script, nkeys int) {
+func (c *ReadCall) tryScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, false) {
 		return
 	}
-	finished := c.runRead(c.scriptCall(c.host(s.Flags, nkeys, false), nkeys), &runningScript{command: c.Args}, func(call *lua.Call) bool {
+	finished := c.runRead(c.scriptCall(c.host(s.Flags, nkeys, false), nkeys), &runningScript{command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.Run(s, call, c.Writer)
 	})
 	if !finished {

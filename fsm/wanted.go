@@ -5,7 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 
-	"github.com/quorate/quorate/fsm/lua"
+	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -120,7 +120,7 @@ func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refu
 	})
 	if w.any() {
 		if w.calls++; w.calls > maxWantedCalls || len(w.keys) > maxWanted {
-			return lua.Abandon
+			return script.Abandon
 		}
 	}
 	return ""

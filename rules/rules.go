@@ -232,6 +232,10 @@ const (
 	// EVAL had cached were lost when their shard was removed.
 	ScriptsMove Level = 7
 
+	// LuaEngine runs scripts and functions on our own Lua 5.1 engine. Before, they ran on gopher-lua,
+	// which computes wrong results for the constructs that UPGRADING.md lists.
+	LuaEngine Level = 7
+
 	// ServerQueries lets scripts call PUBSUB and COMMAND, whose replies are logged.
 	ServerQueries Level = 7
 )

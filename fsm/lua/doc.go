@@ -1,7 +1,6 @@
-// Package lua runs the scripts and functions of Redis 7.0 inside the state
-// machine: every replica runs them from the log and must come to the same
-// result, so a run depends on nothing but the script, its arguments and what
-// the commands answer, and it ends.
+// Package lua is the Lua engine for log entries below feature level 7. Its results must never
+// change, including the wrong ones that UPGRADING.md lists. Only fsm/script calls it; the current
+// engine is fsm/luavm.
 //
 // The interpreter is gopher-lua. Beside the libraries (package lualib) three
 // things are this package's own: before every instruction a meter looks at what

@@ -7,18 +7,15 @@ import (
 
 	glua "github.com/yuin/gopher-lua"
 
+	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/resp"
 )
-
-// Engine is the only engine of libraries.
-const Engine = "LUA"
 
 // Library is a loaded library of functions. It is never changed.
 type Library struct {
 	Name      string
 	Code      string // with its first line
 	Functions []*Function
-	Queries   bool // NamesQuery of Code
 	proto     *glua.FunctionProto
 
 	// stateless says that nothing that a call does is there for the next one,
@@ -34,30 +31,20 @@ type Function struct {
 	Described   bool
 	Flags       Flags
 	Library     *Library
-	Wrote       atomic.Bool // in its last run, as Script.Wrote
 }
-
-const errNames = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
 
 // LoadLibrary compiles a library and runs it, so that it registers its
 // functions. Before that, allowed says whether there may be a library of the
 // name. The error's text is the error reply. redis72 is as in a Call.
 func (in *Interpreter) LoadLibrary(code string, redis72 bool, log func(level int, text string), allowed func(name string) error) (*Library, error) {
-	lib, skip, problem := libraryShebang(code)
-	if problem == "" && !validName(lib.Name) {
-		problem = errNames
-	}
-	if problem == "" && !strings.EqualFold(lib.engine, Engine) {
-		problem = "Engine '" + lib.engine + "' not found"
-	}
+	name, skip, problem := shebang.Library(code)
 	if problem != "" {
 		return nil, errors.New("ERR " + problem)
 	}
-	l := &lib.Library
+	l := &Library{Name: name, Code: code}
 	if err := allowed(l.Name); err != nil {
 		return nil, err
 	}
-	l.Code, l.Queries = code, NamesQuery(code)
 	proto, err := compile(code[skip:], "user_function")
 	if err != nil {
 		return nil, errors.New("ERR Error compiling function: " + err.Error())
@@ -77,53 +64,6 @@ func (in *Interpreter) LoadLibrary(code string, redis72 bool, log func(level int
 	l.stateless = !e.dirty && e.stateless()
 	e.callbacks = nil
 	return l, nil
-}
-
-// metadata is what the first line of a library says.
-type metadata struct {
-	Library
-	engine string
-}
-
-// libraryShebang reads the first line: "#!lua name=...". It returns its length
-// without its end.
-func libraryShebang(code string) (m *metadata, skip int, problem string) {
-	if !strings.HasPrefix(code, "#!") {
-		return nil, 0, "Missing library metadata"
-	}
-	line, _, ok := strings.Cut(code, "\n")
-	if !ok || strings.Contains(line, "\x00") {
-		return nil, 0, "Invalid library metadata"
-	}
-	parts, ok := splitArgs(line)
-	if !ok || len(parts) == 0 {
-		return nil, 0, "Invalid library metadata"
-	}
-	m = &metadata{engine: parts[0][2:]}
-	named := false
-	for _, p := range parts[1:] {
-		if len(p) < 5 || !strings.EqualFold(p[:5], "name=") {
-			return nil, 0, "Invalid metadata value given: " + p
-		}
-		if named {
-			return nil, 0, "Invalid metadata value, name argument was given multiple times"
-		}
-		m.Name, named = p[5:], true
-	}
-	if !named {
-		return nil, 0, "Library name was not given"
-	}
-	return m, len(line), ""
-}
-
-// validName reports whether a library or function may have the name.
-func validName(name string) bool {
-	for i := range len(name) {
-		if c := name[i]; c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
-			return false
-		}
-	}
-	return name != ""
 }
 
 // loadHost is the host of a library that is being loaded: it can only log.
@@ -233,8 +173,8 @@ func (e *env) registerFunction(L *glua.LState) int {
 	default:
 		problem = "wrong number of arguments to redis.register_function"
 	}
-	if problem == "" && !validName(f.Name) {
-		problem = errNames
+	if problem == "" && !shebang.ValidName(f.Name) {
+		problem = shebang.BadName
 	}
 	if problem == "" && e.callbacks[f.Name] != nil {
 		problem = "Function already exists in the library"
@@ -301,7 +241,7 @@ func readFlags(v glua.LValue, f *Function) (problem string) {
 		if name == glua.LNil {
 			return ""
 		}
-		flag, known := flagNamed(strings.ToLower(text(name)))
+		flag, known := shebang.FlagNamed(strings.ToLower(text(name)))
 		if !glua.LVCanConvToString(name) || !known {
 			return "unknown flag given"
 		}

@@ -5,6 +5,11 @@ package luavm
 // Arena is ready to use. It grows to what runs need, up to about 600 KiB.
 type Arena struct {
 	tables slab[Table]
+	parts  tableParts
+}
+
+// tableParts is memory for the hash and array parts of tables.
+type tableParts struct {
 	nodes  slab[node]
 	values slab[Value]
 }
@@ -12,8 +17,8 @@ type Arena struct {
 // Reset makes the arena's memory available again. The tables in it must no longer be used.
 func (a *Arena) Reset() {
 	a.tables.reset(1024)
-	a.nodes.reset(8192)
-	a.values.reset(8192)
+	a.parts.nodes.reset(8192)
+	a.parts.values.reset(8192)
 }
 
 // slab hands out zeroed parts of a buffer, and falls back to the heap when that is used up.

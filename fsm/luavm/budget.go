@@ -69,40 +69,40 @@ func (b *budget) BytesLeft() int64 { return b.bytes + b.withheld }
 func (b *budget) BytesUsed() int64 { return b.limits.Bytes - b.BytesLeft() }
 
 // Spend charges n steps, and ends the run if that exceeds its limit.
-func (s *State) Spend(n int64) {
-	if s.fuel -= n; s.fuel < 0 {
-		s.refuel()
+func (h *heap) Spend(n int64) {
+	if h.fuel -= n; h.fuel < 0 {
+		h.refuel()
 	}
 }
 
 // SpendBytes charges the steps for processing n bytes one at a time.
-func (s *State) SpendBytes(n int) { s.Spend(int64(n / parseBytesPerStep)) }
+func (h *heap) SpendBytes(n int) { h.Spend(int64(n / parseBytesPerStep)) }
 
-func (s *State) refuel() {
-	left := s.fuel + s.reserve
+func (h *heap) refuel() {
+	left := h.fuel + h.reserve
 	if left < 0 {
-		s.Abort(ErrSteps)
+		h.owner.Abort(ErrSteps)
 	}
-	if stop := s.limits.Stop; stop != nil && stop.Load() {
-		s.Abort(ErrStopped)
+	if stop := h.limits.Stop; stop != nil && stop.Load() {
+		h.owner.Abort(ErrStopped)
 	}
-	s.fuel = min(left, fuelRation)
-	s.reserve = left - s.fuel
+	h.fuel = min(left, fuelRation)
+	h.reserve = left - h.fuel
 }
 
 // Allocate charges n bytes, and ends the run if that exceeds its limit. Call it before allocating.
-func (s *State) Allocate(n int64) {
-	if n > s.bytes {
-		s.requestBytes(n)
+func (h *heap) Allocate(n int64) {
+	if n > h.bytes {
+		h.requestBytes(n)
 	}
-	s.bytes -= n
+	h.bytes -= n
 }
 
-func (s *State) requestBytes(n int64) {
-	if s.withheld > 0 && s.limits.More() {
-		s.bytes += s.withheld
+func (h *heap) requestBytes(n int64) {
+	if h.withheld > 0 && h.limits.More() {
+		h.bytes += h.withheld
 	}
-	if s.withheld = 0; n > s.bytes {
-		s.Abort(ErrMemory)
+	if h.withheld = 0; n > h.bytes {
+		h.owner.Abort(ErrMemory)
 	}
 }

@@ -54,6 +54,8 @@ type generator struct {
 	*compiler
 	proto     *Proto
 	constants map[any]int // 0 and -0 are the same key, so the first of them stands for both, as in Redis
+	literals  int         // the number of constants that are numbers or strings
+	lastNamed int         // the index of the last constant that Redis can name, once there are that many
 	free      int         // the first unused register
 	line      int         // of the most recent instruction
 	loop      *loop
@@ -121,6 +123,9 @@ func (g *generator) patch(target int, jumps ...int) {
 	}
 }
 
+// namedConstants is the number of a function's constants that Redis can name in error messages.
+const namedConstants = 256
+
 // constant returns the index of nil, a bool, a float64 or a string among the function's constants.
 func (g *generator) constant(literal any) int {
 	if i, ok := g.constants[literal]; ok {
@@ -136,6 +141,11 @@ func (g *generator) constant(literal any) int {
 		if v = g.strings[literal]; v.IsNil() {
 			v = Key(literal)
 			g.strings[literal] = v
+		}
+	}
+	if v.IsNumber() || v.IsString() {
+		if g.literals++; g.literals == namedConstants {
+			g.lastNamed = len(g.proto.constants)
 		}
 	}
 	g.constants[literal] = len(g.proto.constants)

@@ -9,20 +9,20 @@ import (
 // push evaluates e into a new register.
 func (g *generator) push(e syntax.Expr) operand {
 	g.store(e, g.free)
-	return operand{g.reserve(1), variableOf(e)}
+	return operand{g.reserve(1), g.variableOf(e)}
 }
 
 // operand evaluates e into a new register, unless it is a local variable. As in Redis, the
 // instruction that uses a local variable therefore sees changes that a later operand makes to it.
 func (g *generator) operand(e syntax.Expr) operand {
 	if local, ok := syntax.Unwrap(e).(*syntax.Local); ok {
-		return operand{local.Register, variableOf(local)}
+		return operand{local.Register, g.variableOf(local)}
 	}
 	return g.push(e)
 }
 
 // variableOf returns the name that error messages give to the value of e.
-func variableOf(e syntax.Expr) variable {
+func (g *generator) variableOf(e syntax.Expr) variable {
 	switch e := syntax.Unwrap(e).(type) {
 	case *syntax.Local:
 		return variable{"local", e.Name}
@@ -31,19 +31,56 @@ func variableOf(e syntax.Expr) variable {
 	case *syntax.Global:
 		return variable{"global", e.Name}
 	case *syntax.Suffixed:
-		return resultOf(e.Suffixes[len(e.Suffixes)-1])
+		return g.resultOf(e.Suffixes[len(e.Suffixes)-1])
+	case *syntax.Logical:
+		last, _ := followJumps(e)
+		return g.variableOf(last)
 	}
 	return variable{}
 }
 
-func resultOf(s syntax.Suffix) variable {
+// followJumps finds the operand after which Redis names a logical expression: the last one, if it
+// is reached when every short circuit is taken. So "a and b or c" is named c. If a short circuit
+// leaves the expression, last is nil and truth is the value with which it does.
+func followJumps(e syntax.Expr) (last syntax.Expr, truth bool) {
+	switch e := syntax.Unwrap(e).(type) {
+	case *syntax.Unary:
+		if last, truth = followJumps(e.X); last == nil && e.Op == syntax.Not {
+			return nil, !truth
+		}
+	case *syntax.Logical:
+		for _, x := range e.Operands[:len(e.Operands)-1] {
+			last, truth = followJumps(x)
+			if l, ok := syntax.Unwrap(last).(*syntax.Literal); ok {
+				truth = l.Truthy()
+			} else if last != nil {
+				truth = e.Or
+			}
+			if truth == e.Or {
+				return nil, truth
+			}
+		}
+		return followJumps(e.Operands[len(e.Operands)-1])
+	}
+	return e, false
+}
+
+func (g *generator) resultOf(s syntax.Suffix) variable {
 	if s.Call {
 		return variable{}
 	}
 	if name, ok := stringLiteral(s.Key); ok {
-		return variable{"field", name}
+		return variable{"field", g.shown(name)}
 	}
 	return variable{"field", "?"}
+}
+
+// shown returns the name of a field as error messages show it.
+func (g *generator) shown(name string) string {
+	if g.lastNamed > 0 && g.constants[name] > g.lastNamed {
+		return "?"
+	}
+	return name
 }
 
 func stringLiteral(e syntax.Expr) (string, bool) {
@@ -158,7 +195,7 @@ func (g *generator) prefix(e *syntax.Suffixed) operand {
 	x := g.operand(e.Base)
 	for _, s := range e.Suffixes[:len(e.Suffixes)-1] {
 		g.suffix(x, s, temp, temp, 1)
-		x = operand{g.keep(temp).register, resultOf(s)}
+		x = operand{g.keep(temp).register, g.resultOf(s)}
 	}
 	return x
 }
@@ -176,7 +213,7 @@ func (g *generator) suffix(x operand, s syntax.Suffix, temp, dst, results int) {
 		g.reserve(1)
 		g.describe(s.KeyLine, x)
 		g.emit(opMethod, temp, x.register, 0, g.constant(name))
-		callee.variable = variable{"method", name}
+		callee.variable = variable{"method", g.shown(name)}
 	} else {
 		g.move(temp, x.register)
 	}

@@ -12,7 +12,7 @@
 //	values      value.go, strings.go, function.go, coroutine.go
 //	tables      table.go; table_layout.go: placement and growth; table_order.go: traversal; arena.go
 //	compiler    compile.go, compile_stmt.go, compile_expr.go, compile_cond.go, instruction.go
-//	machine     state.go, execute.go, call.go, operators.go, budget.go
+//	machine     state.go, execute.go, call.go, operators.go, budget.go, heap.go
 //	errors      errors.go; position.go: lines and variable names; arguments.go: checks for natives
 //
 // Package syntax parses, number and fmath compute portably, and stdlib holds the libraries.

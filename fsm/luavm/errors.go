@@ -18,13 +18,15 @@ type Error struct {
 	Value Value
 	// Abort, if set, is the reason why the run must end. Scripts cannot catch such an error.
 	Abort error
+	// Where is the position of the script when the run was aborted, if it had one.
+	Where Position
 
 	final bool // error handlers are not called for it
 }
 
 var (
 	errHandler    = &Error{Value: String("error in error handling"), final: true}
-	errLongString = &Error{Value: Value{}, Abort: ErrMemory}
+	errLongString = &Error{Abort: ErrMemory}
 )
 
 // Raise raises v as a Lua error.
@@ -44,11 +46,11 @@ func (s *State) fail(message string) { s.Raise(s.NewString(s.Where(0) + message)
 
 // Abort ends the run with an error that the script cannot catch.
 func (s *State) Abort(reason error) {
-	where := s.Where(0)
-	if where == "" {
-		where = s.Where(1)
+	where, _ := s.Position(0)
+	for level := 1; where.Native; level++ {
+		where, _ = s.Position(level)
 	}
-	panic(&Error{Value: String(where + reason.Error()), Abort: reason})
+	panic(&Error{Abort: reason, Where: where})
 }
 
 // Try calls f and returns the Lua error that it raises, or nil. After an error the calls that were

@@ -36,8 +36,13 @@ func (t *thread) Position(level int) (p Position, ok bool) {
 
 // Where returns the prefix of an error message for a level, such as "user_script:3: ", or "".
 func (t *thread) Where(level int) string {
-	p, ok := t.Position(level)
-	if !ok || p.Line <= 0 {
+	p, _ := t.Position(level)
+	return p.Prefix()
+}
+
+// Prefix returns the position as the start of an error message, or "" if it has no line.
+func (p Position) Prefix() string {
+	if p.Line <= 0 {
 		return ""
 	}
 	return chunkLabel(p.Source, runtimeLabelSize) + ":" + strconv.Itoa(p.Line) + ": "

@@ -5,7 +5,7 @@ import "math"
 // State is a Lua interpreter with its globals. It executes one run at a time, between Begin and
 // End, and is not safe for concurrent use.
 type State struct {
-	budget
+	heap
 	thread // the one that is running; the others are parked in their Coroutine or in Resume
 
 	// Globals is the table of global variables for all functions.
@@ -18,12 +18,9 @@ type State struct {
 	handling int        // error handlers that are in progress
 	yielding bool
 
-	arena    *Arena
-	heap     Arena // never reset, so it always allocates from the heap
-	scratch  []byte
-	nextID   uint32
-	firstID  uint32 // objects with a lower ID were created before this run
-	modified bool
+	tables  *slab[Table]
+	noArena Arena // never reset, so it always allocates from Go's heap
+	scratch []byte
 }
 
 // thread is the stack of the main thread or of a coroutine.
@@ -72,6 +69,7 @@ const (
 // NewState returns a State in the Setup stage, with an empty table of globals.
 func NewState() *State {
 	s := &State{thread: newThread()}
+	s.owner = s
 	s.Begin(Setup, Limits{Steps: math.MaxInt64, Bytes: math.MaxInt64}, nil)
 	s.Globals = s.NewTable(0, 0)
 	return s
@@ -83,10 +81,10 @@ func newThread() thread {
 
 // Begin starts a run. Only a run in the Script stage may have an arena.
 func (s *State) Begin(stage Stage, l Limits, arena *Arena) {
-	s.budget, s.arena = newBudget(l), arena
 	if arena == nil {
-		s.arena = &s.heap
+		arena = &s.noArena
 	}
+	s.budget, s.tables, s.parts = newBudget(l), &arena.tables, &arena.parts
 	s.nextID, s.firstID, s.modified = uint32(stage), uint32(stage), false
 }
 
@@ -100,23 +98,8 @@ func (s *State) End() (modified bool) {
 		clear(s.frames[:min(s.depth, cap(s.frames))])
 		s.thread = thread{stack: s.stack, size: initialStack, frames: s.frames[:0], depth: initialDepth, open: s.open[:0]}
 	}
-	s.limits, s.arena = Limits{}, &s.heap
+	s.limits, s.tables, s.parts = Limits{}, &s.noArena.tables, &s.noArena.parts
 	return s.modified
-}
-
-// NewID returns the ID for a new object that has mutable state.
-func (s *State) NewID() uint32 {
-	if s.nextID++; s.nextID == 0 {
-		s.nextID = s.firstID + 1 // IDs need not be unique
-	}
-	return s.nextID
-}
-
-// Modify records that the object with the given ID is being changed.
-func (s *State) Modify(id uint32) {
-	if id < s.firstID {
-		s.modified = true
-	}
 }
 
 // need makes the stack usable up to, but not including, the given position. It may move the stack.

@@ -16,6 +16,20 @@ func (s *State) NewString(text string) Value {
 	return String(text)
 }
 
+// SetStrings sets the first elements of t to copies of the given strings, in one allocation.
+func (s *State) SetStrings(t *Table, texts [][]byte) {
+	size := 0
+	for _, text := range texts {
+		size += len(text)
+	}
+	s.Allocate(int64(size))
+	buf := make([]byte, 0, size)
+	for i, text := range texts {
+		buf = append(buf, text...)
+		t.SetInt(i+1, ownedString(buf[len(buf)-len(text):]))
+	}
+}
+
 // ToNumber converts a number or a numeric string.
 func (s *State) ToNumber(v Value) (float64, bool) {
 	if v.IsNumber() {

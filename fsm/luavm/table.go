@@ -19,7 +19,7 @@ type Table struct {
 	array []Value
 	nodes []node // empty, or a power of two
 	meta  *Table
-	state *State
+	heap  *heap
 	id    uint32
 	free  int32 // the nodes from this index on have been used
 
@@ -42,8 +42,8 @@ type node struct {
 // NewTable returns a table with space for the given numbers of array elements and other keys.
 func (s *State) NewTable(elements, keys int) *Table {
 	s.Allocate(tableBytes)
-	t := &s.arena.tables.take(1)[0]
-	t.state, t.id = s, s.NewID()
+	t := &s.tables.take(1)[0]
+	t.heap, t.id = &s.heap, s.NewID()
 	if elements > 0 || keys > 0 {
 		t.resize(elements, keys)
 	}
@@ -63,17 +63,20 @@ func (t *Table) SetMetatable(meta *Table) {
 	t.meta = meta
 }
 
-// SetReadOnly makes every change to the table an error, or allows changes again.
-func (t *Table) SetReadOnly(readOnly bool) { t.readOnly = readOnly }
+// SetReadOnly makes every change to the table an error. It is for tables of the Setup stage.
+func (t *Table) SetReadOnly() { t.readOnly = true }
+
+// IsList reports true only if all keys of the table are numbers.
+func (t *Table) IsList() bool { return t.first == 0 }
 
 // ReadOnly reports whether changes to the table are errors.
 func (t *Table) ReadOnly() bool { return t.readOnly }
 
 func (t *Table) checkWritable() {
 	if t.readOnly {
-		t.state.fail("Attempt to modify a readonly table")
+		t.heap.owner.fail("Attempt to modify a readonly table")
 	}
-	t.state.Modify(t.id)
+	t.heap.Modify(t.id)
 }
 
 // Get returns t[key] without using metamethods.
@@ -120,7 +123,7 @@ func (t *Table) setList(offset int, values []Value) {
 	if last := offset + len(values); last > len(t.array) {
 		t.resize(last, len(t.nodes))
 	}
-	t.state.Spend(int64(len(values)) / valuesPerStep)
+	t.heap.Spend(int64(len(values)) / valuesPerStep)
 	copy(t.array[offset:], values)
 }
 
@@ -129,7 +132,7 @@ func (t *Table) prepare(key Value) Value {
 	if !key.IsString() {
 		return key
 	}
-	t.state.fuel -= int64(key.bits & lengthMask / hashBytesPerStep)
+	t.heap.fuel -= int64(key.bits & lengthMask / hashBytesPerStep)
 	return key.hashed()
 }
 
@@ -166,7 +169,7 @@ func (t *Table) findNode(key Value) link {
 		if k.ptr == key.ptr && (k.bits == key.bits || key.IsNumber() && k.Float() == key.Float()) {
 			return at
 		}
-		t.state.fuel-- // a script can make all keys collide
+		t.heap.fuel-- // a script can make all keys collide
 	}
 	return 0
 }
@@ -182,9 +185,9 @@ func (t *Table) findString(key Value) link {
 			if n.key.ptr == key.ptr || n.key.str() == key.str() {
 				return at
 			}
-			t.state.fuel -= int64(key.bits & lengthMask / bytesPerStep)
+			t.heap.fuel -= int64(key.bits & lengthMask / bytesPerStep)
 		}
-		t.state.fuel--
+		t.heap.fuel--
 		at = n.next
 	}
 	return 0
@@ -221,10 +224,10 @@ func (t *Table) slot(key Value) *Value {
 		return p
 	}
 	if key.IsNil() {
-		t.state.fail("table index is nil")
+		t.heap.owner.fail("table index is nil")
 	}
 	if key.IsNumber() && math.IsNaN(key.Float()) {
-		t.state.fail("table index is NaN")
+		t.heap.owner.fail("table index is NaN")
 	}
 	at := t.place(key)
 	if at == 0 {
@@ -261,7 +264,7 @@ func (t *Table) Len() int {
 // lenBeyond searches the hash part for a border at or after low.
 func (t *Table) lenBeyond(low int) int {
 	present := func(i int) bool {
-		t.state.fuel--
+		t.heap.fuel--
 		return !t.GetInt(i).IsNil()
 	}
 	high := low + 1

@@ -59,7 +59,7 @@ func (t *Table) evict(home, from, to link) {
 	previous := &t.nodes[home-1]
 	for previous.next != from {
 		previous = &t.nodes[previous.next-1]
-		t.state.fuel--
+		t.heap.fuel--
 	}
 	previous.next = to
 	n := t.nodes[from-1]
@@ -73,7 +73,7 @@ func (t *Table) evict(home, from, to link) {
 // rehash resizes both parts for the present keys and one more. The array part becomes the largest
 // power of two that is more than half full.
 func (t *Table) rehash(extra Value) {
-	t.state.Spend(int64(len(t.array)/4 + len(t.nodes)))
+	t.heap.Spend(int64(len(t.array)/4 + len(t.nodes)))
 	var counts [maxArrayBits + 1]int32 // counts[b] is the number of keys in (2^(b-1), 2^b]
 	total, integers := 0, 0
 	for b, start := 0, 0; start < len(t.array); b, start = b+1, 1<<b {
@@ -112,15 +112,15 @@ func (t *Table) rehash(extra Value) {
 // resize gives the table new parts and moves its entries there. Only growth is charged, because the
 // old parts are garbage at once.
 func (t *Table) resize(elements, keys int) {
-	s, oldArray, oldNodes, oldFirst := t.state, t.array, t.nodes, t.first
+	s, oldArray, oldNodes, oldFirst := t.heap, t.array, t.nodes, t.first
 	keys = ceilPow2(keys)
 	s.Allocate(int64(max(elements-len(oldArray), 0))*valueBytes + int64(max(keys-len(oldNodes), 0))*nodeBytes)
 	s.Spend(int64(elements/8 + keys/2))
 	if elements != len(oldArray) {
-		t.array = s.arena.values.take(elements)
+		t.array = s.parts.values.take(elements)
 		copy(t.array, oldArray)
 	}
-	t.nodes, t.free = s.arena.nodes.take(keys), int32(keys)
+	t.nodes, t.free = s.parts.nodes.take(keys), int32(keys)
 	t.first, t.last, t.numberKeys = 0, 0, false
 	for i := elements; i < len(oldArray); i++ {
 		if v := oldArray[i]; !v.IsNil() {

@@ -11,7 +11,7 @@ package luavm
 func (t *Table) After(key Value) (next, value Value) {
 	c, ok := t.cursorAt(key)
 	if !ok {
-		t.state.fail("invalid key to 'next'")
+		t.heap.owner.fail("invalid key to 'next'")
 	}
 	return t.Next(&c)
 }
@@ -48,14 +48,14 @@ func (t *Table) Next(c *Cursor) (key, value Value) {
 			*c = Cursor(-at)
 			return n.key, n.value
 		}
-		t.state.fuel--
+		t.heap.fuel--
 	}
 	return Value{}, Value{}
 }
 
 // advance moves a cursor forward and charges for the empty positions on the way.
 func (t *Table) advance(c *Cursor, to int) {
-	t.state.fuel -= int64(to-int(*c)) >> 3
+	t.heap.fuel -= int64(to-int(*c)) >> 3
 	*c = Cursor(to)
 }
 

@@ -49,7 +49,7 @@ const (
 // MaxString is the length of the longest string.
 const MaxString = math.MaxInt32
 
-// Only the addresses of these variables are used.
+// numberMark and the other marks identify values by their address.
 var numberMark, falseMark, trueMark, nullMark, emptyMark byte
 
 // Number returns a Lua number.

@@ -20,7 +20,7 @@ func (l *Libraries) openBase(s *luavm.State) {
 	s.Globals.SetField("_VERSION", luavm.String("Lua 5.1"))
 	s.Globals.SetField("next", s.NewNext().Value())
 	Register(s, s.Globals, []Entry{
-		{"assert", assert}, {"collectgarbage", collectGarbage}, {"gcinfo", gcInfo}, {"error", raise},
+		{"assert", assert}, {"collectgarbage", l.collectGarbage}, {"gcinfo", gcInfo}, {"error", raise},
 		{"getmetatable", getMetatable}, {"setmetatable", setMetatable},
 		{"ipairs", iteration(s.NewIpairsIterator(), luavm.Int(0))}, {"pairs", iteration(s.NewNext(), luavm.Value{})},
 		{"load", load}, {"loadstring", loadString}, {"pcall", pcall}, {"xpcall", xpcall},
@@ -39,17 +39,21 @@ func assert(s *luavm.State) int {
 
 // collectGarbage collects nothing. "count" reports what the run has allocated, which is the same on
 // every replica.
-func collectGarbage(s *luavm.State) int {
-	const count, step = 0, 1
-	option := checkOption(s, 1, s.OptString(1, "collect"), "count", "step", "collect", "stop", "restart", "setpause", "setstepmul")
-	s.OptInt(2, 0)
+func (l *Libraries) collectGarbage(s *luavm.State) int {
+	options := []string{"count", "step", "setpause", "setstepmul", "collect", "stop", "restart"}
+	option := options[checkOption(s, 1, s.OptString(1, "collect"), options...)]
+	argument, previous := s.OptInt(2, 0), 0
 	switch option {
-	case count:
+	case "count":
 		return gcInfo(s)
-	case step:
+	case "step":
 		return s.Return(luavm.Bool(true))
+	case "setpause":
+		previous, l.pause = l.pause, argument
+	case "setstepmul":
+		previous, l.stepMultiplier = l.stepMultiplier, argument
 	}
-	return s.Return(luavm.Int(0))
+	return s.Return(luavm.Int(previous))
 }
 
 func gcInfo(s *luavm.State) int { return s.Return(luavm.Int(int(s.BytesUsed() >> 10))) }
@@ -150,7 +154,9 @@ func failure(s *luavm.State, status luavm.Value, err *luavm.Error) int {
 // pcall is Redis's variant. If the error is a table, it returns the text in the table's err field,
 // or else the table and that field.
 func pcall(s *luavm.State) int {
-	s.CheckAny(1)
+	if s.Top() == 0 {
+		s.Push(luavm.Bool(true)) // Redis calls its own status
+	}
 	err := s.ProtectedCall(s.Top()-1, nil)
 	if err == nil {
 		s.Insert(1, luavm.Bool(true))

@@ -7,30 +7,30 @@ import (
 )
 
 func msgpackUnpackOne(s *luavm.State) int {
-	offset := s.OptInt(2, 0)
+	offset := s.OptInt64(2, 0)
 	s.SetTop(min(s.Top(), 1))
 	return msgpackUnpack(s, 1, offset)
 }
 
 func msgpackUnpackLimit(s *luavm.State) int {
-	limit, offset := s.CheckInt(2), s.OptInt(3, 0)
+	limit, offset := s.CheckInt64(2), s.OptInt64(3, 0)
 	s.SetTop(1)
 	return msgpackUnpack(s, limit, offset)
 }
 
 // msgpackUnpack returns the offset of the remaining input, or -1, and up to limit values. If limit
 // and offset are both zero, it returns only the values, all of them.
-func msgpackUnpack(s *luavm.State, limit, offset int) int {
+func msgpackUnpack(s *luavm.State, limit, offset int64) int {
 	data := s.CheckString(1)
 	if offset < 0 || limit < 0 {
-		s.Errorf("Invalid request to unpack with offset of %d and limit of %d.", offset, len(data))
+		s.Errorf("Invalid request to unpack with offset of %d and limit of %d.", int32(offset), len(data))
 	}
-	if offset > len(data) {
-		s.Errorf("Start offset %d greater than input length %d.", offset, len(data))
+	if offset > int64(len(data)) {
+		s.Errorf("Start offset %d greater than input length %d.", int32(offset), len(data))
 	}
 	u := unpacker{s, data[offset:]}
 	all, n := limit == 0 && offset == 0, 0
-	for ; u.rest != "" && (all || n < limit); n++ {
+	for ; u.rest != "" && (all || int64(n) < limit); n++ {
 		s.Push(u.value(s.Top()))
 	}
 	if all {

@@ -6,11 +6,14 @@ import "github.com/quorate/quorate/fsm/luavm"
 type Libraries struct {
 	json      jsonConfig
 	addresses map[luavm.Value]int // what tostring has shown in place of addresses
+
+	pause, stepMultiplier int // settings of the garbage collector, which have no effect
 }
 
 // Open adds the libraries to the globals of s.
 func Open(s *luavm.State) *Libraries {
-	l := &Libraries{json: defaultJSON}
+	l := &Libraries{}
+	l.Reset()
 	l.openBase(s)
 	strings := openString(s)
 	for _, lib := range []struct {
@@ -30,7 +33,7 @@ func Open(s *luavm.State) *Libraries {
 
 // Reset forgets what a run has left behind. In Redis the settings of cjson last until the server
 // stops, but here a replica that has restarted must compute what the others do.
-func (l *Libraries) Reset() { *l = Libraries{json: defaultJSON} }
+func (l *Libraries) Reset() { *l = Libraries{json: defaultJSON, pause: 200, stepMultiplier: 200} }
 
 // Entry is a function of a library.
 type Entry struct {

@@ -76,7 +76,11 @@ func (p *parser) exprList() []Expr {
 	list := []Expr{p.expr()}
 	for p.accept(",") {
 		p.loadHere(list[len(list)-1])
-		list = append(list, p.expr())
+		p.checkRegisters(len(list))
+		p.fn.pending += len(list)
+		e := p.expr()
+		p.fn.pending -= len(list)
+		list = append(list, e)
 	}
 	return list
 }
@@ -196,8 +200,15 @@ func (p *parser) arguments(s *Suffix) {
 		if p.accept(")") {
 			return
 		}
+		callee := 1
+		if s.Key != nil {
+			callee++ // self
+		}
+		p.fn.pending += callee
 		s.Args = p.exprList()
 		p.expectClosing(")", "(", s.CallLine)
+		p.checkRegisters(len(s.Args))
+		p.fn.pending -= callee
 		p.loadHere(s.Args[len(s.Args)-1])
 	default:
 		p.fail("function arguments expected")

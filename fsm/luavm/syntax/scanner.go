@@ -227,8 +227,6 @@ func (s *scanner) long(level int, what string) string {
 			s.newline()
 			text = append(text, '\n')
 			continue
-		case c == '[' && level == 0 && s.peek(1) == '[':
-			s.failNear("nesting of [[...]] is deprecated", "[")
 		case c == ']':
 			if n, whole := s.bracket(); whole && n == level {
 				s.pos += level + 2

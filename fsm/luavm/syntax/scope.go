@@ -7,8 +7,9 @@ import (
 
 // Limits of one function.
 const (
-	maxLocals   = 200
-	maxUpvalues = 60
+	maxLocals    = 200
+	maxUpvalues  = 60
+	maxRegisters = 249
 )
 
 // scope holds the variables that are visible in the function being parsed.
@@ -18,6 +19,7 @@ type scope struct {
 	locals   []*Local
 	blocks   []*Block // those that are open, innermost last
 	loops    int
+	pending  int // registers that hold the functions and values of unfinished lists
 }
 
 func (p *parser) openFunction(f *Function) {
@@ -47,6 +49,14 @@ func (p *parser) checkLimit(s *scope, n, limit int, what string) {
 		where = fmt.Sprintf("function at line %d", s.function.Line)
 	}
 	panic(&Error{p.line, fmt.Sprintf("%s has more than %d %s", where, limit, what)})
+}
+
+// checkRegisters fails where Redis does if a list needs n more registers than there are. It does
+// not count the operands of operators, so the code generator has a limit of its own.
+func (p *parser) checkRegisters(n int) {
+	if len(p.fn.locals)+p.fn.pending+n > maxRegisters {
+		p.fail("function or expression too complex")
+	}
 }
 
 // announce adds a name to those that are about to be declared.

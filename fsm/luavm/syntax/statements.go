@@ -62,7 +62,9 @@ func (p *parser) statement() Stmt {
 		if p.atBlockEnd() || p.tok.kind == ";" {
 			return &Return{}
 		}
-		return &Return{Values: p.exprList()}
+		values := p.exprList()
+		p.checkRegisters(len(values))
+		return &Return{Values: values}
 	case p.accept("break"):
 		if p.fn.loops == 0 {
 			p.fail("no loop to break")

@@ -17,6 +17,8 @@
 //   - The digits of a number that is passed to redis.call or returned as a double.
 //   - The sign of a NaN that is computed from two NaNs.
 //   - The last bits of inexact powers and transcendental functions.
+//   - A generic for with more than three expressions, whose body Redis miscompiles.
+//   - The unrelated variable that Redis may name if a generic for cannot call its iterator.
 //   - An uncaught error that is a table without the field err, which crashes Redis 7.0.
 //
 // Any other difference is a bug: do not change the grammar to avoid it.

@@ -1,0 +1,107 @@
+package script
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/fsm/luavm"
+	"github.com/quorate/quorate/fsm/shebang"
+	"github.com/quorate/quorate/rules"
+)
+
+// Library is a function library. It is safe for concurrent use.
+type Library struct {
+	Name    string
+	Code    string // including the "#!" line
+	Queries bool   // NamesQuery of Code
+
+	source  string // Code without the "#!" line
+	current lazy[*program]
+	legacy  lazy[legacyLibrary]
+}
+
+// Function is a function of a library.
+type Function struct {
+	*Registration
+	Library *Library
+}
+
+// Registration is what a library's code has said about one of its functions.
+type Registration struct {
+	Name        string
+	Description string
+	Described   bool
+	Flags       shebang.Flags
+	Wrote       atomic.Bool // like Script.Wrote
+}
+
+// program is a library that the current engine has loaded.
+type program struct {
+	proto     *luavm.Proto
+	functions []*Registration
+	idle      pool[sandbox] // sandboxes that have the library loaded, as its code has left it
+}
+
+// NewLibrary returns a library without compiling it. The text of the error is the error reply.
+func NewLibrary(code string) (*Library, error) {
+	name, skip, problem := shebang.Library(code)
+	if problem != "" {
+		return nil, errors.New("ERR " + problem)
+	}
+	return &Library{Name: name, Code: code, Queries: NamesQuery(code), source: code[skip:]}, nil
+}
+
+// Load returns the functions that a library registers in the engine of a level. The first call for
+// an engine runs the library's code, which may write to log. The text of the error is the error
+// reply.
+func (in *Interpreter) Load(lib *Library, level rules.Level, log func(level int, text string)) ([]*Function, error) {
+	if !level.Has(rules.LuaEngine) {
+		old, err := in.loadLegacy(lib, level, log)
+		return lib.functions(old.functions), err
+	}
+	p, err := in.load(lib, log)
+	if err != nil {
+		return nil, err
+	}
+	return lib.functions(p.functions), nil
+}
+
+func (lib *Library) functions(registered []*Registration) (all []*Function) {
+	for _, r := range registered {
+		all = append(all, &Function{r, lib})
+	}
+	return all
+}
+
+// Functions is Load for a library that is already stored. If only the other engine can load it,
+// Functions returns that engine's functions along with the error, so that the library stays visible
+// and calls to it report the error.
+func (in *Interpreter) Functions(lib *Library, level rules.Level) ([]*Function, error) {
+	level = max(level, rules.LuaEngine-1) // a stored library may use all that its engine offers
+	functions, err := in.Load(lib, level, nil)
+	if err != nil {
+		other := rules.LuaEngine
+		if level.Has(rules.LuaEngine) {
+			other--
+		}
+		functions, _ = in.Load(lib, other, nil) // none if that fails too
+	}
+	return functions, err
+}
+
+func (in *Interpreter) load(lib *Library, log func(int, string)) (*program, error) {
+	return lib.current.get(func() (*program, error) {
+		proto, err := luavm.Compile(lib.source, "@user_function")
+		if err != nil {
+			return nil, errors.New("ERR Error compiling function: " + err.Error())
+		}
+		box := newSandbox()
+		functions, err := box.load(proto, log)
+		if err != nil {
+			return nil, err
+		}
+		p := &program{proto: proto, functions: functions}
+		p.idle.put(box)
+		return p, nil
+	})
+}

@@ -1,0 +1,48 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/rules"
+)
+
+// A script runs on the Lua engine of its log entry. The names and flags of functions come from the
+// engine of the shard's level, which only rises, so that a replica that replays the log and one
+// that restores a snapshot list the same functions.
+
+// raiseLevel raises the shard's feature level. If that changes the Lua engine, it loads the
+// libraries into the new one, and warns of the libraries and scripts that no longer compile.
+func (sc *Scripting) raiseLevel(level rules.Level) {
+	m := sc.m
+	switches := level.Has(rules.LuaEngine) && !m.level.Has(rules.LuaEngine)
+	if m.level = max(m.level, level); !switches {
+		return
+	}
+	old := m.libraries.list
+	m.libraries = libraries{}
+	for _, lib := range old {
+		m.libraries.push(sc.atLevel(lib.Library))
+	}
+	for _, s := range sc.scripts.order {
+		if err := s.Compile(level); err != nil {
+			sc.warn(fmt.Sprintf("cached script %s is kept but cannot run: %v", s.SHA, err))
+		}
+	}
+}
+
+// atLevel returns a library with its functions at the shard's level, and warns if they cannot run.
+func (sc *Scripting) atLevel(lib *script.Library) library {
+	functions, err := sc.m.interp.Functions(lib, sc.m.level)
+	if err != nil && len(functions) > 0 && sc.m.level.Has(rules.LuaEngine) {
+		sc.warn(fmt.Sprintf("function library %s is kept but cannot run: %v. Correct it and use FUNCTION LOAD REPLACE.", lib.Name, err))
+	}
+	return library{lib, functions}
+}
+
+func (sc *Scripting) warn(text string) {
+	const warning = 3 // redis.LOG_WARNING
+	if sc.m.ScriptLog != nil {
+		sc.m.ScriptLog(warning, text)
+	}
+}
