@@ -186,6 +186,11 @@ func (h *scriptHost) mayUser(args [][]byte) (security.Denial, *command.Spec) {
 		old.Keys = command.FirstArg(command.KeyRW | command.KeyAccess)
 		spec = &old
 	}
+	if spec.Extract != nil && h.wrongArity(spec, args) {
+		lenient := *spec
+		lenient.Extract = nil // the key specifications accept any number of arguments
+		spec = &lenient
+	}
 	return m.rulesOf(h.read.as).Check(spec, args, h.db), spec
 }
 

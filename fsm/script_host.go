@@ -132,7 +132,10 @@ func (h *scriptHost) databases() int {
 // of their keys, or at all keys.
 func (h *scriptHost) Cost(args [][]byte) int64 {
 	h.resolve(args)
-	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.rules().Has(rules.ScriptCostIfAllowed) && !h.Permitted(args) {
+	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.wrongArity(&h.cmd.Spec, args) {
+		return 0
+	}
+	if h.rules().Has(rules.ScriptCostIfAllowed) && !h.Permitted(args) {
 		return 0
 	}
 	const bytesPerStep = 64
@@ -157,6 +160,12 @@ func (h *scriptHost) Cost(args [][]byte) int64 {
 		return product * bytesPerStep
 	}
 	return total
+}
+
+// wrongArity reports whether a command's keys must not be looked for. Below rules.LuaEngine they
+// always are: the old engine turns the panic into an error, which is part of the entry's effect.
+func (h *scriptHost) wrongArity(spec *command.Spec, args [][]byte) bool {
+	return !spec.ArityOK(len(args)) && h.rules().Has(rules.LuaEngine)
 }
 
 // Needs implements script.Host: a script from the log pays for what its commands need.
