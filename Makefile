@@ -27,7 +27,8 @@ build: ## build bin/quorate
 profile: build ## measure anew what default.pgo says: after changes of what every command does
 	$(GO) run ./test/bench -seconds 3 -rounds 1 -targets quorate-one,quorate-lease -cells set:50x1,set:200x1,set:50x16,set:50x64,mixed:50x1,get:50x1,get:50x16 -profile bin/speed.pgo
 	$(GO) run ./test/bench -families -seconds 0.5 -rounds 1 -profile bin/families.pgo
-	$(GO) tool pprof -proto -output default.pgo bin/speed.pgo bin/families.pgo
+	$(GO) run ./test/bench -lua -seconds 1 -rounds 1 -profile bin/lua.pgo
+	$(GO) tool pprof -proto -output default.pgo bin/speed.pgo bin/families.pgo bin/lua.pgo
 
 PLATFORMS ?= linux/arm64 linux/riscv64 linux/ppc64le linux/s390x linux/arm darwin/arm64 darwin/amd64
 cross: ## compile for the other platforms; test/platforms checks types for some of them, which takes seconds

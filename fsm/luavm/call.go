@@ -61,7 +61,7 @@ func (s *State) enter(at, want int) (closure bool) {
 		return true
 	}
 	s.Spend(2)
-	s.frames = append(s.frames, frame{function: f, at: int32(at), base: int32(at + 1), want: int32(want)})
+	s.pushFrame(f, at, at+1, want)
 	callerBase := s.base
 	s.base = at + 1
 	n := f.native(s)
@@ -113,7 +113,15 @@ func (s *State) enterClosure(f *Function, at, want int) {
 	if p.argTable {
 		s.stack[base+p.params] = s.argTable(s.stack[base-varargs : base]).Value()
 	}
-	s.frames = append(s.frames, frame{function: f, at: int32(at), base: int32(base), want: int32(want), varargs: int32(varargs)})
+	s.pushFrame(f, at, base, want).varargs = int32(varargs)
+}
+
+// pushFrame sets the fields in place, which is faster than copying a frame.
+func (t *thread) pushFrame(function *Function, at, base, want int) *frame {
+	t.frames = append(t.frames, frame{})
+	f := &t.frames[len(t.frames)-1]
+	f.function, f.at, f.base, f.want = function, int32(at), int32(base), int32(want)
+	return f
 }
 
 // argTable returns the table in which Lua 5.0 passed extra arguments.

@@ -16,21 +16,26 @@ func (s *State) execute(depth int) {
 		if s.fuel < 0 {
 			s.refuel()
 		}
-		s.executeGeneral(f, in)
+		if in != nil {
+			s.executeGeneral(f, in)
+		} else {
+			f.pc = f.function.proto.code[f.pc-1].x
+		}
 	}
 }
 
 // executeSimple runs the common cases of instructions: those that cannot fail, call a function or
 // move the stack. It returns the first instruction for which that is not enough, with f.pc after it.
+// It returns nil at a jump that must be taken once the budget has been checked.
 //
 // The budget is checked only here at jumps and by the caller, which bounds the excess by the length
 // of one function.
-func (s *State) executeSimple(f *frame) instruction {
+func (s *State) executeSimple(f *frame) *instruction {
 	p := f.function.proto
 	code, k, pc := p.code, p.constants, int(f.pc)
 	r := (*[maxRegisters]Value)(s.stack[f.base:])
 	for {
-		in := code[pc]
+		in := &code[pc]
 		pc++
 		s.fuel--
 		var result float64
@@ -191,7 +196,7 @@ func (s *State) executeSimple(f *frame) instruction {
 	jump:
 		if s.fuel < 0 {
 			f.pc = int32(pc)
-			return instruction{op: opJump, x: in.x}
+			return nil
 		}
 		pc = int(in.x)
 	}
@@ -199,7 +204,7 @@ func (s *State) executeSimple(f *frame) instruction {
 
 // executeGeneral runs one instruction of the top frame. Any call may move the stack and the frames,
 // so neither r nor f is used after one.
-func (s *State) executeGeneral(f *frame, in instruction) {
+func (s *State) executeGeneral(f *frame, in *instruction) {
 	p, base := f.function.proto, int(f.base)
 	r := (*[maxRegisters]Value)(s.stack[base:])
 	a := base + int(in.a)
@@ -301,7 +306,7 @@ func (s *State) indexField(v, key Value, register int) Value {
 }
 
 // jumps runs an instruction that may jump, and reports whether it does.
-func (s *State) jumps(in instruction, base int, k []Value) bool {
+func (s *State) jumps(in *instruction, base int, k []Value) bool {
 	r := (*[maxRegisters]Value)(s.stack[base:])
 	var holds bool
 	switch in.op {

@@ -15,6 +15,7 @@
 //	go run ./test/bench -transfers [-seconds N] [-rounds N]
 //	go run ./test/bench -queue [-seconds N] [-rounds N]
 //	go run ./test/bench -scripts [-seconds N] [-rounds N]
+//	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
 //
 // All targets run during the whole measurement; each round visits every cell
@@ -60,6 +61,7 @@ type options struct {
 	transfers   bool
 	queue       bool
 	scripts     bool
+	lua         bool
 	moves       bool
 	moveKeys    int
 	moveSize    int
@@ -122,6 +124,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.queue {
 		return runQueue(ctx, o, out, progress)
+	}
+	if o.lua {
+		return runLua(ctx, o, out, progress)
 	}
 	if o.scripts {
 		return runScripts(ctx, o, out, progress)
@@ -196,6 +201,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	transfers := fs.Bool("transfers", false, "measure transactions over two groups of a server in plain mode, and what other clients notice")
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
 	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
+	lua := fs.Bool("lua", false, "measure the Lua engine beside the peer's")
 	moves := fs.Bool("moves", false, "measure what clients notice while slots move, -rounds times")
 	moveKeys := fs.Int("move-keys", 100_000, "with -moves: keys in these slots")
 	moveSize := fs.Int("move-size", 1000, "with -moves: bytes of each")
@@ -211,7 +217,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
-		transfers: *transfers, queue: *queue, scripts: *scripts, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}
+		transfers: *transfers, queue: *queue, scripts: *scripts, lua: *lua, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}
 	var err error
 	if o.restartKeys, err = parseNumbers(*restartKeys); err != nil {
 		return o, fmt.Errorf("-restart-keys: %w", err)
