@@ -35,11 +35,9 @@ var scriptCommands = []*Command{
 		Group: "scripting", Since: "2.6.0", Complexity: scriptComplexity,
 		Syntax:  "script numkeys [key ...] [arg ...]",
 		Summary: "Runs a Lua script.",
-		Differs: "So with functions. A script ends by its steps and memory: all that it has allocated, garbage included, and what commands such as `SETBIT` make of a short argument. " +
-			"Where the process has a memory limit, it gets an eighth of what was left at the start, at most. Calls go 4000 deep at most.\n" +
-			"It runs with the rules that its user had when it was sent. `server.SERVER_NAME` is `redis`. `os.clock` counts what the script has executed, 20 ns a step.\n" +
-			"`tostring(table)` shows a number, not an address. `pairs`, cjson and cmsgpack follow the order of insertion. A NaN prints as `-nan`. Syntax errors name a number without its leading zeros. `string.dump` refuses; there is no debugger.\n" +
-			"cjson settings last for one script. At each call a library's variables outside functions are as its code sets them.",
+		Differs: "A script or function has a budget of steps and memory. The memory includes what commands such as `SETBIT` allocate.\n" +
+			"It runs with the ACL that its user had when it was sent. `server.SERVER_NAME` is `redis`.\n" +
+			"[Lua](lua.md) lists the limits, and differences such as the order of `pairs`.",
 	}},
 	{Read: evalReadOnly, Spec: command.Spec{
 		Name: "EVAL_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, evalNotesRO),

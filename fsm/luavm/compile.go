@@ -3,6 +3,7 @@ package luavm
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
@@ -15,20 +16,35 @@ var errSourceSize = errors.New("script is larger than 1 MiB")
 
 // Compile compiles a chunk. name follows Lua's conventions: "@user_script" appears in messages as
 // user_script. The text of the error is the one that Redis gives.
-func Compile(source, name string) (*Proto, error) { return compile(source, name, 0) }
-
-// Load is Compile for a running script, which pays for it.
-func (s *State) Load(source, name string) (*Proto, error) {
-	s.Spend(4 * int64(len(source)))
-	s.Allocate(100 * int64(len(source)))
-	return compile(source, name, s.nesting)
-}
-
-func compile(source, name string, depth int) (*Proto, error) {
+func Compile(source, name string) (*Proto, error) {
 	if len(source) > MaxSource {
 		return nil, errSourceSize
 	}
-	chunk, err := syntax.Parse(source, depth)
+	return compile(source, nil, name, 0)
+}
+
+// Load is Compile for a running script, which pays for it. It calls read for each piece of the
+// source, until that returns "" or the source has an error.
+func (s *State) Load(read func() string, name string) (*Proto, error) {
+	var source strings.Builder
+	tooLong := false
+	p, err := compile("", func() string {
+		piece := read()
+		if tooLong = source.Len()+len(piece) > MaxSource; !tooLong {
+			s.Spend(4 * int64(len(piece)))
+			s.Allocate(100 * int64(len(piece)))
+			source.WriteString(piece)
+		}
+		return source.String()
+	}, name, s.nesting)
+	if tooLong {
+		return nil, errSourceSize
+	}
+	return p, err
+}
+
+func compile(source string, more func() string, name string, depth int) (*Proto, error) {
+	chunk, err := syntax.Parse(source, more, depth)
 	var p *Proto
 	if err == nil {
 		c := &compiler{source: name, strings: map[string]Value{}}

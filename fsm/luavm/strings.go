@@ -1,11 +1,17 @@
 package luavm
 
-import "github.com/quorate/quorate/fsm/luavm/number"
+import (
+	"math"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/luavm/number"
+)
 
 // Costs of strings.
 const (
-	stringBytes = 8 // rounding by the allocator
-	formatSteps = 3
+	stringBytes  = 8 // rounding by the allocator
+	formatSteps  = 3
+	extremeSteps = 500
 )
 
 // NewString returns text, which the caller has just allocated, as a Lua string and charges for it.
@@ -40,7 +46,20 @@ func (s *State) ToNumber(v Value) (float64, bool) {
 
 func (s *State) parseNumber(v Value) (float64, bool) {
 	s.SpendBytes(len(v.Str()))
-	return number.Parse(v.Str())
+	f, ok := number.Parse(v.Str())
+	if ok {
+		s.SpendParsed(v.Str(), f)
+	}
+	return f, ok
+}
+
+// SpendParsed charges for a number that has been read from text. With an extreme exponent, that can
+// take arithmetic on hundreds of digits.
+func (h *heap) SpendParsed(text string, f float64) {
+	underflow := f == 0 && (len(text) > 300 || strings.LastIndexByte(text, '-') > 0)
+	if f = math.Abs(f); underflow || f > 1e50 || f < 1e-50 && f != 0 {
+		h.Spend(extremeSteps)
+	}
 }
 
 // ToText converts a string or a number.

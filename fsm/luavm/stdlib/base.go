@@ -104,35 +104,36 @@ func iteration(iterator *luavm.Function, start luavm.Value) luavm.Native {
 
 func loadString(s *luavm.State) int {
 	source := s.CheckString(1)
-	return loadChunk(s, source, s.OptString(2, source))
+	return loadChunk(s, s.OptString(2, source), func() (piece string) {
+		piece, source = source, ""
+		return piece
+	})
 }
 
-// load reads the whole source before it compiles any of it.
 func load(s *luavm.State) int {
 	name, reader := s.OptString(2, "=(load)"), s.CheckFunction(1)
-	b := s.NewBuffer()
-	for b.Len() <= luavm.MaxSource {
+	var failed *luavm.Error
+	results := loadChunk(s, name, func() string {
 		s.SetTop(2)
 		s.Push(reader.Value())
-		if err := s.ProtectedCall(0, nil); err != nil {
-			return failure(s, luavm.Value{}, err)
+		if failed = s.ProtectedCall(0, nil); failed != nil || s.Arg(3).IsNil() {
+			return ""
 		}
-		piece, before := s.Arg(3), b.Len()
-		if !piece.IsNil() && !b.AddValue(piece) {
-			s.Push(luavm.Value{})
-			s.Push(s.NewString(s.Where(1) + "reader function must return a string"))
-			return 2
+		piece, ok := s.ToText(s.Arg(3))
+		if !ok {
+			failed = &luavm.Error{Value: s.NewString(s.Where(1) + "reader function must return a string")}
 		}
-		if b.Len() == before {
-			break
-		}
+		return piece
+	})
+	if failed != nil {
+		return failure(s, luavm.Value{}, failed)
 	}
-	return loadChunk(s, b.Finish().Str(), name)
+	return results
 }
 
-func loadChunk(s *luavm.State, source, name string) int {
+func loadChunk(s *luavm.State, name string, read func() string) int {
 	s.SpendBytes(len(name))
-	p, err := s.Load(source, luavm.CString(name))
+	p, err := s.Load(read, luavm.CString(name))
 	if err != nil {
 		s.Push(luavm.Value{})
 		s.Push(s.NewString(err.Error()))

@@ -154,6 +154,7 @@ func (d *jsonDecoder) scalar(expected string) luavm.Value {
 		d.fail(expected, "invalid number", d.pos)
 	}
 	d.pos += n
+	d.state.SpendParsed(rest[:n], f)
 	return luavm.Number(f)
 }
 

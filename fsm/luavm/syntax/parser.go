@@ -16,7 +16,10 @@ type parser struct {
 }
 
 // Parse parses a chunk. depth is the part of MaxDepth that the caller's own nesting has used.
-func Parse(source string, depth int) (chunk *Function, err *Error) {
+//
+// If more is set, Parse calls it when it needs more source. It returns all the source so far, and
+// the same again at the end.
+func Parse(source string, more func() string, depth int) (chunk *Function, err *Error) {
 	defer func() {
 		if v := recover(); v != nil {
 			var ok bool
@@ -25,7 +28,7 @@ func Parse(source string, depth int) (chunk *Function, err *Error) {
 			}
 		}
 	}()
-	p := &parser{scanner: scanner{src: source, line: 1}, depth: depth}
+	p := &parser{scanner: scanner{src: source, more: more, line: 1}, depth: depth}
 	f := &Function{Variadic: true}
 	p.openFunction(f)
 	p.next()

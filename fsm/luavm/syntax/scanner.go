@@ -32,6 +32,7 @@ type token struct {
 // scanner splits source into tokens. It reports errors by panicking with an *Error.
 type scanner struct {
 	src  string
+	more func() string // see Parse; nil at the end of the source
 	pos  int
 	line int
 }
@@ -39,10 +40,17 @@ type scanner struct {
 const eof = -1
 
 func (s *scanner) peek(offset int) int {
-	if s.pos+offset < len(s.src) {
-		return int(s.src[s.pos+offset])
+	for s.pos+offset >= len(s.src) {
+		if s.more == nil {
+			return eof
+		}
+		if longer := s.more(); len(longer) > len(s.src) {
+			s.src = longer
+		} else {
+			s.more = nil
+		}
 	}
-	return eof
+	return int(s.src[s.pos+offset])
 }
 
 func (s *scanner) failNear(message, near string) {
@@ -87,10 +95,11 @@ func (s *scanner) scan() token {
 		for s.peek(1) == '.' && s.pos < start+2 {
 			s.pos++
 		}
-	case s.peek(1) == '=' && (c == '=' || c == '~' || c == '<' || c == '>'):
+	case (c == '=' || c == '~' || c == '<' || c == '>') && s.peek(1) == '=':
 		s.pos++
 	}
 	s.pos++
+	s.peek(0) // Redis reads one byte ahead, which the reader function of load can observe
 	return token{kind: s.src[start:s.pos], text: s.src[start:s.pos]}
 }
 

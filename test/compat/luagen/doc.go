@@ -11,6 +11,7 @@
 //   - The traversal order of keys that are not numbers, and the layout of a table with keys that
 //     are tables or functions.
 //   - Addresses, the bytes of string.dump, and the depth at which the stack overflows.
+//   - Source text of more than 1 MiB.
 //   - The garbage collector's results, weak tables, and the collector's effect on a table's layout.
 //   - State that outlives a script: the settings of cjson, and math.random without a seed.
 //   - The tables os and server, and the version constants, which Quorate has from later releases.
