@@ -83,7 +83,7 @@ func (s *State) assign(v, key, value Value, register int) {
 		var slot *Value
 		if t := v.Table(); t != nil {
 			t.checkWritable()
-			if slot = t.slot(t.prepare(key)); !slot.IsNil() || t.meta == nil {
+			if slot = t.slot(t.prepare(key), value); !slot.IsNil() || t.meta == nil {
 				*slot = value
 				return
 			}

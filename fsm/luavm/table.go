@@ -98,7 +98,7 @@ func (t *Table) GetInt(i int) Value {
 // Set sets t[key] without using metamethods.
 func (t *Table) Set(key, value Value) {
 	t.checkWritable()
-	*t.slot(t.prepare(key)) = value
+	*t.slot(t.prepare(key), value) = value
 }
 
 // SetInt sets t[i] without using metamethods.
@@ -108,7 +108,7 @@ func (t *Table) SetInt(i int, value Value) {
 		t.array[i-1] = value
 		return
 	}
-	*t.slot(Int(i)) = value
+	*t.slot(Int(i), value) = value
 }
 
 // SetField sets t[name] without using metamethods.
@@ -218,23 +218,28 @@ func (t *Table) home(key Value) link {
 	return link(h%(mask|1)) + 1
 }
 
-// slot returns the location of a key's value, and adds the key if necessary.
-func (t *Table) slot(key Value) *Value {
-	if p := t.find(key); p != nil {
-		return p
+// slot returns the location at which a key is about to get a value, and adds the key if necessary.
+// Assigning nil takes up a node, as in Redis, but gives the key no place in the insertion order.
+func (t *Table) slot(key, value Value) *Value {
+	if key.IsNumber() {
+		if i := arrayIndex(key); uint(i-1) < uint(len(t.array)) {
+			return &t.array[i-1]
+		}
 	}
-	if key.IsNil() {
-		t.heap.owner.fail("table index is nil")
-	}
-	if key.IsNumber() && math.IsNaN(key.Float()) {
-		t.heap.owner.fail("table index is NaN")
-	}
-	at := t.place(key)
+	at := t.findNode(key)
 	if at == 0 {
-		t.rehash(key)
-		return t.slot(key)
+		if key.IsNil() {
+			t.heap.owner.fail("table index is nil")
+		}
+		if key.IsNumber() && math.IsNaN(key.Float()) {
+			t.heap.owner.fail("table index is NaN")
+		}
+		if at = t.place(key); at == 0 {
+			t.rehash(key)
+			return t.slot(key, value)
+		}
 	}
-	if !key.IsNumber() {
+	if !key.IsNumber() && !value.IsNil() && !t.linked(at) {
 		t.linkLast(at)
 	}
 	return &t.nodes[at-1].value

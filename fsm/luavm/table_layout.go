@@ -27,6 +27,7 @@ func (t *Table) place(key Value) link {
 		if !n.key.IsNil() && !n.key.IsNumber() {
 			t.unlink(at)
 		}
+		n.before, n.after = 0, 0 // resize leaves a value here even for a number key
 	} else {
 		free := t.takeFree()
 		if free == 0 {

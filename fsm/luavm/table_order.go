@@ -95,4 +95,10 @@ func (t *Table) linkLast(at link) {
 	t.join(at, 0)
 }
 
-func (t *Table) unlink(at link) { t.join(t.nodes[at-1].before, t.nodes[at-1].after) }
+func (t *Table) linked(at link) bool { return t.nodes[at-1].before != 0 || t.first == at }
+
+func (t *Table) unlink(at link) {
+	if n := &t.nodes[at-1]; t.linked(at) {
+		t.join(n.before, n.after)
+	}
+}

@@ -1,0 +1,53 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestUpgradeScripts has scripts and functions in the log on both sides of the change of Lua
+// engine. Replaying that log must reproduce the wrong results of the old engine.
+func TestUpgradeScripts(t *testing.T) {
+	t.Parallel()
+	old := released(t)
+	current, err := harness.Binary()
+	must(t, err)
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: old})
+	node, addr := c.Node(0), c.Addr(0)
+
+	// The script appends 22 on the old engine, and 21 on the new one.
+	const swap = "local a, b = 1, 2 a, b = b, a return redis.call('APPEND', KEYS[1], a .. b .. ' ')"
+	sha := string(reply(t, addr, "SCRIPT", "LOAD", swap).Str)
+	reply(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('swap', function(KEYS) "+swap+" end)")
+
+	want := ""
+	for i, step := range []struct {
+		binary string
+		level  rules.Level
+		result string
+	}{
+		{old, 0, "22 "},
+		{current, rules.LuaEngine - 1, "22 "},
+		{current, rules.LuaEngine, "21 "},
+		{current, rules.LuaEngine, "21 "},
+	} {
+		if step.binary == current {
+			node.SetBinary(current)
+			node.SetArgs("--quorate-feature-level", fmt.Sprint(step.level))
+			must(t, c.Restart(0)) // a kill, so that the log is replayed
+			must(t, c.WaitReady(t.Context()))
+			eventually(t, "the feature level", func() error { return hasLevel(addr, int(step.level)) })
+		}
+		for _, call := range [][]string{{"EVAL", swap}, {"EVALSHA", sha}, {"FCALL", "swap"}} {
+			reply(t, addr, append(call, "1", "results")...)
+		}
+		want += strings.Repeat(step.result, 3)
+		if got := string(reply(t, addr, "GET", "results").Str); got != want {
+			t.Fatalf("step %d: got %q, want %q", i, got, want)
+		}
+	}
+}
