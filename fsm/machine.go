@@ -149,6 +149,8 @@ type Options struct {
 	// Share returns what of l.Max, which is above 0, the data may take that take used bytes and are about to grow by
 	// growth; nil: all of it. Limit asks it, and Apply never does.
 	Share func(l MemoryLimit, used, growth int64) MemoryLimit
+	// ScriptLog becomes Machine.ScriptLog.
+	ScriptLog func(level int, text string)
 	// Publish becomes Machine.Publish.
 	Publish func(shard bool, channel, payload []byte)
 	// Clock is read for Op.Took, in ns; nil: nothing is measured.
@@ -188,7 +190,7 @@ func New(o Options) *Machine {
 	m := &Machine{ks: keyspace.New(o.Databases, keyspace.DefaultLimits()), redirect: o.Redirect, memory: o.Memory, share: o.Share, Stats: &Stats{},
 		tracker: o.Tracker, Events: o.Events, listening: o.Listening, Publish: o.Publish, interp: &script.Interpreter{}, brought: o.Brought, clock: o.Clock, room: o.Room, dumps: o.Dumps,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{}, level: rules.First, runs: rules.First,
-		names: o.Names, messages: o.Messages}
+		names: o.Names, messages: o.Messages, ScriptLog: o.ScriptLog}
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
 	}

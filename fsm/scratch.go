@@ -20,22 +20,25 @@ const keptScratches = 8
 
 // ScratchPool runs commands on values that came from elsewhere. Safe for concurrent use.
 type ScratchPool struct {
-	opt  Options
-	free chan *scratch
+	opt    Options
+	limits *Memory // the node's; a scratch machine takes only the budget of scripts from it
+	free   chan *scratch
 }
 
 // NewScratchPool returns an empty one. Of the options a machine has those of a group of the node, but for Cluster and what is about one
 // group: trackers, limits of its data, steps to skip.
 func NewScratchPool(o Options) *ScratchPool {
+	limits := o.Memory
 	o.Cluster, o.Redirect, o.Tracker, o.Skip, o.Memory, o.Share, o.Loaded = false, nil, nil, nil, nil, nil, nil
-	return &ScratchPool{opt: o, free: make(chan *scratch, keptScratches)}
+	return &ScratchPool{opt: o, limits: limits, free: make(chan *scratch, keptScratches)}
 }
 
 // scratch is a machine that has only what it was given.
 type scratch struct {
 	*Machine
-	given map[watchedKey]struct{}
-	keys  []HeldKey
+	given  map[watchedKey]struct{}
+	keys   []HeldKey
+	limits *Memory // see ScratchPool
 }
 
 func (p *ScratchPool) take() *scratch {
@@ -44,7 +47,7 @@ func (p *ScratchPool) take() *scratch {
 		return s
 	default:
 		s := &scratch{Machine: New(p.opt)}
-		s.scratch = s
+		s.scratch, s.limits = s, p.limits
 		return s
 	}
 }

@@ -45,6 +45,9 @@ func (h *scriptHost) give(call *script.Call) {
 		return
 	}
 	l := h.read.m.memory.Load()
+	if s := h.read.m.scratch; s != nil {
+		l = s.limits.Load()
+	}
 	call.Steps, call.Bytes = l.ScriptSteps, l.ScriptBytes
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/rules"
@@ -45,4 +46,16 @@ func (sc *Scripting) warn(text string) {
 	if sc.m.ScriptLog != nil {
 		sc.m.ScriptLog(warning, text)
 	}
+}
+
+// NeedsEngine reports whether a unit would run or compile a script on the old engine, although the
+// cluster's level already selects the new one. An entry of that level must then be applied first.
+func (sc *Scripting) NeedsEngine(u *Unit, level rules.Level) bool {
+	return !sc.m.level.Has(rules.LuaEngine) && level.Has(rules.LuaEngine) && usesScripts(u.Ops)
+}
+
+func usesScripts(ops []Op) bool {
+	return slices.ContainsFunc(ops, func(op Op) bool {
+		return op.Cmd != nil && op.Cmd.Group == "scripting" || usesScripts(op.Tx)
+	})
 }

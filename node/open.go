@@ -108,8 +108,9 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 				return n.Leadership.isSuccessor(group, string(id)) && !n.Health.full(slots.NodeOf(string(id)))
 			}, Lease: n.Reads.lease, Clock: n.opt.Clock},
 		Machine: fsm.Options{Databases: n.opt.Databases, Cluster: n.clusterMode(), Shard: !n.clusterMode() && group != plainGroup, Redirect: n.Router.appendRedirect,
-			Clock:  func() int64 { return int64(time.Since(opened)) },
-			Events: n.Router.groupEvents(group), Listening: n.Router.groupListening(group), Tracker: n.Forwarder.Of(group).Tracker()},
+			Clock:     func() int64 { return int64(time.Since(opened)) },
+			ScriptLog: n.logScript,
+			Events:    n.Router.groupEvents(group), Listening: n.Router.groupListening(group), Tracker: n.Forwarder.Of(group).Tracker()},
 		OnLeader: func(ctx context.Context, g *store.Group) error {
 			if err := n.Replacement.mayLead(ctx); err != nil {
 				return err

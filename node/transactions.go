@@ -3,6 +3,8 @@ package node
 import (
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/lending"
 	"github.com/quorate/quorate/slots"
@@ -23,6 +25,7 @@ func newLending(n *Node) *lending.Coordinator {
 			}
 		}
 	}
+	o.Machine.ScriptLog = n.logScript
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)
 	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.log.Named("lending")})
@@ -83,4 +86,10 @@ func (n *Node) sharedOptions() store.GroupOptions {
 		n.opt.Group(&o)
 	}
 	return o
+}
+
+// logScript writes a message of redis.log, or a warning about a script, to the node's log.
+func (c *core) logScript(level int, text string) {
+	levels := [...]hclog.Level{hclog.Trace, hclog.Debug, hclog.Info, hclog.Warn}
+	c.log.Log(levels[level], "script", "message", hclog.Quote(text))
 }

@@ -146,6 +146,9 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 	if g.Blocked.waiters.Due() && !planted.On(planted.ReadBeforeWaiter) {
 		return g.serveFirst, nil
 	}
+	if g.machine.Scripting.NeedsEngine(u, g.opt.Level()) {
+		return func(*fsm.Unit) (bool, error) { return false, g.propose(&fsm.Unit{}) }, nil
+	}
 	if g.machine.KeyLoans.Open() > 0 {
 		first, *since = g.Participant.lentTo(u, *since)
 	}

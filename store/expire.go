@@ -82,7 +82,7 @@ func (e *expiry) run() {
 		case <-e.due:
 		case <-time.After(e.pause()):
 		}
-		if e.waited() {
+		if e.waited() || g.levelLags() {
 			g.propose(&fsm.Unit{}) // likewise
 		}
 		for g.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
@@ -93,6 +93,16 @@ func (e *expiry) run() {
 			g.since(start, ExpireCycle)
 		}
 	}
+}
+
+// levelLags reports whether this primary should write an entry only to raise the shard's feature
+// level. Otherwise the replicas of an idle shard would go on reading by the rules of the old one.
+func (g *Group) levelLags() (lags bool) {
+	if g.Serving() == 0 || g.paused() {
+		return false
+	}
+	g.View(func(m *fsm.Machine) { lags = m.Index() > 0 && m.Level() < g.opt.Level() })
+	return lags
 }
 
 // waited reports whether time has brought something for a client that waits.

@@ -36,7 +36,7 @@ func (g *Group) try(u *fsm.Unit) (answered bool, err error) {
 			g.mu.RUnlock()
 			return false, err
 		}
-		if g.Blocked.waiters.Due() { // see Do
+		if g.Blocked.waiters.Due() || g.machine.Scripting.NeedsEngine(u, g.opt.Level()) { // see beforeRead
 			g.mu.RUnlock()
 			if err := g.propose(&fsm.Unit{}); err != nil {
 				return false, err

@@ -183,6 +183,8 @@ func (s *Shards) bringToTx(op *fsm.Op) {
 	(&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
 }
 
+const errFlushAcross = "ERR A script that calls FLUSHALL or FLUSHDB cannot have keys in several shards"
+
 // script runs a script that calls FLUSHALL or FLUSHDB, and has the other groups do the same.
 func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 	if op.Watch != nil {
@@ -192,7 +194,10 @@ func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 			return w.Buf, err
 		}
 	}
-	here := e.s.groupOf(op)
+	here, m := e.s.groupOf(op), e.s.fw.n.Map()
+	if slices.ContainsFunc(op.Across, func(slot uint16) bool { return m.Slots[slot] != m.Slots[op.Slot] }) {
+		return errorReply(errFlushAcross), nil
+	}
 	all, err := e.do(here, fsm.Everywhere(*op))
 	if err != nil || all[0] != '*' {
 		return all, err

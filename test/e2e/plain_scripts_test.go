@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/sha1"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -155,6 +156,39 @@ func TestScriptFlushesAllShardsOrNone(t *testing.T) {
 		}
 		t.Logf("%s", r.Raw)
 		expectRaw(t, conn, x.size, "DBSIZE")
+	}
+	r, err := conn.Do("EVAL", "redis.call('SET', KEYS[1], 1) redis.call('FLUSHALL')", "2", "a", "b")
+	if err != nil || !strings.HasPrefix(string(r.Raw), "-ERR ") {
+		t.Errorf("with declared keys of two shards: got %q, %v, want a permanent error", r.Raw, err)
+	}
+	expectRaw(t, conn, ":100\r\n", "DBSIZE")
+}
+
+// The budget applies, and redis.log writes to the log, on every path that a script can take.
+func TestScriptBudgetAndLogOnAllPaths(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1,
+		Args: []string{"--quorate-script-steps", "1000000"}})
+	must(t, c.Divide(t.Context(), 4))
+	conn := dialed(t, c, 0)
+	for i, call := range [][]string{
+		{"EVAL_RO", "", "1", "a"},
+		{"EVAL_RO", "", "2", "a", "b"},
+		{"EVAL", "", "1", "a"},
+		{"EVAL", "redis.call('SET', KEYS[1], 1) ", "1", "a"},
+		{"EVAL", "redis.call('SET', KEYS[2], 1) ", "2", "a", "b"},
+	} {
+		call[1] += fmt.Sprintf("redis.log(redis.LOG_WARNING, 'path', %d) for i = 1, 2e6 do end", i)
+		r, err := conn.Do(call...)
+		if err != nil || !strings.Contains(string(r.Raw), "more steps") {
+			t.Errorf("%q: got %q, %v, want the error for steps", call, r.Raw, err)
+		}
+		eventually(t, "the script's message is logged once", func() error {
+			log, err := os.ReadFile(c.Node(0).LogPath())
+			if n := strings.Count(string(log), fmt.Sprintf(`"path %d"`, i)); err == nil && n != 1 {
+				err = fmt.Errorf("%q: %d lines", call, n)
+			}
+			return err
+		})
 	}
 }
 

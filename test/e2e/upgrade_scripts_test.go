@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -48,6 +50,36 @@ func TestUpgradeScripts(t *testing.T) {
 		want += strings.Repeat(step.result, 3)
 		if got := string(reply(t, addr, "GET", "results").Str); got != want {
 			t.Fatalf("step %d: got %q, want %q", i, got, want)
+		}
+	}
+}
+
+// TestUpgradeIdleShard checks that a shard changes its engine without a client's write.
+func TestUpgradeIdleShard(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: released(t)})
+	current, err := harness.Binary()
+	must(t, err)
+	addr := c.Addr(0)
+	reply(t, addr, "FUNCTION", "LOAD", "#!lua name=jumps\nredis.register_function('f', function() goto x ::x:: end)")
+	c.Node(0).SetBinary(current)
+	must(t, c.Restart(0))
+	eventually(t, "the warning", func() error {
+		log, err := os.ReadFile(c.Node(0).LogPath())
+		if err == nil && !strings.Contains(string(log), "function library jumps is kept but cannot run") {
+			err = errors.New("it is not in the log")
+		}
+		return err
+	})
+}
+
+// TestNewServerUsesNewEngine covers a shard that has no log entry yet.
+func TestNewServerUsesNewEngine(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"EVAL", "EVAL_RO"} {
+		c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1})
+		if got := reply(t, c.Addr(0), command, "local a, b = 1, 2 a, b = b, a return a .. b", "0"); string(got.Str) != "21" {
+			t.Errorf("%s: got %q", command, got.Raw)
 		}
 	}
 }

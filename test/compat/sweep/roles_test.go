@@ -139,8 +139,9 @@ type configured struct {
 	directives func(addrs []string, i int) string
 }
 
-// common keeps boundary values, such as the largest offset of SETBIT, from taking much memory.
-const common = "enable-debug-command yes\nproto-max-bulk-len 1mb\nquorate-metrics-port 0\n"
+// common keeps boundary values, such as the largest offset of SETBIT, from taking much memory. It
+// also keeps the primary in place if a busy machine makes its disk look slow.
+const common = "enable-debug-command yes\nproto-max-bulk-len 1mb\nquorate-metrics-port 0\nquorate-slow-disk 0\n"
 
 func (k configured) Args(addrs []string, i int, dir string) []string {
 	own, file := "", dir+".conf"
