@@ -82,7 +82,7 @@ func (e *expiry) run() {
 		case <-e.due:
 		case <-time.After(e.pause()):
 		}
-		if e.waited() || g.levelLags() {
+		if e.waited() || e.levelLags() {
 			g.propose(&fsm.Unit{}) // likewise
 		}
 		for g.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
@@ -97,7 +97,8 @@ func (e *expiry) run() {
 
 // levelLags reports whether this primary should write an entry only to raise the shard's feature
 // level. Otherwise the replicas of an idle shard would go on reading by the rules of the old one.
-func (g *Group) levelLags() (lags bool) {
+func (e *expiry) levelLags() (lags bool) {
+	g := e.g
 	if g.Serving() == 0 || g.paused() {
 		return false
 	}
