@@ -7,7 +7,8 @@ import (
 )
 
 // EVAL caches a script only in the shard that runs it, and EVALSHA fetches it from there. A shard
-// that gives away its last slots may be removed, so it sends its script cache along with them.
+// that gives away its last slots may be removed, so it sends its script cache along with them. A
+// new shard gets it too, because a transaction that is rerouted there cannot fetch a script.
 
 // movedScriptKind is followed by a script's source instead of a key.
 const movedScriptKind byte = 9

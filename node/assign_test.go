@@ -17,7 +17,7 @@ func TestAwaitSlotAfterDelSlots(t *testing.T) {
 	c.wait("all slots served", c.serves)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	s := c.nodes[0].Slots
+	s := &c.nodes[0].Slots
 	if err := s.DelSlots(ctx, []slots.Range{{First: 2, Last: 2}}); err != nil {
 		t.Fatal(err)
 	}

@@ -306,16 +306,16 @@ func (s *shift) copy(ctx context.Context) error {
 	return nil
 }
 
-// sendScripts sends the script cache if the shard is giving away its last slots. In cluster mode,
-// clients load scripts at each primary themselves.
+// sendScripts sends the script cache if the shard is giving away its last slots, or the target is
+// getting its first. In cluster mode, clients load scripts at each primary themselves.
 func (s *shift) sendScripts(ctx context.Context) (err error) {
 	if s.to == 0 || s.of.n.clusterMode() || !s.of.n.Map().Level.Has(rules.ScriptsMove) {
 		return nil
 	}
-	more := false
+	more, first := false, !slices.Contains(s.of.n.Map().Slots[:], s.to)
 	s.g.View(func(m *fsm.Machine) {
 		count, _ := m.Scripting.Scripts()
-		more = count > 0 && s.out.TakesLastSlots()
+		more = count > 0 && (first || s.out.TakesLastSlots())
 	})
 	for more && err == nil {
 		more, err = s.send(ctx, s.out.NextScripts)

@@ -228,8 +228,8 @@ const (
 	// a key of another shard. Before, only the script's own shard was flushed.
 	WholeFlushes Level = 7
 
-	// ScriptsMove sends a shard's script cache along with its last slots. Before, scripts that only
-	// EVAL had cached were lost when their shard was removed.
+	// ScriptsMove sends a shard's script cache along with its last slots, and to a new shard. Before,
+	// scripts that only EVAL had cached were lost when their shard was removed.
 	ScriptsMove Level = 7
 
 	// LuaEngine runs scripts and functions on our own Lua 5.1 engine. Before, they ran on gopher-lua,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
 
@@ -41,7 +42,8 @@ func (s *Shards) scriptAgain(u *fsm.Unit, i int, reply []byte) {
 
 // untilItRuns runs the only step of a unit until its scripts have what they want.
 func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
-	op, brought := &one.Ops[0], false
+	op := &one.Ops[0]
+	var searched *slots.Map // the map at the last search for its script
 	deadline, m := time.Now().Add(retryLimit), s.fw.n.Map()
 	for turn := 0; ; turn++ {
 		switch w := fsm.WantsOf(reply); {
@@ -59,10 +61,10 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 			}
 		case fsm.NeedsHold(reply):
 			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})
-		case fsm.HasNoScript(reply) && !brought:
-			// If the map changes meanwhile, the search may have failed at a shard that was removed.
+		case fsm.HasNoScript(reply) && searched != s.fw.n.Map():
+			// If the map changes meanwhile, the search may miss a shard that is added or removed.
 			digests, _ := op.Scripts()
-			if brought = (&allGroups{s: s, u: one}).bring(digests); !brought && s.fw.n.Map() == m {
+			if searched = s.fw.n.Map(); !(&allGroups{s: s, u: one}).bring(digests) && s.fw.n.Map() == searched {
 				return reply, nil
 			}
 		case fsm.HasStrayed(reply):
@@ -131,7 +133,7 @@ func (e *allGroups) bring(digests [][]byte) (known bool) {
 	if digests = distinct(digests); len(digests) == 0 {
 		return false
 	}
-	groups := e.groups()
+	groups := e.withTargets(e.groups())
 	replies, err := e.each(groups, fsm.Op{Cmd: scriptExists, Args: append([][]byte{[]byte("SCRIPT"), []byte("EXISTS")}, digests...), Slot: -1})
 	if err != nil {
 		return false
@@ -151,6 +153,22 @@ func (e *allGroups) bring(digests [][]byte) (known bool) {
 		}
 	}
 	return known
+}
+
+// withTargets adds the shards that a migration is about to give their first slots.
+func (e *allGroups) withTargets(groups []*Group) []*Group {
+	if e.hold != nil || e.s.fw.opt.Cluster {
+		return groups
+	}
+	for _, mv := range e.s.fw.n.Map().Moves {
+		if mv.Ended != 0 {
+			continue
+		}
+		if to := e.s.fw.Of(mv.To); !slices.Contains(groups, to) {
+			groups = append(groups, to)
+		}
+	}
+	return groups
 }
 
 // scriptLoader returns the step that loads the script with a digest, or nil if no group has it.
@@ -180,7 +198,16 @@ func (s *Shards) bringToTx(op *fsm.Op) {
 		return
 	}
 	digests, _ := op.Scripts()
-	(&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
+	if len(digests) == 0 {
+		return
+	}
+	for range freeTurns { // until the map is the same before and after
+		m := s.fw.n.Map()
+		(&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
+		if s.fw.n.Map().Epoch == m.Epoch {
+			return
+		}
+	}
 }
 
 const errFlushAcross = "ERR A script that calls FLUSHALL or FLUSHDB cannot have keys in several shards"

@@ -71,7 +71,7 @@ func runPrograms(t *testing.T, first uint64, sut, oracle *server) {
 	n := 0
 	for ; more(n) && (*keepFlag || len(seedsByKind) == 0); n++ {
 		seed := first + uint64(n / *repeatFlag)
-		p := generate(seed)
+		p := generate(seed, sut.migrating)
 		failures, err := compare(t.Context(), p, sut, oracle)
 		if err != nil {
 			t.Fatalf("seed %d: oracle: %v", seed, err)

@@ -17,6 +17,8 @@ type generator struct {
 	cached  []string // sources of the scripts that earlier steps have cached
 	scripts bool     // whether pipelines and transactions contain scripts
 	publish bool     // whether they contain messages
+
+	migrating bool
 }
 
 // actionsPerProgram is the number of actions in a program. An action adds one or more steps.
@@ -26,9 +28,9 @@ const actionsPerProgram = 30
 // than the entry node.
 var writers = []string{"w0", "w1", "w2"}
 
-// generate returns the program for a seed.
-func generate(seed uint64) *program {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+// generate returns the program for a seed, and for a server whose slots are migrating or not.
+func generate(seed uint64, migrating bool) *program {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), migrating: migrating}
 	g.p = &program{strict: g.chance(50), scripts: map[string]string{}}
 	g.tags = subset(g, 2+g.IntN(3), "{a}", "{b}", "{c}", "{d}") // one in each of four shards
 	g.types = subset(g, 1+g.IntN(3), allTypes...)

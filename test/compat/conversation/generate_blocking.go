@@ -23,6 +23,7 @@ func (g *generator) addBlockers() {
 // Documented: if a client is blocked on keys of several shards, other clients can see and take an
 // element before it does, and a transaction that fills several shards serves it in shard order. So
 // such a client has no competitor, the producer does not pipeline, and each unit fills one key.
+// The same applies while slots migrate, because the client must block again at the new shard.
 func (g *generator) block() {
 	kind := pick(g, typeList, typeZSet, typeStream)
 	keys := g.keys(kind, 1+g.IntN(3))
@@ -37,9 +38,9 @@ func (g *generator) block() {
 	}
 	g.add(producer, prepare...)
 
-	s := step{client: producer, serial: len(keys) > 1, barrier: true}
+	s := step{client: producer, serial: len(keys) > 1 || g.migrating, barrier: true}
 	count := 1
-	if len(keys) == 1 {
+	if !s.serial {
 		count += g.IntN(2)
 	}
 	for _, name := range subset(g, count, blockers...) {
