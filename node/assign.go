@@ -244,7 +244,9 @@ func (a *assigning) rowIsOver() bool {
 func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awaited bool) error {
 	ctx, cancel := context.WithTimeout(ctx, assignFor)
 	defer cancel()
-	if done, err := s.join.stayHere(ctx); err == nil {
+	setup, cancelSetup := context.WithTimeout(ctx, stuckFor)
+	defer cancelSetup()
+	if done, err := s.join.stayHere(setup); err == nil {
 		defer done() // a node alone joins others when they know its slots
 	}
 	began := time.Now()
@@ -256,10 +258,7 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 		}
 		home := m.HomeOf(id)
 		if home == nil {
-			if err := s.n.insist(ctx, slots.Change{Assign: id}); err != nil {
-				return err
-			}
-			if err := s.n.awaitApplied(ctx, func(m *slots.Map) bool { return m.HomeOf(id) != nil }); err != nil {
+			if err := s.makeHome(ctx, id); err != nil {
 				return err
 			}
 			continue
@@ -296,6 +295,16 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 	}
 }
 
+// makeHome gives a node a group of its own.
+func (s *Slots) makeHome(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, stuckFor)
+	defer cancel()
+	if err := s.n.insist(ctx, slots.Change{Assign: id}); err != nil {
+		return err
+	}
+	return s.n.awaitApplied(ctx, func(m *slots.Map) bool { return m.HomeOf(id) != nil })
+}
+
 // leads reports whether this node leads a group.
 func (s *Slots) leads(group uint32) bool {
 	g := s.n.Groups()[group]
@@ -312,12 +321,16 @@ func (s *Slots) awaitMap(ctx context.Context, m *slots.Map) {
 var errMoveOver = errors.New("the move of the slots is over")
 
 // give gives slots of one group, or of none, to another, and waits for those with keys.
+// Only moving keys may take long. The requests have a short timeout, because the group that they
+// wait for may be gone, for example after CLUSTER RESET.
 func (s *Slots) give(ctx context.Context, from, to uint32, id string, its []slots.Range) error {
+	request, cancel := context.WithTimeout(ctx, stuckFor)
+	defer cancel()
 	if from == 0 {
-		if err := s.n.assignFree(ctx, id, its); err != nil {
+		if err := s.n.assignFree(request, id, its); err != nil {
 			return err
 		}
-		return s.awaitSlot(ctx, its[0].First)
+		return s.awaitSlot(request, its[0].First)
 	}
 	m := s.n.Map()
 	for _, r := range its {
@@ -328,10 +341,10 @@ func (s *Slots) give(ctx context.Context, from, to uint32, id string, its []slot
 		}
 	}
 	var keyed []slots.Range
-	if err := s.leaders.askLeader(ctx, from, svcGive, giveRequest{Group: from, To: to, Slots: its}, &keyed); err != nil || keyed == nil {
+	if err := s.leaders.askLeader(request, from, svcGive, giveRequest{Group: from, To: to, Slots: its}, &keyed); err != nil || keyed == nil {
 		return err
 	}
-	move, err := s.MoveSlots(ctx, id, keyed, 0)
+	move, err := s.MoveSlots(request, id, keyed, 0)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -17,9 +18,9 @@ import (
 // turned down: it would cost an entry in every log, for scripts that are often made for one call.
 
 // scriptAgain runs a step of a unit again whose script wasn't cached at its group, wants keys that it hasn't named, or needs all groups. reply is
-// what it had.
-func (s *Shards) scriptAgain(u *fsm.Unit, i int, reply []byte) {
-	if !s.fw.n.Map().Sharded() && fsm.HasNoScript(reply) {
+// what it had, and m the slot map by which it was sent.
+func (s *Shards) scriptAgain(m *slots.Map, u *fsm.Unit, i int, reply []byte) {
+	if !m.Sharded() && !s.fw.n.Map().Sharded() && fsm.HasNoScript(reply) {
 		u.Reply.Errors++
 		u.Reply.Raw(reply)
 		return
@@ -64,7 +65,10 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		case fsm.HasNoScript(reply) && searched != s.fw.n.Map():
 			// If the map changes meanwhile, the search may miss a shard that is added or removed.
 			digests, _ := op.Scripts()
-			if searched = s.fw.n.Map(); !(&allGroups{s: s, u: one}).bring(digests) && s.fw.n.Map() == searched {
+			searched = s.fw.n.Map()
+			if known, err := (&allGroups{s: s, u: one}).bring(digests); err != nil {
+				s.awaitMap(searched)
+			} else if !known && s.fw.n.Map() == searched && m == searched {
 				return reply, nil
 			}
 		case fsm.HasStrayed(reply):
@@ -129,14 +133,14 @@ var scriptLoad, scriptExists = fsm.CommandOf("SCRIPT LOAD"), fsm.CommandOf("SCRI
 
 // bring gives all groups the scripts with these digests, as far as one of them has them. It reports
 // whether all groups have one of them now.
-func (e *allGroups) bring(digests [][]byte) (known bool) {
+func (e *allGroups) bring(digests [][]byte) (known bool, err error) {
 	if digests = distinct(digests); len(digests) == 0 {
-		return false
+		return false, nil
 	}
 	groups := e.withTargets(e.groups())
 	replies, err := e.each(groups, fsm.Op{Cmd: scriptExists, Args: append([][]byte{[]byte("SCRIPT"), []byte("EXISTS")}, digests...), Slot: -1})
 	if err != nil {
-		return false
+		return false, err
 	}
 	for i, digest := range digests {
 		var lacking []*Group
@@ -147,12 +151,16 @@ func (e *allGroups) bring(digests [][]byte) (known bool) {
 		}
 		if len(lacking) == 0 {
 			known = true
-		} else if load, err := e.scriptLoader(digest); err == nil && load != nil {
-			_, err = e.each(lacking, *load)
-			known = known || err == nil
+			continue
 		}
+		load, failed := e.scriptLoader(digest)
+		if failed == nil && load != nil {
+			_, failed = e.each(lacking, *load)
+			known = known || failed == nil
+		}
+		err = cmp.Or(err, failed)
 	}
-	return known
+	return known, err
 }
 
 // withTargets adds the shards that a migration is about to give their first slots.
@@ -203,7 +211,7 @@ func (s *Shards) bringToTx(op *fsm.Op) {
 	}
 	for range freeTurns { // until the map is the same before and after
 		m := s.fw.n.Map()
-		(&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
+		_, _ = (&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
 		if s.fw.n.Map().Epoch == m.Epoch {
 			return
 		}

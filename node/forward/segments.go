@@ -116,7 +116,7 @@ func (s *Shards) follow(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fs
 		if fsm.HasStrayed(reply) {
 			s.again(m, u, i, do)
 		} else {
-			s.scriptAgain(u, i, reply)
+			s.scriptAgain(m, u, i, reply)
 		}
 		if i+1 < len(u.Ops) && u.EndsAfter(i, replies[i+1:]) {
 			u.Window = i + 1
@@ -151,7 +151,7 @@ func (s *Shards) again(m *slots.Map, u *fsm.Unit, i int, do func(*Group, *fsm.Un
 		u.Waiter = one.Waiter
 	}
 	if r := one.Reply.Buf; fsm.RunsAgain(r) && !fsm.HasStrayed(r) {
-		s.scriptAgain(u, i, r)
+		s.scriptAgain(m, u, i, r)
 		return
 	}
 	u.Reply.Errors += one.Reply.Errors

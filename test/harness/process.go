@@ -206,6 +206,9 @@ func (p *Process) stop(grace time.Duration) error {
 	}
 }
 
+// Stacks ends a running process, and returns the stacks of its goroutines.
+func (p *Process) Stacks() string { return p.stacks(p.Exited()) }
+
 // stacks ends a process that hangs, and returns the stacks of its goroutines, which a Go program
 // prints on SIGQUIT.
 func (p *Process) stacks(done <-chan struct{}) string {

@@ -240,6 +240,9 @@ func (s *sweeper) talk(addr string, requests ...[]string) (replies []byte) {
 		replies, err := exchange(addr, requests, limit)
 		if err != nil && !(abandon && errors.Is(err, errNoReply)) {
 			s.t.Errorf("%s: %v", what, err)
+			if i := slices.Index(s.Addrs(), addr); i >= 0 && errors.Is(err, errNoReply) {
+				s.t.Log(s.Node(i).Stacks())
+			}
 		}
 		done <- replies
 	})
