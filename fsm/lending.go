@@ -265,7 +265,9 @@ func (l *KeyLoans) lend(tx []Op) {
 	for _, k := range lo.keys {
 		lo.hides = lo.hides || k.hidden()
 		if k.writes && l.m.tracker != nil && k.db != keyspace.Aside {
-			l.m.tracker.Changed(l.m.client, []byte(k.key)) // who caches it has to hear that before the transaction is answered
+			// Clients that cache the key must hear of it before the transaction is answered. That
+			// includes a writer with NOLOOP: the key may stay unchanged, and is no longer tracked.
+			l.m.tracker.Changed(0, []byte(k.key))
 		}
 	}
 	l.loans, l.made = append(l.loans, lo), true

@@ -52,7 +52,7 @@ func TestRunsAreIndependent(t *testing.T) {
 //
 //	GOARCH=arm64 go test -exec qemu-aarch64 ./fsm/script
 func TestChecksum(t *testing.T) {
-	const want = "162dd58862250b2f"
+	const want = "147605ba24a67dfb"
 	sum, box := sha256.New(), newSandbox()
 	for _, source := range meteredScripts(t) {
 		fmt.Fprintln(sum, metered(box, source))

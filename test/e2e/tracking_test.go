@@ -60,3 +60,29 @@ func TestTrackingEndsWithLeadership(t *testing.T) {
 		return nil
 	})
 }
+
+// A write across shards that changes nothing must not silently end the tracking of a key.
+func TestNoLoopAcrossShards(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1})
+	must(t, c.Divide(t.Context(), 4))
+	for _, key := range []string{"a", "b"} { // one of the two is in the coordinating shard
+		reader, writer := dialed(t, c, 0), dialed(t, c, 0)
+		say(t, reader, "HELLO", "3")
+		say(t, reader, "CLIENT", "TRACKING", "ON", "NOLOOP")
+		say(t, reader, "GET", key)
+		reader.Send("DEL", "a", "b")
+		must(t, reader.Flush())
+		var received string
+		receiveUntil := func(text string) {
+			for !strings.Contains(received, text) {
+				r, err := reader.Receive()
+				must(t, err)
+				received += string(r.Raw)
+			}
+		}
+		receiveUntil(":0\r\n")
+		say(t, writer, "SET", key, "1")
+		receiveUntil("invalidate\r\n*1\r\n$1\r\n" + key)
+		say(t, writer, "DEL", key)
+	}
+}

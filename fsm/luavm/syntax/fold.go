@@ -49,6 +49,9 @@ func unary(op Op, x Expr, line int) Expr {
 	if l, ok := Unwrap(x).(*Literal); ok && op == Not {
 		return &Literal{!l.Truthy()}
 	}
+	if op == Not {
+		onlyTested(x)
+	}
 	return &Unary{Op: op, X: x, Line: line}
 }
 
@@ -92,10 +95,24 @@ func logical(left Expr, isOr bool, right Expr) Expr {
 	if l, ok := Unwrap(left).(*Literal); ok && l.Truthy() != isOr {
 		return &Paren{right}
 	}
+	if !isOr {
+		onlyTested(left)
+	}
 	chain, ok := left.(*Logical)
 	if !ok || chain.Or != isOr {
 		chain = &Logical{Or: isOr, Operands: []Expr{left}}
 	}
 	chain.Operands = append(chain.Operands, right)
 	return chain
+}
+
+// onlyTested replaces a constant at the end of a logical expression by true, if it is neither nil
+// nor false. It is for places where only the truth of such a value matters.
+func onlyTested(e Expr) {
+	for chain, ok := Unwrap(e).(*Logical); ok; chain, ok = Unwrap(e).(*Logical) {
+		e = chain.Operands[len(chain.Operands)-1]
+	}
+	if l, ok := Unwrap(e).(*Literal); ok && l.Truthy() {
+		l.Value = true
+	}
 }

@@ -18,6 +18,14 @@ local f for i = 1, 3 do if i == 2 then local v = i * 10 f = function() return v 
 local n = 0 for _, v in ipairs({1, 2}) do if false then n = 5 end n = n + 1 end return n
 return cjson.decode('{"goto":1}').goto
 assert(false, 'over the limit')
+-- A function keeps only the first of the constants 0 and -0 that it loads.
+local a = 0 return tostring(-0)
+local a = nil and 0 and 1 return tostring(-0)
+local a = not (1 or 0) return tostring(-0)
+local x local a = (x or (x or 0)) and 1 return tostring(-0), a
+local x local a = (x or 0) or 1 return tostring(-0), a
+local x if x or 0 then return tostring(-0) end
+local x while not (x and 0) do return tostring(-0) end
 -- load calls its reader only as far as it needs to.
 local i = 0 local f, e = load(function() i = i + 1 return ('*a = 123'):sub(i, i) end) return i, e
 return load(function() return '* ' end)
