@@ -59,6 +59,9 @@ func (r *run) invalidatedMore(cl client) bool {
 func (r *run) comparable(cl client, pushes []push) []push {
 	readsStream := slices.ContainsFunc(r.expected[cl.name], func(b batch) bool { return b.step.readsStream() })
 	return slices.DeleteFunc(slices.Clone(pushes), func(p push) bool {
+		if r.sut.migrating && p.event == "keymiss" { // a read may run twice
+			return true
+		}
 		// XREAD causes one keymiss where Redis causes two. XREADGROUP on several shards creates its
 		// consumer only when it is served.
 		return readsStream && (p.event == "keymiss" || r.sut.sharded && p.event == "xgroup-createconsumer")
