@@ -76,10 +76,11 @@ type sweeper struct {
 }
 
 func newSweeper(t *testing.T, d deployment, seed uint64, role string) *sweeper {
-	docs, err := ask(d.target, "COMMAND", "DOCS")
-	if err != nil {
-		t.Fatal(err)
-	}
+	var docs wire.Reply
+	eventually(t, "the command table", func() (err error) { // a node that has just joined closes connections
+		docs, err = ask(d.target, "COMMAND", "DOCS")
+		return err
+	})
 	s := &sweeper{t: t, deployment: d, commands: parseDocs(docs), accepted: map[string]bool{}}
 	var state [32]byte
 	copy(state[:], fmt.Sprintf("%x%s", seed, role))
