@@ -273,7 +273,7 @@ var table = []directive{
 		differs: "Commands that came before that time was over, and what begins or ends a `WATCH`, wait until the script ends."},
 	{name: "quorate-script-steps", def: "1000000000",
 		value: integer(1000000, maxInt64, func(s *Settings) *int64 { return &s.ScriptSteps }),
-		doc:   "Steps after which a script fails, on all replicas at the same place: each instruction is one, a command some twenty. The default allows some 12 to 100 seconds. The value of the shard's primary counts: set it alike on all nodes, and quorate-script-memory too."},
+		doc:   "Steps after which a script fails, on all replicas at the same place: each instruction is one, a command some twenty. The default typically allows 3 to 30 seconds. The value of the shard's primary counts: set it alike on all nodes, and quorate-script-memory too."},
 	{name: "quorate-script-memory", def: "1gb",
 		value: memory(16<<20, maxInt64, func(s *Settings) *int64 { return &s.ScriptMemory }),
 		doc:   "Bytes that a script may allocate while it runs, with what it has no more use for. Then it fails, on all replicas at the same place."},
