@@ -265,9 +265,8 @@ func (l *KeyLoans) lend(tx []Op) {
 	for _, k := range lo.keys {
 		lo.hides = lo.hides || k.hidden()
 		if k.writes && l.m.tracker != nil && k.db != keyspace.Aside {
-			// Clients that cache the key must hear of it before the transaction is answered. That
-			// includes a writer with NOLOOP: the key may stay unchanged, and is no longer tracked.
-			l.m.tracker.Changed(0, []byte(k.key))
+			// Clients that cache the key must hear of it before the transaction is answered.
+			l.m.tracker.Changed(-l.m.client, []byte(k.key))
 		}
 	}
 	l.loans, l.made = append(l.loans, lo), true

@@ -7,6 +7,7 @@ package fsm
 type Tracker interface {
 	// Changed says that a key was created, changed or deleted by a client of
 	// this node, 0 for anybody else. key is valid until it returns.
+	// A negated client ID means that the client is about to write, and may leave the key unchanged.
 	Changed(client int64, key []byte)
 	// Replaced says that any number of keys may have changed: by FLUSHALL, a
 	// snapshot, slots that went to another group.

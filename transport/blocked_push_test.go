@@ -269,9 +269,10 @@ func TestUnblockWhileServing(t *testing.T) {
 		{"", "LPOP k", "*-1\r\n"}, {" ERROR", "LPOP k", "-" + errUnblocked + "\r\n"},
 	} {
 		w, p := dial(t, addr), dial(t, addr)
+		w.send("CLIENT ID") // CLIENT LIST may still show the previous round's client as blocked
+		id := w.value()[1:]
 		w.send("BLPOP k 0")
 		waiting(t, s, 1)
-		id := clientID(t, addr, "blpop")
 		run := func(line string) {
 			var args [][]byte
 			for _, word := range strings.Fields(line) {

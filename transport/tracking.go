@@ -141,7 +141,7 @@ func (t *tracker) remember(c *tracking, key []byte) {
 	t.tracked[c.session.id].emptiedBy = 0
 	for limit := t.limit.Load(); limit > 0 && int64(len(t.keys)) > limit; {
 		for victim := range t.keys { // any will do
-			t.notifyLocked(victim, -1)
+			t.notifyLocked(victim, -1, false)
 			break
 		}
 	}
@@ -156,7 +156,7 @@ func (t *tracker) enforce() {
 		if limit <= 0 || int64(len(t.keys)) <= limit {
 			return
 		}
-		t.notifyLocked(victim, -1)
+		t.notifyLocked(victim, -1, false)
 	}
 }
 
@@ -168,8 +168,9 @@ func (t *tracker) Changed(client int64, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.keys[string(key)] != nil {
-		t.notifyLocked(string(key), client)
+		t.notifyLocked(string(key), max(client, -client), client < 0)
 	}
+	client = max(client, -client)
 	for n := range t.lengths {
 		if n > len(key) {
 			continue
@@ -191,8 +192,9 @@ func (t *tracker) Changed(client int64, key []byte) {
 }
 
 // notifyLocked notifies all who have read a key that it changed, and forgets that
-// they have read it.
-func (t *tracker) notifyLocked(key string, by int64) {
+// they have read it. If the change is only tentative, a writer with NOLOOP keeps tracking the key:
+// it gets no message, and its cached value may still be valid.
+func (t *tracker) notifyLocked(key string, by int64, tentative bool) {
 	who := t.keys[key]
 	m := keysMessage([]string{key})
 	for id := range who {
@@ -202,6 +204,10 @@ func (t *tracker) notifyLocked(key string, by int64) {
 	}
 	t.items -= len(who)
 	delete(t.keys, key)
+	if _, read := who[by]; read && tentative && t.tracked[by] != nil && t.tracked[by].noLoop {
+		t.keys[key] = map[int64]struct{}{by: {}}
+		t.items++
+	}
 }
 
 // Applied implements fsm.Tracker: BCAST mode notifies once for all keys of an entry.
@@ -277,7 +283,7 @@ func (t *tracker) Missed(reader, client int64, key []byte) {
 		t.sendLocked(c, &invalidation{})
 	default:
 		who := t.keys[string(key)]
-		if _, has := who[reader]; !has {
+		if _, has := who[reader]; !has || c.noLoop && client == -reader { // see notifyLocked
 			return
 		}
 		delete(who, reader)
