@@ -59,9 +59,6 @@ func (r *run) invalidatedMore(cl client) bool {
 func (r *run) comparable(cl client, pushes []push) []push {
 	readsStream := slices.ContainsFunc(r.expected[cl.name], func(b batch) bool { return b.step.readsStream() })
 	return slices.DeleteFunc(slices.Clone(pushes), func(p push) bool {
-		if r.sut.migrating && p.event == "keymiss" { // a read may run twice
-			return true
-		}
 		// XREAD causes one keymiss where Redis causes two. XREADGROUP on several shards creates its
 		// consumer only when it is served.
 		return readsStream && (p.event == "keymiss" || r.sut.sharded && p.event == "xgroup-createconsumer")
@@ -109,7 +106,11 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 	if len(r.sut.addrs) > 1 && !broadcast {
 		got = withoutRepeats(got, want)
 	}
-	if extra := slices.DeleteFunc(without(got, want), early); len(extra) > 0 {
+	// Documented: while slots migrate a read may run twice, and so repeat an expected keymiss.
+	allowed := func(p push) bool {
+		return early(p) || r.sut.migrating && p.event == "keymiss" && len(without([]push{p}, want)) == 0
+	}
+	if extra := slices.DeleteFunc(without(got, want), allowed); len(extra) > 0 {
 		return failf("unexpected "+extra[0].label(), "%s also received %s\n  want: %s",
 			cl.name, excerpt(extra), excerpt(want))
 	}
