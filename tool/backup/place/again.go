@@ -12,14 +12,20 @@ import (
 	"time"
 )
 
+// firstRetries is how long the first request is retried if the server replies with a temporary error.
+// It is short because a proxy sends the same replies for a host that does not exist.
+const firstRetries = 4 * time.Second
+
 // again does something until it succeeds, fails for good, or has failed for too long. A place that has never answered isn't waited for: most
 // likely its name is wrong. Errors are those of files, so that nobody takes them for those of another connection.
 func (p *Place) again(ctx context.Context, op, name string, do func() error) error {
 	var since, told time.Time
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		err := do()
-		if err == nil {
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			p.met.Store(true)
+		}
+		if err == nil {
 			return nil
 		}
 		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
@@ -28,7 +34,8 @@ func (p *Place) again(ctx context.Context, op, name string, do func() error) err
 		if since.IsZero() {
 			since = time.Now()
 		}
-		if ctx.Err() != nil || p.local || !passing(err) || !p.met.Load() || time.Since(since)+wait > p.o.Patience {
+		reachable := p.met.Load() || errors.As(err, new(temporaryReply)) && time.Since(since)+wait < firstRetries
+		if ctx.Err() != nil || p.local || !passing(err) || !reachable || time.Since(since)+wait > p.o.Patience {
 			return p.fault(op, name, err)
 		}
 		if time.Since(told) > 30*time.Second {
@@ -64,6 +71,14 @@ func bare(err error) error {
 type busy struct{ error }
 
 func (b busy) Unwrap() error { return b.error }
+
+// temporaryReply is a reply in which a server asks the client to try again.
+type temporaryReply struct{ error }
+
+func (t temporaryReply) Unwrap() error { return t.error }
+
+// retryLater marks the error for such a reply.
+func retryLater(err error) error { return busy{temporaryReply{err}} }
 
 // denied is an error of who isn't let in or may not do something: an fs.ErrPermission.
 type denied struct{ error }

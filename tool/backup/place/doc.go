@@ -1,8 +1,13 @@
-// Package place writes and reads the files of backups here and elsewhere: docs/backup.md has the kinds of place.
+// Package place writes and reads the files of backups here and elsewhere: docs/backup-locations.md describes the kinds of location.
 //
 // What a kind of place has to do is store, in place.go. There is a file for each kind, and a line in kinds. All else is the same everywhere: a
 // file is sent in pieces that can be sent again (write.go), it is read on from where a connection broke (read.go), and again.go says for how
 // long that is tried. So libraries are used for single requests, without what they have for trying again.
+//
+// Some kinds need more than one file. For S3, s3_parts.go chooses the size of parts, and aws.go finds
+// credentials, with aws_sts.go for roles and aws_process.go for credential_process. For FTP,
+// ftp_stream.go uploads to servers that cannot restart a transfer, and ftp_times.go finds modification
+// times without MLSD. For SFTP, ssh_hosts.go verifies host keys and host certificates.
 //
 // What the libraries add to the program (go build -ldflags="-s -w" for linux/amd64, 41.1 MB without):
 //

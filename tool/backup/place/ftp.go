@@ -13,6 +13,7 @@ import (
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jlaffaye/ftp"
 )
@@ -26,6 +27,9 @@ type ftpDir struct {
 	mu   sync.Mutex
 	idle []*ftpConn
 	made bool // the directory
+
+	restarts atomic.Pointer[bool] // whether the server accepts REST before STOR; nil: not yet known
+	times    ftpTimes
 }
 
 func openFTP(u *url.URL, o Options) (store, error) {
@@ -33,7 +37,7 @@ func openFTP(u *url.URL, o Options) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ftpDir{login: l, path: strings.TrimPrefix(u.Path, "/"), o: o}, nil
+	return &ftpDir{login: l, path: strings.TrimPrefix(u.Path, "/"), o: o, times: ftpTimes{say: o.Say}}, nil
 }
 
 // file returns the path of a file on a connection.
@@ -173,20 +177,24 @@ func (d *ftpDir) list(ctx context.Context, dir string) (files []File, err error)
 			hidden = "-a"
 		}
 		all, err := on.List(hidden)
-		for _, e := range all {
+		if err != nil {
+			return err
+		}
+		times, err := d.times.modified(on, d.file(on, dir), all)
+		if err != nil {
+			return err
+		}
+		for i, e := range all {
 			if e.Name == "." || e.Name == ".." {
 				continue
 			}
-			f := File{Name: e.Name, Size: int64(e.Size), Dir: e.Type == ftp.EntryTypeFolder}
+			f := File{Name: e.Name, Size: int64(e.Size), Dir: e.Type == ftp.EntryTypeFolder, Changed: times[i]}
 			if f.Dir {
 				f.Size = 0
 			}
-			if hidden == "" { // else it is the local time of wherever the server is
-				f.Changed = e.Time
-			}
 			files = append(files, f)
 		}
-		return err
+		return nil
 	})
 	return files, err
 }
@@ -230,6 +238,7 @@ type ftpFile struct {
 	d           *ftpDir
 	name, aside string
 	begun       bool
+	stream      *ftpStream // nil: each piece has a transfer of its own
 }
 
 func (d *ftpDir) begin(name string) (upload, error) {
@@ -241,18 +250,31 @@ func (d *ftpDir) begin(name string) (upload, error) {
 }
 
 func (f *ftpFile) put(ctx context.Context, p piece) error {
+	if f.stream != nil {
+		return f.putStreamed(ctx, p)
+	}
 	if len(p.bytes) == 0 && p.number > 0 {
 		return nil
 	}
-	return f.d.do(ctx, func(on *ftpConn) error {
+	piecewise := true
+	err := f.d.do(ctx, func(on *ftpConn) (err error) {
 		if !f.begun && f.name != "" {
 			if err := f.d.mkdir(on, path.Dir(f.name)); err != nil {
 				return err
 			}
 		}
 		f.begun = true
+		if p.number == 0 && !p.last {
+			if piecewise, err = f.canRestart(on); err != nil || !piecewise {
+				return err
+			}
+		}
 		return on.StorFrom(f.d.file(on, f.aside), bytes.NewReader(p.bytes), uint64(p.at))
 	})
+	if err != nil || piecewise {
+		return err
+	}
+	return f.putStreamed(ctx, p)
 }
 
 // mkdir makes the place's directory, and dir if that is one in it.
@@ -287,6 +309,9 @@ func (f *ftpFile) finish(ctx context.Context, size int64) error {
 		if err != nil && (isNone(err) || !errors.As(err, new(*textproto.Error))) {
 			return err
 		}
+		if err := f.d.times.learnZone(on, aside); err != nil {
+			return err
+		}
 		if err = on.Rename(aside, file); err == nil || !errors.As(err, new(*textproto.Error)) {
 			return err
 		}
@@ -300,6 +325,9 @@ func (f *ftpFile) finish(ctx context.Context, size int64) error {
 func (f *ftpFile) abort(ctx context.Context) error {
 	if !f.begun {
 		return nil
+	}
+	if f.stream != nil {
+		f.stream.stop()
 	}
 	return f.d.remove(ctx, f.aside)
 }

@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -17,6 +18,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -26,6 +28,12 @@ type ftpServer struct {
 	root string
 	l    *breaking
 	tls  *tls.Config // nil: without
+
+	noRestart      bool           // refuses REST before STOR, and overwriting, like ProFTPD
+	ignoresRestart bool           // accepts REST before STOR, and writes from the start
+	noMLSD, noMDTM bool           // vsftpd has only the second
+	zone           *time.Location // of MDTM and LIST; nil: UTC
+	mdtms          atomic.Int64   // MDTM commands received
 }
 
 // startFTP returns the URL of a directory that isn't there, with the password in it.
@@ -138,6 +146,10 @@ func (f *ftpSession) answer(word, arg string) string {
 		return "230 welcome"
 	case word == "AUTH" && f.s.tls != nil:
 		return "234 go on"
+	case word == "FEAT" && f.s.noMDTM:
+		return "211-these\r\n SIZE\r\n211 end"
+	case word == "FEAT" && f.s.noMLSD:
+		return "211-these\r\n MDTM\r\n SIZE\r\n211 end"
 	case word == "FEAT":
 		return "211-these\r\n MLST size*;type*;\r\n SIZE\r\n REST STREAM\r\n UTF8\r\n211 end"
 	case word == "TYPE" || word == "OPTS" || word == "PBSZ" || word == "PROT":
@@ -179,6 +191,17 @@ func (f *ftpSession) answer(word, arg string) string {
 		}
 		f.passive = l
 		return fmt.Sprintf("229 (|||%d|)", l.Addr().(*net.TCPAddr).Port)
+	case word == "MDTM" && err == nil:
+		f.s.mdtms.Add(1)
+		return "213 " + info.ModTime().In(cmp.Or(f.s.zone, time.UTC)).Format("20060102150405")
+	case word == "STOR" && f.s.noRestart && (f.at > 0 || err == nil):
+		f.passive.Close()
+		refusal := map[bool]string{true: "451 Append/Restart not permitted, try again", false: "550 Overwrite permission denied"}[f.at > 0]
+		f.at = 0
+		return refusal
+	case word == "LIST":
+		cwd, _ := f.path("")
+		return f.transfer(word, cwd)
 	case word == "MLSD" || word == "RETR" || word == "STOR":
 		return f.transfer(word, file)
 	}
@@ -189,6 +212,9 @@ func (f *ftpSession) answer(word, arg string) string {
 func (f *ftpSession) transfer(word, file string) string {
 	at := f.at
 	f.at = 0
+	if word == "STOR" && f.s.ignoresRestart {
+		at = 0
+	}
 	defer f.passive.Close()
 	flags := os.O_RDONLY
 	if word == "STOR" {
@@ -226,7 +252,9 @@ func (f *ftpSession) transfer(word, file string) string {
 		for _, e := range all {
 			info, bad := e.Info()
 			kind := map[bool]string{true: "dir", false: "file"}[e.IsDir()]
-			if bad == nil && err == nil {
+			if bad == nil && err == nil && word == "LIST" {
+				_, err = fmt.Fprintf(c, "%s 1 ann ann %d %s %s\r\n", info.Mode(), info.Size(), info.ModTime().In(cmp.Or(f.s.zone, time.UTC)).Format("Jan 02 15:04"), e.Name())
+			} else if bad == nil && err == nil {
 				_, err = fmt.Fprintf(c, "type=%s;size=%d;modify=%s; %s\r\n", kind, info.Size(), info.ModTime().UTC().Format("20060102150405"), e.Name())
 			}
 		}

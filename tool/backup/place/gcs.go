@@ -54,7 +54,7 @@ func openGCS(u *url.URL, o Options) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.client = &http.Client{Transport: &oauth2.Transport{Source: tokens, Base: t}}
+	g.client = &http.Client{Transport: &oauth2.Transport{Source: retryableTokens{tokens}, Base: t}}
 	return g, nil
 }
 
@@ -81,7 +81,7 @@ func answered(a *http.Response, err error) (*http.Response, error) {
 		Error struct{ Message string }
 	}
 	_ = json.Unmarshal(text, &said)
-	if a.StatusCode == http.StatusNotFound && !strings.Contains(strings.ToLower(said.Error.Message), "bucket") {
+	if a.StatusCode == http.StatusNotFound { // the caller knows whether it named an object or only the bucket
 		return nil, fs.ErrNotExist
 	}
 	return nil, refused(a, said.Error.Message)

@@ -59,7 +59,8 @@ func startGCS(t *testing.T) (string, *breaking) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if _, found := g.files[r.PathValue("name")]; !found {
-			w.WriteHeader(http.StatusNotFound)
+			// Google names the bucket and the object, and either name may contain the word "bucket".
+			http.Error(w, `{"error":{"message":"No such object: acme-bucket/x"}}`, http.StatusNotFound)
 		}
 		delete(g.files, r.PathValue("name"))
 	})

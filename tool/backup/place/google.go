@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/jwt"
@@ -53,4 +54,22 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 		return c.TokenSource(ctx, &oauth2.Token{RefreshToken: key.RefreshToken}), nil
 	}
 	return nil, errors.New(path + " is neither of a service account nor of gcloud auth application-default login")
+}
+
+// retryableTokens is a token source whose errors tell whether a retry can help.
+type retryableTokens struct{ oauth2.TokenSource }
+
+// Token implements oauth2.TokenSource.
+func (s retryableTokens) Token() (*oauth2.Token, error) {
+	token, err := s.TokenSource.Token()
+	var reply *oauth2.RetrieveError
+	switch {
+	case err == nil:
+		return token, nil
+	case errors.As(err, &reply):
+		err = refused(reply.Response, strings.Join(strings.Fields(string(reply.Body)), " "))
+	case strings.HasPrefix(err.Error(), "oauth2: cannot fetch token"):
+		err = busy{err} // the library keeps only the text of a network error
+	}
+	return nil, fmt.Errorf("get an access token from Google: %w", bare(err))
 }

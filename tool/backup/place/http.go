@@ -97,7 +97,7 @@ func refused(a *http.Response, why string) error {
 		err = fmt.Errorf("%w: %.300s", err, why)
 	}
 	if a.StatusCode >= 500 && a.StatusCode != http.StatusInsufficientStorage || a.StatusCode == http.StatusTooManyRequests || a.StatusCode == http.StatusRequestTimeout {
-		return busy{err}
+		return retryLater(err)
 	}
 	if a.StatusCode == http.StatusUnauthorized || a.StatusCode == http.StatusForbidden {
 		return denied{err}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -16,20 +18,23 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // bucket is a path in a bucket of S3, or of a store that speaks its protocol. What looks like a directory are names with a common beginning.
 type bucket struct {
 	client       minio.Core
+	keys         *credentials.Credentials
 	bucket, path string
+	partBytes    int // the size of all parts of an upload; 0: they grow
 }
 
 func openS3(u *url.URL, o Options) (store, error) {
 	query := u.Query()
-	if err := only(query, "endpoint=URL and region=NAME", "endpoint", "region"); err != nil {
+	if err := only(query, "endpoint=URL, region=NAME and part_size=SIZE", "endpoint", "region", "part_size"); err != nil {
 		return nil, err
 	}
-	profile, err := awsProfile()
+	profile, err := awsConfig(awsProfileName())
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +51,16 @@ func openS3(u *url.URL, o Options) (store, error) {
 		}
 		host, secure, region = e.Host, e.Scheme == "https", cmp.Or(region, "us-east-1")
 	}
+	partBytes, err := fixedPartSize(query.Get("part_size"), host)
+	if err != nil {
+		return nil, err
+	}
 	t, err := transport(o.Timeout, os.Getenv("AWS_CA_BUNDLE"))
 	if err != nil {
 		return nil, err
 	}
-	keys, err := awsKeys(u.User, &http.Client{Transport: t})
+	login := &awsLogin{client: &http.Client{Transport: t}, region: query.Get("region"), o: o}
+	keys, err := login.keys(u.User)
 	if err != nil {
 		return nil, err
 	}
@@ -58,21 +68,40 @@ func openS3(u *url.URL, o Options) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{client: *c, bucket: u.Host, path: strings.Trim(u.Path, "/")}, nil
+	return &bucket{client: *c, keys: keys, bucket: u.Host, path: strings.Trim(u.Path, "/"), partBytes: partBytes}, nil
 }
 
 func (b *bucket) file(name string) string { return strings.Trim(b.path+"/"+name, "/") }
 
+// retryableCodes are the error codes that are temporary whatever the HTTP status: RequestTimeout has
+// status 400, and CompleteMultipartUpload reports errors with status 200. The list is that of
+// minio-go's retry.go, plus two codes for which the S3 API reference says to try again.
+var retryableCodes = map[string]bool{
+	"RequestError": true, "RequestTimeout": true, "InternalError": true, "ExpiredToken": true, "ExpiredTokenException": true,
+	"Throttling": true, "ThrottlingException": true, "RequestLimitExceeded": true, "RequestThrottled": true,
+	"SlowDown": true, "SlowDownRead": true, "SlowDownWrite": true,
+	"ServiceUnavailable": true, "OperationAborted": true,
+}
+
+// statusClientClosed is nginx's status for a request that it saw end early.
+const statusClientClosed = 499
+
 // fault says what an answer means for who may ask again.
 func (b *bucket) fault(err error) error {
 	a := minio.ToErrorResponse(err)
+	if strings.HasPrefix(a.Code, "ExpiredToken") {
+		b.keys.Expire() // the retry fetches new credentials
+	}
 	switch {
-	case err == nil:
-		return nil
+	case errors.Is(err, fs.ErrNotExist): // a file with credentials, which must not pass for a missing object
+		return busy{errors.New(err.Error())}
+	case err == nil || errors.As(err, new(renewalError)):
+		return err
 	case a.Code == minio.NoSuchKey:
 		return fs.ErrNotExist
-	case a.StatusCode == http.StatusTooManyRequests || a.StatusCode >= 500 && a.StatusCode != http.StatusInsufficientStorage:
-		return busy{fmt.Errorf("%w (%s)", err, a.Code)}
+	case retryableCodes[a.Code], a.StatusCode >= 500 && a.StatusCode != http.StatusInsufficientStorage,
+		a.StatusCode == http.StatusTooManyRequests, a.StatusCode == http.StatusRequestTimeout, a.StatusCode == statusClientClosed:
+		return retryLater(fmt.Errorf("%w (%s)", err, a.Code))
 	case a.StatusCode == http.StatusUnauthorized || a.StatusCode == http.StatusForbidden:
 		return denied{fmt.Errorf("%w (%s)", err, a.Code)}
 	case a.Code != "":
@@ -145,10 +174,17 @@ func (b *bucket) begin(name string) (upload, error) { return &s3File{b: b, name:
 var kind = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
 
 func (f *s3File) put(ctx context.Context, p piece) (err error) {
+	if p.number >= maxParts {
+		return fmt.Errorf("the file is larger than the %d bytes that fit into %d parts: %s", p.at, maxParts, partSizeUsage)
+	}
 	sum := sha256.Sum256(p.bytes) // with which the store checks what it gets
+	// A bucket with Object Lock requires Content-MD5 or an x-amz-checksum header, and every store
+	// understands the first.
+	digest := md5.Sum(p.bytes)
+	contentMD5 := base64.StdEncoding.EncodeToString(digest[:])
 	body, size, checksum := bytes.NewReader(p.bytes), int64(len(p.bytes)), hex.EncodeToString(sum[:])
 	if p.last && p.number == 0 {
-		_, err = f.b.client.PutObject(ctx, f.b.bucket, f.name, body, size, "", checksum, kind)
+		_, err = f.b.client.PutObject(ctx, f.b.bucket, f.name, body, size, contentMD5, checksum, kind)
 		return f.b.fault(err)
 	}
 	if f.id == "" {
@@ -156,7 +192,7 @@ func (f *s3File) put(ctx context.Context, p piece) (err error) {
 			return f.b.fault(err)
 		}
 	}
-	part, err := f.b.client.PutObjectPart(ctx, f.b.bucket, f.name, f.id, p.number+1, body, size, minio.PutObjectPartOptions{Sha256Hex: checksum, DisableContentSha256: true})
+	part, err := f.b.client.PutObjectPart(ctx, f.b.bucket, f.name, f.id, p.number+1, body, size, minio.PutObjectPartOptions{Md5Base64: contentMD5, Sha256Hex: checksum, DisableContentSha256: true})
 	if err == nil {
 		f.parts = append(f.parts, minio.CompletePart{PartNumber: p.number + 1, ETag: part.ETag})
 	}
@@ -172,6 +208,9 @@ func (f *s3File) finish(ctx context.Context, size int64) error {
 		if info, bad := f.b.client.StatObject(ctx, f.b.bucket, f.name, minio.StatObjectOptions{}); bad == nil && info.Size == size {
 			return nil
 		}
+	}
+	if minio.ToErrorResponse(err).Code == "InvalidPart" && f.pieceSize(len(f.parts)-1) != f.pieceSize(0) {
+		return fmt.Errorf("%w: if the store requires parts of equal size, %s", f.b.fault(err), partSizeUsage)
 	}
 	return f.b.fault(err)
 }

@@ -98,6 +98,11 @@ func startS3(t *testing.T) (string, *breaking) {
 // startSFTP returns the URL of a directory that isn't there, with the password in it. HOME has the known hosts.
 func startSFTP(t *testing.T) (string, *breaking) {
 	t.Helper()
+	return startSFTPWith(t, newSigner(t), func(c io.ReadWriteCloser) io.ReadWriteCloser { return c })
+}
+
+func newSigner(t *testing.T) ssh.Signer {
+	t.Helper()
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -106,13 +111,22 @@ func startSFTP(t *testing.T) (string, *breaking) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return key
+}
+
+// startSFTPWith is startSFTP with a given host key, more host keys or certificates, and a filter
+// between the SFTP server and its client.
+func startSFTPWith(t *testing.T, key ssh.Signer, filter func(io.ReadWriteCloser) io.ReadWriteCloser, more ...ssh.Signer) (string, *breaking) {
+	t.Helper()
 	config := &ssh.ServerConfig{PasswordCallback: func(c ssh.ConnMetadata, password []byte) (*ssh.Permissions, error) {
 		if c.User() != "ann" || string(password) != "hush/hush" {
 			return nil, errors.New("no")
 		}
 		return nil, nil
 	}}
-	config.AddHostKey(key)
+	for _, k := range append(more, key) {
+		config.AddHostKey(k)
+	}
 	l := listen(t)
 	t.Cleanup(func() { l.Close() })
 	// Ends with the listener, and each connection with its client.
@@ -122,7 +136,7 @@ func startSFTP(t *testing.T) (string, *breaking) {
 			if err != nil {
 				return
 			}
-			go serveSFTP(c, config)
+			go serveSFTP(c, config, filter)
 		}
 	}()
 	home := t.TempDir()
@@ -138,7 +152,7 @@ func startSFTP(t *testing.T) (string, *breaking) {
 	return "sftp://ann:hush%2Fhush@" + l.Addr().String() + filepath.Join(t.TempDir(), "monday"), l
 }
 
-func serveSFTP(c net.Conn, config *ssh.ServerConfig) {
+func serveSFTP(c net.Conn, config *ssh.ServerConfig, filter func(io.ReadWriteCloser) io.ReadWriteCloser) {
 	defer c.Close()
 	_, channels, requests, err := ssh.NewServerConn(c, config)
 	if err != nil {
@@ -155,7 +169,7 @@ func serveSFTP(c net.Conn, config *ssh.ServerConfig) {
 				_ = r.Reply(r.Type == "subsystem", nil)
 			}
 		}()
-		if s, err := sftp.NewServer(channel); err == nil {
+		if s, err := sftp.NewServer(filter(channel)); err == nil {
 			if err := s.Serve(); errors.Is(err, io.EOF) {
 				s.Close()
 			}

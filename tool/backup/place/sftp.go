@@ -26,6 +26,8 @@ type remote struct {
 	mu   sync.Mutex
 	on   *session // nil: not connected
 	made bool     // the directory
+
+	warnMode sync.Once // the server refuses chmod
 }
 
 func openSFTP(u *url.URL, o Options) (store, error) {
@@ -184,10 +186,24 @@ func (u *remoteFile) opened(on *session) error {
 	if err != nil {
 		return missing(err)
 	}
-	if err := f.Chmod(0o600); err != nil {
+	if err := u.r.tolerateChmod(f.Chmod(0o600)); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	u.f, u.on = f, on
+	return nil
+}
+
+// tolerateChmod turns the server's refusal to change a mode into a warning. Servers that store files
+// in a bucket have no modes, and OpenSSH can be configured to deny the request.
+func (r *remote) tolerateChmod(err error) error {
+	// A server on top of a bucket may not know a file before it is closed.
+	refusal := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*sftp.StatusError))
+	if !refusal {
+		return err
+	}
+	r.warnMode.Do(func() {
+		r.o.Say("warning: the SFTP server refuses to set file modes (%v), so its defaults decide who can read the files: restrict access to %s on the server, or encrypt the files", err, r.path)
+	})
 	return nil
 }
 
@@ -202,16 +218,16 @@ func missing(err error) error {
 func (r *remote) mkdir(on *session, dir string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	made, err := mkdir(on, r.path)
+	made, err := r.makeMissing(on, r.path)
 	r.made = r.made || made
 	if err == nil && dir != r.path {
-		_, err = mkdir(on, dir)
+		_, err = r.makeMissing(on, dir)
 	}
 	return err
 }
 
-// mkdir makes a directory that isn't there.
-func mkdir(on *session, path string) (made bool, err error) {
+// makeMissing creates a directory unless it exists.
+func (r *remote) makeMissing(on *session, path string) (made bool, err error) {
 	if _, err := on.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
@@ -221,7 +237,7 @@ func mkdir(on *session, path string) (made bool, err error) {
 		}
 		return false, missing(err)
 	}
-	return true, on.Chmod(path, 0o700)
+	return true, r.tolerateChmod(on.Chmod(path, 0o700))
 }
 
 func (u *remoteFile) put(ctx context.Context, p piece) error {

@@ -2,7 +2,6 @@ package place
 
 import (
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"net"
@@ -18,7 +17,6 @@ import (
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
-	"golang.org/x/crypto/ssh/knownhosts"
 )
 
 // login is how to get into a machine with SSH. A machine shows its key, which has to be among the known hosts, as for the command ssh:
@@ -112,44 +110,6 @@ func (l *login) methods() (all []ssh.AuthMethod, closes func(), err error) {
 	return all, closes, err
 }
 
-// hostKeys returns what checks the host's key, and the kinds of key that are known of it: the server shows one of those.
-func (l *login) hostKeys() (ssh.HostKeyCallback, []string, error) {
-	check, err := knownhosts.New(l.known...)
-	if err != nil {
-		return nil, nil, fmt.Errorf("known hosts: %w", err)
-	}
-	nobodys, err := ssh.NewPublicKey(make(ed25519.PublicKey, ed25519.PublicKeySize))
-	if err != nil {
-		return nil, nil, err
-	}
-	var algorithms []string
-	var other *knownhosts.KeyError
-	if errors.As(check(l.addr, &net.TCPAddr{}, nobodys), &other) {
-		for _, k := range other.Want {
-			if k.Key.Type() == ssh.KeyAlgoRSA {
-				algorithms = append(algorithms, ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256)
-			}
-			algorithms = append(algorithms, k.Key.Type())
-		}
-	}
-	return func(host string, addr net.Addr, key ssh.PublicKey) error {
-		err := check(host, addr, key)
-		var other *knownhosts.KeyError
-		switch {
-		case !errors.As(err, &other):
-			return err
-		case len(other.Want) == 0:
-			return refusedHost{fmt.Errorf("the machine isn't among the known hosts (%s), and shows the %s key %s: if that is its, log in with ssh once, or see ssh-keyscan",
-				strings.Join(append(l.known, inHome("known_hosts"))[:max(1, len(l.known))], ", "), key.Type(), ssh.FingerprintSHA256(key))}
-		}
-		return refusedHost{fmt.Errorf("the machine shows another key than the one that %s has in line %d, %s: it was installed anew, or somebody is in between",
-			other.Want[0].Filename, other.Want[0].Line, ssh.FingerprintSHA256(key))}
-	}, algorithms, nil
-}
-
-// refusedHost is of a machine that isn't the one that is known.
-type refusedHost struct{ error }
-
 // session is a connection that is logged in.
 type session struct {
 	*sftp.Client
@@ -177,7 +137,7 @@ func (m *moving) Write(b []byte) (int, error) {
 }
 
 func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, error) {
-	check, algorithms, err := l.hostKeys()
+	known, err := loadKnownHost(l.known, l.addr)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +152,7 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 	}
 	s := &session{conn: &moving{Conn: tcp}, timeout: timeout}
 	err = s.during(ctx, func() error {
-		c, channels, requests, err := ssh.NewClientConn(s.conn, l.addr, &ssh.ClientConfig{User: l.user, Auth: methods, HostKeyCallback: check, HostKeyAlgorithms: algorithms})
+		c, channels, requests, err := ssh.NewClientConn(s.conn, l.addr, &ssh.ClientConfig{User: l.user, Auth: methods, HostKeyCallback: known.verify, HostKeyAlgorithms: known.algorithms()})
 		if err != nil {
 			return err
 		}

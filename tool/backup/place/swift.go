@@ -66,7 +66,7 @@ func swiftFault(err error) error {
 	case code == http.StatusUnauthorized || code == http.StatusForbidden:
 		return denied{err}
 	case code == http.StatusTooManyRequests || code == http.StatusRequestTimeout || code == 498 || code >= 500 && code != http.StatusInsufficientStorage:
-		return busy{err}
+		return retryLater(err)
 	}
 	return err
 }

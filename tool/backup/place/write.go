@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// firstPiece is the size of a file's first pieces. After each 1250 of them they are twice as large: so a file of 2 TiB fits into the 10000 that
-// S3 takes, and one of up to 10 GiB takes no more than 16 MiB of memory. It is a variable for tests.
+// firstPiece is the size of a file's first pieces. The size doubles after every 1250 pieces, so
+// that a file of 2 TiB has 10,000 of them and a file of up to 10 GiB needs only 16 MiB of memory. S3
+// has its own rule (s3_parts.go). It is a variable for tests.
 var firstPiece = 8 << 20
 
 const (
@@ -15,7 +16,19 @@ const (
 	farewell   = 15 * time.Second // for cleaning up after a request to stop
 )
 
-func pieceSize(number int) int { return firstPiece << min(number/samePieces, 7) }
+// pieceSizer is an upload that chooses the sizes of its pieces.
+type pieceSizer interface {
+	// pieceSize returns the size of a piece in bytes. It is called concurrently with put.
+	pieceSize(number int) int
+}
+
+// pieceSize returns the size at which the piece that is being collected is full.
+func (w *Writer) pieceSize() int {
+	if s, ok := w.up.(pieceSizer); ok {
+		return s.pieceSize(w.next.number)
+	}
+	return firstPiece << min(w.next.number/samePieces, 7)
+}
 
 // Writer writes a file. While a piece is under way the next one is collected: that is all that it has in memory. One goroutine uses it.
 type Writer struct {
@@ -43,7 +56,7 @@ func (p *Place) Create(ctx context.Context, name string) (*Writer, error) {
 // Write implements io.Writer.
 func (w *Writer) Write(b []byte) (n int, err error) {
 	for n < len(b) && w.err == nil {
-		room := pieceSize(w.next.number) - len(w.next.bytes)
+		room := w.pieceSize() - len(w.next.bytes)
 		if room == 0 {
 			w.send()
 			continue
