@@ -124,10 +124,10 @@ func TestFTPTimesWithoutMLSD(t *testing.T) {
 			if err := os.Chtimes(filepath.Join(s.root, "monday", "file"), want, want); err != nil {
 				t.Fatal(err)
 			}
-			s.mdtms.Store(0)
+			s.timeQueries.Store(0)
 			files, err := p.List(t.Context())
-			if err != nil || len(files) != 1 || !files[0].Changed.Equal(want) || s.mdtms.Load() != requests {
-				t.Errorf("%v: got %v, %v after %d MDTM commands; want %v after %d", zone, files, err, s.mdtms.Load(), want, requests)
+			if err != nil || len(files) != 1 || !files[0].Changed.Equal(want) || s.timeQueries.Load() != requests {
+				t.Errorf("%v: got %v, %v after %d MDTM commands; want %v after %d", zone, files, err, s.timeQueries.Load(), want, requests)
 			}
 		}
 		now := time.Now().Truncate(time.Second)

@@ -33,7 +33,7 @@ type ftpServer struct {
 	ignoresRestart bool           // accepts REST before STOR, and writes from the start
 	noMLSD, noMDTM bool           // vsftpd has only the second
 	zone           *time.Location // of MDTM and LIST; nil: UTC
-	mdtms          atomic.Int64   // MDTM commands received
+	timeQueries    atomic.Int64   // MDTM commands received
 }
 
 // startFTP returns the URL of a directory that isn't there, with the password in it.
@@ -192,7 +192,7 @@ func (f *ftpSession) answer(word, arg string) string {
 		f.passive = l
 		return fmt.Sprintf("229 (|||%d|)", l.Addr().(*net.TCPAddr).Port)
 	case word == "MDTM" && err == nil:
-		f.s.mdtms.Add(1)
+		f.s.timeQueries.Add(1)
 		return "213 " + info.ModTime().In(cmp.Or(f.s.zone, time.UTC)).Format("20060102150405")
 	case word == "STOR" && f.s.noRestart && (f.at > 0 || err == nil):
 		f.passive.Close()
