@@ -23,11 +23,11 @@ type Config struct {
 	StartTLS bool        // has connections to ldap:// encrypted before anything is said
 	TLS      *tls.Config // whom to trust; without ServerName certificates are for the host of the URL. nil: the system's CAs
 
-	// The account that searches; without a DN nobody is bound.
+	// The account that searches: a DN, NAME@DOMAIN or DOMAIN\NAME. Empty: searches are anonymous.
 	BindDN, BindPassword string
 
 	// A user is found by one of them.
-	UserDN     string // with %u
+	UserDN     string // with %u, in one of the forms of BindDN
 	UserSearch Search // its filter has %u
 
 	// His groups are found by one of them.
@@ -69,7 +69,7 @@ func (c *Config) Check() error {
 			return fmt.Errorf("%s is named twice", text)
 		}
 	}
-	if err := checkDN(c.BindDN); err != nil {
+	if err := checkBindName(c.BindDN); err != nil {
 		return fmt.Errorf("DN of the service account: %w", err)
 	}
 	if (c.BindDN == "") != (c.BindPassword == "") {
@@ -93,7 +93,7 @@ func (c *Config) checkUsers() error {
 	if err := checkText(c.UserDN, "u"); err != nil {
 		return fmt.Errorf("template for the DN of users: %w", err)
 	}
-	if err := checkDN(fill(c.UserDN, ldap.EscapeDN, "x", "")); err != nil {
+	if err := checkBindName(fill(c.UserDN, ldap.EscapeDN, "x", "")); err != nil {
 		return fmt.Errorf("template for the DN of users: %w", err)
 	}
 	return nil

@@ -70,6 +70,7 @@ type attempt struct {
 	conn *ldap.Conn
 	dn   string
 	own  []string // groups that the user's entry names
+	refs []string // continuation references of the last search
 }
 
 // run returns the user's groups, ErrWrong or a *Failure.
@@ -109,7 +110,11 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 	if groups, err = a.groups(); err != nil {
 		return nil, fail(err)
 	}
-	a.say(step, list(groups))
+	if len(groups) == 0 {
+		a.say(step, list(groups)+a.unfollowed())
+	} else {
+		a.say(step, list(groups))
+	}
 	return groups, nil
 }
 
@@ -126,6 +131,14 @@ func (a *attempt) bindService() error {
 	return nil
 }
 
+// rebindService returns to the service account after the user's bind. Without one, the user searches.
+func (a *attempt) rebindService() error {
+	if a.conf.BindDN == "" {
+		return nil
+	}
+	return a.bind(a.conf.BindDN, a.conf.BindPassword)
+}
+
 func (a *attempt) bind(dn, password string) error {
 	a.link.expect()
 	err := a.conn.Bind(dn, password)
@@ -135,6 +148,9 @@ func (a *attempt) bind(dn, password string) error {
 
 // find sets the user's DN.
 func (a *attempt) find() error {
+	if isAccountName(a.conf.UserDN) {
+		return a.fillAccountName()
+	}
 	if a.conf.UserDN != "" {
 		a.dn = fill(a.conf.UserDN, ldap.EscapeDN, a.name, "")
 		return nil
@@ -147,7 +163,7 @@ func (a *attempt) find() error {
 	case err != nil:
 		return err
 	case len(found) == 0:
-		a.why = "no entry below " + named(s.Base) + " fits " + s.filled(a.name, "")
+		a.why = "no entry below " + named(s.Base) + " fits " + s.filled(a.name, "") + a.unfollowed()
 		return ErrWrong
 	case found[0].DN == "": // whoever binds without a name is let in
 		return errors.New("the search finds an entry without a DN")
@@ -178,10 +194,11 @@ func (a *attempt) groups() ([]string, error) {
 	if byEntry && a.conf.UserDN == "" || !byEntry && a.conf.GroupSearch.IsZero() {
 		return a.own, nil
 	}
-	if a.conf.BindDN != "" { // else the user asks himself
-		if err := a.bind(a.conf.BindDN, a.conf.BindPassword); err != nil {
-			return nil, err
-		}
+	if err := a.rebindService(); err != nil {
+		return nil, err
+	}
+	if err := a.resolveAccount(); err != nil {
+		return nil, err
 	}
 	if byEntry {
 		found, err := a.search(Search{Base: a.dn, Scope: "base"}, "(objectClass=*)", 2, a.conf.GroupAttribute)
@@ -211,13 +228,21 @@ func (a *attempt) search(s Search, filter string, most int, attribute string) ([
 	r, err := a.conn.Search(ldap.NewSearchRequest(s.Base, scopes[s.Scope], ldap.NeverDerefAliases, most, int(a.conf.Timeout.Seconds())+1, false,
 		filter, []string{attribute}, nil))
 	a.answered = a.answered || err == nil || code(err) != none
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, referred(err)
-	case len(r.Entries) == 0 && len(r.Referrals) > 0: // beside entries they are about other parts of the tree
-		return nil, otherServer(r.Referrals)
 	}
+	// Continuation references (RFC 4511, 4.5.3) are no failure, even without entries: Active Directory
+	// adds them to every search from the root of a domain.
+	a.refs = r.Referrals
 	return r.Entries, nil
+}
+
+// unfollowed describes the references of the last search for a report, or returns "".
+func (a *attempt) unfollowed() string {
+	if len(a.refs) == 0 {
+		return ""
+	}
+	return " (references to other servers are not followed: " + list(a.refs) + ")"
 }
 
 // none is the code of an error that the server hasn't sent.

@@ -34,6 +34,10 @@ const (
 const configuration = `include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/inetorgperson.schema
+attributetype ( 1.2.840.113556.1.4.221 NAME 'sAMAccountName' SUP name )
+attributetype ( 1.2.840.113556.1.4.656 NAME 'userPrincipalName' SUP name )
+attributetype ( 1.1.2.1.1 NAME 'defaultNamingContext' SUP distinguishedName )
+rootDSE %[1]s/root.ldif
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload memberof
@@ -41,6 +45,7 @@ pidfile %[1]s/pid
 TLSCACertificateFile %[1]s/ca.crt
 TLSCertificateFile %[1]s/server.crt
 TLSCertificateKeyFile %[1]s/server.key
+access to dn.base="" by * read
 database mdb
 suffix "%[2]s"
 rootdn "%[3]s"
@@ -51,6 +56,7 @@ overlay memberof
 memberof-group-oc groupOfUniqueNames
 memberof-member-ad uniqueMember
 access to attrs=userPassword by anonymous auth by * none
+access to dn.base="%[2]s" by dn.exact="%[5]s" read by users search by * none
 access to * by dn.exact="%[5]s" read by self read by * none
 `
 
@@ -89,6 +95,7 @@ func StartAt(t testing.TB, host string) *Server {
 	ca := certtest.NewCA("directory", certtest.Leaf{})
 	text := fmt.Appendf(nil, configuration, s.dir, Base, Manager, ManagerPassword, Service)
 	if err := errors.Join(ca.Write(s.dir), ca.IssueTo(s.dir, "server", certtest.Leaf{Hosts: []string{"localhost"}}),
+		os.WriteFile(filepath.Join(s.dir, "root.ldif"), []byte("dn:\ndefaultNamingContext: "+Base+"\n"), 0o600), // as in Active Directory
 		os.WriteFile(filepath.Join(s.dir, "slapd.conf"), text, 0o600)); err != nil {
 		t.Fatal(err)
 	}
