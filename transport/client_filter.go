@@ -118,13 +118,10 @@ func parseClientTest(s *Session, option, value string, not bool) (test clientTes
 		if operator := s.srv.users.Operator(); value == operator.Name && s.User() == operator {
 			user = operator
 		}
-		if d := s.srv.opts.Directory; user == nil && d != nil && d.On() {
-			return func(c *Session, _ *info, _ *library) bool { return c.User().IsMember() && c.User().Name == value }, ""
-		}
-		if user == nil {
+		if d := s.srv.opts.Directory; user == nil && (d == nil || !d.On()) {
 			return nil, "ERR No such user '" + value + "'"
 		}
-		return func(c *Session, _ *info, _ *library) bool { return c.User() == user }, ""
+		return userTest(user, value), ""
 	case "ADDR":
 		return func(c *Session, _ *info, _ *library) bool { return c.addr == value }, ""
 	case "LADDR":
