@@ -3,8 +3,7 @@ package sso
 import (
 	"errors"
 	"fmt"
-
-	"github.com/coreos/go-oidc/v3/oidc"
+	"strconv"
 )
 
 // What in a token is the name, and what are the groups, unless somebody says otherwise.
@@ -13,25 +12,35 @@ const (
 	groupsClaim = "groups"
 )
 
-// person returns whom a token is about, of which all is right.
-func (p *Provider) person(token *oidc.IDToken) (who Person, err error) {
-	var claims map[string]any
-	if err := token.Claims(&claims); err != nil {
-		return who, fmt.Errorf("the provider's ID token: %w", shortened(err))
-	}
-	if azp, ok := claims["azp"].(string); ok && azp != p.conf.ClientID { // OpenID Connect Core, 3.1.3.7
-		return who, errors.New("the provider's ID token was made for another program")
-	}
+// verifiedClaim tells whether the provider has verified the email address.
+const verifiedClaim = "email_verified"
+
+// unverified reports whether claims deny that the address was verified. Some providers, such as
+// Amazon Cognito, send the value as a string.
+func unverified(claims map[string]any) bool {
+	verified, _ := strconv.ParseBool(fmt.Sprint(claims[verifiedClaim])) // false for any other value
+	return claims[verifiedClaim] != nil && !verified
+}
+
+// tooManyGroups reports whether a token refers to the groups instead of listing them, as those of
+// Entra ID do for users with many groups.
+func (p *Provider) tooManyGroups(claims map[string]any) bool {
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	return elsewhere[p.conf.GroupsClaim] != nil
+}
+
+// person returns the user whom verified claims describe.
+func (p *Provider) person(claims map[string]any) (who Person, err error) {
 	who.Name, _ = claims[p.conf.NameClaim].(string)
-	switch verified, said := claims["email_verified"].(bool); {
+	switch {
 	case who.Name == "":
 		return Person{}, fmt.Errorf("the provider's ID token has no %q, which was to be the name", p.conf.NameClaim)
-	case p.conf.NameClaim == emailClaim && said && !verified: // anybody could have entered it
+	case p.conf.NameClaim == emailClaim && unverified(claims): // anybody could have entered it
 		return Person{}, fmt.Errorf("the provider doesn't know whether %q is this user's address", cut(who.Name))
 	}
 	switch groups := claims[p.conf.GroupsClaim].(type) {
 	case nil:
-		if elsewhere, _ := claims["_claim_names"].(map[string]any); elsewhere[p.conf.GroupsClaim] != nil {
+		if p.tooManyGroups(claims) {
 			return Person{}, errors.New("this user has more groups than the provider puts into a token: have it send only those that are assigned to this program")
 		}
 	case string:

@@ -2,6 +2,7 @@
 // with a code, for which the provider tells their name and groups. Which roles follow from groups isn't decided here.
 //
 //   - sso.go: the way there and back; person.go: who has come; client.go: how the provider is asked
+//   - userinfo.go: claims that the ID token lacks
 //   - settings.go: what is configured, as the state has it; routes.go: by which requests; test.go: whether that is right
 //   - logins.go: the provider of a cluster; page.go: what browsers show meanwhile
 //
@@ -176,7 +177,17 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(v.Nonce)) != 1 {
 		return who, "", errors.New("the provider's ID token is for another login")
 	}
-	who, err = p.person(token)
+	var claims map[string]any
+	if err := token.Claims(&claims); err != nil {
+		return who, "", fmt.Errorf("the provider's ID token: %w", shortened(err))
+	}
+	if azp, ok := claims["azp"].(string); ok && azp != p.conf.ClientID { // OpenID Connect Core, 3.1.3.7
+		return who, "", errors.New("the provider's ID token was made for another program")
+	}
+	if err := p.addUserInfo(ctx, found, answer, claims); err != nil {
+		return who, "", err
+	}
+	who, err = p.person(claims)
 	return who, v.Back, err
 }
 

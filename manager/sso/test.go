@@ -53,7 +53,20 @@ func Test(ctx context.Context, s *state.State) ([]ldap.Result, error) {
 	step("keys found", func() (string, error) { return p.keys(ctx) })
 	step("client ID and secret right", func() (string, error) { return c.OIDC.ClientID, p.known(ctx) })
 	step("groups stand for roles", func() (string, error) { return mapped(s) })
+	if !failed && p.omitsGroupsScope() {
+		all = append(all, ldap.Result{Step: "groups requested", Skipped: true,
+			Text: `the provider offers the scope "groups", which is not requested: if logins have no groups, as with Okta, set scopes=groups`})
+	}
 	return append(all, ldap.Result{Step: "address known there", Skipped: true, Text: "only a login shows whether the provider sends people back to " + conf.Callback}), nil
+}
+
+// omitsGroupsScope reports whether the provider offers the scope "groups" and it is not requested.
+// It is not added automatically, because Keycloak refuses a scope that is not assigned to the client.
+func (p *Provider) omitsGroupsScope() bool {
+	var says struct {
+		Scopes []string `json:"scopes_supported"`
+	}
+	return p.found.Claims(&says) == nil && slices.Contains(says.Scopes, "groups") && !slices.Contains(p.conf.Scopes, "groups")
 }
 
 // keys looks for those that the provider signs with.

@@ -33,6 +33,8 @@ type Provider struct {
 	key      *rsa.PrivateKey
 	codes    map[string]url.Values // what came with the request that a code is for
 	postOnly bool
+	info     map[string]any // the UserInfo response; nil: an error
+	scopes   []string       // scopes_supported
 	change   func(claims map[string]any, h *Header)
 }
 
@@ -57,6 +59,30 @@ func (p *Provider) PostOnly() {
 	p.postOnly = true
 }
 
+// UserInfo sets the response of the UserInfo endpoint. With nil, the endpoint fails.
+func (p *Provider) UserInfo(claims map[string]any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.info = claims
+}
+
+// Offer sets the scopes that the provider advertises.
+func (p *Provider) Offer(scopes ...string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.scopes = scopes
+}
+
+func (p *Provider) userInfo(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.info == nil || r.Header.Get("Authorization") != "Bearer a" {
+		answer(w, http.StatusUnauthorized, map[string]string{"error": "invalid_token"})
+		return
+	}
+	answer(w, http.StatusOK, p.info)
+}
+
 func encode(v any) string {
 	text, _ := json.Marshal(v)
 	return base64.RawURLEncoding.EncodeToString(text)
@@ -76,7 +102,7 @@ var twoKeys = sync.OnceValue(func() (all [2]*rsa.PrivateKey) {
 // Start runs a provider on this machine until the test ends.
 func Start(t testing.TB) *Provider {
 	t.Helper()
-	p := &Provider{codes: map[string]url.Values{}, key: twoKeys()[0], Other: twoKeys()[1]}
+	p := &Provider{codes: map[string]url.Values{}, key: twoKeys()[0], Other: twoKeys()[1], info: map[string]any{"sub": "17"}}
 	mux := http.NewServeMux()
 	p.Server = httptest.NewServer(mux)
 	t.Cleanup(p.Close)
@@ -84,6 +110,7 @@ func Start(t testing.TB) *Provider {
 	mux.HandleFunc("/keys", p.keys)
 	mux.HandleFunc("/authorize", p.authorize)
 	mux.HandleFunc("/token", p.token)
+	mux.HandleFunc("/userinfo", p.userInfo)
 	return p
 }
 
@@ -100,9 +127,10 @@ func (p *Provider) describe(w http.ResponseWriter, _ *http.Request) {
 	if p.postOnly {
 		methods = methods[1:]
 	}
+	scopes := p.scopes
 	p.mu.Unlock()
 	answer(w, http.StatusOK, map[string]any{"token_endpoint_auth_methods_supported": methods, "issuer": p.URL, "authorization_endpoint": p.URL + "/authorize", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys",
-		"id_token_signing_alg_values_supported": []string{"RS256"}})
+		"userinfo_endpoint": p.URL + "/userinfo", "scopes_supported": scopes, "id_token_signing_alg_values_supported": []string{"RS256"}})
 }
 
 // keys are what he signs with.
