@@ -24,6 +24,7 @@ x-node: &node
     - ${QUORATE_CLUSTER:-no}
   environment:
     REDISCLI_AUTH: ${QUORATE_PASSWORD:-only-for-a-try} # docker compose exec node1 redis-cli info quorate
+    TMPDIR: /data # /tmp is read-only, and backups and restores need temporary files
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

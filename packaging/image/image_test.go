@@ -24,8 +24,10 @@ func TestImage(t *testing.T) {
 		dir := t.TempDir()
 		program, tree, out := filepath.Join(dir, "program"), filepath.Join(dir, "tree"), filepath.Join(dir, "out.tar")
 		tags := []string{"example.org/quorate:1.2.3", "example.org/quorate:latest"}
-		if err := os.WriteFile(program, []byte("program"), 0o700); err != nil {
-			t.Fatal(err)
+		for _, file := range []string{program, program + ".ca", program + ".ca.copyright"} {
+			if err := os.WriteFile(file, []byte("program"), 0o700); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if text, err := exec.Command("./tree.sh", program, program, program, tree).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, text)
@@ -79,6 +81,9 @@ func TestImage(t *testing.T) {
 	}
 	if mode := modes["usr/local/bin/docker-entrypoint.sh"]; mode != 0o4755 {
 		t.Errorf("docker-entrypoint.sh has mode %o: it can't take over a directory", mode)
+	}
+	if mode := modes["etc/ssl/certs/ca-certificates.crt"]; mode != 0o644 {
+		t.Errorf("the CA certificates are missing or unreadable: mode %o", mode)
 	}
 	if uid, there := owners["usr/local/bin/redis-cli"]; !there || uid != 0 {
 		t.Errorf("redis-cli belongs to %d: %v", uid, owners)

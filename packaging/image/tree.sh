@@ -3,7 +3,7 @@
 #
 # The program needs no other file. It has Redis's names, for images of Redis are started and asked by them, and the users are for messages
 # and for "--user redis". The shell is for what people write into compose files: health checks with a pipe, commands with variables.
-# Certificates of CAs come from whoever uses TLS.
+# The CA certificates, which busybox.sh writes beside the shell, verify cloud storage services.
 set -eu
 here=$(dirname "$0")
 root=$4/root
@@ -27,3 +27,8 @@ chmod 755 "$root/bin/bash"
 cp -R "$here/etc" "$root/etc"
 cp "$here/../../LICENSE" ${5:+"$5"} "$root/usr/share/doc/quorate"
 if [ -f "$3.copyright" ]; then cp "$3.copyright" "$root/usr/share/doc/quorate/busybox.copyright"; fi
+if [ -f "$3.ca" ]; then
+	mkdir -p "$root/etc/ssl/certs"
+	install -m 644 "$3.ca" "$root/etc/ssl/certs/ca-certificates.crt"
+	install -m 644 "$3.ca.copyright" "$root/usr/share/doc/quorate/ca-certificates.copyright"
+fi

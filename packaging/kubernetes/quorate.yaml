@@ -148,6 +148,7 @@ spec:
             - name: NODES_SECRET
               valueFrom:
                 secretKeyRef: {name: "quorate", key: nodes}
+            - {name: TMPDIR, value: /tmp}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
@@ -185,8 +186,11 @@ spec:
               memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/quorate/redis.conf, subPath: redis.conf, readOnly: true}
       volumes:
+        - name: tmp # the root file system is read-only, and backups and restores need temporary files
+          emptyDir: {}
         - name: config
           configMap: {name: quorate}
   volumeClaimTemplates:

@@ -198,3 +198,33 @@ func TestTexts(t *testing.T) {
 		}
 	}
 }
+
+// TestArchiveSettings checks what a pod needs to write to a cloud store and to restore from it.
+func TestArchiveSettings(t *testing.T) {
+	pod := func(text string) core.PodSpec {
+		var values map[string]any
+		if err := yaml.Unmarshal([]byte(text), &values); err != nil {
+			t.Fatal(err)
+		}
+		return objects(t, render(t, values))["StatefulSet quorate"].(*apps.StatefulSet).Spec.Template.Spec
+	}
+	p := pod("{}")
+	if c := p.Containers[0]; !slices.Contains(c.Env, core.EnvVar{Name: "TMPDIR", Value: "/tmp"}) ||
+		!reflect.DeepEqual(c.VolumeMounts[1], core.VolumeMount{Name: "tmp", MountPath: "/tmp"}) || p.Volumes[0].Name != "tmp" || p.Volumes[0].EmptyDir == nil {
+		t.Errorf("TMPDIR is not writable: %+v", p)
+	}
+	p = pod(`
+tls: {enabled: true, existingSecret: tls}
+serviceAccountName: archiver
+tmpVolume: {persistentVolumeClaim: {claimName: scratch}}
+extraEnv: [{name: AWS_REGION, value: "a: b"}]
+extraEnvFrom: [{secretRef: {name: keys}}]
+extraVolumes: [{name: google, secret: {secretName: account}}]
+extraVolumeMounts: [{name: google, mountPath: /etc/google}]`)
+	c := p.Containers[0]
+	got := []any{p.ServiceAccountName, p.Volumes[0].EmptyDir == nil, p.Volumes[0].PersistentVolumeClaim.ClaimName, c.Env[len(c.Env)-1].Value,
+		c.EnvFrom[0].SecretRef.Name, p.Volumes[len(p.Volumes)-1].Secret.SecretName, c.VolumeMounts[len(c.VolumeMounts)-1].MountPath}
+	if want := []any{"archiver", true, "scratch", "a: b", "keys", "account", "/etc/google"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}

@@ -43,6 +43,19 @@ storage:
   className: "" # of a disk that syncs quickly: each write waits for it. Empty: the cluster's default
   accessModes: [ReadWriteOnce]
 
+# The volume at /tmp (TMPDIR). A point-in-time restore, and a backup that is encrypted or in one file,
+# need space for the data there. Empty: an emptyDir on the machine's disk.
+tmpVolume: {}
+
+# Additions to the container and the pod, in the syntax of Kubernetes, for example the credentials of
+# a log archive: extraEnvFrom: [{secretRef: {name: archive-keys}}]
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+# An existing service account, for example one with an IAM role on EKS. Empty: the namespace's default.
+serviceAccountName: ""
+
 service:
   type: ClusterIP
   annotations: {}

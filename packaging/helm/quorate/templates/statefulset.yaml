@@ -23,6 +23,9 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ toJson . }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       {{- include "quorate.user" . | nindent 6 }}
       {{- with .Values.imagePullSecrets }}
@@ -96,6 +99,11 @@ spec:
             - name: NODES_SECRET
               valueFrom:
                 secretKeyRef: {name: {{ include "quorate.secret" . | toJson }}, key: nodes}
+            - {name: TMPDIR, value: /tmp}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
@@ -136,17 +144,22 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/quorate/redis.conf, subPath: redis.conf, readOnly: true}
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/quorate/tls, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
+        - name: tmp # the root file system is read-only, and backups and restores need temporary files
+          {{- .Values.tmpVolume | default (dict "emptyDir" dict) | toYaml | nindent 10 }}
         - name: config
           configMap: {name: {{ $name }}}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: {secretName: {{ required "tls.existingSecret is missing" .Values.tls.existingSecret | toJson }}}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
