@@ -15,7 +15,7 @@ const root = "../.."
 // What leads from one place to another: links in a page; a page that the code names, maybe with a heading on either side.
 var (
 	pageLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	codeLink = regexp.MustCompile(`(?:"([^"\\]+)\\?" in )?\b((?:docs/|test/)?[A-Za-z]+\.md)(?:, "([^"\\]+)")?`)
+	codeLink = regexp.MustCompile(`(?:"([^"\\]+)\\?" in )?\b((?:docs/|test/)?[A-Za-z]+(?:-[A-Za-z]+)*\.md)(?:, "([^"\\]+)")?`)
 	notInID  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
