@@ -9,6 +9,7 @@
 //   - watch.go: alerts begin and end; primaries.go: shards are led from elsewhere
 //   - message.go: what people read; people.go: who of them
 //   - deliver.go: messages go out, by mail.go and webhook.go; sender.go: how to reach both
+//   - outage.go, journal.go: alerts without a majority, when there is no leader and no writable state
 //   - routes.go, config.go: the API; try.go: whether people can be reached
 //
 // # One message

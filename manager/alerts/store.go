@@ -47,7 +47,12 @@ func fieldOf(name string, object int) string { return alertField + name + "-" + 
 func (a *Alert) field() string { return fieldOf(a.Name, a.Object) }
 
 // Type returns what kind of alert it is, nil if only later releases know that.
-func (a *Alert) Type() *health.Alert { return health.AlertNamed(a.Name) }
+func (a *Alert) Type() *health.Alert {
+	if a.Name == quorumLost.Name {
+		return quorumLost
+	}
+	return health.AlertNamed(a.Name)
+}
 
 // Stored returns the alerts of a state, by their fields.
 func Stored(s *state.State) map[string]*Alert {
@@ -64,6 +69,12 @@ func Stored(s *state.State) map[string]*Alert {
 // sorted returns alerts so that those of an object are together, the worst first.
 func sorted(all map[string]*Alert) []*Alert {
 	return slices.SortedStableFunc(maps.Values(all), func(a, b *Alert) int {
+		if first := a.Name == quorumLost.Name; first != (b.Name == quorumLost.Name) { // the cause of the others
+			if first {
+				return -1
+			}
+			return 1
+		}
 		order := []health.Level{health.Error, health.Warning, health.Info}
 		if n := slices.Index(order, a.Level) - slices.Index(order, b.Level); n != 0 {
 			return n

@@ -57,12 +57,16 @@ func (w *Watcher) due(*state.State, int) bool {
 
 // Note has alerts begin and end by how the cluster is.
 func (w *Watcher) Note(ctx context.Context, c *health.Cluster) error {
+	return w.note(ctx, c, raised(c))
+}
+
+// note starts the alerts in held that have lasted long enough, and ends the others.
+func (w *Watcher) note(ctx context.Context, c *health.Cluster, held map[string]*Alert) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c.Now.Sub(w.looked) > 6*lookEvery { // another manager may have led meanwhile
 		w.holds, w.gone = map[string]time.Time{}, map[string]time.Time{}
 	}
-	held := raised(c)
 	remember(w.holds, held, c.Now)
 	edit := func(s *state.State) ([]system.Event, error) { return w.edit(s, c, held) }
 	_, err := w.Cluster.Change(ctx, "", edit)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/figures"
+	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -20,6 +21,17 @@ func (m *Manager) Measured() *figures.Last {
 // Regions returns how these are, by the IDs of databases that have some. Nobody asks before this machine is in a cluster.
 func (m *Manager) Regions(ctx context.Context) map[int]*roster.Status {
 	return m.regions.All(ctx, m.State())
+}
+
+// outageFile holds the alerts that this manager raised while it could not reach the system database.
+const outageFile = "outage.json"
+
+// WithLocalAlerts returns s with the alerts of an outage, which are not in the state yet.
+func (m *Manager) WithLocalAlerts(s *state.State) *state.State {
+	if o := m.outage.Load(); o != nil {
+		return o.View(s)
+	}
+	return s
 }
 
 // saysSoIn is how long a manager that is to end may take to say so.

@@ -41,7 +41,7 @@ func (m *Manager) depart() {
 	for _, name := range names {
 		failed = errors.Join(failed, m.servers.Delete(m.ctx, name))
 	}
-	for _, name := range []string{"state.json", "addresses.json", "certificate.json", "ca.pem", "machine.pem", "machine.key"} {
+	for _, name := range []string{"state.json", "addresses.json", "certificate.json", "ca.pem", "machine.pem", "machine.key", outageFile} {
 		if err := os.Remove(m.path(name)); !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/manager/actions"
+	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/audit"
 	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/control"
@@ -78,6 +79,7 @@ type Manager struct {
 	regions   *regions.Watch
 	figures   atomic.Pointer[figures.Keeper]
 	audit     *audit.Log
+	outage    atomic.Pointer[alerts.Outage]  // nil like cluster
 	leader    atomic.Pointer[control.Leader] // nil like cluster
 
 	restart    chan struct{} // closed when this manager has to end and another one to begin
@@ -192,6 +194,8 @@ func (m *Manager) begin(own *identity, s *state.State) error {
 	c := cluster.New(cluster.Options{Machine: own.Machine, Database: db, Host: here{m.ctx, own.Machine, m.host, m.peers, m.opt.Log}, Addresses: m.addresses, File: m.path("state.json"), Log: m.opt.Log,
 		Newer: m.newer, Unanswered: Recoverer{m}.beginEmpty}, s)
 	m.keepFigures(c)
+	outage := alerts.NewOutage(c, m, m.path(outageFile), m.Operator().Complain)
+	m.outage.Store(outage)
 	m.cluster.Store(c)
 	l := &control.Leader{Cluster: c, Tasks: m.tasks(c), Log: m.opt.Log}
 	m.leader.Store(l)
@@ -200,6 +204,7 @@ func (m *Manager) begin(own *identity, s *state.State) error {
 	}
 	m.spawn(func() { c.Follow(m.ctx) })
 	m.spawn(func() { l.Run(m.ctx) })
+	m.spawn(func() { outage.Run(m.ctx) })
 	m.spawn(m.watch)
 	m.spawn(m.keepCertified)
 	m.spawn(func() { m.watchLogins().Run(m.ctx) })

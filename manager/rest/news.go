@@ -26,7 +26,7 @@ func (a *api) news() {
 
 // look returns how things are for who has sent a request.
 func (a *api) look(r *http.Request) (map[string]any, error) {
-	s := a.m.State()
+	s := a.m.WithLocalAlerts(a.m.State())
 	r = r.WithContext(context.WithValue(r.Context(), answering{}, nil)) // its answer has begun, and can't renew a session any more
 	who, err := a.login(s, r)
 	if err != nil {

@@ -206,7 +206,7 @@ func (a *api) answer(r *http.Request, entry *audit.Request, t *route.Route) (any
 		return nil, err
 	}
 	entry.Who = who.Name
-	return t.Answer(r, who, s)
+	return t.Answer(r, who, a.m.WithLocalAlerts(s))
 }
 
 // owner marks requests of who runs the manager.
