@@ -18,6 +18,7 @@ func alertsWord() Command {
 		Summary: "Lists what is wrong, and says who is told when it begins and ends.\n" +
 			"settings shows from which values on, and set changes that: bdb_size=90, node_memory=off. --database DATABASE is for one alone.\n" +
 			"set also says how people are reached: smtp_host=mail.example.com, smtp_username=..., email_from=..., alert_webhook_url=https://...\n" +
+			"smtp_ca_cert=FILE trusts a mail server's own CA or self-signed certificate; smtp_tls_mode=none sends without TLS.\n" +
 			"mail has a user get mails about the cluster with its machines, about all databases or some; without them he gets none.\n" +
 			"test sends a message, and says which step fails."}
 }

@@ -23,6 +23,10 @@ import (
 // alertSettings is the field of the cluster with the settings of its own and its machines' alerts.
 const alertSettings = "alert_settings"
 
+// automaticTLS is a read-only field of the cluster that is true while smtp_tls_mode is not set.
+// smtp_tls_mode can then read "none", although STARTTLS is used if the server offers it.
+const automaticTLS = "smtp_tls_automatic"
+
 // Wish is what a request to change the cluster says of alerts.
 type Wish struct {
 	sender   map[string]json.RawMessage
@@ -46,6 +50,7 @@ func Split(s *state.State, body []byte) (*Wish, []byte, error) {
 	}
 	w := &Wish{sender: map[string]json.RawMessage{}, settings: all[alertSettings]}
 	delete(all, alertSettings)
+	delete(all, automaticTLS)
 	for _, name := range senderFields() {
 		if text, given := all[name]; given && string(text) != "null" {
 			w.sender[name] = text
@@ -149,6 +154,9 @@ func (o *Sender) differs(was *Sender) string {
 	if o.Password != was.Password {
 		all = append(all, "another smtp_password")
 	}
+	if o.CACert != was.CACert {
+		all = append(all, "another smtp_ca_cert")
+	}
 	if o.Token != was.Token || o.Webhook != was.Webhook && o.hook() == was.hook() {
 		all = append(all, "another webhook")
 	}
@@ -172,6 +180,7 @@ func Shown(s *state.State) map[string]any {
 		}
 	}
 	all[alertSettings] = settings
+	all["smtp_ca_cert"], all[automaticTLS] = SenderOf(s).CACert, SenderOf(s).TLS == ifThere
 	return all
 }
 

@@ -8,7 +8,7 @@
 //   - store.go: the alerts that hold or have held; settings.go: from which values on, and who wants to know
 //   - watch.go: alerts begin and end; primaries.go: shards are led from elsewhere
 //   - message.go: what people read; people.go: who of them
-//   - deliver.go: messages go out, by mail.go and webhook.go; sender.go: how to reach both
+//   - deliver.go: messages go out, by mail.go (mail_tls.go) and webhook.go; sender.go: how to reach both
 //   - outage.go, journal.go: alerts without a majority, when there is no leader and no writable state
 //   - routes.go, config.go: the API; try.go: whether people can be reached
 //

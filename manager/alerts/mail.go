@@ -46,7 +46,10 @@ type post struct {
 // It ends with ctx, as does all that follows on the connection.
 func dial(ctx context.Context, o *Sender) (*post, error) {
 	p := &post{sender: o, steps: []string{"connect"}}
-	secure := &tls.Config{ServerName: o.Host, MinVersion: tls.VersionTLS12}
+	secure, err := o.tlsConfig()
+	if err != nil {
+		return p, err
+	}
 	options := []mail.Option{
 		mail.WithPort(o.port()), mail.WithTimeout(sendsIn), mail.WithTLSConfig(secure), mail.WithDebugLog(), mail.WithLogger(p),
 		mail.WithTLSPolicy(map[string]mail.TLSPolicy{plain: mail.NoTLS, startTLS: mail.TLSMandatory, onlyTLS: mail.TLSOpportunistic, ifThere: mail.TLSOpportunistic}[o.mode()]),
@@ -73,7 +76,6 @@ func dial(ctx context.Context, o *Sender) (*post, error) {
 	if o.Username != "" {
 		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover), mail.WithUsername(o.Username), mail.WithPassword(o.Password))
 	}
-	var err error
 	if p.Client, err = mail.NewClient(o.Host, options...); err != nil {
 		return p, p.failed(err)
 	}
@@ -149,6 +151,9 @@ func (p *post) failed(err error) error {
 	where := fmt.Sprintf("mail server %s, to %s", net.JoinHostPort(p.sender.Host, fmt.Sprint(p.sender.port())), p.steps[len(p.steps)-1])
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) { // it was closed as it was late
 		return errors.New(where + ": it doesn't answer in time")
+	}
+	if untrusted := new(tls.CertificateVerificationError); errors.As(err, &untrusted) {
+		return fmt.Errorf("%s: %.120v. Set smtp_ca_cert to its certificate or CA, or smtp_tls_mode to none", where, untrusted.Err)
 	}
 	text, _, _ := strings.Cut(err.Error(), ", affected ") // who gets the mail is known
 	return &unsent{where + ": " + text, err}

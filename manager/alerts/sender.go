@@ -20,6 +20,8 @@ type Sender struct {
 	TLS      string `json:"smtp_tls_mode,omitempty"`
 	Username string `json:"smtp_username,omitempty"`
 	Password string `json:"smtp_password,omitempty"`
+	// CACert has the PEM certificates to trust for the mail server; "": the system's CAs.
+	CACert string `json:"smtp_ca_cert,omitempty"`
 	// Webhook is an address that gets messages as JSON; "": there is none. Token is shown there, if it isn't "".
 	Webhook string `json:"alert_webhook_url,omitempty"`
 	Token   string `json:"alert_webhook_token,omitempty"`
@@ -66,6 +68,9 @@ func (o *Sender) check() *state.Problem {
 		if len(text) > 2000 || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 			return state.Invalid("invalid_param", "%s: it has characters that can't be there, or more than 2000", name)
 		}
+	}
+	if _, err := o.tlsConfig(); err != nil {
+		return state.Invalid("invalid_param", "%v", err)
 	}
 	if o.From != "" {
 		if a, err := mail.ParseAddress(o.From); err != nil || len(o.From) > 300 || a.Address != o.From {

@@ -91,6 +91,12 @@ func (c *Client) SetAlerts(ctx context.Context, database int, words map[string]s
 	settings, fields := map[string]any{}, map[string]any{}
 	for name, value := range words {
 		switch {
+		case name == "smtp_ca_cert": // the path of a PEM file
+			text, err := file.read(value)
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			fields[name] = text
 		case !strings.HasPrefix(name, "node_") && !strings.HasPrefix(name, "cluster_") && !strings.HasPrefix(name, "bdb_"):
 			fields[name] = Value(name, value)
 		case value == "on" || value == "off":
