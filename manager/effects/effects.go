@@ -83,9 +83,11 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 	add(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions don't reach each other until all have the same tls_mode.")
 	add(was.Clients != is.Clients, "max_connections", "Holds for new connections. Those that are open stay.")
 	add(!was.Closed && is.Closed, "default_user", "Clients that connect without a user's name can't any more.")
-	add(was.Closed && !is.Closed, "default_user", "Clients can connect without a user's name.")
+	add(was.Closed && !is.Closed && len(is.Passwords) > 0, "default_user", "Clients can connect without a user's name.")
+	add(was.Closed && !is.Closed && len(is.Passwords) == 0, "default_user", "The database has no password, so anyone who reaches the port can use it.")
 	add(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) == 0, "authentication_redis_pass", "Everybody who reaches the port can use it.")
-	add(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Those that are open go on.")
+	add(len(was.Passwords) == 0 && len(is.Passwords) > 0, "authentication_redis_pass", "All clients are disconnected, and get NOAUTH until they send the new password.")
+	add(!slices.Equal(was.Passwords, is.Passwords) && len(was.Passwords) > 0 && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Those that are open go on.")
 	return all
 }
 
