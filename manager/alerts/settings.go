@@ -27,6 +27,15 @@ func chosen(s *state.State, database int) map[string]Setting {
 	return all
 }
 
+// Configuration returns everything that requests can set for the alerts of a database, or with 0
+// of the cluster. It includes secrets, and is meant to be hashed.
+func Configuration(s *state.State, database int) any {
+	if database != 0 {
+		return chosen(s, database)
+	}
+	return []any{chosen(s, 0), SenderOf(s)}
+}
+
 // Of returns the settings of a cluster.
 func Of(s *state.State) health.Settings {
 	known := map[int]map[string]Setting{}

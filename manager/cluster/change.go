@@ -52,6 +52,9 @@ func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State
 	defer cancel()
 	for {
 		from := c.Stored()
+		if err := preconditionOf(ctx).check(from); err != nil {
+			return from, err
+		}
 		to := from.Clone()
 		happened, err := edit(to)
 		if missing := new(state.Problem); errors.As(err, &missing) && missing.Missing && c.Refresh(ctx) == nil && c.Stored().Revision > from.Revision {
@@ -65,6 +68,7 @@ func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State
 		to.NoteActions(from, who, time.Now())
 		err = c.Database.Commit(ctx, rand.Text(), from, to, happened)
 		if err == nil {
+			preconditionOf(ctx).advance(to)
 			c.note(ctx, happened)
 			c.accept(to)
 			return to, nil

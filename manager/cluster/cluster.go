@@ -5,6 +5,7 @@
 //   - follow.go: how it stays as new as the system database has it
 //   - fresh.go: whether it can be old when somebody logs in
 //   - change.go: how it is changed
+//   - precondition.go: changes that are refused if a resource has changed
 //   - events.go: what is said of that, and where
 //   - addresses.go: where the machines are now
 //

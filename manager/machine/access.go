@@ -73,3 +73,11 @@ func (o Operator) Record(ctx context.Context, who string, e system.Event) {
 
 // Complain writes into the log of this manager.
 func (o Operator) Complain(text string, why error) { o.m.opt.Log.Warn(text, "reason", why) }
+
+// Latest reads the state from the system database. If that fails, it returns the last known state.
+// The machine must be in a cluster.
+func (m *Manager) Latest(ctx context.Context) *state.State {
+	c := m.cluster.Load()
+	_ = c.Refresh(ctx) // a change reports the missing majority itself
+	return c.State()
+}

@@ -113,17 +113,46 @@ func (c *Client) Ask(ctx context.Context, method, path string, in, out any) erro
 }
 
 func (c *Client) ask(ctx context.Context, method, path string, header http.Header, in, out any) error {
+	_, err := c.exchange(ctx, method, path, header, in, out)
+	return err
+}
+
+// maxUpdateAttempts bounds how often update starts again after a concurrent change.
+const maxUpdateAttempts = 20
+
+// update reads a resource and writes the fields that change derives from it. If-Match keeps it from
+// overwriting a concurrent change, except on managers of earlier releases, which send no ETag.
+func update[T any](ctx context.Context, c *Client, path string, change func(current T) map[string]any) error {
+	for attempt := 1; ; attempt++ {
+		var current T
+		etag, err := c.exchange(ctx, http.MethodGet, path, nil, nil, &current)
+		if err != nil {
+			return err
+		}
+		header := http.Header{}
+		if etag != "" {
+			header.Set("If-Match", etag)
+		}
+		err = c.ask(ctx, http.MethodPut, path, header, change(current), nil)
+		if r := new(Refusal); !errors.As(err, &r) || r.Status != http.StatusPreconditionFailed || attempt == maxUpdateAttempts {
+			return err
+		}
+	}
+}
+
+// exchange sends a request like Ask, and returns the ETag of the response.
+func (c *Client) exchange(ctx context.Context, method, path string, header http.Header, in, out any) (string, error) {
 	var body io.Reader
 	if in != nil {
 		b, err := json.Marshal(in)
 		if err != nil {
-			return err
+			return "", err
 		}
 		body = bytes.NewReader(b)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
-		return err
+		return "", err
 	}
 	maps.Copy(req.Header, header)
 	req.Header.Set("Accept", "application/json")
@@ -135,21 +164,21 @@ func (c *Client) ask(ctx context.Context, method, path string, header http.Heade
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return c.unreached(err)
+		return "", c.unreached(err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
-		return c.unreached(err)
+		return "", c.unreached(err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return refused(c, resp, b)
+		return "", refused(c, resp, b)
 	}
 	if out == nil {
-		return nil
+		return resp.Header.Get("ETag"), nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {
-		return fmt.Errorf("%s answers something that isn't from a manager: %w", c.where, err)
+		return "", fmt.Errorf("%s answers something that isn't from a manager: %w", c.where, err)
 	}
-	return nil
+	return resp.Header.Get("ETag"), nil
 }

@@ -149,18 +149,16 @@ func (c *Client) Drop(ctx context.Context, kind string, id int) error {
 
 // Grant gives a role an ACL in a database; 0: its users can't connect there any more.
 func (c *Client) Grant(ctx context.Context, database, role, acl int) error {
-	var now struct {
-		Grants []Grant `json:"roles_permissions"`
+	type grants struct {
+		All []Grant `json:"roles_permissions"`
 	}
-	path := fmt.Sprintf("/v1/bdbs/%d", database)
-	if err := c.Ask(ctx, http.MethodGet, path, nil, &now); err != nil {
-		return err
-	}
-	all := slices.DeleteFunc(now.Grants, func(g Grant) bool { return g.Role == role })
-	if acl != 0 {
-		all = append(all, Grant{role, acl})
-	}
-	return c.Ask(ctx, http.MethodPut, path, map[string]any{"roles_permissions": append([]Grant{}, all...)}, nil)
+	return update(ctx, c, fmt.Sprintf("/v1/bdbs/%d", database), func(now grants) map[string]any {
+		all := slices.DeleteFunc(now.All, func(g Grant) bool { return g.Role == role })
+		if acl != 0 {
+			all = append(all, Grant{role, acl})
+		}
+		return map[string]any{"roles_permissions": append([]Grant{}, all...)}
+	})
 }
 
 // UserTable shows users with the names of their roles.

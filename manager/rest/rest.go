@@ -2,6 +2,7 @@
 // agents and scripts expect. Any machine answers for the whole cluster.
 //
 //   - rest.go: routes, and how errors are answered
+//   - etag.go: ETag and If-Match
 //   - door.go: what no route takes
 //   - bootstrap.go: how a machine comes to a cluster
 //   - recover.go: how it goes on when most machines are gone for good
@@ -33,6 +34,7 @@ import (
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/audit"
 	"github.com/quorate/quorate/manager/backups"
+	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/console"
 	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/manager/ldap"
@@ -158,7 +160,7 @@ func (a *api) handle(pattern string, right access.Right, run func(*request) (any
 // add adds a route of a feature.
 func (a *api) add(t *route.Route) {
 	a.routes[t.Pattern] = t
-	a.muxOf(t.Pattern).HandleFunc(t.Pattern, a.logged(t))
+	a.muxOf(t.Pattern).HandleFunc(t.Pattern, a.logged(conditional(t, a.m.Latest)))
 }
 
 // open adds a route for everybody.
@@ -183,6 +185,10 @@ func (a *api) logged(t *route.Route) http.HandlerFunc {
 		if err != nil {
 			fail(w, err)
 			return
+		}
+		if t, ok := v.(tagged); ok {
+			v = t.body
+			w.Header().Set("ETag", `"`+t.etag+`"`)
 		}
 		if stream, ok := v.(news.Stream); ok {
 			stream(w, r)
@@ -261,6 +267,8 @@ func explain(err error) (status int, said refused) {
 	switch {
 	case p.Missing:
 		return http.StatusNotFound, said
+	case p.Code == cluster.ErrStale.Code:
+		return http.StatusPreconditionFailed, said
 	case p.Code == "unauthorized_action" || p.Code == "password_expired":
 		return http.StatusForbidden, said
 	case p.Code == "shard_is_slave" || p.Code == "failover_shards_different_bdb": // as Redis Enterprise has it
