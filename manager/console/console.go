@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +32,10 @@ type file struct {
 
 var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
+// commentLine matches a line of a script that is only a comment, other than the heading. Browsers get
+// it empty, which shortens the download and keeps line numbers. No string may contain such a line.
+var commentLine = regexp.MustCompile(`(?m)\n\t*(//.*|/\*\* .*\*/)$`)
+
 // files returns those of the page by their paths. They are packed once, when the first browser asks.
 var files = sync.OnceValue(func() map[string]*file {
 	all := map[string]*file{}
@@ -41,6 +46,9 @@ var files = sync.OnceValue(func() map[string]*file {
 		text, err := web.ReadFile(name)
 		if err != nil {
 			return err
+		}
+		if path.Ext(name) == ".js" {
+			text = commentLine.ReplaceAll(text, []byte("\n"))
 		}
 		var packed bytes.Buffer
 		z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)

@@ -4,6 +4,7 @@
 //   - console.go: how browsers get the page; routes.go: who somebody is
 //   - web/app.js: the frame, and which pages there are. A feature brings its page: a module in web/pages, and a line there
 //   - web/api.js, data.js, news.js: what the manager is asked, the picture of it that all pages show, and when that is renewed
+//   - web/writes.js: writes that cannot undo a concurrent change, and the question before a destructive action
 //   - web/dom.js: elements. All text goes through h and is never HTML; names are in bdi, so that Arabic ones don't turn the line
 //   - web/health.js, trying.js: the manager's sentences, of how things are and of what a change would do
 //   - web/graph.js, stats.js: figures. A gap stays a gap

@@ -4,6 +4,7 @@
 //   - browser.go: a browser that presses what has a name, and waits for sentences
 //   - cluster.go: the machines
 //   - console_test.go: what people do; buttons_test.go: every button, once
+//   - writes_test.go: stale pages, and the password of a database
 package console
 
 import (
@@ -226,6 +227,20 @@ func (b *browser) press(names ...string) {
 	for _, name := range names {
 		b.until("pressing "+name, "quorate.press("+quoted(name)+")")
 	}
+}
+
+// confirm waits for the question about an action, and agrees.
+func (b *browser) confirm(action string) {
+	b.t.Helper()
+	b.until("the page asks: "+action, "document.querySelector('dialog.confirm h2')?.textContent === "+quoted(action+"?"))
+	b.press(action)
+}
+
+// agree presses a button that must ask first, and confirms.
+func (b *browser) agree(action string) {
+	b.t.Helper()
+	b.press(action)
+	b.confirm(action)
 }
 
 // fill types into fields, which have the names before the values.

@@ -173,7 +173,7 @@ func (b *browser) allow(all []*machine, port string) {
 	}
 	b.press("Rules for data", "Geo")
 	b.fill("Rule", "+@geo +@string ~*")
-	b.press("Save rule")
+	b.agree("Save rule")
 	b.says("+@geo +@string ~*")
 	b.wait("the same connection may do more", func() error { return c.Set(b.ctx, "fa", "la", 0).Err() })
 }
@@ -329,9 +329,10 @@ func (b *browser) lose(all []*machine) {
 	b.press("Machines", "machine 2", "Remove machine 2", "Remove from cluster") // a new authority waits for all machines
 	b.press("Machines")
 	b.says("The machine is up.")
-	b.press("Cluster", "Replace the authority")
+	b.press("Cluster")
+	b.agree("Replace the authority")
 	b.says("There is a new authority")
-	b.press("End the old authority") // sessions end with it
+	b.agree("End the old authority") // sessions end with it
 	b.answers(all[2], "/v1/cluster/authority", `"status":"retiring"`)
 }
 

@@ -25,11 +25,12 @@ const mostTries = 30
 
 /**
  * ask returns what the API answers. When the session has ended somebody logs in again, and the same request goes on.
- * @param {string} method @param {string} path @param {object} [body] @param {{once?: boolean, as?: string[], within?: number, tries?: number}} [how]
- *   once: nobody is asked for his password; as: name and password, instead of the session; tries: how often the database was busy
+ * @param {string} method @param {string} path @param {object} [body] @param {{once?: boolean, as?: string[], within?: number, tries?: number, headers?: object, etag?: string}} [how]
+ *   once: nobody is asked for his password; as: name and password, instead of the session; tries: how often the database was busy;
+ *   etag: receives the ETag of the response
  */
 export async function ask(method, path, body, how = {}) {
-	const response = await send(method, path, body, how.within ?? 20000, how.as && {Authorization: 'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(how.as.join(':'))))})
+	const response = await send(method, path, body, how.within ?? 20000, how.as ? {Authorization: 'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(how.as.join(':'))))} : how.headers ?? {})
 	const text = await response.text().catch(() => '')
 	let answer
 	try {
@@ -37,8 +38,9 @@ export async function ask(method, path, body, how = {}) {
 	} catch {
 		throw new Refused(response.status, '', `The answer isn’t one of a manager (${response.status})`)
 	}
+	how.etag = response.headers.get('ETag')
 	if (response.ok) return answer
-	if (response.status === 401 && !how.once && await logIn?.()) return ask(method, path, body, {...how, once: true})
+	if (response.status === 401 && !how.once && await logIn?.()) return ask(method, path, body, Object.assign(how, {once: true}))
 	if (answer.error_code === 'db_busy' && !path.includes('dry_run') && (how.tries ?? 0) < mostTries) {
 		await new Promise(done => setTimeout(done, 500))
 		return ask(method, path, body, {...how, tries: (how.tries ?? 0) + 1})

@@ -119,8 +119,12 @@ export function act(label, run, props = {}) {
 	return h('span.act', button, wrong)
 }
 
+/** Canceled ends an action that the user has declined. It has no message. */
+export class Canceled extends Error {}
+
 /** sentence is what an error says, as one. */
 export function sentence(error) {
+	if (error instanceof Canceled) return ''
 	const text = error.message.replace(/\.$/, '')
 	return text.charAt(0).toUpperCase() + text.slice(1) + '.'
 }

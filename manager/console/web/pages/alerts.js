@@ -3,6 +3,7 @@
 import {ask, get, getIfAny} from '../api.js'
 import {databases, machines, may} from '../data.js'
 import {act, field, form, h, named, replace, select} from '../dom.js'
+import {changes, confirm, save} from '../writes.js'
 
 const words = {
 	node_failed: 'A machine is down', node_memory: 'Its memory is used, %', node_cpu_utilization: 'Its processors are busy, %', node_net_throughput: 'Its network carries, bytes/s',
@@ -33,7 +34,7 @@ export async function alerts() {
 }
 
 // group has a line for each alert. Only what was changed is sent.
-function group(all, able, save) {
+function group(all, able, store) {
 	const said = h('p.help', {role: 'status'}), lines = Object.entries(all).map(([name, a]) => {
 		const limit = a.threshold ?? a.change_value?.global_threshold, on = h('input', {type: 'checkbox', checked: a.enabled, disabled: !able})
 		const least = limit !== undefined && h('input', {type: 'number', min: 0, step: 'any', value: limit === '0' ? '' : limit, disabled: !able, 'aria-label': words[name] ?? name})
@@ -43,7 +44,7 @@ function group(all, able, save) {
 	return able ? form(rows, 'Save', async () => {
 		const changed = lines.filter(l => l.on.checked !== l.was[0] || l.least && l.least.value !== l.was[1])
 		said.textContent = ''
-		if (changed.length) await save(Object.fromEntries(changed.map(l => [l.name, {enabled: l.on.checked, ...(l.least && l.least.value && {threshold: l.least.value})}])))
+		if (changed.length) await store(Object.fromEntries(changed.map(l => [l.name, {...(l.on.checked !== l.was[0] && {enabled: l.on.checked}), ...(l.least && l.least.value && l.least.value !== l.was[1] && {threshold: l.least.value})}])))
 		for (const l of changed) l.was = [l.on.checked, l.least && l.least.value]
 		said.textContent = changed.length ? 'Saved.' : 'Nothing was changed.'
 	}) : rows
@@ -56,16 +57,25 @@ const fields = [
 
 function sender(now) {
 	const inputs = fields.map(([name, , placeholder]) => h('input', {value: now[name] || '', placeholder, spellcheck: 'false', autocomplete: 'off'})), said = h('p.help', {role: 'status'}), steps = h('ol.todo', {'aria-live': 'polite'})
-	const tls = select([['starttls', 'STARTTLS'], ['tls', 'TLS from the beginning'], ['none', 'none']], now.smtp_tls_mode || 'starttls'), password = h('input', {type: 'password', placeholder: 'not changed', autocomplete: 'new-password'})
+	const tls = select([['', 'automatic'], ['starttls', 'STARTTLS'], ['tls', 'TLS from the beginning'], ['none', 'none']], now.smtp_tls_automatic ? '' : now.smtp_tls_mode), password = h('input', {type: 'password', placeholder: 'not changed', autocomplete: 'new-password'})
 	const rows = fields.map(([, label, , help], i) => field(label, inputs[i], help))
-	rows.splice(3, 0, field('Password there', password), field('Encryption', tls))
+	const ca = h('textarea.mono', {rows: 2, spellcheck: 'false', value: now.smtp_ca_cert ?? ''})
+	rows.splice(3, 0, field('Password there', password), field('Encryption', tls, 'Automatic uses STARTTLS if the server offers it, and requires it for a login.'),
+		field('CA certificate', ca, 'In PEM: the CA of the mail server, or its self-signed certificate. Empty: the system’s CAs.'))
+	const values = () => ({...Object.fromEntries(fields.map(([name], i) => [name, name === 'smtp_port' ? +inputs[i].value : inputs[i].value])),
+		smtp_tls_mode: tls.value, smtp_ca_cert: ca.value, ...(password.value && {smtp_password: password.value})})
+	let initial = values()
 	return [form([rows, said], 'Save who hears of it', async () => {
-		const changed = Object.fromEntries(fields.map(([name], i) => [name, name === 'smtp_port' ? +inputs[i].value : inputs[i].value]).filter(([name, value]) => value !== (now[name] || (name === 'smtp_port' ? 0 : ''))))
-		if (tls.value !== (now.smtp_tls_mode || 'starttls')) changed.smtp_tls_mode = tls.value
-		if (password.value) changed.smtp_password = password.value
+		const edited = changes(initial, values())
+		const effects = [initial.smtp_host && 'smtp_host' in edited && 'The current mail server gets no more alerts, and its stored password is deleted.',
+			initial.alert_webhook_url && 'alert_webhook_url' in edited && 'The current webhook gets no more alerts, and its URL and token are deleted.']
 		said.textContent = ''
-		if (Object.keys(changed).length) await ask('PUT', '/v1/cluster', changed)
-		now = await get('/v1/cluster')
+		if (effects.some(Boolean)) await confirm('Save', ...effects)
+		await save('/v1/cluster', now, edited)
+		const saved = await get('/v1/cluster')
+		for (const key of Object.keys(edited).concat('smtp_port', 'smtp_tls_mode')) now[key] = saved[key] // the defaults of these two follow other fields
+		password.value = ''
+		initial = values()
 		said.textContent = 'Saved.'
 	}, act('Send a test', async () => {
 		const answer = await ask('POST', '/v1/cluster/alerts/test', {}, {within: 60000})

@@ -3,6 +3,7 @@
 import {ask, get} from '../api.js'
 import {databaseBy, may, refresh} from '../data.js'
 import {act, copyable, field, form, h, named, replace, select, table} from '../dom.js'
+import {confirm, grant} from '../writes.js'
 
 export function clients(db) {
 	const list = h('div'), add = h('div'), able = may('update_bdb', db.uid)
@@ -15,16 +16,21 @@ export function clients(db) {
 			h('section', h('h2', 'Applications'), h('p.quiet', 'Each has a name and a password that open nothing but this database.'),
 				table(['Name', 'May', ''], users.map(u => [named(u.name), rule(u.redis_acl_uid), able && h('span.tools',
 					act('Add a password', async () => shown(u.name, (await ask('POST', path(u.name) + '/passwords', {})).password), {kind: '.small'}),
-					act('Remove', async () => { await ask('DELETE', path(u.name)); await draw() }, {kind: '.small'}))]), 'None yet.')),
+					act('Remove', async () => {
+						await confirm('Remove', [named(u.name), ' is disconnected from ', named(db.name), ', and its passwords are deleted.'])
+						await ask('DELETE', path(u.name))
+						await draw()
+					}, {kind: '.small'}))]), 'None yet.')),
 			h('section', h('h2', 'Roles of people'), h('p.quiet', 'Users of a role without a rule here can’t connect.'),
 				table(['Role', 'May', ''], db.roles_permissions.map(g => [named(role(g.role_uid)), rule(g.redis_acl_uid), able && act('Take away', async () => {
-					await grant(db.roles_permissions.filter(other => other.role_uid !== g.role_uid))
+					await confirm('Take away', ['Users of the role ', named(role(g.role_uid)), ' lose the access that it gives them to ', named(db.name), '.'])
+					await change(g.role_uid, g.redis_acl_uid, 0)
 				}, {kind: '.small'})]), 'None yet.')))
 		if (able) forms(roles, rules)
 	}
 
-	async function grant(all) {
-		await ask('PUT', '/v1/bdbs/' + db.uid, {roles_permissions: all})
+	async function change(role, was, acl) {
+		await grant(db.uid, role, was, acl)
 		await refresh()
 		db = databaseBy(db.uid) ?? db
 		await draw()
@@ -45,7 +51,7 @@ export function clients(db) {
 				shown(made.name, made.password)
 			})),
 			free.length > 0 && h('section', h('h2', 'Let a role in'), form([field('Role', who), field('May', may2)], 'Let in',
-				() => grant([...db.roles_permissions, {role_uid: +who.value, redis_acl_uid: +may2.value}])))))
+				() => change(+who.value, 0, +may2.value)))))
 	}
 
 	draw().catch(error => replace(list, h('p.refused', error.message)))

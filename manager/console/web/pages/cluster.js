@@ -4,6 +4,7 @@ import {ask, get} from '../api.js'
 import {cluster, machineBy, may} from '../data.js'
 import {act, field, form, h, named, replace, table} from '../dom.js'
 import {plain} from '../health.js'
+import {changes, confirm, save} from '../writes.js'
 import {tabs} from './database.js'
 
 const fields = [
@@ -17,13 +18,17 @@ export default async function () {
 	const controls = fields.map(([name]) => h('input', {type: 'number', min: 0, value: cluster[name], disabled: !able})), complex = h('input', {type: 'checkbox', checked: cluster.password_complexity, disabled: !able}), metrics = h('input', {type: 'checkbox', checked: cluster.metrics_auth, disabled: !able}), said = h('p.help', {role: 'status'})
 	const rows = [fields.map(([, label, help], i) => field(label, controls[i], help)), h('label.tick', complex, h('span', h('b', 'Complex passwords'), h('span.help', 'Small and large letters, a digit and another character.'))),
 		h('label.tick', metrics, h('span', h('b', 'Metrics need a login'), h('span.help', 'At port 8070, for Prometheus.'))), said]
+	const values = () => ({...Object.fromEntries(fields.map(([name], i) => [name, +controls[i].value])), password_complexity: complex.checked, metrics_auth: metrics.checked})
+	const loaded = values()
 	return {title: 'Cluster', body: [h('h1', named(cluster.name)), tabs([['Machines', '#/machines'], ['Cluster', '#/cluster', true]], 'Machines'),
 		h('section', h('h2', 'Settings'), able ? form(rows, 'Save', async () => {
-			const changed = Object.fromEntries(fields.map(([name], i) => [name, +controls[i].value]).filter(([name, value]) => value !== cluster[name]))
-			if (complex.checked !== cluster.password_complexity) changed.password_complexity = complex.checked
-			if (metrics.checked !== !!cluster.metrics_auth) changed.metrics_auth = metrics.checked
+			const edited = changes(loaded, values())
+			const effects = [edited.metrics_auth && 'Prometheus gets no metrics until it logs in.', edited.password_expiration_duration > 0 && 'Passwords older than this expire immediately.']
 			said.textContent = ''
-			if (Object.keys(changed).length) Object.assign(cluster, await ask('PUT', '/v1/cluster', changed), changed)
+			if (effects.some(Boolean)) await confirm('Save', ...effects)
+			await save('/v1/cluster', loaded, edited)
+			Object.assign(cluster, edited)
+			Object.assign(loaded, edited)
 			said.textContent = 'Saved.'
 		}) : h('div', rows)),
 		certificates(authority, able), able && recovery()]}
@@ -31,9 +36,13 @@ export default async function () {
 
 function certificates(now, able) {
 	const place = h('section')
+	const button = (label, action, effect) => act(label, async () => {
+		await confirm(label, effect)
+		draw(await ask('POST', '/v1/cluster/authority/' + action))
+	})
 	const draw = now => replace(place, h('h2', 'Certificates'), h('p', now.description, ' ', now.status_reason && plain(now.status_reason), able && now.status === 'replacing' && ' Sessions end with the old one: everybody logs in again then.'),
-		h('div.tools', download(now.trusted_certificates), able && (now.status === 'replacing' ? act('End the old authority', async () => draw(await ask('POST', '/v1/cluster/authority/retire')))
-			: now.status === 'stays' && act('Replace the authority', async () => draw(await ask('POST', '/v1/cluster/authority/replace'))))))
+		h('div.tools', download(now.trusted_certificates), able && (now.status === 'replacing' ? button('End the old authority', 'retire', 'Clients that trust only the old ca.pem can no longer connect with TLS, and everybody must log in again. This cannot be undone.')
+			: now.status === 'stays' && button('Replace the authority', 'replace', 'A new certificate authority is created and trusted beside the old one. You must then give the new ca.pem to all clients that verify certificates, and end the old authority.'))))
 	draw(now)
 	return place
 }

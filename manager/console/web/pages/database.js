@@ -1,9 +1,8 @@
 // One database: how to connect, how it does, where it is; and its settings.
 
-import {ask} from '../api.js'
-import {databaseBy, findings, listen, machineBy, may, refresh} from '../data.js'
-import {act, choice, copyable, field, h, named, renew, replace, select, table} from '../dom.js'
-import {bytes, count, GB, millis, password as draw} from '../format.js'
+import {databaseBy, findings, listen, machineBy, may} from '../data.js'
+import {choice, copyable, field, h, named, renew, replace, select, table} from '../dom.js'
+import {bytes, count, GB, millis} from '../format.js'
 import {graph} from '../graph.js'
 import {said, state, todo, trouble} from '../health.js'
 import {snippets} from '../snippets.js'
@@ -11,6 +10,7 @@ import {history, intervals, longest, series} from '../stats.js'
 import {backups} from './backups.js'
 import {clients} from './clients.js'
 import {move} from './move.js'
+import {offer} from './password.js'
 import {settings} from './settings.js'
 import {regions} from './regions.js'
 import {slow} from './slow.js'
@@ -134,17 +134,10 @@ function connect(db) {
 	}
 
 	function secret() {
-		const fresh = label => may('update_bdb', db.uid) && act(label, async () => {
-			const drawn = draw()
-			await ask(db.open_to_all ? 'PUT' : 'POST', `/v1/bdbs/${db.uid}/passwords`, {password: drawn})
-			db.open_to_all = false
-			replace(password, copyable(drawn), h('p.help', 'Shown only now. Former ones go on working, until you end them in the settings.'))
-			show()
-			refresh().catch(() => {})
-		}, {kind: '.small'})
+		const button = offer(db, result => { replace(password, result); show() })
 		replace(password, !db.default_user ? 'Clients need a user of their own.'
-			: db.open_to_all ? [h('span.state.warn', 'None'), ' Everybody who reaches the port can use it. ', fresh('Set one')]
-				: ['Set. Nobody can read it. ', fresh('Add a new one')])
+			: db.open_to_all ? [h('span.state.warn', 'None'), ' Everybody who reaches the port can use it. ', button]
+				: ['Set. Nobody can read it. ', button])
 	}
 
 	secret()

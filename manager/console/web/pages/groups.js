@@ -3,6 +3,7 @@
 import {ask, get} from '../api.js'
 import {may} from '../data.js'
 import {act, field, form, h, named, replace, select, table} from '../dom.js'
+import {confirmed} from '../writes.js'
 
 /** @param {'dn'|'group'} by how a group is named where people come from */
 export async function groups(by) {
@@ -13,7 +14,10 @@ export async function groups(by) {
 		const group = h('input', {required: true, spellcheck: 'false', placeholder: by === 'dn' ? 'cn=support,ou=groups,dc=example,dc=com' : 'support'}), role = select(roles.map(r => [r.uid, r.name]), roles.find(r => r.management === 'db_viewer')?.uid) // not the first one, who may do everything
 		replace(place, h('h2', 'Groups and their roles'),
 			table(['Name', 'Group', 'Roles', ''], all.map(m => [named(m.name), h('code', m[by]), m.role_uids.map(uid => roles.find(r => r.uid === uid)?.name ?? uid).join(', '),
-				able && act('Remove', async () => { await ask('DELETE', '/v1/ldap_mappings/' + m.uid); await draw() }, {kind: '.small'})]), 'None yet: nobody from there has a role.'),
+				able && act('Remove', async () => {
+					await confirmed('Remove', '/v1/ldap_mappings/' + m.uid, now => [['Members of ', named(now.dn || now.group), ' lose the roles of the mapping ', named(now.name), '.']])
+					await draw()
+				}, {kind: '.small'})]), 'None yet: nobody from there has a role.'),
 			able && [h('h3', 'Add a group'), form([field('Name', name), field('Group', group), field('Role', role)], 'Add', async () => {
 				await ask('POST', '/v1/ldap_mappings', {name: name.value, [by]: group.value, role_uids: [+role.value]})
 				await draw()

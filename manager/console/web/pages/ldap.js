@@ -3,6 +3,7 @@
 import {ask, get} from '../api.js'
 import {may} from '../data.js'
 import {act, field, form, h, named, replace} from '../dom.js'
+import {changes, confirm, confirmed, save} from '../writes.js'
 import {groups} from './groups.js'
 
 const list = text => text.trim().split(/\s+/).filter(Boolean)
@@ -21,6 +22,18 @@ export async function ldap() {
 		...(filter.value ? {user_dn_template: '', user_dn_query: {base: base.value, filter: filter.value, scope: query.scope ?? 'subtree'}} : {user_dn_template: base.value, user_dn_query: null}),
 		...(/%D/.test(inGroup.value) ? {dn_group_attr: '', dn_group_query: {base: groupBase.value, filter: inGroup.value, scope: inGroups.scope ?? 'subtree'}} : {dn_group_attr: inGroup.value, dn_group_query: null}),
 	})
+	const initial = settings(), path = '/v1/cluster/ldap'
+	const submit = async () => {
+		const edited = now.uris ? changes(initial, settings()) : settings()
+		for (const key of ['user_dn_query', 'dn_group_query']) if (edited[key]) edited[key] = settings()[key]
+		if (now.uris && Object.keys(edited).length) await confirm('Save', 'LDAP users must log in to the console again. If the new settings are wrong, they cannot log in at all.')
+		await save(path, now, edited)
+		return again()
+	}
+	const turnOff = async () => {
+		await confirmed('Turn off', path, () => ['LDAP users can no longer log in to the console or to databases.', 'All LDAP settings are deleted, including the bind password and the CA certificate. Group mappings are kept.'])
+		return again()
+	}
 	const again = () => '#/access/ldap' + (location.hash.endsWith('ldap') ? '/' : '')
 	return [h('div.beside.form',
 		form([
@@ -29,7 +42,7 @@ export async function ldap() {
 			field('People are below', base, 'Or a pattern such as cn=%u,ou=people,dc=example, without the next field.'), field('They are found by', filter, '%u is the name that somebody logs in with.'),
 			field('Groups are in', inGroup, 'An attribute of people, or a filter such as (uniqueMember=%D).'), field('Groups are below', groupBase, 'Only for a filter.'),
 			h('label.tick', here, h('span', h('b', 'People log in to this console'))), h('label.tick', data, h('span', h('b', 'People log in to databases')))],
-		'Save', async () => { await ask('PUT', '/v1/cluster/ldap', settings()); return again() }, now.uris && able && act('Turn off', async () => { await ask('DELETE', '/v1/cluster/ldap'); return again() })),
+		'Save', submit, now.uris && able && act('Turn off', turnOff)),
 		h('aside.connect', tester(!!now.uris))), await groups('dn')]
 }
 

@@ -5,6 +5,7 @@ import {actions, databaseBy, listen, machineBy, may} from '../data.js'
 import {act, choice, h, named, renew, replace} from '../dom.js'
 import {clock, day, offset, span, zone} from '../format.js'
 import {said, textOf} from '../health.js'
+import {confirm} from '../writes.js'
 import {alerts} from './alerts.js'
 import {tabs} from './database.js'
 
@@ -66,7 +67,10 @@ function under() {
 		const now = running.map(one => one.action_uid).join()
 		if (stop.dataset.of === now) return
 		stop.dataset.of = now
-		replace(stop, may('update_bdb_with_action') && running.map(one => act(`Stop: ${words(one)} ${one.additional_info.object_name ?? ''}`, () => ask('DELETE', '/v2/actions/' + one.action_uid))))
+		replace(stop, may('update_bdb_with_action') && running.map(one => act(`Stop: ${words(one)} ${one.additional_info.object_name ?? ''}`, async () => {
+			await confirm('Stop', 'The action is canceled, and what it has done so far is not undone. A canceled import or restore can leave the database incomplete.')
+			await ask('DELETE', '/v2/actions/' + one.action_uid)
+		})))
 	}
 	draw()
 	buttons()

@@ -7,6 +7,7 @@ import {bytes, GB, list, plural, span} from '../format.js'
 import {graph} from '../graph.js'
 import {said, state, todo} from '../health.js'
 import {history, series} from '../stats.js'
+import {confirm} from '../writes.js'
 import {figures, tabs} from './database.js'
 import {full} from './databases.js'
 
@@ -86,6 +87,7 @@ function one(uid) {
 // buttons are how a machine leaves for a while, or for good.
 function buttons(m) {
 	const stop = m.stops.map(databaseBy).filter(Boolean), run = action => async () => {
+		if (action === 'maintenance_on') await confirm('Begin maintenance', ['Databases move away from ', named(m.name), ', and their clients must reconnect.'])
 		await ask('POST', `/v1/nodes/${m.uid}/actions/${action}`)
 		await refresh()
 	}

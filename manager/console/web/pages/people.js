@@ -3,6 +3,7 @@
 import {ask, get} from '../api.js'
 import {databases, may, me} from '../data.js'
 import {act, copyable, field, form, h, named, replace, table} from '../dom.js'
+import {changes, confirm, confirmed, save} from '../writes.js'
 
 const plain = {active: '', password_expired: 'Password has ended', locked: 'Locked'}
 
@@ -24,21 +25,35 @@ function one(u, roles) {
 	const boxes = roles.map(r => h('input', {type: 'checkbox', value: r.uid, checked: u.role_uids.includes(r.uid)}))
 	const password = h('input', {type: 'password', autocomplete: 'new-password', placeholder: u.uid ? 'not changed' : 'drawn for you'})
 	const alerts = h('input', {type: 'checkbox', checked: u.uid ? u.email_alerts && (u.cluster_email_alerts || u.bdbs_email_alerts?.length > 0) : false})
-	const save = async () => {
-		const body = {name: name.value, email: mail.value, role_uids: boxes.filter(b => b.checked).map(b => +b.value), ...(password.value && {password: password.value}),
-			email_alerts: alerts.checked, cluster_email_alerts: alerts.checked, bdbs_email_alerts: alerts.checked ? ['all'] : []}
-		const made = await ask(u.uid ? 'PUT' : 'POST', '/v1/users' + (u.uid ? '/' + u.uid : ''), body)
-		if (made.password) return shown(place, made)
+	const values = () => ({name: name.value, email: mail.value, role_uids: boxes.filter(b => b.checked).map(b => +b.value), ...(password.value && {password: password.value}),
+		email_alerts: alerts.checked, cluster_email_alerts: alerts.checked, bdbs_email_alerts: alerts.checked ? ['all'] : []})
+	const initial = values(), path = '/v1/users/' + u.uid, who = () => named(u.name || u.email), replaced = 'The current passwords stop working, for the console and for databases.'
+	const submit = async () => {
+		if (!u.uid) {
+			const made = await ask('POST', '/v1/users', values())
+			return made.password ? shown(place, made) : '#/access/users'
+		}
+		const edited = changes(initial, values()), lost = roles.filter(r => u.role_uids.includes(r.uid) && edited.role_uids?.includes(r.uid) === false)
+		const effects = [lost.length > 0 && [who(), ' loses these roles: ', named(lost.map(r => r.name).join(', ')), '.'], edited.password && replaced,
+			('name' in edited || 'email' in edited) && 'The previous name or e-mail address can no longer log in.']
+		if (effects.some(Boolean)) await confirm('Save', ...effects)
+		await save(path, u, edited)
 		return '#/access/users'
 	}
 	replace(place, h('h2', u.uid ? named(u.name || u.email) : 'Add user'), form([
 		field('Name', name), field('E-mail', mail, 'Either of them logs in.'),
 		h('fieldset.field.boxes', h('legend', 'Roles'), h('div', boxes.map((box, i) => h('label', box, ' ', named(roles[i].name), ' ', h('small.quiet', may1(roles[i])))))),
-		field('Password', password), h('label.tick', alerts, h('span', h('b', 'Gets warnings by mail')))], u.uid ? 'Save' : 'Add user', save, h('a.button', {href: '#/access/users'}, 'Cancel')),
+		field('Password', password), h('label.tick', alerts, h('span', h('b', 'Gets warnings by mail')))], u.uid ? 'Save' : 'Add user', submit, h('a.button', {href: '#/access/users'}, 'Cancel')),
 	u.uid && h('section.remove', h('h2', 'More'), h('div.tools',
-		act('Draw a new password', async () => shown(place, {...u, ...await ask('PUT', '/v1/users/password', {username: u.email || u.name})}), {disabled: u.uid === me.uid}),
+		act('Draw a new password', async () => {
+			await confirm('Draw a new password', replaced)
+			shown(place, {...u, ...await ask('PUT', '/v1/users/password', {username: u.email || u.name})})
+		}, {disabled: u.uid === me.uid}),
 		act('Unlock', () => ask('POST', '/v1/users/actions/unlock', {username: u.email || u.name})),
-		may('delete_user') && u.uid !== me.uid && act('Remove user', async () => { await ask('DELETE', '/v1/users/' + u.uid); return '#/access/users' }))))
+		may('delete_user') && u.uid !== me.uid && act('Remove user', async () => {
+			await confirmed('Remove user', path, now => [[named(now.name || now.email), ' is deleted permanently, and disconnected from the console and all databases.']])
+			return '#/access/users'
+		}))))
 	return place
 }
 

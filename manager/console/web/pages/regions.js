@@ -4,6 +4,7 @@ import {ask, get} from '../api.js'
 import {listen, may, refresh} from '../data.js'
 import {act, announce, copyable, field, form, h, named, renew, replace, sentence, table} from '../dom.js'
 import {count, plural} from '../format.js'
+import {confirm} from '../writes.js'
 import {clusters} from './clusters.js'
 
 const roles = {home: 'Home', heir: 'Becomes the home', copy: 'Copy', active: 'Writes', joining: 'Gets the data', restored: 'Asks the others', 'given-up': 'Given up'}
@@ -14,6 +15,9 @@ export async function regions(db) {
 	let shown = ''
 
 	async function order(action, body = {}) {
+		if (action === 'join') await confirm('Join again', 'The data of this region are replaced by those of the other region. If writes exist only here, the data are saved to a file first.')
+		if (action === 'home') await confirm('Change primary region', [body.pattern ? ['Keys that match ', h('code', body.pattern)] : 'Keys without a primary region of their own',
+			body.region === 'ALL' ? ' become writable in all regions. Locks, unique names and queues in them are no longer safe.' : [' are then written only by ', named(body.region), ', and cannot be written while it is unreachable.']])
 		said.textContent = (await ask('POST', `${path}/${action}`, body, {within: 60000})).description
 		await load()
 	}

@@ -3,6 +3,7 @@
 import {ask, get} from '../api.js'
 import {databases, may, refresh} from '../data.js'
 import {act, field, form, h, named, replace, select, table} from '../dom.js'
+import {changes, confirm, confirmed, grant, save} from '../writes.js'
 import {may1, managements} from './people.js'
 
 export async function roles([uid]) {
@@ -24,22 +25,28 @@ function one(r, acls) {
 	management.addEventListener('input', draw)
 	limit.addEventListener('input', draw)
 	draw()
+	const values = () => ({name: name.value, management: management.value,
+		resources: !some.hidden && limit.checked ? [{type: 'db', uids: boxes.filter(b => b.checked).map(b => b.value)}] : []})
+	let initial = values()
 	return h('div', h('h2', r.uid ? named(r.name) : 'Add role'), form([field('Name', name), field('In the console', management), some,
 		databases.length > 0 && h('fieldset.field.boxes', h('legend', 'With data'), h('div', data.map(({db, control}) => h('label.pair', named(db.name), control))))], r.uid ? 'Save' : 'Add role', async () => {
-		const body = {name: name.value, management: management.value}
-		if (!some.hidden && limit.checked) body.resources = [{type: 'db', uids: boxes.filter(b => b.checked).map(b => b.value)}]
-		else if (r.resources) body.resources = []
-		const made = await ask(r.uid ? 'PUT' : 'POST', '/v1/roles' + (r.uid ? '/' + r.uid : ''), body)
-		r = {...r, ...made} // a second try changes it
+		const edited = changes(initial, values()), affected = data.filter((d, i) => was[i] && d.control.value !== was[i]).map(d => d.db.name)
+		const effects = [(edited.management || edited.resources) && 'The permissions of this role in the console and the API change immediately.',
+			affected.length > 0 && ['Its users lose their current access to: ', named(affected.join(', ')), '.']]
+		if (r.uid && effects.some(Boolean)) await confirm('Save', ...effects)
+		r = r.uid ? await save('/v1/roles/' + r.uid, r, edited) : await ask('POST', '/v1/roles', values()) // a second try changes it
+		initial = values()
 		for (const [i, {db, control}] of data.entries()) {
 			if (control.value === was[i]) continue
-			const now = await get('/v1/bdbs/' + db.uid), others = now.roles_permissions.filter(g => g.role_uid !== made.uid)
-			await ask('PUT', '/v1/bdbs/' + db.uid, {roles_permissions: control.value ? [...others, {role_uid: made.uid, redis_acl_uid: +control.value}] : others})
+			await grant(db.uid, r.uid, +was[i], +control.value)
 			was[i] = control.value
 		}
 		await refresh()
 		return '#/access/roles'
 	}, h('a.button', {href: '#/access/roles'}, 'Cancel')),
 	r.uid && may('delete_role') && h('section.remove', h('h2', 'Remove this role'), h('p', r.users.length ? `${r.users.join(', ')} would lose it.` : 'Nobody has it.'),
-		act('Remove role', async () => { await ask('DELETE', '/v1/roles/' + r.uid); return '#/access/roles' })))
+		act('Remove role', async () => {
+			await confirmed('Remove role', '/v1/roles/' + r.uid, now => [[named(now.name), ' is deleted permanently, with its access to all databases.']])
+			return '#/access/roles'
+		})))
 }

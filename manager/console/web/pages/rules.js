@@ -4,6 +4,7 @@ import {ask, get} from '../api.js'
 import {may} from '../data.js'
 import {act, field, form, h, named, replace, select, sentence, tell} from '../dom.js'
 import {trying} from '../trying.js'
+import {changes, confirm, confirmed, save} from '../writes.js'
 
 const levels = {'+@read': 'read', '+@read +@write': 'read and write', '+@all -@dangerous': 'all that isn’t dangerous', '+@all': 'everything', '+@geo': 'positions (geo)',
 	'+@stream': 'streams', '+@string': 'strings', '+@hash': 'hashes', '+@list': 'lists', '+@set': 'sets', '+@sortedset': 'sorted sets', '+@pubsub': 'publish and subscribe'}
@@ -36,11 +37,16 @@ export async function rules([uid]) {
 			field('Name', name), field('May', level), field('Keys', keys, 'Patterns, with spaces between them. Empty: all keys.'),
 			field('But never', never, 'Commands that are refused all the same.'), row, field('Try a command', attempt), h('p.verdict', verdict)],
 		old ? 'Save rule' : 'Add rule', async () => {
-			await ask(old ? 'PUT' : 'POST', '/v1/redis_acls' + (old ? '/' + old.uid : ''), {name: name.value, acl: rule.value})
+			const values = {name: name.value, acl: rule.value}
+			if (old?.used_by.length && old.acl !== values.acl) await confirm('Save rule', ['The new ACL applies immediately, also to open connections, for: ', named(old.used_by.map(text).join(', ')), '.'])
+			await (old ? save('/v1/redis_acls/' + old.uid, old, changes(old, values)) : ask('POST', '/v1/redis_acls', values))
 			return '#/access/rules' + (location.hash === '#/access/rules' ? '/' : '')
 		}, old && h('a.button', {href: '#/access/rules'}, 'Cancel')),
 		old && may('delete_redis_acl') && h('section.remove', h('h2', 'Remove this rule'), h('p', old.used_by.length ? `Used by ${old.used_by.map(text).join(', ')}.` : 'Nobody uses it.'),
-			act('Remove rule', async () => { await ask('DELETE', '/v1/redis_acls/' + old.uid); return '#/access/rules' }))),
+			act('Remove rule', async () => {
+				await confirmed('Remove rule', '/v1/redis_acls/' + old.uid, now => [['The ACL ', named(now.name), ' is deleted permanently.']])
+				return '#/access/rules'
+			}))),
 		h('aside.connect', h('h2', 'Saved rules'),
 			h('dl', saved.map(a => [h('dt', h('a', {href: '#/access/rules/' + a.uid}, named(a.name)), a.used_by.length > 0 && [' for ', a.used_by.map(text).join(', ')]), h('dd', h('code', a.acl))]))))
 }

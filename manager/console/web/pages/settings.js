@@ -3,10 +3,12 @@
 
 import {ask} from '../api.js'
 import {databaseBy, listen, may, refresh} from '../data.js'
-import {act, announce, copyable, field, form, h, named, replace, select, sentence, tell} from '../dom.js'
+import {act, announce, copyable, field, h, named, replace, select, sentence, tell} from '../dom.js'
 import {count, memory, size, typed} from '../format.js'
 import {plain} from '../health.js'
 import {about, trying} from '../trying.js'
+import {confirm, save as saveEdited} from '../writes.js'
+import {passwords} from './password.js'
 
 const yes = v => v === 'true', pem = value => h('textarea.mono', {rows: 2, spellcheck: 'false', value})
 
@@ -44,7 +46,7 @@ const short = text => text.length > 60 ? text.slice(0, 40) + '…' : text || '�
 export function settings(db) {
 	const bar = h('div.save', {hidden: true, role: 'region', 'aria-label': 'Changes'}), wrong = h('p.refused', {role: 'alert'}), list = h('ul'), command = h('div')
 	const all = fields.map(f => {
-		const control = f.make(db), one = {...f, control, was: control.value, row: field(f.label, control, f.help ?? '')}
+		const control = f.make(db), one = {...f, control, was: control.value, loaded: db[f.name], row: field(f.label, control, f.help ?? '')}
 		control.addEventListener('input', update)
 		return one
 	})
@@ -78,15 +80,15 @@ export function settings(db) {
 	}
 
 	const saving = act('Save', async () => {
-		await ask('PUT', path, wanted())
-		for (const f of changed()) f.was = f.control.value
+		const saved = await saveEdited(path, Object.fromEntries(all.map(f => [f.name, f.loaded])), wanted())
+		for (const f of changed()) Object.assign(f, {was: f.control.value, loaded: saved[f.name]})
 		update()
 		announce('Saved')
 		await refresh().catch(() => {})
 	}, {kind: '.first'})
 	const save = saving.firstChild
 	const undo = () => {
-		for (const f of all) f.control.value = f.was
+		for (const f of all) Object.assign(f, {loaded: (databaseBy(db.uid) ?? db)[f.name]}).control.value = f.was
 		update()
 	}
 	bar.append(list, wrong, h('details', h('summary', 'As a command'), command), h('div.tools', saving, h('button', {type: 'button', onclick: undo}, 'Undo')))
@@ -96,6 +98,7 @@ export function settings(db) {
 		const now = databaseBy(db.uid), others = []
 		for (const f of now ? all : []) {
 			const fresh = f.make(now).value
+			if (f.control.value === f.was) f.loaded = now[f.name] // an edited field keeps the value that the edit is based on
 			if (fresh === f.was) continue
 			if (f.control.value === f.was) f.control.value = fresh
 			f.was = fresh
@@ -109,22 +112,10 @@ export function settings(db) {
 	return [h('div.beside.form', h('form', {onsubmit: e => { e.preventDefault(); if (!save.disabled) save.click() }}, all.map(f => f.row)), bar), passwords(db), program(db), remove(db)]
 }
 
-// passwords: two are valid at the same time, so that programs can change over.
-function passwords(db) {
-	const old = h('input', {type: 'password', autocomplete: 'off', required: true}), said = h('p.help', {role: 'status'})
-	if (db.open_to_all) return null
-	return h('section', h('h2', 'End a password'), h('p.quiet', 'When programs have the new one, end the old one here. Connections that are open go on.'),
-		form([field('Old password', old), said], 'End it', async () => {
-			said.textContent = ''
-			await ask('DELETE', `/v1/bdbs/${db.uid}/passwords`, {password: old.value})
-			old.value = ''
-			said.textContent = 'It isn’t valid any more.'
-		}))
-}
-
 // program has the newest one run the database.
 const program = db => may('update_bdb_with_action', db.uid) && h('section', h('h2', 'Program'), h('p.quiet', `It runs release ${db.release}. The newest one replaces it node by node: clients connect again.`),
 	h('div.tools', act('Run the newest release', async button => {
+		await confirm('Run the newest release', 'If there is a newer release, the nodes restart one at a time and clients must reconnect.')
 		const {release} = await ask('POST', `/v1/bdbs/${db.uid}/upgrade`)
 		button.textContent = release === db.release ? 'It runs the newest one' : 'It gets ' + release
 		await refresh().catch(() => {})

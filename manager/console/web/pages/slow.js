@@ -4,6 +4,7 @@ import {ask, get, getIfAny} from '../api.js'
 import {machineBy, may} from '../data.js'
 import {act, h, named, renew, replace, table} from '../dom.js'
 import {count, date, millis, second} from '../format.js'
+import {confirm} from '../writes.js'
 
 export function slow(db) {
 	const list = h('div'), path = `/v1/bdbs/${db.uid}/slowlog`
@@ -26,7 +27,11 @@ export function slow(db) {
 
 	load().catch(fails)
 	return h('section', h('div.head', h('p', 'Commands that ran for longer than ', h('code', 'slowlog-log-slower-than'), ' allows.'),
-		h('div.tools', filter, may('update_bdb', db.uid) && act('Empty the list', async () => { await ask('DELETE', path); await load() }))), list, servers(db))
+		h('div.tools', filter, may('update_bdb', db.uid) && act('Empty the list', async () => {
+			await confirm('Empty the list', 'The slow log is deleted on all machines of this database.')
+			await ask('DELETE', path)
+			await load()
+		}))), list, servers(db))
 }
 
 // servers shows the end of what the database's servers have written, each on its machine.
