@@ -54,12 +54,13 @@ func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Databa
 }
 
 func (now *Survey) unserved(d *state.Database) string {
-	led, all := map[string]bool{}, true // slots
+	led := map[string]bool{} // slots
 	for _, one := range now.Shards {
 		if one.Database == d.ID {
 			led[one.Slots] = led[one.Slots] || one.Leads && one.Up
 		}
 	}
+	all := len(led) > 0 // a member that restarted without a majority knows no shards
 	for _, is := range led {
 		all = all && is
 	}

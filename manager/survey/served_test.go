@@ -40,3 +40,15 @@ func TestUnserved(t *testing.T) {
 		}
 	}
 }
+
+// TestUnservedWithoutShards checks a survivor that has restarted and so reports no shards.
+func TestUnservedWithoutShards(t *testing.T) {
+	now := &Survey{Machines: map[int]*host.Report{3: {}}}
+	d := &state.Database{ID: 1, Members: []*state.Member{{Machine: 1}, {Machine: 2}, {Machine: 3}}}
+	if now.unserved(d) == "" {
+		t.Error("the database counts as available without a majority")
+	}
+	if now.Machines[2] = (&host.Report{}); now.unserved(d) != "" {
+		t.Error("the database counts as unavailable with a majority")
+	}
+}
