@@ -17,8 +17,8 @@ var (
 	groupedForm = regexp.MustCompile(`\b(?:by|on|without|ignoring) *\(([^)]*)\)|\{\{([a-z_]+)\}\}`)
 )
 
-// fromScrape are labels that Prometheus adds.
-var fromScrape = []string{"job", "instance"}
+// fromScrape are labels that Prometheus adds, from its configuration or from service discovery.
+var fromScrape = []string{"job", "instance", "namespace", "service", "installation"}
 
 // series are the labels of each metric of a page.
 func series(page string) map[string]string {

@@ -1,21 +1,27 @@
 # Alerts for Prometheus. The numbers are examples: fit them to the machines, the load and the save points.
+#
+# Several installations can share one Prometheus. In Kubernetes, the labels namespace and service
+# tell them apart. Elsewhere, give the targets of each one its own value of the label installation.
 groups:
   - name: quorate
     rules:
       - alert: QuorateDown
         expr: up{job="quorate"} == 0
         for: 1m
+      - alert: QuorateTargetsMissing # service discovery has lost all nodes, so "up" has no series; ends after an hour
+        expr: count by (job, namespace, service, installation) (count_over_time(up{job="quorate"}[1h])) unless count by (job, namespace, service, installation) (up{job="quorate"})
+        for: 1m
       - alert: QuorateIncomplete # one more node lost may end a group: don't stop any
         expr: quorate_cluster_complete == 0
         for: 5m
       - alert: QuorateNoLeader # writes to these slots are refused
-        expr: sum by (group) (quorate_group_serving{group!="0"}) == 0
+        expr: sum by (job, namespace, service, installation, group) (quorate_group_serving{group!="0"}) == 0
         for: 30s
       # Never, but for the moment between two scrapes while the lead changes. This is what count(redis_instance_info{role="master"}) > 1 of
       # public rules is for, which never ends where nodes were started as one server: all of them say role:master, and one leads. With
       # redis_exporter the same is count(redis_connected_slaves > 0) > 1
       - alert: QuorateTwoLeaders
-        expr: sum by (group) (quorate_group_serving{group!="0"}) > 1
+        expr: sum by (job, namespace, service, installation, group) (quorate_group_serving{group!="0"}) > 1
         for: 2m
       - alert: QuorateRecovering # the disk has damaged this node's log
         expr: quorate_group_state{state="Recovering"} == 1
@@ -23,7 +29,7 @@ groups:
         expr: quorate_disk_free_bytes < 5e9
         for: 5m
       - alert: QuorateSlowDisk # p99 of log writes
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(quorate_log_write_duration_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (job, namespace, service, installation, instance, le) (rate(quorate_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
       - alert: QuorateSnapshotsFail # the log only grows
         expr: increase(quorate_snapshot_failures_total[1h]) > 0

@@ -140,7 +140,7 @@ func read(page string) (all series, err error) {
 			}
 		}
 	}
-	return append(all, map[string]string{labels.MetricName: "up", "job": "quorate", "instance": "a"}), err
+	return all, err
 }
 
 // manager returns the metrics of port 8070.
@@ -232,6 +232,7 @@ var rare = regexp.MustCompile(`^quorate_(group_last_contact_seconds|tls_)|^quora
 func TestQueries(t *testing.T) {
 	s := start(t)
 	for name, all := range map[string]series{"quorate": s.server(), "quorate-manager": s.manager()} {
+		all = append(all, map[string]string{labels.MetricName: "up", "job": name, "instance": "a"}) // Prometheus adds it
 		count := 0
 		check := func(where, expr, legend string) {
 			count++

@@ -1,0 +1,98 @@
+# Run with: promtool test rules quorate.test.yml
+rule_files:
+  - ../../quorate.rules.yml
+tests:
+  - name: two installations that differ in namespace
+    interval: 1m
+    input_series:
+      - series: 'quorate_group_serving{job="quorate",namespace="a",instance="a1",group="1"}'
+        values: 1x20
+      - series: 'quorate_group_serving{job="quorate",namespace="a",instance="a2",group="1"}'
+        values: 0x15 1x5
+      - series: 'quorate_group_serving{job="quorate",namespace="b",instance="b1",group="1"}'
+        values: 1x5 0x15
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuorateTwoLeaders
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: QuorateNoLeader
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: QuorateNoLeader
+        exp_alerts:
+          - exp_labels: {job: quorate, namespace: b, group: "1"}
+      - eval_time: 20m
+        alertname: QuorateTwoLeaders
+        exp_alerts:
+          - exp_labels: {job: quorate, namespace: a, group: "1"}
+  - name: two installations that differ in service
+    interval: 1m
+    input_series:
+      - series: 'quorate_group_serving{job="quorate",service="a",instance="a1",group="1"}'
+        values: 1x20
+      - series: 'quorate_group_serving{job="quorate",service="a",instance="a2",group="1"}'
+        values: 0x15 1x5
+      - series: 'quorate_group_serving{job="quorate",service="b",instance="b1",group="1"}'
+        values: 1x5 0x15
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuorateTwoLeaders
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: QuorateNoLeader
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: QuorateNoLeader
+        exp_alerts:
+          - exp_labels: {job: quorate, service: b, group: "1"}
+      - eval_time: 20m
+        alertname: QuorateTwoLeaders
+        exp_alerts:
+          - exp_labels: {job: quorate, service: a, group: "1"}
+  - name: two installations that differ in installation
+    interval: 1m
+    input_series:
+      - series: 'quorate_group_serving{job="quorate",installation="a",instance="a1",group="1"}'
+        values: 1x20
+      - series: 'quorate_group_serving{job="quorate",installation="a",instance="a2",group="1"}'
+        values: 0x15 1x5
+      - series: 'quorate_group_serving{job="quorate",installation="b",instance="b1",group="1"}'
+        values: 1x5 0x15
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuorateTwoLeaders
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: QuorateNoLeader
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: QuorateNoLeader
+        exp_alerts:
+          - exp_labels: {job: quorate, installation: b, group: "1"}
+      - eval_time: 20m
+        alertname: QuorateTwoLeaders
+        exp_alerts:
+          - exp_labels: {job: quorate, installation: a, group: "1"}
+  - name: a dead target, and an installation that disappears
+    interval: 1m
+    input_series:
+      - series: 'up{job="quorate",namespace="a",instance="a1"}'
+        values: 1x5 0x10
+      - series: 'up{job="quorate",namespace="b",instance="b1"}'
+        values: 1x5 stale
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuorateDown
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: QuorateTargetsMissing
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: QuorateDown
+        exp_alerts:
+          - exp_labels: {job: quorate, namespace: a, instance: a1}
+      - eval_time: 8m
+        alertname: QuorateTargetsMissing
+        exp_alerts:
+          - exp_labels: {job: quorate, namespace: b}
