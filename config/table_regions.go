@@ -11,6 +11,7 @@ type Region struct {
 	Secret    string
 	Addresses []string
 	TLS       bool
+	Open      bool // unauthenticated clients may write even if the primary region has a password
 }
 
 // RegionSecret is the name of the directive whose value is a secret.
@@ -36,6 +37,9 @@ var regionsTable = []directive{
 	{name: "quorate-region-tls", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Region.TLS }),
 		doc:   "Whether other regions are spoken to with TLS, and told the ports that have it. The secret shows who is at the other end, so regions needn't know each other's CA."},
+	{name: "quorate-region-open", def: "no",
+		value: boolean(func(s *Settings) *bool { return &s.Region.Open }),
+		doc:   "Whether clients without a password or certificate may write in this region although the primary region requires authentication. With `no` they get `-NOPERM`."},
 }
 
 func regionAddress(addr string) (string, error) {

@@ -38,8 +38,14 @@ func Command(of func() *Regions) *transport.Command {
 			return r.join(s.Context(), words[0], words[1])
 		})),
 		entry("HOME", 4, order, "pattern name", "Makes a region the home of the keys that match a pattern, without a loss, or with ALL has each write them. All regions have to answer.",
+			(*Regions).setHome),
+		entry("UNHOME", 3, order, "pattern", "Removes a pattern, so that its keys follow a shorter pattern or *. All regions have to answer.",
 			ordering(func(r *Regions, s *transport.Session, words []string) error {
-				return r.moveHome(s.Context(), words[0], words[1])
+				return r.removeHome(s.Context(), words[0])
+			})),
+		entry("ADMIT", -3, order, "name [name ...]", "Lets only regions with these names join, or with ALL any region that knows the secret.",
+			ordering(func(r *Regions, s *transport.Session, words []string) error {
+				return r.restrict(s.Context(), words)
 			})),
 		entry("CONFLICTS", -2, order, "[count]", "Counts the values that have lost against another region's and aren't overwritten yet, and lists some.", (*Regions).showConflicts),
 		entry("TOKEN", 2, client, "", "Returns a token for all that was written in this region so far.", (*Regions).giveToken),
@@ -129,6 +135,8 @@ func help(s *transport.Session, _ [][]byte) {
 		"CREATE <name>", "    Make this database the first region.",
 		"JOIN <name> <host:port>", "    Make this empty database a copy of the one there.",
 		"HOME <pattern> <name>|ALL", "    Make a region the home of keys, without a loss, or have all write them.",
+		"UNHOME <pattern>", "    Remove a pattern, so that its keys follow a shorter one.",
+		"ADMIT <name> [<name> ...]|ALL", "    Let only these regions join, or any that knows the secret.",
 		"CONFLICTS [<count>]", "    Count and list the values that have lost against another region's.",
 		"TOKEN", "    Return a token for all that was written here so far.",
 		"AWAIT <token> <milliseconds>", "    Wait until this region has that.",

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -44,6 +45,10 @@ type greeting struct {
 	Fresh   bool          `json:"fresh,omitempty"` // somebody waits for the figures of this moment
 	// Ahead is a slot in which it has more of the home's writes than the home seems to have.
 	Ahead *pieces.Copy `json:"ahead,omitempty"`
+	// Level is the region's feature level, and Protected says that its clients must authenticate to
+	// write. Release 0.6.0 sends neither.
+	Level     rules.Level `json:"level,omitempty"`
+	Protected bool        `json:"protected,omitempty"`
 }
 
 // acquaintance is what this node knows of another region.
@@ -53,6 +58,9 @@ type acquaintance struct {
 	heard   time.Time     // when it has last answered
 	clock   time.Duration // by which its clock is ahead
 	problem error         // of the last greeting
+
+	level     rules.Level // see greeting
+	protected bool
 }
 
 func (a *acquaintance) reached() bool { return a.problem == nil && time.Since(a.heard) < reachedFor }
@@ -178,6 +186,7 @@ func (g *greeter) present(ctx context.Context, mine *greeting) error {
 		return errNoRegions
 	}
 	mine.ID, mine.Life, mine.Roster, mine.Out, mine.Clock = s.ID, s.Life, s.Roster, s.Out, time.Now().UnixMilli()
+	mine.Level, mine.Protected = g.opt.Server.Level(), g.opt.Clients.Protected()
 	return nil
 }
 
@@ -202,6 +211,7 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 	a := g.others[to.ID]
 	news := (a.problem == nil) != (err == nil)
 	if a.problem = err; err == nil {
+		a.level, a.protected = theirs.Level, theirs.Protected
 		if a.heard, a.clock = time.Now(), ahead; theirs.Figures != nil {
 			a.figures, a.told = *theirs.Figures, a.heard
 		}

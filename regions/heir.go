@@ -284,7 +284,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 		}
 		aside := int64(0)
 		for slot := range mine {
-			aside += int64(mine[slot].Beyond(theirs[slot]))
+			aside += int64(r.started.Load().onlyHere(slot, mine[slot], theirs[slot]))
 		}
 		return r.conclude(s, func(region *roster.Region) error { region.Aside = aside; return nil })
 	}

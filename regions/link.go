@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -184,7 +185,7 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	l.in = bufio.NewReader(l)
 	if err := l.prove(ctx, secret); err != nil {
 		l.close()
-		return nil, fmt.Errorf("%s: %w", addr, err)
+		return nil, fmt.Errorf("%s: %w%s", addr, err, l.tlsHint(err))
 	}
 	if own, ok := socket.LocalAddr().(*net.TCPAddr); ok {
 		ls.mu.Lock()
@@ -194,6 +195,19 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 		ls.mu.Unlock()
 	}
 	return l, nil
+}
+
+// tlsHint returns advice for an error of a new connection if only one end may be using TLS.
+func (l *link) tlsHint(err error) string {
+	const setting = " (quorate-region-tls, or tls_mode in the manager)"
+	secure, hasTLS := l.conn.(*tls.Conn)
+	switch closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET); {
+	case hasTLS && !secure.ConnectionState().HandshakeComplete:
+		return ": the TLS handshake failed; if the other region does not use TLS, enable it in all regions or in none" + setting
+	case !hasTLS && closed:
+		return ": the connection was closed; if the other region requires TLS, enable it here too" + setting
+	}
+	return ""
 }
 
 func (l *link) prove(ctx context.Context, secret string) (err error) {
@@ -345,22 +359,4 @@ func (ls *links) close() {
 	ls.closed = true
 	ls.mu.Unlock()
 	ls.forget(0)
-}
-
-// ownAddrs returns where other regions reach this one. A node alone may only know itself as 127.0.0.1.
-func (ls *links) ownAddrs() (all []string) {
-	named := ls.opt.Config.Current().Region.Addresses
-	ls.mu.Lock()
-	ownIP := ls.ownIP
-	ls.mu.Unlock()
-	if all = slices.Clone(named); len(all) == 0 {
-		all = ls.opt.Server.Addresses()
-	}
-	if len(named) == 0 && len(all) == 1 && ownIP != nil {
-		if host, port, _ := net.SplitHostPort(all[0]); host == "" || net.ParseIP(host).IsLoopback() {
-			all[0] = net.JoinHostPort(ownIP.String(), port)
-		}
-	}
-	all = slices.DeleteFunc(all, func(addr string) bool { return roster.CheckAddr(addr) != nil })
-	return all[:min(len(all), roster.MostAddrs)]
 }

@@ -18,9 +18,22 @@ import (
 // marks say how far the home was behind a write, so that a copy can wait for it.
 type marks struct {
 	slots map[uint16]stamp.Vector // of the keys that it names
-	// Behind one that is about everything, such as FLUSHALL: the totals, and the digest of the functions.
+	// After a change of functions: the totals of all slots, and the digest of the functions.
 	writes    stamp.Vector
 	functions uint64
+}
+
+func (m *marks) hasFunctions() bool { return len(m.writes) > 0 }
+
+func (m *marks) empty() bool { return len(m.slots) == 0 && !m.hasFunctions() }
+
+func (m *marks) clone() marks { return marks{maps.Clone(m.slots), m.writes, m.functions} }
+
+func (m *marks) slotSet() (all pieces.Slots) {
+	for slot := range m.slots {
+		all.Add(slot)
+	}
+	return all
 }
 
 // namedKey is a key of a database.
@@ -79,19 +92,32 @@ func readMarks(r *wire.Reader) marks {
 	return m
 }
 
-// reached reports whether this region is that far, and forgets the slots that are.
+// reached reports whether this region is that far, and deletes the marks that it has reached.
 func (m *marks) reached(ctx context.Context, server Server) bool {
-	var keys []namedKey
-	for slot := range m.slots {
-		keys = append(keys, namedKey{0, []byte(hashslot.Tag(slot))})
+	has, err := m.localVectors(ctx, server)
+	maps.DeleteFunc(m.slots, func(slot uint16, v stamp.Vector) bool { return has[slot].Covers(v) })
+	if err == nil && m.hasFunctions() {
+		if sum, err := here(server).totals(ctx, 0); err == nil && sum.Libraries == m.functions && m.writes.Beyond(sum.Writes) == 0 {
+			m.writes, m.functions = nil, 0
+		}
 	}
-	has, err := vectorsOf(server, keys)
-	if maps.DeleteFunc(m.slots, func(slot uint16, v stamp.Vector) bool { return has[slot].Covers(v) }); err != nil || len(m.slots) > 0 {
-		return false
+	return m.empty()
+}
+
+// localVectors returns this region's vectors of the marked slots. After an error it has only some.
+func (m *marks) localVectors(ctx context.Context, server Server) (map[uint16]stamp.Vector, error) {
+	if len(m.slots) <= slotsAtOnce {
+		var keys []namedKey
+		for slot := range m.slots {
+			keys = append(keys, namedKey{0, []byte(hashslot.Tag(slot))})
+		}
+		return vectorsOf(server, keys)
 	}
-	if len(m.writes) == 0 {
-		return true
-	}
-	sum, err := here(server).totals(ctx, 0)
-	return err == nil && m.writes.Beyond(sum.Writes) == 0 && sum.Libraries == m.functions
+	has := map[uint16]stamp.Vector{}
+	return has, here(server).all(ctx, m.slotSet(), asking(pieces.Vectors, 0), func(a *pieces.Answer, _ pieces.Slots) error {
+		for _, c := range a.Copies {
+			has[c.Slot] = c.Vector
+		}
+		return nil
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/rules"
 )
 
 // What people have regions do.
@@ -115,7 +116,7 @@ func (r *Regions) askToJoin(ctx context.Context, name, addr string) (*joinAnswer
 	if err != nil {
 		return nil, err
 	}
-	request, err := json.Marshal(joinRequest{Name: name, Addrs: r.links.ownAddrs(), Databases: r.opt.Config.Current().DatabaseCount()})
+	request, err := json.Marshal(joinRequest{Name: name, Addrs: r.links.ownAddrs(), Databases: r.opt.Config.Current().DatabaseCount(), Level: r.opt.Server.Level()})
 	if err != nil {
 		return nil, err
 	}
@@ -178,16 +179,22 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 		}
 		to = m.ID
 	}
-	for id, err := range r.greeter.all(ctx, s) {
-		return fmt.Errorf("region %s isn't reached, and may have the newest writes: %w. REGIONS PROMOTE goes on without it", s.Member(id).Name, err)
+	if s, err = r.hearAll(ctx, s); err != nil {
+		return err
 	}
 	if to == s.ID && s.Joining || r.greeter.of(to).figures.Missing > 0 {
 		return fmt.Errorf("region %s hasn't got all the data yet", name)
 	}
+	if to == 0 && s.CanDrop(pattern) && r.checkLevels(s) == nil {
+		return r.dropPattern(ctx, pattern)
+	}
 	if pattern != "*" {
 		return r.order(ctx, func(region *roster.Region) error { return region.SetHome(pattern, to) }, func(s *state) (stamp.Life, bool) {
-			h := s.Homes[slices.IndexFunc(s.Homes, func(h roster.KeyHome) bool { return h.Pattern == pattern })]
-			return h.Region, s.Merges && (h.Ready || to == 0)
+			i := slices.IndexFunc(s.Homes, func(h roster.KeyHome) bool { return h.Pattern == pattern })
+			if i < 0 { // it was removed meanwhile
+				return ^to, false
+			}
+			return s.Homes[i].Region, s.Merges && (s.Homes[i].Ready || to == 0)
 		}, to)
 	}
 	return r.order(ctx, func(region *roster.Region) error {
@@ -199,6 +206,14 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 		}
 		return s.Home, s.Ready
 	}, to)
+}
+
+// hearAll returns the membership after a heartbeat to every region, or an error if one is silent.
+func (r *Regions) hearAll(ctx context.Context, s *state) (*state, error) {
+	for id, err := range r.greeter.all(ctx, s) {
+		return nil, fmt.Errorf("region %s isn't reached, and may have the newest writes: %w. REGIONS PROMOTE goes on without it", s.Member(id).Name, err)
+	}
+	return r.taking()
 }
 
 // promote makes this region the home, and gives up those that don't answer.
@@ -289,6 +304,26 @@ func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, ho
 		}
 	}
 	return errNotBegun
+}
+
+// restrict lets only regions with these names join, or any region if the only name is ALL.
+func (r *Regions) restrict(ctx context.Context, names []string) error {
+	if _, err := r.taking(); err != nil {
+		return err
+	}
+	if level := r.opt.Server.Level(); !level.Has(rules.RegionRemovals) {
+		return &rules.NeededError{What: "REGIONS ADMIT", Level: rules.RegionRemovals, Now: level}
+	}
+	if slices.Equal(names, []string{roster.All}) {
+		names = nil
+	}
+	s, err := r.ledger.change(func(region *roster.Region) error { return region.Restrict(names) })
+	if err == nil {
+		within, cancel := context.WithTimeout(ctx, statusWithin)
+		defer cancel()
+		r.greeter.all(within, s) // regions that do not answer get the list with a later heartbeat
+	}
+	return err
 }
 
 // remove gives up another region.

@@ -5,12 +5,14 @@ import (
 	"crypto/tls"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
 )
@@ -29,11 +31,25 @@ type Server interface {
 	Recovered() (string, bool)
 	// Dump writes an RDB file with the data.
 	Dump(w io.Writer) error
+	// Level returns the feature level that all nodes have.
+	Level() rules.Level
+}
+
+// Clients is what regions need of this node's server for clients. Safe for concurrent use.
+type Clients interface {
+	// Anonymous reports whether the client with an ID has not authenticated.
+	Anonymous(client int64) bool
+	// Protected reports whether clients must authenticate before they can write.
+	Protected() bool
+	// AskNodes sends a request to Regions.AnswerNode of the region's other nodes, and returns the
+	// answers that arrive in time.
+	AskNodes(request []byte) (answers [][]byte)
 }
 
 // Options are what Regions needs.
 type Options struct {
 	Server  Server
+	Clients Clients
 	Config  *config.Config
 	TLS     func() *tls.Config            // for links with other regions; it returns nil for none
 	Deliver func(channel, payload []byte) // a message of another region, to the subscribers of all nodes
@@ -50,6 +66,7 @@ type Regions struct {
 	messages messages
 	dropped  droppedPieces
 	ends     logEnds
+	started  atomic.Pointer[startingPoint] // nil: the other regions answered when this node started
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
@@ -63,6 +80,7 @@ func New(o Options) *Regions {
 	r.links = newLinks(o)
 	r.greeter = newGreeter(o, r.ledger, r.links)
 	r.sessions = &sessions{opt: o, ledger: r.ledger, waking: r.greeter.waking, home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
+	r.sessions.home.clients = o.Clients
 	return r
 }
 
@@ -96,6 +114,7 @@ func (r *Regions) run() {
 		r.greeter.tasks(s, wanted)
 		r.wakeTask(wanted)
 		r.messageTasks(s, wanted)
+		r.pendingTask(s, wanted)
 		r.fetchTasks(s, wanted)
 		r.ownTasks(s, wanted)
 		tasks.keep(r.ctx, wanted)

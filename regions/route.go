@@ -123,11 +123,13 @@ func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) e
 	case r.to != 0 && r.to != s.ID || ss.home.watches(u):
 		return ss.home.do(s, r.to, u)
 	case slices.ContainsFunc(u.Ops, stepNeedsHome):
-		return local.Do(u)
+		return ss.afterOwnWrites(s, u, local.Do)
+	case !r.confirms:
+		return ss.readLocally(s, u)
 	}
 	mark, failed := len(u.Reply.Buf), u.Reply.Errors
 	err := readHere(local, u)
-	if err != nil || !r.confirms || u.Waiter != nil && u.Waiter.Blocked() {
+	if err != nil || u.Waiter != nil && u.Waiter.Blocked() {
 		return err
 	}
 	if now, err := ss.ledger.fresh(); err != nil || now.epoch() != s.epoch() {

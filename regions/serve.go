@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/transport"
 )
@@ -152,6 +153,8 @@ type joinRequest struct {
 	Name      string   `json:"name"`
 	Addrs     []string `json:"addrs"`
 	Databases int      `json:"databases"`
+	// Level is its feature level. Release 0.6.0 does not send it.
+	Level rules.Level `json:"level,omitempty"`
 }
 
 // joinAnswer has no ID if another region is the home.
@@ -166,6 +169,12 @@ func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	}
 	a := &joinAnswer{}
 	s, err := r.ledger.change(func(region *roster.Region) (err error) {
+		if err := region.Admission.Check(who.Name); err != nil {
+			return err
+		}
+		if len(region.Removed) > 0 && !who.Level.Has(rules.RegionRemovals) {
+			return fmt.Errorf("key patterns have been removed, which needs feature level %d: upgrade the new region first", rules.RegionRemovals)
+		}
 		if a.ID = 0; !region.Writes() {
 			return nil
 		}

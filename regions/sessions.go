@@ -86,17 +86,29 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			u.Reply.Error(errSwap)
 			u.Ran = min(1, len(u.Ops)-1)
 			return nil
+		case ss.opensPrimary(s, u):
+			if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
+				return first(u, n, ss.Do)
+			}
+			u.Reply.Error(errAnonymous)
+			u.Ran = min(1, len(u.Ops)-1)
+			return nil
 		case s.Merges && !u.ReadOnly:
 			r, n := ss.routeOfUnit(s, u)
 			if n < len(u.Ops) {
 				return first(u, n, ss.Do)
 			}
 			err = ss.run(s, local, u, r)
+		case s.Merges && ss.writesHere(s) && !ss.home.watches(u):
+			err = ss.afterOwnWrites(s, u, local.Do)
 		case ss.writesHere(s) && !ss.home.watches(u):
 			err = local.Do(u)
 		case !needsHome(u):
-			return readHere(local, u)
+			return ss.readLocally(s, u)
 		default:
+			if n := slices.IndexFunc(u.Ops, stepNeedsHome); n > 0 && (s.Out || !s.Ready || ss.home.homeLost(s)) {
+				return first(u, n, ss.Do) // the reads before the first write can still be answered
+			}
 			err = ss.home.do(s, s.Home, u)
 		}
 		why, refused := errors.AsType[notRun](err)
@@ -192,8 +204,10 @@ func (ss *sessions) groups() transport.Group {
 
 // DoStale implements transport.Group.
 func (ss *sessions) DoStale(u *fsm.Unit) error {
-	if ss.loads(ss.ledger.now()) {
+	if s := ss.ledger.now(); ss.loads(s) {
 		return store.ErrLoading
+	} else if ss.missesPendingWrite(s, u) {
+		return store.ErrNoQuorum
 	}
 	return ss.groups().DoStale(u)
 }

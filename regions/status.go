@@ -91,6 +91,7 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 		elsewhere, certain = mostOf(elsewhere, a.figures.Writes), certain && (a.reached() || !s.Merges && m.ID != s.Home)
 	}
 	st := &roster.Status{Name: s.Name, Home: s.Member(s.Home).Name, Writes: int64(own.Writes.Writes()), OnlyHere: int64(own.Writes.Beyond(elsewhere)), Homes: homeRows(s)}
+	st.Level, st.Admits = int(r.opt.Server.Level()), s.Admission.Names
 	most := mostOf(slices.Clone(elsewhere), own.Writes)
 	self := roster.Row{Name: s.Name, Role: "given-up", Reached: true, Lacks: -1, Late: -1, Slots: hashslot.Count - int64(own.Missing)}
 	if s.Out {

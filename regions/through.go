@@ -20,7 +20,8 @@ import (
 // reply waits until the copy has the write: programs write on one connection and read on another.
 
 const (
-	// arrivesWithin is how long a reply waits for that. Then the copy counts as late for lateFor, and replies don't wait.
+	// arrivesWithin is how long a reply waits for that. Then the region counts as late for lateFor:
+	// replies don't wait, and their writes are pending (pending.go).
 	arrivesWithin = 2 * time.Second
 	lateFor       = 5 * time.Second
 
@@ -33,6 +34,8 @@ type through struct {
 	ledger  *ledger
 	links   *links
 	greeter *greeter
+	clients Clients
+	pending pendingWrites
 
 	late    atomic.Int64 // when a write hasn't arrived in time, Unix ns
 	watched atomic.Int32 // len(held)
@@ -158,9 +161,6 @@ func (t *through) unwatch(w *fsm.Watch) {
 
 // do runs a unit at a home, or its first steps.
 func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
-	if i := slices.IndexFunc(u.Ops, stepNeedsHome); i > 0 && !s.Merges && (s.Out || !s.Ready || t.homeLost(s)) { // what stands in front can be read all the same
-		return first(u, i, func(part *fsm.Unit) error { return readHere(t.ledger.server.Groups(), part) })
-	}
 	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 { // their replies are not to wait
 		return first(u, last, func(part *fsm.Unit) error { return t.do(s, home, part) })
 	}
@@ -219,12 +219,30 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) {
 		return store.ErrUncertain
 	}
-	if time.Since(time.Unix(0, t.late.Load())) > lateFor && !t.await(marks) {
-		t.late.Store(time.Now().UnixNano())
-	}
+	t.awaitOrDefer(marks, u)
 	u.Reply.Raw(replies)
 	u.Reply.Errors, u.Ran, u.Missing = u.Reply.Errors+failed, ran, 0
 	return nil
+}
+
+// awaitOrDefer returns when this region has the writes of a batch, or has recorded them as pending.
+func (t *through) awaitOrDefer(m marks, u *fsm.Unit) {
+	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Stewarded() }) && len(m.writes) > 0 {
+		t.await(m) // release 0.6.0 reports only totals for FLUSHALL, which cannot become pending
+		m.writes, m.functions = nil, 0
+	}
+	if m.empty() {
+		return
+	}
+	if time.Since(time.Unix(0, t.late.Load())) > lateFor {
+		if t.awaitUntil(&m, time.Now().Add(arrivesWithin)) {
+			return
+		}
+		t.late.Store(time.Now().UnixNano())
+	}
+	t.pending.add(m)
+	t.pending.addWriter(u.Client)
+	t.sharePending(m, false)
 }
 
 // guard calls end when a unit's client has gone, or the home, until done is called.
@@ -267,8 +285,11 @@ func withoutHooks(ops []fsm.Op) []fsm.Op {
 }
 
 // await waits until this region is as far as marks say, and reports whether it is.
-func (t *through) await(m marks) bool {
-	ctx, cancel := context.WithTimeout(t.ctx, arrivesWithin)
+func (t *through) await(m marks) bool { return t.awaitUntil(&m, time.Now().Add(arrivesWithin)) }
+
+// awaitUntil is await with a deadline. It leaves in m what has not arrived.
+func (t *through) awaitUntil(m *marks, deadline time.Time) bool {
+	ctx, cancel := context.WithDeadline(t.ctx, deadline)
 	defer cancel()
 	for b := (backoff{}); !m.reached(ctx, t.ledger.server); {
 		if !b.wait(ctx, 500*time.Microsecond, 20*time.Millisecond) {

@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -99,6 +100,8 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		op := &u.Ops[i]
 		op.Try = len(u.Ops) == 1 && op.Cmd != nil && op.Cmd.RunsScript() && local.WorthTrying(op.Cmd, op.Args)
 	}
+	var written writtenKeys
+	written.observe(u.Ops)
 	if now.Merges {
 		err = r.sessions.run(now, local, u, its)
 	} else {
@@ -107,10 +110,19 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 	if err == nil && u.Waiter != nil && u.Waiter.Blocked() {
 		err = r.wait(s, u, over)
 	}
-	switch _, refused := errors.AsType[notRun](err); {
-	case refused, errors.Is(err, errNotHome), err == nil && refusedByGroups(u, u.Reply.Buf):
+	if _, refused := errors.AsType[notRun](err); refused || errors.Is(err, errNotHome) || err == nil && refusedByGroups(u, u.Reply.Buf) {
 		return nil, errNotHome
-	case err != nil:
+	}
+	var after marks
+	if err == nil {
+		for i := range cmp.Or(u.Ran, len(u.Ops)) {
+			written.add(&u.Ops[i])
+		}
+		if after, err = written.marks(r.ctx, r.opt.Server); err != nil {
+			after, err = marks{}, store.ErrUncertain // without marks the client could miss its write
+		}
+	}
+	if err != nil {
 		u.Reply.Buf, u.Ran = nil, 0
 		for i := range u.Ops {
 			if raw := u.Ops[i].Raw; raw != nil {
@@ -121,7 +133,7 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		}
 	}
 	answer := wire.AppendBytes(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Ran)), uint64(u.Reply.Errors)), u.Reply.Buf)
-	return r.marksOf(now, u).append(answer), nil
+	return after.append(answer), nil
 }
 
 // notOfClients reports whether a step is one that only the nodes of a server send each other.
@@ -160,29 +172,4 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 		return errNotHome // it begins again
 	}
 	return nil
-}
-
-// marksOf returns how far this region is behind a unit. What isn't known isn't waited for.
-func (r *Regions) marksOf(s *state, u *fsm.Unit) *marks {
-	var keys []namedKey
-	all := false
-	for i := range u.Ops {
-		if op := &u.Ops[i]; op.Writes() && (u.Ran == 0 || i < u.Ran) {
-			named := len(keys)
-			op.Uses(func(db int, key []byte, use fsm.Use) {
-				if use.Writes && db < fsm.MostDatabases {
-					keys = append(keys, namedKey{db, key})
-				}
-			})
-			all = all || len(keys) == named && (op.Cmd == nil || !op.Cmd.RunsScript())
-		}
-	}
-	m := &marks{}
-	m.slots, _ = vectorsOf(r.opt.Server, readAnywhere(s, keys))
-	if all {
-		if sum, err := here(r.opt.Server).totals(r.ctx, 0); err == nil {
-			m.writes, m.functions = sum.Writes, sum.Libraries
-		}
-	}
-	return m
 }

@@ -82,8 +82,11 @@ func (r *Regions) wakeTask(wanted map[any]func(context.Context)) {
 // wake returns an error while this region itself doesn't answer.
 func (r *Regions) wake(ctx context.Context) error {
 	s, err := r.ledger.fresh()
-	if err != nil || !s.has() || !s.Takes() {
+	if err != nil || !s.has() {
 		return err
+	}
+	if r.sessions.home.sharePending(marks{}, true); !s.Takes() {
+		return nil
 	}
 	began := time.Now()
 	within, cancel := context.WithTimeout(ctx, wakeSlowlyWithin)
@@ -112,6 +115,9 @@ func (r *Regions) wake(ctx context.Context) error {
 		case r.ledger.now().epoch() != s.epoch():
 			return errOtherView
 		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.wait(within, lookSoon, lookOften):
+			if silent {
+				r.noteStartingPoint(ctx)
+			}
 			return nil
 		}
 	}

@@ -30,6 +30,7 @@ func (s *server) clientOptions() transport.Options {
 		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,
 		InRegions:    func() bool { return s.regions.Sessions() != nil },
 		SharesWrites: func() bool { return s.regions.SharesWrites() },
+		AnswerRegion: func(request []byte) []byte { return s.regions.AnswerNode(request) },
 		CrossSlot:    func() bool { return cfg.Current().CrossSlot != "no" },
 		CrossGroups:  crossGroups(n, cfg),
 		Maintenance:  func() bool { return n.Forwarder.Group() != nil },

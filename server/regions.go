@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/regions"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -42,7 +44,7 @@ func (r region) Addresses() (all []string) {
 	cfg := r.cfg.Current()
 	add := func(n *slots.Node) {
 		if n.Port+n.TLSPort == 0 { // a server by itself has never had to say where it is
-			n = &slots.Node{Port: int(cfg.Port), TLSPort: int(cfg.TLS.Port)}
+			n = &slots.Node{Port: int(cmp.Or(cfg.Announce.Port, cfg.Port)), TLSPort: int(cmp.Or(cfg.Announce.TLSPort, cfg.TLS.Port))}
 		}
 		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(cfg.Region.TLS))))
 	}
@@ -68,6 +70,23 @@ func (r region) Recovered() (string, bool) {
 
 func (r region) Dump(w io.Writer) error {
 	return r.n.Files.Dump(w, rdbfile.Kind(r.cfg.Current(), r.notice), nil, nil)
+}
+
+func (r region) Level() rules.Level { return r.n.Level() }
+
+// regionClients adapts the server for clients, which is built later than the part for regions.
+type regionClients struct{ s *server }
+
+func (c regionClients) Anonymous(client int64) bool { return transport.Anonymous(c.s.clients, client) }
+
+func (c regionClients) AskNodes(request []byte) [][]byte {
+	return transport.AskRegionNodes(c.s.clients, request)
+}
+
+func (c regionClients) Protected() bool {
+	cfg := c.s.cfg.Current()
+	onlyTLS := cfg.Port == 0 || cfg.TLS.Clients == transport.OnlyTLS
+	return onlyTLS && cfg.TLS.AuthClients == "yes" || !transport.AnonymousMayWrite(c.s.clients)
 }
 
 // spread hands a message that a client has published to the other nodes, and to the other regions.

@@ -67,6 +67,7 @@ var deputies = map[string]func(*Session, [][]byte){
 	"MONITOR":              shownHere,
 	"OFFSET":               offsetHere,
 	"INVALID":              invalidHere,
+	"REGION":               answerRegion,
 	"BUSY":                 func(s *Session, _ [][]byte) { s.BulkString(s.srv.busyHere()) },
 }
 
@@ -76,6 +77,8 @@ func deputyArgs(name string) int {
 	switch name {
 	case "BUSY", "OFFSET":
 		return 0
+	case "REGION":
+		return 1
 	case "CLIENT KILL", "CLIENT PAUSE", "CLIENT UNBLOCK", "SPUBLISH", "MONITOR", "INVALID":
 		return 3
 	}

@@ -48,6 +48,9 @@ type Options struct {
 	Others  Others
 	FirstID int64
 
+	// AnswerRegion handles another node's AskRegionNodes, and must not block; nil: there are no regions.
+	AnswerRegion func(request []byte) []byte
+
 	// Delivery carries messages to those servers in order; nil: there are none.
 	Delivery Delivery
 

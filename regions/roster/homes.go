@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,8 +10,7 @@ import (
 	"github.com/quorate/quorate/glob"
 )
 
-// Keys that match a pattern can have a home of their own, or be written by all. A pattern is never removed, so keys don't fall back to a shorter one whose home
-// hasn't waited for them.
+// Keys that match a pattern can have a home of their own, or be written by all. See removed.go for how a pattern is deleted.
 
 // KeyHome is the home of the keys that match a pattern.
 type KeyHome struct {
@@ -46,7 +44,7 @@ func (r *Roster) SetHome(pattern string, to stamp.Life) error {
 	case len(r.Homes) >= MostPatterns:
 		return fmt.Errorf("there are %d patterns, and can't be more", len(r.Homes))
 	default:
-		r.Homes = append(r.Homes, KeyHome{Pattern: pattern, Region: to, Term: 1})
+		r.Homes = append(r.Homes, KeyHome{Pattern: pattern, Region: to, Term: r.removedTerm(pattern) + 1})
 		r.settle()
 	}
 	return nil
@@ -94,11 +92,12 @@ func (r *Roster) Living(life stamp.Life) *Member {
 	return nil
 }
 
-// settleHomes puts the patterns in order, and gives those of a region that is gone to the home.
+// settleHomes drops removed patterns, puts the others in order, and gives those of a region that is gone to the home.
 func (r *Roster) settleHomes() {
-	slices.SortFunc(r.Homes, func(a, b KeyHome) int {
-		return cmp.Or(len(b.Pattern)-len(a.Pattern), cmp.Compare(a.Pattern, b.Pattern))
-	})
+	if r.Homes = slices.DeleteFunc(r.Homes, func(h KeyHome) bool { return h.Term <= r.removedTerm(h.Pattern) }); len(r.Homes) == 0 {
+		r.Homes = nil
+	}
+	slices.SortFunc(r.Homes, func(a, b KeyHome) int { return comparePatterns(a.Pattern, b.Pattern) })
 	for i := range r.Homes {
 		if h := &r.Homes[i]; h.Region != 0 && r.Member(h.Region) == nil {
 			h.moveTo(r.Home)
@@ -107,6 +106,9 @@ func (r *Roster) settleHomes() {
 }
 
 func (r *Roster) joinHomes(other *Roster) {
+	for _, t := range other.Removed {
+		r.bury(t)
+	}
 	for _, theirs := range other.Homes {
 		switch mine := r.homeOfPattern(theirs.Pattern); {
 		case mine == nil:

@@ -45,6 +45,9 @@ type Roster struct {
 
 	Homes  []KeyHome `json:"homes,omitempty"`  // the longest pattern first
 	Merges bool      `json:"merges,omitempty"` // several regions have begun to write, once and for all
+
+	Removed   []RemovedPattern `json:"removed,omitempty"` // sorted by pattern
+	Admission Admission        `json:"admission,omitzero"`
 }
 
 // MostAddrs is how many addresses of a region are known.
@@ -78,6 +81,12 @@ func (r *Roster) Check() error {
 	if len(r.Homes) > stamp.Regions*MostPatterns || slices.ContainsFunc(r.Homes, func(h KeyHome) bool { return checkPattern(h.Pattern) != nil }) {
 		return errors.New("malformed patterns")
 	}
+	if len(r.Removed) > stamp.Regions*MostRemoved || slices.ContainsFunc(r.Removed, func(t RemovedPattern) bool { return checkPattern(t.Pattern) != nil }) {
+		return errors.New("malformed removed patterns")
+	}
+	if err := r.Admission.check(); err != nil {
+		return err
+	}
 	for _, m := range r.Members {
 		if !m.ID.Valid() || !m.Life.Valid() || len(m.Addrs) > MostAddrs {
 			return errors.New("malformed region")
@@ -96,6 +105,7 @@ func (r *Roster) Check() error {
 // Clone returns a copy that shares nothing that methods change.
 func (r Roster) Clone() Roster {
 	r.Members, r.Gone, r.Lives, r.Homes = slices.Clone(r.Members), slices.Clone(r.Gone), slices.Clone(r.Lives), slices.Clone(r.Homes)
+	r.Removed = slices.Clone(r.Removed)
 	return r
 }
 
@@ -240,5 +250,6 @@ func (r *Roster) join(other *Roster) {
 	}
 	r.Merges = r.Merges || other.Merges
 	r.joinHomes(other)
+	r.Admission.join(&other.Admission)
 	r.settle()
 }

@@ -9,6 +9,9 @@ type Status struct {
 	OnlyHere int64     `json:"only_here"` // writes that would be lost with this region; -1: not counted yet
 	Regions  []Row     `json:"regions"`   // this one first
 	Homes    []HomeRow `json:"homes"`     // in the order in which they are tried; * is the last
+
+	Level  int      `json:"level,omitempty"`  // this region's feature level; 0: it runs release 0.6.0
+	Admits []string `json:"admits,omitempty"` // the only regions that may join; empty: any
 }
 
 // All stands for the home of keys that all regions write.

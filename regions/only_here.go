@@ -1,0 +1,46 @@
+package regions
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/fsm/stamp"
+)
+
+// A removed region counts the writes that the others lack as a difference of counters. That is too
+// few if the region was started from older files: the others' counters then include writes that it
+// has lost. So a node that starts without reaching the others remembers its vectors, and counts from
+// them in the slots where the histories have diverged.
+
+// startingPoint is the state of this region when a node started without reaching the others.
+type startingPoint struct {
+	at      time.Time
+	vectors []stamp.Vector // by slot
+}
+
+// noteStartingPoint remembers the present state, before clients can write.
+func (r *Regions) noteStartingPoint(ctx context.Context) {
+	at := time.Now()
+	if vectors, err := here(r.opt.Server).vectors(ctx, 0); err == nil { // else the count is a lower bound
+		r.started.Store(&startingPoint{at, vectors})
+	}
+}
+
+// onlyHere returns how many writes of a slot the other regions lack. p may be nil; then the result
+// is a lower bound, which is not 0 if there are any.
+func (p *startingPoint) onlyHere(slot int, mine, theirs stamp.Vector) (n uint64) {
+	for _, own := range mine {
+		other := theirs.Of(own.Stamp.Life())
+		count := own.Writes - min(own.Writes, other.Writes)
+		if own.Stamp > other.Stamp && own.Writes > 0 {
+			count = max(count, 1)
+			if p != nil && other.Stamp.Time() < p.at.UnixMilli() {
+				if start := p.vectors[slot].Of(own.Stamp.Life()); start.Stamp < other.Stamp {
+					count = max(count, own.Writes-min(own.Writes, start.Writes))
+				}
+			}
+		}
+		n += count
+	}
+	return n
+}

@@ -1,0 +1,81 @@
+package regions
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store"
+)
+
+// A read that depends on a pending write (pending.go) is sent to the primary region if possible.
+// Otherwise it waits briefly for the write, and then fails. All other reads run here as usual.
+
+const errWritePending = "TRYAGAIN This region has not yet received an acknowledged write that the command may read, " +
+	"nothing was executed: retry, or check REGIONS"
+
+// neededBy returns the marks that an operation of a batch needs before it may run in this region,
+// and how long it may wait for them.
+func (ss *sessions) neededBy(s *state, u *fsm.Unit, op *fsm.Op) (marks, time.Time) {
+	if op.Raw != nil || op.Internal() || op.Writes() && !u.ReadOnly {
+		return marks{}, time.Time{}
+	}
+	return ss.home.pending.neededBy(op, u.Client, u.Nearby || s.All)
+}
+
+// afterOwnWrites calls run for a batch, or for its first operations, unless they could miss a
+// pending write.
+func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) error) error {
+	if !ss.home.pending.some.Load() {
+		return run(u)
+	}
+	var need marks
+	var until time.Time
+	n := slices.IndexFunc(u.Ops, func(op fsm.Op) bool {
+		need, until = ss.neededBy(s, u, &op)
+		return !need.empty() && !need.reached(ss.home.ctx, ss.opt.Server)
+	})
+	if n < 0 {
+		return run(u)
+	}
+	if !s.Merges && !u.ReadOnly && s.Ready && !s.Out && !ss.home.homeLost(s) && !slices.ContainsFunc(u.Ops, staysHere) {
+		err := ss.home.do(s, s.Home, u)
+		if _, refused := errors.AsType[notRun](err); !refused && !errors.Is(err, store.ErrUncertain) {
+			return err
+		}
+	}
+	if n > 0 {
+		return first(u, n, run)
+	}
+	switch arrived := ss.home.awaitUntil(&need, until); {
+	case !arrived:
+		u.Reply.Error(errWritePending)
+		u.Ran = min(1, len(u.Ops)-1)
+		return nil
+	case len(u.Ops) > 1:
+		return first(u, 1, run)
+	}
+	return run(u)
+}
+
+// staysHere reports whether a read cannot be sent to the primary region: a cursor is valid only in
+// the region that returned it.
+func staysHere(op fsm.Op) bool {
+	return stepNeedsHome(op) || anyCommand(&op, func(c *fsm.Command) bool { return strings.HasSuffix(c.Name, "SCAN") })
+}
+
+// readLocally answers a batch of reads from this region's data.
+func (ss *sessions) readLocally(s *state, u *fsm.Unit) error {
+	return ss.afterOwnWrites(s, u, func(part *fsm.Unit) error { return readHere(ss.groups(), part) })
+}
+
+// missesPendingWrite reports whether a batch depends on a pending write. It is for a replica that
+// has lost its shard's primary, and so cannot find out whether the write has arrived.
+func (ss *sessions) missesPendingWrite(s *state, u *fsm.Unit) bool {
+	return s.has() && ss.home.pending.some.Load() && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool {
+		need, _ := ss.neededBy(s, u, &op)
+		return !need.empty()
+	})
+}

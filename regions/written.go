@@ -1,0 +1,96 @@
+package regions
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/stamp"
+)
+
+// The region that executes another region's batch must report every slot that the batch may have
+// changed, or the client could miss its own write. Commands name their keys. Scripts may also write
+// keys that they do not declare, so their commands are observed.
+
+// mostWrittenKeys is the number of keys above which it is cheaper to report all slots.
+const mostWrittenKeys = 2048
+
+// writtenKeys collects what a batch may have changed. Safe for concurrent use.
+type writtenKeys struct {
+	mu        sync.Mutex
+	keys      []namedKey
+	allSlots  bool // by FLUSHALL, for example
+	functions bool
+}
+
+// observe makes the scripts among ops report their writes.
+func (w *writtenKeys) observe(ops []fsm.Op) {
+	for i := range ops {
+		op := &ops[i]
+		w.observe(op.Tx)
+		if op.Cmd != nil && (op.Cmd.RunsScript() || op.Cmd.Name == "ONCE") {
+			op.Nested = &fsm.Nested{
+				Shown:  true,
+				Before: func(cmd *fsm.Command, args [][]byte, db int) { w.add(&fsm.Op{Cmd: cmd, Args: args, DB: db}) },
+				After:  func([][]byte, fsm.NestedEnd, []byte) {},
+			}
+		}
+	}
+}
+
+// add records an operation that has run.
+func (w *writtenKeys) add(op *fsm.Op) {
+	if !op.Writes() {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if op.Cmd != nil && !op.Cmd.ArityOK(len(op.Args)) { // another node has cut off the arguments
+		w.allSlots = true
+		return
+	}
+	reach := op.Uses(func(db int, key []byte, use fsm.Use) {
+		if use.Writes && db < fsm.MostDatabases && len(w.keys) <= mostWrittenKeys {
+			w.keys = append(w.keys, namedKey{db, slices.Clone(key)})
+		}
+	})
+	w.allSlots = w.allSlots || reach == fsm.ChangesAll || len(w.keys) > mostWrittenKeys
+	w.functions = w.functions || op.Stewarded()
+}
+
+// marks returns how far this region is after the writes. It retries during a short election.
+func (w *writtenKeys) marks(ctx context.Context, server Server) (marks, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, homeWithin)
+	defer cancel()
+	for b := (backoff{}); ; {
+		if m, err := w.readMarksLocked(ctx, server); err == nil || !b.wait(ctx, time.Millisecond, lookOften) {
+			return m, err
+		}
+	}
+}
+
+func (w *writtenKeys) readMarksLocked(ctx context.Context, server Server) (m marks, err error) {
+	if w.functions {
+		sum, err := here(server).totals(ctx, 0)
+		if err != nil {
+			return m, err
+		}
+		m.writes, m.functions = sum.Writes, sum.Libraries
+	}
+	if !w.allSlots {
+		m.slots, err = vectorsOf(server, w.keys)
+		return m, err
+	}
+	all, err := here(server).settled().vectors(ctx, 0)
+	m.slots = map[uint16]stamp.Vector{}
+	for slot, v := range all {
+		if v.Writes() > 0 {
+			m.slots[uint16(slot)] = v
+		}
+	}
+	return m, err
+}
