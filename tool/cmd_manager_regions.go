@@ -16,7 +16,7 @@ import (
 var databaseRegions = map[string]command{"regions": managerRegions}
 
 // regionOrders has, for each, the field of the word behind it; "": there is none.
-var regionOrders = map[string]string{"secret": "", "promote": "", "leave": "", "home": "region", "remove": "region", "join": "address"}
+var regionOrders = map[string]string{"secret": "", "promote": "", "leave": "", "home": "region", "unhome": "pattern", "remove": "region", "join": "address"}
 
 func managerRegions(ctx context.Context, args []string, out, progress io.Writer) error {
 	f := newAskFlags("database regions", out, progress)
@@ -31,7 +31,7 @@ func managerRegions(ctx context.Context, args []string, out, progress io.Writer)
 		order = words[1]
 		field, known := regionOrders[order]
 		if !known || (field != "") != (len(words) == 3) {
-			return misused(f.FlagSet, "behind the DATABASE type nothing, or secret, home REGION, home ALL, promote, remove REGION, join HOST:PORT or leave")
+			return misused(f.FlagSet, "behind the DATABASE type nothing, or secret, home REGION, home ALL, unhome PATTERN, promote, remove REGION, join HOST:PORT or leave")
 		}
 		if field != "" {
 			fields[field] = words[2]

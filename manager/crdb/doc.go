@@ -12,5 +12,5 @@
 //   - routes.go, shown.go: the API; health.go: the report on all instances
 //   - plan.go: the steps of each task; task.go: how they are taken, and taken back
 //   - client.go: how an order gets to another cluster, and who that is
-//   - instance.go: how it is followed there
+//   - instance.go: how it is followed there; admission.go: how removed clusters are kept out
 package crdb

@@ -31,6 +31,7 @@ const (
 	doGather verb = "gather" // have regions that are to leave hand over all that they write
 	doRemove verb = "remove" // give them up
 	doOpen   verb = "open"   // have all regions write some keys
+	doClose  verb = "close"  // withdraw the admission of instances that were not created after all
 	doFlush  verb = "flush"
 	doDelete verb = "delete"
 )
@@ -45,6 +46,7 @@ type order struct {
 	Regions []string     `json:"regions,omitempty"` // for gather and remove
 	Shared  []string     `json:"shared,omitempty"`  // for open: their patterns
 	Force   bool         `json:"force,omitempty"`   // for try and store: fields that haven't changed, too
+	DryRun  bool         `json:"dry_run,omitempty"` // for try: no other order follows
 }
 
 // report is how an instance is, after an order.
@@ -168,9 +170,17 @@ func (v *Service) change(ctx context.Context, who string, o *order, r *record, d
 	switch o.Do {
 	case doLook:
 	case doTry, doStore:
-		err = v.store(ctx, who, o, r)
-	case doGather, doRemove:
+		if err = v.store(ctx, who, o, r); err == nil {
+			err = v.restrict(ctx, o, r, d)
+		}
+	case doGather:
 		err = v.part(ctx, o, d)
+	case doRemove:
+		if err = v.restrict(ctx, o, r, d); err == nil {
+			err = v.part(ctx, o, d)
+		}
+	case doClose:
+		err = v.restrict(ctx, o, r, d)
 	case doOpen:
 		var commands [][]any
 		for _, pattern := range o.Shared {

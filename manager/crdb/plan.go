@@ -117,6 +117,9 @@ func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 // planChange brings a description to the instances that stay, and to new ones. Of two changes at the same time that one counts which the first has stored.
 func (t *task) planChange(staying, added []int) {
 	t.each(doTry, staying...)
+	if len(added) > 0 && t.Wanted.LastID > len(t.Wanted.Instances) { // see admitted
+		t.Steps[0].Undo = []step{{Do: doClose, At: t.Own}}
+	}
 	t.each(doAdmit, added...)
 	for _, id := range added {
 		t.Steps = append(t.Steps, step{Do: doCreate, At: id, Undo: []step{{Do: doDelete, At: id}}})

@@ -237,7 +237,7 @@ func (v *Service) wanted(d *description, in *instance, of string) (state.Wanted,
 	w := v.Defaults
 	w.Eviction = "noeviction" // what one instance evicts all lose
 	err := v.apply(d.configOf(in), &w)
-	w.Region = state.Region{Name: in.Region, Of: of, Secret: d.Secret}
+	w.Region = state.Region{Name: in.Region, Of: of, Secret: d.Secret, Open: string(d.configOf(in)[passwordField]) == `""`}
 	return w, err
 }
 
@@ -254,7 +254,7 @@ func (v *Service) apply(fields config, w *state.Wanted) error {
 		if json.Unmarshal(text, &hash) != nil || !hashForm.MatchString(hash) {
 			return invalid("%s isn't as managers keep it", passwordField)
 		}
-		if w.Passwords = nil; hash != "" {
+		if w.Passwords, w.Region.Open = nil, hash == ""; hash != "" {
 			w.Passwords = []string{hash}
 		}
 		delete(fields, passwordField)

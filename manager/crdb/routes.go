@@ -165,6 +165,7 @@ func (v *Service) accept(q *route.Request, plan func(*state.State) (*task, error
 
 // rehearse takes the first steps of a task that isn't stored, which only ask.
 func (v *Service) rehearse(q *route.Request, t *task) error {
+	t.dryRun = true
 	for peers := map[int]*peer{}; t.Steps[t.Done].Do == doAdmit || t.Steps[t.Done].Do == doTry; {
 		now, err := v.take(q.Context(), t, peers)
 		if err == nil {

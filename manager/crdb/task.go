@@ -48,6 +48,7 @@ type work struct {
 	Leaving []instance     `json:"leaving,omitempty"`
 	Logins  map[int]*login `json:"logins,omitempty"` // by IDs of instances
 	Force   bool           `json:"force,omitempty"`
+	dryRun  bool           // the task is not stored
 
 	Steps []step `json:"steps,omitempty"`
 	Done  int    `json:"done,omitempty"` // how many of them
@@ -219,7 +220,7 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 	ctx, cancel := context.WithTimeout(ctx, answersIn)
 	defer cancel()
 	next := t.Steps[t.Done]
-	o := &order{Do: next.Do, From: t.Own, To: next.At, CRDB: t.Wanted, Of: t.Source, Shared: t.Shared, Force: t.Force}
+	o := &order{Do: next.Do, From: t.Own, To: next.At, CRDB: t.Wanted, Of: t.Source, Shared: t.Shared, Force: t.Force, DryRun: t.dryRun}
 	for _, in := range t.Leaving {
 		o.Regions = append(o.Regions, in.Region)
 	}
@@ -328,6 +329,8 @@ func (t *task) left(at step, code string) string {
 		return fmt.Sprintf(`Its database may be left: "crdb purge-instance --crdb-guid %s --instance-id %d" there deletes it`, t.GUID, at.At)
 	case at.Do == doRemove:
 		return `The new instance may be left as a region: "quorate manager database regions" shows it there, and removes it`
+	case at.Do == doClose:
+		return `The new instance may still be allowed to join: "crdb update --force" ends that`
 	case at.Do == doOpen:
 		return fmt.Sprintf(`One region may still execute all writes of %.300q: "quorate manager database regions DATABASE home ALL --keys PATTERN" ends that`, strings.Join(t.Shared, " "))
 	}

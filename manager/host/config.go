@@ -101,8 +101,12 @@ func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]strin
 	if len(w.Certificates) > 0 {
 		auth = "yes"
 	}
-	return append([][2]string{{"tls-ca-cert-file", clientsFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
+	all := append([][2]string{{"tls-ca-cert-file", clientsFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
 		{"maxclients", fmt.Sprint(clients)}, {"tls-auth-clients", auth}, {"quorate-client-tls", tls}}, RoleSettings(d, member)...)
+	if w.Region.Name != "" && state.ReleaseFrom07(d.Release) {
+		all = append(all, [2]string{"quorate-region-open", map[bool]string{true: "yes", false: "no"}[w.Region.Open]})
+	}
+	return all
 }
 
 // RoleSettings returns those of them that depend on whether the member is a witness.

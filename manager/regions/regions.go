@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/manager/access"
 	"github.com/quorate/quorate/manager/events"
@@ -81,9 +82,23 @@ func (a answers) status(r *route.Request) (any, error) {
 	}
 	var now *roster.Status
 	if err := json.Unmarshal([]byte(text), &now); err != nil || now == nil {
-		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + " is no region yet", Busy: true}
+		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + notRegion(d), Busy: true}
 	}
 	return now, nil
+}
+
+// notRegion says why the servers of a database that is to be a region have no regions.
+func notRegion(d *state.Database) string {
+	if d.Status == state.Active {
+		return " has no regions: " + unfinishedLeave(d)
+	}
+	return " is no region yet"
+}
+
+// unfinishedLeave describes an active database whose servers have left the regions, which the
+// manager has not recorded.
+func unfinishedLeave(d *state.Database) string {
+	return fmt.Sprintf(`leaving the regions was interrupted; run "quorate manager database regions %s leave" again`, d.Wanted.Name)
 }
 
 func secret(r *route.Request) (any, error) {
@@ -114,12 +129,14 @@ func order(r *route.Request, own string) (commands [][]any, said string, err err
 	case action == "home" && in.Region != "":
 		pattern := cmp.Or(in.Pattern, "*")
 		return [][]any{{"REGIONS", "HOME", pattern, in.Region}}, homeMoved(pattern, in.Region), nil
+	case action == "unhome" && in.Pattern != "":
+		return [][]any{{"REGIONS", "UNHOME", in.Pattern}}, "The pattern " + in.Pattern + " is removed. Nothing was lost.", nil
 	case action == "remove" && in.Region != "":
 		return [][]any{{"REGIONS", "REMOVE", in.Region}}, in.Region + " is given up.", nil
 	case action == "join" && in.Address != "":
 		return [][]any{{"REGIONS", "JOIN", own, in.Address}}, fmt.Sprintf("%s gets the data of %s, and is a copy then.", own, in.Address), nil
 	}
-	return nil, "", state.Invalid("invalid_param", "the actions are promote and leave, home and remove with the field region, and join with the field address")
+	return nil, "", state.Invalid("invalid_param", "the actions are promote and leave, home and remove with the field region, unhome with the field pattern, and join with the field address")
 }
 
 func homeMoved(pattern, region string) string {
@@ -134,6 +151,9 @@ func homeMoved(pattern, region string) string {
 	return region + " is the home of " + pattern + ". Nothing was lost."
 }
 
+// leaveTimeout limits the action leave, which a disconnected client does not cancel.
+const leaveTimeout = 30 * time.Second
+
 func (a answers) act(r *route.Request) (any, error) {
 	d, err := database(r)
 	if err != nil {
@@ -143,19 +163,25 @@ func (a answers) act(r *route.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx := r.Context()
 	if r.PathValue("action") == "leave" {
 		if now, err := a.run(r, d, []any{"REGIONS", "JSON"}); err == nil && now == "null" { // an earlier request has come that far
 			commands = commands[1:]
 		}
+		var cancel context.CancelFunc // the servers and the state both change, even if the client disconnects
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+		defer cancel()
 	}
-	reply, err := a.run(r, d, commands...)
+	reply, err := run(ctx, a, r.State, d, commands...)
 	if err != nil {
 		return nil, err
 	}
 	if said == "" {
 		said = reply
+	} else if more, has := strings.CutPrefix(reply, "OK "); has { // patterns that other regions still write
+		said += " " + strings.Replace(more, "REGIONS UNHOME", `"unhome PATTERN"`, 1)
 	}
-	_, err = a.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
+	_, err = a.Change(ctx, r.Who.Name, func(s *state.State) ([]system.Event, error) {
 		if now := s.Databases[d.ID]; now != nil && r.PathValue("action") == "leave" {
 			now.Wanted.Region = state.Region{}
 		}

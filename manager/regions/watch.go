@@ -54,6 +54,12 @@ func (w *Watch) All(ctx context.Context, s *state.State) map[int]*roster.Status 
 	return all
 }
 
+// leftRegions is the status of a database whose servers have left the regions. It has no role.
+func leftRegions(d *state.Database) *roster.Status {
+	self := roster.Row{Name: d.Wanted.Region.Name, Reached: true, Heard: -1, Late: -1, Lacks: -1, Slots: -1, Problem: unfinishedLeave(d)}
+	return &roster.Status{Name: self.Name, OnlyHere: -1, Regions: []roster.Row{self}}
+}
+
 func (w *Watch) ask(ctx context.Context, s *state.State) map[int]sight {
 	ctx, cancel := context.WithTimeout(ctx, answersIn)
 	defer cancel()
@@ -68,6 +74,9 @@ func (w *Watch) ask(ctx context.Context, s *state.State) map[int]sight {
 		wg.Go(func() { // ends with ctx; waited for below
 			var now *roster.Status
 			if text, err := run(ctx, w.Servers, s, d, []any{"REGIONS", "JSON"}); err == nil && json.Unmarshal([]byte(text), &now) == nil {
+				if now == nil && d.Status == state.Active { // so that the cluster's status reports it
+					now = leftRegions(d)
+				}
 				seen = sight{now, time.Now()}
 			}
 		})

@@ -149,6 +149,7 @@ func (c *Client) progress(ctx context.Context, d *Database) string {
 // DeleteDatabase deletes a database with its data, and returns when its port is free.
 func (c *Client) DeleteDatabase(ctx context.Context, id int, wait bool, tell Notify) error {
 	path := fmt.Sprintf("/v1/bdbs/%d", id)
+	c.beforeDeletingRegion(ctx, id, tell)
 	if err := c.Ask(ctx, http.MethodDelete, path, nil, nil); err != nil || !wait {
 		return err
 	}

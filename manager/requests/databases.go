@@ -36,6 +36,9 @@ func with(s *state.State, d *state.Database, happened []system.Event, all []Also
 
 // CreateDatabase stores that a database is wanted, and returns it. Number and port 0 are any. With try it only says whether that would work.
 func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...Also) (*state.Database, error) {
+	if err := checkOpenSecondary(ctx, &w); err != nil {
+		return nil, err
+	}
 	var made *state.Database
 	occupied := map[int]bool{} // by programs that aren't ours
 	create := func(s *state.State) ([]system.Event, error) {

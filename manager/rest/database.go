@@ -28,6 +28,7 @@ type draft struct {
 	certificate         *string // that clients see
 	key                 string
 	sourceTLS           bool // the URI in replica_sources asks for it
+	noPassword          bool // the request explicitly asks for no client password
 }
 
 // clientCertificate is one that clients can show, or that theirs come from.
@@ -91,7 +92,7 @@ var writable = map[string]field{
 	"tls_certificate": into(func(w *draft, v string) { w.certificate = &v }),
 	"tls_key":         into(func(w *draft, v string) { w.key = v }),
 	"authentication_redis_pass": into(func(w *draft, v string) {
-		if w.Passwords = nil; v != "" {
+		if w.Passwords, w.noPassword = nil, v == ""; v != "" {
 			w.Passwords = []string{machine.HashPassword(v)}
 		}
 	}),

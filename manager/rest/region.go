@@ -52,6 +52,7 @@ func (w *draft) region() error {
 	case r.Name != "" && r.Of == "" && r.Secret == "":
 		r.Secret = rand.Text()
 	}
+	w.Region.Open = w.Region.Name != "" && len(w.Passwords) == 0 && (w.noPassword || w.Region.Open)
 	return nil
 }
 

@@ -12,7 +12,21 @@ type Region struct {
 	Name   string `json:"name"`         // "": it has no regions
 	Of     string `json:"of,omitempty"` // HOST:PORT of the region whose copy it was created as
 	Secret string `json:"secret"`
+	// Open says that the owner has explicitly asked for no client password, so unauthenticated
+	// clients may write even if the primary region has one. If an older manager drops the field,
+	// their writes are refused.
+	Open bool `json:"open,omitempty"`
 }
+
+// sameAs reports whether both describe the same region.
+func (r Region) sameAs(other Region) bool {
+	other.Open = r.Open
+	return r == other
+}
+
+// ReleaseFrom07 reports whether a release of the server is 0.7.0 or later, and so knows the
+// directive quorate-region-open.
+func ReleaseFrom07(release string) bool { return releaseFrom(release, 7) }
 
 // Both stand in the files of servers.
 var (
@@ -42,7 +56,7 @@ func (w *Wanted) checkRegion() *Problem {
 // TakesRegion returns why a database that runs a release can't go from one to another, nil if it can. One that is being created was nil.
 func (s *State) TakesRegion(release string, was *Region, is Region) *Problem {
 	switch {
-	case was == nil && is == Region{}, was != nil && *was == is:
+	case was == nil && is == Region{}, was != nil && was.sameAs(is):
 		return nil
 	case was != nil && was.Name != "":
 		return Invalid("invalid_param", "region and replica_sources stay as they are: the action promote of its regions has this one take over, and leave ends them")

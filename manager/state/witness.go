@@ -33,12 +33,15 @@ func (d *Database) AddsWitness(behind int) bool {
 
 // ReleaseFrom06 reports whether a release of the server, as its directory is called, is 0.6.0 or a later one. Earlier ones don't start with a directive that
 // they don't know.
-func ReleaseFrom06(release string) bool {
+func ReleaseFrom06(release string) bool { return releaseFrom(release, 6) }
+
+// releaseFrom reports whether a release is 0.first.0 or later.
+func releaseFrom(release string, first int) bool {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d.", &major, &minor); err != nil {
 		return false
 	}
-	return major > 0 || minor >= 6
+	return major > 0 || minor >= first
 }
 
 // TakesWitness returns why a database that runs a release can't have a witness, nil if it can.
