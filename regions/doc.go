@@ -20,7 +20,10 @@
 //	                heir.go: a new home begins, and one that was given up counts what it has; wake.go: a node that starts asks whether its files are old
 //	clients         sessions.go, route.go: where their commands run; through.go: at a home; through_serve.go: the home's part of that;
 //	                marks.go: how a copy knows that it has a write; tokens.go: how any region does; messages.go: PUBLISH
-//	commands        commands.go: REGIONS; orders.go: what it changes; status.go: what it shows; commands_clients.go: what programs send
+//	own writes      written.go: the slots that a forwarded batch wrote; pending.go: writes that have not arrived; own_writes.go: reads that depend on them
+//	access          anonymous.go: writes without a password; addresses.go: the address that a region announces
+//	commands        commands.go: REGIONS; orders.go: what it changes; status.go: what it shows; commands_clients.go: what programs send;
+//	                patterns.go: removing key patterns; only_here.go: counting the writes that only a removed region has
 //
 // To have the groups' Raft reach over all regions was turned down: each write would wait for a far majority, and a region that is cut off would stop.
 package regions

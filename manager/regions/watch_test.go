@@ -3,6 +3,7 @@ package regions
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,16 @@ func (f *servers) Command(ctx context.Context, _ *state.State, d *state.Database
 		return nil, errors.New("no answer")
 	}
 	return []string{f.reply}, nil
+}
+
+// TestUnfinishedLeave: an active database whose servers have no regions has a problem that says what to do.
+func TestUnfinishedLeave(t *testing.T) {
+	d := &state.Database{ID: 1, Status: state.Active, Wanted: state.Wanted{Name: "db", Region: state.Region{Name: "eu"}}}
+	w := &Watch{Servers: &servers{reply: "null"}}
+	now := w.All(t.Context(), &state.State{Databases: map[int]*state.Database{1: d}})[1]
+	if now == nil || !strings.Contains(now.Regions[0].Problem, "regions db leave") {
+		t.Errorf("the status is %+v", now)
+	}
 }
 
 // TestWatch: only regions are asked, once for many who want to know, and an answer that is missed changes nothing for a while.

@@ -120,7 +120,9 @@ func TestRegions(t *testing.T) {
 	shows(eu, "", "regions db", "lock:* us writes * ALL writes")
 	w.must(inEU.SetNX(w.ctx, "lock:1", "eu", 0).Err())
 	w.must(inUS.Do(w.ctx, "REGIONS", "CONFIRM", 1, 2000).Err())
-	shows(us, "", "regions db home eu", "eu is the home.")
+	shows(us, "", "regions db home eu", "eu is the home. Nothing was lost. Other regions still write these patterns: lock:* (us).")
+	shows(us, "", "regions db unhome lock:*", "lock:* is removed")
+	shows(us, "", "regions db home us --keys lock:*", "us is the home of lock:*.")
 
 	says := func(m *machine, sentence string, want bool) {
 		t.Helper()
@@ -145,6 +147,18 @@ func TestRegions(t *testing.T) {
 	shows(us, "", "regions db leave", "no regions any more")
 	shows(us, "", "change db --region again", "active")
 	shows(us, "", "regions db", "again home here")
+
+	shows(us, "for-clients\n", "create guarded --client-password --port 12500 --memory 100mb --region us", "active")
+	secret = shows(us, "", "regions guarded secret", "")
+	exposed := "create guarded --port 12500 --memory 100mb --region eu --of " + us.address + ":12500"
+	shows(eu, secret, exposed, "requires a password")
+	shows(eu, secret, exposed+" --no-client-password", "active")
+	open := redis.NewClient(&redis.Options{Addr: net.JoinHostPort(eu.address, "12500")})
+	defer open.Close()
+	w.must(open.Incr(w.ctx, "n").Err())
+	shows(us, "", "delete guarded --yes", "also has these regions: eu. eu is the home. Nothing was lost.")
+	w.must(open.Incr(w.ctx, "n").Err())
+	shows(eu, "", "delete guarded --yes", "is deleted")
 
 	w.byCRDBCLI(t, eu, us)
 	w.byCRDBRequests(t, eu, us)

@@ -19,9 +19,12 @@ const families = 6
 // inFamilies are the workloads that the first two can have.
 var inFamilies = []string{"register", "append", "set", "counter", "bank", "queue", "lock", "stream"}
 
-// activate makes a plan one in which all regions write. Each second one is shared.
+// activate makes a plan one in which all regions write. Each second one is shared, or has renewals.
 func (p *Plan) activate() {
 	p.Active, p.Workload = activeShared, "shared"
+	if p.Seed%6 == 3 {
+		p.Workload = "renewals"
+	}
 	if turn := p.Seed / 2; p.Seed%2 == 0 {
 		p.Active, p.Workload = []string{activeHomes, activeHomes, activeOwn}[turn%3], inFamilies[turn%uint64(len(inFamilies))]
 	}

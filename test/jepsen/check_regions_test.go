@@ -33,6 +33,11 @@ func TestRegionChecks(t *testing.T) {
 		{checkShared, "has passed", []Op{added, entries, at(50, 1, "pending", "x", "")}},
 		{checkShared, "was acknowledged", []Op{added, at(5, 0, "ack", "x", "1-0", "1"), entries, at(50, 1, "pending", "x", "", "1-0", "last", "0", "1")}},
 		{checkShared, "", []Op{added, at(5, 0, "ack", "x", "1-0", "1"), entries, at(50, 1, "pending", "x", "")}},
+		{checkOwnWrites, "its own write", []Op{at(1, 1, "set", "k", "a"), at(5, 1, "own-get", "k", "")}},
+		{checkOwnWrites, "", []Op{at(1, 1, "set", "k", "a"), at(5, 1, "own-get", "k", "", "a")}},
+		{checkRenewals, "is back", []Op{at(1, 0, "put-s", "s", "a"), at(5, 1, "remove-s", "s", "a", "1"), at(9, 0, "all-s", "s", "", "a")}},
+		{checkRenewals, "", []Op{at(1, 0, "put-s", "s", "a"), at(5, 1, "remove-s", "s", "a", "0"), at(9, 0, "all-s", "s", "", "a")}},
+		{checkRenewals, "is gone", []Op{at(1, 0, "put-s", "s", "a"), at(9, 0, "all-s", "s", "")}},
 		{checkShared, "was overwritten", []Op{at(1, 0, "set", "k", "a"), at(5, 0, "set", "k", "b"), at(40, 1, "get", "k", "", "a")}},
 	} {
 		if err := c.check(c.ops); (err == nil) != (c.found == "") || err != nil && !strings.Contains(err.Error(), c.found) {

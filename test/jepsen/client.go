@@ -240,6 +240,9 @@ func (c *Client) send(steps []Step) int {
 		if command == nil {
 			command = streamCommands[s.Do]
 		}
+		if command == nil {
+			command = regionCommands[s.Do]
+		}
 		args := command(s.Key, s.Value)
 		if s.Once != "" {
 			args = append([]string{"ONCE", s.Once}, args...)

@@ -4,6 +4,7 @@
 //	make jepsen JEPSEN_ARGS='-workload append -nodes 5 -mode cluster -faults kill,half,slots'
 //	make jepsen JEPSEN_ARGS='-mode plain -shards 3 -faults moving,kill,half'    # transactions over several shards, whose slots move all the time
 //	make jepsen JEPSEN_ARGS='-regions 3'                                # a home and two copies: see regions.go; with -active all write: see active.go
+//	make jepsen JEPSEN_ARGS='-regions 2 -workload own-writes,renewals'   # see workload_regions.go
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'                # six clusters at the same time, and the tables of all runs
 //	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json     # a plan again
 //	go run ./test/jepsen -check /tmp/quorate-jepsen/7-bank              # its history again, without servers
@@ -94,7 +95,7 @@ func command() error {
 	if *regions != 0 {
 		*mode, *nodes, *made = "plain", 3, madeInitial
 		if len(list) == len(workloadNames()) { // each second run may lose writes
-			list = strings.Split(strings.Join(list, ",places,")+",places", ",")
+			list = strings.Split(strings.Join(list, ",places,")+",places,own-writes,places,own-writes,places", ",")
 		}
 	}
 	found := 0
@@ -116,7 +117,11 @@ func command() error {
 		if p.Regions > 0 && *shards == 0 {
 			p.Shards = int(p.Seed/4%2) * 3
 		}
-		if *active && p.Regions > 1 {
+		switch {
+		case p.Regions < 2:
+		case p.Workload == "renewals":
+			p.Active = activeShared
+		case *active && (p.Workload != "own-writes" || !strings.Contains(*work, p.Workload)):
 			p.activate()
 		}
 		p.Together = *together && p.Shards > 0

@@ -122,6 +122,7 @@ func work(plan Plan, world *World) ([]span, error) {
 		c := &resident{w: world, own: id % len(world.regions)}
 		for region := range world.regions {
 			c.clients = append(c.clients, world.client(&plan, region, id))
+			c.clients[region].timeout = cmp.Or(w.Timeout, clientTimeout)
 		}
 		// Ends with ctx; waited for below.
 		clients.Go(func() {

@@ -3,10 +3,12 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // Workload is what clients do, and how their history is judged.
@@ -21,6 +23,8 @@ type Workload struct {
 	Last func(ops []Op) [][]Step
 	// Check returns what the history violates.
 	Check func(ops []Op) error
+	// Timeout is how long clients wait for a reply; 0: clientTimeout.
+	Timeout time.Duration
 }
 
 // workloads makes each by its name.
@@ -38,13 +42,16 @@ var workloads = map[string]func() Workload{
 	"script":   scripts,
 	"places":   places,
 	"shared":   shared,
+
+	"own-writes": ownWrites,
+	"renewals":   renewals,
 }
 
 // workloadNames returns those that aren't for regions only.
 func workloadNames() []string {
 	var out []string
 	for name := range workloads {
-		if name != "places" && name != "shared" {
+		if !slices.Contains([]string{"places", "shared", "own-writes", "renewals"}, name) {
 			out = append(out, name)
 		}
 	}

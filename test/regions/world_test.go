@@ -3,6 +3,7 @@
 package regions
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type gate struct {
 	next     atomic.Uint32
 	delay    atomic.Int64 // of what passes
 	silent   atomic.Bool  // nothing passes, and nobody is told
+	stalled  atomic.Bool  // replication does not pass, but forwarded commands and heartbeats do
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool
@@ -70,20 +72,25 @@ func (g *gate) pass(in net.Conn) {
 	g.mu.Lock()
 	g.conns[in] = true
 	g.mu.Unlock()
-	go func() { g.copy(in, out); in.Close() }() // Ends with the connections.
-	g.copy(out, in)
+	var replicates atomic.Bool
+	go func() { g.copy(in, out, &replicates); in.Close() }() // Ends with the connections.
+	g.copy(out, in, &replicates)
 	g.mu.Lock()
 	delete(g.conns, in)
 	g.mu.Unlock()
 }
 
-func (g *gate) copy(to io.Writer, from io.Reader) {
+// copy passes one direction of a connection on. replicates says whether its last call asks for data.
+func (g *gate) copy(to io.Writer, from io.Reader, replicates *atomic.Bool) {
 	for b, lost := make([]byte, 64<<10), false; ; {
 		n, err := from.Read(b)
 		if err != nil {
 			return
 		}
-		if lost = lost || g.silent.Load(); lost {
+		if call := []byte("CALL\r\n$"); bytes.Contains(b[:n], call) {
+			replicates.Store(bytes.Contains(b[:n], append(call, "3\r\nask\r\n"...)))
+		}
+		if lost = lost || g.silent.Load() || g.stalled.Load() && replicates.Load(); lost {
 			continue
 		}
 		time.Sleep(time.Duration(g.delay.Load()))
