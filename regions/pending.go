@@ -119,7 +119,7 @@ func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) 
 			need.slots[slot] = v
 		}
 	})
-	if reach != fsm.NamedKeys || wrote && anyCommand(op, (*fsm.Command).RunsScript) {
+	if reach != fsm.NamedKeys || wrote && anyCommand(op, runsScript) {
 		maps.Copy(need.slots, p.marks.slots)
 	}
 	if anyCommand(op, usesFunctions) {
@@ -133,6 +133,8 @@ func anyCommand(op *fsm.Op, matches func(*fsm.Command) bool) bool {
 	return op.Cmd != nil && matches(op.Cmd) ||
 		slices.ContainsFunc(op.Tx, func(one fsm.Op) bool { return anyCommand(&one, matches) })
 }
+
+func runsScript(c *fsm.Command) bool { return c.Group == "scripting" && len(c.Keys) > 0 }
 
 func usesFunctions(c *fsm.Command) bool {
 	return c.Group == "scripting" && c.Name != "EVAL_RO" && c.Name != "EVALSHA_RO"
