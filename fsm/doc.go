@@ -38,6 +38,7 @@
 //	                region_answers.go: what regions ask a group; region_arrivals.go: what has come from another one;
 //	                region_bonds.go: pieces that belong together; region_bundles.go: they are taken so by several groups;
 //	                where several write, region_homes.go: who may; region_deeds.go, region_streams.go: what commands have touched; region_merges.go: what comes is merged
+//	                region_expiry.go: deferred deletion of expired keys
 //	other nodes     forward.go, forward_notification.go, forward_borrowed.go: units that run at the leader; wait_elsewhere.go: commands that wait there;
 //	                readonly.go: clients of a replica
 //	log entries     entry.go: their format, written; step_reader.go, entry_read.go: read; internal.go: the lines by

@@ -3,6 +3,7 @@ package fsm
 import (
 	"sort"
 
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/rules"
@@ -15,8 +16,19 @@ import (
 // expireFields deletes up to so many fields of a hash whose time has come, and the key with the last one. It returns how many.
 func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int) (n int) {
 	key, h := []byte(e.Key()), e.Hash()
+	records := deeds{Region{m}}
+	hides := records.renewableElsewhere(db, key)
+	if hides {
+		defer records.unheard()()
+	}
 	if most >= h.Len() && (m.feed == nil || m.runs.Has(rules.HashExpiresWhole)) && m.allDue(e) {
 		n = h.Len() // which may be millions, and needs no time for each
+		if hides {
+			h.EachTimed(func(field, value []byte, at int64) bool {
+				records.did(db, key, converge.FieldLapse(at, field, value))
+				return true
+			})
+		}
 		m.ks.Delete(db, slot, key)
 		m.modified(db, key)
 		m.changed-- // as in expire
@@ -37,6 +49,9 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 		}
 		if m.feed != nil {
 			effect = append(effect, append([]byte(nil), field...))
+		}
+		if hides {
+			records.fieldLapses(db, key, h, field)
 		}
 		h.Delete(field)
 	}

@@ -128,6 +128,7 @@ var regionCommands = []*Command{
 	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),
 	regionLine("#FROM", 4), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
 	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), regionLine("#BUNDLE", 2),
+	{Write: func(c *WriteCall) { c.OK() }, Level: rules.DeferredExpiry, Spec: command.Spec{Name: "#SETTLE", Arity: 2}},
 	askCommand,
 	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }

@@ -230,6 +230,8 @@ func (a *arriving) takeInSlot(head *Op, commands []Op, merges bool) {
 	case name == "#TIDY" && merges:
 		a.slot(slot, a).Untidy(a.tidies(slot))
 		taken = true
+	case name == "#SETTLE" && merges:
+		taken = a.settle(slot, carriedBy(commands))
 	}
 	if !taken {
 		a.untaken = binary.BigEndian.AppendUint16(a.untaken, slot)

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -122,20 +121,6 @@ func (d deeds) before(c *WriteCall, cmd *Command) {
 			d.did(c.DB, c.Args[i], converge.See(e.List().Len()))
 		}
 	}
-}
-
-// lapse says that a key is about to be deleted as its time is over.
-func (d deeds) lapse(db int, key []byte) {
-	m, slot := d.m, hashslot.Of(key)
-	e := m.ks.DB(db).Find(slot, key)
-	if e == nil {
-		return
-	}
-	var dump []byte
-	if d.stamps(db, slot, key) && !d.slot(slot, nil).Deletes(db, key) {
-		dump = rdb.AppendWholeDump(nil, &e.Value)
-	}
-	d.did(db, key, converge.Lapse(marksHost{Region: d.Region}.ExpireAt(db, e), dump))
 }
 
 // everyOther returns the first of each pair.

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -32,7 +33,8 @@ func (r Region) slot(slot uint16, a *arriving) *converge.Slot {
 	var room [4]stamp.Seen
 	s := r.State()
 	_, origin := r.vectorAndOrigin(room[:0], slot)
-	return &converge.Slot{Host: marksHost{r, a}, Keyspace: r.m.ks, Number: slot, Origin: origin, Life: s.Life, Inherits: s.Homes.Inherits, Now: r.m.now}
+	return &converge.Slot{Host: marksHost{r, a}, Keyspace: r.m.ks, Number: slot, Origin: origin, Life: s.Life, Inherits: s.Homes.Inherits, Now: r.m.now,
+		DefersExpiry: r.m.runs.Has(rules.DeferredExpiry)}
 }
 
 func (h marksHost) Changed(name []byte) {

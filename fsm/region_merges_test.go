@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -27,9 +28,16 @@ type writers struct {
 
 // newWriters returns some that have what commands make of nothing, from before they all wrote.
 func newWriters(t *testing.T, n int, before ...Op) *writers {
-	w := &writers{t: t, after: map[[2]int]uint64{}}
+	return newWritersAt(t, slices.Repeat([]rules.Level{rules.Newest}, n), before...)
+}
+
+// newWritersAt is newWriters for regions that each have their own feature level.
+func newWritersAt(t *testing.T, levels []rules.Level, before ...Op) *writers {
+	w, n := &writers{t: t, after: map[[2]int]uint64{}}, len(levels)
 	for i := range n {
-		p := regionPair(t, Standing{})
+		p := newPair(t, Options{})
+		p.level = levels[i]
+		p.apply(0, Limit("proto-max-bulk-len", 16<<20), Stand(Standing{}))
 		p.apply(0, append(before, Limit("proto-max-bulk-len", 1<<16))...)
 		p.apply(0, Stand(Standing{Epoch: 1, Since: 1, View: 7, Life: stamp.LifeOf(i, 1), Base: stamp.First(lifeEU), Writes: true, Homes: &Homes{Steward: true}}))
 		w.all = append(w.all, p)
@@ -106,6 +114,9 @@ func (w *writers) sync(copies bool) {
 			}
 			news = from != to && w.send(from, to) || news
 		}
+		if !news && w.settle() {
+			round, news = 0, true
+		}
 	}
 }
 
@@ -151,7 +162,8 @@ func marksOf(p *pair) (n int) {
 // TestWritersConverge: whatever the clients of three regions do, and in whatever order these hear of each other, all end with the same, and nothing is left of
 // what was deleted.
 func TestWritersConverge(t *testing.T) {
-	for range 3 {
+	const old, now = rules.Regions, rules.Newest
+	for _, levels := range [][]rules.Level{{now, now, now}, {now, now, now}, {now, now, now}, {now, old, now}, {old, now, old}} {
 		r := rand.New(rand.NewPCG(seeds.New(t), 11))
 		g := newGenerator(r)
 		ops := func(n int) (ops []Op) {
@@ -162,7 +174,7 @@ func TestWritersConverge(t *testing.T) {
 			}
 			return ops
 		}
-		w := newWriters(t, 3, append([]Op{Limit("proto-max-bulk-len", 1<<16)}, ops(300)...)...)
+		w := newWritersAt(t, levels, append([]Op{Limit("proto-max-bulk-len", 1<<16)}, ops(300)...)...)
 		for round := range 25 {
 			for range 40 {
 				i := r.IntN(len(w.all))
@@ -295,7 +307,7 @@ var conflicts = map[string]string{
 	"a group of two makers": "a XGROUP CREATE x g $ MKSTREAM; b XGROUP CREATE x g $ MKSTREAM; a XADD x 2 f v; b XADD x 1 f v; a XREADGROUP GROUP g c NOACK STREAMS x >; sync;" +
 		"all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v",
 	"a group begins anew": "a XADD x 1 f v; a XGROUP CREATE x g $; sync; b XGROUP SETID x g 0; a XADD x 2 f v; sync; all XREADGROUP GROUP g c STREAMS x > = x 1-0 f v 2-0 f v",
-	"EXPIRE of a stream": "a XADD x 1 f v; a XGROUP CREATE x g 0; sync; b XADD x 2 f v; sync; b XREADGROUP GROUP g c STREAMS x >; a EXPIRE x 100; c DEL x; a>b; b XPENDING x g = 2 1-0 2-0 c 2;" +
+	"EXPIRE of a stream": "a XADD x 1 f v; a XGROUP CREATE x g 0; sync; b XADD x 2 f v; sync; b XREADGROUP GROUP g c STREAMS x >; a EXPIRE x 100; a>b; b XPENDING x g = 2 1-0 2-0 c 2;" +
 		"sync; all XLEN x = 2",
 }
 

@@ -37,6 +37,7 @@ func (f *fetcher) runAll(ctx context.Context) {
 			})
 		})
 	}
+	wg.Go(func() { f.settleExpired(ctx) }) // Ends with ctx; waited for below.
 	for b := (backoff{}); f.state.Takes() && f.sweep(ctx) != nil && b.wait(ctx, lookOften, 10*time.Second); {
 	}
 	wg.Wait()

@@ -28,6 +28,8 @@ const (
 	didPatch                   // words: a command that has changed a string or stream
 	didRead                    // words: a group of a stream, and the cells of entries that it is done with; none: the stream's counters were set
 	didTidy                    // nothing has happened, but there may be something to end
+	didExpire                  // a: a deadline that has passed; words: a hash field and its value
+	didSettle                  // a: the deadline of a queued deletion; words: its hash field, if any
 	deedKinds
 )
 
@@ -71,6 +73,11 @@ func TimeOf(fields ...[]byte) Deed { return Deed{deed{kind: didTimeOf, words: fi
 // Lapse says that the time of a key is over, and it is gone. Without its dump it is deleted for all regions.
 func Lapse(until int64, dump []byte) Deed {
 	return Deed{deed{kind: didLapse, a: until, words: [][]byte{dump}}}
+}
+
+// FieldLapse records that a hash field has expired and left the keyspace. It is hidden, not removed.
+func FieldLapse(until int64, field, value []byte) Deed {
+	return Deed{deed{kind: didExpire, a: until, words: [][]byte{field, value}}}
 }
 
 // Flush says that a slot has no keys any more in a database.
@@ -128,7 +135,9 @@ func (d Deed) Append(dst []byte, db int, key []byte) []byte {
 }
 
 // Writes reports whether a command has changed the key, and not its time alone.
-func (d Deed) Writes() bool { return d.kind != didLapse && d.kind != didSee && d.kind != didTidy }
+func (d Deed) Writes() bool {
+	return d.kind != didLapse && d.kind != didSee && d.kind != didTidy && d.kind != didExpire && d.kind != didSettle
+}
 
 // EachDeed calls visit for what Append has written, as far as it is that.
 func EachDeed(text []byte, visit func(db int, key []byte, d Deed)) {
@@ -138,7 +147,7 @@ func EachDeed(text []byte, visit func(db int, key []byte, d Deed)) {
 		for i := range d.words {
 			d.words[i] = r.Bytes()
 		}
-		if r.Bad || d.kind >= deedKinds || len(d.words) == 0 && (d.kind == didCount || d.kind == didLapse) {
+		if r.Bad || d.kind >= deedKinds || len(d.words) == 0 && (d.kind == didCount || d.kind == didLapse) || d.kind == didExpire && len(d.words) != 2 {
 			return
 		}
 		visit(d.db, d.key, Deed{d})
@@ -170,6 +179,18 @@ type draft struct {
 
 	lapse *deed
 	tidy  []deed
+
+	expiredFields, settled []deed // see expiry.go
+}
+
+// onlyDeadlines reports whether nothing has changed but the deadlines of the key or its fields.
+func (d *draft) onlyDeadlines() bool {
+	for _, t := range d.touched {
+		if t.put || t.counted {
+			return false
+		}
+	}
+	return (d.timed || len(d.touched) > 0) && !d.replaced && len(d.edits)+len(d.patches)+len(d.reads) == 0
 }
 
 func (d *draft) touch(kind keyspace.Kind, name []byte) *touch {
@@ -186,7 +207,7 @@ func (d *draft) touch(kind keyspace.Kind, name []byte) *touch {
 
 // replace forgets what was done before.
 func (d *draft) replace(forever bool) {
-	*d = draft{db: d.db, name: d.name, writes: d.writes, replaced: true, forever: forever}
+	*d = draft{db: d.db, name: d.name, writes: d.writes, replaced: true, forever: forever, expiredFields: d.expiredFields}
 }
 
 func (d *draft) add(one deed) {
@@ -228,6 +249,10 @@ func (d *draft) add(one deed) {
 		d.reads, d.state = append(d.reads, one), d.state || len(one.words) == 0
 	case didTidy:
 		d.tidy = append(d.tidy, one)
+	case didExpire:
+		d.expiredFields = append(d.expiredFields, one)
+	case didSettle:
+		d.settled = append(d.settled, one)
 	}
 }
 

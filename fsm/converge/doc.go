@@ -12,7 +12,8 @@
 //
 //   - Between entries the keyspace has what the cells show: the latest type, unless the longest time is over.
 //   - A value that is shown and has no mark has the stamps of its key's head. A key without a head has the slot's origin: it was there before.
-//   - Only the life that has set the longest time deletes a key when that is over, or its heir. Others hide it: its values are in the marks then.
+//   - Only the life that set the longest deadline, or its successor, deletes an expired key or hash
+//     field. Until then it is hidden: its values are in the marks or in a parked dump.
 //
 // # Where things are
 //
@@ -20,4 +21,5 @@
 //	deeds.go: what commands say; write.go: deeds become stamps and a piece; list.go: the places of a list's elements
 //	stream.go: the entries of a stream; groups.go: what its consumer groups are done with
 //	body.go: the form of pieces and copies; take.go: they are merged; show.go: the commands for the difference; look.go: copies, conflicts, what is to be tidied
+//	expiry.go: expired keys and hash fields are hidden, then deleted
 package converge

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/fsm/stamp"
 )
 
 // shown is a cell as the keyspace has it.
@@ -99,13 +100,16 @@ func (k *key) markOf(kind keyspace.Kind, name []byte) []byte {
 	return k.lookUp(k.aside(cellsName, k.field), markName(kind, name))
 }
 
-// stampsOf returns those of a cell whose mark isn't full.
-func (k *key) stampsOf(mark []byte) cells.Stamps {
+// stampsOf returns the stamps of the value and of the deadline of a cell whose mark isn't full.
+func (k *key) stampsOf(mark []byte) (value cells.Stamps, deadline stamp.Stamp) {
 	if len(mark) == 0 {
-		return k.head.rest
+		return k.head.rest, k.head.rest.At
 	}
 	r := cells.NewReader(mark[1:])
-	return r.Stamps()
+	if value = r.Stamps(); len(r.Rest) > 0 {
+		return value, r.Stamp()
+	}
+	return value, value.At
 }
 
 // cellOf puts a cell together. It refers to its arguments.
@@ -116,9 +120,10 @@ func (k *key) cellOf(kind keyspace.Kind, name, mark []byte, s shown) cells.Cell 
 		r := cells.NewReader(mark[1:])
 		r.State(&c)
 	case s.there:
-		c.Versions = []cells.Version{{Stamps: k.stampsOf(mark), Value: s.value}}
+		stamps, timed := k.stampsOf(mark)
+		c.Versions = []cells.Version{{Stamps: stamps, Value: s.value}}
 		if s.until != 0 {
-			c.Times = cells.Times{{At: c.Versions[0].At, Until: s.until}}
+			c.Times = cells.Times{{At: timed, Until: s.until}}
 		}
 	}
 	return c
@@ -131,10 +136,18 @@ func (k *key) cell(kind keyspace.Kind, name []byte) cells.Cell {
 
 // fullCells returns those of which the marks have all, in no order.
 func (k *key) fullCells() (all []cells.Cell) {
-	add := func(kind keyspace.Kind, name, mark []byte) bool {
+	k.eachMark(func(kind keyspace.Kind, name, mark []byte) {
 		if isFull(mark) {
 			all = append(all, k.cellOf(kind, bytes.Clone(name), bytes.Clone(mark), shown{}))
 		}
+	})
+	return all
+}
+
+// eachMark calls visit for the key's marks, which may be empty. visit copies what it keeps.
+func (k *key) eachMark(visit func(kind keyspace.Kind, name, mark []byte)) {
+	add := func(kind keyspace.Kind, name, mark []byte) bool {
+		visit(kind, name, mark)
 		return true
 	}
 	add(keyspace.KindString, nil, k.head.text)
@@ -147,11 +160,11 @@ func (k *key) fullCells() (all []cells.Cell) {
 			return add(keyspace.KindList, place, mark)
 		})
 	}
-	return all
 }
 
 // whole returns all of the key.
 func (k *key) whole() *cells.Key {
+	k = k.unparked()
 	all := &cells.Key{Times: k.head.times, Cells: slices.Grow(k.fullCells(), k.length())}
 	if k.shows(keyspace.KindList) {
 		k.eachElement(func(place, mark []byte, s shown) {

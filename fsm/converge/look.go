@@ -16,7 +16,7 @@ import (
 func (s *Slot) Copy(seen stamp.Vector) []byte {
 	out := &bodyWriter{Writer: cells.Writer{Seen: seen}}
 	s.eachKnown(func(db int, name []byte) {
-		k := s.open(db, name)
+		k := s.open(db, name).unparked()
 		out.key(k, k.whole(), true)
 	})
 	return out.Buf
@@ -35,7 +35,7 @@ func (s *Slot) eachOdd(visit func(k *key, full *cells.Key)) {
 // Untidy calls visit for the keys of which this region has something to end, with the deed that does.
 func (s *Slot) Untidy(visit func(db int, key []byte, d Deed)) {
 	s.eachOdd(func(k *key, full *cells.Key) {
-		if k.value == nil && s.tidyWhole(full) || k.value != nil && slices.ContainsFunc(full.Cells, func(c cells.Cell) bool { return s.tidyCell(&c) }) {
+		if k.hasQueueable(full.Cells) || k.value == nil && !k.head.is(parked) && s.tidyWhole(full) || k.value != nil && slices.ContainsFunc(full.Cells, func(c cells.Cell) bool { return s.tidyCell(&c) }) {
 			visit(k.db, k.name, Tidy(0))
 		}
 	})

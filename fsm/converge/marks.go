@@ -21,11 +21,13 @@ const (
 	headsName  = 'H' // a hash of the slot: key -> head
 	cellsName  = 'C' // and a key: a hash, type and name of a cell -> mark
 	placesName = 'L' // and a key: a list beside the one that is shown, bytes place and mark
+	parkedName = 'P' // and a key: the dump of its expired value
+	queueName  = 'Q' // a hash of the slot: key or hash field -> queued deletion
 )
 
 // IsMarks reports whether a name behind Owner is of this package.
 func IsMarks(name string) bool {
-	return name != "" && (name[0] == headsName || name[0] == cellsName || name[0] == placesName)
+	return name != "" && slices.Contains([]byte{headsName, cellsName, placesName, parkedName, queueName}, name[0])
 }
 
 // Host is the state machine.
@@ -51,6 +53,8 @@ type Slot struct {
 	Life     stamp.Life   // this region's
 	Inherits []stamp.Life // those that are over, if this region looks after what they have left
 	Now      int64        // Unix ms
+
+	DefersExpiry bool // see expiry.go
 }
 
 // looksAfter reports whether this region ends what a stamp's life has begun.
@@ -132,10 +136,11 @@ type head struct {
 }
 
 const (
-	hidden = 1 << iota // its time is over, and another region deletes it
+	hidden = 1 << iota // it has expired, or all its fields have, and it is not deleted yet
 	mixed              // it has values of a type that isn't shown
 	marked             // there is a hash of marks
 	placed             // there is a list of places
+	parked             // it is hidden, and its value is in a dump instead of the marks
 )
 
 func (h *head) is(flag int) bool { return h.flags&flag != 0 }
@@ -163,20 +168,25 @@ func parseHead(b []byte) head {
 
 // A mark begins with one of these.
 const (
-	plainMark = iota // the stamps of the one value, which is shown; if the field expires, its time has the same
+	plainMark = iota // the stamps of the one value, which is shown, and the stamp of a field's deadline if that differs
 	fullMark         // the state of the cell
 )
 
-// isPlain reports whether the keyspace has all of a cell but its stamps, if its type is shown.
+// isPlain reports whether the keyspace has all of a cell but its stamps, if the cell is shown.
 func isPlain(c *cells.Cell) bool {
-	return len(c.Versions) == 1 && len(c.Shares) == 0 && (len(c.Times) == 0 || len(c.Times) == 1 && c.Times[0].At == c.Versions[0].At && c.Times.Until() != 0)
+	return len(c.Versions) == 1 && len(c.Shares) == 0 && (len(c.Times) == 0 || len(c.Times) == 1 && c.Times.Until() != 0)
 }
+
+// timedApart reports whether a plain cell got its deadline from another write than its value.
+func timedApart(c *cells.Cell) bool { return len(c.Times) > 0 && c.Times[0].At != c.Versions[0].At }
 
 func appendMark(dst []byte, c *cells.Cell, plain bool) []byte {
 	w := cells.Writer{Buf: dst}
 	if plain {
 		w.Number(plainMark)
-		w.Stamps(c.Versions[0].Stamps)
+		if w.Stamps(c.Versions[0].Stamps); timedApart(c) {
+			w.Stamp(c.Times[0].At)
+		}
 	} else {
 		w.Number(fullMark)
 		w.State(c)

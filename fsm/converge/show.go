@@ -76,6 +76,7 @@ func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
 		case !there && now.there:
 			remove = append(remove, c.Name)
 		case !there, now.there && bytes.Equal(now.value, value) && now.until == c.Times.Until():
+		case !now.there && k.DefersExpiry && k.isOver(c.Times): // an expired field stays hidden
 		case kind == keyspace.KindSet:
 			add = append(add, c.Name)
 		case kind == keyspace.KindZSet:

@@ -7,7 +7,20 @@ import (
 
 // Cells are stored when the keyspace shows what it should: what it has needn't be in the marks.
 
-func (k *key) isPlain(c *cells.Cell) bool { return k.shows(c.Kind) && isPlain(c) }
+func (k *key) isPlain(c *cells.Cell) bool {
+	if !k.shows(c.Kind) || !isPlain(c) {
+		return false
+	}
+	if !k.DefersExpiry {
+		return !timedApart(c)
+	}
+	return !k.isOver(c.Times) || k.shownCell(c.Kind, c.Name).there
+}
+
+// needsMark reports whether the keyspace and the head lack something of a cell.
+func (k *key) needsMark(c *cells.Cell) bool {
+	return !c.Empty() && (!k.isPlain(c) || c.Versions[0].Stamps != k.head.rest || timedApart(c))
+}
 
 // storeWhole replaces all marks of the key.
 func (k *key) storeWhole(all *cells.Key) {
@@ -22,7 +35,7 @@ func (k *key) storeWhole(all *cells.Key) {
 		case c.Empty():
 		case c.Kind == keyspace.KindList:
 			elements = append(elements, c)
-		case !k.isPlain(&c) || c.Versions[0].Stamps != k.head.rest:
+		case k.needsMark(&c):
 			others = append(others, c)
 		}
 	}
@@ -35,6 +48,7 @@ func (k *key) storeWhole(all *cells.Key) {
 	}
 	k.storeCells(others)
 	k.storeHead()
+	k.enqueue(others)
 }
 
 // usualStamps returns those that most of the plain cells have, if there are such.
@@ -61,14 +75,17 @@ func (k *key) dropMarks() {
 	if k.head.is(placed) {
 		k.drop(k.aside(placesName, k.field))
 	}
+	if k.head.is(parked) {
+		k.drop(k.aside(parkedName, k.field))
+	}
 	k.head = head{}
 }
 
 // storeCells replaces the marks of some cells, which aren't a list's. storeHead must follow.
 func (k *key) storeCells(some []cells.Cell) {
 	markOf := func(c *cells.Cell) []byte {
-		if plain := k.isPlain(c); !c.Empty() && (!plain || c.Versions[0].Stamps != k.head.rest) {
-			return appendMark(nil, c, plain)
+		if k.needsMark(c) {
+			return appendMark(nil, c, k.isPlain(c))
 		}
 		return nil
 	}

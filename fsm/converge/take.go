@@ -35,13 +35,13 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 	for i := range b.records {
 		rec := &b.records[i]
 		k := s.open(rec.db, rec.name)
-		switch {
+		switch k.unparkFor(rec); {
 		case rec.kind == patchedKey:
 			k.head.rest = rec.stamps
 			k.head.times, _ = m.Times(k.head.times, rec.Times)
 			k.showTime()
 			k.storeHead()
-		case rec.kind == wholeKey || !t.some(k, rec):
+		case rec.kind == wholeKey || !t.deadline(k, rec) && !t.some(k, rec):
 			t.whole(k, rec)
 		}
 		if rec.kind != patchedKey && k.shows(keyspace.KindStream) {
@@ -103,7 +103,7 @@ func (t *taking) whole(k *key, rec *record) {
 		}
 	}
 	kind, there, _ := all.Shown()
-	there = there && !t.isOver(all.Times)
+	there = there && (!t.isOver(all.Times) || t.showsExpired(kind))
 	if k.value != nil && (!there || !k.shows(kind)) {
 		k.run("DEL")
 	}
@@ -119,10 +119,23 @@ func (t *taking) whole(k *key, rec *record) {
 	}
 }
 
+// deadline merges a record that has only the deadline of a key, without a look at the value.
+// False: the record has more, or the key is hidden before or afterwards; nothing has changed.
+func (t *taking) deadline(k *key, rec *record) bool {
+	times, _ := t.Times(k.head.times, rec.Times)
+	if !t.DefersExpiry || len(rec.Cells) > 0 || rec.state != nil || k.value == nil || t.isOver(times) {
+		return false
+	}
+	k.head.times = times
+	k.showTime()
+	k.storeHead()
+	return true
+}
+
 // some merges a record with only those cells of a collection that it names. False: nothing has changed, as more has to be looked at.
 func (t *taking) some(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
-	if k.value == nil || k.head.is(mixed) || t.isOver(times) || k.shows(keyspace.KindString) || rec.state != nil ||
+	if k.value == nil || k.head.is(mixed) || t.isOver(times) && !t.showsExpired(k.value.Kind()) || k.shows(keyspace.KindString) || rec.state != nil ||
 		slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return !k.shows(c.Kind) }) {
 		return false
 	}
@@ -147,6 +160,10 @@ func (t *taking) some(k *key, rec *record) bool {
 			k.show(kind, own.Cells)
 		}
 		k.storeCells(own.Cells)
+		if k.DefersExpiry && k.value == nil { // expired fields may be left
+			k.head.set(hidden, slices.ContainsFunc(k.fullCells(), func(c cells.Cell) bool { return c.Latest() != 0 }))
+		}
+		k.enqueue(own.Cells)
 		for _, c := range own.Cells {
 			if t.tidyCell(&c) {
 				t.tidy(k.db, k.name, Tidy(kind, c.Name))

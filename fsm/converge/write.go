@@ -35,13 +35,14 @@ func (s *Slot) Write(deeds []byte, at stamp.Stamp) (body []byte, writes uint64) 
 		}
 	})
 	for _, d := range ds.all {
-		if d.writes == 0 && !d.replaced && len(d.tidy) == 0 {
+		if d.writes == 0 && !d.replaced && len(d.tidy)+len(d.expiredFields)+len(d.settled) == 0 {
 			continue
 		}
-		switch k := s.open(d.db, d.name); {
+		k := s.open(d.db, d.name)
+		switch k.hideFields(d); {
 		case d.writes == 0 && d.lapse != nil && k.hide(d.lapse):
 		case d.writes == 0 && !d.replaced:
-			if k.tidy(d.tidy, out) {
+			if len(d.settled) > 0 && k.settle(d, at, out) || len(d.tidy) > 0 && k.tidy(d.tidy, out) {
 				writes++
 			}
 		default:
@@ -73,6 +74,10 @@ func (s *Slot) flush(ds *drafts, db int) {
 
 // hide keeps the values of a key whose time is over, unless this region deletes it.
 func (k *key) hide(lapse *deed) bool {
+	if k.DefersExpiry && len(lapse.words[0]) > 0 {
+		k.park(lapse)
+		return true
+	}
 	value, err := rdb.ParseDump(lapse.words[0], nil)
 	if err != nil {
 		return false
@@ -88,6 +93,14 @@ func (k *key) hide(lapse *deed) bool {
 
 // write stamps what was done to a key, and adds that to a piece.
 func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
+	if k.DefersExpiry && d.onlyDeadlines() && k.value != nil && !k.head.is(hidden) {
+		k.head.times = k.timesBehind(d, at)
+		fields := k.writeCells(d, at)
+		k.storeCells(fields)
+		k.storeHead()
+		out.key(k, &cells.Key{Times: k.head.times, Cells: fields}, false)
+		return
+	}
 	if k.head.is(mixed) && !d.replaced { // what wasn't shown is overwritten, and may have the names of what was
 		d.replaced, d.touched = true, nil
 	}
@@ -111,7 +124,7 @@ func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
 		}
 		d.replaced = !ok
 	}
-	renews := d.timed && !planted.On(planted.ExpireLeavesValues)
+	renews := d.timed && !k.DefersExpiry && !planted.On(planted.ExpireLeavesValues)
 	switch {
 	case d.replaced:
 		k.rewrite(d, at, out)
@@ -179,7 +192,12 @@ func (k *key) writeCells(d *draft, at stamp.Stamp) (some []cells.Cell) {
 		if !t.put && !t.counted { // it has the value that it had
 			c = k.cellOf(t.kind, t.name, k.markOf(t.kind, t.name), now)
 		}
-		t.write(&c, now, at)
+		if k.DefersExpiry && t.counted && !t.before.there && k.isOver(c.Times) {
+			t.put = true // the count starts from zero, not from the hidden value
+		}
+		if t.write(&c, now, at); t.newTimes && !k.DefersExpiry {
+			c.Renew(at)
+		}
 		some = append(some, c)
 	}
 	slices.SortFunc(some, cells.Compare)
@@ -210,9 +228,6 @@ func (t *touch) write(c *cells.Cell, now shown, at stamp.Stamp) {
 	case c.Times.Until() != 0:
 		c.Times = nil
 	}
-	if t.newTimes {
-		c.Renew(at)
-	}
 }
 
 // rewrite takes away all that the key had, and writes all that it shows.
@@ -242,7 +257,9 @@ func (k *key) rewrite(d *draft, at stamp.Stamp, out *bodyWriter) {
 			c = all.Cells[i]
 		}
 		t.put = true
-		t.write(&c, now, at)
+		if t.write(&c, now, at); t.newTimes && !k.DefersExpiry {
+			c.Renew(at)
+		}
 		written = append(written, c)
 	})
 	slices.SortFunc(written, cells.Compare)
@@ -280,7 +297,7 @@ func (k *key) tidy(where []deed, out *bodyWriter) (did bool) {
 	if k.value == nil || slices.ContainsFunc(where, func(d deed) bool { return len(d.words) == 0 }) {
 		all := &cells.Key{Times: k.head.times, Cells: k.fullCells()}
 		slices.SortFunc(all.Cells, cells.Compare)
-		if k.value != nil {
+		if k.enqueue(all.Cells); k.value != nil || k.head.is(parked) {
 			return k.tidyCells(all.Cells, out)
 		}
 		if did = k.tidyWhole(all); did {
@@ -299,7 +316,7 @@ func (k *key) tidy(where []deed, out *bodyWriter) (did bool) {
 	return k.tidyCells(slices.CompactFunc(some, func(a, b cells.Cell) bool { return cells.Compare(a, b) == 0 }), out)
 }
 
-// tidyCells is tidy for some cells of a key that is shown.
+// tidyCells is tidy for some cells of a key that is shown or parked.
 func (k *key) tidyCells(some []cells.Cell, out *bodyWriter) bool {
 	var tidied []cells.Cell
 	for i := range some {
@@ -329,10 +346,10 @@ func (s *Slot) tidyCell(c *cells.Cell) bool {
 	return true
 }
 
-// tidyWhole is tidyCell for a key that isn't shown. It deletes one whose time is over, too.
+// tidyWhole is tidyCell for a key that isn't shown. Without DefersExpiry it also deletes an expired key.
 func (s *Slot) tidyWhole(all *cells.Key) (did bool) {
 	_, there, _ := all.Shown()
-	if len(all.Times) > 0 && s.deletes(all.Times) && (there || !planted.On(planted.TimeWithoutKeyStays)) {
+	if len(all.Times) > 0 && s.deletes(all.Times) && (there && !s.DefersExpiry || !there && !planted.On(planted.TimeWithoutKeyStays)) {
 		all.Times, did = nil, true
 		for i := range all.Cells {
 			all.Cells[i].Clear(s.Life)

@@ -44,6 +44,11 @@ func Readable70(b []byte) bool {
 	return binary.LittleEndian.Uint16(b[len(b)-dumpFooter:]) <= Version && b[0] <= typeStream2
 }
 
+// IsStreamDump reports whether a payload from AppendWholeDump holds a stream.
+func IsStreamDump(b []byte) bool {
+	return len(b) > 0 && (b[0] == typeStream2 || b[0] == typeStream3 || b[0] == typeStreamOwn)
+}
+
 // AppendWholeDump is AppendPlainDump for other nodes of this server, with all there is to say about streams and how the value is held:
 // ParseDump without limits returns it as it was.
 func AppendWholeDump(dst []byte, v *keyspace.Value) []byte {

@@ -1,0 +1,92 @@
+package fsm
+
+import (
+	"encoding/binary"
+
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// Where all regions write, expired keys and hash fields are first hidden and later deleted;
+// converge/expiry.go has the design. Only a shard's primary knows what has arrived from the other
+// regions, so it logs that with a line among those of region_arrivals.go:
+//
+//	#settle <slot>   the SET behind it has a converge.Horizon for each region to wait for
+
+// Horizon is what a shard's primary knows about another region.
+type Horizon = converge.Horizon
+
+// Settle adds the deletion of what has expired in a slot and cannot be renewed by those regions.
+func (a *Arrival) Settle(slot uint16, others []Horizon) {
+	text := binary.AppendUvarint(nil, uint64(len(others)))
+	for _, h := range others {
+		text = binary.AppendUvarint(binary.AppendUvarint(text, uint64(h.Received)), uint64(h.Contact))
+	}
+	a.tx = append(a.tx, internalOp("#settle", slotWord(slot)), carrier(slot, 0, text))
+}
+
+// Unsettled reports whether Arrival.Settle would delete something.
+func (r Region) Unsettled(slot uint16, others []Horizon) (is bool) {
+	if s := r.State(); !s.Merges() || !s.Writes || !r.m.serves(int(slot)) {
+		return false
+	}
+	// Most slots have no queue, so this spares the look at the slot's vector.
+	queue := converge.Slot{Keyspace: r.m.ks, Number: slot, Now: r.m.now}
+	queue.Deletable(others, func(int, []byte, converge.Deed) bool {
+		is = true
+		return false
+	})
+	return is
+}
+
+// settle runs #settle, and reports whether its horizons could be read.
+func (a *arriving) settle(slot uint16, text []byte) bool {
+	r := wire.Reader{Rest: text}
+	others := make([]Horizon, r.Count())
+	for i := range others {
+		others[i] = Horizon{Received: int64(r.Number()), Contact: int64(r.Number())}
+	}
+	if r.Bad {
+		return false
+	}
+	note := a.tidies(slot)
+	a.slot(slot, a).Deletable(others, func(db int, key []byte, d converge.Deed) bool {
+		note(db, key, d)
+		return true
+	})
+	return true
+}
+
+// renewableElsewhere reports whether another region's EXPIRE may be on its way for a key of this
+// shard. That excludes keys that are borrowed or have a primary region.
+func (d deeds) renewableElsewhere(db int, key []byte) bool {
+	s := d.State()
+	return s.Merges() && d.m.runs.Has(rules.DeferredExpiry) && db != keyspace.Aside &&
+		s.Homes.writer(key) == Everybody && d.stamps(db, hashslot.Of(key), key)
+}
+
+// lapse records that a key is about to be deleted because it has expired.
+func (d deeds) lapse(db int, key []byte) {
+	m, slot := d.m, hashslot.Of(key)
+	e := m.ks.DB(db).Find(slot, key)
+	if e == nil {
+		return
+	}
+	var dump []byte
+	if d.renewableElsewhere(db, key) || d.stamps(db, slot, key) && !d.slot(slot, nil).Deletes(db, key) {
+		dump = rdb.AppendWholeDump(nil, &e.Value)
+	}
+	d.did(db, key, converge.Lapse(marksHost{Region: d.Region}.ExpireAt(db, e), dump))
+}
+
+// fieldLapses records that a hash field is about to be deleted because it has expired.
+func (d deeds) fieldLapses(db int, key []byte, h *keyspace.Hash, field []byte) {
+	var scratch listpack.Scratch
+	value, _ := h.Get(field, &scratch)
+	d.did(db, key, converge.FieldLapse(h.ExpireAt(field), field, value))
+}

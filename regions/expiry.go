@@ -1,0 +1,97 @@
+package regions
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/stamp"
+)
+
+// Where all regions write, an expired key stays hidden until no other region can have renewed it
+// (fsm/converge/expiry.go). This file has the primary of each shard log when that is so.
+
+const (
+	// settleEvery is the shortest pause between two looks at all slots of a shard.
+	settleEvery = time.Second
+
+	// settleRestFactor is how many times longer than a look the pause after it is, at least. During
+	// an outage each look passes over all keys that wait for the missing region.
+	settleRestFactor = 20
+
+	// silentAfter is how long a shard that is short of memory waits for a region.
+	silentAfter = 5 * time.Second
+)
+
+// settleExpired deletes hidden keys and hash fields until ctx ends.
+func (f *fetcher) settleExpired(ctx context.Context) {
+	began, received := time.Now(), map[stamp.Life]time.Time{}
+	for rest := settleEvery; pause(ctx, rest); {
+		f.progress.noteReceived(received)
+		rest = max(settleEvery, settleRestFactor*f.settleSlots(ctx, f.horizons(began, received)))
+	}
+}
+
+// horizons returns the regions to wait for. If nothing has arrived from one since began, its last
+// contact was at that time or earlier. Hidden keys cannot be evicted, so a shard that is close to
+// maxmemory does not wait for silent regions.
+func (f *fetcher) horizons(began time.Time, received map[stamp.Life]time.Time) (all []fsm.Horizon) {
+	short := false
+	f.g.View(func(m *fsm.Machine) {
+		limit := m.Limit(0).Max
+		short = limit > 0 && m.Used() > limit-limit/10
+	})
+	now := time.Now()
+	for _, m := range f.state.Others() {
+		at, known := received[m.Life]
+		if !known {
+			at = began
+		}
+		ago := now.Sub(at) // by the monotonic clock: the wall clock may have been set since
+		h := fsm.Horizon{Contact: now.Add(-ago).UnixMilli()}
+		if known {
+			h.Received = h.Contact
+		}
+		if !short || ago < silentAfter {
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+// settleSlots logs the deletions that are due, and returns how long it has looked for them.
+func (f *fetcher) settleSlots(ctx context.Context, others []fsm.Horizon) (looked time.Duration) {
+	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce) {
+		in := fsm.NewArrival(f.state.epoch(), 0, 0)
+		f.g.View(func(m *fsm.Machine) {
+			start := time.Now()
+			for _, slot := range slots {
+				if fsm.RegionOf(m).Unsettled(slot, others) {
+					in.Settle(slot, others)
+				}
+			}
+			looked += time.Since(start)
+		})
+		if ctx.Err() != nil {
+			break
+		}
+		// This frees memory, so it does not go through f.propose, which refuses when that is low.
+		if !in.Empty() && f.g.Propose(&fsm.Unit{Ops: []fsm.Op{in.Op()}, Reply: newReply()}) != nil {
+			break // the next look finds the same keys
+		}
+	}
+	return looked
+}
+
+// noteReceived advances, for each region, the time before which all its writes have arrived.
+func (p *progress) noteReceived(received map[stamp.Life]time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for life, streams := range p.known {
+		slowest := slices.MinFunc(streams, func(a, b reach) int { return a.at.Compare(b.at) })
+		if slowest.at.After(received[life]) {
+			received[life] = slowest.at
+		}
+	}
+}
