@@ -2,22 +2,23 @@ package model
 
 // testCase is what happens, in any order but for that of the commands in a region.
 type testCase struct {
-	name     string
-	regions  int
-	ops      []command
-	clock    [regions]u // how far the clocks are ahead
-	merge    bool       // pieces may be gone: regions merge slots
-	once     bool       // one slot is merged, once: all else has to come by pieces
-	oneGroup bool       // has both slots in each region; else each has its own
-	repeats  bool       // pieces come again at any moment
-	lost     u          // regions that the others give up, one after the other, as bits
-	restored int        // region+1 that is backed up at any moment, and restored at any later one
-	twice    bool       // and once more
-	joins    bool       // who was given up comes back, as new
-	all      bool       // all regions write slot 1, until it gets a home
-	late     int        // region+1 whose answers to a merge may be old
-	moves    int        // region+1 where slot 0 moves to another group at any moment
-	without  []string   // rules, without each of which this case must fail
+	name      string
+	regions   int
+	ops       []command
+	clock     [regions]u // how far the clocks are ahead
+	merge     bool       // pieces may be gone: regions merge slots
+	once      bool       // one slot is merged, once: all else has to come by pieces
+	oneGroup  bool       // has both slots in each region; else each has its own
+	repeats   bool       // pieces come again at any moment
+	lost      u          // regions that the others give up, one after the other, as bits
+	restored  int        // region+1 that is backed up at any moment, and restored at any later one
+	twice     bool       // and once more
+	joins     bool       // who was given up comes back, as new
+	all       bool       // all regions write slot 1, until it gets a home
+	late      int        // region+1 whose answers to a merge may be old
+	moves     int        // region+1 where slot 0 moves to another group at any moment
+	deferring u          // regions whose EXPIRE writes only the deadline, as bits; the others have an earlier feature level
+	without   []string   // rules, without each of which this case must fail
 }
 
 var cases = []testCase{
@@ -47,6 +48,14 @@ var cases = []testCase{
 		without: []string{"only who has set the time deletes"}},
 	{name: "a time is extended while it is over elsewhere", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}},
 		repeats: true, without: []string{"EXPIRE writes the values, too"}},
+	{name: "EXPIRE beside a removal", regions: 2, ops: []command{{0, set, 0}, {0, add, 0}, {0, rem, 0}, {1, long, 0}}, deferring: 3, merge: true,
+		without: []string{"EXPIRE writes only the deadline"}},
+	{name: "EXPIRE beside DEL", regions: 3, ops: []command{{0, add, 0}, {1, del, 0}, {2, long, 0}}, deferring: 7,
+		without: []string{"EXPIRE writes only the deadline", "a time without a key is deleted"}},
+	{name: "a renewal beside deferred expiry", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}}, deferring: 3,
+		repeats: true, merge: true, without: []string{"expiry waits for the writes of the other regions"}},
+	{name: "a renewal by an earlier level", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}}, deferring: 1, merge: true},
+	{name: "expiry by an earlier level", regions: 2, ops: []command{{0, set, 0}, {0, short, 0}, {0, due, 0}, {1, long, 0}}, deferring: 2, merge: true},
 	{name: "a limit on requests", regions: 2, ops: []command{{0, inc, 0}, {0, short, 0}, {0, due, 0}, {1, inc, 0}}, repeats: true,
 		without: []string{"a write under a time to live brings it along"}},
 	{name: "INCR and EXPIRE each time", regions: 2, ops: []command{{0, inc, 0}, {0, long, 0}, {1, inc, 0}, {1, long, 0}},

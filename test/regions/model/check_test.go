@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // What must come of it. Nothing here looks at stamps or vectors to find out what has seen what: each write has noted which
@@ -78,11 +79,35 @@ func (s *state) wrong() string {
 				return "something deleted takes memory for ever"
 			}
 		}
-		if why := cmp.Or(s.times(first, sl), s.ownOrder(sl, d.has)); why != "" {
+		if why := cmp.Or(s.undone(sl, &d), s.times(first, sl), s.ownOrder(sl, d.has)); why != "" {
 			return why
 		}
 	}
 	return ""
+}
+
+// undone says so if an element is there although a removal has seen all its additions, and no
+// region has the earlier feature level, whose EXPIRE counts as an addition.
+func (s *state) undone(sl int, d *slot) string {
+	if c.deferring != 1<<c.regions-1 || d.value(g) == 0 {
+		return ""
+	}
+	for i, t := range c.ops {
+		if t.do == add && s.stands(i, sl, g, d.has&^s.renewals()) {
+			return ""
+		}
+	}
+	return "a removed element is back"
+}
+
+// renewals returns the commands that are EXPIRE, as bits.
+func (s *state) renewals() (set u) {
+	for i, t := range c.ops {
+		if t.do == short || t.do == long {
+			set |= 1 << i
+		}
+	}
+	return set
 }
 
 // ownOrder says so if, of two commands of one region that are among some writes, the second hasn't seen the first.
@@ -157,6 +182,9 @@ func (s *state) times(first, sl int) string {
 	}
 	for i := range s.w {
 		extended := i < len(c.ops) && c.ops[i].do == long && s.w[i].timed == 1
+		if extended && c.defers(c.ops[i].region) { // a removal wins, as does expiry at an earlier level
+			extended = !slices.ContainsFunc(c.ops, func(t command) bool { return t.do == del || t.do == due && !c.defers(t.region) })
+		}
 		for j := range s.w {
 			if q := &s.w[j].part[sl]; (d.has&q.has)>>i&1 == 1 && d.has>>j&1 == 1 {
 				if q.at <= s.w[i].part[sl].at {

@@ -102,6 +102,7 @@ type state struct {
 	saved   [slots]slot // a backup, or an answer to a merge that is late
 	copied  u           // 1: saved is there; 2: it was restored; 3: once more
 	used    u           // faults that happen so many times
+	over    u           // the short time has passed on all clocks
 	home    u           // only without the rule about it
 	merged  [regions]u  // a note for the checks: transactions of which a part has come by a merge
 	problem u           // that was seen at once
@@ -176,7 +177,11 @@ func (s *state) run(i int) {
 		p.clear, w.add = wholeKey, 1<<i
 	case short, long:
 		p.put, p.val[ttl], ok = 1<<ttl, u(t.do), d.exists()
-		for cell := f; cell <= g; cell++ {
+		if c.defers(q) {
+			ok = ok && (s.over == 0 || d.value(ttl) != short) // an expired key is hidden
+			w.timed = 1 - s.over                              // a region that has not heard of the deadline may renew too late
+		}
+		for cell := f; cell <= g && (!c.defers(q) || !rule("EXPIRE writes only the deadline")); cell++ {
 			v := d.winner(cell)
 			if !rule("EXPIRE writes no sums") {
 				v.val, p.clear = d.value(cell), 1<<f
@@ -193,6 +198,9 @@ func (s *state) run(i int) {
 		p.clear, ok = wholeKey, d.value(ttl) == short && d.exists() && (mine || !rule("only who has set the time deletes"))
 		if ok && (!mine || s.untimed(d, t.slot)) {
 			s.problem = early
+		}
+		if ok && c.defers(q) {
+			s.over = 1
 		}
 	case lock:
 		p.put, p.val[f], ok = 1<<f, val, s.isHome(q) && d.value(f) == 0

@@ -67,6 +67,10 @@ func (s *state) may(i int) bool {
 	case token:
 		lent := slices.ContainsFunc(s.writes(), func(w write) bool { return w.lent != 0 && w.life == s.life[t.region] })
 		return !lent || !rule("a token waits for keys that are lent")
+	case due:
+		if c.defers(t.region) && s.lacks(t.region) != 0 && rule("expiry waits for the writes of the other regions") {
+			return false
+		}
 	case follow:
 		return s.w[i-1].done != 0 && s.arrived(t.region, &s.w[i-1])
 	case lock, give: // a home waits by its own rules
@@ -257,6 +261,9 @@ func holds[S any, P searchable[S]](t *testing.T, start S, rules []string) {
 		}
 	}
 }
+
+// defers reports whether a region goes by rules.DeferredExpiry.
+func (c *testCase) defers(region int) bool { return c.deferring>>region&1 == 1 }
 
 // hasHome reports whether all keys of a case have a home.
 func (c *testCase) hasHome() bool {
