@@ -44,7 +44,10 @@ func (alone) Unlock() {}
 
 // Loaded counts the keys of a file that was loaded, those that were left out
 // because they had expired, and the bytes of the file.
-type Loaded struct{ Keys, Expired, Bytes int64 }
+type Loaded struct {
+	Keys, Expired, Bytes int64
+	Modules              rdb.Modules // whose auxiliary data was skipped
+}
 
 // Load adds the keys and functions of an RDB file, whoever has written it, to a
 // machine that nobody uses yet, and makes now (Unix ms) its time; of the options only those about loading count. What else a file of our own says is ignored: it is
@@ -78,6 +81,8 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			if !merge {
 				to.expect(&rec)
 			}
+		case rdb.ModuleAux:
+			n.Modules.Note(&rec)
 		case rdb.AuxField:
 			l.aux(rec.Name, rec.Text)
 		case rdb.FunctionLibrary:

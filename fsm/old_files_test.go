@@ -411,7 +411,6 @@ func TestFilesRefusedLikeRedis(t *testing.T) {
 	const module = "\x81\x3e\x78\xab\xa9\xc7\x10\x44\x01" // an ID: nine letters and a version
 	for _, c := range []struct{ name, body, reason string }{
 		{"module value", "\x07\x01k" + module + "\x02\x01\x00", "The RDB file contains module data I can't load: no matching module type 'PnirqccQR'"},
-		{"module data", "\xf7" + module + "\x02\x01\x00", "The RDB file contains AUX module data I can't load: no matching module 'PnirqccQR'"},
 		{"database", "\xfe\x11\x00\x01k\x01v", "Data file was created with a Redis server configured to handle more than 16 databases"},
 		{"function", "\xf5\x0d#!lua name=l\n", "No functions registered"},
 	} {

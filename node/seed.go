@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/store"
 )
@@ -96,6 +97,9 @@ func (fl *Files) countLoaded(g *store.Group) {
 
 // note notes what a node in plain mode begins with, and whether that is all that append-only files had.
 func (fl *Files) note(loaded fsm.Loaded, seeded bool) {
+	if loaded.Modules != "" {
+		fl.n.log.Warn(rdb.ModulesWarning, "modules", loaded.Modules)
+	}
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	fl.loaded, fl.seeded = loaded, seeded

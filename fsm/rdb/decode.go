@@ -66,6 +66,7 @@ const (
 	SizeHint                              // DB, Keys and Expires; not to be trusted
 	KeyValue                              // DB, Key, ExpireAt and Value
 	FunctionLibrary                       // Text is the code
+	ModuleAux                             // Name is the module whose data was skipped
 )
 
 // Record is one piece of a file. Name, Text and Key are valid until the next
@@ -150,7 +151,7 @@ func (d *Decoder) next() (Record, error) {
 			code, err := d.oldFunction()
 			return Record{Kind: FunctionLibrary, Text: code}, err
 		case opModuleAux:
-			return Record{}, d.moduleAux()
+			return d.moduleAux()
 		case opSelectDB:
 			var n uint64
 			if n, err = d.src.count(); err == nil && n > math.MaxInt32 {

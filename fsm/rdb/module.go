@@ -1,5 +1,7 @@
 package rdb
 
+import "strings"
+
 // Values of modules. There are no modules here, so what one has written can't be
 // read; the error names the one that is missing, as Redis does.
 
@@ -26,11 +28,68 @@ func (d *Decoder) moduleValue() error {
 	return d.unsupported("The RDB file contains module data I can't load: no matching module type '%s'", moduleName(id))
 }
 
-// moduleAux is moduleValue for data that belongs to no key.
-func (d *Decoder) moduleAux() error {
+// Each item of a module's data begins with one of these.
+const (
+	moduleEnd = iota
+	moduleSigned
+	moduleUnsigned
+	moduleFloat
+	moduleDouble
+	moduleString
+)
+
+// moduleAux skips a module's data that belongs to no key. Its items carry their types, so that
+// needs no module. Only a lenient decoder accepts it.
+func (d *Decoder) moduleAux() (Record, error) {
 	id, err := d.src.count()
 	if err != nil {
-		return err
+		return Record{}, err
 	}
-	return d.unsupported("The RDB file contains AUX module data I can't load: no matching module '%s'", moduleName(id))
+	name := moduleName(id)
+	if !d.Lenient {
+		return Record{}, d.unsupported("The RDB file contains AUX module data I can't load: no matching module '%s'", name)
+	}
+	for first := true; ; first = false {
+		item, err := d.src.count()
+		switch {
+		case err != nil:
+		case first && item != moduleUnsigned: // whether it was written before or after the keys
+			err = malformed("auxiliary data of module %s begins with item type %d", name, item)
+		case item == moduleEnd:
+			return Record{Kind: ModuleAux, Name: []byte(name)}, nil
+		case item == moduleSigned, item == moduleUnsigned:
+			_, err = d.src.count()
+		case item == moduleFloat:
+			_, err = d.src.uint32()
+		case item == moduleDouble:
+			_, err = d.src.uint64()
+		case item == moduleString:
+			_, err = d.bytes(&d.room)
+		default:
+			err = malformed("auxiliary data of module %s has item type %d", name, item)
+		}
+		if err != nil {
+			return Record{}, err
+		}
+	}
+}
+
+// ModulesWarning is what to tell the user beside the Modules of a file.
+const ModulesWarning = "skipped the auxiliary data of modules in the RDB file, such as search index definitions: modules are not supported"
+
+// Modules lists the modules whose auxiliary data was skipped, separated by commas.
+type Modules string
+
+// longestModules bounds the list for a file that names ever more modules.
+const longestModules = 1000
+
+// Note adds the module of a ModuleAux record, unless it is listed. It ignores other records.
+func (m *Modules) Note(rec *Record) {
+	switch {
+	case rec.Kind != ModuleAux, len(*m) > longestModules, strings.Contains(string(*m), string(rec.Name)):
+	case *m == "":
+		*m = Modules(rec.Name)
+	default:
+		*m += ", " + Modules(rec.Name)
+	}
 }
