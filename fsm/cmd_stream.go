@@ -59,6 +59,21 @@ var streamCommands = []*Command{
 		Syntax:  "key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]",
 		Summary: "Sets for how long a stream remembers the idempotent IDs of producers, and how many of each. A change forgets all.",
 	}},
+	{Write: xidmprecord, Level: rules.Redis88Streams, Spec: command.Spec{
+		Name: "XIDMPRECORD", Arity: 5, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
+		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
+		Group: "stream", Since: "8.6.2", Complexity: "O(1)",
+		Syntax:  "key pid iid stream-id",
+		Summary: "Records a producer's idempotent ID for an existing entry. Redis writes it to append-only files.",
+	}},
+	{Write: xnack, Level: rules.Redis88Streams, Spec: command.Spec{
+		Name: "XNACK", Arity: -7, Flags: command.Write | command.Fast, ACL: command.Stream,
+		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
+		Group: "stream", Since: "8.8.0", Complexity: "O(1) for each ID",
+		Syntax:  "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]",
+		Summary: "Releases pending entries without acknowledging them, so that any consumer can claim them at once.",
+		Differs: "Released entries belong to a consumer with an empty name, which `XINFO` lists. Their idle time counts from 1970 instead of being -1, and they are claimed in the order of their IDs.",
+	}},
 	{Read: xlen, Spec: command.Spec{
 		Name: "XLEN", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO, ""),

@@ -106,7 +106,7 @@ options:
 				c.Error(errStreamID)
 				return o, false
 			}
-			if o.produced {
+			if o.produced && !c.replaysProducers() {
 				c.Error(errProducedOwnID)
 				return o, false
 			}
@@ -191,7 +191,11 @@ func xadd(c *WriteCall) {
 	}
 	var message keyspace.ProducedID
 	if o.produced {
-		if message = o.producedID(pairs); c.repliedBefore(s, message) {
+		if message = o.producedID(pairs); o.auto && c.repliedBefore(s, message) {
+			return
+		}
+		if o.auto && !isNew && c.replaysProducers() { // a retry of a message that is not remembered here
+			c.Null()
 			return
 		}
 	}

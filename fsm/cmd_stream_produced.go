@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 )
 
 const (
@@ -15,6 +16,10 @@ const (
 	errProducedNone   = "ERR At least one parameter must be specified"
 	errProducedTime   = "ERR IDMP-DURATION must be between 1 and 86400 seconds"
 	errProducedMost   = "ERR IDMP-MAXSIZE must be between 1 and 10000 entries"
+	errRecordProducer = "ERR producer ID must be non-empty"
+	errRecordMessage  = "ERR idempotent ID must be non-empty"
+	errRecordNoEntry  = "ERR No such message in stream"
+	errRecordOther    = "ERR IID already exists for this producer with a different stream ID"
 )
 
 // producedID returns what identifies the message of a producer that XADD adds.
@@ -40,6 +45,48 @@ func (c *WriteCall) repliedBefore(s *keyspace.Stream, message keyspace.ProducedI
 	c.m.Transfer.copyAgain(c.DB, c.Args[1])
 	c.replyID(id)
 	return true
+}
+
+// replaysProducers reports whether XADD comes from a followed server or an append-only file. Redis
+// writes the ID of each entry that it has added there, and leaves * only in a producer's retry.
+func (c *ReadCall) replaysProducers() bool {
+	return c.m.Scripting.verbatim() && c.m.runs.Has(rules.Redis88Streams)
+}
+
+// xidmprecord implements XIDMPRECORD key pid iid stream-id. Reply: OK.
+//
+// Source: the behaviour of Redis 8.8.0.
+func xidmprecord(c *WriteCall) {
+	s, ok := c.modifyStream(c.Args[1])
+	if !ok {
+		return
+	}
+	if s == nil {
+		c.Error(errNoSuchKey)
+		return
+	}
+	id, ok := c.idArg(4)
+	switch {
+	case !ok:
+	case len(c.Args[2]) == 0:
+		c.Error(errRecordProducer)
+	case len(c.Args[3]) == 0:
+		c.Error(errRecordMessage)
+	case !s.Has(id):
+		c.Error(errRecordNoEntry)
+	default:
+		message, p := keyspace.NewProducedID(c.Args[2], c.Args[3]), s.ModifyProducers()
+		if before, known := p.Find(message, c.now); known && before != id {
+			c.Error(errRecordOther)
+			return
+		} else if !known {
+			p.Remember(message, id, c.now)
+			p.Added++
+			c.propagateNothing() // Redis 7.0 has nothing of the kind
+			c.modified(c.Args[1])
+		}
+		c.OK()
+	}
 }
 
 // xcfgset implements XCFGSET key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]. Reply: OK.
