@@ -106,7 +106,7 @@ options:
 				c.Error(errStreamID)
 				return o, false
 			}
-			if o.produced && !c.replaysProducers() {
+			if o.produced && !replaysProducers(c.m) {
 				c.Error(errProducedOwnID)
 				return o, false
 			}
@@ -194,7 +194,7 @@ func xadd(c *WriteCall) {
 		if message = o.producedID(pairs); o.auto && c.repliedBefore(s, message) {
 			return
 		}
-		if o.auto && !isNew && c.replaysProducers() { // a retry of a message that is not remembered here
+		if o.auto && !isNew && replaysProducers(c.m) { // a retry of a message that is not remembered here
 			c.Null()
 			return
 		}

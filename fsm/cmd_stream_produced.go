@@ -49,8 +49,8 @@ func (c *WriteCall) repliedBefore(s *keyspace.Stream, message keyspace.ProducedI
 
 // replaysProducers reports whether XADD comes from a followed server or an append-only file. Redis
 // writes the ID of each entry that it has added there, and leaves * only in a producer's retry.
-func (c *ReadCall) replaysProducers() bool {
-	return c.m.Scripting.verbatim() && c.m.runs.Has(rules.Redis88Streams)
+func replaysProducers(m *Machine) bool {
+	return m.Scripting.verbatim() && m.runs.Has(rules.Redis88Streams)
 }
 
 // xidmprecord implements XIDMPRECORD key pid iid stream-id. Reply: OK.
