@@ -36,9 +36,10 @@ func newWritersAt(t *testing.T, levels []rules.Level, before ...Op) *writers {
 	w, n := &writers{t: t, after: map[[2]int]uint64{}}, len(levels)
 	for i := range n {
 		p := newPair(t, Options{})
-		p.level = levels[i]
+		p.level = slices.Min(levels) // all must begin with the same data
 		p.apply(0, Limit("proto-max-bulk-len", 16<<20), Stand(Standing{}))
 		p.apply(0, append(before, Limit("proto-max-bulk-len", 1<<16))...)
+		p.level = levels[i]
 		p.apply(0, Stand(Standing{Epoch: 1, Since: 1, View: 7, Life: stamp.LifeOf(i, 1), Base: stamp.First(lifeEU), Writes: true, Homes: &Homes{Steward: true}}))
 		w.all = append(w.all, p)
 		for to := range n {
