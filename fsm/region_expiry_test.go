@@ -15,7 +15,7 @@ import (
 func (w *writers) settle() (did bool) {
 	for _, p := range w.all {
 		in := NewArrival(RegionOf(p.leader).State().Epoch, 0, 0)
-		for slot := range w.slots.All() {
+		for slot := range uint16(hashslot.Count) {
 			if RegionOf(p.leader).Unsettled(slot, nil) {
 				in.Settle(slot, nil)
 			}
