@@ -64,7 +64,7 @@ func (l *Looker) Look(ctx context.Context, q *Question) (string, error) {
 	defer cancel()
 	c := exec.CommandContext(ctx, l.Program, q.args(to)...)
 	var out, said bytes.Buffer
-	c.Stdout, c.Stderr, c.Dir, c.Env = &out, &said, dir, append(os.Environ(), plan.Env(dir, q.Location)...)
+	c.Stdout, c.Stderr, c.Dir, c.Env = &out, &said, dir, append(append(os.Environ(), "TMPDIR="+dir), plan.Env(dir, q.Location)...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	c.WaitDelay = endsIn
 	if err = c.Run(); err == nil {

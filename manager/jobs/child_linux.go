@@ -2,5 +2,5 @@ package jobs
 
 import "syscall"
 
-// endsWithParent has the system kill a process whose supervisor was killed.
-func endsWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// EndsWithParent has the system kill a process whose parent was killed.
+func EndsWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package jobs
 
 import "syscall"
 
-// endsWithParent does nothing here: a process whose supervisor was killed ends when it writes next.
-func endsWithParent() *syscall.SysProcAttr { return nil }
+// EndsWithParent does nothing here: a process whose supervisor was killed ends when it writes next.
+func EndsWithParent() *syscall.SysProcAttr { return nil }

@@ -28,6 +28,7 @@ const (
 	lockFile    = "pid" // locked by the job's processes; the supervisor's ID, which is that of their group
 	outcomeFile = "outcome.json"
 	logFile     = "log"
+	tempDir     = "tmp" // TMPDIR of the program: the packaged manager cannot write to /tmp
 )
 
 // lockFD is where the supervisor and the program have the locked file.
@@ -174,6 +175,10 @@ func Stop(ctx context.Context, dir string) error {
 	}
 	return nil
 }
+
+// RemoveTemp deletes the temporary files of a job that is not running. They may contain a copy of a
+// database. The supervisor deletes them itself unless it is killed.
+func RemoveTemp(dir string) error { return os.RemoveAll(filepath.Join(dir, tempDir)) }
 
 // Remove ends a job, and deletes its directory.
 func Remove(ctx context.Context, dir string) error {

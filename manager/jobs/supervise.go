@@ -84,10 +84,16 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	out := &output{}
 	c := exec.CommandContext(quit, s.Program, s.Args...)
 	c.Dir, c.Stdout, c.Stderr, c.ExtraFiles = dir, out, log, []*os.File{lock}
-	if s.Env != nil {
-		c.Env = append(os.Environ(), s.Env...) // of two with a name the last one counts
+	temp, err := filepath.Abs(filepath.Join(dir, tempDir))
+	if err == nil {
+		err = errors.Join(RemoveTemp(dir), os.Mkdir(temp, 0o700))
 	}
-	c.SysProcAttr = endsWithParent()
+	if err != nil {
+		return &Outcome{Ended: time.Now().UTC(), Problem: "create the job's temporary directory: " + err.Error()}
+	}
+	defer os.RemoveAll(temp)                                       // if this fails, the files are deleted with the job's directory
+	c.Env = append(append(os.Environ(), "TMPDIR="+temp), s.Env...) // of two with a name the last one counts
+	c.SysProcAttr = EndsWithParent()
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	c.WaitDelay = stopsIn
 	var hangs atomic.Bool
@@ -109,7 +115,7 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 			}
 		}()
 	}
-	err := c.Run()
+	err = c.Run()
 	if err != nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():

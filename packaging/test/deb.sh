@@ -8,7 +8,7 @@
 #   BASE      a directory that debootstrap has made, which is copied; otherwise debootstrap makes one, in minutes
 #   MIRROR    where debootstrap gets its packages, if not where it does by itself
 #
-# It needs root, debootstrap and redis-cli. Nothing but this script reaches the servers, and they reach nothing: they have
+# It needs root, debootstrap and redis-cli, and with BOOT python3-pyftpdlib. Nothing but this script reaches the servers, and they reach nothing: they have
 # network and processes of their own.
 set -euo pipefail
 
@@ -21,6 +21,7 @@ if [[ ${1:-} != --inside ]]; then
 	if (($# != 2)) || [[ ! -f $1 || ! -f $2 ]]; then die "usage: deb.sh OLD.deb NEW.deb"; fi
 	[[ $(id -u) == 0 ]] || die "only root can make a Debian"
 	command -v redis-cli >/dev/null || die "redis-cli is missing"
+	if [[ -n ${BOOT:-} ]]; then python3 -c 'import pyftpdlib' || die "python3-pyftpdlib is missing"; fi
 	work=$(mktemp -d)
 	machine=''
 	# shellcheck disable=SC2317 # trap calls it
@@ -148,6 +149,32 @@ leave
 # databases prints the process IDs of those that the manager has started.
 databases() { inside sh -c 'cat /var/lib/quorate-manager/servers/database-*/pid'; }
 
+# eventually repeats a command until it succeeds, for up to a minute.
+eventually() {
+	local deadline=$((SECONDS + 60)) got
+	until got=$("$@" 2>&1); do
+		((SECONDS < deadline)) || die "$*: $got"
+		sleep 0.5
+	done
+}
+
+# jobs_without_tmp runs the manager's jobs that need temporary files: its unit makes /tmp read-only.
+jobs_without_tmp() {
+	local vault=/var/lib/quorate-manager/vault at
+	inside quorate manager database change db-1 --backup-to "$vault" --backup-continuous
+	eventually inside sh -c "quorate verify --from $vault/*-log"
+	at=$(date -u '+%F %T.%3N UTC')
+	inside quorate manager database restore db-1 --at "$at" --as earlier
+	inside quorate manager database delete earlier --yes
+	eventually inside quorate manager database test-restore db-1
+	# The loopback interface of this script's network serves an FTP server for the export to a URL.
+	python3 -m pyftpdlib --interface 127.0.0.1 --port 2121 --write --directory "$root/srv" >/dev/null 2>&1 &
+	local ftp=$!
+	eventually inside quorate manager database export db-1 --to ftp://127.0.0.1:2121/export.rdb
+	kill "$ftp"
+	contains "keys: 1," inside quorate verify --from /srv/export.rdb
+}
+
 if [[ -n $init ]]; then
 	echo "a manager, whose databases go on when it is stopped and when the package is replaced"
 	expect disabled inside systemctl is-enabled quorate-manager
@@ -157,6 +184,7 @@ if [[ -n $init ]]; then
 	inside quorate manager database create db-1 --port 12000
 	contains "db:1  db-1 redis active" inside /usr/lib/quorate/rladmin status databases
 	expect OK redis-cli -p 12000 set hello manager
+	jobs_without_tmp
 	database=$(databases)
 	inside systemctl stop quorate-manager
 	expect manager redis-cli -p 12000 get hello
