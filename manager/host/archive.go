@@ -2,9 +2,11 @@ package host
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/manager/backups/plan"
@@ -47,4 +49,33 @@ func (h *Host) writeArchive(s *state.State, d *state.Database, member *state.Mem
 		}
 	}
 	return nil
+}
+
+// archiveConfig returns the archive's lines for a server's configuration file. The leading manager
+// sets them on running servers, but a server that restarts or joins later reads only its file.
+func (h *Host) archiveConfig(s *state.State, d *state.Database, member *state.Member) string {
+	o := plan.Of(s, d.ID)
+	if !o.Archived() || d.Adoption != nil || !state.ReleaseFrom06(d.Release) {
+		return ""
+	}
+	file := filepath.Join(filepath.Dir(h.Servers.Socket(state.ServerName(d.ID, member))), o.ArchiveFile(d))
+	if _, err := os.Stat(file); err != nil {
+		return "" // Apply has logged why; the database must start without its archive
+	}
+	return fmt.Sprintf("quorate-archive %s\nquorate-archive-recipient %s\nquorate-archive-keep %d\n",
+		quoted("@"+o.ArchiveFile(d)), quoted(o.Recipient), o.History)
+}
+
+// lastWritesPending reports whether a server belongs to a deleted database with a log archive. Such
+// a server may hold the only copy of writes that the archive lacks, so it must not be killed.
+func (h *Host) lastWritesPending(s *state.State, name string) bool {
+	var database, member int
+	if _, err := fmt.Sscanf(name, "database-%d-%d", &database, &member); err != nil {
+		return false
+	}
+	if d := s.Databases[database]; d != nil && d.Status != state.Deleting {
+		return false
+	}
+	entries, _ := os.ReadDir(filepath.Dir(h.Servers.Socket(name))) // no directory, no archive
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), plan.ArchiveFiles) })
 }

@@ -3,6 +3,7 @@
 //
 //   - host.go: what a state means for the machine
 //   - config.go: the configuration of a server
+//   - archive.go: how a server reaches its log archive
 //   - certificates.go: what the machine proves with who it is, and what the servers show
 //   - admission.go: servers that start serve clients when their users are as they should be
 //   - relay.go: where databases answer that have no member here
@@ -37,6 +38,7 @@ type Servers interface {
 	Refuse(name, why string)
 	Restart(name string) error
 	Delete(ctx context.Context, name string) error
+	Retire(name string)
 	SetAside(ctx context.Context, name string) error
 	Relay(c *relay.Config) error
 	Prune(used map[string]bool)
@@ -114,7 +116,7 @@ func (h *Host) Apply(s *state.State, id int) {
 				continue
 			}
 		}
-		if err := h.Servers.Run(name, d.Release, h.Config(s, d, id)); err != nil {
+		if err := h.Servers.Run(name, d.Release, h.Config(s, d, id)+h.archiveConfig(s, d, member)); err != nil {
 			h.Log.Error("a server can't be started", "database", d.Wanted.Name, "reason", err)
 		}
 	}
@@ -150,6 +152,8 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 		case given[name]:
 			h.Log.Warn("a server was given up while this machine was away: its data is kept until you delete it", "server", name)
 			err = errors.Join(err, h.Servers.SetAside(ctx, name))
+		case h.lastWritesPending(s, name):
+			h.Servers.Retire(name)
 		default:
 			h.Log.Info("deleting a server that the cluster has no use for", "server", name)
 			err = errors.Join(err, h.Servers.Delete(ctx, name))

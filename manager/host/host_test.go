@@ -48,6 +48,11 @@ func (f *fake) Delete(_ context.Context, name string) error {
 	return nil
 }
 
+func (f *fake) Retire(name string) {
+	delete(f.config, name)
+	f.gone = append(f.gone, "retired "+name)
+}
+
 func (f *fake) SetAside(_ context.Context, name string) error {
 	delete(f.config, name)
 	f.gone = append(f.gone, "kept "+name)

@@ -57,7 +57,8 @@ type Set struct {
 
 	refused    map[string]string // servers that may not run, and why
 	restarting map[string]bool
-	left       bool // this process doesn't care for them any more
+	retiring   map[string]bool // servers that are stopping cleanly before their data is deleted
+	left       bool            // this process doesn't care for them any more
 }
 
 // Open returns the servers of a manager's directory, none of which is started yet. program is the newest release that they can run.
@@ -78,7 +79,7 @@ func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Set{dir: dir, programs: programs, newest: newest, log: log, all: map[string]*process{}, refused: map[string]string{}, restarting: map[string]bool{}}, nil
+	return &Set{dir: dir, programs: programs, newest: newest, log: log, all: map[string]*process{}, refused: map[string]string{}, restarting: map[string]bool{}, retiring: map[string]bool{}}, nil
 }
 
 // Run has a server run a release with a configuration, and writes that into its file. One that runs already goes on: what can change while it runs
@@ -255,6 +256,29 @@ func (s *Set) Delete(ctx context.Context, name string) error {
 	return os.RemoveAll(filepath.Join(s.dir, name))
 }
 
+// Retire stops a server cleanly, so that it sends its last writes to its log archive, and then
+// deletes its data. It returns at once. Status lists the server until its data is deleted.
+func (s *Set) Retire(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.retiring[name] {
+		return // a second SIGTERM would end the server at once
+	}
+	s.retiring[name] = true
+	go func() { // ends with the server, which is killed if it takes too long
+		err := s.end(context.Background(), name, syscall.SIGTERM)
+		if err == nil {
+			err = s.Delete(context.Background(), name)
+		}
+		if err != nil {
+			s.log.Error("cannot delete a server", "server", name, "reason", err)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.retiring, name)
+	}()
+}
+
 // SetAside ends a server that isn't one of the cluster's any more, and keeps its data in a directory beside the others' until somebody deletes it.
 func (s *Set) SetAside(ctx context.Context, name string) error {
 	if err := s.end(ctx, name, syscall.SIGKILL); err != nil {
@@ -288,6 +312,11 @@ func (s *Set) Status() []Status {
 		one := p.status()
 		one.Name = name
 		all = append(all, one)
+	}
+	for name := range s.retiring {
+		if s.all[name] == nil {
+			all = append(all, Status{Name: name})
+		}
 	}
 	for name, why := range s.refused {
 		all = append(all, Status{Name: name, Problem: why})
