@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/manager"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/relay"
+	"github.com/quorate/quorate/manager/restoretest"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -33,6 +34,9 @@ func managing() Command {
 		}
 		if len(args) == 2 && args[0] == jobs.Word { // likewise
 			return jobs.Supervise(ctx, args[1])
+		}
+		if len(args) == 2 && args[0] == restoretest.Word { // likewise
+			return restoretest.Main(ctx, args[1], out, progress)
 		}
 		if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 			return ask(ctx, args, out, progress)

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/manager/remote"
@@ -18,7 +19,8 @@ import (
 // Backups of databases that the manager runs: docs/manager.md.
 
 // databaseCopies are the words of "quorate manager database" about copies of a database's data elsewhere. They have options of their own.
-var databaseCopies = map[string]command{"backups": databaseBackups, "export": databaseExport, "import": databaseImport, "restore": databaseRestore}
+var databaseCopies = map[string]command{"backups": databaseBackups, "export": databaseExport, "import": databaseImport, "restore": databaseRestore,
+	"test-restore": databaseTestRestore}
 
 // backupFlags are what can be said of a database's backups. The place is read when all flags are known: a path is one of this machine or of another one.
 func backupFlags(f *flag.FlagSet, fields map[string]any) (to *string) {
@@ -43,6 +45,10 @@ func backupFlags(f *flag.FlagSet, fields map[string]any) (to *string) {
 	})
 	f.BoolFunc("backup-continuous", "has the servers write all changes to the place, too, so that the data of any second can be restored", func(v string) (err error) {
 		fields["backup_continuous"], err = strconv.ParseBool(v)
+		return err
+	})
+	f.BoolFunc("backup-restore-test", "tests once a week that the backups can be restored, which is the default; --backup-restore-test=false turns that off", func(v string) (err error) {
+		fields["backup_restore_test"], err = strconv.ParseBool(v)
 		return err
 	})
 	return f.String("backup-to", "", "`place` where the database is saved by itself from then on: a path or a URL, as for \"quorate backup\". @FILE: the first line of the file has it. off: nowhere any more")
@@ -79,17 +85,99 @@ func (f *askFlags) about(ctx context.Context, args []string) (*remote.Client, *r
 	if err != nil {
 		return nil, nil, err
 	}
+	return f.find(ctx, words[0])
+}
+
+// find connects to the manager and looks a database up.
+func (f *askFlags) find(ctx context.Context, name string) (*remote.Client, *remote.Database, error) {
 	c, err := f.client(ctx, false)
 	if err != nil {
 		return nil, nil, f.failed(err)
 	}
-	d, err := c.Find(ctx, words[0])
+	d, err := c.Find(ctx, name)
+	if verb := strings.TrimPrefix(f.Name(), "manager database "); err != nil && (verb == "restore" || verb == "backups") && strings.Contains(err.Error(), "no database") {
+		err = fmt.Errorf("%w. If it was deleted, list its backups with: quorate manager database backups --from LOCATION", err)
+	}
 	return c, d, f.failed(err)
+}
+
+// selection returns the API fields for the flags that choose what to restore. An empty value, as
+// from an unset variable, is an error: ignoring it would restore other data.
+func (f *askFlags) selection() (fields map[string]any, err error) {
+	fields = map[string]any{}
+	f.Visit(func(set *flag.Flag) {
+		field := map[string]string{"at": "time", "backup": "backup", "series": "backup", "archive": "archive"}[set.Name]
+		switch value := set.Value.String(); {
+		case field == "" || err != nil:
+		case strings.TrimSpace(value) == "":
+			err = misused(f.FlagSet, "--%s is empty: give a value, or omit the option", set.Name)
+		case fields[field] != nil:
+			err = misused(f.FlagSet, "--backup and --series exclude each other")
+		case field == "time":
+			at, bad := parseTime(value)
+			if fields[field] = at.UTC(); bad != nil {
+				err = misused(f.FlagSet, "--at: %v", bad)
+			}
+		default:
+			fields[field] = value
+		}
+	})
+	return fields, err
+}
+
+// listLocation prints the backups and log archives in a location.
+func (f *askFlags) listLocation(ctx context.Context, from string) error {
+	from, err := f.place(from)
+	if err != nil {
+		return err
+	}
+	c, err := f.client(ctx, false)
+	if err != nil {
+		return err
+	}
+	tables, raw, err := c.ListLocation(ctx, from)
+	switch {
+	case err != nil:
+		return err
+	case f.json:
+		return f.print(raw)
+	}
+	for _, t := range tables {
+		if len(t.Rows) == 0 {
+			fmt.Fprintf(f.out, "There are no %s.\n", strings.ToLower(t.Title))
+		} else if err := t.Write(f.out); err != nil {
+			return err
+		}
+		fmt.Fprintln(f.out)
+	}
+	_, err = fmt.Fprintln(f.out, "To restore one, create a database and run: quorate manager database import DATABASE --from LOCATION --yes, with --backup NAME or --archive NAME [--at TIME]")
+	return err
+}
+
+func databaseTestRestore(ctx context.Context, args []string, out, progress io.Writer) error {
+	f := newAskFlags("database test-restore", out, progress)
+	f.waits()
+	c, d, err := f.about(ctx, args)
+	if err != nil {
+		return err
+	}
+	a, err := c.TestRestore(ctx, d.ID, f.wait, f.tell)
+	return f.failed(f.ended(a, err))
 }
 
 func databaseBackups(ctx context.Context, args []string, out, progress io.Writer) error {
 	f := newAskFlags("database backups", out, progress)
-	c, d, err := f.about(ctx, args)
+	from := f.String("from", "", "backup `location` to list instead of a database's: a path, a URL or @FILE. It shows all backups and log archives there, also those of deleted databases and other clusters")
+	words, err := parseWords(f.FlagSet, args, 0, 1, "")
+	switch {
+	case err != nil:
+		return err
+	case (*from == "") == (len(words) == 0):
+		return misused(f.FlagSet, "give either a DATABASE or --from LOCATION")
+	case *from != "":
+		return f.failed(f.listLocation(ctx, *from))
+	}
+	c, d, err := f.find(ctx, words[0])
 	if err != nil {
 		return err
 	}
@@ -137,6 +225,10 @@ func databaseImport(ctx context.Context, args []string, out, progress io.Writer)
 		from = append(from, v)
 		return nil
 	})
+	f.String("backup", "", "`name` of a backup in the location that --from names, as \"backups --from\" lists it")
+	f.String("series", "", "`name` of a series of backups in that location: its newest good backup is imported")
+	f.String("archive", "", "`name` of a log archive in that location: its newest restore point is imported, or the one that --at names")
+	f.String("at", "", "`time` to restore from the log archive, such as '2026-12-21 14:03:20 UTC'")
 	yes := f.Bool("yes", false, "deletes what the database has now")
 	c, d, err := f.about(ctx, args)
 	switch {
@@ -147,12 +239,16 @@ func databaseImport(ctx context.Context, args []string, out, progress io.Writer)
 	case !*yes:
 		return misused(f.FlagSet, "this deletes all that %q has now, and then imports the files: add --yes", remote.Clean(d.Name))
 	}
+	selection, err := f.selection()
+	if err != nil {
+		return err
+	}
 	for i := range from {
 		if from[i], err = f.place(from[i]); err != nil {
 			return f.failed(err)
 		}
 	}
-	a, err := c.Import(ctx, d.ID, from, f.wait, f.tell)
+	a, err := c.ImportSelected(ctx, d.ID, from, selection, f.wait, f.tell)
 	return f.failed(f.ended(a, err))
 }
 
@@ -173,18 +269,12 @@ func databaseRestore(ctx context.Context, args []string, out, progress io.Writer
 	case *replace && !*yes:
 		return misused(f.FlagSet, "this deletes all that %q has now: add --yes, or leave out --replace for a new database beside it", remote.Clean(d.Name))
 	}
-	wanted := map[string]any{}
-	if *at != "" {
-		t, err := parseTime(*at)
-		if err != nil {
-			return misused(f.FlagSet, "--at: %v", err)
-		}
-		wanted["time"] = t.UTC()
+	wanted, err := f.selection()
+	if err != nil {
+		return err
 	}
-	for name, v := range map[string]string{"backup": *which, "name": *as} {
-		if v != "" {
-			wanted[name] = v
-		}
+	if *as != "" {
+		wanted["name"] = *as
 	}
 	if *replace {
 		wanted["replace"] = true

@@ -107,6 +107,10 @@ func inTheWay(s *state.State, a *state.Action) *state.Action {
 	for _, id := range s.ActionIDs() {
 		switch other := s.Actions[id]; {
 		case other.Job == nil || other.Status != state.ActionRunning:
+		case a.Kind == RestoreTest || other.Kind == RestoreTest: // it does not touch the database, but uses all spare memory
+			if a.Kind == other.Kind && (a.Machine == other.Machine || slices.Equal(other.Databases, a.Databases)) {
+				return other
+			}
 		case len(a.Databases) > 0 && slices.Equal(other.Databases, a.Databases):
 			return other
 		case len(a.Databases)+len(other.Databases) == 0 && other.Kind == a.Kind && other.Machine == a.Machine:

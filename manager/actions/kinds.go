@@ -29,6 +29,11 @@ type Kind struct {
 	Env func(h *Host, s *state.State, a *state.Action) []string
 	// Result says in a sentence what has come of it. nil: what the command has written.
 	Result func(output string) string
+	// Tend is called several times a second on the job's machine while the job runs. It may be nil.
+	Tend func(h *Host, s *state.State, a *state.Action) error
+	// Ended records the outcome in the same state change that ends the action. output is what the
+	// command has written if it succeeded. It may be nil.
+	Ended func(s *state.State, a *state.Action, output string) error
 	// Silent is for how long the command may write nothing before it counts as hanging. 0: for ever.
 	Silent time.Duration
 	// Again: it begins again if its machine went down in the middle, or its process was killed. Else it has failed then.
@@ -55,8 +60,13 @@ var kinds = []*Kind{
 	{
 		Name: Import,
 		Settings: map[string]string{"from": "list of places of RDB files or backups, as dataset_import_sources of the API. What the database has is deleted first",
-			"of": "in place of from: number of a database whose backups are taken", "backup": "name of one of them; without it the newest good one", "time": "a moment of its archive"},
+			"of": "in place of from: number of a database whose backups are taken", "backup": "name of one of them; without it the newest good one", "time": "a moment of its archive",
+			"location": "in place of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location"},
 		Check: checkImport, Args: importArgs, Env: placesEnv, Result: importResult, Silent: silent,
+	},
+	{
+		Name: RestoreTest, Events: "restore_test", Silent: silent,
+		Check: checkRestoreTest, Args: restoreTestArgs, Env: scheduledEnv, Result: restoreTestResult, Tend: grantMemory, Ended: noteRestoreTest,
 	},
 }
 
@@ -122,6 +132,14 @@ func backupResult(output string) string {
 		}
 	}
 	return cmp.Or(strings.Join(said, ", "), "done")
+}
+
+// Kinds returns the names of the kinds that this manager can run.
+func Kinds() (names []state.ActionKind) {
+	for _, k := range kinds {
+		names = append(names, k.Name)
+	}
+	return names
 }
 
 // Find returns a kind of job, nil if there is none of that name.

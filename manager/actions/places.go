@@ -124,6 +124,10 @@ const maxSources = 2 * state.MaxShards
 // placesOf returns what checkPlaces has stored, or where the database has backups that is to be restored.
 func placesOf(s *state.State, a *state.Action) (all []*plan.Location, err error) {
 	settings := a.Job.Settings
+	if settings["location"] != "" {
+		l, err := selectedLocation(a)
+		return []*plan.Location{l}, err
+	}
 	if of, err := strconv.Atoi(settings["of"]); err == nil {
 		if l := plan.Of(s, of).Location; l != nil {
 			return []*plan.Location{l}, nil
@@ -163,8 +167,15 @@ func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 
 func checkImport(s *state.State, r *Request, a *state.Action) error {
 	check := func() error { return checkPlaces(r, a, "from") }
-	if a.Job.Settings["of"] != "" {
-		check = func() error { return CheckStored(s, a.Job.Settings) }
+	_, located := a.Job.Settings["location"]
+	switch settings := a.Job.Settings; {
+	case located:
+		check = func() error { return checkSelection(r, a) }
+	case r.Database == 0:
+	case settings["archive"] != "" || settings["of"] == "" && settings["backup"]+settings["time"] != "":
+		return state.Invalid("invalid_param", "archive needs location, and backup and time need location or of")
+	case settings["of"] != "":
+		check = func() error { return CheckStored(s, settings) }
 	}
 	if err := check(); err != nil {
 		return err
@@ -177,6 +188,9 @@ func checkImport(s *state.State, r *Request, a *state.Action) error {
 
 // CheckStored returns what is wrong with settings of an import that name a backup of a database, whoever answers or is busy.
 func CheckStored(s *state.State, settings map[string]string) error {
+	if err := checkNotEmpty(settings); err != nil {
+		return err
+	}
 	of, err := strconv.Atoi(settings["of"])
 	o := plan.Of(s, of)
 	moment, unclear := time.Parse(time.RFC3339, cmp.Or(settings["time"], time.Now().Format(time.RFC3339)))
@@ -189,12 +203,14 @@ func CheckStored(s *state.State, settings map[string]string) error {
 		return state.Invalid("missing_backup_location", "%s has no place for backups", s.Databases[of].Wanted.Name)
 	case unclear != nil:
 		return state.Invalid("invalid_param", "time: %.40q isn't one such as 2026-12-21T14:03:20Z", settings["time"])
-	case o.Recipient != "":
-		return state.Invalid("backup_encrypted", "the backups are encrypted for a key that the managers don't have (backup_recipient): quorate restore --identity FILE --from %s --series %s --to HOST:PORT, for a database that you have made", o.Location.Shown(), o.Series)
+	case o.Recipient != "" && settings["time"] == "":
+		return Encrypted(o.Location, "", "--series", cmp.Or(settings["backup"], o.Series))
 	case settings["time"] != "" && !o.Continuous:
 		return state.Invalid("invalid_param", "%s has no archive (backup_continuous), so only its backups can be restored", s.Databases[of].Wanted.Name)
+	case o.Recipient != "":
+		return Encrypted(o.Location, o.Archive(s.Databases[of]), "--at", settings["time"])
 	case settings["time"] != "" && (moment.Before(o.ContinuousSince) || moment.After(time.Now())):
-		return state.Invalid("invalid_param", "the archive has every moment from %s to now, and not %s", o.ContinuousSince.Format(time.RFC3339), settings["time"])
+		return state.Invalid("invalid_param", "the archive was enabled at %s, and cannot restore %s: choose a time between then and now", o.ContinuousSince.Format(time.RFC3339), settings["time"])
 	case settings["backup"] != "" && !isOf(o.Series, settings["backup"]):
 		return state.Invalid("invalid_param", "backup: %.80q isn't one of %s: their names begin with %s", settings["backup"], s.Databases[of].Wanted.Name, o.Series)
 	}
@@ -229,6 +245,9 @@ func importArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	all, err := placesOf(s, a)
 	if err != nil {
 		return nil, err
+	}
+	if a.Job.Settings["location"] != "" {
+		return selectionArgs(h, a, socket, *all[0])
 	}
 	if a.Job.Settings["of"] != "" {
 		return storedArgs(h, s, a, socket, all[0])

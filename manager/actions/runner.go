@@ -148,7 +148,7 @@ func (r *Runner) step(ctx context.Context, id string) error {
 		if err := jobs.Stop(ctx, dir); err != nil {
 			return err
 		}
-		return os.RemoveAll(r.Host.secrets(a))
+		return errors.Join(os.RemoveAll(r.Host.secrets(a)), jobs.RemoveTemp(dir))
 	case now.Outcome != nil && now.Outcome.Problem != "":
 		return r.end(ctx, a, state.ActionFailed, command.ReplaceAllString(now.Outcome.Problem, ""))
 	case now.Outcome != nil:
@@ -162,6 +162,8 @@ func (r *Runner) step(ctx context.Context, id string) error {
 			return err
 		}
 		return r.end(ctx, a, state.ActionCancelled, "")
+	case now.Running && k != nil && k.Tend != nil:
+		return k.Tend(&r.Host, s, a)
 	case now.Running:
 		return nil
 	case k == nil:
@@ -207,6 +209,15 @@ func (r *Runner) end(ctx context.Context, a *state.Action, status state.ActionSt
 			return nil, nil
 		}
 		now.End(status, text, time.Now())
+		if k := Find(now.Kind); k != nil && k.Ended != nil {
+			output := ""
+			if o := jobs.Look(r.dir(a.ID)).Outcome; o != nil {
+				output = o.Output
+			}
+			if err := k.Ended(s, now, output); err != nil {
+				return nil, err
+			}
+		}
 		switch status {
 		case state.ActionCompleted:
 			return []system.Event{event(now, "succeeded", "INFO")}, nil

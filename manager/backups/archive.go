@@ -1,10 +1,11 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,45 +129,90 @@ func (t *Archiver) behind(s *state.State, d *state.Database, members []*state.Me
 	return 0
 }
 
-// Archive is how that of a database is.
+// Archive is the state of a database's log archive.
 type Archive struct {
 	Place string `json:"place"`
-	// Every moment between From and To can be restored, but for gaps of which Problem tells.
+	// Status is one of the Archive constants.
+	Status string `json:"status"`
+	// From is when the archive was enabled, or the start of its retention period. To is the newest
+	// restore point that the servers report. It equals From if they report none.
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
-	Problem string    `json:"problem"` // why nothing can be written there; "": it can
+	Problem string    `json:"problem"` // why the status is pending or err
 }
 
-// archiveOf returns it; nil: there is none. infos are what the members' INFO says.
+// The statuses of a log archive. Only ArchiveOK means that a restore would work.
+const (
+	ArchiveOK        = "ok"
+	ArchivePending   = "pending"
+	ArchiveFailed    = "err"
+	ArchiveUnchecked = "unchecked" // written by a release that does not check its archive
+)
+
+// archiveOf returns the state of a database's archive, or nil if it has none. infos are the INFO
+// fields of its members. The least favourable report counts.
 func archiveOf(o *plan.Settings, d *state.Database, infos []map[string]string, now time.Time) *Archive {
 	if !o.Archived() {
 		return nil
 	}
-	a := &Archive{Place: filepath.Join(o.Location.Shown(), o.Archive(d)), From: o.ContinuousSince, To: o.ContinuousSince, Problem: "its servers don't write it yet"}
-	if strings.Contains(o.Location.Shown(), "://") {
-		a.Place = o.Location.Shown() + "/" + o.Archive(d)
-	}
+	a := &Archive{Place: o.Location.Shown() + "/" + o.Archive(d), From: o.ContinuousSince}
 	if kept := now.AddDate(0, 0, -o.History); o.History > 0 && kept.After(a.From) {
 		a.From = kept
 	}
-	behind, written := 0, false
+	order := []string{"", ArchiveOK, ArchiveUnchecked, ArchivePending, ArchiveFailed}
 	for _, info := range infos {
 		if info["quorate_archive_enabled"] != "1" {
 			continue
 		}
-		if !written {
-			written, a.Problem = true, ""
+		status, problem, to := reportedArchive(info, now)
+		if a.Status == "" || to.Before(a.To) {
+			a.To = to
 		}
-		if n, err := strconv.Atoi(info["quorate_archive_seconds_behind"]); err == nil {
-			behind = max(behind, n)
-		}
-		if info["quorate_archive_last_write_status"] == "err" {
-			a.Problem = info["quorate_archive_last_error"]
+		if slices.Index(order, status) > slices.Index(order, a.Status) {
+			a.Status, a.Problem = status, problem
 		}
 	}
-	if written {
-		a.To = latest(now.Add(-time.Duration(behind)*time.Second), a.From)
+	if a.Status == "" {
+		a.Status, a.Problem = ArchivePending, "no server reports that it writes the archive"
 	}
-	a.From, a.To = a.From.UTC().Truncate(time.Second), a.To.UTC().Truncate(time.Second)
+	a.From, a.To = a.From.UTC().Truncate(time.Second), latest(a.To, a.From).UTC().Truncate(time.Second)
 	return a
 }
+
+// reportedArchive reads one server's INFO fields. to is the newest restore point.
+func reportedArchive(info map[string]string, now time.Time) (status, problem string, to time.Time) {
+	until, err := strconv.ParseInt(info["quorate_archive_restorable_until"], 10, 64)
+	checks := err == nil
+	if to = time.UnixMilli(until); !checks {
+		behind, _ := strconv.Atoi(info["quorate_archive_seconds_behind"]) // 0 if it is missing
+		to = now.Add(-time.Duration(behind) * time.Second)
+	}
+	switch status = info["quorate_archive_last_write_status"]; {
+	case status == ArchiveFailed:
+		return status, cmp.Or(info["quorate_archive_last_error"], "the servers report an error"), to
+	case status == ArchiveOK && !checks:
+		return ArchiveUnchecked, "", to
+	case status == ArchiveOK && until > 0:
+		return status, "", to
+	}
+	return ArchivePending, "the servers have not finished writing and checking its first files", to
+}
+
+// confirmSettings withdraws a good status that the servers report for an earlier location or key.
+func confirmSettings(ctx context.Context, servers Servers, s *state.State, d *state.Database, a *Archive) {
+	if a.Status != ArchiveOK && a.Status != ArchiveUnchecked {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	o := plan.Of(s, d.ID)
+	for _, member := range servers.Reachable(d) {
+		has, err := servers.Command(ctx, s, d, member, []any{"CONFIG", "GET", archiveDirective}, []any{"CONFIG", "GET", archiveDirective + "-recipient"})
+		if err == nil && len(has) == 2 && strings.Contains(has[0], o.ArchiveFile(d)) && ageKey.FindString(has[1]) == o.Recipient {
+			return
+		}
+	}
+	a.Status, a.Problem, a.To = ArchivePending, "the servers have not confirmed the current backup_location and backup_recipient", a.From
+}
+
+var ageKey = regexp.MustCompile(`age1[0-9a-z]+`)

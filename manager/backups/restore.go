@@ -27,14 +27,20 @@ func (a *answers) restore(r *route.Request) (any, error) {
 	}
 	var in struct {
 		Name    string     `json:"name"`
-		Backup  string     `json:"backup"`
+		Backup  *string    `json:"backup"`
 		Time    *time.Time `json:"time"`
 		Replace bool       `json:"replace"`
 	}
 	if err := r.Decode(&in); err != nil {
 		return nil, err
 	}
-	wanted := &plan.Restore{Of: d.ID, Backup: in.Backup, Who: r.Who.Name}
+	if err := (&selection{Backup: in.Backup, Time: in.Time}).check(); err != nil {
+		return nil, err
+	}
+	wanted := &plan.Restore{Of: d.ID, Who: r.Who.Name}
+	if in.Backup != nil {
+		wanted.Backup = *in.Backup
+	}
 	if in.Time != nil {
 		wanted.Time = in.Time.UTC()
 	}
@@ -97,6 +103,10 @@ func (a *answers) refuse(ctx context.Context, id int, wanted *plan.Restore) erro
 		return state.Invalid("backup_not_found", "backup: %s isn't there, at %s", wanted.Backup, all.Place)
 	case all.Backups[found].State == "missing":
 		return state.Invalid("backup_not_found", "backup: %s is missing: somebody has deleted it at %s", wanted.Backup, all.Place)
+	case all.Backups[found].State == "damaged":
+		return state.Invalid("backup_not_found", "backup: %s at %s is damaged: choose another one", wanted.Backup, all.Place)
+	case all.Backups[found].Encrypted:
+		return actions.Encrypted(o.Location, "", "--series", all.Backups[found].ID)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package backups
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -20,8 +19,8 @@ import (
 type Managers interface {
 	Cluster
 	Places
-	// Up reports whether a machine answers.
-	Up(machine int) bool
+	Servers
+	Testers
 	// Progress returns how far jobs are now.
 	Progress(ctx context.Context) Progress
 	// Infos returns what INFO says at the members of a database that answer.
@@ -37,6 +36,8 @@ func Routes(m Managers) []*route.Route {
 		{Pattern: "GET /v1/bdbs/{uid}/backups", Right: access.ViewDatabases, Run: a.overview},
 		{Pattern: "GET /v1/bdbs/{uid}/backups/stored", Right: access.ViewDatabases, Run: a.stored},
 		{Pattern: "POST /v1/bdbs/{uid}/backups", Right: access.ExportDatabase, Run: a.now},
+		{Pattern: "POST /v1/bdbs/{uid}/backups/restore_test", Right: access.ExportDatabase, Run: a.testNow},
+		{Pattern: "POST /v1/backups/list", Right: access.ImportDatabase, Run: a.listLocation},
 		{Pattern: "POST /v1/bdbs/{uid}/actions/export", Right: access.ExportDatabase, Run: a.export},
 		{Pattern: "POST /v1/bdbs/{uid}/actions/import", Right: access.ImportDatabase, Run: a.load},
 		{Pattern: "POST /v1/bdbs/{uid}/actions/restore", Right: access.ImportDatabase, Run: a.restore},
@@ -66,6 +67,8 @@ type Overview struct {
 	Archive *Archive `json:"archive"`
 	// Failed is the last attempt since the last good one; null: none has failed.
 	Failed *Failed `json:"last_failure"`
+	// RestoreTest reports when the backups were last proved to be restorable.
+	RestoreTest *RestoreTest `json:"restore_test"`
 }
 
 // Running is a backup that is being taken.
@@ -92,6 +95,7 @@ func (a *answers) overview(r *route.Request) (any, error) {
 	v := overviewOf(r.State, d.ID, a.Progress(r.Context()), time.Now())
 	if o := plan.Of(r.State, d.ID); o.Archived() {
 		v.Archive = archiveOf(o, d, a.Infos(r.Context(), d), time.Now())
+		confirmSettings(r.Context(), a, r.State, d, v.Archive)
 	}
 	return v, nil
 }
@@ -112,6 +116,7 @@ func overviewOf(s *state.State, id int, far Progress, now time.Time) *Overview {
 		job := far(a)
 		v.Running = &Running{Action: a.ID, Machine: a.Machine, Began: a.Began, Progress: job.Percent, Text: job.Said}
 	}
+	v.RestoreTest = restoreTestOf(s, id, now)
 	if r.Failures > 0 {
 		v.Failed = &Failed{Time: r.Failed, Reason: r.Reason, Attempts: r.Failures}
 	}
@@ -122,6 +127,8 @@ func overviewOf(s *state.State, id int, far Progress, now time.Time) *Overview {
 type Stored struct {
 	Place   string   `json:"place"` // "": there is none
 	Backups []Backup `json:"backups"`
+	// Archives are the log archives. They are listed only for a whole location.
+	Archives []StoredArchive `json:"archives,omitzero"`
 }
 
 // Backup is one of the place, as the program lists it.
@@ -129,7 +136,7 @@ type Backup struct {
 	ID        string    `json:"id"`
 	Series    string    `json:"series"`
 	Time      time.Time `json:"time"`
-	State     string    `json:"state"` // good; unfinished: it is being taken, or was interrupted; missing: somebody has deleted it
+	State     string    `json:"state"` // good; unfinished: it is being taken, or was interrupted; missing: somebody has deleted it; damaged: files are missing
 	Keys      int64     `json:"keys"`
 	Bytes     int64     `json:"bytes"`
 	Encrypted bool      `json:"encrypted"`
@@ -145,20 +152,14 @@ func (a *answers) stored(r *route.Request) (any, error) {
 }
 
 func (a *answers) list(ctx context.Context, id int, o *plan.Settings) (*Stored, error) {
-	all := &Stored{Backups: []Backup{}}
 	if o.Location == nil {
-		return all, nil
+		return &Stored{Backups: []Backup{}}, nil
 	}
-	text, err := a.Look(ctx, &Question{Database: id, Location: o.Location})
-	if err == nil {
-		err = json.Unmarshal([]byte(text), all)
-	}
+	all, err := a.contents(ctx, id, o.Location)
 	if err != nil {
-		return nil, &state.Problem{Code: "backup_location_unavailable", Text: fmt.Sprintf("%s: %v", o.Location.Shown(), err), Busy: true}
+		return nil, err
 	}
-	all.Place = o.Location.Shown()
-	all.Backups = slices.DeleteFunc(all.Backups, func(b Backup) bool { return b.Series != o.Series })
-	slices.SortFunc(all.Backups, func(a, b Backup) int { return b.Time.Compare(a.Time) })
+	all.Backups, all.Archives = slices.DeleteFunc(all.Backups, func(b Backup) bool { return b.Series != o.Series }), nil
 	return all, nil
 }
 
@@ -193,27 +194,32 @@ func (a *answers) export(r *route.Request) (any, error) {
 	if err := r.Decode(&in); err != nil {
 		return nil, err
 	}
-	return a.begin(r, actions.Export, "to", in.To, "Export was triggered")
+	return a.begin(r, actions.Export, map[string]string{"to": string(in.To)}, "Export was triggered")
 }
 
 func (a *answers) load(r *route.Request) (any, error) {
 	var in struct {
+		selection
 		From json.RawMessage `json:"dataset_import_sources"`
 		Mail bool            `json:"email_notification"`
 	}
 	if err := r.Decode(&in); err != nil {
 		return nil, err
 	}
-	return a.begin(r, actions.Import, "from", in.From, "Import was triggered")
+	settings, err := a.importSettings(r, in.From, &in.selection)
+	if err != nil {
+		return nil, err
+	}
+	return a.begin(r, actions.Import, settings, "Import was triggered")
 }
 
 // begin has a job read or write places.
-func (a *answers) begin(r *route.Request, kind state.ActionKind, setting string, places json.RawMessage, text string) (any, error) {
+func (a *answers) begin(r *route.Request, kind state.ActionKind, settings map[string]string, text string) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
 	}
-	wanted := actions.Request{Kind: kind, Database: d.ID, Settings: map[string]string{setting: string(places)}, Who: r.Who.Name, Anywhere: true}
+	wanted := actions.Request{Kind: kind, Database: d.ID, Settings: settings, Who: r.Who.Name, Anywhere: true}
 	if r.Who.How == access.Machine {
 		wanted.Owner, wanted.Anywhere = a.Machine(), false // a path is one on his machine, if that has a copy
 	}

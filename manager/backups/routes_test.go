@@ -24,11 +24,13 @@ import (
 // managers are those of a cluster in memory, all of which answer.
 type managers struct {
 	*clustertest.Cluster
+	servers
 	refuse error  // of all places
 	stored string // what a place answers
 }
 
-func (m *managers) Up(int) bool { return true }
+func (m *managers) Up(int) bool                     { return true }
+func (m *managers) Runs(int, state.ActionKind) bool { return true }
 func (m *managers) Progress(context.Context) Progress {
 	return func(*state.Action) jobs.Status { return jobs.Status{Percent: 40, Said: "copying: 40%"} }
 }

@@ -19,7 +19,7 @@ type Progress func(a *state.Action) jobs.Status
 func Shown(s *state.State, database int, far Progress) map[string]any {
 	o, r := plan.Of(s, database), plan.RecordOf(s, database)
 	all := map[string]any{"backup": o.On, "backup_interval": o.Interval, "backup_interval_offset": o.Offset, "backup_history": o.History, "backup_recipient": o.Recipient, "backup_continuous": o.Continuous,
-		"backup_location": o.Location.Masked(), "last_backup_time": nil, "next_backup_time": nil}
+		"backup_restore_test": !o.NoRestoreTest, "backup_location": o.Location.Masked(), "last_backup_time": nil, "next_backup_time": nil}
 	if o.Location == nil {
 		all["backup_location"] = nil // and not a pointer to nothing
 	}

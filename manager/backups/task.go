@@ -77,7 +77,7 @@ func due(s *state.State, id int, now time.Time) bool {
 	running := 0
 	for _, a := range s.Actions {
 		switch {
-		case a.Job == nil || a.Status != state.ActionRunning:
+		case a.Job == nil || a.Status != state.ActionRunning || a.Kind == actions.RestoreTest:
 		case len(a.Databases) == 1 && a.Databases[0] == id:
 			return false // one that somebody has begun
 		case a.Kind == actions.Scheduled:
@@ -109,6 +109,6 @@ func begin(s *state.State, id int, who string, own int, up func(machine int) boo
 		return nil, err
 	}
 	r := plan.RecordOf(s, id)
-	r.Action = a.ID
+	r.Action, r.Recipient = a.ID, plan.Of(s, id).Recipient
 	return happened, r.Store(s, id)
 }

@@ -42,14 +42,19 @@ var renamed = map[string]string{"keyspace_hits": "keyspace_read_hits", "keyspace
 
 // explained says what those metrics are that the name doesn't explain.
 var explained = map[string]string{
-	"bdb_up":                          "1 while clients of the database are served.",
-	"bdb_status":                      "Always 1: the label has the status.",
-	"bdb_memory_limit":                "Bytes that the database may have, the second copy of a replicated one included; 0: no limit.",
-	"bdb_used_memory":                 "Bytes of data, with the second copy of a replicated database, as its limit counts them.",
-	"node_up":                         "1. A machine that doesn't answer isn't there: quorate_machine_up is 0 then.",
-	"quorate_machine_up":              "1 while the machine answers.",
-	"quorate_backup_age_seconds":      "How old the last good backup of the database is; if there is none, for how long there should have been one.",
-	"quorate_backup_failures":         "Attempts to take a backup that have failed since the last good one.",
+	"bdb_up":                     "1 while clients of the database are served.",
+	"bdb_status":                 "Always 1: the label has the status.",
+	"bdb_memory_limit":           "Bytes that the database may have, the second copy of a replicated one included; 0: no limit.",
+	"bdb_used_memory":            "Bytes of data, with the second copy of a replicated database, as its limit counts them.",
+	"node_up":                    "1. A machine that doesn't answer isn't there: quorate_machine_up is 0 then.",
+	"quorate_machine_up":         "1 while the machine answers.",
+	"quorate_backup_age_seconds": "How old the last good backup of the database is; if there is none, for how long there should have been one.",
+	"quorate_backup_failures":    "Attempts to take a backup that have failed since the last good one.",
+
+	"quorate_restore_test_last_success_timestamp_seconds": "Unix time of the last successful restore test. Absent until one has succeeded.",
+	"quorate_restore_test_files_only":                     "1 if that test checked only the files, without restoring them.",
+	"quorate_restore_test_failures":                       "Restore tests that have failed since the last successful one.",
+
 	"quorate_region_reached":          "1 while this region of the database reaches that one.",
 	"quorate_region_late_seconds":     "The region has all writes that were acknowledged so long ago.",
 	"quorate_region_lacking_writes":   "Writes that the region hasn't got yet.",

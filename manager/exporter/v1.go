@@ -103,6 +103,12 @@ func (s *scrape) saved(d *state.Database) {
 	}
 	s.gauge("quorate_backup_age_seconds", plan.Age(o, r, now).Seconds(), s.database(d))
 	s.gauge("quorate_backup_failures", float64(r.Failures), s.database(d))
+	tests := plan.TestsOf(s.state, d.ID)
+	s.gauge("quorate_restore_test_failures", float64(tests.Failures), s.database(d))
+	if p := tests.Passed; p != nil {
+		s.gauge("quorate_restore_test_last_success_timestamp_seconds", float64(p.Time.Unix()), s.database(d))
+		s.gauge("quorate_restore_test_files_only", truth(p.FilesOnly), s.database(d))
+	}
 }
 
 // listener shows what clients do at one of a database's machines.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bytesize"
+	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/regions/roster"
@@ -37,6 +38,8 @@ type Database struct {
 	// Now is how it was when it was last measured; nil: it never was.
 	Now    *figures.Database
 	Backup Backup
+	// RestoreTest is the outcome of the tests that its backups can be restored.
+	RestoreTest plan.TestHealth
 	// Loss is what its last recovery has cost, in words that follow its name, and LossAt when; "": there was none.
 	Loss   string
 	LossAt time.Time

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bytesize"
+	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/events"
 )
 
@@ -92,7 +93,24 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 		}
 		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no good backup for %s%s.", lasting(d.Backup.Age), why)
 	}
+	if t := d.RestoreTest; t.Reason != "" {
+		add(events.RestoreTestFailed, 0, "failed its restore test: %s. %s", strings.TrimSuffix(t.Reason, "."), lastPassed(t.Passed))
+	} else if t.Overdue {
+		add(events.RestoreTestFailed, 0, "is overdue for a restore test. %s", lastPassed(t.Passed))
+	}
 	return all
+}
+
+// lastPassed says when a restore test last succeeded.
+func lastPassed(p *plan.Passed) string {
+	if p == nil {
+		return "No test has succeeded yet."
+	}
+	text := "The last successful test was at " + p.Time.UTC().Format("2006-01-02 15:04 UTC")
+	if p.FilesOnly {
+		text += ", and checked only the files"
+	}
+	return text + "."
 }
 
 // lasting writes a duration as people say it.

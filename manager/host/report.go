@@ -39,6 +39,8 @@ type Report struct {
 	Servers         []servers.Status `json:"servers"`
 	// Jobs are those that run on the machine, by their actions' IDs.
 	Jobs map[string]jobs.Status `json:"jobs,omitempty"`
+	// JobKinds are the kinds of jobs that its manager can run. Earlier releases do not report them.
+	JobKinds []state.ActionKind `json:"job_kinds,omitempty"`
 	// Members has figures of the databases here, by the server's name, if they were asked for.
 	Members map[string]*Figures `json:"members,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/manager/backups"
@@ -22,6 +23,12 @@ func (o Operator) Machine() int { return o.m.Machine() }
 
 // Up reports whether a machine answers.
 func (o Operator) Up(machine int) bool { return o.m.peers.Up(machine) }
+
+// Runs reports whether a machine's manager knows a kind of job.
+func (o Operator) Runs(machine int, kind state.ActionKind) bool {
+	r := o.m.peers.Last(machine)
+	return machine == o.m.Machine() || r != nil && slices.Contains(r.JobKinds, kind)
+}
 
 // Progress returns how far jobs are now.
 func (o Operator) Progress(ctx context.Context) backups.Progress {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 
+	"github.com/quorate/quorate/manager/actions"
 	"github.com/quorate/quorate/manager/host"
 )
 
@@ -14,7 +15,7 @@ func (m *Manager) report(ctx context.Context, figures bool) *Report {
 	r.Memory, r.Cores = m.memory(), runtime.NumCPU()
 	if s != nil {
 		r.Revision, r.Generation, r.Seats = s.Revision, generation(m.cluster.Load()), m.addresses.All()
-		r.Jobs = m.jobs.Status()
+		r.Jobs, r.JobKinds = m.jobs.Status(), actions.Kinds()
 		if s.Leader == r.Machine {
 			r.Told = m.keeper.Reached(s)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -27,6 +28,7 @@ type Backups struct {
 		Text  string    `json:"text"`
 	} `json:"last_good"`
 	Archive *struct {
+		Status  string    `json:"status"`
 		From    time.Time `json:"from"`
 		To      time.Time `json:"to"`
 		Problem string    `json:"problem"`
@@ -40,6 +42,7 @@ type Backups struct {
 		Reason   string    `json:"reason"`
 		Attempts int       `json:"attempts"`
 	} `json:"last_failure"`
+	RestoreTest *restoreTest `json:"restore_test"` // nil from a manager of an earlier release
 }
 
 func backupsPath(database int) string { return fmt.Sprintf("/v1/bdbs/%d/backups", database) }
@@ -75,10 +78,16 @@ func (b *Backups) Describe(name string) string {
 	} else {
 		add("There is no good backup yet.")
 	}
-	if a := b.Archive; a != nil && a.Problem != "" {
-		add("The archive isn't written: %s", a.Problem)
-	} else if a != nil {
-		add("Every second from %s to %s can be restored.", shownTime(a.From), shownTime(a.To))
+	switch a := b.Archive; {
+	case a == nil:
+	case a.Status == "pending":
+		add("The log archive is not ready for a restore yet: %s.", a.Problem)
+	case a.Problem != "":
+		add("The log archive has a problem: %s", a.Problem)
+	case a.Status == "ok":
+		add("The servers have checked the log archive: it can be restored up to %s. It goes back to %s at most.", shownTime(a.To), shownTime(a.From))
+	default:
+		add("The log archive is written up to %s, but this release of the servers does not check that it can be restored.", shownTime(a.To))
 	}
 	if b.Running != nil {
 		add("One is being taken, %d %% done. %s", b.Running.Progress, b.Running.Text)
@@ -89,7 +98,75 @@ func (b *Backups) Describe(name string) string {
 	if b.Next != nil && b.Running == nil {
 		add("The next one begins at %s.", shownTime(*b.Next))
 	}
+	if b.RestoreTest != nil {
+		b.RestoreTest.describe(add)
+	}
 	return strings.Join(all, "\n")
+}
+
+// restoreTest is the state of a database's restore tests.
+type restoreTest struct {
+	Enabled bool `json:"enabled"`
+	Passed  *struct {
+		Time time.Time `json:"time"`
+		Text string    `json:"description"`
+	} `json:"last_success"`
+	Failed *struct {
+		Time   time.Time `json:"time"`
+		Reason string    `json:"reason"`
+	} `json:"last_failure"`
+	Next *time.Time `json:"next_time"`
+}
+
+func (t *restoreTest) describe(add func(format string, args ...any)) {
+	if t.Failed != nil {
+		add("The last restore test failed at %s: %s", shownTime(t.Failed.Time), t.Failed.Reason)
+	}
+	if t.Passed != nil {
+		add("The last successful restore test was at %s. %s", shownTime(t.Passed.Time), t.Passed.Text)
+	} else {
+		add("No restore test has succeeded yet.")
+	}
+	if !t.Enabled {
+		add("The weekly restore test is turned off.")
+	} else if t.Next != nil {
+		add("The next restore test begins at %s.", shownTime(*t.Next))
+	}
+}
+
+// TestRestore starts a restore test of a database and returns its result. Without wait it returns
+// at once.
+func (c *Client) TestRestore(ctx context.Context, database int, wait bool, tell Notify) (*Action, error) {
+	return c.job(ctx, backupsPath(database)+"/restore_test", nil, wait, tell)
+}
+
+// ImportSelected replaces the data of a database with a backup or a restore point in a location.
+// selection has the fields backup, or archive and time.
+func (c *Client) ImportSelected(ctx context.Context, database int, from []string, selection map[string]any, wait bool, tell Notify) (*Action, error) {
+	in := map[string]any{"dataset_import_sources": from}
+	maps.Copy(in, selection)
+	return c.job(ctx, fmt.Sprintf("/v1/bdbs/%d/actions/import", database), in, wait, tell)
+}
+
+// ListLocation returns the backups and the log archives in any backup location, as tables and as
+// the API writes them.
+func (c *Client) ListLocation(ctx context.Context, location string) (tables []*Table, raw json.RawMessage, err error) {
+	var in listing
+	if err = c.Ask(ctx, http.MethodPost, "/v1/backups/list", map[string]any{"backup_location": location}, &raw); err == nil {
+		err = json.Unmarshal(raw, &in)
+	}
+	archives := &Table{Title: "LOG ARCHIVES", Columns: []string{"ARCHIVE", "LAST WRITTEN", "ENCRYPTED"}}
+	for _, a := range in.Archives {
+		changed, encrypted := "-", "no"
+		if !a.Changed.IsZero() {
+			changed = shownTime(a.Changed)
+		}
+		if a.Encrypted {
+			encrypted = "yes"
+		}
+		archives.Rows = append(archives.Rows, []string{Clean(a.ID), changed, encrypted})
+	}
+	return []*Table{in.backups(), archives}, raw, err
 }
 
 func shownTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
@@ -119,7 +196,7 @@ func (c *Client) Export(ctx context.Context, database int, to string, wait bool,
 
 // Import replaces the data of a database by those of files.
 func (c *Client) Import(ctx context.Context, database int, from []string, wait bool, tell Notify) (*Action, error) {
-	return c.job(ctx, fmt.Sprintf("/v1/bdbs/%d/actions/import", database), map[string]any{"dataset_import_sources": from}, wait, tell)
+	return c.ImportSelected(ctx, database, from, nil, wait, tell)
 }
 
 // job has a process run that a path stands for.
@@ -136,21 +213,37 @@ func (c *Client) job(ctx context.Context, path string, in any, wait bool, tell N
 
 // Stored returns the backups of a database that can be restored, the newest first.
 func (c *Client) Stored(ctx context.Context, database int) (*Table, error) {
-	var in struct {
-		Backups []struct {
-			ID    string    `json:"id"`
-			Time  time.Time `json:"time"`
-			State string    `json:"state"`
-			Keys  int64     `json:"keys"`
-			Bytes int64     `json:"bytes"`
-		} `json:"backups"`
-	}
+	var in listing
 	err := c.Ask(ctx, http.MethodGet, backupsPath(database)+"/stored", nil, &in)
+	return in.backups(), err
+}
+
+// listing is the contents of a backup location.
+type listing struct {
+	Backups []struct {
+		ID        string    `json:"id"`
+		Time      time.Time `json:"time"`
+		State     string    `json:"state"`
+		Keys      int64     `json:"keys"`
+		Bytes     int64     `json:"bytes"`
+		Encrypted bool      `json:"encrypted"`
+	} `json:"backups"`
+	Archives []struct {
+		ID        string    `json:"id"`
+		Changed   time.Time `json:"changed"`
+		Encrypted bool      `json:"encrypted"`
+	} `json:"archives"`
+}
+
+func (l *listing) backups() *Table {
 	t := &Table{Title: "BACKUPS", Columns: []string{"BACKUP", "TIME", "STATE", "KEYS", "SIZE"}}
-	for _, b := range in.Backups {
-		t.Rows = append(t.Rows, []string{b.ID, shownTime(b.Time), b.State, strconv.FormatInt(b.Keys, 10), bytesize.Text(b.Bytes)})
+	for _, b := range l.Backups {
+		if b.Encrypted {
+			b.State += ",encrypted"
+		}
+		t.Rows = append(t.Rows, []string{Clean(b.ID), shownTime(b.Time), b.State, strconv.FormatInt(b.Keys, 10), bytesize.Text(b.Bytes)})
 	}
-	return t, err
+	return t
 }
 
 // Restore has backups of a database be restored, and returns the database that has the data.

@@ -90,6 +90,8 @@ V GET /v1/bdbs/{uid}/shards
 V GET /v1/bdbs/{uid}/backups
 V GET /v1/bdbs/{uid}/backups/stored
 M POST /v1/bdbs/{uid}/backups
+M POST /v1/bdbs/{uid}/backups/restore_test
+M POST /v1/backups/list
 M POST /v1/bdbs/{uid}/actions/export
 M POST /v1/bdbs/{uid}/actions/import
 M POST /v1/bdbs/{uid}/actions/restore

@@ -27,15 +27,16 @@ func (r *Record) pause() time.Duration {
 }
 
 // Next returns when the next backup is due: now or before, if one is. The first one at a place is due at once, as nothing is safe there before.
+// So is the first one for a new recipient: the key to the earlier ones may be lost.
 func Next(o *Settings, r *Record, now time.Time) time.Time {
 	next := o.last(now)
 	switch {
-	case r.Good == nil || r.Good.Place != o.Location.Shown():
+	case r.Good == nil || r.Good.Place != o.Location.Shown() || r.Good.Recipient != o.Recipient:
 		next = now
 	case !r.Good.Began.Before(next) && r.Good.Began.Before(now.Add(o.Every())): // else a clock was wrong: that backup would count for ever
 		next = next.Add(o.Every())
 	}
-	if retry := r.Failed.Add(r.pause()); r.Failures > 0 && retry.After(next) && !r.Failed.After(now.Add(r.pause())) {
+	if retry := r.Failed.Add(r.pause()); r.Failures > 0 && r.Recipient == o.Recipient && retry.After(next) && !r.Failed.After(now.Add(r.pause())) {
 		next = retry
 	}
 	return next

@@ -12,7 +12,7 @@ import (
 )
 
 // Fields are those of a database in the API that say what is wanted of its backups.
-var Fields = []string{"backup", "backup_interval", "backup_interval_offset", "backup_history", "backup_location", "backup_continuous", "backup_recipient"}
+var Fields = []string{"backup", "backup_interval", "backup_interval_offset", "backup_history", "backup_location", "backup_continuous", "backup_recipient", "backup_restore_test"}
 
 const (
 	day = 24 * 60 * 60 // seconds
@@ -25,12 +25,13 @@ const (
 // Edit returns the settings as they are to be by the fields of a request, none of which is null. draw returns a number below another one by chance. Saying
 // where the backups are to be is enough: they begin then, every day.
 func (o *Settings) Edit(fields map[string]json.RawMessage, owner bool, draw func(below int) int, now time.Time) (*Settings, *state.Problem) {
-	is := *o
-	for name, into := range map[string]any{"backup": &is.On, "backup_interval": &is.Interval, "backup_interval_offset": &is.Offset, "backup_history": &is.History, "backup_continuous": &is.Continuous, "backup_recipient": &is.Recipient} {
+	is, tested := *o, !o.NoRestoreTest
+	for name, into := range map[string]any{"backup": &is.On, "backup_interval": &is.Interval, "backup_interval_offset": &is.Offset, "backup_history": &is.History, "backup_continuous": &is.Continuous, "backup_recipient": &is.Recipient, "backup_restore_test": &tested} {
 		if text := fields[name]; text != nil && json.Unmarshal(text, into) != nil {
 			return nil, state.Invalid("invalid_param", "%s: %.80s can't be there", name, text)
 		}
 	}
+	is.NoRestoreTest = !tested
 	if text := bytes.TrimSpace(fields["backup_location"]); string(text) == `""` {
 		is.Location = nil
 	} else if text != nil {
@@ -93,6 +94,7 @@ func (o *Settings) Differs(was *Settings) string {
 	add("backup_interval_offset", was.Offset, o.Offset)
 	add("backup_history", was.History, o.History)
 	add("backup_continuous", was.Continuous, o.Continuous)
+	add("backup_restore_test", !was.NoRestoreTest, !o.NoRestoreTest)
 	add("backup_recipient", none(was.Recipient), none(o.Recipient))
 	before, now := none(was.Location.Shown()), none(o.Location.Shown())
 	if add("backup_location", before, now); before == now && o.Location != nil && *o.Location != *was.Location {

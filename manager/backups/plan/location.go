@@ -308,3 +308,20 @@ func (l *Location) Shown() string {
 	}
 	return u.Scheme + "://" + path.Join(u.Host, u.Path, l.Filename)
 }
+
+// WithoutSecrets returns the location, or a directory in it, for a command that a person types: it
+// has no credentials, but it keeps the options that select the service.
+func (l *Location) WithoutSecrets(below string) string {
+	p := &Place{Text: l.Shown()}
+	if below != "" {
+		p.Below(below)
+	}
+	if u, err := parse(l.Place("", "").Text); err == nil && l.Type != "mount_point" {
+		for _, name := range plainOptions {
+			if value := u.Query().Get(name); value != "" {
+				p.option(name, value)
+			}
+		}
+	}
+	return p.Text
+}

@@ -6,6 +6,7 @@
 //   - location.go: places for backups, in the forms of Redis Enterprise and as URLs; place.go: how the program is told of one
 //   - record.go: what has come of backups
 //   - due.go: when one is due
+//   - restoretest.go: the results and the schedule of restore tests
 package plan
 
 import (
@@ -34,6 +35,9 @@ type Settings struct {
 	ContinuousSince time.Time `json:"backup_continuous_since,omitzero"`
 	// Recipient is the public key for which backups are encrypted; "": they aren't.
 	Recipient string `json:"backup_recipient,omitempty"`
+	// NoRestoreTest turns the weekly restore test off. It is stored as a separate object, because a
+	// manager of an earlier release would drop an unknown field of this one.
+	NoRestoreTest bool `json:"-"`
 	// Series names the backups of the database at the location, which may have those of others. It stays when the database gets another name.
 	Series string `json:"series,omitempty"`
 	// Since is when backups were switched on: nobody has missed one before.
@@ -44,17 +48,27 @@ type Settings struct {
 const (
 	settingsField = "backup:"
 	recordField   = "backup_record:"
+	testOffField  = "restore_test_off:"
+	testsField    = "restore_tests:"
 )
 
 // Of returns what is wanted of a database's backups. Nobody has wanted any if there is no location.
 func Of(s *state.State, database int) *Settings {
 	o := &Settings{}
 	s.Other(settingsField+strconv.Itoa(database), o)
+	s.Other(testOffField+strconv.Itoa(database), &o.NoRestoreTest)
 	return o
 }
 
 // Store writes settings into a state that is being changed.
 func (o *Settings) Store(s *state.State, database int) error {
+	var off any
+	if o.NoRestoreTest {
+		off = true
+	}
+	if err := s.SetOther(testOffField+strconv.Itoa(database), off); err != nil {
+		return err
+	}
 	return s.SetOther(settingsField+strconv.Itoa(database), o)
 }
 
@@ -93,7 +107,7 @@ func (o *Settings) ArchiveFile(d *state.Database) string {
 // Forgotten returns the names of objects of databases that are gone.
 func Forgotten(s *state.State) (names []string) {
 	for name := range s.Others {
-		for _, begin := range []string{settingsField, recordField} {
+		for _, begin := range []string{settingsField, recordField, testOffField, testsField} {
 			id, err := strconv.Atoi(strings.TrimPrefix(name, begin))
 			if strings.HasPrefix(name, begin) && err == nil && s.Databases[id] == nil {
 				names = append(names, name)

@@ -11,6 +11,8 @@ import (
 type Record struct {
 	// Action is the job that makes one, until its end was noted here; "": there is none.
 	Action string `json:"action,omitempty"`
+	// Recipient is the public key for which the last attempt was started; "": none.
+	Recipient string `json:"recipient,omitempty"`
 	// Good is the last one that was read back and checked; nil: there is none yet.
 	Good *Good `json:"good,omitempty"`
 	// Failed is when the last attempt has failed, Reason why, and Failures how many have since the last good one.
@@ -29,6 +31,8 @@ type Good struct {
 	Ended time.Time `json:"ended"`
 	Place string    `json:"place"` // as people may see it
 	Text  string    `json:"text"`  // what the command has said of it
+	// Recipient is the public key for which it is encrypted; "": it is not encrypted.
+	Recipient string `json:"recipient,omitempty"`
 }
 
 // Restore says which data a database gets from the backups of one, also of itself.
@@ -64,7 +68,7 @@ func (r *Record) Ended(s *state.State) bool {
 func (r *Record) Note(s *state.State, place string, now time.Time) {
 	a := s.Actions[r.Action]
 	if r.Action = ""; a != nil && a.Status == state.ActionCompleted {
-		r.Good = &Good{Began: a.Began, Ended: a.Ended, Place: place, Text: a.Text}
+		r.Good = &Good{Began: a.Began, Ended: a.Ended, Place: place, Text: a.Text, Recipient: r.Recipient}
 		r.Failed, r.Reason, r.Failures = time.Time{}, "", 0
 		return
 	}
