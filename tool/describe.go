@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 )
 
 // A Description is what manual pages and completion say about a command. They are made from
@@ -40,7 +42,27 @@ func describe(before string, commands []Command) (all []Description, err error) 
 			return nil, fmt.Errorf("quorate %s --help is answered by %v", d.Name, got)
 		}
 		d.Options = h.options
+		if d.Name == "manager database" {
+			d.Options = withOptionsOf(d.Options, databaseCopies)
+		}
 		all = append(all, d)
 	}
 	return all, nil
+}
+
+// withOptionsOf adds the options of words that parse their own flags.
+func withOptionsOf(options []Option, words map[string]command) []Option {
+	for _, word := range slices.Sorted(maps.Keys(words)) {
+		var h help
+		if !errors.As(words[word](context.Background(), []string{"--help"}, io.Discard, io.Discard), &h) {
+			continue
+		}
+		for _, o := range h.options {
+			if !slices.ContainsFunc(options, func(known Option) bool { return known.Name == o.Name }) {
+				o.Summary = "with " + word + ": " + o.Summary
+				options = append(options, o)
+			}
+		}
+	}
+	return options
 }

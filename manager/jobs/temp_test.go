@@ -15,7 +15,7 @@ func TestTempDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", filepath.Join(dir, "unusable"))
-	if err := Start(dir, program, Spec{Program: program, Args: []string{"script", "mktemp"}}); err != nil {
+	if err := Start(dir, program, Spec{Program: "/bin/sh", Args: []string{"-c", "mktemp"}}); err != nil {
 		t.Fatal(err)
 	}
 	var outcome *Outcome

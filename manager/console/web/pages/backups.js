@@ -4,16 +4,16 @@ import {ask, get} from '../api.js'
 import {listen, machineBy, may, refresh} from '../data.js'
 import {act, field, form, h, named, renew, replace, select, table} from '../dom.js'
 import {bytes, clock, count, date, plural, span} from '../format.js'
-import {moment, restore} from './restore.js'
+import {fromLocation, moment, restore} from './restore.js'
 
 /** when is a moment, as people say it. */
 export const when = text => { const time = Date.parse(text); return `${date(time)}, ${clock(time)}` }
 const often = [[3600, 'every hour'], [21600, 'every 6 hours'], [43200, 'twice a day'], [86400, 'every day'], [604800, 'every week']]
-const states = {unfinished: 'Not finished', missing: 'Deleted'}
+const states = {unfinished: 'Not finished', missing: 'Deleted', damaged: 'Damaged'}
 
 export async function backups(db) {
 	const path = '/v1/bdbs/' + db.uid, now = h('div.how'), list = h('div'), chosen = h('div'), there = h('section', h('h2', 'What is there'), list, chosen), any = h('div'), tools = h('div.tools')
-	let is = await get(path + '/backups'), known = ''
+	let is = await get(path + '/backups'), known = '', drawn = ''
 
 	async function load() {
 		is = await get(path + '/backups')
@@ -23,7 +23,9 @@ export async function backups(db) {
 		renew(now, how(is))
 		tools.hidden = !is.place || !!is.running
 		there.hidden = !is.place
-		if (!is.archive !== !any.firstChild) replace(any, is.archive && may('start_bdb_import', db.uid) && moment(db, is.archive))
+		const archived = `${is.archive?.status} ${is.archive?.problem} ${is.archive?.to > is.archive?.from}`
+		if (archived !== drawn) replace(any, is.archive && may('start_bdb_import', db.uid) && moment(db, is.archive))
+		drawn = archived
 		const fresh = `${is.place} ${is.last_good?.ended} ${is.last_good?.text}` // its time alone isn't enough: small ones end within one second
 		if (!is.place || fresh === known) return
 		known = fresh
@@ -39,20 +41,31 @@ export async function backups(db) {
 			}}, 'Restore')]), 'None yet.'))
 	}
 
-	if (may('start_bdb_export', db.uid)) tools.append(act('Back up now', async () => { await ask('POST', path + '/backups'); await load() }))
+	if (may('start_bdb_export', db.uid)) tools.append(act('Back up now', async () => { await ask('POST', path + '/backups'); await load() }),
+		act('Test restore now', async () => { await ask('POST', path + '/backups/restore_test'); await load() }))
 	draw()
 	listen(now, () => load().catch(() => {}))
 	return [h('div.beside', h('div', now, tools, there, any), may('update_bdb', db.uid) && schedule(db, () => is, load)),
-		may('start_bdb_export', db.uid) && elsewhere(db), may('start_bdb_import', db.uid) && upload(db)]
+		may('start_bdb_export', db.uid) && elsewhere(db), may('start_bdb_import', db.uid) && upload(db), may('start_bdb_import') && fromLocation(db)]
 }
 
 // how says how backups are, the most important thing first.
-function how({settings, place, last_good: last, next_time: next, age_seconds: age, late_seconds: late, running, last_failure: failed}) {
+function how({settings, place, last_good: last, next_time: next, age_seconds: age, late_seconds: late, running, last_failure: failed, restore_test: test}) {
 	return [
 		h('p.lead', last ? `The last good backup is ${span(age * 1000)} old.` : settings.backup ? 'There is no good backup yet.' : 'Nobody saves this database.'),
 		h('p.quiet', !place ? 'Say where backups are to be: then one is taken every day.' : [`They go to `, named(place), '. ', next ? `The next one begins ${late > 0 || Date.parse(next) <= Date.now() ? 'now' : when(next)}.` : 'None is taken by itself.']),
 		running && h('p', h('span.state.busy', {style: {'--part': running.progress + '%'}}, running.progress + '\u00a0%'), ` A backup is being taken on ${machineBy(running.node_uid)?.name ?? 'machine ' + running.node_uid}.`),
 		failed && h('p', h('span.state.' + (late > 0 ? 'down' : 'warn'), 'Failed'), ` ${when(failed.time)}: ${failed.reason}`, failed.attempts > 1 && ` (${plural(failed.attempts, 'attempt')} since the last good one)`),
+		...(place && test ? tested(test) : []),
+	]
+}
+
+// tested says when a restore test last succeeded, and what it checked.
+function tested({enabled, last_success: passed, last_failure: failed, next_time: next, running_action_uid: running}) {
+	return [
+		failed && h('p', h('span.state.warn', 'Restore test failed'), ` ${when(failed.time)}: ${failed.reason}`),
+		h('p', !passed ? 'No restore test has succeeded yet.' : [passed.files_only && h('span.state.note', 'Files only'), ` The last successful restore test was ${when(passed.time)}. ${passed.description}`]),
+		h('p.quiet', running ? 'A restore test is running.' : !enabled ? 'The weekly restore test is turned off.' : next ? `The next restore test begins ${when(next)}.` : ''),
 	]
 }
 
@@ -62,6 +75,7 @@ function schedule(db, current, load) {
 	const to = h('input', {value: was, required: true, spellcheck: 'false', autocomplete: 'off', placeholder: 's3://KEY:SECRET@BUCKET/PATH'}), every = s.backup_interval || 86400
 	const pace = select(often.some(([n]) => n === every) ? often : [[every, `every ${span(every * 1000)}`], ...often], every), days = h('input', {type: 'number', min: 0, value: s.backup_history})
 	const recipient = h('input', {value: s.backup_recipient ?? '', spellcheck: 'false', autocomplete: 'off', placeholder: 'age1…'}), said = h('p.help', {role: 'status'}), moments = h('input', {type: 'checkbox', checked: s.backup_continuous})
+	const weekly = h('input', {type: 'checkbox', checked: current().restore_test?.enabled ?? true})
 	const save = async body => {
 		said.textContent = ''
 		await ask('PUT', '/v1/bdbs/' + db.uid, body, {within: 60000})
@@ -72,8 +86,9 @@ function schedule(db, current, load) {
 	return h('aside.connect', h('h2', 'Taken by itself'), form([
 		field('Where', to, 'Also sftp://, gs://, az:// and https://, or a path below “backups” in the managers’ directories, where another disk should be.'),
 		field('How often', pace), field('Kept for, days', days, '0: for ever.'), field('Encrypted for', recipient, 'A public key: only who has the other one can read them. Empty: nobody has to.'),
-		h('label.tick.plain-tick', moments, h('span', h('b', 'Every change, too'), h('span.help', 'Any second can be restored then. The servers write it themselves, so the place may need no password.'))), said], 'Try and save', async () => {
-		await save({backup: true, backup_interval: +pace.value, backup_history: +days.value, backup_recipient: recipient.value, backup_continuous: moments.checked, ...(to.value !== was && {backup_location: to.value})})
+		h('label.tick.plain-tick', moments, h('span', h('b', 'Every change, too'), h('span.help', 'Any second can be restored then. The servers write it themselves, so the place may need no password.'))),
+		h('label.tick.plain-tick', weekly, h('span', h('b', 'Weekly restore test'), h('span.help', 'Restores the newest backup and log archive into a scratch server, using only spare memory.'))), said], 'Try and save', async () => {
+		await save({backup: true, backup_interval: +pace.value, backup_history: +days.value, backup_recipient: recipient.value, backup_continuous: moments.checked, ...(weekly.checked !== current().restore_test?.enabled && {backup_restore_test: weekly.checked}), ...(to.value !== was && {backup_location: to.value})})
 		said.textContent = 'It works, and is saved.'
 		off.hidden = false
 	}, off))

@@ -36,9 +36,9 @@ const typed = s => new Date((s - (zone.utc ? 0 : new Date(s * 1000).getTimezoneO
 const read = text => Date.parse(text + (zone.utc ? 'Z' : '')) / 1000
 
 /** moment has somebody pick a second of an archive. What has happened stands at the line: mostly the second before that is wanted. */
-export function moment(db, {from, to, problem}) {
+export function moment(db, {status, from, to, problem}) {
 	const first = Date.parse(from) / 1000, last = Date.parse(to) / 1000
-	if (last <= first) return h('section', h('h2', 'Any second'), h('p.quiet', problem ? ['Nothing is written there: ', problem] : 'The archive has just begun.'))
+	if (last <= first) return h('section', h('h2', 'Any second'), h('p.quiet', problem ? ['The log archive cannot be restored at present: ', problem] : 'The archive has just begun.'))
 	const at = h('input', {type: 'datetime-local', step: 1, min: typed(first), max: typed(last), value: typed(last), required: true}), line = h('input', {type: 'range', min: first, max: last, value: last, 'aria-label': 'Moment'})
 	const marks = h('div.marks', {'aria-hidden': 'true'}), events = h('ol.line.exact')
 	const pick = s => { line.value = s; at.value = typed(s) }
@@ -49,5 +49,33 @@ export function moment(db, {from, to, problem}) {
 		replace(marks, own.map(e => h('i', {style: {'--at': (e.at - first) / (last - first)}})))
 		replace(events, own.slice(0, 8).map(e => h('li', h('time', {datetime: e.time}, second(e.at * 1000)), h('span', said(textOf(e))), h('button.small', {type: 'button', onclick: () => pick(e.at - 1)}, 'The second before'))))
 	}).catch(() => {}) // who may not see the log picks by time
-	return restore(db, 'Any second', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' Later ones are missing: ', named(problem)]), h('div.moment', marks, line), events, field('As it was at', at))
+	return restore(db, 'Any second', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' The log archive is not confirmed to be restorable: ', named(problem)], status === 'unchecked' && ' This release of the servers does not check that its log archive can be restored.'), h('div.moment', marks, line), events, field('As it was at', at))
+}
+
+/** fromLocation lists any backup location, such as that of a deleted database, and imports from it. */
+export function fromLocation(db) {
+	const location = h('input', {required: true, spellcheck: 'false', autocomplete: 'off', placeholder: 's3://KEY:SECRET@BUCKET/PATH'}), found = h('div')
+	const list = form([field('Backup location', location)], 'List contents', async () => {
+		const source = location.value, {backups, archives} = await ask('POST', '/v1/backups/list', {backup_location: source}, {within: 60000})
+		const choices = [...archives.map(a => ['archive/' + a.id, `Log archive ${a.id}`]), ...backups.filter(b => b.state === 'good').map(b => ['backup/' + b.id, `Backup ${b.id}`])]
+		replace(found, choices.length ? importing(db, source, choices) : h('p', 'This location has no good backup and no log archive.'))
+	})
+	return h('section.remove', h('h2', 'Restore from another location'), h('p', 'Replaces all data of ', named(db.name), ' with that of a deleted database or another cluster.'), list, found)
+}
+
+// importing is the form that imports one of the choices in a location.
+function importing(db, source, choices) {
+	const which = select(choices, choices[0][0]), at = h('input', {type: 'datetime-local', step: 1}), time = field('Restore point', at, 'Leave it empty for the newest one.')
+	const el = form([field('Source', which), time, meant(db, () => button)], 'Delete its data and restore this source', async () => {
+		const [kind, name] = which.value.split('/')
+		await ask('POST', `/v1/bdbs/${db.uid}/actions/import`, {dataset_import_sources: [source], [kind]: name, ...(kind === 'archive' && at.value && {time: new Date(read(at.value) * 1000).toISOString()})}, {within: 60000})
+		await refresh().catch(() => {})
+		return '#/log/actions'
+	}), button = el.querySelector('button')
+	const draw = () => { time.hidden = !which.value.startsWith('archive/') }
+	which.addEventListener('input', draw)
+	draw()
+	button.className = 'danger'
+	button.disabled = true
+	return el
 }
