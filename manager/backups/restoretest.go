@@ -22,8 +22,8 @@ type Testers interface {
 	Runs(machine int, kind state.ActionKind) bool
 }
 
-// TestTask has the leading manager start the weekly restore tests.
-func TestTask(c Cluster, m Testers) control.Task {
+// RestoreTestTask has the leading manager start the weekly restore tests.
+func RestoreTestTask(c Cluster, m Testers) control.Task {
 	return control.Task{
 		Name: "test that a database's backups can be restored", Of: (*state.State).DatabaseIDs,
 		Due: func(s *state.State, id int) bool { return scheduleOutdated(s, id) || testDue(s, id, m) },

@@ -51,7 +51,7 @@ func TestNewRecipient(t *testing.T) {
 // TestRestoreTestSchedule: tests run weekly unless turned off, and block no other job.
 func TestRestoreTestSchedule(t *testing.T) {
 	m := backedUp(t)
-	task, now := TestTask(m, m), time.Now()
+	task, now := RestoreTestTask(m, m), time.Now()
 	starts := func() bool {
 		for task.Due(m.State(), 1) {
 			if err := task.Step(t.Context(), m.State(), 1); err != nil {

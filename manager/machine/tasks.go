@@ -30,7 +30,7 @@ func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 		control.NoteAbsent(c, m.peers),
 		actions.Away(c),
 		backups.Task(c, m.peers.Up), backups.Forget(c), (&backups.Archiver{Servers: m.Operator()}).Task(),
-		backups.TestTask(c, m.Operator()),
+		backups.RestoreTestTask(c, m.Operator()),
 		(&alerts.Watcher{Cluster: c, Source: m}).Task(), alerts.ByMail(c), alerts.ByWebhook(c),
 	}
 	if m.opt.Tasks != nil {
