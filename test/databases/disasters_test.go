@@ -257,7 +257,7 @@ func TestRestoreTest(t *testing.T) {
 	d.expect(showBackups, "The last successful restore test was at")
 	d.expect(`ls "$QUORATE_MANAGER_DIR"/jobs/*/tmp`, "No such file")
 
-	d.run("quorate manager database create large --memory 800mb")
+	d.run("quorate manager database create large --memory 760mb")
 	d.expect(test, "Checked only the files of backup .* spare memory")
 
 	d.run(`for f in "$LOCATION"/orders-*Z/*.rdb; do printf x | dd of="$f" bs=1 seek=12 conv=notrunc; done`)
