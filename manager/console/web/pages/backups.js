@@ -4,6 +4,7 @@ import {ask, get} from '../api.js'
 import {listen, machineBy, may, refresh} from '../data.js'
 import {act, field, form, h, named, renew, replace, select, table} from '../dom.js'
 import {bytes, clock, count, date, plural, span} from '../format.js'
+import {changes, confirm} from '../writes.js'
 import {fromLocation, moment, restore} from './restore.js'
 
 /** when is a moment, as people say it. */
@@ -81,14 +82,23 @@ function schedule(db, current, load) {
 		await ask('PUT', '/v1/bdbs/' + db.uid, body, {within: 60000})
 		await load()
 	}
-	const off = act('Take none by itself', async () => { await save({backup: false}); off.hidden = true })
+	const values = () => ({backup_interval: +pace.value, backup_history: +days.value, backup_recipient: recipient.value, backup_continuous: moments.checked, backup_restore_test: weekly.checked, backup_location: to.value})
+	let initial = values()
+	const off = act('Take none by itself', async () => {
+		await confirm('Take none by itself', 'Scheduled backups and the log archive stop. Existing backups are kept.')
+		await save({backup: false})
+		off.hidden = true
+	})
 	off.hidden = !s.backup
 	return h('aside.connect', h('h2', 'Taken by itself'), form([
 		field('Where', to, 'Also sftp://, gs://, az:// and https://, or a path below “backups” in the managers’ directories, where another disk should be.'),
 		field('How often', pace), field('Kept for, days', days, '0: for ever.'), field('Encrypted for', recipient, 'A public key: only who has the other one can read them. Empty: nobody has to.'),
 		h('label.tick.plain-tick', moments, h('span', h('b', 'Every change, too'), h('span.help', 'Any second can be restored then. The servers write it themselves, so the place may need no password.'))),
 		h('label.tick.plain-tick', weekly, h('span', h('b', 'Weekly restore test'), h('span.help', 'Restores the newest backup and log archive into a scratch server, using only spare memory.'))), said], 'Try and save', async () => {
-		await save({backup: true, backup_interval: +pace.value, backup_history: +days.value, backup_recipient: recipient.value, backup_continuous: moments.checked, ...(weekly.checked !== current().restore_test?.enabled && {backup_restore_test: weekly.checked}), ...(to.value !== was && {backup_location: to.value})})
+		const edited = changes(initial, values()) // a stale page must not undo other changes, such as a new key
+		if (place && edited.backup_history) await confirm('Save', `Backups older than ${edited.backup_history} days will be deleted.`)
+		await save({...(!place && {backup_interval: +pace.value}), ...(off.hidden && {backup: true}), ...edited})
+		initial = values()
 		said.textContent = 'It works, and is saved.'
 		off.hidden = false
 	}, off))
