@@ -94,8 +94,9 @@ function schedule(db, current, load) {
 		field('Where', to, 'Also sftp://, gs://, az:// and https://, or a path below “backups” in the managers’ directories, where another disk should be.'),
 		field('How often', pace), field('Kept for, days', days, '0: for ever.'), field('Encrypted for', recipient, 'A public key: only who has the other one can read them. Empty: nobody has to.'),
 		h('label.tick.plain-tick', moments, h('span', h('b', 'Every change, too'), h('span.help', 'Any second can be restored then. The servers write it themselves, so the place may need no password.'))),
-		h('label.tick.plain-tick', weekly, h('span', h('b', 'Weekly restore test'), h('span.help', 'Restores the newest backup and log archive into a scratch server, using only spare memory.'))), said], 'Try and save', async () => {
-		const edited = changes(initial, values()) // a stale page must not undo other changes, such as a new key
+		h('label.tick.plain-tick', weekly, h('span', h('b', 'Weekly restore test'), h('span.help', 'Uses only spare memory.'))), said], 'Try and save', async () => {
+		// A stale page must not undo other changes, such as a new key.
+		const edited = changes(initial, values())
 		if (place && edited.backup_history) await confirm('Save', `Backups older than ${edited.backup_history} days will be deleted.`)
 		await save({...(!place && {backup_interval: +pace.value}), ...(off.hidden && {backup: true}), ...edited})
 		initial = values()

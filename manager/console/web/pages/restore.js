@@ -49,32 +49,29 @@ export function moment(db, {status, from, to, problem}) {
 		replace(marks, own.map(e => h('i', {style: {'--at': (e.at - first) / (last - first)}})))
 		replace(events, own.slice(0, 8).map(e => h('li', h('time', {datetime: e.time}, second(e.at * 1000)), h('span', said(textOf(e))), h('button.small', {type: 'button', onclick: () => pick(e.at - 1)}, 'The second before'))))
 	}).catch(() => {}) // who may not see the log picks by time
-	return restore(db, 'Any second', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' The log archive is not confirmed to be restorable: ', named(problem)], status === 'unchecked' && ' This release of the servers does not check that its log archive can be restored.'), h('div.moment', marks, line), events, field('As it was at', at))
+	return restore(db, 'Any second', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' The log archive is not confirmed to be restorable: ', named(problem)], status === 'unchecked' && ' These servers do not check their archive.'), h('div.moment', marks, line), events, field('As it was at', at))
 }
 
 /** fromLocation lists any backup location, such as that of a deleted database, and imports from it. */
 export function fromLocation(db) {
-	const location = h('input', {required: true, spellcheck: 'false', autocomplete: 'off', placeholder: 's3://KEY:SECRET@BUCKET/PATH'}), found = h('div')
+	const location = h('input', {required: true, spellcheck: 'false', autocomplete: 'off'}), found = h('div')
 	const list = form([field('Backup location', location)], 'List contents', async () => {
 		const source = location.value, {backups, archives} = await ask('POST', '/v1/backups/list', {backup_location: source}, {within: 60000})
 		const choices = [...archives.map(a => ['archive/' + a.id, `Log archive ${a.id}`]), ...backups.filter(b => b.state === 'good').map(b => ['backup/' + b.id, `Backup ${b.id}`])]
-		replace(found, choices.length ? importing(db, source, choices) : h('p', 'This location has no good backup and no log archive.'))
+		replace(found, choices.length ? importing(db, source, choices) : h('p', 'Nothing to restore.'))
 	})
 	return h('section.remove', h('h2', 'Restore from another location'), h('p', 'Replaces all data of ', named(db.name), ' with that of a deleted database or another cluster.'), list, found)
 }
 
 // importing is the form that imports one of the choices in a location.
 function importing(db, source, choices) {
-	const which = select(choices, choices[0][0]), at = h('input', {type: 'datetime-local', step: 1}), time = field('Restore point', at, 'Leave it empty for the newest one.')
-	const el = form([field('Source', which), time, meant(db, () => button)], 'Delete its data and restore this source', async () => {
+	const which = select(choices, choices[0][0]), at = h('input', {type: 'datetime-local', step: 1})
+	const el = form([field('Source', which), field('Restore point', at, 'Only for a log archive. Empty: the newest.'), meant(db, () => button)], 'Delete its data and restore this source', async () => {
 		const [kind, name] = which.value.split('/')
-		await ask('POST', `/v1/bdbs/${db.uid}/actions/import`, {dataset_import_sources: [source], [kind]: name, ...(kind === 'archive' && at.value && {time: new Date(read(at.value) * 1000).toISOString()})}, {within: 60000})
+		await ask('POST', `/v1/bdbs/${db.uid}/actions/import`, {dataset_import_sources: [source], [kind]: name, ...(at.value && {time: new Date(read(at.value) * 1000).toISOString()})}, {within: 60000})
 		await refresh().catch(() => {})
 		return '#/log/actions'
 	}), button = el.querySelector('button')
-	const draw = () => { time.hidden = !which.value.startsWith('archive/') }
-	which.addEventListener('input', draw)
-	draw()
 	button.className = 'danger'
 	button.disabled = true
 	return el
