@@ -19,12 +19,13 @@ import (
 
 // archiveFlags say what of an archive "log dump" prints.
 type archiveFlags struct {
+	set                 *flag.FlagSet
 	place, since, until string
 	keys                []string
 }
 
 func archiveOf(f *flag.FlagSet) *archiveFlags {
-	a := &archiveFlags{}
+	a := &archiveFlags{set: f}
 	f.StringVar(&a.place, "archive", "", "`path` or URL of an archive, instead of a node's log")
 	f.StringVar(&a.since, "since", "", "of an archive: only what was committed after this `time`, as for restore --at")
 	f.StringVar(&a.until, "until", "", "of an archive: only what was committed before this `time`")
@@ -43,13 +44,16 @@ func (f *archiveFlags) dump(ctx context.Context, group int64, from, to uint64, w
 		at         *int64
 	}{{"since", f.since, &p.Since}, {"until", f.until, &p.Until}} {
 		if t.text == "" {
+			if given(f.set, t.name) {
+				fmt.Fprintf(progress, "Warning: --%s is empty (is a shell variable unset?), so it does not limit the output.\n", t.name)
+			}
 			continue
 		}
-		at, err := parseTime(t.text)
+		at, err := parseTimestamp(t.text)
 		if err != nil {
 			return fmt.Errorf("--%s: %w", t.name, err)
 		}
-		*t.at = at.UnixMilli()
+		*t.at = max(at.UnixMilli(), 1) // 0 would mean no limit
 	}
 	at, err := placeOf(f.place, progress, false)
 	if err != nil {
