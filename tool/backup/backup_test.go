@@ -142,14 +142,14 @@ func TestDigest(t *testing.T) {
 	seen := map[digest]string{}
 	distinct := func(name string, v keyspace.Value) {
 		t.Helper()
-		d := digestOf(&v)
+		d := digestOf(&v, 0)
 		if twin := seen[d]; twin != "" {
 			t.Errorf("%s has the digest of %s", name, twin)
 		}
 		seen[d] = name
 	}
 	for i := range a {
-		if digestOf(&a[i]) != digestOf(&b[i]) {
+		if digestOf(&a[i], 0) != digestOf(&b[i], 0) {
 			t.Errorf("%s %s and %s differ", a[i].Kind(), a[i].Encoding(), b[i].Encoding())
 		}
 		if a[i].Encoding() == b[i].Encoding() && i > 0 && i < 4 { // a set of texts and a list have one form
@@ -161,7 +161,7 @@ func TestDigest(t *testing.T) {
 		}
 	}
 	one, text := keyspace.NewInt(12), keyspace.NewRawString([]byte("12"))
-	if digestOf(&one) != digestOf(&text) {
+	if digestOf(&one, 0) != digestOf(&text, 0) {
 		t.Error("12 as a number and as text differ")
 	}
 	distinct("12", one)
@@ -183,7 +183,7 @@ func TestDigest(t *testing.T) {
 	same := stream(func(*keyspace.Stream) {})
 	distinct("stream", same)
 	seen1 := stream(func(s *keyspace.Stream) { s.Group([]byte("g")).Consumer([]byte("c")).Seen = 5 })
-	if digestOf(&same) != digestOf(&seen1) {
+	if digestOf(&same, 0) != digestOf(&seen1, 0) {
 		t.Error("the time at which a consumer was seen makes a difference")
 	}
 	for name, change := range map[string]func(s *keyspace.Stream){

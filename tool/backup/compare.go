@@ -26,6 +26,9 @@ type VerifyOptions struct {
 	Progress io.Writer
 	// Identities open a backup that is encrypted.
 	Identities []age.Identity
+	// FilesOnly checks only the presence, sizes and recorded checksums of the files. It needs no
+	// identity and little memory. Verified.Contents is then nil, and Against is not used.
+	FilesOnly bool
 }
 
 // Verified is what Verify has found: the source is sound.
@@ -67,6 +70,11 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 		return nil, err
 	}
 	defer s.close()
+	if o.FilesOnly {
+		began := time.Now()
+		size, err := s.checkStored(ctx, show)
+		return &Verified{Manifest: s.manifest, Bytes: size, Took: time.Since(began)}, err
+	}
 	s.identities = o.Identities
 	if o.Users && s.hasUsers() {
 		if _, err := s.users(ctx); err != nil {
@@ -221,7 +229,7 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 		}
 	}
 	dump, at := answers[0].text, answers[1].n
-	if dump == nil {
+	if dump == nil || at == -2 && it.expired() { // -2: it expired between the two commands
 		return noValue, false, nil
 	}
 	limits := keyspace.DefaultLimits()
@@ -230,7 +238,7 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 		return noValue, false, fmt.Errorf("what the server has: %w", err)
 	}
 	value = otherValue
-	if digestOf(&theirs) == digestOf(&it.value) {
+	if now := time.Now().UnixMilli(); digestOf(&theirs, now) == digestOf(&it.value, now) {
 		value = sameValue
 	}
 	return value, at == it.at || at == -1 && it.at == 0, nil
@@ -242,8 +250,18 @@ func (it *item) equals(answers []answer) (bool, error) {
 	return value == sameValue && time || value == noValue && it.expired(), err
 }
 
-// expired reports whether the key's time has come.
-func (it *item) expired() bool { return it.at != 0 && it.at <= time.Now().UnixMilli() }
+// expired reports whether the key has expired, or is a hash whose fields have all expired.
+func (it *item) expired() bool {
+	now := time.Now().UnixMilli()
+	if it.at != 0 && it.at <= now {
+		return true
+	}
+	if it.value.Kind() != keyspace.KindHash {
+		return false
+	}
+	due, _ := it.value.Hash().CountDue(now)
+	return due == it.value.Hash().Len()
+}
 
 // holds asks the server whether it has the key as it is.
 func (c *conn) holds(it *item) (bool, error) {

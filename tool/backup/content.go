@@ -14,7 +14,8 @@ import (
 // held, and whatever order the elements of sets and hashes have come in.
 type digest [sha256.Size]byte
 
-func digestOf(v *keyspace.Value) (d digest) {
+// digestOf returns the digest of a value without the hash fields that have expired at nowMs.
+func digestOf(v *keyspace.Value, nowMs int64) (d digest) {
 	s := summer{h: sha256.New()}
 	s.number(uint64(v.Kind()))
 	switch v.Kind() {
@@ -34,6 +35,9 @@ func digestOf(v *keyspace.Value) (d digest) {
 		})
 	case keyspace.KindHash:
 		v.Hash().EachTimed(func(field, e []byte, at int64) bool {
+			if at != 0 && at <= nowMs {
+				return true
+			}
 			if s.loose(field, e); at != 0 {
 				s.loose(field, strconv.AppendInt(nil, at, 10), nil)
 			}

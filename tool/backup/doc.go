@@ -17,5 +17,8 @@
 // A restore sends RESTORE for each key, through the log. Raft's own restore would work only for a group of one replica, while the
 // target may have other groups, and clients.
 //
+// A backup location can hold series of backups (series.go) and log archives. inventory.go lists both
+// and compares each backup's directory with its manifest; checksums.go checks files without a key.
+//
 // Users are a file of their own, and only on demand: RDB files are handed on as data, and nobody looks for password hashes in them.
 package backup

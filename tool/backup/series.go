@@ -19,7 +19,7 @@ import (
 // A series is the backups that were taken one after the other into one place. Each has a directory of its own there, which is a backup like any
 // other, with the series and the time in its name: orders-20261223T140320Z. When its files were read back there is a mark beside it, a small file
 // whose name says how much is in it: orders-20261223T140320Z.good-2000-1048576. So one listing of the place, without what is in the directories,
-// shows everything, while a list in a file would have to be changed by several runs at once.
+// shows all backups, while a list in a file would have to be changed by several runs at once.
 //
 // Names give the order: a backup is never older by its name than those before it, even if a clock went back.
 
@@ -41,6 +41,7 @@ type Saved struct {
 	Keys      int64      `json:"keys"`  // of a good one
 	Bytes     int64      `json:"bytes"` // of a good one, as Manifest has them
 	Encrypted bool       `json:"encrypted"`
+	Problem   string     `json:"problem,omitempty"` // why it is Damaged or Unreadable
 
 	mark string // the name of the file; "": there is none
 }
@@ -53,6 +54,10 @@ const (
 	Good       SavedState = "good"
 	Unfinished SavedState = "unfinished"
 	Missing    SavedState = "missing"
+	// Damaged is a backup that was good, but whose files are now missing or have the wrong size.
+	Damaged SavedState = "damaged"
+	// Unreadable is a backup that was good, but whose directory or manifest cannot be read.
+	Unreadable SavedState = "unreadable"
 )
 
 // CheckSeries returns an error if a series can't have that name.
@@ -105,7 +110,8 @@ func parseMark(name string) (s Saved, ok bool) {
 	return s, ok && bad1 == nil && bad2 == nil
 }
 
-// List returns the backups of all series in a place, by series and time.
+// List returns the backups of all series in a place, by series and time. It does not look into
+// their directories, so Good only means that a backup was good when written: see TakeInventory.
 func List(ctx context.Context, from string, o place.Options) ([]Saved, error) {
 	p, err := place.Open(from, o)
 	if err != nil {
@@ -120,6 +126,11 @@ func listSeries(ctx context.Context, p *place.Place) ([]Saved, error) {
 	if err != nil {
 		return nil, err
 	}
+	return seriesIn(files), nil
+}
+
+// seriesIn returns the backups that a location's listing shows, by series and time.
+func seriesIn(files []place.File) []Saved {
 	found := map[string]*Saved{}
 	for _, f := range files {
 		if s, ok := parseMark(f.Name); ok && !f.Dir {
@@ -142,7 +153,7 @@ func listSeries(ctx context.Context, p *place.Place) ([]Saved, error) {
 		all = append(all, *s)
 	}
 	slices.SortFunc(all, func(a, b Saved) int { return cmp.Or(cmp.Compare(a.Series, b.Series), a.Time.Compare(b.Time)) })
-	return all, nil
+	return all
 }
 
 // ErrSeries is returned for a place that has backups of series and is none itself.
@@ -169,17 +180,87 @@ func newest(all []Saved, series string, is func(*Saved) bool) (last *Saved) {
 
 func isGood(s *Saved) bool { return s.State == Good }
 
+// newestIntact returns the newest good backup of a series whose files are complete, or nil. It
+// corrects the states of the newer ones in all.
+func newestIntact(ctx context.Context, p *place.Place, all []Saved, series string) *Saved {
+	for {
+		s := newest(all, series, isGood)
+		if s == nil {
+			return nil
+		}
+		if s.inspect(ctx, p); isGood(s) {
+			return s
+		}
+	}
+}
+
+// Alternative returns a sentence that names the newest good backup that is older than the given
+// one of the same series, or says that there is none. It returns "" if it cannot find out.
+func Alternative(ctx context.Context, from, id string, o place.Options) string {
+	series, at, ok := parseID(id)
+	if !ok {
+		return ""
+	}
+	p, err := place.Open(from, o)
+	if err != nil {
+		return ""
+	}
+	defer p.Close() // it is only read
+	all, err := listSeries(ctx, p)
+	if err != nil {
+		return ""
+	}
+	all = slices.DeleteFunc(all, func(s Saved) bool { return !s.Time.Before(at) })
+	return suggest(newestIntact(ctx, p, all, series))
+}
+
+// suggest tells the user how to choose an older backup, which may be nil.
+func suggest(older *Saved) string {
+	if older == nil {
+		return "No older good backup of the series was found"
+	}
+	return fmt.Sprintf("To use the newest good backup before it, pass --series %q", older.ID)
+}
+
 // Find returns the path or URL of a backup in a place: of the newest good one of a series, or of the one that has the name itself.
 func Find(ctx context.Context, from, name string, o place.Options) (string, error) {
-	if _, _, one := parseID(name); one {
-		return place.Join(from, name), nil
-	}
-	all, err := List(ctx, from, o)
+	id, err := FindID(ctx, from, name, o)
 	if err != nil {
 		return "", err
 	}
-	if last := newest(all, name, isGood); last != nil {
-		return place.Join(from, last.ID), nil
+	return place.Join(from, id), nil
+}
+
+// FindID is Find, but returns the name of the backup's directory. A damaged newest backup is an
+// error, because only the user can decide to accept older data.
+func FindID(ctx context.Context, from, name string, o place.Options) (string, error) {
+	if _, _, one := parseID(name); one {
+		return name, nil
+	}
+	p, err := place.Open(from, o)
+	if err != nil {
+		return "", err
+	}
+	defer p.Close() // it is only read
+	all, err := listSeries(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	good := newestIntact(ctx, p, all, name)
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	if bad := newest(all, name, func(s *Saved) bool { return s.Problem != "" }); bad != nil {
+		if bad.State == Unreadable {
+			return "", fmt.Errorf("cannot read the newest backup, %q: %s. %s", bad.ID, bad.Problem, suggest(good))
+		}
+		return "", fmt.Errorf("%w. %s", &damagedError{p.Path(bad.ID), bad.Problem}, suggest(good))
+	}
+	if good != nil {
+		if last := newest(all, name, func(s *Saved) bool { return s.State != Unfinished }); last != good && o.Say != nil {
+			o.Say("warning: the newest backup, %q, has been deleted: using the older %q", last.ID, good.ID)
+		}
+		return good.ID, nil
 	}
 	var others []string
 	for _, s := range all {

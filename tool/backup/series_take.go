@@ -1,12 +1,10 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/quorate/quorate/tool/backup/place"
@@ -14,6 +12,9 @@ import (
 
 // unfinishedFor is for how long a backup may be under way. What is unfinished then is deleted.
 const unfinishedFor = 24 * time.Hour
+
+// KeepAll as Series.Keep disables all deletion, including that of unfinished backups.
+const KeepAll time.Duration = -1
 
 // Series says of which series a backup is.
 type Series struct {
@@ -85,52 +86,6 @@ func nextTime(all []Saved, series string, now time.Time, show *progress) time.Ti
 	return last.Time.Add(time.Second)
 }
 
-// check reads all files of a backup back.
-func (m *Manifest) check(ctx context.Context, p *place.Place, show *progress) error {
-	text := m.encode()
-	own := sha256.Sum256(text)
-	type file struct {
-		name, sum string
-		size      int64
-	}
-	files := []file{{manifestName, fmt.Sprintf("%x", own), int64(len(text))}}
-	total := int64(len(text))
-	for _, g := range m.Groups {
-		files = append(files, file{g.File, g.SHA256, cmp.Or(g.Stored, g.Bytes)})
-		total += g.Bytes
-	}
-	if u := m.Users; u != nil {
-		files = append(files, file{u.File, u.SHA256, cmp.Or(u.Stored, u.Bytes)})
-		total += u.Bytes
-	}
-	show.begin("check", total)
-	for _, f := range files {
-		if err := checkFile(ctx, p, f.name, f.size, f.sum, show); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func checkFile(ctx context.Context, p *place.Place, name string, size int64, want string, show *progress) error {
-	r, err := p.Open(ctx, name, 0)
-	if err != nil {
-		return err
-	}
-	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(sum, counted{show}), io.LimitReader(r, size+1))
-	if err = errors.Join(err, r.Close()); err != nil {
-		return err
-	}
-	if n != size {
-		return fmt.Errorf("%s has %d bytes or more, and %d were sent", p.Path(name), n, size)
-	}
-	if sumText(sum) != want {
-		return fmt.Errorf("%s has another SHA-256 than what was sent", p.Path(name))
-	}
-	return nil
-}
-
 // mark writes the file that says that a backup is good. It has the manifest's checksum, as sha256sum -c reads it.
 func mark(ctx context.Context, p *place.Place, s *Saved, m *Manifest) error {
 	s.mark = s.markOf()
@@ -146,10 +101,14 @@ func mark(ctx context.Context, p *place.Place, s *Saved, m *Manifest) error {
 
 // tidy deletes what is too old of a series, in which there is a good backup now.
 func tidy(ctx context.Context, p *place.Place, series Series, now time.Time, show *progress) error {
+	if series.Keep == KeepAll {
+		return nil
+	}
 	all, err := listSeries(ctx, p) // it may have taken long, and another run may have been faster
 	if err != nil {
 		return err
 	}
+	newestIntact(ctx, p, all, series.Name) // corrects the states, so that a damaged backup displaces no good one
 	for _, s := range outdated(all, series, now) {
 		if err := removeSaved(ctx, p, s); err != nil {
 			return err
@@ -164,8 +123,12 @@ func outdated(all []Saved, series Series, now time.Time) (old []Saved) {
 	last := newest(all, series.Name, isGood)
 	for _, s := range all {
 		keep := unfinishedFor
-		if isGood(&s) {
+		switch s.State {
+		case Good, Damaged:
 			keep = series.Keep
+		case Unreadable:
+			continue // it may be the newest good one
+		case Unfinished, Missing:
 		}
 		if s.Series == series.Name && keep > 0 && now.Sub(s.Time) > keep && last != nil && s.ID != last.ID {
 			old = append(old, s)

@@ -101,6 +101,9 @@ func (s *source) lookElsewhere(ctx context.Context, single bool) error {
 		if s.lookForFiles(ctx) {
 			return nil
 		}
+		if err := s.mayHaveArchives(ctx); err != nil {
+			return err
+		}
 		return fmt.Errorf("%s is no backup: there is neither such a file nor a %s in it: %w", s.path, manifestName, fs.ErrNotExist)
 	}
 	return first
@@ -146,6 +149,9 @@ func (s *source) whatElse(ctx context.Context) error {
 	}
 	if s.lookForFiles(ctx) {
 		return nil
+	}
+	if err := s.mayHaveArchives(ctx); err != nil {
+		return err
 	}
 	return fmt.Errorf("%s is no backup: it has no %s, without which files of a backup may be missing, and no RDB files of others", s.path, manifestName)
 }
