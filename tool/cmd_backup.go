@@ -25,8 +25,8 @@ func backupCommands() []Command {
 				places},
 		{Name: "restore", Usage: "--from FILE.rdb|DIR|URL ... [--series NAME] --to HOST:PORT " + momentUsage + " [--replace] [--flush] [--db N] [--users] [--verify] [--identity FILE] " + accessUsage, Run: withReason(restoreBackup, backup.ReasonOfRestore),
 			Summary: "Puts a backup, a moment of an archive or an RDB file into a running server or cluster.\n" + places},
-		{Name: "verify", Usage: "--from FILE.rdb|DIR|URL ... [--series NAME | --json] [--against HOST:PORT] [--db N] [--identity FILE] " + accessUsage, Run: verifyBackup,
-			Summary: "Checks a backup, an archive or an RDB file, and compares it with a running server or cluster.\nOf a place with series of backups it lists them.\n" + places},
+		{Name: "verify", Usage: "--from FILE.rdb|DIR|URL ... [--series NAME | --json] [--against HOST:PORT | --files-only] [--db N] [--identity FILE] " + accessUsage, Run: verifyBackup,
+			Summary: "Checks a backup, an archive or an RDB file, and compares it with a running server or cluster.\nFor a backup location, it lists the backups and log archives there.\n" + places},
 	}
 }
 
@@ -74,7 +74,8 @@ func takeBackup(ctx context.Context, args []string, out, progress io.Writer) err
 	force := f.Bool("force", false, "replaces a backup of the same form that is there, and nothing else")
 	var series backup.Series
 	f.StringVar(&series.Name, "series", "", "`name` of a series: the backup gets a directory of its own in the place, NAME-TIME, and is read back")
-	f.Var((*age)(&series.Keep), "keep", "`time` such as 7d, 4w or 36h, after which others of the series are deleted, once there is a newer good one")
+	var keep retention
+	f.Var(&keep, "keep", "`time` such as 36h, 7d, 4w, 6mo or 1y, after which others of the series are deleted, once there is a newer good one")
 	users := f.Bool("users", false, "takes the users of ACL too, with the hashes of their passwords")
 	var recipients []string
 	f.Func("recipient", "`age1...` or a file of recipients, for whom the backup is encrypted, as by age -r and -R; may be repeated", add(&recipients))
@@ -91,6 +92,8 @@ func takeBackup(ctx context.Context, args []string, out, progress io.Writer) err
 	if series.Name != "" && *force {
 		return misused(f, "--series replaces nothing: leave out --force")
 	}
+	series.Keep = keep.keep
+	defer keep.warn(progress) // last, where the end of a log shows it
 	var err error
 	if *to, err = placeOf(*to, progress, from.quiet); err != nil {
 		return fmt.Errorf("quorate backup: %w", err)
@@ -174,10 +177,11 @@ func restoreBackup(ctx context.Context, args []string, out, progress io.Writer) 
 	if err != nil {
 		return fmt.Errorf("quorate restore: %w", err)
 	}
-	if from.first, err = inSeries(ctx, from.first, *series, to.timeout, progress); err != nil {
+	chosen, err := chooseBackup(ctx, from, *series, to.timeout, progress)
+	if err != nil {
 		return fmt.Errorf("quorate restore: %w", err)
 	}
-	source, done, err := at.bring(ctx, from.first, backup.ArchiveOptions{Identities: identities, Timeout: a.Timeout, Progress: progress}, a, out)
+	source, done, err := at.bring(ctx, chosen.path, backup.ArchiveOptions{Identities: identities, Timeout: a.Timeout, Progress: progress}, a, out)
 	if err != nil {
 		return fmt.Errorf("quorate restore: %w", err)
 	}
@@ -188,7 +192,7 @@ func restoreBackup(ctx context.Context, args []string, out, progress io.Writer) 
 		if r != nil && r.Written > 0 {
 			err = fmt.Errorf("%w (%d keys were restored before: --replace restores them again)", err, r.Written)
 		}
-		return fmt.Errorf("quorate restore: %w", err)
+		return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
 	}
 	fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Written, r.Keys, a.Addr)
 	if r.Pieces > 0 {
@@ -245,7 +249,8 @@ func verifyBackup(ctx context.Context, args []string, out, progress io.Writer) e
 	against := access(f, "against", progress)
 	from := sourcesOf(f)
 	series := f.String("series", "", seriesUsage)
-	asJSON := f.Bool("json", false, "lists the place's series of backups as JSON")
+	asJSON := f.Bool("json", false, "lists the backups and log archives in the location as JSON")
+	filesOnly := f.Bool("files-only", false, "checks only that all files are present and match their recorded sizes and checksums; needs no key and little memory")
 	db := f.Int("db", -1, "`number` of the only database whose keys are compared")
 	var keys []string
 	f.Func("identity", identityUsage, add(&keys))
@@ -256,17 +261,23 @@ func verifyBackup(ctx context.Context, args []string, out, progress io.Writer) e
 	if err != nil {
 		return err
 	}
-	if *asJSON {
-		return listBackups(ctx, from.first, placeOptions(against.timeout, progress), true, out)
+	if *filesOnly && (*asJSON || against.named()) {
+		return misused(f, "--files-only cannot be combined with --json or --against")
 	}
-	if from.first, err = inSeries(ctx, from.first, *series, against.timeout, progress); err != nil {
+	timeout := time.Duration(against.timeout * float64(time.Second))
+	if *asJSON {
+		return listLocation(ctx, from.first, timeout, true, out, progress)
+	}
+	chosen, err := chooseBackup(ctx, from, *series, against.timeout, progress)
+	if err != nil {
 		return fmt.Errorf("quorate verify: %w", err)
 	}
+	from.first = chosen.path
 	identities, err := agekeys.Identities(keys...)
 	if err != nil {
 		return fmt.Errorf("quorate verify: %w", err)
 	}
-	o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, Timeout: time.Duration(against.timeout * float64(time.Second)), Progress: progress}
+	o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, FilesOnly: *filesOnly, Timeout: timeout, Progress: progress}
 	if against.named() {
 		a, err := against.access(ctx)
 		if err != nil {
@@ -278,13 +289,24 @@ func verifyBackup(ctx context.Context, args []string, out, progress io.Writer) e
 		return verifyArchive(ctx, archive, o, out, err)
 	}
 	v, err := backup.Verify(ctx, o)
-	if errors.Is(err, backup.ErrSeries) && o.Against == nil {
-		return listBackups(ctx, from.first, placeOptions(against.timeout, progress), false, out)
+	if (errors.Is(err, backup.ErrSeries) || errors.Is(err, backup.ErrArchives)) && o.Against == nil && !o.FilesOnly && len(o.More) == 0 {
+		return listLocation(ctx, from.first, timeout, false, out, progress)
 	}
 	if err != nil {
-		return fmt.Errorf("quorate verify: %w", err)
+		return fmt.Errorf("quorate verify: %w", chosen.explain(ctx, err))
 	}
-	fmt.Fprintf(out, "%s is sound: every value was decoded, all checksums are right\n", from.shown())
+	if o.FilesOnly {
+		fmt.Fprintf(out, "%s: all files are present and match the sizes and SHA-256 checksums in the manifest\n"+
+			"only the files were checked: nothing was decrypted or decoded\nsize: %s\nverify took: %s\n",
+			from.shown(), bytesText(v.Bytes), millis(v.Took.Milliseconds()))
+		return nil
+	}
+	return printVerified(out, from.shown(), v)
+}
+
+// printVerified prints the result of a full verification. A difference from the server is an error.
+func printVerified(out io.Writer, source string, v *backup.Verified) error {
+	fmt.Fprintf(out, "%s is sound: every value was decoded, all checksums are right\n", source)
 	if v.Manifest != nil {
 		fmt.Fprintf(out, "began: %s\n", v.Manifest.Began.Format(time.RFC3339))
 		printGroups(out, v.Manifest)
