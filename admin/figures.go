@@ -92,8 +92,8 @@ func (a *Admin) ServerFigures(srv *transport.Server) metrics.ServerFigures {
 	f.RDBLastSave, f.RDBChanges, f.RDBSaveFailed = saves.LastSave, float64(saves.Changes), saves.Failed
 	f.ArchiveBehind = -1
 	if a.Archive != nil {
-		if now := a.Archive(); now.On {
-			f.ArchiveBehind = now.Behind
+		if now := a.Archive(); now.On || now.Err != "" {
+			f.ArchiveBehind, f.ArchiveOK, f.ArchiveDamage = now.Behind, now.Err == "" && !now.Pending, float64(now.Damage)
 		}
 	}
 	if a.TLS != nil {

@@ -2,12 +2,17 @@ package admin
 
 import "time"
 
-// ArchiveFigures say how the archive of this server's log is doing, as far as this node keeps it.
+// ArchiveFigures describe the state of this server's log archive.
 type ArchiveFigures struct {
 	On     bool
 	Place  string        // without secrets
-	Behind time.Duration // for how long something has been committed that can't be restored from it yet
-	Err    string        // why nothing can be written there; "": it can
+	Behind time.Duration // age of the oldest write that is not archived, in the shards that this node leads
+	Err    string        // why writing or restoring fails, or why a configured archive is not on
+
+	Pending bool      // there is no error, but no check has found all shards restorable either
+	Until   int64     // Unix ms of the newest restore point; 0: none is known
+	Checked time.Time // the oldest of the shards' last checks; zero: one has had none
+	Damage  int64     // how often this node has found files missing or damaged
 }
 
 // infoArchive adds the archive to what INFO says of persistence.
@@ -17,13 +22,20 @@ func infoArchive(a *Admin, f *fields) {
 		now = a.Archive()
 	}
 	f.add("quorate_archive_enabled", map[bool]int{true: 1}[now.On]) // 1 if the log goes to an archive (`quorate-archive`)
-	if !now.On {
+	if !now.On && now.Err == "" {
 		return
+	}
+	status, checked := statusOf(now.Err == ""), max(now.Checked.Unix(), 0)
+	if now.Pending {
+		status = "pending"
 	}
 	f.add("quorate_archive_place", now.Place)                              // where that is
 	f.add("quorate_archive_seconds_behind", int64(now.Behind/time.Second)) // for how long writes to shards of this node wait to be in it
-	f.add("quorate_archive_last_write_status", statusOf(now.Err == ""))    // `ok`, or `err` while nothing can be written there
-	f.add("quorate_archive_last_error", now.Err)                           // why
+	f.add("quorate_archive_last_write_status", status)                     // `ok` if all shards are archived and were checked to be restorable, `pending` until that is known, or `err`
+	f.add("quorate_archive_last_error", now.Err)                           // the reason for `err`
+	f.add("quorate_archive_restorable_until", now.Until)                   // the newest restore point of the whole server in Unix ms, or 0
+	f.add("quorate_archive_last_check_time", checked)                      // Unix time by which the files of all shards were last checked, or 0
+	f.add("quorate_archive_damage_found", now.Damage)                      // how often this node has found files missing or damaged
 }
 
 func statusOf(ok bool) string {

@@ -6,10 +6,12 @@
 //	archive.json                                      About: whose it is. The first file that is written
 //	base-g2-0000000000004711-ab12cd34-7.zst           the state of group 2 behind entry 4711, as its snapshot has it
 //	log-g2-0000000000004712-ab12cd34-7.zst            its entries from 4712 on, and moments between them
+//	log-g2-0000000000004712-ab12cd34-7.zst.label      the checksum of a base or log file (label.go)
+//	checkpoint-ab12cd34                               how far the shards of a node reach (checkpoint.go)
 //
 // The last two words name who has written a file: a node, and the term in which it led the group. A leader that was replaced, and doesn't know,
 // may still write. So two writers never have one name, and their files overlap: an entry that is committed is the same in all of them. With ".age"
-// at its end a file is encrypted.
+// at its end a file is encrypted, and the node is followed by a fingerprint of the recipients. Each base and log file starts with a header (header.go).
 //
 // Entries are those of the Raft log, as they are: a group's state is a function of them, and whoever leads has them. The effects of commands, as an
 // append-only file has them, would have to be collected while commands run, and are lost with the process that did so.

@@ -64,3 +64,20 @@ func ParseName(name string) (f File, ok bool) {
 	f = File{Kind: Kind(words[0]), Group: uint32(group), Index: index, Node: words[3], Term: term, Encrypted: secret}
 	return f, err1 == nil && err2 == nil && err3 == nil && (f.Kind == Base || f.Kind == Log) && f.Name() == name
 }
+
+const keyMarker = "_k"
+
+// WithKey returns the file with the fingerprint of its recipients in its name. The fingerprint is
+// part of the Node field, where earlier releases accept it.
+func (f File) WithKey(fingerprint string) File {
+	if fingerprint != "" {
+		f.Node += keyMarker + fingerprint
+	}
+	return f
+}
+
+// Key returns the fingerprint of the file's recipients, or "" if its name has none.
+func (f File) Key() string {
+	_, fingerprint, _ := strings.Cut(f.Node, keyMarker)
+	return fingerprint
+}

@@ -54,6 +54,8 @@ type ServerFigures struct {
 	CertEnds, ClientCertEnds time.Time // zero: there is none
 	FailedHandshakes         float64
 	ArchiveBehind            time.Duration // below 0: there is no archive
+	ArchiveOK                bool          // its status is ok
+	ArchiveDamage            float64
 	Compared                 float64
 	ReplicasDiffered         float64
 	ReplicasRenewed          float64

@@ -22,6 +22,8 @@ import (
 	"github.com/quorate/quorate/archive/keep"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/tool/backup/place"
 )
@@ -36,11 +38,12 @@ const (
 )
 
 // archiveKeeper keeps the archive of the server to which a node belongs. Nothing is written before begin is called.
-func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.Keeper, begin func()) {
+func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.Keeper, figures func() admin.ArchiveFigures, begin func()) {
 	log = log.Named("archive")
+	memory := &archiveMemory{log: log}
 	k = keep.New(keep.Options{Node: n.ID, Server: func() (keep.Server, bool) { return serverOf(cfg, n) }, Groups: func() []keep.Group { return groupsOf(n) },
 		Exists: func(group uint32) bool { return hasGroup(n, group) },
-		At:     n.Clock.At, Log: log})
+		Shards: archivedShards(n), At: n.Clock.At, Log: log})
 	var mu sync.Mutex
 	var now config.Archive
 	set := func() {
@@ -55,6 +58,7 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 		if err != nil {
 			log.Error("there is no archive", "place", place.Shown(s.Archive.Place), "reason", err)
 		}
+		memory.note(t, err)
 		if k.Set(t); t != nil {
 			log.Info("the log of all shards goes to an archive", "place", t.Shown, "encrypted", len(t.Recipients) > 0)
 		}
@@ -74,7 +78,8 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 		}
 		return tryArchive(cfg, n, text, t.Place)
 	}, archiveDirectives...)
-	return k, func() {
+	return k, func() admin.ArchiveFigures { return archiveFigures(k, memory) }, func() {
+		memory.load(cfg.Current().DataPath(), n.Router.Clustered())
 		for _, name := range archiveDirectives {
 			cfg.OnChange(name, func(*config.Settings) { set() })
 		}
@@ -121,7 +126,7 @@ func archivePlace(s *config.Settings) (string, error) {
 
 // archiveTarget returns where the archive is to be, nil if there is to be none.
 func archiveTarget(s *config.Settings, cfg *config.Config, n *node.Node) (*keep.Target, error) {
-	recipients, err := recipientsOf(s)
+	recipients, key, err := recipientsOf(s)
 	if err != nil {
 		return nil, err
 	}
@@ -141,18 +146,23 @@ func archiveTarget(s *config.Settings, cfg *config.Config, n *node.Node) (*keep.
 	if !place.IsURL(text) {
 		room = func() error { return roomFor(text, cfg.Current(), n) }
 	}
-	return &keep.Target{Place: keep.In(p, room), Patient: keep.In(patient, room), Shown: place.Shown(text), Recipients: recipients, Keep: time.Duration(s.Archive.KeepDays) * 24 * time.Hour}, nil
+	return &keep.Target{Place: keep.In(p, room), Patient: keep.In(patient, room), Shown: place.Shown(text), Recipients: recipients, Key: key, Keep: time.Duration(s.Archive.KeepDays) * 24 * time.Hour}, nil
 }
 
-// recipientsOf reads the public keys for which the archive is encrypted.
-func recipientsOf(s *config.Settings) ([]age.Recipient, error) {
+// recipientsOf reads the public keys for which the archive is encrypted, and returns their fingerprint too.
+func recipientsOf(s *config.Settings) ([]age.Recipient, string, error) {
 	texts := slices.Clone(s.Archive.Recipients)
 	for i, text := range texts {
 		if !strings.HasPrefix(text, "age1") && !strings.HasPrefix(text, "ssh-") {
 			texts[i] = s.Path(text)
 		}
 	}
-	return agekeys.Recipients(texts...)
+	recipients, err := agekeys.Recipients(texts...)
+	if err != nil {
+		return nil, "", err
+	}
+	key, err := agekeys.Fingerprint(texts...)
+	return recipients, key, err
 }
 
 // longLogs is how many times as long as quorate-snapshot-log-bytes says a log may become before its next snapshot: store has the same.
@@ -223,10 +233,40 @@ func hasGroup(n *node.Node, group uint32) bool {
 	return n.Groups()[group] != nil || m.Groups[group] != nil || n.Router.Clustered() && m.Cluster == ""
 }
 
-// archiveFigures are those of INFO and /metrics.
-func archiveFigures(k *keep.Keeper) func() admin.ArchiveFigures {
-	return func() admin.ArchiveFigures {
-		f := k.Figures()
-		return admin.ArchiveFigures{On: f.On, Place: f.Place, Behind: f.Behind, Err: f.Err}
+// archivedShards returns a function that lists the shards which own slots. It scans the slot map
+// only when that has changed.
+func archivedShards(n *node.Node) func() keep.Shards {
+	var mu sync.Mutex
+	var of *slots.Map
+	var shards keep.Shards
+	return func() keep.Shards {
+		m := n.Map()
+		mu.Lock()
+		defer mu.Unlock()
+		if m == of {
+			return shards
+		}
+		alone := !n.Router.Clustered()
+		of, shards = m, keep.Shards{Primaries: map[uint32]string{}, AllReport: alone || rules.OrFirst(m.Level).Has(rules.ArchiveCheckpoints)}
+		for slot, id := range m.Slots {
+			if g := m.Groups[id]; g != nil && (slot == 0 || m.Slots[slot-1] != id) {
+				shards.Primaries[id] = ""
+				if alone {
+					shards.Primaries[id] = n.ID()
+				} else if primary := m.LeaderOf(g); primary != nil {
+					shards.Primaries[id] = primary.ID
+				}
+			}
+		}
+		return shards
 	}
+}
+
+// archiveFigures are those of INFO and /metrics.
+func archiveFigures(k *keep.Keeper, memory *archiveMemory) admin.ArchiveFigures {
+	f := k.Figures()
+	if !f.On {
+		f.Err = memory.problem()
+	}
+	return admin.ArchiveFigures(f)
 }

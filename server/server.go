@@ -228,8 +228,7 @@ func (s *server) followConfiguration() {
 	replicasInTime(cfg, n)
 	network.RenameNode(cfg, n)
 	s.logins.Follow(cfg, s.clients.ReviewUsers)
-	s.archive, s.beginArchive = archiveKeeper(cfg, n, s.log)
-	s.adm.Archive = archiveFigures(s.archive)
+	s.archive, s.adm.Archive, s.beginArchive = archiveKeeper(cfg, n, s.log)
 	s.hears.toRegions = s.regions.Publish
 	s.hears.listen(s.clients, cfg)
 	followSettings(n, s.agreed)
@@ -323,7 +322,9 @@ func (s *server) close() error {
 	if s.pages != nil {
 		err = s.pages.Close()
 	}
-	s.archive.Close(leave) // who led before has sent its last writes, or who leads now does
+	flush, cancelFlush := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancelFlush()
+	s.archive.Close(flush) // after the clients, so that the last write is restorable
 	close(s.over)
 	adm.RDB.Abandon()
 	s.wg.Wait()

@@ -30,6 +30,11 @@ func (h History) Serving() uint64 { return h.g.Serving() }
 // Committed returns the last entry that this replica knows to be committed. At a leader it is never before one that was acknowledged.
 func (h History) Committed() uint64 { return h.g.raft.CommitIndex() }
 
+// HeardPrimaryWithin reports whether this replica has recently heard from another node that leads.
+func (h History) HeardPrimaryWithin(d time.Duration) bool {
+	return time.Since(h.g.raft.LastContact()) < d+h.g.beatPause()
+}
+
 // Entries returns the first entry that is in the log, and the last one there that is committed and written. The first is above the last if there
 // are none.
 func (h History) Entries() (first, last uint64, err error) {

@@ -114,7 +114,7 @@ func (f *askFlags) selection() (fields map[string]any, err error) {
 		case fields[field] != nil:
 			err = misused(f.FlagSet, "--backup and --series exclude each other")
 		case field == "time":
-			at, bad := parseTime(value)
+			at, bad := parseTimestamp(value)
 			if fields[field] = at.UTC(); bad != nil {
 				err = misused(f.FlagSet, "--at: %v", bad)
 			}

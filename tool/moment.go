@@ -9,7 +9,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/archive/moment"
 	"github.com/quorate/quorate/fsm"
@@ -41,14 +40,14 @@ func (m *momentFlags) wish() (w moment.Wish, err error) {
 	if m.at != "" && m.before != "" {
 		return w, errors.New("--at and --before both name a moment")
 	}
-	if m.at != "" {
-		at, err := parseTime(m.at)
+	if given(m.set, "at") {
+		at, err := parseTimestamp(m.at)
 		if err != nil {
 			return w, fmt.Errorf("--at: %w", err)
 		}
-		w.At = at.UnixMilli()
+		w.At = max(at.UnixMilli(), 1) // 0 would mean the newest
 	}
-	if m.before != "" {
+	if given(m.set, "before") {
 		shard, index, found := strings.Cut(m.before, ":")
 		id, err1 := strconv.ParseUint(shard, 10, 32)
 		w.Before, err = strconv.ParseUint(index, 10, 63)
@@ -57,24 +56,6 @@ func (m *momentFlags) wish() (w moment.Wish, err error) {
 		}
 	}
 	return w, nil
-}
-
-// parseTime reads a time as people write it. Without a zone it is that of this machine.
-func parseTime(text string) (time.Time, error) {
-	if at, err := time.Parse(time.RFC3339, text); err == nil {
-		return at, nil
-	}
-	clock, utc := strings.CutSuffix(strings.TrimSpace(text), "UTC")
-	zone := time.Local
-	if utc {
-		zone = time.UTC
-	}
-	for _, form := range []string{"2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04"} {
-		if at, err := time.ParseInLocation(form, strings.TrimSpace(clock), zone); err == nil && at.Unix() > 0 {
-			return at, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("%.80q isn't a time. These are: '2026-12-21 14:03:20', '2026-12-21 14:03:20.5 UTC', 2026-12-21T14:03:20+01:00", text)
 }
 
 // openArchive opens an archive.
@@ -123,6 +104,9 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 	if o.Against != nil {
 		return errors.New("quorate verify: an archive has many states, so that it can't be compared: restore --verify compares the one that it restores")
 	}
+	if o.FilesOnly {
+		return verifyArchiveFiles(ctx, a, out)
+	}
 	r, err := a.Check(ctx)
 	if err != nil {
 		return fmt.Errorf("quorate verify: %w", err)
@@ -138,6 +122,12 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 		}
 	}
 	fmt.Fprintf(out, "size: %s\n", bytesText(r.Bytes))
+	if r.Locked > 0 {
+		fmt.Fprintf(out, "encrypted for other keys, not checked: %d files\n", r.Locked)
+	}
+	for _, problem := range r.Problems {
+		missing = errors.Join(missing, fmt.Errorf("quorate verify: %w", problem))
+	}
 	if len(r.Unsound) > 0 {
 		missing = errors.Join(missing, fmt.Errorf("quorate verify: files that can't be used: %s", strings.Join(r.Unsound, "; ")))
 	}
@@ -145,4 +135,21 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 		missing = errors.Join(missing, errors.New("quorate verify: there is no moment to which all shards can be brought back"))
 	}
 	return missing
+}
+
+// verifyArchiveFiles checks an archive without its key.
+func verifyArchiveFiles(ctx context.Context, a *backup.Archive, out io.Writer) error {
+	r, err := a.CheckFiles(ctx)
+	if err != nil {
+		return fmt.Errorf("quorate verify: %w", err)
+	}
+	fmt.Fprintf(out, "files that match the checksums recorded at writing: %d\n", r.Checked)
+	if r.Unlabeled > 0 {
+		fmt.Fprintf(out, "files without a recorded checksum, not checked: %d\n", r.Unlabeled)
+	}
+	fmt.Fprintf(out, "size: %s\nonly the files were checked: nothing was decrypted or restored\n", bytesText(r.Bytes))
+	if err := errors.Join(r.Problems...); err != nil {
+		return fmt.Errorf("quorate verify: %w", err)
+	}
+	return nil
 }

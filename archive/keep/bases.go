@@ -43,6 +43,7 @@ type bases struct {
 	log  hclog.Logger
 	look time.Duration // between two looks whether one is due
 
+	header   func(name string, begun time.Time) archive.Header
 	exists   func(group uint32) bool
 	caughtUp atomic.Bool // the entries in the log have been sent: a snapshot has it shortened
 
@@ -52,6 +53,7 @@ type bases struct {
 	known    bool         // what the archive has
 	marked   bool         // a mark may be there: see markName
 	needed   bool         // the entries in the archive can't do without the next one
+	breaks   uint64       // counts the times that a base became needed
 	from     uint64       // the last entry that it must have at the least
 	last     archive.File // the newest that is complete; no Kind: there is none
 	size     int64
@@ -106,7 +108,7 @@ func (b *bases) dropMarked(ctx context.Context) (name string, err error) {
 	if f, ok := archive.ParseName(name); !ok || f.Kind != archive.Base || f.Group != b.g.ID() {
 		return "", nil
 	}
-	return name, b.t.Place.Remove(ctx, name)
+	return name, errors.Join(b.t.Place.Remove(ctx, name+archive.LabelSuffix), b.t.Place.Remove(ctx, name))
 }
 
 // found notes what the archive has, and with which entry the log goes on; 0: need will say that.
@@ -128,10 +130,19 @@ func (b *bases) need(ctx context.Context, from uint64) error {
 	if err := b.mark(ctx, ""); err != nil {
 		return err
 	}
+	b.require(from)
+	return nil
+}
+
+// require asks for a base that has all up to an entry.
+func (b *bases) require(from uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.needed {
+		from = max(from, b.from)
+	}
 	b.known, b.needed, b.from = true, true, from
-	return nil
+	b.breaks++
 }
 
 // grew notes that so many bytes of entries came to the archive.
@@ -201,15 +212,24 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 		return err
 	}
 	began, to := time.Now(), b.t.Place
+	header := b.header(name.Name(), began)
 	if b.t.Patient != nil {
 		to = b.t.Patient
 	}
-	out, err := put(ctx, to, b.t.Recipients, name.Name(), func(w io.Writer) error { return compressed(w, s.Copy) })
+	out, err := put(ctx, to, b.t.Recipients, name.Name(), func(w io.Writer) error {
+		if _, err := w.Write(header.Frame()); err != nil {
+			return err
+		}
+		return compressed(w, s.Copy)
+	})
 	if err != nil {
 		return err
 	}
 	if err := readBack(ctx, to, name.Name(), out); err != nil {
 		return errors.Join(err, b.t.Place.Remove(ctx, name.Name()))
+	}
+	if err := putLabel(ctx, to, archive.Label{Header: header, Versions: []archive.Version{{SHA256: out.sum, Last: s.Index}}}); err != nil {
+		return err
 	}
 	b.mu.Lock()
 	b.needed = b.needed && s.Index < b.from // by now there may be another gap

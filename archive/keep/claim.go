@@ -25,23 +25,52 @@ var ErrForeign = errors.New("the archive there is that of another server. Choose
 
 var errNoAbout = fmt.Errorf("there are files of an archive, and no %s that says whose they are. Choose an empty place", archive.AboutName)
 
-// claim makes sure that the archive is this server's. An empty place becomes it.
+// claim makes sure that the archive is this server's. An empty place becomes it. A lost or damaged
+// archive.json is written again if the labels show that the files are this server's.
 func claim(ctx context.Context, p Place, files []place.File, s Server) error {
-	there := func(f place.File) bool { return f.Name == archive.AboutName }
-	if !slices.ContainsFunc(files, there) {
-		if slices.ContainsFunc(files, func(f place.File) bool { _, ok := archive.ParseName(f.Name); return ok }) {
-			return errNoAbout
-		}
-		s.Format = archive.Format
-		text, err := json.MarshalIndent(s.About, "", "  ")
-		if err != nil {
-			return err
-		}
-		if _, err := put(ctx, p, nil, archive.AboutName, func(w io.Writer) error { _, err := w.Write(append(text, '\n')); return err }); err != nil {
+	if slices.ContainsFunc(files, func(f place.File) bool { return f.Name == archive.AboutName }) {
+		if err := check(ctx, p, s); !archive.IsLost(err) {
 			return err
 		}
 	}
+	if err := checkLabels(ctx, p, files, s); err != nil {
+		return err
+	}
+	s.Format = archive.Format
+	text, err := json.MarshalIndent(s.About, "", "  ")
+	if err != nil {
+		return err
+	}
+	if _, err := put(ctx, p, nil, archive.AboutName, func(w io.Writer) error { _, err := w.Write(append(text, '\n')); return err }); err != nil {
+		return err
+	}
 	return check(ctx, p, s) // another server may have been faster
+}
+
+// checkLabels returns an error unless the place has no files of an archive, or a label names s.
+func checkLabels(ctx context.Context, p Place, files []place.File, s Server) (unknown error) {
+	for _, f := range slices.Backward(files) {
+		if _, ok := archive.ParseName(f.Name); !ok {
+			continue
+		}
+		l, err := archive.ReadLabel(ctx, p, f.Name)
+		switch {
+		case archive.IsLost(err):
+			unknown = errNoAbout
+		case err != nil:
+			return err
+		case s.is(l.About):
+			return nil
+		default:
+			return errNoAbout
+		}
+	}
+	return unknown
+}
+
+// is reports whether an archive belongs to this server.
+func (s Server) is(about archive.About) bool {
+	return about.Server == s.Server || slices.Contains(s.Former, about.Server)
 }
 
 // Check returns an error if a place has the archive of another server. One without an archive is right for every one.
@@ -62,13 +91,13 @@ func check(ctx context.Context, p Place, s Server) error {
 		return err
 	}
 	var about archive.About
-	if err := json.Unmarshal(text, &about); err != nil {
-		return fmt.Errorf("%s can't be read: %w", archive.AboutName, err)
+	if err := json.Unmarshal(text, &about); err != nil || about.Server == "" {
+		return fmt.Errorf("%s: %w", archive.AboutName, archive.ErrDamaged)
 	}
 	switch {
 	case about.Format > archive.Format:
 		return fmt.Errorf("the archive has format %d, and this version writes %d: use the newer one, or another place", about.Format, archive.Format)
-	case about.Server != s.Server && !slices.Contains(s.Former, about.Server):
+	case !s.is(about):
 		return ErrForeign
 	}
 	return nil

@@ -11,6 +11,9 @@
 //	moments.go   when what was committed
 //	bases.go     snapshots of the group, each read back once it is there
 //	expire.go    which files nobody needs any more
+//	check.go     regular checks that the newest restore point is intact, and repairs
+//	checkpoint.go  how far each shard's archive reaches, stored for readers and other nodes
+//	status.go    the state of the whole server's archive
 //	claim.go     whose the archive is
 //	place.go     what is asked of a place, and how a file gets there: compressed, and perhaps encrypted
 //

@@ -29,8 +29,13 @@ func (b *bases) expire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	since := time.Now().Add(-b.t.Keep - spare)
-	names := append(needless(b.g.ID(), files, since), deserted(b.exists, files, since)...)
+	since := b.t.horizon()
+	names := withLabels(append(needless(b.g.ID(), files, since), deserted(b.exists, files, since)...), files, since)
+	for _, f := range files {
+		if archive.IsCheckpoint(f.Name) && !f.Changed.IsZero() && f.Changed.Before(since) {
+			names = append(names, f.Name) // its node has not led a shard since
+		}
+	}
 	for _, name := range names {
 		if err := b.t.Place.Remove(ctx, name); err != nil {
 			return err
@@ -40,6 +45,30 @@ func (b *bases) expire(ctx context.Context) error {
 		b.log.Info("the archive has dropped what is older than it keeps", "group", b.g.ID(), "files", len(names))
 	}
 	return nil
+}
+
+// horizon returns the time before which restore points are not kept.
+func (t *Target) horizon() time.Time { return time.Now().Add(-t.Keep - spare) }
+
+// withLabels adds the labels of the named files, and old labels whose files are gone.
+func withLabels(names []string, files []place.File, since time.Time) (all []string) {
+	stays := make(map[string]bool, len(files))
+	for _, f := range files {
+		stays[f.Name] = true
+	}
+	for _, name := range names {
+		stays[name] = false
+	}
+	for _, f := range files {
+		name, isLabel := strings.CutSuffix(f.Name, archive.LabelSuffix)
+		if _, ours := archive.ParseName(name); !isLabel || !ours {
+			continue
+		}
+		if kept, listed := stays[name]; listed && !kept || !listed && !f.Changed.IsZero() && f.Changed.Before(since) {
+			all = append(all, f.Name)
+		}
+	}
+	return append(all, names...) // labels first: one without its file would look like a loss
 }
 
 // deserted names the files of groups that the server doesn't have any more, once all that a group has left is old: no leader does it for them.
@@ -90,7 +119,7 @@ func needless(group uint32, files []place.File, since time.Time) (names []string
 		switch {
 		case !ok:
 			if inner, _, partial := strings.Cut(strings.TrimPrefix(f.Name, "."), ".partial-"); partial {
-				of, ok := archive.ParseName(inner)
+				of, ok := described(inner)
 				if ok && of.Group == group && old(place.File{Changed: f.Changed.Add(leftOver)}) {
 					names = append(names, f.Name)
 				}

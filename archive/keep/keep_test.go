@@ -64,6 +64,8 @@ type replica struct {
 func (r *replica) ID() uint32      { return 3 }
 func (r *replica) Serving() uint64 { return r.term.Load() }
 
+func (r *replica) HeardPrimaryWithin(time.Duration) bool { return false }
+
 func (r *replica) Committed() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -193,8 +195,9 @@ func startNode(t *testing.T, id, server string, r *replica) *node {
 	t.Helper()
 	n := &node{}
 	n.Keeper = New(Options{Node: func() string { return id }, Server: func() (Server, bool) { return Server{About: archive.About{Server: server}}, true },
+		Shards: func() Shards { return Shards{Primaries: map[uint32]string{3: id}} },
 		Groups: func() []Group { return []Group{r} }, Exists: func(group uint32) bool { return group == 3 }, At: func(m time.Time) (int64, bool) { return m.UnixMilli(), true }, Log: hclog.New(&hclog.LoggerOptions{Output: &n.log})})
-	n.habits = habits{most: mostSent, send: 2 * time.Millisecond, look: time.Millisecond, base: 2 * time.Millisecond}
+	n.habits = habits{most: mostSent, send: 2 * time.Millisecond, look: time.Millisecond, base: 2 * time.Millisecond, check: 20 * time.Millisecond}
 	t.Cleanup(func() { n.Close(context.Background()) })
 	return n
 }

@@ -25,6 +25,14 @@ type Group interface {
 	Newest() (*Snapshot, error)
 	// Save asks for another one.
 	Save() error
+	// HeardPrimaryWithin reports whether this replica has recently heard from another node that leads.
+	HeardPrimaryWithin(d time.Duration) bool
+}
+
+// Shards describes the shards of a server that own slots.
+type Shards struct {
+	Primaries map[uint32]string // node IDs; "" for a shard without one. It must not be changed
+	AllReport bool              // all nodes run a release that writes checkpoints
 }
 
 // Options are what a Keeper knows of its server.
@@ -33,6 +41,7 @@ type Options struct {
 	Server func() (Server, bool)   // false: this node doesn't know yet to which one it belongs
 	Groups func() []Group          // with a replica here
 	Exists func(group uint32) bool // whether the server has a group; true while that isn't known
+	Shards func() Shards           // must be cheap
 	// At returns what time it was at a moment of this process, in Unix ms by a clock that all nodes share. False: there is none yet.
 	At  func(moment time.Time) (ms int64, known bool)
 	Log hclog.Logger
@@ -44,6 +53,7 @@ type Target struct {
 	Patient    Place           // the same one for bases, trying again for longer before it fails; nil: Place
 	Shown      string          // for people, without secrets
 	Recipients []age.Recipient // none: files aren't encrypted
+	Key        string          // fingerprint of the recipients
 	Keep       time.Duration   // for which moments can be restored; 0: for ever
 }
 
@@ -62,21 +72,22 @@ type Keeper struct {
 
 // habits are pauses and sizes, which tests make smaller.
 type habits struct {
-	most int64         // bytes that are sent of a file until the next one begins
-	send time.Duration // between two times that a file is sent
-	look time.Duration // between two moments, and looks at who leads
-	base time.Duration // between two looks whether a base is due
+	most  int64         // bytes that are sent of a file until the next one begins
+	send  time.Duration // between two times that a file is sent
+	look  time.Duration // between two moments, and looks at who leads
+	base  time.Duration // between two looks whether a base is due
+	check time.Duration // between two checks of the files
 }
 
 const (
 	sendEvery = 2 * time.Second
-	baseLook  = 5 * time.Second
+	baseLook  = time.Second
 	together  = 4 // files of entries that are under way at a time, each with its copy in memory
 )
 
 // New returns a Keeper that does nothing before Set.
 func New(o Options) *Keeper {
-	return &Keeper{o: o, habits: habits{mostSent, sendEvery, lookEvery, baseLook}, ended: map[string]<-chan struct{}{}}
+	return &Keeper{o: o, habits: habits{mostSent, sendEvery, lookEvery, baseLook, checkEvery}, ended: map[string]<-chan struct{}{}}
 }
 
 // Close ends connections.
@@ -87,12 +98,12 @@ func (t *Target) Close() error {
 	return errors.Join(t.Place.Close(), t.Patient.Close())
 }
 
-// Set has the archive be somewhere else from now on, or nowhere. It doesn't wait for what is under way. The places are closed when they aren't used any more.
+// Set has the archive be somewhere else from now on, or nowhere. The previous one still gets the writes so far, but Set doesn't wait for that. The places are closed when they aren't used any more.
 func (k *Keeper) Set(t *Target) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.now != nil {
-		k.now.cancel()
+		k.now.finish()
 		k.now = nil
 	}
 	if t == nil || k.closed {
@@ -121,20 +132,12 @@ func (k *Keeper) Close(ctx context.Context) {
 	if n == nil || before {
 		return
 	}
-	close(n.stop)
+	n.finish()
 	select {
 	case <-n.done:
 	case <-ctx.Done():
 		n.cancel()
 	}
-}
-
-// Figures say how an archive is doing.
-type Figures struct {
-	On     bool
-	Place  string        // without secrets
-	Behind time.Duration // for how long something has been committed that isn't in the archive, of the groups that this node leads
-	Err    string        // why nothing can be written just now; "": it can
 }
 
 // Figures returns how the archive is doing.

@@ -2,8 +2,10 @@ package keep
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/archive"
@@ -23,24 +25,54 @@ type keeping struct {
 	uploads chan struct{}
 	bases   chan struct{}
 
-	mu       sync.Mutex
-	groups   map[uint32]*group
-	troubles map[trouble]error
+	finish   func()        // closes stop, and cancels ctx if the end takes too long
+	activity atomic.Uint64 // counts the looks at which a replica on this node had new entries
+	checked  atomic.Bool   // a check has ended: the checkpoint is rewritten, as it may be lost
+	damage   atomic.Int64
+
+	mu          sync.Mutex
+	groups      map[uint32]*group
+	troubles    map[trouble]error
+	shardSets   []shardSet                    // the latest changes, oldest first
+	reported    map[string][]archive.Position // the stored checkpoints, by node
+	unreadable  error                         // why another node's checkpoint could not be read
+	silentSince map[uint32]int64              // Unix ms of each shard's last known position
 }
+
+// shardSet lists the shards that own slots, from a time since keeping began.
+type shardSet struct {
+	since time.Duration
+	ids   []uint32
+}
+
+// mostShardSets bounds the changes that a file's header lists.
+const mostShardSets = 32
 
 // group is what a node knows of one, whether it leads it or not.
 type group struct {
-	moments moments
-	leader  *leader // nil: this node doesn't lead it
-	cancel  context.CancelFunc
-	ended   chan struct{} // closed when leader has ended
+	moments   moments
+	leader    *leader          // nil: this node doesn't lead it
+	retire    func()           // has the leader send what is left, and end
+	committed uint64           // at the last look
+	position  archive.Position // of this node's last leader
+	ended     chan struct{}    // closed when leader has ended
 }
 
 // trouble is what a leader can't do.
 type trouble struct {
 	group uint32
-	base  bool // else it is about entries
+	kind  work
 }
+
+// work is a task that can fail.
+type work int
+
+const (
+	entries work = iota
+	base
+	checking      // for all groups
+	checkpointing // for all groups
+)
 
 // far is how far leaders have come that have ended in this process. Safe for concurrent use.
 type far struct {
@@ -76,8 +108,14 @@ func (f *far) note(k farKey, p progress) {
 
 func newKeeping(o Options, h habits, target *Target, far *far) *keeping {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &keeping{o: o, habits: h, t: target, far: far, began: time.Now(), ctx: ctx, cancel: cancel, stop: make(chan struct{}), done: make(chan struct{}),
-		uploads: make(chan struct{}, together), bases: make(chan struct{}, 1), groups: map[uint32]*group{}, troubles: map[trouble]error{}}
+	n := &keeping{o: o, habits: h, t: target, far: far, began: time.Now(), ctx: ctx, cancel: cancel, stop: make(chan struct{}), done: make(chan struct{}),
+		uploads: make(chan struct{}, together), bases: make(chan struct{}, 1), groups: map[uint32]*group{}, troubles: map[trouble]error{},
+		reported: map[string][]archive.Position{}, silentSince: map[uint32]int64{}}
+	n.finish = sync.OnceFunc(func() {
+		close(n.stop)
+		time.AfterFunc(2*farewell, cancel)
+	})
+	return n
 }
 
 // run works until ctx ends or stop closes, once what was before has ended.
@@ -92,25 +130,81 @@ func (n *keeping) run(before <-chan struct{}) {
 	if before != nil {
 		<-before
 	}
-	for n.ctx.Err() == nil {
+	watching, endWatching := context.WithCancel(n.ctx)
+	defer endWatching()
+	var writer, readers sync.WaitGroup
+	defer readers.Wait()
+	// Owned by run, which waits for them. They stop with watching.
+	writer.Go(func() { n.checkpoints(watching) })
+	readers.Go(func() { n.checks(watching) })
+	readers.Go(func() { n.watchOthers(watching) })
+	for running := true; running; {
 		n.look()
 		select {
 		case <-n.stop:
-			n.await()
-			return
+			running = false
 		case <-n.ctx.Done():
+			running = false
 		case <-time.After(n.habits.look):
 		}
 	}
+	endWatching()
+	n.look() // the last restore point, which is the same for all shards
 	n.await()
+	writer.Wait()
+	if n.ctx.Err() == nil {
+		n.writeLastCheckpoint(n.ctx)
+	}
 }
 
-// await waits for the leaders, which end by themselves.
+// leaders returns those that work at present.
+func (n *keeping) leaders() (all []*leader) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, g := range n.groups {
+		if g.leader != nil && g.leader.g.Serving() == g.leader.term {
+			all = append(all, g.leader)
+		}
+	}
+	return all
+}
+
+// header returns the header of a file that was begun at a time.
+func (n *keeping) header(name string, begun time.Time) archive.Header {
+	server, _ := n.o.Server()
+	server.Format = archive.Format
+	h := archive.Header{Name: name, About: server.About}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i, s := range n.shardSets {
+		if last := i+1 == len(n.shardSets); last || n.shardSets[i+1].since > begun.Sub(n.began)-longestPause {
+			since, _ := n.unixMilli(s.since)
+			h.Shards = append(h.Shards, archive.ShardSet{Since: since, IDs: s.ids})
+		}
+	}
+	return h
+}
+
+// noteShards records a change in the shards that own slots. The caller holds mu.
+func (n *keeping) noteShards(now time.Duration) {
+	primaries := n.o.Shards().Primaries
+	if last := len(n.shardSets) - 1; last >= 0 && len(n.shardSets[last].ids) == len(primaries) &&
+		!slices.ContainsFunc(n.shardSets[last].ids, func(id uint32) bool { _, owns := primaries[id]; return !owns }) {
+		return
+	}
+	if len(primaries) > 0 {
+		n.shardSets = append(n.shardSets[max(0, len(n.shardSets)+1-mostShardSets):], shardSet{now, slices.Sorted(maps.Keys(primaries))})
+	}
+	maps.DeleteFunc(n.silentSince, func(id uint32, _ int64) bool { _, owns := primaries[id]; return !owns })
+}
+
+// await has the leaders send what is left, and waits for them.
 func (n *keeping) await() {
 	n.mu.Lock()
 	all := make([]<-chan struct{}, 0, len(n.groups))
 	for _, g := range n.groups {
 		if g.leader != nil {
+			g.retire()
 			all = append(all, g.ended)
 		}
 	}
@@ -132,6 +226,7 @@ func (n *keeping) look() {
 	n.o.At(n.began) // so it is known when it is needed
 	now := time.Since(n.began)
 	clear := now-began < lookEvery // else this process was held up between the two
+	n.noteShards(now)
 	for i, r := range all {
 		here[r.ID()] = true
 		g := n.groups[r.ID()]
@@ -143,8 +238,18 @@ func (n *keeping) look() {
 		if clear {
 			g.moments.note(moment{now, committed[i]}, term != 0)
 		}
-		if g.leader != nil && g.leader.term != term {
-			g.cancel()
+		if committed[i] != g.committed {
+			g.committed = committed[i]
+			n.activity.Add(1)
+		}
+		switch {
+		case g.leader == nil:
+		case g.leader.term != term:
+			g.retire()
+		default:
+			if clear {
+				g.leader.state.observe(moment{now, committed[i]})
+			}
 		}
 		if n.ended(g) && term != 0 {
 			n.lead(g, r, term)
@@ -152,8 +257,8 @@ func (n *keeping) look() {
 	}
 	for id, g := range n.groups {
 		if !here[id] {
-			if g.cancel != nil {
-				g.cancel()
+			if g.retire != nil {
+				g.retire()
 			}
 			if n.ended(g) {
 				delete(n.groups, id)
@@ -169,8 +274,11 @@ func (n *keeping) ended(g *group) bool {
 	}
 	select {
 	case <-g.ended:
-		delete(n.troubles, trouble{g.leader.g.ID(), false})
-		delete(n.troubles, trouble{g.leader.g.ID(), true})
+		if p, ok := n.positionOf(g.leader); ok {
+			g.position = p
+		}
+		delete(n.troubles, trouble{g.leader.g.ID(), entries})
+		delete(n.troubles, trouble{g.leader.g.ID(), base})
 		g.leader = nil
 		return true
 	default:
@@ -180,19 +288,23 @@ func (n *keeping) ended(g *group) bool {
 
 // lead begins to write the entries of a group, and its bases.
 func (n *keeping) lead(g *group, r Group, term uint64) {
-	self := archive.File{Group: r.ID(), Node: shortID(n.o.Node()), Term: term, Encrypted: len(n.t.Recipients) > 0}
+	self := archive.File{Group: r.ID(), Node: shortID(n.o.Node()), Term: term, Encrypted: len(n.t.Recipients) > 0}.WithKey(n.t.Key)
 	key := farKey{n.t.Shown, r.ID(), term}
-	l := &leader{o: &n.o, keeping: n.began, t: n.t, g: r, term: term, moments: &g.moments, uploads: n.uploads, log: n.o.Log, habits: n.habits, before: n.far.get(key),
-		bases: bases{t: n.t, g: r, self: self, exists: n.o.Exists, turn: n.bases, log: n.o.Log, look: n.habits.base}}
+	l := &leader{o: &n.o, keeping: n.began, t: n.t, g: r, term: term, moments: &g.moments, uploads: n.uploads, log: n.o.Log, habits: n.habits, before: n.far.get(key), header: n.header,
+		bases: bases{t: n.t, g: r, self: self, exists: n.o.Exists, turn: n.bases, log: n.o.Log, look: n.habits.base, header: n.header}}
 	l.state.began = time.Since(n.began)
 	ctx, cancel := context.WithCancel(n.ctx)
-	ended := make(chan struct{})
-	g.leader, g.cancel, g.ended = l, cancel, ended
+	ended, stop := make(chan struct{}), make(chan struct{})
+	g.leader, g.ended = l, ended
+	g.retire = sync.OnceFunc(func() {
+		close(stop)
+		time.AfterFunc(farewell, cancel)
+	})
 	var both sync.WaitGroup
-	// Owned by keeping, which waits for ended. Both stop with ctx; entries also when n.stop closes, and bases after them.
-	both.Go(func() { l.bases.run(ctx, func(err error) { n.note(trouble{r.ID(), true}, err) }) })
+	// Owned by keeping, which waits for ended. Both stop with ctx; entries also when stop closes, and bases after them.
+	both.Go(func() { l.bases.run(ctx, func(err error) { n.note(trouble{r.ID(), base}, err) }) })
 	go func() {
-		l.run(ctx, n.stop, func(err error) { n.note(trouble{r.ID(), false}, err) })
+		l.run(ctx, stop, func(err error) { n.note(trouble{r.ID(), entries}, err) })
 		cancel()
 		both.Wait()
 		if p := l.state.progress(); p.next != 0 {
@@ -222,24 +334,4 @@ func (n *keeping) note(of trouble, err error) {
 	case before > 0 && len(n.troubles) == 0:
 		n.o.Log.Info("the archive can be written again", "place", n.t.Shown)
 	}
-}
-
-func (n *keeping) figures() Figures {
-	now := time.Since(n.began)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	f := Figures{On: true, Place: n.t.Shown}
-	for _, g := range n.groups {
-		if g.leader != nil {
-			f.Behind = max(f.Behind, g.leader.state.behind(now, &g.moments))
-		}
-	}
-	var texts []string
-	for _, err := range n.troubles {
-		texts = append(texts, err.Error())
-	}
-	if len(texts) > 0 {
-		f.Err = slices.Min(texts)
-	}
-	return f
 }

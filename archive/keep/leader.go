@@ -1,8 +1,10 @@
 package keep
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -16,7 +18,7 @@ const (
 	restAfter    = 1 << 20         // bytes of entries after which others get the processor for as long as those took
 )
 
-// leader writes the entries of one group as long as this node leads it. One goroutine uses it, but for bases and state.
+// leader writes the entries of one group as long as this node leads it. One goroutine uses it, but for the fields from bases on.
 type leader struct {
 	o       *Options
 	t       *Target
@@ -27,12 +29,29 @@ type leader struct {
 	uploads chan struct{} // bounds how many files are under way at a time
 	log     hclog.Logger
 	habits  habits
+	header  func(name string, begun time.Time) archive.Header
 
 	next   uint64 // entry that is written next; 0: it isn't known yet
 	file   *logFile
 	before progress // of this term, when another leader of it has ended: the place had changed
 	bases  bases
 	state  state
+
+	resend  atomic.Bool // a check has found the newest log file missing or damaged
+	checker checker
+	verdict verdict
+	// sinceConverted is verdict.since by the shared clock. keeping.mu guards it.
+	sinceConverted struct {
+		at time.Duration
+		ms int64
+	}
+}
+
+// position is the newest restore point of a shard that is in the archive.
+type position struct {
+	log   archive.File
+	index uint64        // 0: there is none yet
+	until time.Duration // the last time at which no later entry was committed
 }
 
 // progress is how far a leader has come in the archive.
@@ -49,6 +68,8 @@ type state struct {
 	said  uint64        // and one that is in the archive: up to there all can be restored; 0: no moment is there yet
 	since time.Duration // when the first entry was committed behind that, of those in the file; 0: there is none
 	at    progress
+
+	readUntil, saidUntil time.Duration // the last times at which read and said were the last committed entries
 }
 
 // run writes until ctx ends. When stop closes it sends what is left. failed is told how each attempt has ended.
@@ -75,12 +96,26 @@ func (l *leader) run(ctx context.Context, stop <-chan struct{}, failed func(erro
 		case <-ctx.Done():
 			return
 		case <-stop:
-			l.moments.note(moment{time.Since(l.keeping), l.g.Committed()}, true)
-			last, cancel := context.WithTimeout(ctx, farewell)
-			defer cancel()
-			_, _ = l.step(last) // what it can't send the next leader does
+			l.flush(ctx)
 			return
 		case <-time.After(wait):
+		}
+	}
+}
+
+// flush sends all that is committed. A leader that steps down does so too, because its successor
+// may be stopping as well.
+func (l *leader) flush(ctx context.Context) {
+	committed := l.g.Committed()
+	l.moments.note(moment{time.Since(l.keeping), committed}, true)
+	for {
+		_, err := l.step(ctx)
+		if err == nil && l.state.position().index >= committed {
+			return
+		}
+		if err != nil || !sleep(ctx, l.habits.look/10) {
+			l.log.Info("the last entries of a shard were not archived: its next primary sends them", "shard", l.g.ID(), "reason", cmp.Or(err, ctx.Err()))
+			return
 		}
 	}
 }
@@ -97,6 +132,9 @@ func (l *leader) step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	gone := l.next < first
+	if l.resend.Swap(false) && l.file != nil {
+		l.file.news = true
+	}
 	if l.file != nil && l.file.full() && !l.file.news && l.next <= last {
 		l.file = nil // the next one begins with an entry, or who follows this leader couldn't tell whether it has the same
 	}
@@ -193,7 +231,7 @@ func (l *leader) send(ctx context.Context) error {
 		return ctx.Err()
 	}
 	before := l.file.size
-	if err := l.file.send(ctx, l.t, l.habits); err != nil {
+	if err := l.file.send(ctx, l.t, l.habits, l.header(l.file.name.Name(), l.file.begun), l.next-1); err != nil {
 		return err
 	}
 	l.bases.grew(l.file.size - before)
@@ -208,14 +246,35 @@ func (s *state) reads(m moment) {
 	if s.since == 0 && m.index > s.said {
 		s.since = m.at
 	}
-	s.read = max(s.read, m.index)
+	if m.index >= s.read {
+		s.read, s.readUntil = m.index, max(s.readUntil, m.at)
+	}
+}
+
+// observe extends the newest restore point while nothing is committed.
+func (s *state) observe(m moment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m.index == s.read {
+		s.readUntil = m.at
+	}
+	if m.index == s.said {
+		s.saidUntil = m.at
+	}
+}
+
+// position returns how far the archive reaches.
+func (s *state) position() position {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return position{s.at.log, s.said, s.saidUntil}
 }
 
 // note notes how far the archive goes.
 func (s *state) note(p progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.at, s.said, s.since = p, s.read, 0
+	s.at, s.said, s.saidUntil, s.since = p, s.read, s.readUntil, 0
 }
 
 // progress returns how far the leader has come; zero: it has sent nothing.

@@ -2,13 +2,16 @@ package keep
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
+	"strings"
 
 	"filippo.io/age"
-	"github.com/cespare/xxhash/v2"
 
+	"github.com/quorate/quorate/archive"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -88,16 +91,16 @@ func (r *roomy) Write(b []byte) (int, error) {
 // sent is what has gone to a place: its size and a checksum of it.
 type sent struct {
 	size int64
-	sum  uint64
+	sum  string // SHA-256
 }
 
 // meter counts what passes.
 type meter struct {
 	size int64
-	sum  *xxhash.Digest
+	sum  hash.Hash
 }
 
-func newMeter() *meter { return &meter{sum: xxhash.New()} }
+func newMeter() *meter { return &meter{sum: sha256.New()} }
 
 // Write implements io.Writer.
 func (m *meter) Write(b []byte) (int, error) {
@@ -105,7 +108,7 @@ func (m *meter) Write(b []byte) (int, error) {
 	return m.sum.Write(b)
 }
 
-func (m *meter) sent() sent { return sent{m.size, m.sum.Sum64()} }
+func (m *meter) sent() sent { return sent{m.size, fmt.Sprintf("%x", m.sum.Sum(nil))} }
 
 // put writes a file, encrypted if there are recipients. None appears after ctx has ended, also where the place doesn't look at that.
 func put(ctx context.Context, p Place, recipients []age.Recipient, name string, write func(io.Writer) error) (sent, error) {
@@ -121,6 +124,17 @@ func put(ctx context.Context, p Place, recipients []age.Recipient, name string, 
 		return sent{}, errors.Join(err, f.Abort())
 	}
 	return m.sent(), f.Close()
+}
+
+// putLabel writes the label of a file.
+func putLabel(ctx context.Context, p Place, l archive.Label) error {
+	_, err := put(ctx, p, nil, l.Name+archive.LabelSuffix, func(w io.Writer) error { _, err := w.Write(l.Encode()); return err })
+	return err
+}
+
+// described returns the base or log file that a name denotes, or whose label it denotes.
+func described(name string) (archive.File, bool) {
+	return archive.ParseName(strings.TrimSuffix(name, archive.LabelSuffix))
 }
 
 func encrypted(w io.Writer, recipients []age.Recipient, write func(io.Writer) error) error {

@@ -17,10 +17,12 @@ import (
 
 // Report says what an archive has.
 type Report struct {
-	Groups  []GroupReport
-	Spans   []Span // in which data can be brought back to any moment, oldest first
-	Bytes   int64
-	Unsound []string // files that can't be used, and why
+	Groups   []GroupReport
+	Spans    []Span // in which data can be brought back to any moment, oldest first
+	Bytes    int64
+	Unsound  []string // files that can't be used, and why
+	Locked   int      // files that the identities do not open
+	Problems []error  // other damage
 }
 
 // GroupReport is what there is of a group.
@@ -33,6 +35,7 @@ type GroupReport struct {
 	Ended       bool // it served nothing any more
 
 	spans []Span
+	last  sight // the last restore point
 }
 
 // Span is from one moment to another, in Unix ms.
@@ -40,15 +43,13 @@ type Span struct{ From, To int64 }
 
 // Check reads all that the archive has.
 func (a *Archive) Check(ctx context.Context) (*Report, error) {
-	r := &Report{}
-	for _, g := range a.groups {
-		for _, f := range append(slices.Clone(g.bases), g.logs...) {
-			r.Bytes += f.size
-		}
-	}
+	r := &Report{Bytes: a.size()}
 	a.o.Progress.Begin("verify", r.Bytes)
 	for _, g := range a.groups {
 		for _, f := range g.bases {
+			if a.unsound[f.name] != nil {
+				continue
+			}
 			if err := a.checkBase(ctx, f); err != nil && !errors.Is(err, errAgain) {
 				return nil, err
 			}
@@ -60,14 +61,117 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 		if err := retry(func() error { return a.checkLogs(ctx, g, &of) }); err != nil {
 			return nil, err
 		}
+		for _, f := range g.logs { // those whose entries a later leader has repeated
+			if !f.whole && a.unsound[f.name] == nil {
+				if _, err := a.sightsOf(ctx, f); err != nil && !errors.Is(err, errAgain) {
+					return nil, err
+				}
+			}
+		}
 		r.Groups = append(r.Groups, of)
 	}
-	r.Spans = common(r.Groups)
+	if err := a.conclude(ctx, r); err != nil {
+		return nil, err
+	}
 	for name, why := range a.unsound {
-		r.Unsound = append(r.Unsound, name+": "+why.Error())
+		if needsKey(why) {
+			r.Locked++
+		} else {
+			r.Unsound = append(r.Unsound, name+": "+why.Error())
+		}
 	}
 	slices.Sort(r.Unsound)
 	return r, nil
+}
+
+// conclude finds the spans of the whole archive, and what is missing from it.
+func (a *Archive) conclude(ctx context.Context, r *Report) error {
+	sets := a.shardSets()
+	current := archive.ShardsAt(sets, endless)
+	newest, latest := int64(0), sight{}
+	for i, g := range a.groups {
+		if last := r.Groups[i].last; last.file != nil {
+			newest = max(newest, a.until(g, last))
+			if last.at > latest.at {
+				latest = last
+			}
+		}
+	}
+	all, first := []Span{{0, newest}}, int64(endless)
+	for i, g := range a.groups {
+		of := &r.Groups[i]
+		spans, end := slices.Clone(of.spans), int64(0)
+		if len(spans) > 0 {
+			first = min(first, spans[0].From)
+			if of.First == 1 {
+				spans[0].From = 0
+			}
+			if last := &spans[len(spans)-1]; last.To == of.last.at {
+				last.To = a.reach(g, of.last, newest)
+			}
+			end = a.reach(g, of.last, newest)
+		} else if !retired(current, g.id) {
+			r.Problems = append(r.Problems, a.unusable(g))
+		}
+		if len(sets) > 0 {
+			of.Ended = retired(current, g.id)
+		}
+		if of.Ended {
+			from := max(end, retiredSince(sets, g.id))
+			if n := len(spans); n > 0 && spans[n-1].To >= from {
+				spans[n-1].To = endless
+			} else {
+				spans = append(spans, Span{from, endless})
+			}
+		} else if of.last.file != nil {
+			r.Problems = append(r.Problems, a.lostTail(g, of.last))
+		}
+		all = both(all, spans)
+	}
+	for i, set := range sets {
+		if err := a.missingShards(set); err != nil {
+			from, to := set.Since, int64(endless)
+			if i+1 < len(sets) {
+				to = sets[i+1].Since
+			}
+			if i == 0 {
+				from = 0
+			}
+			if rest := both(all, []Span{{0, from - 1}, {to, endless}}); !slices.Equal(rest, all) {
+				all, r.Problems = rest, append(r.Problems, err)
+			}
+		}
+	}
+	r.Spans = both(all, []Span{{first, endless}})
+	if latest.file != nil && a.checkpointErr == nil {
+		r.Problems = append(r.Problems, a.lostCheckpoint(latest))
+	}
+	lost, err := a.lostFiles(ctx)
+	r.Problems = slices.DeleteFunc(append(append(r.Problems, lost...), a.aboutErr), func(err error) bool { return err == nil })
+	return err
+}
+
+// shardSets returns the changes in the shards that own slots, from the headers of all files read.
+func (a *Archive) shardSets() (sets []archive.ShardSet) {
+	for _, g := range a.groups {
+		for _, f := range g.logs {
+			if f.header != nil {
+				sets = append(sets, f.header.Shards...)
+			}
+		}
+	}
+	slices.SortFunc(sets, func(a, b archive.ShardSet) int { return cmp.Compare(a.Since, b.Since) })
+	return slices.CompactFunc(sets, func(a, b archive.ShardSet) bool { return slices.Equal(a.IDs, b.IDs) })
+}
+
+// retiredSince returns the time from which no set has a shard.
+func retiredSince(sets []archive.ShardSet, shard uint32) (since int64) {
+	for i := 1; i < len(sets); i++ {
+		if !retired(sets[i-1], shard) {
+			since = sets[i].Since
+		}
+	}
+	return since
 }
 
 // checkBase decodes every value of a base.
@@ -95,13 +199,12 @@ func (a *Archive) checkBase(ctx context.Context, f *file) error {
 
 // checkLogs reads the entries of a group, in the order in which a restore does.
 func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) error {
-	of.First, of.Last, of.Gaps, of.spans, of.Ended = 0, 0, nil, nil, false
+	of.First, of.Last, of.Gaps, of.spans, of.Ended, of.last = 0, 0, nil, nil, false, sight{}
 	if len(g.logs) == 0 {
 		return nil
 	}
 	for next := g.logs[0].Index; ; {
-		start, base, based := next, uint64(0), next == 1
-		span := Span{}
+		start, span := next, Span{}
 		err := a.walk(ctx, g, next, endless, func(r archive.Record) error {
 			if r.At == 0 {
 				if of.First == 0 {
@@ -114,10 +217,10 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 				}
 				return err
 			}
-			if !based {
-				base, based = a.baseFrom(g, start)
+			if r.At >= of.last.at {
+				of.last = sight{r.At, r.Index, a.reading.Term, a.reading}
 			}
-			if based && r.Index >= base {
+			if span.From != 0 || start == 1 || a.hasBase(g, start, r.Index, a.reading.Term) {
 				if span.From == 0 {
 					span.From = r.At
 				}
@@ -132,54 +235,25 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 		if !errors.As(err, &gap) {
 			return err
 		}
-		of.Gaps, next = append(of.Gaps, *gap), gap.To+1
+		if next = gap.To + 1; !a.onlyLocked(g, gap) {
+			of.Gaps = append(of.Gaps, *gap)
+		}
 	}
 }
 
-// baseFrom returns the last entry of the first sound base that goes on with entries from one on.
-func (a *Archive) baseFrom(g *group, start uint64) (index uint64, found bool) {
-	for _, f := range g.bases {
-		if a.unsound[f.name] == nil && f.Index+1 >= start {
-			return f.Index, true
-		}
-	}
-	return 0, false
+// hasBase reports whether a restore point of a term has a sound base that the entries from start on
+// continue.
+func (a *Archive) hasBase(g *group, start, index, term uint64) bool {
+	return slices.ContainsFunc(g.bases, func(f *file) bool {
+		return a.unsound[f.name] == nil && f.Index+1 >= start && f.Index <= index && f.Term <= term
+	})
 }
 
-// common returns the spans that all groups have. One that came later, or has ended, had nothing before or since.
-func common(groups []GroupReport) []Span {
-	newest := int64(0)
-	for _, g := range groups {
-		for _, s := range g.spans {
-			newest = max(newest, s.To)
-		}
-	}
-	all := []Span{{0, endless}}
-	first := int64(endless)
-	for _, g := range groups {
-		if len(g.spans) == 0 {
-			if g.First == 0 && g.Bases == 0 {
-				continue
-			}
-			return nil
-		}
-		spans := slices.Clone(g.spans)
-		first = min(first, spans[0].From)
-		if g.First == 1 {
-			spans[0].From = 0
-		}
-		switch last := &spans[len(spans)-1]; {
-		case g.Ended:
-			last.To = endless
-		case last.To >= newest-Idle.Milliseconds():
-			last.To = max(last.To, newest-sending.Milliseconds())
-		}
-		all = both(all, spans)
-	}
-	for i := range all {
-		all[i].From, all[i].To = max(all[i].From, first), min(all[i].To, newest)
-	}
-	return all
+// onlyLocked reports whether the file with the end of a gap is there, but needs another key.
+func (a *Archive) onlyLocked(g *group, gap *Gap) bool {
+	return slices.ContainsFunc(g.logs, func(f *file) bool {
+		return needsKey(a.unsound[f.name]) && f.Index <= gap.To && (f.next == nil || f.next.Index > gap.To)
+	})
 }
 
 // both returns what two lists of spans have in common.

@@ -1,6 +1,7 @@
 package moment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,47 +89,67 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 // within makes sure that the archive has a moment, or takes the last that it has: where none was named, and, with near, if the one that was named is later.
 // Just after an accident most groups have nothing new.
 func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
+	shards, err := a.shardsAt(ctx, cmp.Or(m.At, endless))
+	if err != nil {
+		return err
+	}
 	first, earliest, newest := int64(0), int64(endless), int64(0)
-	ends := map[uint32]int64{}
+	ends, latest := map[uint32]sight{}, sight{}
 	for _, g := range a.groups {
-		begin, end, found, err := a.span(ctx, g)
-		if err != nil {
+		end, found, err := a.at(ctx, g, endless)
+		begin, whole := int64(0), false
+		if err == nil {
+			begin, whole, err = a.beginning(ctx, g)
+		}
+		switch {
+		case err != nil:
 			return err
-		}
-		if !found && (len(g.bases) > 0 || g.logs[0].Index > 1) {
-			return fmt.Errorf("the archive has nothing yet, or nothing any more, by which shard %d can be restored%s", g.id, a.causes(g))
-		}
-		if !found {
+		case found && begin != 0:
+		case retired(shards, g.id):
+			m.Ended[g.id] = true
+			continue
+		case whole && len(g.bases) == 0 && a.causes(g) == "":
 			continue // it has just begun
+		default:
+			return a.unusable(g)
 		}
-		earliest, newest, ends[g.id] = min(earliest, begin), max(newest, end), end
-		if g.logs[0].Index > 1 { // it was there before the archive was
+		earliest, newest, ends[g.id] = min(earliest, begin), max(newest, a.until(g, end)), end
+		if end.at > latest.at {
+			latest = end
+		}
+		if !whole { // it was there before the archive was
 			first = max(first, begin)
 		}
 	}
 	if len(ends) == 0 {
 		return errors.New("the archive has no moment yet to which data can be brought back")
 	}
-	last, late := newest, uint32(0)
+	last, late, lost := newest, uint32(0), a.lostCheckpoint(latest)
 	for _, g := range a.groups {
-		end, found := ends[g.id]
-		if found && end >= newest-Idle.Milliseconds() {
-			end = max(end, newest-sending.Milliseconds())
-		}
-		if !found || end >= last || m.At != 0 && end >= m.At {
+		s, found := ends[g.id]
+		if !found {
 			continue
 		}
-		ended, err := a.servesNothing(ctx, g)
-		if err != nil {
-			return err
+		end := a.reach(g, s, newest)
+		if end < cmp.Or(m.At, newest) {
+			if m.Ended[g.id], err = a.hasEnded(ctx, g, shards); err != nil {
+				return err
+			}
 		}
-		if m.Ended[g.id] = ended; !ended {
+		if m.Ended[g.id] {
+			continue
+		}
+		if lost = cmp.Or(a.lostTail(g, s), lost); end < last {
 			last, late = end, g.id
 		}
 	}
 	switch first = max(first, earliest); {
+	case last < first:
+		return errors.Join(errors.New("there is no moment to which all shards can be brought back"), lost)
+	case lost != nil && (m.At == 0 || m.At > last):
+		return &DamageError{lost, last}
 	case m.At == 0:
-		if m.At = last; newest-last > 2*sending.Milliseconds() {
+		if m.At = last; newest-last > Idle.Milliseconds() {
 			a.o.Progress.Say("shard %d has nothing behind %s, while others go on to %s: all come to the same moment", late, Text(last), Text(newest))
 		}
 	case m.At > last && near:
@@ -138,13 +159,53 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 	case m.At > last:
 		return &EndError{fmt.Sprintf("the archive has nothing of shard %d at %s: the last moment that can be restored is %s", late, Text(m.At), Text(last))}
 	case m.At < first:
-		return fmt.Errorf("the archive begins after %s: the first moment that can be restored is %s", Text(m.At), Text(first))
+		return fmt.Errorf("the archive begins after %s: the first moment that can be restored is %s%s", Text(m.At), Text(first), a.causes(a.groups[0]))
 	}
-	return nil
+	if shards, err = a.shardsAt(ctx, m.At); err != nil {
+		return err
+	}
+	for _, g := range a.groups {
+		if s, found := ends[g.id]; found && a.reach(g, s, newest) >= m.At {
+			m.Ended[g.id] = false // it ended only after the moment
+		}
+	}
+	for _, id := range shards.IDs {
+		if m.Ended[id] { // it has lost its slots only since
+			g, _ := a.groupOf(id)
+			return a.unusable(g)
+		}
+	}
+	return a.missingShards(shards)
 }
 
-// Where nothing is written a group has a moment only now and then, and what is written is in the archive after some seconds. So one whose last moment is
-// a little older than that of others had nothing new.
+// unusable returns the error for a shard that cannot be restored to any moment.
+func (a *Archive) unusable(g *group) error {
+	if n := len(g.logs); n > 0 && needsKey(a.unsound[g.logs[n-1].name]) {
+		return fmt.Errorf("%s: %w", g.logs[n-1].name, a.unsound[g.logs[n-1].name])
+	}
+	return fmt.Errorf("the archive has nothing yet, or nothing any more, by which shard %d can be restored%s", g.id, a.causes(g))
+}
+
+// reach returns the last time to which a shard can be restored, given its last restore point and
+// the newest time of any shard.
+func (a *Archive) reach(g *group, last sight, newest int64) int64 {
+	if last.file.header == nil && last.at >= newest-Idle.Milliseconds() {
+		return max(last.at, newest-sending.Milliseconds())
+	}
+	return a.until(g, last)
+}
+
+// hasEnded reports whether a shard is not needed after the end of its log, when the set is valid.
+func (a *Archive) hasEnded(ctx context.Context, g *group, shards archive.ShardSet) (bool, error) {
+	if len(shards.IDs) > 0 {
+		return retired(shards, g.id), nil
+	}
+	return a.servesNothing(ctx, g)
+}
+
+// An idle shard has a restore point in its log only now and then. Earlier releases wrote no
+// checkpoints, so in their archives a shard that ends a little before the others counts as idle,
+// except for the last seconds, whose writes may not have been sent.
 const (
 	Idle    = 40 * time.Second
 	sending = 5 * time.Second
@@ -217,7 +278,7 @@ func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known
 		switch {
 		case err != nil && missing == nil:
 			return err
-		case missing != nil && !later && seen < m.At: // the moment is in the gap
+		case missing != nil && !later && seen < m.At && !m.Ended[g.id]: // the moment is in the gap
 			missing.Before = seen
 			return missing
 		}

@@ -7,6 +7,8 @@
 //	cut.go     the same, as far as groups need entries of each other; links.go: which those are; steps.go: what entries say of that
 //	state.go   the groups at a moment, one after the other
 //	check.go   what an archive has, and whether all of it is sound
+//	files.go   the same without a key: checksums and completeness
+//	reach.go   how far each shard reaches, and whether its end or a whole shard is lost
 //	list.go    what was written in a time, for people
 //
 // # No transaction is split

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sort"
 	"time"
 
@@ -24,7 +25,7 @@ func (a *Archive) sightsOf(ctx context.Context, f *file) ([]sight, error) {
 	f.sights = nil
 	_, err := a.records(ctx, f, func(r archive.Record) error {
 		if r.At != 0 {
-			f.sights = append(f.sights, sight{r.At, r.Index, f.Term})
+			f.sights = append(f.sights, sight{r.At, r.Index, f.Term, f})
 		}
 		return nil
 	})
@@ -117,36 +118,37 @@ func (a *Archive) atOne(ctx context.Context, files []*file, when int64) (last si
 // endless is later than every moment.
 const endless = 1<<63 - 1
 
-// span returns the first and the last moment to which a group can be brought back, as far as moments say. False: there is none.
-func (a *Archive) span(ctx context.Context, g *group) (first, last int64, found bool, err error) {
-	end, found, err := a.at(ctx, g, endless)
-	if err != nil || !found {
-		return 0, 0, false, err
-	}
-	base := uint64(0)
-	if g.logs[0].Index > 1 {
-		if len(g.bases) == 0 {
-			return 0, 0, false, nil
-		}
-		base = g.bases[0].Index
-	}
+// beginning returns the first moment to which a group can be brought back, as far as moments say,
+// or 0 if there is none. whole reports that its log is there from the first entry on.
+func (a *Archive) beginning(ctx context.Context, g *group) (first int64, whole bool, err error) {
 	err = retry(func() error {
+		first, whole = 0, false
+		base, found := uint64(0), false
+		for _, f := range slices.Concat(g.logs, g.bases) {
+			if found || a.unsound[f.name] != nil || f.Kind == archive.Log && f.Index > 1 {
+				continue
+			}
+			if err := a.readable(ctx, f); err != nil {
+				return err
+			}
+			if found, whole = true, f.Kind == archive.Log; !whole {
+				base = f.Index
+			}
+		}
 		for _, f := range g.logs {
-			if a.unsound[f.name] != nil || f.next != nil && f.next.Index <= base {
+			if !found || a.unsound[f.name] != nil || f.next != nil && f.next.Index <= base {
 				continue
 			}
 			all, err := a.sightsOf(ctx, f)
 			if err != nil {
 				return err
 			}
-			for _, s := range all {
-				if s.index >= base {
-					first = s.at
-					return nil
-				}
+			if i := slices.IndexFunc(all, func(s sight) bool { return s.index >= base }); i >= 0 {
+				first = all[i].at
+				break
 			}
 		}
 		return nil
 	})
-	return first, end.at, first != 0, err
+	return first, whole, err
 }

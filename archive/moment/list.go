@@ -33,7 +33,7 @@ func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r arch
 	}
 	a.o.Progress.Begin(fmt.Sprintf("shard %d", id), 0)
 	next := first
-	return retry(func() error {
+	err = retry(func() error {
 		for {
 			err := a.walk(ctx, g, next, endless, func(r archive.Record) error {
 				if r.At != 0 && p.Until != 0 && r.At > p.Until && r.Index >= first || r.At == 0 && p.To != 0 && r.Index > p.To {
@@ -55,4 +55,8 @@ func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r arch
 			next = gap.To + 1
 		}
 	})
+	if err == nil && next == first && len(g.logs) > 0 && needsKey(a.unsound[g.logs[len(g.logs)-1].name]) {
+		return a.unusable(g)
+	}
+	return err
 }

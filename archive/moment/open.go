@@ -1,6 +1,7 @@
 package moment
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
 	"filippo.io/age"
 
@@ -49,6 +51,13 @@ type Archive struct {
 	o       Options
 	groups  []*group         // by their numbers
 	unsound map[string]error // files that can't be used, and why
+
+	files     map[string]int64              // the listing
+	orphans   []string                      // files of which only the label is there
+	positions map[uint32][]archive.Position // from all checkpoints, by shard
+	reading   *file                         // the log file whose records are being visited
+	// aboutErr and checkpointErr say what is wrong with archive.json, or with a checkpoint.
+	aboutErr, checkpointErr error
 }
 
 // group is what an archive has of a group.
@@ -67,6 +76,9 @@ type file struct {
 	size int64
 	next *file // the same writer's next log
 
+	header *archive.Header // once it was opened; nil if an earlier release wrote it
+	whole  bool            // it was read to its end
+
 	sights []sight // the moments that it has, once it was read to its end
 	read   bool
 	first  int64 // the first of them; 0: not looked for, -1: there is none
@@ -77,6 +89,7 @@ type sight struct {
 	at    int64 // Unix ms
 	index uint64
 	term  uint64 // of the leader in whose file it stands
+	file  *file
 }
 
 // maxAbout bounds what is read as an archive's first file.
@@ -84,26 +97,79 @@ const maxAbout = 1 << 20
 
 // Open looks at what a place has. It returns an fs.ErrNotExist if that is no archive.
 func Open(ctx context.Context, p Place, o Options) (*Archive, error) {
-	r, err := p.Open(ctx, archive.AboutName)
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(r, maxAbout))
-	if err = errors.Join(err, r.Close()); err != nil {
-		return nil, fmt.Errorf("%s: %w", archive.AboutName, err)
-	}
-	a := &Archive{place: p, o: o, unsound: map[string]error{}}
-	if err := json.Unmarshal(text, &a.About); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w", archive.AboutName, err)
-	}
-	if a.About.Format > archive.Format {
-		return nil, fmt.Errorf("the archive has format %d, and this version knows %d: use the newer one that has written it", a.About.Format, archive.Format)
+	a := &Archive{place: p, o: o, unsound: map[string]error{}, positions: map[uint32][]archive.Position{}}
+	if a.aboutErr = a.readAbout(ctx); a.aboutErr != nil && !archive.IsLost(a.aboutErr) {
+		return nil, a.aboutErr
 	}
 	files, err := p.Files(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return a, a.sort(files)
+	outdated, err := a.readCheckpoints(ctx, files)
+	if outdated {
+		files, err = p.Files(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.files = files
+	if err := a.sort(files); err != nil {
+		return nil, cmp.Or(a.aboutErr, err)
+	}
+	if a.aboutErr != nil && !a.recoverAbout(ctx) {
+		return nil, a.aboutErr
+	}
+	return a, nil
+}
+
+// readAbout reads archive.json.
+func (a *Archive) readAbout(ctx context.Context) error {
+	r, err := a.place.Open(ctx, archive.AboutName)
+	if err != nil {
+		return fmt.Errorf("%s: %w", archive.AboutName, err)
+	}
+	text, err := io.ReadAll(io.LimitReader(r, maxAbout))
+	if err = errors.Join(err, r.Close()); err != nil {
+		return fmt.Errorf("%s: %w", archive.AboutName, err)
+	}
+	if err := json.Unmarshal(text, &a.About); err != nil {
+		return fmt.Errorf("%s: %w: %w", archive.AboutName, archive.ErrDamaged, err)
+	}
+	if a.About.Format > archive.Format {
+		return fmt.Errorf("the archive has format %d, and this version knows %d: use the newer one that has written it", a.About.Format, archive.Format)
+	}
+	return nil
+}
+
+// recoverAbout takes the content of archive.json from a label or a header, and reports success.
+func (a *Archive) recoverAbout(ctx context.Context) bool {
+	for _, g := range a.groups {
+		for _, f := range slices.Backward(slices.Concat(g.logs, g.bases)) {
+			if l, err := archive.ReadLabel(ctx, a.place, f.name); err == nil {
+				a.About = l.About
+				return true
+			}
+			if a.readable(ctx, f) == nil && f.header != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// readable opens a file and reads only its header. It returns errAgain if the file is unusable.
+func (a *Archive) readable(ctx context.Context, f *file) error {
+	if a.unsound[f.name] != nil {
+		return errAgain
+	}
+	if f.header != nil || f.whole {
+		return nil
+	}
+	c, err := a.open(ctx, f)
+	if err != nil {
+		return err
+	}
+	return c.body.Close()
 }
 
 // sort finds out which files belong together.
@@ -112,6 +178,11 @@ func (a *Archive) sort(files map[string]int64) error {
 	for name, size := range files {
 		f, ok := archive.ParseName(name)
 		if !ok {
+			of, isLabel := strings.CutSuffix(name, archive.LabelSuffix)
+			_, there := files[of]
+			if _, ours := archive.ParseName(of); isLabel && ours && !there {
+				a.orphans = append(a.orphans, of)
+			}
 			continue // another program's, or one that isn't there as a whole yet
 		}
 		g := groups[f.Group]
@@ -125,6 +196,7 @@ func (a *Archive) sort(files map[string]int64) error {
 		}
 		*of = append(*of, &file{File: f, name: name, size: size})
 	}
+	slices.Sort(a.orphans)
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[id]
 		a.groups = append(a.groups, g)
@@ -157,7 +229,7 @@ func (g *group) divide() {
 	}
 	g.writers = slices.Collect(maps.Values(of))
 	slices.SortFunc(g.writers, func(a, b []*file) int {
-		return cmp.Or(cmp.Compare(b[0].Term, a[0].Term), cmp.Compare(b[0].Index, a[0].Index), cmp.Compare(b[0].Node, a[0].Node))
+		return cmp.Or(cmp.Compare(b[0].Term, a[0].Term), cmp.Compare(b[len(b)-1].Index, a[len(a)-1].Index), cmp.Compare(b[0].Node, a[0].Node))
 	})
 }
 
@@ -200,14 +272,53 @@ func (a *Archive) open(ctx context.Context, f *file) (*content, error) {
 	c.Reader = watched{c}
 	if f.Encrypted {
 		c.Reader, err = agekeys.Decrypt(watched{c}, a.o.Identities)
-		if errors.Is(err, agekeys.ErrNoIdentity) || errors.Is(err, agekeys.ErrWrongIdentity) {
-			return nil, errors.Join(fmt.Errorf("%s: %w", f.name, err), body.Close())
+		if needsKey(err) {
+			return nil, errors.Join(a.lock(ctx, f, err), body.Close())
 		}
 		if err != nil {
 			return nil, a.ended(ctx, f, c, err)
 		}
 	}
+	buffered := bufio.NewReader(c.Reader)
+	c.Reader = buffered
+	if f.header, err = archive.ReadHeader(buffered, f.name); err != nil {
+		return nil, a.ended(ctx, f, c, err)
+	}
+	if f.header != nil { // unlike archive.json, it has a checksum
+		a.About.Cluster, a.About.Databases = f.header.About.Cluster, max(a.About.Databases, f.header.About.Databases)
+	}
 	return c, nil
+}
+
+// needsKey reports whether an error means that a file is encrypted for other identities.
+func needsKey(err error) bool {
+	return errors.Is(err, agekeys.ErrNoIdentity) || errors.Is(err, agekeys.ErrWrongIdentity)
+}
+
+// lock excludes a file that the identities do not open, and all others for the same recipients.
+// They limit how far back a restore can go, but are no damage.
+func (a *Archive) lock(ctx context.Context, f *file, why error) error {
+	if f.Key() == "" && len(a.positions) == 0 { // an archive of an earlier release has one key
+		return fmt.Errorf("%s: %w", f.name, why)
+	}
+	a.unsound[f.name] = why
+	if f.Key() == "" {
+		return errAgain
+	}
+	// A damaged or misplaced file looks like one for other recipients, so its label must vouch.
+	if _, _, err := archive.Verify(ctx, a.place, f.name); errors.Is(err, archive.ErrDamaged) {
+		return a.leaveOut(f, err)
+	} else if err != nil {
+		return errAgain
+	}
+	for _, g := range a.groups {
+		for _, other := range slices.Concat(g.bases, g.logs) {
+			if other.Key() == f.Key() && a.unsound[other.name] == nil {
+				a.unsound[other.name] = why
+			}
+		}
+	}
+	return errAgain
 }
 
 // watched is what comes of the place.

@@ -45,10 +45,16 @@ func (a *Archive) gap(g *group, from, to uint64, before int64) *Gap {
 // causes names the files of a group that can't be used, in brackets; "": all can.
 func (a *Archive) causes(g *group) string {
 	var all []string
+	var locked error
 	for _, f := range slices.Concat(g.bases, g.logs) {
-		if why := a.unsound[f.name]; why != nil {
+		if why := a.unsound[f.name]; needsKey(why) {
+			locked = why
+		} else if why != nil {
 			all = append(all, fmt.Sprintf("%s: %v", f.name, why))
 		}
+	}
+	if locked != nil {
+		all = append(all, fmt.Sprintf("some files: %v", locked))
 	}
 	if len(all) == 0 {
 		return ""
@@ -121,9 +127,11 @@ func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Rec
 		return false, a.ended(ctx, f, c, err)
 	}
 	defer r.Close()
+	a.reading = f
 	for {
 		rec, err := r.Next()
 		if errors.Is(err, io.EOF) {
+			f.whole = true
 			return enough, a.ended(ctx, f, c, nil)
 		}
 		if err != nil || ctx.Err() != nil {

@@ -55,6 +55,7 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 		one := knownOf(now, s.Databases[id])
 		saved, done := plan.Of(s, id), plan.RecordOf(s, id)
 		one.Backup = health.Backup{Age: plan.Age(saved, done, c.Now), Late: plan.Late(saved, done, c.Now), Reason: done.Reason}
+		one.RestoreTest = plan.TestHealthOf(s, id, c.Now)
 		one.Unserved = s.Databases[id].Status != state.Pending && from.Unserved(ctx, s, s.Databases[id]) != ""
 		one.Now, one.Regions = last.Databases[id], regions[id]
 		if a := busy[id]; a != nil {

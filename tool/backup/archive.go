@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"filippo.io/age"
@@ -47,16 +49,23 @@ func OpenArchive(ctx context.Context, from string, o ArchiveOptions) (*Archive, 
 		return nil, err
 	}
 	r, err := p.Open(ctx, archive.AboutName, 0)
-	if err != nil {
+	if err == nil {
+		_ = r.Close() // it is read again
+	} else if !errors.Is(err, fs.ErrNotExist) || !hasArchiveFiles(ctx, p) {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrNoArchive, err), p.Close())
 	}
-	_ = r.Close() // it is read again
 	read := moment.Options{Identities: o.Identities, Machine: o.Machine, Progress: archiveProgress{show}}
 	a, err := moment.Open(ctx, archivePlace{p}, read)
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	return &Archive{a, p, show, read}, nil
+}
+
+// hasArchiveFiles reports whether a location has bases or log files. Not every location can list.
+func hasArchiveFiles(ctx context.Context, p *place.Place) bool {
+	files, _ := p.List(ctx)
+	return slices.ContainsFunc(files, func(f place.File) bool { _, ok := archive.ParseName(f.Name); return ok })
 }
 
 // Close ends connections.

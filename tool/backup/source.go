@@ -30,8 +30,9 @@ type source struct {
 	name     string    // of such a file in the place
 	size     int64     // of all files
 	// identities open files that are encrypted.
-	identities []age.Identity
-	unique     bool // no key is there twice; backups that a manifest describes are always so
+	identities    []age.Identity
+	warnedModules bool // about skipped data of Redis modules
+	unique        bool // no key is there twice; backups that a manifest describes are always so
 }
 
 // maxManifest bounds what is read as a manifest: that of a shard has some hundred bytes.
@@ -230,6 +231,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 	d := rdb.NewDecoder(in)
 	limits := keyspace.DefaultLimits()
 	d.Limits, d.Lenient, d.Newer = &limits, p == nil, true
+	var modules rdb.Modules
 	for {
 		before := d.Offset()
 		rec, err := d.Next()
@@ -244,6 +246,10 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			if !s.dir && s.manifest != nil && !d.Summed() { // Redis can be configured to leave it out, and the decoder lets that pass
 				return fmt.Errorf("%s: %w: there is none", path, rdb.ErrChecksum)
 			}
+			if modules != "" && !s.warnedModules {
+				s.warnedModules = true
+				show.say("warning: %s: %s", rdb.ModulesWarning, modules)
+			}
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*fs.PathError)):
 			return fmt.Errorf("%s: %w: it ends too early: %w", path, errDamaged, err)
@@ -254,6 +260,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 		case ctx.Err() != nil:
 			return ctx.Err()
 		}
+		modules.Note(&rec)
 		if p != nil && s.manifest.Moment != nil && !s.manifest.Moment.bring(p, &rec) {
 			continue
 		}

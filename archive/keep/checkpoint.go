@@ -1,0 +1,175 @@
+package keep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/archive"
+)
+
+// unpacedReads is the number of checkpoints that a node reads without pauses between them.
+const unpacedReads = 16
+
+// checkpoints writes this node's checkpoint until ctx ends: every habits.send while any shard may
+// be written to, and every idleEvery otherwise.
+func (n *keeping) checkpoints(ctx context.Context) {
+	var last time.Time
+	var written []archive.Position
+	var seen uint64
+	for wait := n.habits.look; sleep(ctx, wait); {
+		own, activity, pending := n.positions(), n.activity.Load(), n.figures().Pending
+		changed := !slices.EqualFunc(own, written, func(a, b archive.Position) bool { a.Until = b.Until; return a == b })
+		due := n.checked.Swap(false) || changed || activity != seen || time.Since(last) >= idleEvery || pending || !n.hostsAll()
+		if wait = n.habits.look; !due || len(own) == 0 {
+			continue
+		}
+		err := n.writeCheckpoint(ctx, own)
+		if ctx.Err() != nil {
+			return
+		}
+		if n.note(trouble{kind: checkpointing}, err); err == nil {
+			last, written, seen = time.Now(), own, activity
+		}
+		wait = n.habits.send
+	}
+}
+
+// watchOthers reads the checkpoints of the other primaries until ctx ends.
+func (n *keeping) watchOthers(ctx context.Context) {
+	var seen uint64
+	var active, last time.Time
+	for sleep(ctx, n.habits.send) {
+		if activity := n.activity.Load(); activity != seen || n.figures().Until == 0 || !n.hostsAll() {
+			seen, active = activity, time.Now()
+		}
+		if time.Since(active) < 3*n.habits.send || time.Since(last) >= n.habits.check/3 {
+			last = time.Now()
+			n.readCheckpoints(ctx)
+		}
+	}
+}
+
+// hostsAll reports whether this node has a replica of every shard, and therefore sees every write.
+func (n *keeping) hostsAll() bool {
+	shards := n.o.Shards()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id := range shards.Primaries {
+		if n.groups[id] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// positions returns how far the archive reaches for the shards that this node leads or has led.
+func (n *keeping) positions() (all []archive.Position) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, g := range n.groups {
+		if g.leader != nil {
+			if p, ok := n.positionOf(g.leader); ok {
+				g.position = p
+			}
+		}
+		if g.position.Index != 0 {
+			all = append(all, g.position)
+		}
+	}
+	slices.SortFunc(all, func(a, b archive.Position) int { return cmp.Compare(a.Shard, b.Shard) })
+	return all
+}
+
+// positionOf returns a leader's position, or false if it has not sent a restore point yet.
+func (n *keeping) positionOf(l *leader) (archive.Position, bool) {
+	sent := l.state.position()
+	until, known := n.unixMilli(sent.until)
+	if !known || sent.index == 0 {
+		return archive.Position{}, false
+	}
+	p := archive.Position{Shard: l.g.ID(), Index: sent.index, Until: until, Term: l.term, Log: sent.log.Name()}
+	since := l.restorableSince()
+	l.verdict.mu.Lock()
+	defer l.verdict.mu.Unlock()
+	if !l.verdict.at.IsZero() {
+		p.Checked = l.verdict.at.UnixMilli()
+	}
+	if since != 0 {
+		if l.sinceConverted.at != since { // converted once, so that clock adjustments change nothing
+			l.sinceConverted.at = since
+			l.sinceConverted.ms, _ = n.unixMilli(since)
+		}
+		p.Since = min(l.sinceConverted.ms, until)
+	}
+	if err := cmp.Or(l.verdict.problem, n.troubles[trouble{p.Shard, entries}], n.troubles[trouble{p.Shard, base}], n.troubles[trouble{kind: checking}]); err != nil {
+		p.Problem = err.Error()
+	}
+	return p, true
+}
+
+// unixMilli converts a time since keeping began to the clock that the nodes share.
+func (n *keeping) unixMilli(at time.Duration) (int64, bool) { return n.o.At(n.began.Add(at)) }
+
+func (n *keeping) writeCheckpoint(ctx context.Context, own []archive.Position) error {
+	if len(own) == 0 {
+		return nil
+	}
+	c := archive.Checkpoint{Name: archive.CheckpointName(shortID(n.o.Node())), Shards: own}
+	_, err := put(ctx, n.t.Place, nil, c.Name, func(w io.Writer) error { _, err := w.Write(c.Encode()); return err })
+	if err == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.reported[n.o.Node()] = own
+	}
+	return err
+}
+
+// writeLastCheckpoint records the positions at a clean stop. It includes the shards of which this
+// node is a replica, because their primaries may have stopped a little earlier.
+func (n *keeping) writeLastCheckpoint(ctx context.Context) {
+	own := n.positions()
+	now, known := n.unixMilli(time.Since(n.began))
+	if known && len(own) > 0 {
+		for _, r := range n.o.Groups() {
+			if r.Serving() == 0 && r.HeardPrimaryWithin(farewell) {
+				own = append(own, archive.Position{Shard: r.ID(), Index: r.Committed(), Until: now})
+			}
+		}
+	}
+	if err := n.writeCheckpoint(ctx, own); err != nil {
+		n.o.Log.Warn("the log archive's last checkpoint was not written: the last writes may not be restorable", "reason", err)
+	}
+}
+
+// readCheckpoints reads the checkpoints of the other primaries.
+func (n *keeping) readCheckpoints(ctx context.Context) {
+	self := n.o.Node()
+	nodes := map[string]bool{self: true}
+	var failed error
+	for _, node := range n.o.Shards().Primaries {
+		if node == "" || nodes[node] {
+			continue
+		}
+		nodes[node] = true
+		if len(nodes) > unpacedReads && !sleep(ctx, n.habits.send/unpacedReads) {
+			break
+		}
+		c, err := archive.ReadCheckpoint(ctx, n.t.Place, archive.CheckpointName(shortID(node)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = err
+		}
+		n.mu.Lock()
+		n.reported[node] = c.Shards
+		n.mu.Unlock()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.unreadable = failed
+	maps.DeleteFunc(n.reported, func(node string, _ []archive.Position) bool { return !nodes[node] })
+}
