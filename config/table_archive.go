@@ -21,7 +21,7 @@ var archiveTable = []directive{
 	{name: "quorate-archive-recipient", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.Archive.Recipients }, anyNumber},
 		doc: "Who can read the archive: recipients as for [backups](backup.md#encryption), age1..., or files with them that all nodes have. The server doesn't have the keys that read it. " +
-			"What is there already stays as it is. Empty: files aren't encrypted."},
+			"A change starts new bases, and existing files stay as they are. Empty: files aren't encrypted."},
 	{name: "quorate-archive-keep", def: "7", flags: needsHook,
 		value: integer(0, 36500, func(s *Settings) *int64 { return &s.Archive.KeepDays }),
 		doc:   "Days for which every moment can be restored from the archive. What only earlier ones need is deleted. 0: for ever."},

@@ -7,7 +7,7 @@
 //   - Until several have written, of two regions that take part one has all that the other has of a slot. They begin when all have the same.
 //   - What comes from another region goes through the log with the vector of its slot, if the group still goes by the roster under which it was fetched
 //     (fsm/region_arrivals.go). Nothing else has to be remembered: who leads next compares vectors.
-//   - Nobody keeps anything for a region that is away.
+//   - No writes are kept for a region that is away. Only expired keys that it may have renewed are (expiry.go).
 //   - A region that was given up is never listened to again (package roster).
 //
 // # Where things are
@@ -16,6 +16,7 @@
 //	links           link.go: connections with another region, and the proof of the secret; serve.go: their other end; greet.go: what regions know of each other
 //	data            fetch.go: a group's leader gets what the others have; fetch_merge.go: where several write; progress.go, logends.go: how far it is;
 //	                fetch_pieces.go: it takes them, or has them wait in room.go; release.go: these are taken, transactions as a whole;
+//	                expiry.go: deletes expired keys once no other region can have renewed them;
 //	                dropped.go: those that wait again and again;
 //	                heir.go: a new home begins, and one that was given up counts what it has; wake.go: a node that starts asks whether its files are old
 //	clients         sessions.go, route.go: where their commands run; through.go: at a home; through_serve.go: the home's part of that;

@@ -240,20 +240,20 @@ func archivedShards(n *node.Node) func() keep.Shards {
 	var of *slots.Map
 	var shards keep.Shards
 	return func() keep.Shards {
+		if !n.Router.Clustered() { // a node alone has no slot map
+			return keep.Shards{Primaries: map[uint32]string{slots.FirstGroup: n.ID()}, AllReport: true}
+		}
 		m := n.Map()
 		mu.Lock()
 		defer mu.Unlock()
 		if m == of {
 			return shards
 		}
-		alone := !n.Router.Clustered()
-		of, shards = m, keep.Shards{Primaries: map[uint32]string{}, AllReport: alone || rules.OrFirst(m.Level).Has(rules.ArchiveCheckpoints)}
+		of, shards = m, keep.Shards{Primaries: map[uint32]string{}, AllReport: rules.OrFirst(m.Level).Has(rules.ArchiveCheckpoints)}
 		for slot, id := range m.Slots {
 			if g := m.Groups[id]; g != nil && (slot == 0 || m.Slots[slot-1] != id) {
 				shards.Primaries[id] = ""
-				if alone {
-					shards.Primaries[id] = n.ID()
-				} else if primary := m.LeaderOf(g); primary != nil {
+				if primary := m.LeaderOf(g); primary != nil {
 					shards.Primaries[id] = primary.ID
 				}
 			}

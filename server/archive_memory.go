@@ -65,7 +65,7 @@ func (m *archiveMemory) load(dir string, clustered bool) {
 func (m *archiveMemory) note(t *keep.Target, failure error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.failure = failure; failure != nil {
+	if m.failure = failure; failure != nil || t == nil && m.previous.Location != "" {
 		return
 	}
 	var err error
