@@ -145,6 +145,14 @@ func (b *bases) require(from uint64) {
 	b.breaks++
 }
 
+// settled reports whether no base is outstanding, and whether the entries that a leader has sent
+// reach its newest one. It also returns how often a base became needed.
+func (b *bases) settled(term, sent uint64) (breaks uint64, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.breaks, b.known && !b.needed && (b.last.Term != term || b.last.Index <= sent)
+}
+
 // grew notes that so many bytes of entries came to the archive.
 func (b *bases) grew(n int64) {
 	b.mu.Lock()

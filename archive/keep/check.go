@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/archive"
@@ -23,9 +22,8 @@ const (
 	listingShare = 100
 )
 
-// verdict is the result of the last check of a shard. Safe for concurrent use.
+// verdict is the result of the last check of a shard.
 type verdict struct {
-	mu      sync.Mutex
 	at      time.Time
 	breaks  uint64        // bases.breaks at that time: a later break voids the verdict
 	since   time.Duration // a restore point of the intact chain, as moments have it; 0: no chain
@@ -55,15 +53,9 @@ type subject struct {
 }
 
 func (l *leader) subject() subject {
-	s := subject{leader: l, sent: l.state.position()}
-	l.bases.mu.Lock()
-	defer l.bases.mu.Unlock()
-	s.breaks = l.bases.breaks
-	s.ready = s.sent.index != 0 && l.bases.known && !l.bases.needed
-	if last := l.bases.last; last.Term == l.term && last.Index > s.sent.index {
-		s.ready = false // the log has not reached the new base yet
-	}
-	return s
+	sent := l.state.position()
+	breaks, settled := l.bases.settled(l.term, sent.index)
+	return subject{leader: l, sent: sent, breaks: breaks, ready: settled && sent.index != 0}
 }
 
 // checks checks the archive regularly, and soon after a leader needs a verdict, until ctx ends.
@@ -177,12 +169,10 @@ func (n *keeping) checkShard(ctx context.Context, s subject, files []place.File)
 
 // judge records a verdict, and reports whether the damage is new.
 func (s subject) judge(complete bool, damage error) (isNew bool) {
-	v := &s.verdict
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	if isNew = damage != nil && damage.Error() != s.checker.reported; isNew {
 		s.checker.reported = damage.Error()
 	}
+	v := s.lastVerdict()
 	switch {
 	case !complete && damage != nil:
 		v.since, v.problem = 0, fmt.Errorf("shard %d cannot be restored until the archive is repaired: %w", s.g.ID(), damage)
@@ -191,19 +181,28 @@ func (s subject) judge(complete bool, damage error) (isNew bool) {
 	case v.since == 0 || v.breaks != s.breaks || isNew:
 		v.since, v.problem = s.sent.until, nil
 	}
+	if complete && damage == nil {
+		s.checker.reported = ""
+	}
 	v.at, v.breaks = time.Now(), s.breaks
+	s.verdict.Store(&v)
 	return isNew
+}
+
+// lastVerdict returns the result of the last check, the zero value before the first.
+func (l *leader) lastVerdict() verdict {
+	if v := l.verdict.Load(); v != nil {
+		return *v
+	}
+	return verdict{}
 }
 
 // restorableSince returns a time from which the shard can be restored, or 0 if no check says so.
 func (l *leader) restorableSince() time.Duration {
-	s := l.subject()
-	l.verdict.mu.Lock()
-	defer l.verdict.mu.Unlock()
-	if l.verdict.breaks != s.breaks {
-		return 0
+	if v := l.lastVerdict(); v.breaks == l.subject().breaks {
+		return v.since
 	}
-	return l.verdict.since
+	return 0
 }
 
 // verify compares a file with its label, unless that was done recently and neither has changed.

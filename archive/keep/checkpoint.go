@@ -94,11 +94,9 @@ func (n *keeping) positionOf(l *leader) (archive.Position, bool) {
 		return archive.Position{}, false
 	}
 	p := archive.Position{Shard: l.g.ID(), Index: sent.index, Until: until, Term: l.term, Log: sent.log.Name()}
-	since := l.restorableSince()
-	l.verdict.mu.Lock()
-	defer l.verdict.mu.Unlock()
-	if !l.verdict.at.IsZero() {
-		p.Checked = l.verdict.at.UnixMilli()
+	since, v := l.restorableSince(), l.lastVerdict()
+	if !v.at.IsZero() {
+		p.Checked = v.at.UnixMilli()
 	}
 	if since != 0 {
 		if l.sinceConverted.at != since { // converted once, so that clock adjustments change nothing
@@ -107,7 +105,7 @@ func (n *keeping) positionOf(l *leader) (archive.Position, bool) {
 		}
 		p.Since = min(l.sinceConverted.ms, until)
 	}
-	if err := cmp.Or(l.verdict.problem, n.troubles[trouble{p.Shard, entries}], n.troubles[trouble{p.Shard, base}], n.troubles[trouble{kind: checking}]); err != nil {
+	if err := cmp.Or(v.problem, n.troubles[trouble{p.Shard, entries}], n.troubles[trouble{p.Shard, base}], n.troubles[trouble{kind: checking}]); err != nil {
 		p.Problem = err.Error()
 	}
 	return p, true

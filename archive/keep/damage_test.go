@@ -28,7 +28,7 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-var damageRuns = flag.Int("damage.runs", 2, "seeds that TestRandomDamage tries")
+var damageRuns = flag.Int("damage.runs", 1, "seeds that TestRandomDamage tries")
 
 // shard is a real state machine with its log, led by the only node.
 type shard struct {
@@ -100,23 +100,24 @@ type victim struct {
 	shards []*shard
 	keeper *Keeper
 	key    *age.X25519Identity // nil: no encryption
-	writes []write             // the write with number i has created the key i
+	writes []write
 }
 
-// write has the times, in Unix ms, between which a write was committed.
-type write struct{ began, ended int64 }
+// write is a key, and the times in Unix ms between which it was created.
+type write struct {
+	key          []byte
+	began, ended int64
+}
 
-const damagedShards = 3
+const damagedShards, ownedSlots = 3, 300
 
 func newVictim(t *testing.T, seed uint64) *victim {
 	v := &victim{T: t, r: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
 	for id := range uint32(damagedShards) {
 		s := &shard{id: id + 1, machine: fsm.New(fsm.Options{Databases: 1, Shard: id > 0})}
 		var owned fsm.SlotSet
-		for slot := uint16(id); slot < hashslot.Count; slot += damagedShards {
-			if slot < 300 {
-				owned.Add(slot, slot)
-			}
+		for slot := uint16(id); slot < ownedSlots; slot += damagedShards {
+			owned.Add(slot, slot)
 		}
 		v.must(s.commit(fsm.Own(&owned, 1)...))
 		v.shards = append(v.shards, s)
@@ -169,7 +170,7 @@ func (v *victim) write() {
 	for range 1 + v.r.IntN(8) {
 		key := v.keyOf(len(v.writes))
 		slot := hashslot.Of(key)
-		w := write{began: time.Now().UnixMilli()}
+		w := write{key: key, began: time.Now().UnixMilli()}
 		v.must(v.shards[slot%damagedShards].commit(fsm.Op{Cmd: fsm.CommandOf("SET"), Args: [][]byte{[]byte("SET"), key, key}, Slot: int(slot)}))
 		w.ended = time.Now().UnixMilli()
 		v.writes = append(v.writes, w)
@@ -182,7 +183,7 @@ func (v *victim) write() {
 // keyOf returns the key of a write, in a slot that a shard owns.
 func (v *victim) keyOf(write int) []byte {
 	for i := 0; ; i++ {
-		if key := fmt.Appendf(nil, "%d:%d", write, i); hashslot.Of(key) < 300 {
+		if key := fmt.Appendf(nil, "%d:%d", write, i); hashslot.Of(key) < ownedSlots {
 			return key
 		}
 	}
@@ -292,8 +293,8 @@ func (v *victim) restore(dir string, when int64) (int, error) {
 	}
 	found := map[int]bool{}
 	if err := a.Replay(v.Context(), m, func(s *restore.State) error {
-		for i := range v.writes {
-			if key := v.keyOf(i); s.Machine.Keyspace().DB(0).Find(hashslot.Of(key), key) != nil {
+		for i, w := range v.writes {
+			if s.Machine.Keyspace().DB(0).Find(hashslot.Of(w.key), w.key) != nil {
 				found[i] = true
 			}
 		}

@@ -39,7 +39,7 @@ type leader struct {
 
 	resend  atomic.Bool // a check has found the newest log file missing or damaged
 	checker checker
-	verdict verdict
+	verdict atomic.Pointer[verdict]
 	// sinceConverted is verdict.since by the shared clock. keeping.mu guards it.
 	sinceConverted struct {
 		at time.Duration
@@ -111,6 +111,9 @@ func (l *leader) flush(ctx context.Context) {
 	for {
 		_, err := l.step(ctx)
 		if err == nil && l.state.position().index >= committed {
+			if l.g.Serving() == l.term { // even if the last look was held up
+				l.state.observe(moment{time.Since(l.keeping), l.g.Committed()})
+			}
 			return
 		}
 		if err != nil || !sleep(ctx, l.habits.look/10) {

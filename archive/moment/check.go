@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -90,7 +91,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 	current := archive.ShardsAt(sets, endless)
 	newest, latest := int64(0), sight{}
 	for i, g := range a.groups {
-		if last := r.Groups[i].last; last.file != nil {
+		if last := r.Groups[i].last; last.at != 0 {
 			newest = max(newest, a.until(g, last))
 			if last.at > latest.at {
 				latest = last
@@ -108,6 +109,8 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 			}
 			if last := &spans[len(spans)-1]; last.To == of.last.at {
 				last.To = a.reach(g, of.last, newest)
+			} else if !retired(current, g.id) {
+				r.Problems = append(r.Problems, fmt.Errorf("shard %d has no usable base for its newest entries%s", g.id, a.causes(g)))
 			}
 			end = a.reach(g, of.last, newest)
 		} else if !retired(current, g.id) {
@@ -123,7 +126,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 			} else {
 				spans = append(spans, Span{from, endless})
 			}
-		} else if of.last.file != nil {
+		} else if of.last.at != 0 {
 			r.Problems = append(r.Problems, a.lostTail(g, of.last))
 		}
 		all = both(all, spans)
@@ -143,7 +146,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 		}
 	}
 	r.Spans = both(all, []Span{{first, endless}})
-	if latest.file != nil && a.checkpointErr == nil {
+	if latest.at != 0 && a.checkpointErr == nil {
 		r.Problems = append(r.Problems, a.lostCheckpoint(latest))
 	}
 	lost, err := a.lostFiles(ctx)
@@ -218,7 +221,7 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 				return err
 			}
 			if r.At >= of.last.at {
-				of.last = sight{r.At, r.Index, a.reading.Term, a.reading}
+				of.last = sight{r.At, r.Index, a.reading.Term, a.reading.Index, a.reading.header}
 			}
 			if span.From != 0 || start == 1 || a.hasBase(g, start, r.Index, a.reading.Term) {
 				if span.From == 0 {

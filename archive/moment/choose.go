@@ -189,7 +189,7 @@ func (a *Archive) unusable(g *group) error {
 // reach returns the last time to which a shard can be restored, given its last restore point and
 // the newest time of any shard.
 func (a *Archive) reach(g *group, last sight, newest int64) int64 {
-	if last.file.header == nil && last.at >= newest-Idle.Milliseconds() {
+	if last.header == nil && last.at >= newest-Idle.Milliseconds() {
 		return max(last.at, newest-sending.Milliseconds())
 	}
 	return a.until(g, last)

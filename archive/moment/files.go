@@ -85,7 +85,7 @@ func (a *Archive) checkChain(g *group, last map[archive.File]uint64) error {
 	if !sound {
 		return fmt.Errorf("shard %d: its newest file, %s, has no matching checksum", g.id, newest.name)
 	}
-	if err := a.lostTail(g, sight{index: end, term: newest.Term, file: newest}); err != nil {
+	if err := a.lostTail(g, sight{index: end, term: newest.Term, first: newest.Index}); err != nil {
 		return err
 	}
 	var files []archive.File

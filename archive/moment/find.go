@@ -25,7 +25,7 @@ func (a *Archive) sightsOf(ctx context.Context, f *file) ([]sight, error) {
 	f.sights = nil
 	_, err := a.records(ctx, f, func(r archive.Record) error {
 		if r.At != 0 {
-			f.sights = append(f.sights, sight{r.At, r.Index, f.Term, f})
+			f.sights = append(f.sights, sight{r.At, r.Index, f.Term, f.Index, f.header})
 		}
 		return nil
 	})

@@ -89,7 +89,9 @@ type sight struct {
 	at    int64 // Unix ms
 	index uint64
 	term  uint64 // of the leader in whose file it stands
-	file  *file
+	// first and header are the first entry and the header of that file.
+	first  uint64
+	header *archive.Header
 }
 
 // maxAbout bounds what is read as an archive's first file.

@@ -68,7 +68,7 @@ func (a *Archive) until(g *group, last sight) int64 {
 // lostTail returns an error if a shard's log continued after its last usable restore point.
 func (a *Archive) lostTail(g *group, last sight) error {
 	for _, f := range slices.Backward(g.logs) {
-		if why := a.unsound[f.name]; why != nil && (f.Term > last.term || f.Term == last.term && f.Index > last.file.Index) {
+		if why := a.unsound[f.name]; why != nil && (f.Term > last.term || f.Term == last.term && f.Index > last.first) {
 			return fmt.Errorf("shard %d: %s: %w", g.id, f.name, why)
 		}
 	}
@@ -82,7 +82,7 @@ func (a *Archive) lostTail(g *group, last sight) error {
 
 // lostCheckpoint returns an error if the end of the archive cannot be established.
 func (a *Archive) lostCheckpoint(newest sight) error {
-	if a.checkpointErr == nil && len(a.positions) == 0 && newest.file.header != nil {
+	if a.checkpointErr == nil && len(a.positions) == 0 && newest.header != nil {
 		return errors.New("the archive has no checkpoint file, so later writes may be missing")
 	}
 	return a.checkpointErr
@@ -101,10 +101,10 @@ func (a *Archive) shardsAt(ctx context.Context, at int64) (archive.ShardSet, err
 			latest = s
 		}
 	}
-	if latest.file == nil || latest.file.header == nil {
+	if latest.header == nil {
 		return archive.ShardSet{}, nil
 	}
-	return archive.ShardsAt(latest.file.header.Shards, at), nil
+	return archive.ShardsAt(latest.header.Shards, at), nil
 }
 
 // retired reports whether a set is known and lacks a shard.
