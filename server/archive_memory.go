@@ -96,6 +96,10 @@ func (m *archiveMemory) problem() string {
 	case m.previous.Location == "" || time.Now().Before(m.after):
 		return ""
 	}
-	return fmt.Sprintf("the log archive at %s ended with the restart: set quorate-archive again and run CONFIG REWRITE; if this is intended, delete %s and restart",
-		m.previous.Location, m.path)
+	directives := "quorate-archive"
+	if m.previous.Encrypted {
+		directives = "quorate-archive-recipient (it was encrypted) and then quorate-archive"
+	}
+	return fmt.Sprintf("the log archive at %s ended with the restart: set %s again and run CONFIG REWRITE; if this is intended, delete %s and restart",
+		m.previous.Location, directives, m.path)
 }

@@ -250,8 +250,7 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 // snapshot returns one that has an entry. If there is none it asks for one, and waits.
 func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
 	for wait := b.look; ; wait = min(2*wait, longestPause) {
-		s, err := b.g.Newest()
-		if err != nil || s != nil && s.Index >= from {
+		if s, err := b.covering(from); err != nil || s != nil {
 			return s, err
 		}
 		if b.caughtUp.Load() {
@@ -263,11 +262,30 @@ func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
 			if !sleep(ctx, wait/10) {
 				return nil, context.Cause(ctx)
 			}
-			if s, err := b.g.Newest(); err == nil && s != nil && s.Index >= from {
+			if s, err := b.covering(from); err == nil && s != nil {
 				return s, nil
 			}
 		}
 	}
+}
+
+// covering returns the newest snapshot if it has the state after an entry, and otherwise nil. Raft's
+// snapshots do not advance over entries that change nothing, such as those of elections, so an idle
+// shard's snapshot stands for these entries too.
+func (b *bases) covering(index uint64) (*Snapshot, error) {
+	s, err := b.g.Newest()
+	if err != nil || s == nil || s.Index >= index {
+		return s, err
+	}
+	if index > b.g.Committed() {
+		return nil, nil
+	}
+	for i := s.Index + 1; i <= index; i++ {
+		if _, data, err := b.g.Entry(i); err != nil || len(data) > 0 {
+			return nil, nil // a new snapshot is needed
+		}
+	}
+	return &Snapshot{Index: index, Copy: s.Copy}, nil
 }
 
 func compressed(w io.Writer, copyTo func(io.Writer) error) error {

@@ -586,3 +586,31 @@ func TestHangs(t *testing.T) {
 	n.Set(&Target{Place: at(t, dir), Shown: dir})
 	whole(t, n)
 }
+
+// idle is a replica whose snapshots, like Raft's, end before a last entry that changes nothing.
+type idle struct{ *replica }
+
+func (r idle) Save() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.snapshot = uint64(len(r.terms)) - 1
+	return nil
+}
+
+// TestIdleBase checks that a shard gets a new base without a write after an election.
+func TestIdleBase(t *testing.T) {
+	dir, h := t.TempDir(), &history{}
+	h.add(1, 14) // the last entry has no data
+	r := &replica{history: h}
+	r.term.Store(1)
+	n := startNode(t, "a", "s", r)
+	n.o.Groups = func() []Group { return []Group{idle{r}} }
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, recipients := range [][]age.Recipient{nil, {id.Recipient()}} {
+		n.Set(&Target{Place: at(t, dir), Shown: dir, Recipients: recipients})
+		await(t, "the archive is restorable", func() bool { return n.Figures().Until != 0 })
+	}
+}

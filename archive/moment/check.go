@@ -36,8 +36,12 @@ type GroupReport struct {
 	Ended       bool // it served nothing any more
 
 	spans []Span
+	runs  []run // for each span
 	last  sight // the last restore point
 }
+
+// run is an unbroken range of entries.
+type run struct{ first, last uint64 }
 
 // Span is from one moment to another, in Unix ms.
 type Span struct{ From, To int64 }
@@ -64,7 +68,10 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 		}
 		for _, f := range g.logs { // those whose entries a later leader has repeated
 			if !f.whole && a.unsound[f.name] == nil {
-				if _, err := a.sightsOf(ctx, f); err != nil && !errors.Is(err, errAgain) {
+				sights, err := a.sightsOf(ctx, f)
+				if err == nil {
+					a.extendSpans(g, &of, sights)
+				} else if !errors.Is(err, errAgain) {
 					return nil, err
 				}
 			}
@@ -120,12 +127,10 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 			of.Ended = retired(current, g.id)
 		}
 		if of.Ended {
-			from := max(end, retiredSince(sets, g.id))
-			if n := len(spans); n > 0 && spans[n-1].To >= from {
-				spans[n-1].To = endless
-			} else {
-				spans = append(spans, Span{from, endless})
+			if len(sets) > 0 {
+				end = retiredSince(sets, g.id)
 			}
+			spans = openEnded(spans, end)
 		} else if of.last.at != 0 {
 			r.Problems = append(r.Problems, a.lostTail(g, of.last))
 		}
@@ -149,9 +154,39 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 	if latest.at != 0 && a.checkpointErr == nil {
 		r.Problems = append(r.Problems, a.lostCheckpoint(latest))
 	}
-	lost, err := a.lostFiles(ctx)
-	r.Problems = slices.DeleteFunc(append(append(r.Problems, lost...), a.aboutErr), func(err error) bool { return err == nil })
-	return err
+	files, err := a.lostFiles(ctx)
+	labels, err2 := a.checkLabels(ctx)
+	r.Problems = slices.DeleteFunc(slices.Concat(r.Problems, files, labels, []error{a.aboutErr}), func(err error) bool { return err == nil })
+	return errors.Join(err, err2)
+}
+
+// openEnded returns the spans together with all times from one on.
+func openEnded(spans []Span, from int64) []Span {
+	for i, s := range spans {
+		if s.To >= from {
+			return append(spans[:i], Span{min(s.From, from), endless})
+		}
+	}
+	return append(spans, Span{from, endless})
+}
+
+// checkLabels returns an error for each file whose label is missing or damaged. A restore does not
+// need labels, but the checks without a key do.
+func (a *Archive) checkLabels(ctx context.Context) (lost []error, err error) {
+	for _, g := range a.groups {
+		for _, f := range slices.Concat(g.bases, g.logs) {
+			_, listed := a.files[f.name+archive.LabelSuffix]
+			if f.header == nil || f.Kind == archive.Base && !listed { // a base gets its label later
+				continue
+			}
+			if _, err := archive.ReadLabel(ctx, a.place, f.name); archive.IsLost(err) {
+				lost = append(lost, fmt.Errorf("%s: %w", f.name, err))
+			} else if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return lost, nil
 }
 
 // shardSets returns the changes in the shards that own slots, from the headers of all files read.
@@ -202,7 +237,7 @@ func (a *Archive) checkBase(ctx context.Context, f *file) error {
 
 // checkLogs reads the entries of a group, in the order in which a restore does.
 func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) error {
-	of.First, of.Last, of.Gaps, of.spans, of.Ended, of.last = 0, 0, nil, nil, false, sight{}
+	of.First, of.Last, of.Gaps, of.spans, of.runs, of.Ended, of.last = 0, 0, nil, nil, nil, false, sight{}
 	if len(g.logs) == 0 {
 		return nil
 	}
@@ -232,14 +267,26 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 			return nil
 		})
 		if span.From != 0 {
-			of.spans = append(of.spans, span)
+			of.spans, of.runs = append(of.spans, span), append(of.runs, run{start, next - 1})
 		}
 		var gap *Gap
 		if !errors.As(err, &gap) {
 			return err
 		}
-		if next = gap.To + 1; !a.onlyLocked(g, gap) {
+		if next = gap.To + 1; !of.Ended && !a.onlyLocked(g, gap) { // removing a shard resets its log
 			of.Gaps = append(of.Gaps, *gap)
+		}
+	}
+}
+
+// extendSpans adds the restore points of a file whose entries a later leader has repeated.
+func (a *Archive) extendSpans(g *group, of *GroupReport, sights []sight) {
+	for i, r := range of.runs {
+		for _, s := range sights {
+			inRun := s.first >= r.first && s.index <= r.last
+			if inRun && s.at < of.spans[i].From && (r.first == 1 || a.hasBase(g, r.first, s.index, s.term)) {
+				of.spans[i].From = s.at
+			}
 		}
 	}
 }

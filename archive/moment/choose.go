@@ -27,6 +27,8 @@ type Moment struct {
 	terms map[uint32]uint64
 	// Ended are groups that had no slots any more.
 	Ended map[uint32]bool
+	// shards owned slots at that time. A gap in the log of any other shard loses nothing.
+	shards archive.ShardSet
 }
 
 // EndError says that an archive ends before the moment that is wanted. It may go on.
@@ -147,7 +149,7 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 	case last < first:
 		return errors.Join(errors.New("there is no moment to which all shards can be brought back"), lost)
 	case lost != nil && (m.At == 0 || m.At > last):
-		return &DamageError{lost, last}
+		return cmp.Or(a.missingShards(shards), error(&DamageError{lost, last}))
 	case m.At == 0:
 		if m.At = last; newest-last > Idle.Milliseconds() {
 			a.o.Progress.Say("shard %d has nothing behind %s, while others go on to %s: all come to the same moment", late, Text(last), Text(newest))
@@ -175,6 +177,7 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 			return a.unusable(g)
 		}
 	}
+	m.shards = shards
 	return a.missingShards(shards)
 }
 
@@ -278,7 +281,7 @@ func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known
 		switch {
 		case err != nil && missing == nil:
 			return err
-		case missing != nil && !later && seen < m.At && !m.Ended[g.id]: // the moment is in the gap
+		case missing != nil && !later && seen < m.At && !m.Ended[g.id] && !retired(m.shards, g.id): // the moment is in the gap
 			missing.Before = seen
 			return missing
 		}

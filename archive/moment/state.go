@@ -34,7 +34,9 @@ func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) er
 			continue
 		}
 		r := &replay{a: a, g: g, to: m.Cut[g.id], term: m.terms[g.id]}
-		if err := retry(func() error { return r.run(ctx) }); err != nil {
+		if err := retry(func() error { return r.run(ctx) }); errors.As(err, new(*Gap)) && retired(m.shards, g.id) {
+			continue // removing a shard resets its log
+		} else if err != nil {
 			return err
 		}
 		s := &State{Group: g.id, Machine: r.machine}

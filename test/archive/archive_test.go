@@ -201,10 +201,7 @@ func TestLeadersDie(t *testing.T) {
 		}
 	}
 	for i := range c.Len() {
-		text, err := ask(c.Addr(i), "INFO", "persistence")
-		if err != nil || !strings.Contains(text, "quorate_archive_last_write_status:ok") {
-			t.Errorf("node %d: %v\n%s", i, err, text)
-		}
+		awaitField(t, c.Addr(i), "last_write_status", "ok") // after the new primary's first check
 	}
 	for i := range c.Len() {
 		if err := c.Terminate(i); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/agekeys"
+	"github.com/quorate/quorate/archive/moment"
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
@@ -41,6 +42,8 @@ func ReasonOfRestore(err error) string {
 		return "out-of-memory"
 	case errors.As(err, &refused) || errors.Is(err, context.Canceled) || errors.Is(err, agekeys.ErrNoIdentity) || errors.Is(err, agekeys.ErrWrongIdentity):
 		return "general-error"
+	case errors.As(err, new(*moment.DamageError)) || errors.As(err, new(*moment.Gap)):
+		return "file-corrupted"
 	case errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*fs.PathError)): // of a place: other files are read before
 		return "download-error"
 	case errors.As(err, new(*rdb.Error)) || errors.Is(err, errDamaged) || errors.Is(err, errManifest) || errors.Is(err, errTwice) || errors.Is(err, rdb.ErrChecksum):
