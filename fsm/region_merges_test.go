@@ -367,6 +367,29 @@ func TestConflicts(t *testing.T) {
 	}
 }
 
+// TestZeroScores checks that all regions show the same sign of a zero score, whatever the encoding
+// and the previous score in the receiving region.
+func TestZeroScores(t *testing.T) {
+	long := strings.Repeat("x", 200) // too long for a listpack
+	for _, story := range []string{
+		"a ZADD z 1 LONG -0 m; sync; all ZSCORE z m = -0",
+		"a ZADD z 1 LONG; a ZADD z -0 m; a ZREM z LONG; sync; all ZSCORE z m = -0",
+		"a ZADD z 1 LONG 0 m; sync; a ZADD z 1 m -0 m; sync; all ZSCORE z m = -0",
+		"a ZADD z 1 LONG; sync; a ZADD z -0 m; sync; b ZADD z 1 m 0 m; sync; all ZSCORE z m = 0",
+		"a ZADD z 1 LONG; sync; a ZADD z 0 m; b ZADD z -0 m; sync; all ZSCORE z m = -0",
+		"a ZADD z -0 m; sync; all ZSCORE z m = 0",
+	} {
+		for _, copies := range []bool{false, true} {
+			w := newWriters(t, 3)
+			w.play(strings.ReplaceAll(story, "LONG", long), copies)
+			w.mustBeEqual(story)
+			for _, p := range w.all {
+				p.compare()
+			}
+		}
+	}
+}
+
 // TestSmallPieces: a write to a large value is as small as it is, and needs no copy.
 func TestSmallPieces(t *testing.T) {
 	var before []Op

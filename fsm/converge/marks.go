@@ -55,6 +55,7 @@ type Slot struct {
 	Now      int64        // Unix ms
 
 	DefersExpiry bool // see expiry.go
+	SignsZeros   bool // see key.showZeroSigns
 }
 
 // looksAfter reports whether this region ends what a stamp's life has begun.

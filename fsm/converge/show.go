@@ -93,6 +93,30 @@ func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
 		k.run("HPEXPIREAT", number(c.Times.Until()), []byte("FIELDS"), number(1), c.Name)
 	}
 	k.runIfAny(commands[1], remove)
+	if kind == keyspace.KindZSet && k.SignsZeros {
+		k.showZeroSigns(add)
+	}
+}
+
+// showZeroSigns corrects the members that ZADD has left with a zero of the wrong sign. added are
+// its scores and members. As in Redis, ZADD does not replace 0 by -0 or the reverse, and a listpack
+// stores both as 0. Storing 0 in all regions instead would change what the writer's clients read.
+func (k *key) showZeroSigns(added [][]byte) {
+	var detour, wanted [][]byte
+	for pair := range slices.Chunk(added, 2) {
+		score, member := pair[0], pair[1]
+		if (string(score) == "0" || string(score) == "-0") && !bytes.Equal(k.shownCell(keyspace.KindZSet, member).value, score) {
+			detour, wanted = append(detour, number(1), member), append(wanted, score, member)
+		}
+	}
+	if len(wanted) == 0 || !k.shows(keyspace.KindZSet) {
+		return
+	}
+	if _, packed := k.value.ZSet().Packed(); packed { // SORT converts it to a skiplist
+		k.run("SORT", []byte("BY"), []byte("nosort"), []byte("LIMIT"), number(0), number(0))
+	}
+	k.run("ZADD", detour...)
+	k.run("ZADD", wanted...)
 }
 
 func (k *key) showList(all []cells.Cell) {
