@@ -78,7 +78,9 @@ func knownOf(now *survey.Survey, d *state.Database) health.Database {
 	}
 	for _, at := range d.Members {
 		if r := now.Machines[at.Machine]; r != nil {
-			one.Full = one.Full || refuses(r.Members[state.ServerName(d.ID, at)])
+			server := r.Members[state.ServerName(d.ID, at)]
+			one.Full = one.Full || refuses(server)
+			one.ArchiveError = cmp.Or(one.ArchiveError, archiveError(server))
 		}
 	}
 	shards := map[string]int{} // by their slots
@@ -108,6 +110,15 @@ func refuses(f *host.Figures) bool {
 	used, _ := strconv.ParseInt(f.Info["used_memory"], 10, 64) // 0 of one that is busy with other things
 	most, _ := strconv.ParseInt(f.Info["maxmemory"], 10, 64)
 	return most > 0 && used > most
+}
+
+// archiveError returns why a server's log archive has the status err, or "" for any other status.
+// An archive that could not be opened has that status although it is not enabled.
+func archiveError(f *host.Figures) string {
+	if f == nil || f.Info["quorate_archive_last_write_status"] != "err" {
+		return ""
+	}
+	return cmp.Or(f.Info["quorate_archive_last_error"], "the server reports no reason")
 }
 
 // A machine that is started again, or gets another release, is away for a while, and nobody has to be woken for that. Its manager is told to end first, while

@@ -161,7 +161,8 @@ func archiveOf(o *plan.Settings, d *state.Database, infos []map[string]string, n
 	}
 	order := []string{"", ArchiveOK, ArchiveUnchecked, ArchivePending, ArchiveFailed}
 	for _, info := range infos {
-		if info["quorate_archive_enabled"] != "1" {
+		// A server that cannot open its archive reports the error with the archive disabled.
+		if info["quorate_archive_enabled"] != "1" && info["quorate_archive_last_write_status"] != ArchiveFailed {
 			continue
 		}
 		status, problem, to := reportedArchive(info, now)

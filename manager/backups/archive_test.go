@@ -98,6 +98,10 @@ func TestArchiveOf(t *testing.T) {
 	if a := archiveOf(o, &state.Database{}, []map[string]string{info}, now); a.Problem != "the disk is full" {
 		t.Errorf("%+v", a)
 	}
+	info["quorate_archive_enabled"] = "0"
+	if a := archiveOf(o, &state.Database{}, []map[string]string{info}, now); a.Status != ArchiveFailed || a.Problem != "the disk is full" {
+		t.Errorf("the server cannot open it: %+v", a)
+	}
 	if a := archiveOf(o, &state.Database{}, nil, now); a.Problem == "" {
 		t.Errorf("nobody writes it: %+v", a)
 	}

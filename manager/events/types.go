@@ -134,6 +134,7 @@ var (
 	DatabaseLongAction  = alert("bdb_long_running_action")
 	DatabaseCertificate = alert("bdb_proxy_cert_expiring_soon")
 	BackupDelayed       = alert("bdb_backup_delayed")
+	ArchiveFailing      = alert("bdb_log_archive_failing")
 	RestoreTestFailed   = alert("bdb_restore_test_failing")
 	RegionLate          = alert("bdb_replica_src_high_syncer_lag")
 	RegionAway          = alert("bdb_replica_src_syncer_connection_error")

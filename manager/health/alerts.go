@@ -73,6 +73,7 @@ var Alerts = []*Alert{
 	{Name: events.DatabaseLongAction, Scope: OfDatabase, Threshold: 2, Units: "hours", Measured: "hours"},
 	{Name: events.DatabaseCertificate, Scope: OfDatabase, Threshold: 30, Units: "days", Measured: "days_left"},
 	{Name: events.BackupDelayed, Scope: OfDatabase, Threshold: 60, Units: "minutes", Measured: "minutes"},
+	{Name: events.ArchiveFailing, Scope: OfDatabase, After: 5 * time.Minute}, // servers retry, and repair damage
 	{Name: events.RestoreTestFailed, Scope: OfDatabase},
 	{Name: events.RegionLate, Scope: OfDatabase, Threshold: 60, Units: "seconds", Measured: "lag", After: moment},
 	{Name: events.RegionAway, Scope: OfDatabase, After: moment},

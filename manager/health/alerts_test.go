@@ -50,6 +50,7 @@ var provoked = map[string]struct {
 	events.MemoryPromised:      {func(c *Cluster) { c.Machines[1].Overcommitted = 1 << 30 }, "Databases were promised 1GB more memory than machine 2 has."},
 	events.AuthorityEnds:       {func(c *Cluster) { c.AuthorityEnds = now.Add(30 * 24 * time.Hour) }, "The certificate of the cluster's authority ends at 2030-02-01."},
 	events.RestoreTestFailed:   {func(c *Cluster) { c.Databases[0].RestoreTest.Reason = "a file is damaged" }, "orders failed its restore test: a file is damaged. No test has succeeded yet."},
+	events.ArchiveFailing:      {func(c *Cluster) { c.Databases[0].ArchiveError = "access is denied." }, "orders has a failing log archive: access is denied. Point-in-time restores may fail."},
 	events.DatabaseUnserved:    {func(c *Cluster) { c.Databases[0].Unserved = true }, "orders isn't served."},
 	events.DatabaseFull:        {func(c *Cluster) { c.Databases[0].Full = true }, "orders has 1MB of data, and refuses writes: its limit is 100MB."},
 	events.DatabaseNearlyFull:  {func(c *Cluster) { c.Databases[0].Used = 85 << 20 }, "orders has 85MB of data, and refuses writes from 100MB on."},

@@ -38,6 +38,8 @@ type Database struct {
 	// Now is how it was when it was last measured; nil: it never was.
 	Now    *figures.Database
 	Backup Backup
+	// ArchiveError is a server's reason for the status err of the log archive, or "".
+	ArchiveError string
 	// RestoreTest is the outcome of the tests that its backups can be restored.
 	RestoreTest plan.TestHealth
 	// Loss is what its last recovery has cost, in words that follow its name, and LossAt when; "": there was none.

@@ -93,6 +93,9 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 		}
 		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no good backup for %s%s.", lasting(d.Backup.Age), why)
 	}
+	if d.ArchiveError != "" {
+		add(events.ArchiveFailing, 0, "has a failing log archive: %s. Point-in-time restores may fail.", strings.TrimSuffix(d.ArchiveError, "."))
+	}
 	if t := d.RestoreTest; t.Reason != "" {
 		add(events.RestoreTestFailed, 0, "failed its restore test: %s. %s", strings.TrimSuffix(t.Reason, "."), lastPassed(t.Passed))
 	} else if t.Overdue {
