@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/agekeys"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -57,7 +58,16 @@ func (o *Settings) Edit(fields map[string]json.RawMessage, owner bool, draw func
 	if is.On && !o.On {
 		is.Since = now.UTC().Truncate(time.Second)
 	}
-	return &is, is.check()
+	if problem := is.check(); problem != nil {
+		return &is, problem
+	}
+	// Only a new key is parsed, so that a malformed stored one does not block other changes.
+	if is.Recipient != "" && is.Recipient != o.Recipient {
+		if _, err := agekeys.Recipients(is.Recipient); err != nil {
+			return &is, state.Invalid("invalid_param", "backup_recipient: %.80q is not a valid age public key: copy the whole output of age-keygen -y", is.Recipient)
+		}
+	}
+	return &is, nil
 }
 
 var recipient = regexp.MustCompile(`^age1[0-9a-z]+$`)
