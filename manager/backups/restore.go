@@ -95,7 +95,10 @@ func (a *answers) refuse(ctx context.Context, id int, wanted *plan.Restore) erro
 	if err != nil || !wanted.Time.IsZero() {
 		return err
 	}
-	found := slices.IndexFunc(all.Backups, func(b Backup) bool { return b.ID == wanted.Backup || wanted.Backup == "" && b.State == "good" })
+	// Like the job, this does not skip a damaged newest backup: only the user can accept older data.
+	found := slices.IndexFunc(all.Backups, func(b Backup) bool {
+		return b.ID == wanted.Backup || wanted.Backup == "" && slices.Contains([]string{"good", "damaged", "unreadable"}, b.State)
+	})
 	switch {
 	case found < 0 && wanted.Backup == "":
 		return state.Invalid("backup_not_found", "there is no good backup at %s", all.Place)
@@ -103,8 +106,9 @@ func (a *answers) refuse(ctx context.Context, id int, wanted *plan.Restore) erro
 		return state.Invalid("backup_not_found", "backup: %s isn't there, at %s", wanted.Backup, all.Place)
 	case all.Backups[found].State == "missing":
 		return state.Invalid("backup_not_found", "backup: %s is missing: somebody has deleted it at %s", wanted.Backup, all.Place)
-	case all.Backups[found].State == "damaged":
-		return state.Invalid("backup_not_found", "backup: %s at %s is damaged: choose another one", wanted.Backup, all.Place)
+	case all.Backups[found].State == "damaged", all.Backups[found].State == "unreadable":
+		b := all.Backups[found]
+		return state.Invalid("backup_not_found", "backup: %s at %s is %s (%s): choose another backup", b.ID, all.Place, b.State, b.Problem)
 	case all.Backups[found].Encrypted:
 		return actions.Encrypted(o.Location, "", "--series", all.Backups[found].ID)
 	}

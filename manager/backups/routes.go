@@ -136,7 +136,8 @@ type Backup struct {
 	ID        string    `json:"id"`
 	Series    string    `json:"series"`
 	Time      time.Time `json:"time"`
-	State     string    `json:"state"` // good; unfinished: it is being taken, or was interrupted; missing: somebody has deleted it; damaged: files are missing
+	State     string    `json:"state"`             // good; unfinished: it is being taken, or was interrupted; missing: somebody has deleted it; damaged: files are missing or truncated; unreadable: they cannot be checked
+	Problem   string    `json:"problem,omitempty"` // why it is damaged or unreadable
 	Keys      int64     `json:"keys"`
 	Bytes     int64     `json:"bytes"`
 	Encrypted bool      `json:"encrypted"`

@@ -197,6 +197,15 @@ func TestRestore(t *testing.T) {
 	if got := ask(t, m, "POST /v1/bdbs/1/actions/restore", `{}`); !strings.Contains(got, "no good backup") {
 		t.Errorf("without a good backup: %s", got)
 	}
+	for _, bad := range []string{"damaged", "unreadable"} {
+		m.stored = `{"backups":[{"id":"orders-1-id-20261220","series":"orders-1-id","time":"2026-12-20T00:00:00Z","state":"good"},
+			{"id":"orders-1-id-20261221","series":"orders-1-id","time":"2026-12-21T00:00:00Z","state":"` + bad + `","problem":"why"}]}`
+		for _, body := range []string{`{}`, `{"backup":"orders-1-id-20261221"}`} {
+			if got := ask(t, m, "POST /v1/bdbs/1/actions/restore", body); !strings.Contains(got, "orders-1-id-20261221 at s3://x is "+bad+" (why)") {
+				t.Errorf("%s with a newest backup that is %s: %s", body, bad, got)
+			}
+		}
+	}
 	m.stored = `{"backups":[{"id":"orders-1-id-20261221","series":"orders-1-id","state":"good"},{"id":"orders-1-id-20261220","series":"orders-1-id","state":"missing"}]}`
 	for _, one := range []struct{ body, want string }{
 		{`{"time":"2026-12-21T14:03:20Z"}`, "has no archive"},

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ type Inventory struct {
 // SavedArchive is a log archive in a subdirectory of a backup location. It has not been verified.
 type SavedArchive struct {
 	ID        string    `json:"id"`        // the name of its directory
-	Encrypted bool      `json:"encrypted"` // at least one file is encrypted
+	Encrypted bool      `json:"encrypted"` // the newest file of at least one shard is encrypted
 	Changed   time.Time `json:"changed"`   // of its newest file; zero if the location reports no times
 }
 
@@ -158,17 +159,30 @@ func archivesIn(ctx context.Context, p *place.Place, files []place.File, show *p
 	return slices.DeleteFunc(found, func(a SavedArchive) bool { return a.ID == "" })
 }
 
-// describeArchive returns the zero value if none of the files belongs to a log archive.
+// describeArchive returns the zero value if none of the files belongs to a log archive. Only each
+// shard's newest file decides Encrypted, because encryption can be turned on and off.
 func describeArchive(id string, files []place.File) (a SavedArchive) {
+	type dated struct {
+		archive.File
+		changed time.Time
+	}
+	last := map[uint32]dated{} // by shard
 	for _, f := range files {
 		parsed, ok := archive.ParseName(f.Name)
 		if f.Dir || !ok && f.Name != archive.AboutName {
 			continue
 		}
-		a.ID, a.Encrypted = id, a.Encrypted || ok && parsed.Encrypted
+		a.ID = id
+		was, seen := last[parsed.Group]
+		if ok && (!seen || cmp.Or(cmp.Compare(parsed.Term, was.Term), cmp.Compare(parsed.Index, was.Index), f.Changed.Compare(was.changed)) > 0) {
+			last[parsed.Group] = dated{parsed, f.Changed}
+		}
 		if f.Changed.After(a.Changed) {
 			a.Changed = f.Changed.UTC().Truncate(time.Second)
 		}
+	}
+	for _, f := range last {
+		a.Encrypted = a.Encrypted || f.Encrypted
 	}
 	return a
 }

@@ -121,6 +121,43 @@ func TestInventoryArchives(t *testing.T) {
 	}
 }
 
+// TestArchiveEncrypted checks that only the newest file of each shard counts, in any listing order.
+func TestArchiveEncrypted(t *testing.T) {
+	file := func(shard uint32, term, index uint64, encrypted bool) place.File {
+		return place.File{Name: archive.File{Kind: archive.Log, Group: shard, Term: term, Index: index, Node: "n", Encrypted: encrypted}.Name()}
+	}
+	for name, c := range map[string]struct {
+		files []place.File
+		want  bool
+	}{
+		"turned off":         {[]place.File{file(1, 1, 1, true), file(1, 1, 9, false)}, false},
+		"turned on":          {[]place.File{file(1, 1, 1, false), file(1, 1, 9, true)}, true},
+		"term before index":  {[]place.File{file(1, 1, 9, true), file(1, 2, 5, false)}, false},
+		"one shard is still": {[]place.File{file(1, 1, 1, true), file(2, 2, 9, false)}, true},
+	} {
+		for range 2 {
+			if got := describeArchive("a", c.files).Encrypted; got != c.want {
+				t.Errorf("%s: encrypted is %t", name, got)
+			}
+			slices.Reverse(c.files)
+		}
+	}
+}
+
+// TestSeriesExample checks that the error suggests neither an empty nor an unfinished backup.
+func TestSeriesExample(t *testing.T) {
+	to, now := t.TempDir(), time.Now()
+	full := Saved{ID: idOf("a", now.Add(-time.Hour)), Keys: 5}
+	for _, s := range []Saved{full, {ID: idOf("a", now)}, {ID: idOf("b", now)}, {ID: idOf("c", now.Add(-2*time.Hour)), Keys: 5}} {
+		put(t, to, s.ID+"/"+manifestName)
+		put(t, to, s.markOf())
+	}
+	put(t, to, idOf("d", now)+"/"+manifestName)
+	if err := (&source{place: mustOpen(t, to)}).mayBeSeries(t.Context()); !errors.Is(err, ErrSeries) || !strings.Contains(err.Error(), full.ID) {
+		t.Errorf("%v, want the example %s", err, full.ID)
+	}
+}
+
 // TestFilesOnly: an encrypted backup is checked without its key, and a single file is refused.
 func TestFilesOnly(t *testing.T) {
 	key, err := age.GenerateX25519Identity()

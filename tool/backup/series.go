@@ -165,7 +165,22 @@ func (s *source) mayBeSeries(ctx context.Context) error {
 	if err != nil || len(all) == 0 { // not every place has a list
 		return nil
 	}
-	return fmt.Errorf("%s %w, such as %q", s.path, ErrSeries, all[len(all)-1].ID)
+	return fmt.Errorf("%s %w, such as %q", s.path, ErrSeries, exampleOf(all).ID)
+}
+
+// exampleOf returns the backup to suggest: the newest good one with keys, if there is one. After a
+// loss of data, the newest backup may be that of the empty replacement. all must not be empty.
+func exampleOf(all []Saved) Saved {
+	rank := func(s Saved) int {
+		switch {
+		case s.State != Good:
+			return 0
+		case s.Keys == 0:
+			return 1
+		}
+		return 2
+	}
+	return slices.MaxFunc(all, func(a, b Saved) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Time.Compare(b.Time)) })
 }
 
 // newest returns the newest backup of a series, nil if there is none.
