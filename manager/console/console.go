@@ -35,7 +35,7 @@ var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text
 // commentLine matches the indentation of a script's line, and the rest if it is only a comment other
 // than the heading. Browsers get neither, which shortens the download and keeps line numbers. No
 // string may span lines.
-var commentLine = regexp.MustCompile(`(?m)\n\t*(//.*$|/\*\* .*\*/$)?`)
+var commentLine = regexp.MustCompile(`(?m)\n\t*(//.*$|/\*\* .*\*/$|/\*\*$| \* .*$| \*/$)?`)
 
 // files returns those of the page by their paths. They are packed once, when the first browser asks.
 var files = sync.OnceValue(func() map[string]*file {

@@ -45,6 +45,9 @@ func (b *browser) ofRegions(all []*machine) {
 	}
 	other := all[2].serve(b.t, 6380, "a password of clients", "--quorate-region", "us", "--quorate-region-of", address, "--quorate-region-secret", secret)
 	b.says("Reached")
+	b.press("Settings")
+	b.says("It is region eu of a database that also has these regions: us.", "choose another primary region")
+	b.press("Regions")
 	b.press("Make us the home")
 	b.confirm("Change primary region")
 	b.says("us is the home. Nothing was lost.")
@@ -55,6 +58,10 @@ func (b *browser) ofRegions(all []*machine) {
 	b.press("Give them a home")
 	b.confirm("Change primary region")
 	b.says("us is the home of lock:*.", "All others")
+	b.fill("Pattern to remove", "lock:*")
+	b.press("Remove the pattern")
+	b.confirm("Remove pattern")
+	b.says("The pattern lock:* is removed.", "Each region writes at once.")
 	if err := other.Kill(); err != nil {
 		b.t.Fatal(err)
 	}

@@ -56,6 +56,6 @@ func TestClusters(t *testing.T) {
 	b.until("it is back", "quorate.value('Name of the cluster') === '' && quorate.text('td').filter(t => t === 'Writes').length === 2")
 	counts(2)
 	b.press("Settings")
-	b.says("Other clusters keep their instances")
+	b.says("It is instance 1 of the Active-Active database", "Other clusters keep their instances", "also has these regions: us.")
 	b.clean("create_cluster")
 }

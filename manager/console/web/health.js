@@ -11,7 +11,7 @@ const words = {
 	several_releases: 'Several releases', open_to_all: 'No password', alerts_undelivered: 'Nobody was told', no_memory_limit: 'No limit', changing: 'Under way',
 	node_memory: 'Memory is full', node_persistent_storage: 'Disk is full', node_ephemeral_storage: 'Disk is full', node_insufficient_disk_aofrw: 'Disk is full', node_cpu_utilization: 'Busy', node_net_throughput: 'Much traffic',
 	node_aof_slow_disk_io: 'Slow disk', cluster_ram_overcommit: 'Memory', cluster_certs_about_to_expire: 'Certificates end', bdb_size: 'Nearly full', bdb_high_throughput: 'Many requests', bdb_low_throughput: 'Few requests',
-	bdb_backup_delayed: 'No backup', bdb_high_latency: 'Slow', bdb_long_running_action: 'Takes long',
+	bdb_backup_delayed: 'No backup', bdb_log_archive_failing: 'Log archive fails', bdb_restore_test_failing: 'Restore test fails', bdb_high_latency: 'Slow', bdb_long_running_action: 'Takes long',
 	bdb_replica_src_high_syncer_lag: 'A region is late', bdb_replica_src_syncer_connection_error: 'A region is away', bdb_replica_src_syncer_general_error: 'Out of step',
 }
 const under = {pending: 'Being made', 'active-change-pending': 'Changing', 'delete-pending': 'Being deleted', 'import-pending': 'Importing', 'creation-failed': 'Not made', recovery: 'Recovering'}

@@ -14,6 +14,7 @@ const words = {
 	cluster_certs_about_to_expire: 'The certificate authority ends within, days',
 	bdb_not_served: 'It isn’t served', bdb_full: 'It is full', bdb_size: 'Data take of its memory, %', bdb_high_throughput: 'More requests than, /s', bdb_low_throughput: 'Fewer requests than, /s',
 	bdb_high_latency: 'An answer takes longer than, µs', bdb_long_running_action: 'A change takes longer than, hours', bdb_backup_delayed: 'A backup is late by, minutes', bdb_proxy_cert_expiring_soon: 'Its certificate ends within, days',
+	bdb_log_archive_failing: 'Its log archive fails', bdb_restore_test_failing: 'Its restore test fails or is overdue',
 	bdb_replica_src_high_syncer_lag: 'A region is late by, seconds', bdb_replica_src_syncer_connection_error: 'A region isn’t reached', bdb_replica_src_syncer_general_error: 'It is given up, or gets no writes of other regions',
 }
 

@@ -10,7 +10,7 @@ import {fromLocation, moment, restore} from './restore.js'
 /** when is a moment, as people say it. */
 export const when = text => { const time = Date.parse(text); return `${date(time)}, ${clock(time)}` }
 const often = [[3600, 'every hour'], [21600, 'every 6 hours'], [43200, 'twice a day'], [86400, 'every day'], [604800, 'every week']]
-const states = {unfinished: 'Not finished', missing: 'Deleted', damaged: 'Damaged'}
+const states = {unfinished: 'Not finished', missing: 'Deleted', damaged: 'Damaged', unreadable: 'Unreadable'}
 
 export async function backups(db) {
 	const path = '/v1/bdbs/' + db.uid, now = h('div.how'), list = h('div'), chosen = h('div'), there = h('section', h('h2', 'What is there'), list, chosen), any = h('div'), tools = h('div.tools')

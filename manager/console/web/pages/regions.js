@@ -2,7 +2,7 @@
 
 import {ask, get} from '../api.js'
 import {listen, may, refresh} from '../data.js'
-import {act, announce, copyable, field, form, h, named, renew, replace, sentence, table} from '../dom.js'
+import {act, announce, copyable, field, form, h, named, renew, replace, select, sentence, table} from '../dom.js'
 import {count, plural} from '../format.js'
 import {confirm} from '../writes.js'
 import {clusters} from './clusters.js'
@@ -18,6 +18,7 @@ export async function regions(db) {
 		if (action === 'join') await confirm('Join again', 'The data of this region are replaced by those of the other region. If writes exist only here, the data are saved to a file first.')
 		if (action === 'home') await confirm('Change primary region', [body.pattern ? ['Keys that match ', h('code', body.pattern)] : 'Keys without a primary region of their own',
 			body.region === 'ALL' ? ' become writable in all regions. Locks, unique names and queues in them are no longer safe.' : [' are then written only by ', named(body.region), ', and cannot be written while it is unreachable.']])
+		if (action === 'unhome') await confirm('Remove pattern', ['Keys that match ', h('code', body.pattern), ' then follow a shorter pattern, or all other keys. If all regions write those, locks, unique names and queues in these keys are no longer safe.'])
 		said.textContent = (await ask('POST', `${path}/${action}`, body, {within: 60000})).description
 		await load()
 	}
@@ -26,8 +27,8 @@ export async function regions(db) {
 		try {
 			const now = await get(path)
 			renew(list, table(['Region', 'Role', '#Late', '#Lacks', 'Link'], now.regions.map(row)), onlyHere(now), homes(now))
-			// People may be typing there: it changes only with the roles.
-			const cast = now.regions.map(r => `${r.name} ${r.role} ${r.reached}`).join()
+			// People may be typing there: it changes only with the roles and the patterns.
+			const cast = now.regions.map(r => `${r.name} ${r.role} ${r.reached}`).join() + now.homes.map(one => one.pattern)
 			if (cast !== shown && may('update_bdb', db.uid)) replace(orders, ordersFor(now, order))
 			shown = cast
 		} catch (error) {
@@ -74,10 +75,12 @@ function ordersFor(now, order) {
 		if (now.regions.length === 1) return []
 		const keys = h('input', {required: true, placeholder: 'lock:*', maxlength: 128})
 		const home = h('select', now.regions.map(r => h('option', {value: r.name}, r.name)), h('option', {value: 'ALL'}, 'None: all regions write'))
+		const patterns = now.homes.map(one => one.pattern).filter(p => p !== '*'), pattern = select(patterns.map(p => [p, p]))
 		return [h('div.tools', now.regions.filter(r => r.role === 'copy' || r.role === 'active').map(r => act(`Make ${r.name} the home`, () => order('home', {region: r.name}))),
 			now.role !== 'active' && act('Let all regions write', () => order('home', {region: 'ALL'}))),
 		form([field('Keys', keys, 'All regions send commands for these to their home, so that they stay linearizable.'), field('Their home', home)],
-			'Give them a home', () => order('home', {pattern: keys.value.trim(), region: home.value}))]
+			'Give them a home', () => order('home', {pattern: keys.value.trim(), region: home.value})),
+		patterns.length > 0 && form([field('Pattern to remove', pattern)], 'Remove the pattern', () => order('unhome', {pattern: pattern.value}))]
 	}
 	if (now.role === 'home' || now.role === 'joining') return []
 	const name = h('input', {required: true, autocomplete: 'off'})

@@ -1,7 +1,7 @@
 // Settings say what a change does before it is saved: the manager is asked with each change. Only changed fields are sent; the same change stands there
 // as a command.
 
-import {ask} from '../api.js'
+import {ask, get} from '../api.js'
 import {databaseBy, listen, may, refresh} from '../data.js'
 import {act, announce, copyable, field, h, named, replace, select, sentence, tell} from '../dom.js'
 import {count, memory, size, typed} from '../format.js'
@@ -131,6 +131,18 @@ function remove(db) {
 	}, {kind: '.danger', disabled: true}), button = deleting.firstChild
 	return h('section.remove', h('h2', 'Delete this database'),
 		h('p', 'All data of ', named(db.name), ' are lost, with their copies.', db.requests ? ` It gets ${count(db.requests)} requests a second now.` : ''),
-		db.crdt_guid && h('p', 'Other clusters keep their instances, and lack what only this one has. ', h('a', {href: `#/database/${db.uid}/regions`}, 'Removing this cluster'), ' loses nothing.'),
+		db.region && otherRegions(db),
+		db.crdt_guid && h('p', `It is instance ${db.crdt_replica_id} of the Active-Active database `, h('code', db.crdt_guid), '. Other clusters keep their instances, and lack what only this one has. ', h('a', {href: `#/database/${db.uid}/regions`}, 'Removing this cluster'), ' loses nothing.'),
 		h('div.tools', field('Type its name', name), deleting))
+}
+
+// otherRegions names the regions that a deletion leaves behind. The page does not wait for them.
+function otherRegions(db) {
+	const text = h('p'), is = `It is region ${db.region}`
+	get(`/v1/bdbs/${db.uid}/regions`).then(now => {
+		if (now.regions.length < 2 || now.role === 'given-up') return
+		replace(text, `${is} of a database that also has these regions: ${now.regions.slice(1).map(r => r.name).join(', ')}. They report it as unreachable until you remove it there.`,
+			now.homes.some(one => one.region === now.name) && [' First ', h('a', {href: `#/database/${db.uid}/regions`}, 'choose another primary region'), ', or they cannot write its keys.'])
+	}, error => replace(text, `${is}, and its other regions are unknown. `, sentence(error)))
+	return text
 }
