@@ -51,10 +51,11 @@ func TestArchiveFields(t *testing.T) {
 	var f fields
 	infoArchive(&Admin{}, &f)
 	infoArchive(&Admin{Archive: func() ArchiveFigures {
-		return ArchiveFigures{On: true, Place: "s3://vault/orders", Behind: 90 * time.Second, Err: "no space\nleft"}
+		return ArchiveFigures{On: true, Place: "s3://vault/orders", Behind: 90 * time.Second, Err: "no space\nleft", Until: 1700000000123, Damage: 2}
 	}}, &f)
 	if got, want := f.String(), "quorate_archive_enabled:0\r\nquorate_archive_enabled:1\r\nquorate_archive_place:s3://vault/orders\r\n"+
-		"quorate_archive_seconds_behind:90\r\nquorate_archive_last_write_status:err\r\nquorate_archive_last_error:no space left\r\n"; got != want {
+		"quorate_archive_seconds_behind:90\r\nquorate_archive_last_write_status:err\r\nquorate_archive_last_error:no space left\r\n"+
+		"quorate_archive_restorable_until:1700000000123\r\nquorate_archive_last_check_time:0\r\nquorate_archive_damage_found:2\r\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

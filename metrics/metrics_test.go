@@ -12,7 +12,7 @@ func TestPage(t *testing.T) {
 		return []GroupFigures{{Group: "1", State: "Leader", Term: 7, AppliedIndex: 42, Serving: true},
 			{Group: "2", State: "Follower", LastContact: time.Now().Add(-time.Hour)}}
 	}, func() ServerFigures {
-		return ServerFigures{Clients: 3, ArchiveBehind: 90 * time.Second, ClusterComplete: true, UsedMemory: 1 << 20, EvictedKeys: 5, RDBLastSave: time.Unix(1700000000, 0), AOFWriteFailed: true}
+		return ServerFigures{Clients: 3, ArchiveBehind: 90 * time.Second, ArchiveOK: true, ArchiveDamage: 2, ClusterComplete: true, UsedMemory: 1 << 20, EvictedKeys: 5, RDBLastSave: time.Unix(1700000000, 0), AOFWriteFailed: true}
 	})
 	m.Command("get").Observe(2, time.Millisecond, false)
 	m.Command("set").Observe(1, time.Millisecond, true)
@@ -43,6 +43,8 @@ func TestPage(t *testing.T) {
 		`quorate_rdb_last_bgsave_failed 0`,
 		`quorate_aof_last_write_failed 1`,
 		`quorate_archive_behind_seconds 90`,
+		`quorate_archive_ok 1`,
+		`quorate_archive_damage_found 2`,
 		`quorate_cluster_complete 1`,
 	} {
 		if !strings.Contains(w.Body.String(), line+"\n") {

@@ -35,6 +35,11 @@ groups:
         expr: increase(quorate_snapshot_failures_total[1h]) > 0
       - alert: QuorateArchiveBehind # what is written now can't be restored from the archive yet: quorate_archive_last_error in INFO says why
         expr: quorate_archive_behind_seconds > 300
+      - alert: QuorateArchiveNotRestorable # the log archive fails or is still unchecked: see quorate_archive_last_error in INFO
+        expr: quorate_archive_ok == 0
+        for: 30m
+      - alert: QuorateArchiveDamaged # files of the log archive were missing or damaged: earlier restore points may be lost
+        expr: increase(quorate_archive_damage_found[1h]) > 0
       - alert: QuorateMemory # three quarters of a machine with 16 GB
         expr: process_resident_memory_bytes{job="quorate"} > 12e9
         for: 10m

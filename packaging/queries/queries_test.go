@@ -73,7 +73,10 @@ func start(t *testing.T) *started {
 		_ = os.RemoveAll(dir)
 	})
 	s.until("the manager runs", func() error { return s.run("create", "--user", "a@example.com") })
-	s.until("there is a database", func() error { return s.run("database", "create", "db-1", "--memory", "20mb", "--port", "12000") })
+	vault := filepath.Join(dir, "vault")
+	s.until("there is a database", func() error {
+		return s.run("database", "create", "db-1", "--memory", "20mb", "--port", "12000", "--backup-to", vault, "--backup-continuous")
+	})
 	s.until("it has had traffic", s.use)
 	return s
 }
@@ -164,22 +167,25 @@ func (s *started) manager() (all series) {
 	return all
 }
 
-// server returns the metrics of the database's own server.
-func (s *started) server() series {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
-	defer cancel()
+// server returns the metrics of the database's own server, once it has a log archive.
+func (s *started) server() (all series) {
 	sockets, _ := filepath.Glob(filepath.Join(s.dir, "servers/database-1-*/op"))
 	if len(sockets) != 1 {
 		s.t.Fatalf("the database's servers are %v", sockets)
 	}
-	out, err := exec.CommandContext(ctx, s.program, "cli", "-s", sockets[0], "INFO", "metrics").Output()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	all, err := read(strings.ReplaceAll(string(out), "\r", ""))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	s.until("the server has a log archive", func() error {
+		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
+		defer cancel()
+		out, err := exec.CommandContext(ctx, s.program, "cli", "-s", sockets[0], "INFO", "metrics").Output()
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(string(out), "quorate_archive_") {
+			return errors.New("there are no archive metrics")
+		}
+		all, err = read(strings.ReplaceAll(string(out), "\r", ""))
+		return err
+	})
 	return all
 }
 

@@ -96,3 +96,36 @@ tests:
         alertname: QuorateTargetsMissing
         exp_alerts:
           - exp_labels: {job: quorate, namespace: b}
+  - name: a log archive that fails for long, and one that recovers
+    interval: 1m
+    input_series:
+      - series: 'quorate_archive_ok{job="quorate",instance="a1"}'
+        values: 1x4 0x40
+      - series: 'quorate_archive_ok{job="quorate",instance="b1"}'
+        values: 0x25 1x20
+    alert_rule_test:
+      - eval_time: 34m
+        alertname: QuorateArchiveNotRestorable
+        exp_alerts: []
+      - eval_time: 36m
+        alertname: QuorateArchiveNotRestorable
+        exp_alerts:
+          - exp_labels: {job: quorate, instance: a1}
+  - name: new damage in a log archive, and old damage before a restart
+    interval: 1m
+    input_series:
+      - series: 'quorate_archive_damage_found{job="quorate",instance="a1"}'
+        values: 0x9 1x70
+      - series: 'quorate_archive_damage_found{job="quorate",instance="b1"}'
+        values: 2x9 0x70
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: QuorateArchiveDamaged
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: QuorateArchiveDamaged
+        exp_alerts:
+          - exp_labels: {job: quorate, instance: a1}
+      - eval_time: 75m
+        alertname: QuorateArchiveDamaged
+        exp_alerts: []
