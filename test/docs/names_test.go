@@ -28,7 +28,7 @@ func repository(t *testing.T) (known names, words map[string]tool.Description) {
 	for _, m := range regexp.MustCompile(`(?m)^([a-z0-9-]+):`).FindAllStringSubmatch(read(t, "Makefile"), -1) {
 		known["make "+m[1]] = "target"
 	}
-	defined := regexp.MustCompile(`(?m)^func (Test[A-Z]\w+)\(|"(quorate_[a-z_]+)|\.(?:Bool|Int|Int64|Uint|String|Duration|Float64|Func)(?:Var)?\((?:&[\w.]+, )?"([a-z][\w.-]*)",|"([a-z]+(?:-[a-z]+)+)"`)
+	defined := regexp.MustCompile(`(?m)^func (Test[A-Z]\w+)\(|"(quorate_[a-z_]+)|\.(?:Bool|Int|Int64|Uint|String|Duration|Float64|Func)(?:Var)?\((?:&[\w.]+, )?"([a-z][\w.-]*)",|"([a-z]+(?:-[a-z]+)+)"|serverDesc\("([a-z_]+)"`)
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || path.Ext(name) != ".go" {
 			return err
@@ -43,6 +43,8 @@ func repository(t *testing.T) (known names, words map[string]tool.Description) {
 				known["./"+path.Dir(name)+" -"+m[3]] = "flag"
 			case m[4] != "" && !strings.HasSuffix(name, "_test.go"):
 				known[m[4]] = "word" // a state, a file, a word of Sentinel
+			case m[5] != "":
+				known["quorate_"+m[5]] = "field" // package metrics adds the prefix
 			}
 		}
 		return nil
