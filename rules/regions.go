@@ -3,3 +3,7 @@ package rules
 // RegionRemovals lets the region membership record removed key patterns, and the names of the
 // regions that may join. Before, a pattern stayed forever, and any server with the secret could join.
 const RegionRemovals Level = 7
+
+// SignedZeroScores makes a region show the sign of a zero score that another region wrote. Before,
+// one region could show 0 and another -0.
+const SignedZeroScores Level = 7
