@@ -6,7 +6,7 @@
 //	archive.json                                      About: whose it is. The first file that is written
 //	base-g2-0000000000004711-ab12cd34-7.zst           the state of group 2 behind entry 4711, as its snapshot has it
 //	log-g2-0000000000004712-ab12cd34-7.zst            its entries from 4712 on, and moments between them
-//	log-g2-0000000000004712-ab12cd34-7.zst.label      the checksum of a base or log file (label.go)
+//	label-log-g2-0000000000004712-ab12cd34-7.zst      the checksum of a base or log file (label.go)
 //	checkpoint-ab12cd34                               how far the shards of a node reach (checkpoint.go)
 //
 // The last two words name who has written a file: a node, and the term in which it led the group. A leader that was replaced, and doesn't know,

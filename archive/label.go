@@ -16,8 +16,9 @@ import (
 // secret key, check what it has written. A checksum inside the file would save a request, but age
 // allows no trailing data, and its header cannot carry a checksum of its own MAC.
 
-// LabelSuffix is appended to a file's name to form the name of its label.
-const LabelSuffix = ".label"
+// LabelPrefix is put before a file's name to form the name of its label. Unlike a suffix, it keeps
+// labels out of the patterns base-* and log-* in users' scripts.
+const LabelPrefix = "label-"
 
 // Label records the checksums of a file as it is stored.
 type Label struct {
@@ -52,7 +53,7 @@ func readMetadata(ctx context.Context, p Opener, name string, v any) error {
 
 // ReadLabel returns the label of the named file.
 func ReadLabel(ctx context.Context, p Opener, name string) (l Label, err error) {
-	if err = readMetadata(ctx, p, name+LabelSuffix, &l); err == nil && l.Name != name {
+	if err = readMetadata(ctx, p, LabelPrefix+name, &l); err == nil && l.Name != name {
 		err = fmt.Errorf("%w: it describes %.100q", ErrDamaged, l.Name)
 	}
 	if err != nil {

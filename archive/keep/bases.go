@@ -108,7 +108,7 @@ func (b *bases) dropMarked(ctx context.Context) (name string, err error) {
 	if f, ok := archive.ParseName(name); !ok || f.Kind != archive.Base || f.Group != b.g.ID() {
 		return "", nil
 	}
-	return name, errors.Join(b.t.Place.Remove(ctx, name+archive.LabelSuffix), b.t.Place.Remove(ctx, name))
+	return name, errors.Join(b.t.Place.Remove(ctx, archive.LabelPrefix+name), b.t.Place.Remove(ctx, name))
 }
 
 // found notes what the archive has, and with which entry the log goes on; 0: need will say that.

@@ -126,7 +126,7 @@ func (n *keeping) checkShard(ctx context.Context, s subject, files []place.File)
 	read := map[string]readFile{}
 	sound := func(f archive.File) (uint64, bool, error) {
 		name := f.Name()
-		if _, labeled := listed[name+archive.LabelSuffix]; !labeled {
+		if _, labeled := listed[archive.LabelPrefix+name]; !labeled {
 			return 0, false, nil // an earlier release wrote it, or it is still being written
 		}
 		r, err := s.checker.verify(ctx, n.t, listed, name)
@@ -207,7 +207,7 @@ func (l *leader) restorableSince() time.Duration {
 
 // verify compares a file with its label, unless that was done recently and neither has changed.
 func (c *checker) verify(ctx context.Context, t *Target, listed map[string]place.File, name string) (readFile, error) {
-	now := readFile{file: listed[name], label: listed[name+archive.LabelSuffix], at: time.Now()}
+	now := readFile{file: listed[name], label: listed[archive.LabelPrefix+name], at: time.Now()}
 	same := func(a, b place.File) bool { return a.Size == b.Size && a.Changed.Equal(b.Changed) }
 	if old, ok := c.read[name]; ok && same(old.file, now.file) && same(old.label, now.label) && now.at.Sub(old.at) < rereadAfter {
 		return old, nil

@@ -60,7 +60,7 @@ func withLabels(names []string, files []place.File, since time.Time) (all []stri
 		stays[name] = false
 	}
 	for _, f := range files {
-		name, isLabel := strings.CutSuffix(f.Name, archive.LabelSuffix)
+		name, isLabel := strings.CutPrefix(f.Name, archive.LabelPrefix)
 		if _, ours := archive.ParseName(name); !isLabel || !ours {
 			continue
 		}

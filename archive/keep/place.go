@@ -128,13 +128,13 @@ func put(ctx context.Context, p Place, recipients []age.Recipient, name string, 
 
 // putLabel writes the label of a file.
 func putLabel(ctx context.Context, p Place, l archive.Label) error {
-	_, err := put(ctx, p, nil, l.Name+archive.LabelSuffix, func(w io.Writer) error { _, err := w.Write(l.Encode()); return err })
+	_, err := put(ctx, p, nil, archive.LabelPrefix+l.Name, func(w io.Writer) error { _, err := w.Write(l.Encode()); return err })
 	return err
 }
 
 // described returns the base or log file that a name denotes, or whose label it denotes.
 func described(name string) (archive.File, bool) {
-	return archive.ParseName(strings.TrimSuffix(name, archive.LabelSuffix))
+	return archive.ParseName(strings.TrimPrefix(name, archive.LabelPrefix))
 }
 
 func encrypted(w io.Writer, recipients []age.Recipient, write func(io.Writer) error) error {

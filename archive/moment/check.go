@@ -175,7 +175,7 @@ func openEnded(spans []Span, from int64) []Span {
 func (a *Archive) checkLabels(ctx context.Context) (lost []error, err error) {
 	for _, g := range a.groups {
 		for _, f := range slices.Concat(g.bases, g.logs) {
-			_, listed := a.files[f.name+archive.LabelSuffix]
+			_, listed := a.files[archive.LabelPrefix+f.name]
 			if f.header == nil || f.Kind == archive.Base && !listed { // a base gets its label later
 				continue
 			}

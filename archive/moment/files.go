@@ -42,7 +42,7 @@ func (a *Archive) CheckFiles(ctx context.Context) (*FilesReport, error) {
 	var shards archive.ShardSet
 	for _, g := range a.groups {
 		for _, f := range slices.Concat(g.bases, g.logs) {
-			if _, labeled := a.files[f.name+archive.LabelSuffix]; !labeled {
+			if _, labeled := a.files[archive.LabelPrefix+f.name]; !labeled {
 				r.Unlabeled++
 				continue
 			}

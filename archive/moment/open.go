@@ -180,7 +180,7 @@ func (a *Archive) sort(files map[string]int64) error {
 	for name, size := range files {
 		f, ok := archive.ParseName(name)
 		if !ok {
-			of, isLabel := strings.CutSuffix(name, archive.LabelSuffix)
+			of, isLabel := strings.CutPrefix(name, archive.LabelPrefix)
 			_, there := files[of]
 			if _, ours := archive.ParseName(of); isLabel && ours && !there {
 				a.orphans = append(a.orphans, of)
