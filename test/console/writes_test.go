@@ -71,6 +71,7 @@ func (b *browser) staleSettings(m *machine) {
 	b.ask(m, http.MethodPut, "/v1/cluster/ldap", `{"data_plane":false}`)
 	b.agree("Save")
 	b.answers(m, "/v1/cluster/ldap", `"data_plane":false.*"dn_group_attr":"groups"`)
+	b.until("the form reloads after saving", "location.hash === '#/access/ldap/'")
 }
 
 func (b *browser) passwords(m *machine) {
