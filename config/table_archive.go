@@ -20,7 +20,7 @@ var archiveTable = []directive{
 			"A place that can't be written, or has the archive of another server, is refused by `CONFIG SET`, and named in the log at a start. Empty: there is no archive. See [An archive](backup.md#an-archive)."},
 	{name: "quorate-archive-recipient", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.Archive.Recipients }, anyNumber},
-		doc: "Who can read the archive: recipients as for [backups](backup.md#encryption), age1..., or files with them that all nodes have. The server doesn't have the keys that read it. " +
+		doc: "The public keys for which the archive is encrypted, as for [backups](backup.md#encryption): age1..., or files of keys that exist on every node. The server needs no secret key. " +
 			"A change starts new bases, and existing files stay as they are. Empty: files aren't encrypted."},
 	{name: "quorate-archive-keep", def: "7", flags: needsHook,
 		value: integer(0, 36500, func(s *Settings) *int64 { return &s.Archive.KeepDays }),
