@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
@@ -55,25 +54,18 @@ func (r *Regions) dropPattern(ctx context.Context, pattern string) error {
 	}, 0)
 }
 
-// setHome implements REGIONS HOME pattern name. Reply: OK. If a region has become the home of *, OK
-// is followed by the patterns that other regions still write.
+// setHome implements REGIONS HOME pattern name. Reply: OK. Clients compare the whole reply, so the
+// patterns that other regions still write after a change of * are reported in the log.
 func (r *Regions) setHome(s *transport.Session, args [][]byte) {
 	pattern, name := string(args[2]), string(args[3])
 	if err := r.moveHome(s.Context(), pattern, name); err != nil {
 		fail(s, err)
 		return
 	}
-	var differ []string
-	if now := r.ledger.now(); pattern == "*" && name != roster.All && now.has() {
-		for _, h := range homeRows(now) {
-			if h.Region != name && h.Pattern != "*" {
-				differ = append(differ, fmt.Sprintf("%s (%s)", h.Pattern, h.Region))
-			}
+	if now := r.ledger.now(); pattern == "*" && now.has() {
+		if others := roster.WrittenElsewhere(homeRows(now), name); others != "" {
+			r.opt.Logger.Warn("other regions still write some key patterns: REGIONS UNHOME removes a pattern", "primary", name, "patterns", others)
 		}
 	}
-	if len(differ) == 0 {
-		s.OK()
-		return
-	}
-	s.Simple("OK Other regions still write these patterns: " + strings.Join(differ, ", ") + ". REGIONS UNHOME removes a pattern.")
+	s.OK()
 }

@@ -71,7 +71,10 @@ func run(ctx context.Context, servers Servers, s *state.State, d *state.Database
 	return texts[0], nil
 }
 
-func (a answers) status(r *route.Request) (any, error) {
+func (a answers) status(r *route.Request) (any, error) { return a.readStatus(r) }
+
+// readStatus asks the database of a request for the state of its regions.
+func (a answers) readStatus(r *route.Request) (*roster.Status, error) {
 	d, err := database(r)
 	if err != nil {
 		return nil, err
@@ -151,6 +154,23 @@ func homeMoved(pattern, region string) string {
 	return region + " is the home of " + pattern + ". Nothing was lost."
 }
 
+// otherWriters returns a sentence about the patterns that the primary region does not write alone,
+// or "" if there are none.
+func (a answers) otherWriters(r *route.Request) string {
+	now, err := a.readStatus(r)
+	if err != nil {
+		return " Other regions may still write some patterns: the list could not be read (" + err.Error() + ")."
+	}
+	if len(now.Homes) == 0 {
+		return ""
+	}
+	others := roster.WrittenElsewhere(now.Homes, now.Homes[len(now.Homes)-1].Region)
+	if others == "" {
+		return ""
+	}
+	return " Other regions still write these patterns: " + others + `. "unhome PATTERN" removes a pattern.`
+}
+
 // leaveTimeout limits the action leave, which a disconnected client does not cancel.
 const leaveTimeout = 30 * time.Second
 
@@ -178,8 +198,8 @@ func (a answers) act(r *route.Request) (any, error) {
 	}
 	if said == "" {
 		said = reply
-	} else if more, has := strings.CutPrefix(reply, "OK "); has { // patterns that other regions still write
-		said += " " + strings.Replace(more, "REGIONS UNHOME", `"unhome PATTERN"`, 1)
+	} else if command := commands[0]; command[1] == "HOME" && command[2] == "*" {
+		said += a.otherWriters(r)
 	}
 	_, err = a.Change(ctx, r.Who.Name, func(s *state.State) ([]system.Event, error) {
 		if now := s.Databases[d.ID]; now != nil && r.PathValue("action") == "leave" {

@@ -1,5 +1,7 @@
 package roster
 
+import "strings"
+
 // Status is how the regions are, as one of them sees it: what REGIONS shows.
 type Status struct {
 	Name     string    `json:"name"`
@@ -22,6 +24,18 @@ type HomeRow struct {
 	Pattern string `json:"pattern"`
 	Region  string `json:"region"`
 	Ready   bool   `json:"ready"`
+}
+
+// WrittenElsewhere lists the patterns that regions other than the primary region write, such as
+// "cache:* (ALL), job:* (us)". It returns "" if there are none, or if primary is All.
+func WrittenElsewhere(homes []HomeRow, primary string) string {
+	var others []string
+	for _, h := range homes {
+		if primary != All && h.Region != primary && h.Pattern != "*" {
+			others = append(others, h.Pattern+" ("+h.Region+")")
+		}
+	}
+	return strings.Join(others, ", ")
 }
 
 // Row is how one region is. Figures that aren't known are -1.

@@ -39,7 +39,7 @@ func TestReadYourWrites(t *testing.T) {
 }
 
 // TestRemovePattern: a pattern that loses its home is deleted, its keys follow the next pattern
-// without a loss, and HOME * names the patterns that differ.
+// without a loss, and HOME * keeps its reply and the patterns that differ.
 func TestRemovePattern(t *testing.T) {
 	t.Parallel()
 	all := active(t, "eu", "us")
@@ -47,9 +47,12 @@ func TestRemovePattern(t *testing.T) {
 	a, b := eu.client(0), us.client(0)
 	a.must("REGIONS HOME lock:* eu", "OK", "REGIONS HOME lock:* ALL", "OK", "REGIONS HOME lock:* ALL", "OK",
 		"REGIONS HOME cache:* ALL", "OK", "REGIONS HOME job:* us", "OK",
-		"REGIONS HOME * eu", "OK Other regions still write these patterns: cache:* (ALL), job:* (us).",
+		"REGIONS HOME * eu", "OK",
 		"REGIONS UNHOME none", "-ERR there is no pattern", "REGIONS UNHOME *", "-ERR the pattern * cannot")
-	us.shows("home-of-lock:*=", "home-of-*=eu")
+	if got := a.reply("REGIONS HOME * eu"); got != "OK" { // must compares only the start
+		t.Errorf("while patterns differ the reply is %s, not the released OK", got)
+	}
+	us.shows("home-of-lock:*=", "home-of-*=eu", "home-of-cache:*=ALL", "home-of-job:*=us")
 	us.gate.delay.Store(int64(20 * time.Millisecond))
 	b.must("SET job:1 us NX", "OK", "SET cache:1 us", "OK")
 	a.must("REGIONS UNHOME job:*", "OK", "SET job:1 eu NX", "nil", "REGIONS UNHOME cache:*", "OK", "GET cache:1", "us")
