@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/security"
@@ -43,10 +44,15 @@ func authCmd(s *Session, args [][]byte) {
 	s.OK()
 }
 
-// asksDirectory reports whether a name isn't the server's own.
+// asksDirectory reports whether a login is decided by the directory. It is not for the name of an
+// ACL user, nor for any spelling of a disabled one's, because directories ignore case.
 func (a *authorization) asksDirectory(name string) bool {
-	d := a.s.srv.opts.Directory
-	return d != nil && d.On() && a.s.srv.users.Find(name) == nil
+	d, users := a.s.srv.opts.Directory, a.s.srv.users
+	if d == nil || !d.On() || users.Find(name) != nil {
+		return false
+	}
+	name = directoryName(name)
+	return !slices.ContainsFunc(users.All(), func(u *security.User) bool { return !u.Rules().On() && directoryName(u.Name) == name })
 }
 
 // directoryAnswer is what Directory.Login returns.
