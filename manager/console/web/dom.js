@@ -91,7 +91,7 @@ export function form(rows, label, run, ...more) {
 		button.disabled = true
 		wrong.textContent = ''
 		try {
-			follow(el, await run())
+			await follow(el, run)
 		} catch (error) {
 			wrong.textContent = sentence(error)
 		}
@@ -100,8 +100,12 @@ export function form(rows, label, run, ...more) {
 	return el
 }
 
-// follow opens a page after something was done, unless somebody has gone elsewhere meanwhile.
-function follow(el, page) { if (typeof page === 'string' && el.isConnected) location.hash = page }
+// follow runs an action and opens the page that it returns, unless the user has navigated meanwhile.
+// The old page stays connected while the next one loads, so the address is compared too.
+async function follow(el, run) {
+	const from = location.hash, page = await run()
+	if (typeof page === 'string' && el.isConnected && location.hash === from) location.hash = page
+}
 
 /** act is a button that runs something, and says beside itself why that can't be. It can return the page that follows. */
 export function act(label, run, props = {}) {
@@ -110,7 +114,7 @@ export function act(label, run, props = {}) {
 		button.disabled = true
 		wrong.textContent = ''
 		try {
-			follow(button, await run(button))
+			await follow(button, () => run(button))
 		} catch (error) {
 			wrong.textContent = sentence(error)
 		}
