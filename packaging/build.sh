@@ -36,17 +36,6 @@ SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 export DIST VERSION SOURCE_DATE_EPOCH
 rm -rf "${DIST:?}"/{bin,share,quorate[_-]*,SHA256SUMS}
 
-# licenses prints those of all modules that the program has in it, here or there.
-licenses() {
-	local system path version dir
-	for system in linux darwin; do
-		GOOS=$system GOARCH=arm64 go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' .
-	done | sort -u | while read -r path version dir; do
-		printf '\n==== %s %s: https://pkg.go.dev/%s\n\n' "$path" "$version" "$path"
-		cat "$dir"/LICENSE* || die "$path has no license"
-	done
-}
-
 # tarball packs a platform's program for those who unpack it anywhere.
 tarball() {
 	local name=quorate-$VERSION-$1 stage
@@ -68,7 +57,7 @@ say "Quorate $VERSION for ${platforms[*]}. The first time each platform takes mi
 mkdir "$DIST/share"
 say "the manual page and the completions, which the program itself knows"
 go run -v ./packaging/pages "$DIST/share" 2>&1 | progress
-licenses >"$DIST/share/licenses.txt"
+packaging/licenses.sh >"$DIST/share/licenses.txt"
 for platform in "${platforms[@]}"; do
 	say "compiling $platform"
 	name=${platform/\//-}
