@@ -17,6 +17,8 @@ import (
 type Effect struct {
 	Field string `json:"field"` // in the words of the API
 	Text  string `json:"text"`  // sentences
+	// Destructive is set if the change deletes data, locks clients out or lets anyone in.
+	Destructive bool `json:"destructive,omitempty"`
 }
 
 // OfNew returns what a database takes that isn't there yet. It has its members.
@@ -26,7 +28,7 @@ func OfNew(d *state.Database) []Effect {
 		beside = fmt.Sprintf(" Machine %d is their witness, and has them on its disk.", w.Machine)
 	}
 	if d.Wanted.Size == 0 {
-		return []Effect{{"memory_size", fmt.Sprintf("Its data are on %s, without a limit: they can take all that is there.", on) + beside}}
+		return []Effect{{Field: "memory_size", Text: fmt.Sprintf("Its data are on %s, without a limit: they can take all that is there.", on) + beside}}
 	}
 	text := fmt.Sprintf("Room for %s of data on %s.", bytesize.Text(d.Wanted.Memory()), on)
 	if need := bytesize.Text(place.Need(&d.Wanted)); len(d.Members) > 1 {
@@ -34,7 +36,7 @@ func OfNew(d *state.Database) []Effect {
 	} else {
 		text += fmt.Sprintf(" It reserves %s, for buffers and snapshots, too.", need)
 	}
-	return []Effect{{"memory_size", text + beside}}
+	return []Effect{{Field: "memory_size", Text: text + beside}}
 }
 
 // Of returns what comes of a change. d has what was wanted, and used are the bytes of its data.
@@ -42,17 +44,27 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 	was, all := &d.Wanted, []Effect{}
 	add := func(differs bool, field, format string, args ...any) {
 		if differs {
-			all = append(all, Effect{field, fmt.Sprintf(format, args...)})
+			all = append(all, Effect{Field: field, Text: fmt.Sprintf(format, args...)})
 		}
+	}
+	warn := func(differs bool, field, text string) {
+		if differs {
+			all = append(all, Effect{Field: field, Text: text, Destructive: true})
+		}
+	}
+	unnoticed := " Clients notice nothing."
+	if field := evictsAtOnce(was, is, used); field != "" {
+		unnoticed = ""
+		warn(true, field, fmt.Sprintf("Keys are deleted at once: the database has %s of data, and may keep %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
 	}
 	add(was.Name != is.Name, "name", "Clients notice nothing: they connect by address and port.")
 	more := place.Need(is) - place.Need(was)
 	add(was.Size != is.Size && is.Size == 0, "memory_size", "It can take all memory that its machines have.")
-	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "%s reserved in addition. Clients notice nothing.", each(d, more))
-	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "%s free for other databases then. Clients notice nothing.", each(d, -more))
-	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Room for %s of data. Clients notice nothing.", bytesize.Text(is.Memory()))
+	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "%s reserved in addition.%s", each(d, more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "%s free for other databases then.%s", each(d, -more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Room for %s of data.%s", bytesize.Text(is.Memory()), unnoticed)
 	add(!was.Replicated && is.Replicated, "replication", "%s", copies(s, d, is, used, up))
-	add(was.Replicated && !is.Replicated, "replication", "Deletes the copies on other machines. The database stops when its machine does.")
+	warn(was.Replicated && !is.Replicated, "replication", "Deletes the copies on other machines. The database stops when its machine does.")
 	then := *d
 	then.Wanted = *is
 	if w := d.Witness(); w != nil && is.Replicated && !then.Witnessed() {
@@ -76,19 +88,33 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 		"no":       "Writes are faster. If the machines of most copies lose power together the last ones are lost, as many as the system hadn't written yet.",
 	}[is.Sync])
 	add(was.Eviction != is.Eviction, "eviction_policy", "%s", eviction(is, used))
-	add(was.TLS != is.TLS && is.TLS, "tls_mode", "New connections need TLS, and clients ca.pem. Those that are open go on.")
-	add(was.TLS != is.TLS && !is.TLS, "tls_mode", "Clients that use TLS can't connect any more.")
-	add(!slices.Equal(was.Certificates, is.Certificates), "enforce_client_authentication", "Clients without a certificate that is named here can't connect any more.")
+	warn(was.TLS != is.TLS && is.TLS, "tls_mode", "New connections need TLS, and clients ca.pem. Those that are open go on.")
+	warn(was.TLS != is.TLS && !is.TLS, "tls_mode", "Clients that use TLS can't connect any more.")
+	warn(!slices.Equal(was.Certificates, is.Certificates), "enforce_client_authentication", "Clients without a certificate that is named here can't connect any more.")
 	add(was.Region != is.Region, "region", "Other clusters can have copies of it, with its secret. Until then nothing is copied, and writes take a little longer.")
-	add(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions don't reach each other until all have the same tls_mode.")
+	warn(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions don't reach each other until all have the same tls_mode.")
 	add(was.Clients != is.Clients, "max_connections", "Holds for new connections. Those that are open stay.")
-	add(!was.Closed && is.Closed, "default_user", "Clients that connect without a user's name can't any more.")
+	warn(!was.Closed && is.Closed, "default_user", "Clients that connect without a user's name can't any more.")
 	add(was.Closed && !is.Closed && len(is.Passwords) > 0, "default_user", "Clients can connect without a user's name.")
-	add(was.Closed && !is.Closed && len(is.Passwords) == 0, "default_user", "The database has no password, so anyone who reaches the port can use it.")
-	add(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) == 0, "authentication_redis_pass", "Everybody who reaches the port can use it.")
-	add(len(was.Passwords) == 0 && len(is.Passwords) > 0, "authentication_redis_pass", "All clients are disconnected, and get NOAUTH until they send the new password.")
-	add(!slices.Equal(was.Passwords, is.Passwords) && len(was.Passwords) > 0 && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Those that are open go on.")
+	warn(was.Closed && !is.Closed && len(is.Passwords) == 0, "default_user", "The database has no password, so anyone who reaches the port can use it.")
+	warn(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) == 0, "authentication_redis_pass", "Everybody who reaches the port can use it.")
+	warn(len(was.Passwords) == 0 && len(is.Passwords) > 0, "authentication_redis_pass", "All clients are disconnected, and get NOAUTH until they send the new password.")
+	warn(!slices.Equal(was.Passwords, is.Passwords) && len(was.Passwords) > 0 && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Those that are open go on.")
 	return all
+}
+
+// evictsAtOnce returns the field whose change makes a database delete keys immediately, or "".
+func evictsAtOnce(was, is *state.Wanted, used int64) string {
+	switch {
+	case is.Size == 0 || used <= is.Memory() || is.Eviction == "noeviction":
+	case was.Size != is.Size:
+		return "memory_size"
+	case was.Memory() != is.Memory():
+		return "replication"
+	case was.Eviction != is.Eviction:
+		return "eviction_policy"
+	}
+	return ""
 }
 
 // copies says where a database gets copies.

@@ -48,3 +48,31 @@ func TestOf(t *testing.T) {
 		t.Errorf("a new one: %+v", all)
 	}
 }
+
+// TestDestructive: a change that deletes keys or locks clients out is marked, and is never
+// described as unnoticed.
+func TestDestructive(t *testing.T) {
+	s := state.New("id", "cluster.local", time.Unix(0, 0))
+	d := &state.Database{ID: 1, Wanted: state.Wanted{Name: "db-1", Size: 100 << 20, Shards: 1, Eviction: "allkeys-lru"}, Members: []*state.Member{{ID: 1, Machine: 1}}}
+	for _, test := range []struct {
+		edit func(*state.Wanted)
+		want string // the field that is marked
+	}{
+		{func(w *state.Wanted) { w.Size = 80 << 20 }, ""},
+		{func(w *state.Wanted) { w.Size = 5 << 20 }, "memory_size"},
+		{func(w *state.Wanted) { w.Replicated = true }, "replication"},
+		{func(w *state.Wanted) { w.TLS = true }, "tls_mode"},
+		{func(w *state.Wanted) { w.Closed = true }, "default_user"},
+	} {
+		is, marked, text := d.Wanted, "", ""
+		test.edit(&is)
+		for _, e := range Of(s, d, &is, 70<<20, func(int) bool { return true }) {
+			if text += e.Text; e.Destructive {
+				marked += e.Field
+			}
+		}
+		if marked != test.want || strings.Contains(text, "notice nothing") != (marked == "") {
+			t.Errorf("marked %q, want %q: %s", marked, test.want, text)
+		}
+	}
+}

@@ -19,7 +19,9 @@ func TestWrites(t *testing.T) {
 	b.staleGrants(m)
 	b.staleUser(m)
 	b.staleSettings(m)
+	b.staleSchedules(m)
 	b.passwords(m)
+	b.lockOut(m)
 	b.clean("create_cluster", "409", "412")
 }
 
@@ -71,7 +73,34 @@ func (b *browser) staleSettings(m *machine) {
 	b.ask(m, http.MethodPut, "/v1/cluster/ldap", `{"data_plane":false}`)
 	b.agree("Save")
 	b.answers(m, "/v1/cluster/ldap", `"data_plane":false.*"dn_group_attr":"groups"`)
-	b.until("the form reloads after saving", "location.hash === '#/access/ldap/'")
+}
+
+func (b *browser) staleSchedules(m *machine) {
+	b.t.Helper()
+	b.press("Log", "When to warn")
+	b.fill("Its memory is used, %", "true")
+	b.until("a threshold is typed", `(document.querySelector('input[aria-label="Its memory is used, %"]').value = '70') !== ''`)
+	b.ask(m, http.MethodPut, "/v1/cluster", `{"alert_settings":{"node_memory":{"threshold":"99"}}}`)
+	b.press("Save")
+	b.says("has changed the threshold of node_memory")
+	b.answers(m, "/v1/cluster", `"node_memory":\{[^}]*"threshold":"99"`)
+
+	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"backup":true,"backup_interval":86400,"backup_location":"daily"}`)
+	b.press("Databases", "db-1", "Backups")
+	b.fill("How often", "every hour")
+	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"backup_interval":43200}`)
+	b.press("Try and save")
+	b.says("has changed backup_interval")
+	b.answers(m, "/v1/bdbs/1", `"backup_interval":43200`)
+}
+
+// lockOut checks that a setting which locks clients out is saved only after a confirmation.
+func (b *browser) lockOut(m *machine) {
+	b.t.Helper()
+	b.fill("Clients without a name", "can’t connect")
+	b.press("Save")
+	b.confirm("Save")
+	b.answers(m, "/v1/bdbs/1", `"default_user":false`)
 }
 
 func (b *browser) passwords(m *machine) {

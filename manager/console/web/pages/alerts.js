@@ -3,7 +3,7 @@
 import {ask, get, getIfAny} from '../api.js'
 import {databases, machines, may} from '../data.js'
 import {act, field, form, h, named, replace, select} from '../dom.js'
-import {changes, confirm, save} from '../writes.js'
+import {changes, confirm, save, stale, update} from '../writes.js'
 
 const words = {
 	node_failed: 'A machine is down', node_memory: 'Its memory is used, %', node_cpu_utilization: 'Its processors are busy, %', node_net_throughput: 'Its network carries, bytes/s',
@@ -24,9 +24,9 @@ export async function alerts() {
 	const able = may('update_cluster'), [of, about, ways] = await Promise.all([get(`/v1/nodes/alerts/${machines[0].uid}`), get('/v1/cluster'), get('/v4/cluster/alerts')])
 	const place = h('div'), own = databases.filter(db => may('update_bdb_alerts', db.uid))
 	const settings = async which => {
-		if (which === 'cluster') return replace(place, group({...cluster, ...of}, able, changed => ask('PUT', '/v1/cluster', {alert_settings: changed})))
+		if (which === 'cluster') return replace(place, group({...cluster, ...of}, able, edit => update('/v1/cluster', now => ({alert_settings: edit(now.alert_settings)}))))
 		const db = databases.find(db => db.uid === +which)
-		replace(place, group(await get('/v1/bdbs/alerts/' + db.uid), own.includes(db), changed => ask('POST', '/v1/bdbs/alerts/' + db.uid, changed)))
+		replace(place, group(await get('/v1/bdbs/alerts/' + db.uid), own.includes(db), edit => update('/v1/bdbs/alerts/' + db.uid, edit, 'POST')))
 	}
 	const about1 = select([['cluster', 'the cluster and its machines'], ...databases.map(db => [db.uid, db.name])], 'cluster')
 	about1.addEventListener('input', () => settings(about1.value).catch(error => replace(place, h('p.refused', error.message))))
@@ -45,7 +45,12 @@ function group(all, able, store) {
 	return able ? form(rows, 'Save', async () => {
 		const changed = lines.filter(l => l.on.checked !== l.was[0] || l.least && l.least.value !== l.was[1])
 		said.textContent = ''
-		if (changed.length) await store(Object.fromEntries(changed.map(l => [l.name, {...(l.on.checked !== l.was[0] && {enabled: l.on.checked}), ...(l.least && l.least.value && l.least.value !== l.was[1] && {threshold: l.least.value})}])))
+		const edit = (l, now) => {
+			const threshold = l.least && l.least.value !== l.was[1] && l.least.value
+			if (threshold && +now.threshold !== +l.was[1]) throw stale('the threshold of ' + l.name)
+			return {...(l.on.checked !== l.was[0] && {enabled: l.on.checked}), ...(threshold && {threshold})}
+		}
+		if (changed.length) await store(now => Object.fromEntries(changed.map(l => [l.name, edit(l, now[l.name])])))
 		for (const l of changed) l.was = [l.on.checked, l.least && l.least.value]
 		said.textContent = changed.length ? 'Saved.' : 'Nothing was changed.'
 	}) : rows

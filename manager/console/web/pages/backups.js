@@ -4,7 +4,7 @@ import {ask, get} from '../api.js'
 import {listen, machineBy, may, refresh} from '../data.js'
 import {act, field, form, h, named, renew, replace, select, table} from '../dom.js'
 import {bytes, clock, count, date, plural, span} from '../format.js'
-import {changes, confirm} from '../writes.js'
+import {changes, confirm, save as saveEdited} from '../writes.js'
 import {fromLocation, moment, restore} from './restore.js'
 
 /** when is a moment, as people say it. */
@@ -14,6 +14,7 @@ const states = {unfinished: 'Not finished', missing: 'Deleted', damaged: 'Damage
 
 export async function backups(db) {
 	const path = '/v1/bdbs/' + db.uid, now = h('div.how'), list = h('div'), chosen = h('div'), there = h('section', h('h2', 'What is there'), list, chosen), any = h('div'), tools = h('div.tools')
+	const loaded = await get(path) // before the form's values, so that a change in between counts as a conflict
 	let is = await get(path + '/backups'), known = '', drawn = ''
 
 	async function load() {
@@ -46,7 +47,7 @@ export async function backups(db) {
 		act('Test restore now', async () => { await ask('POST', path + '/backups/restore_test'); await load() }))
 	draw()
 	listen(now, () => load().catch(() => {}))
-	return [h('div.beside', h('div', now, tools, there, any), may('update_bdb', db.uid) && schedule(db, () => is, load)),
+	return [h('div.beside', h('div', now, tools, there, any), may('update_bdb', db.uid) && schedule(db, loaded, () => is, load)),
 		may('start_bdb_export', db.uid) && elsewhere(db), may('start_bdb_import', db.uid) && upload(db), may('start_bdb_import') && fromLocation(db)]
 }
 
@@ -71,7 +72,7 @@ function tested({enabled, last_success: passed, last_failure: failed, next_time:
 }
 
 // schedule is where backups go, and how often. The manager tries a place before it takes it.
-function schedule(db, current, load) {
+function schedule(db, loaded, current, load) {
 	const {settings: s, place} = current(), was = s.backup_location?.url ?? s.backup_location?.path ?? place
 	const to = h('input', {value: was, required: true, spellcheck: 'false', autocomplete: 'off', placeholder: 's3://KEY:SECRET@BUCKET/PATH'}), every = s.backup_interval || 86400
 	const pace = select(often.some(([n]) => n === every) ? often : [[every, `every ${span(every * 1000)}`], ...often], every), days = h('input', {type: 'number', min: 0, value: s.backup_history})
@@ -79,7 +80,8 @@ function schedule(db, current, load) {
 	const weekly = h('input', {type: 'checkbox', checked: current().restore_test?.enabled ?? true})
 	const save = async body => {
 		said.textContent = ''
-		await ask('PUT', '/v1/bdbs/' + db.uid, body, {within: 60000})
+		const saved = await saveEdited('/v1/bdbs/' + db.uid, loaded, body)
+		for (const key of Object.keys(body)) loaded[key] = saved[key]
 		await load()
 	}
 	const values = () => ({backup_interval: +pace.value, backup_history: +days.value, backup_recipient: recipient.value, backup_continuous: moments.checked, backup_restore_test: weekly.checked, backup_location: to.value})

@@ -80,6 +80,8 @@ export function settings(db) {
 	}
 
 	const saving = act('Save', async () => {
+		const harm = (await ask('PUT', path + '?dry_run', wanted())).effects.filter(e => e.destructive)
+		if (harm.length) await confirm('Save', ...harm.map(e => plain(e.text)))
 		const saved = await saveEdited(path, Object.fromEntries(all.map(f => [f.name, f.loaded])), wanted())
 		for (const f of changed()) Object.assign(f, {was: f.control.value, loaded: saved[f.name]})
 		update()
