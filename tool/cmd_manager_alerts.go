@@ -27,7 +27,7 @@ func managerAlerts(ctx context.Context, args []string, out, progress io.Writer) 
 	f := newAskFlags("alerts", out, progress)
 	database := f.String("database", "", "`database` whose settings are meant: its name or number")
 	secret := f.Bool("smtp-password", false, "asks for the password that the mail server wants")
-	way, email := f.String("way", "", "`way` that is tested: mail or webhook; without it all that there are"), f.String("email", "", "`address` that gets the test mail; without it that of --user")
+	way, email := f.String("way", "", "`way` that is tested: mail or webhook; without it all that there are"), f.String("email", "", "`address` that gets the test mail; without it that of --user, or of the first user who subscribes to the cluster's alerts")
 	words, err := parseWords(f.FlagSet, args, 0, 100, "list, settings, set, mail or test")
 	if err != nil {
 		return err

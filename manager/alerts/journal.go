@@ -27,6 +27,9 @@ const (
 	mergedField = "alertoutages"
 )
 
+// errNoMajority is logged with each event of an outage.
+var errNoMajority = errors.New("this manager cannot reach a majority")
+
 // journal is the Cluster of the Watcher and the Tellers during an outage. It applies their changes
 // on top of the last known state and keeps them in a local file. Safe for concurrent use.
 type journal struct {
@@ -155,6 +158,7 @@ func (j *journal) Change(_ context.Context, _ string, edit func(*state.State) ([
 	}
 	j.record.Fields = fields
 	for _, e := range happened[:min(len(happened), max(0, maxJournalEvents-len(j.record.Events)))] {
+		j.warn(events.Line(e.Text), errNoMajority)
 		// The log is ordered by the time of storing, so the real time goes into the text.
 		if e.Type != events.QuorumLost {
 			e.Text = fmt.Sprintf("seen by machine %d at %s UTC: %s", j.member.Machine(), time.Now().UTC().Format(time.DateTime), e.Text)

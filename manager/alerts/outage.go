@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -60,6 +61,7 @@ type Outage struct {
 	// Owned by Run.
 	watcher *Watcher // nil while there is no outage
 	tellers []*Teller
+	logged  []string // delivery problems
 }
 
 // NewOutage returns an Outage that keeps its journal in file, and resumes an outage recorded there.
@@ -116,6 +118,13 @@ func (o *Outage) step(ctx context.Context) error {
 		})
 	}
 	sending.Wait()
+	problems := undelivered(o.journal.state())
+	for _, text := range problems {
+		if !slices.Contains(o.logged, text) {
+			o.journal.warn(text, errNoMajority)
+		}
+	}
+	o.logged = problems
 	return nil
 }
 

@@ -28,6 +28,7 @@ type survivor struct {
 	watcher *Watcher
 	teller  *Teller
 	down    []int
+	log     string // the manager's own log
 	planned bool
 	lost    bool // the system database is unreachable
 }
@@ -43,7 +44,7 @@ func withSurvivor(t *testing.T, test func(*testing.T, *survivor)) {
 
 // restart discards everything that the manager has in memory.
 func (v *survivor) restart() {
-	v.outage = NewOutage(v, nil, v.file, func(text string, why error) { v.t.Log(text, why) })
+	v.outage = NewOutage(v, nil, v.file, func(text string, why error) { v.log += fmt.Sprintln(text, why) })
 	v.outage.inspect = func(_ context.Context, s *state.State) *health.Cluster { return v.health(s) }
 	v.outage.tellers = []*Teller{{Cluster: v.outage.journal, way: v.mail.way()}}
 	v.watcher, v.teller = &Watcher{Cluster: v}, &Teller{Cluster: v, way: v.mail.way()}
@@ -193,6 +194,9 @@ func TestOutageUndelivered(t *testing.T) {
 		v.run(5 * time.Minute)
 		if got := undelivered(v.outage.View(v.State())); len(got) != 1 {
 			t.Errorf("delivery problems: %q", got)
+		}
+		if strings.Count(v.log, majorityLost) != 1 || strings.Count(v.log, "no route to host") != 1 {
+			t.Errorf("the manager must log the outage and the delivery problem once:\n%s", v.log)
 		}
 		v.mail.fail = nil
 		v.set(false)

@@ -47,8 +47,11 @@ func test(r *route.Request) (any, error) {
 		if u := r.State.Cluster.UserByID(r.Who.User); u != nil {
 			to = cmp.Or(to, u.Email)
 		}
+		if ids := readers(r.State, lines); to == "" && ids != nil { // the caller is the machine's owner
+			to = r.State.Cluster.UserByID(ids[0]).Email
+		}
 		if !strings.Contains(to, "@") {
-			return nil, state.Invalid("missing_field", "email is missing: who is to get the mail?")
+			return nil, state.Invalid("missing_field", "email is missing: name the recipient with --email, or subscribe a user to the cluster's alerts")
 		}
 		steps = append(steps, testMail(ctx, o, r.State.Cluster.Name, to, lines)...)
 	}

@@ -24,7 +24,7 @@ func (m *Manager) succeed() {
 		return
 	}
 	s := c.State()
-	if !m.successor(s) {
+	if !m.successor(s) || time.Since(c.AsOf()) > leaderlessFor { // without a majority nobody can lead
 		return
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, succeedsIn)
