@@ -293,6 +293,9 @@ func verifyBackup(ctx context.Context, args []string, out, progress io.Writer) e
 		return listLocation(ctx, from.first, timeout, false, out, progress)
 	}
 	if err != nil {
+		if o.FilesOnly { // restore tests tell damage from an outage by this line
+			fmt.Fprintln(out, "reason: "+backup.ReasonOfRestore(err))
+		}
 		return fmt.Errorf("quorate verify: %w", chosen.explain(ctx, err))
 	}
 	if o.FilesOnly {

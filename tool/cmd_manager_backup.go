@@ -257,6 +257,7 @@ func databaseRestore(ctx context.Context, args []string, out, progress io.Writer
 	f.waits()
 	at := f.String("at", "", "`time` to which the data come back, such as '2026-12-21 14:03:20' here or with UTC behind it, if there is an archive (--backup-continuous)")
 	which := f.String("backup", "", "`name` of a backup, as \"backups\" shows it; without it the newest good one")
+	f.StringVar(which, "series", "", "`name` of a backup: the same as --backup")
 	as := f.String("as", "", "`name` of the new database; without it that of the old one with -restored")
 	replace := f.Bool("replace", false, "makes no new database: the old one gets the data, and loses what it has")
 	yes := f.Bool("yes", false, "deletes what the database has now, with --replace")

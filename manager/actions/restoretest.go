@@ -86,10 +86,17 @@ func noteRestoreTest(s *state.State, a *state.Action, output string) error {
 	case s.Databases[id] == nil || t.Started.IsZero() || a.Status == state.ActionCancelled:
 		return nil // Started is zero if the location has changed meanwhile
 	case a.Status == state.ActionCompleted && json.Unmarshal([]byte(output), &r) == nil:
-		t = &plan.Tests{Place: t.Place, Since: t.Since, Passed: &plan.Passed{Time: a.Ended, FilesOnly: r.FilesOnly, Text: jobs.Clean(r.Text)}}
+		t = &plan.Tests{Place: t.Place, Since: t.Since, Damaged: t.Damaged, Passed: &plan.Passed{Time: a.Ended, FilesOnly: r.FilesOnly, Text: jobs.Clean(r.Text)}}
 	default:
 		t.Failed, t.Reason = a.Ended, a.Text
 		t.Failures++
+		if lost := restoretest.LostBackup(a.Text); lost != "" {
+			record := plan.RecordOf(s, id)
+			t.NoteDamage(record, lost)
+			if err := record.Store(s, id); err != nil {
+				return err
+			}
+		}
 	}
 	return t.Store(s, id)
 }

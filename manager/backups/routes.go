@@ -105,6 +105,9 @@ func overviewOf(s *state.State, id int, far Progress, now time.Time) *Overview {
 	seen := *o
 	seen.Location = o.Location.Masked()
 	v := &Overview{Settings: &seen, Place: o.Location.Shown(), Last: r.Good, Late: int64(plan.Late(o, r, now).Seconds())}
+	if r.Good != nil && r.Good.Damaged {
+		v.Last = nil
+	}
 	if r.Good != nil || o.Active() {
 		v.Age = int64(plan.Age(o, r, now).Seconds())
 	}
@@ -161,6 +164,12 @@ func (a *answers) list(ctx context.Context, id int, o *plan.Settings) (*Stored, 
 		return nil, err
 	}
 	all.Backups, all.Archives = slices.DeleteFunc(all.Backups, func(b Backup) bool { return b.Series != o.Series }), nil
+	damaged := plan.TestsOf(a.State(), id).Damaged
+	for i := range all.Backups {
+		if b := &all.Backups[i]; b.State == "good" && slices.Contains(damaged, b.ID) {
+			b.State, b.Problem = "damaged", "it failed a restore test"
+		}
+	}
 	return all, nil
 }
 

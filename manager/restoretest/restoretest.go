@@ -135,8 +135,17 @@ var (
 	restoredKeys = regexp.MustCompile(`(?m)^restored (\d+) of`)
 	restorePoint = regexp.MustCompile(`(?m)^data as of: (.*UTC)`)
 	outOfMemory  = regexp.MustCompile(`(?m)^reason: (file-larger-than-mem-limit|out-of-memory)`)
+	corrupted    = regexp.MustCompile(`(?m)^reason: file-corrupted`)
 	toolName     = regexp.MustCompile(`^quorate [a-z]+: `)
 )
+
+// corrupt is the failure of a tool that has read damaged data, as opposed to an outage.
+type corrupt struct{ error }
+
+var damagedBackup = regexp.MustCompile(`\bbackup (\S+) is (?:damaged|missing)`)
+
+// LostBackup returns the backup that a failed test has found damaged or missing, or "".
+func LostBackup(failure string) string { return find(damagedBackup, failure) }
 
 // find returns the first group of a pattern's match, or "".
 func find(pattern *regexp.Regexp, text string) string {
@@ -164,7 +173,9 @@ func (t *test) prove(ctx context.Context, r *Result, what string, encrypted bool
 		fmt.Fprintln(t.log, "checking only the files:", why)
 		_, err = t.tool(ctx, append([]string{"verify", "--files-only"}, source...)...).run()
 	}
-	if err != nil {
+	if errors.As(err, new(corrupt)) {
+		return "", fmt.Errorf("%s is damaged: %w", what, err)
+	} else if err != nil {
 		return "", fmt.Errorf("%s: %w", what, err)
 	}
 	r.Text = strings.TrimSpace(r.Text + " " + sentence)
@@ -204,6 +215,9 @@ func (c *child) wait() (string, error) {
 	err := c.Wait()
 	if line := c.last.String(); err != nil && line != "" && c.ProcessState.Exited() {
 		err = errors.New(toolName.ReplaceAllString(line, ""))
+		if corrupted.Match(c.out.Bytes()) {
+			err = corrupt{err}
+		}
 	}
 	return c.out.String(), err
 }

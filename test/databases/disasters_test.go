@@ -265,6 +265,8 @@ func TestRestoreTest(t *testing.T) {
 		t.Fatalf("a damaged backup passes: %s", out)
 	}
 	d.expect(showBackups, "(?s)The last restore test failed at.*The last successful restore test")
+	d.await(showBackups, `(?s)Z +[^\n]* good .*Z +[^\n]* damaged`) // it is replaced at once
+	d.expect(test, "Checked only the files of backup")
 }
 
 // TestDeletionKeepsLastWrites: the archive of a replicated, sharded database has every write that

@@ -31,7 +31,7 @@ func (r *Record) pause() time.Duration {
 func Next(o *Settings, r *Record, now time.Time) time.Time {
 	next := o.last(now)
 	switch {
-	case r.Good == nil || r.Good.Place != o.Location.Shown() || r.Good.Recipient != o.Recipient:
+	case r.Good == nil || r.Good.Damaged || r.Good.Place != o.Location.Shown() || r.Good.Recipient != o.Recipient:
 		next = now
 	case !r.Good.Began.Before(next) && r.Good.Began.Before(now.Add(o.Every())): // else a clock was wrong: that backup would count for ever
 		next = next.Add(o.Every())

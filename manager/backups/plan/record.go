@@ -33,6 +33,8 @@ type Good struct {
 	Text  string    `json:"text"`  // what the command has said of it
 	// Recipient is the public key for which it is encrypted; "": it is not encrypted.
 	Recipient string `json:"recipient,omitempty"`
+	// Damaged is set when a restore test has found it damaged or missing since.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // Restore says which data a database gets from the backups of one, also of itself.

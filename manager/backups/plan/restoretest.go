@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/manager/state"
@@ -29,6 +31,22 @@ type Tests struct {
 	Failed   time.Time `json:"failed,omitzero"`
 	Reason   string    `json:"reason,omitempty"`
 	Failures int       `json:"failures,omitempty"`
+	// Damaged names the latest backups that failed a test. A listing sees only their sizes.
+	Damaged []string `json:"damaged,omitempty"`
+}
+
+// mostDamaged bounds Tests.Damaged.
+const mostDamaged = 32
+
+// NoteDamage records that a backup cannot be restored. If it is the last good one of the record,
+// the next backup becomes due.
+func (t *Tests) NoteDamage(r *Record, backup string) {
+	if !slices.Contains(t.Damaged, backup) {
+		t.Damaged = append(t.Damaged[max(0, len(t.Damaged)+1-mostDamaged):], backup)
+	}
+	if r.Good != nil && strings.Contains(r.Good.Text, backup) {
+		r.Good.Damaged = true
+	}
 }
 
 // Passed is a restore test that succeeded.
