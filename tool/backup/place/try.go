@@ -2,6 +2,7 @@ package place
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -39,13 +40,14 @@ func Try(ctx context.Context, text string, single bool, o Options, tell func(ste
 		return err
 	}
 	tell("write")
-	if err := p.tryReading(ctx, name, content, tell); err != nil {
-		if bad := p.Remove(ctx, name); bad != nil {
-			o.Say("the test file is left over: %v", bad)
-		}
-		return err
+	err = p.tryReading(ctx, name, content, tell)
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
+	defer cancel()
+	removal := p.Remove(cleanup, name)
+	if err != nil && removal != nil {
+		p.o.Say("the test file is left over: %v", removal)
 	}
-	if err := p.Remove(ctx, name); err != nil {
+	if err := cmp.Or(err, removal); err != nil {
 		return err
 	}
 	tell("delete")
