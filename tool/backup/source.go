@@ -79,7 +79,9 @@ func (s *source) look(ctx context.Context) error {
 // lookElsewhere finds out whether a place has a backup of several files or is one file: for some places both look alike.
 func (s *source) lookElsewhere(ctx context.Context, single bool) error {
 	file := func() (err error) {
-		s.size, err = s.place.Size(ctx, "")
+		if s.size, err = s.place.Size(ctx, ""); errors.Is(err, place.ErrDirectory) {
+			return fs.ErrNotExist // as in a bucket, there is no such file
+		}
 		return err
 	}
 	tree := func() error { return s.readManifest(ctx) }

@@ -287,6 +287,9 @@ func (d *ftpDir) mkdir(on *ftpConn, dir string) error {
 			continue
 		}
 		if err := on.MakeDir(to); err != nil {
+			if on.ChangeDir(to) == nil { // another client was faster
+				continue
+			}
 			return fmt.Errorf("the directory can't be made: %w", err)
 		}
 		d.made = d.made || name == ""

@@ -48,6 +48,9 @@ type piece struct {
 	last   bool
 }
 
+// ErrDirectory is returned when a directory on an SFTP server is opened as a file.
+var ErrDirectory = errors.New("it is a directory")
+
 // File is a file in a place, or a directory.
 type File struct {
 	Name    string

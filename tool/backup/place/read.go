@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 )
 
 // Reader reads a file, and goes on where it was when a connection breaks. One goroutine uses it.
@@ -14,7 +15,13 @@ type Reader struct {
 	name     string
 	body     io.ReadCloser // nil: it broke
 	at, size int64         // -1: the server doesn't say
+	restarts int
 }
+
+// mostRestarts is how often a file is opened again if the server fails to send its first bytes.
+// Some servers fail so when the file has been replaced since it was opened, as the newest file of
+// a log archive is all the time.
+const mostRestarts = 5
 
 // Open reads a file from an offset on.
 func (p *Place) Open(ctx context.Context, name string, at int64) (*Reader, error) {
@@ -25,7 +32,8 @@ func (p *Place) Open(ctx context.Context, name string, at int64) (*Reader, error
 	})
 }
 
-// Size returns how large the file is, -1 if that isn't known.
+// Size returns how large the file is, -1 if that isn't known. The first Read changes it if
+// the file has been replaced.
 func (r *Reader) Size() int64 { return r.size }
 
 // Read implements io.Reader. What ends before its size is an error.
@@ -51,7 +59,7 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 			if n > 0 {
 				return nil // an error comes again
 			}
-			if errors.Is(err, io.EOF) && r.size < 0 {
+			if errors.Is(err, io.EOF) && r.size <= 0 {
 				ended = true
 				return nil
 			}
@@ -60,6 +68,10 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 				r.body = nil
 				if errors.Is(err, io.EOF) {
 					err = fmt.Errorf("only %d of %d bytes came: %w", r.at, r.size, io.ErrUnexpectedEOF)
+				}
+				if r.at == 0 && r.restarts < mostRestarts && !errors.Is(err, fs.ErrPermission) {
+					r.restarts++
+					return busy{err}
 				}
 				return err
 			}
@@ -80,10 +92,10 @@ func (r *Reader) reopen() error {
 	if err != nil {
 		return err
 	}
-	if size != r.size {
+	if size != r.size && r.at > 0 {
 		return errors.Join(fmt.Errorf("the file has changed while it was read: it had %d bytes and has %d", r.size, size), body.Close())
 	}
-	r.body = body
+	r.body, r.size = body, size
 	return nil
 }
 

@@ -68,12 +68,17 @@ func (r *remote) do(ctx context.Context, f func(*session) error) error {
 func (r *remote) open(ctx context.Context, name string, at int64) (body io.ReadCloser, size int64, err error) {
 	err = r.do(ctx, func(on *session) error {
 		f, err := on.Open(r.file(name))
+		if errors.As(err, new(*sftp.StatusError)) || errors.Is(err, fs.ErrPermission) { // some servers do not open directories
+			if info, bad := on.Stat(r.file(name)); bad == nil && info.IsDir() {
+				return ErrDirectory
+			}
+		}
 		if err != nil {
 			return err
 		}
 		info, err := f.Stat()
 		if err == nil && info.IsDir() {
-			err = errors.New("it is a directory")
+			err = ErrDirectory
 		}
 		if err == nil {
 			_, err = f.Seek(at, io.SeekStart)
@@ -106,6 +111,9 @@ func (w *watched) Read(b []byte) (n int, err error) {
 		n, err = w.f.Read(b)
 		if ended = errors.Is(err, io.EOF); ended { // the connection goes on
 			return nil
+		}
+		if err != nil {
+			n = 0 // Reader can start again only while it has returned nothing
 		}
 		return err
 	})
@@ -164,6 +172,8 @@ type remoteFile struct {
 	inside      bool // the place's directory
 	f           *sftp.File
 	on          *session // that f belongs to
+	closed      bool     // the server has confirmed that f is closed, so only the rename is left
+	renaming    bool     // a rename may have been sent
 }
 
 func (r *remote) begin(name string) (upload, error) {
@@ -264,32 +274,42 @@ func (u *remoteFile) full(on *session, err error) error {
 	return err
 }
 
+// flush syncs and closes the file. Some servers do not show it, or its size, before that.
+func (u *remoteFile) flush(on *session) error {
+	if u.closed {
+		return nil
+	}
+	if err := u.opened(on); err != nil {
+		return err
+	}
+	if _, known := on.HasExtension("fsync@openssh.com"); known {
+		if err := u.f.Sync(); err != nil {
+			return u.full(on, err)
+		}
+	}
+	err := u.f.Close()
+	u.on, u.closed = nil, err == nil
+	return err
+}
+
 func (u *remoteFile) finish(ctx context.Context, size int64) error {
 	return u.r.do(ctx, func(on *session) error {
-		if _, err := on.Stat(u.aside); errors.Is(err, fs.ErrNotExist) { // it was renamed, and the answer was lost
+		if err := u.flush(on); err != nil {
+			return err
+		}
+		info, err := on.Stat(u.aside)
+		if errors.Is(err, fs.ErrNotExist) && u.renaming { // it was renamed, and the answer was lost
 			if info, err := on.Stat(u.path); err == nil && info.Size() == size {
 				return nil
 			}
 		}
-		if err := u.opened(on); err != nil {
-			return err
-		}
-		if _, known := on.HasExtension("fsync@openssh.com"); known {
-			if err := u.f.Sync(); err != nil {
-				return u.full(on, err)
-			}
-		}
-		info, err := u.f.Stat()
-		if err == nil && info.Size() != size {
-			err = fmt.Errorf("the server has %d of %d bytes", info.Size(), size)
-		}
-		if err == nil {
-			err = u.f.Close()
-			u.on = nil
-		}
 		if err != nil {
 			return err
 		}
+		if info.Size() != size {
+			return fmt.Errorf("the server has %d of %d bytes", info.Size(), size)
+		}
+		u.renaming = true
 		if _, known := on.HasExtension("posix-rename@openssh.com"); known {
 			return on.PosixRename(u.aside, u.path)
 		}

@@ -6,22 +6,32 @@ import (
 	"encoding/binary"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 )
 
-// withoutChmod makes an SFTP server refuse SETSTAT and FSETSTAT. It replaces them with an extended
-// request that the server does not know.
-type withoutChmod struct {
+// Types of SFTP requests.
+const (
+	sftpOpen, sftpClose, sftpRead = 3, 4, 5
+	sftpSetstat, sftpFsetstat     = 9, 10
+	sftpStat                      = 17
+	sftpExtended                  = 200 // the server refuses it: the path or handle becomes its name
+)
+
+// intercepted passes each request to a function, which may change it, before the server gets it.
+type intercepted struct {
 	io.ReadWriteCloser
+	see     func(packet []byte)
 	pending bytes.Buffer
 }
 
-func (c *withoutChmod) Read(b []byte) (int, error) {
-	const setstat, fsetstat, extended = 9, 10, 200
+func (c *intercepted) Read(b []byte) (int, error) {
 	if c.pending.Len() == 0 {
 		var size uint32
 		if err := binary.Read(c.ReadWriteCloser, binary.BigEndian, &size); err != nil {
@@ -31,17 +41,29 @@ func (c *withoutChmod) Read(b []byte) (int, error) {
 		if _, err := io.ReadFull(c.ReadWriteCloser, packet); err != nil {
 			return 0, err
 		}
-		if packet[0] == setstat || packet[0] == fsetstat {
-			packet[0] = extended // the path or handle becomes the name of the request
-		}
+		c.see(packet)
 		c.pending.Write(append(binary.BigEndian.AppendUint32(nil, size), packet...))
 	}
 	return c.pending.Read(b)
 }
 
+// startIntercepted returns the URL of an SFTP location whose requests see gets first.
+func startIntercepted(t *testing.T, see func(packet []byte)) string {
+	t.Helper()
+	text, _ := startSFTPWith(t, newSigner(t), func(c io.ReadWriteCloser) io.ReadWriteCloser { return &intercepted{ReadWriteCloser: c, see: see} })
+	return text
+}
+
+// requestPath returns the path in a request. It follows the type, the ID and its length.
+func requestPath(packet []byte) []byte { return packet[9:][:binary.BigEndian.Uint32(packet[5:])] }
+
 // TestSFTPWithoutChmod expects files to arrive, with one warning.
 func TestSFTPWithoutChmod(t *testing.T) {
-	text, _ := startSFTPWith(t, newSigner(t), func(c io.ReadWriteCloser) io.ReadWriteCloser { return &withoutChmod{ReadWriteCloser: c} })
+	text := startIntercepted(t, func(packet []byte) {
+		if packet[0] == sftpSetstat || packet[0] == sftpFsetstat {
+			packet[0] = sftpExtended
+		}
+	})
 	p, said := openWithMessages(t, text)
 	for _, dir := range []*Place{p, p.Sub("inner")} {
 		write(t, dir, "file", []byte("content"))
@@ -51,6 +73,68 @@ func TestSFTPWithoutChmod(t *testing.T) {
 	}
 	if n := said.count("refuses to set file modes"); n != 1 {
 		t.Errorf("%d warnings", n)
+	}
+}
+
+// TestSFTPDirectoryRemoved removes the empty directory just before the first file is created in it,
+// as another client does that has created the directory and closes the location.
+func TestSFTPDirectoryRemoved(t *testing.T) {
+	var once sync.Once
+	p := open(t, startIntercepted(t, func(packet []byte) {
+		if packet[0] == sftpOpen {
+			once.Do(func() {
+				if err := os.Remove(filepath.Dir(string(requestPath(packet)))); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}))
+	write(t, p, "file", []byte("content"))
+}
+
+// TestSFTPHidesOpenFiles replaces a file with one of the same size, on a server that does not show
+// a file before it is closed.
+func TestSFTPHidesOpenFiles(t *testing.T) {
+	var hidden atomic.Bool
+	p := open(t, startIntercepted(t, func(packet []byte) {
+		switch packet[0] {
+		case sftpOpen, sftpClose:
+			hidden.Store(packet[0] == sftpOpen)
+		case sftpStat:
+			if path := requestPath(packet); hidden.Load() && bytes.Contains(path, []byte(".partial-")) {
+				path[len(path)-1] = '!'
+			}
+		}
+	}))
+	write(t, p, "file", []byte("old"))
+	write(t, p, "file", []byte("new"))
+	if got := read(t, p, "file", 0); string(got) != "new" {
+		t.Errorf("read %q", got)
+	}
+}
+
+// TestSFTPFileReplaced reads from a server that fails the read of a file that has been replaced
+// since it was opened.
+func TestSFTPFileReplaced(t *testing.T) {
+	var opens, staleUntil atomic.Int64
+	p := open(t, startIntercepted(t, func(packet []byte) {
+		if packet[0] == sftpOpen {
+			opens.Add(1)
+		}
+		if packet[0] == sftpRead && opens.Load() <= staleUntil.Load() {
+			packet[0] = sftpExtended
+		}
+	}))
+	write(t, p, "log", []byte("first"))
+	r, err := p.Open(t.Context(), "log", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	write(t, p, "log", []byte("first, second"))
+	staleUntil.Store(opens.Load())
+	if got, err := io.ReadAll(r); err != nil || string(got) != "first, second" || r.Size() != int64(len(got)) {
+		t.Errorf("read %q of %d bytes: %v", got, r.Size(), err)
 	}
 }
 

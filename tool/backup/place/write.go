@@ -3,6 +3,7 @@ package place
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"time"
 )
 
@@ -12,8 +13,9 @@ import (
 var firstPiece = 8 << 20
 
 const (
-	samePieces = 1250
-	farewell   = 15 * time.Second // for cleaning up after a request to stop
+	samePieces       = 1250
+	directoryRetries = 3
+	farewell         = 15 * time.Second // for cleaning up after a request to stop
 )
 
 // pieceSizer is an upload that chooses the sizes of its pieces.
@@ -78,7 +80,17 @@ func (w *Writer) send() {
 	w.next = piece{number: now.number + 1, at: now.at + int64(len(now.bytes)), bytes: w.spare[:0]}
 	w.spare, w.flying = now.bytes, result
 	// Ends with its result, which wait takes.
-	go func() { result <- w.p.again(w.ctx, "write", w.name, func() error { return w.up.put(w.ctx, now) }) }()
+	go func() { result <- w.p.again(w.ctx, "write", w.name, func() error { return w.put(now) }) }()
+}
+
+// put sends a piece. The first one creates the directory if necessary. Another client that closes
+// the location may remove the directory before the file is in it, so that case is retried.
+func (w *Writer) put(p piece) error {
+	err := w.up.put(w.ctx, p)
+	for i := 0; i < directoryRetries && p.number == 0 && errors.Is(err, fs.ErrNotExist); i++ {
+		err = w.up.put(w.ctx, p)
+	}
+	return err
 }
 
 func (w *Writer) wait() {
