@@ -55,8 +55,6 @@ func (a *Admin) setConfig(s *transport.Session, args []string) (err error) {
 }
 
 func (a *Admin) setInCluster(ctx context.Context, users *security.Users, args []string, local bool) error {
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
-	defer cancel()
 	draft, err := a.Config.Draft(args, local)
 	if err != nil {
 		return err
@@ -64,6 +62,11 @@ func (a *Admin) setInCluster(ctx context.Context, users *security.Users, args []
 	if err := fitSettings(draft.Everywhere); err != nil {
 		return err
 	}
+	if err := a.Config.Probe(args, local); err != nil { // may take longer than changeLimit
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	defer cancel()
 	if err := a.Node.Settings.CheckSettings(ctx, openValues(draft.Everywhere)); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/descriptors"
@@ -35,8 +36,10 @@ type ClusterSettings struct {
 	Warn   func(msg string, args ...any)
 	Info   func(msg string, args ...any)
 
-	keys sealKeys
-	kept keptSettings
+	keys    sealKeys
+	kept    keptSettings
+	written bool              // this process has stored kept in the file
+	refused map[string]string // by the last Apply, so that a retry logs only what is new
 }
 
 // keptSettings is the content of the file: what this node has in force, secrets included. It is for the owner's eyes only,
@@ -97,6 +100,7 @@ func (c *ClusterSettings) reportOverruled(all []config.Overruled) {
 }
 
 // Apply puts a revision in force and returns why single directives can't be, by name. cluster is the cluster's ID.
+// It may be called again with the same revision to retry those.
 func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]string {
 	c.keys.in(cluster)
 	values, refused := texted(s.Values), map[string]string{}
@@ -116,8 +120,12 @@ func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]st
 		c.Info("settings of the cluster in force", "revision", s.Revision, "changed", strings.Join(changed, " "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
-		c.Warn("this node can't take a setting of the cluster, and goes on with its own", "directive", name, "reason", refused[name])
+		if refused[name] != c.refused[name] {
+			c.Warn("this node can't take a setting of the cluster, and goes on with its own", "directive", name, "reason", refused[name],
+				"to-do", "fix the cause; the node retries automatically")
+		}
 	}
+	c.refused = refused
 	revision := s.Revision
 	if len(refused) > 0 || len(after) < len(s.Values)+len(s.Secrets) {
 		revision-- // the next start tries again
@@ -162,15 +170,24 @@ func (c *ClusterSettings) openSecrets(s *slots.Settings, values, refused map[str
 
 // keep writes what is in force to the file.
 func (c *ClusterSettings) keep(revision uint64, values map[string]string) error {
-	c.kept = keptSettings{revision, bytesOf(values)}
+	if c.written && c.kept.Revision == revision && maps.Equal(texted(c.kept.Values), values) {
+		return nil
+	}
+	c.kept, c.written = keptSettings{revision, bytesOf(values)}, false
 	data, err := json.Marshal(c.kept)
 	if err != nil {
 		return err
 	}
-	return config.WriteText(c.Path, string(checksum.AddJSON(data)))
+	err = config.WriteText(c.Path, string(checksum.AddJSON(data)))
+	c.written = err == nil
+	return err
 }
 
+// probeWait is how long Check waits for probes. The node that asks waits no longer for the answer.
+const probeWait = time.Second
+
 // Check reports whether this node can take values, as far as that can be known before.
+// A probe that is still running after probeWait is no objection.
 func (c *ClusterSettings) Check(values map[string][]byte) error {
 	var args []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -179,8 +196,18 @@ func (c *ClusterSettings) Check(values map[string][]byte) error {
 	if len(args) == 0 {
 		return nil
 	}
-	_, err := c.Config.Draft(args, false)
-	return err
+	if _, err := c.Config.Draft(args, false); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	// Ends with the probes, which have their own time limits.
+	go func() { result <- c.Config.Probe(args, false) }()
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(probeWait):
+		return nil
+	}
 }
 
 func texted(values map[string][]byte) map[string]string {

@@ -121,3 +121,16 @@ func TestClusterSettings(t *testing.T) {
 		t.Errorf("a damaged file: %v", err)
 	}
 }
+
+// TestRetriesAreQuiet expects one warning for a setting that is refused repeatedly.
+func TestRetriesAreQuiet(t *testing.T) {
+	n := settingsOf(t, filepath.Join(t.TempDir(), "settings.json"), "")
+	for range 3 {
+		if refused := n.Apply("c", &slots.Settings{Revision: 2, Values: map[string][]byte{"appendfsync": []byte("no")}}); len(refused) != 1 {
+			t.Errorf("refused: %v", refused)
+		}
+	}
+	if strings.Count(n.log.String(), "not on this disk") != 1 {
+		t.Errorf("the log has:\n%s", &n.log)
+	}
+}

@@ -17,7 +17,7 @@ type Draft struct {
 	Shared, Own []string
 }
 
-// Draft checks a CONFIG SET as Set does, but for what only hooks can check.
+// Draft checks a CONFIG SET as Set does, but for what only probes and hooks can check.
 func (c *Config) Draft(args []string, local bool) (*Draft, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,7 @@
 //	s := cfg.Current() // one consistent set of values; keep it for one command, not longer
 //	if len(arg) > int(s.ProtoMaxBulkLen) { ... }
 //
-// and learns of changes with OnChange, or has a say in them with OnApply.
+// and learns of changes with OnChange, or has a say in them with OnApply and OnProbe (probe.go).
 package config
 
 import (
@@ -32,6 +32,7 @@ type Config struct {
 
 	mu       sync.Mutex // held while CONFIG SET or REWRITE runs; guards what follows
 	hooks    []hook
+	probes   []probe
 	watchers []watcher
 	named    map[*directive]bool // by CONFIG SET, of those with otherDefault
 }

@@ -30,9 +30,12 @@ type assignment struct {
 //
 // Source: Redis 7.0 docs for CONFIG SET. The order of the checks is Redis's
 // too: first names, flags and duplicates of all pairs, then the values, then
-// the hooks. So is the spelling of the name in an error: as typed in the first
+// the probes and hooks. So is the spelling of the name in an error: as typed in the first
 // phase, as in the table later.
 func (c *Config) Set(args []string, local bool) error {
+	if err := c.Probe(args, local); err != nil {
+		return err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.Current()
@@ -162,12 +165,14 @@ func splitSet(raw string) []string {
 	return strings.Split(raw, " ")
 }
 
-// hookedLocked returns an error if one of the directives can't be changed for want of a hook.
+// hookedLocked returns an error if one of the directives can't be changed for want of a hook
+// or a probe.
 func (c *Config) hookedLocked(old, next *Settings, changed []string) error {
 	for _, name := range changed {
 		hooked := func(h hook) bool { return slices.Contains(h.names, name) }
+		probed := slices.ContainsFunc(c.probes, func(p probe) bool { return p.covers(name) })
 		d := byName[name]
-		if d.flags&needsHook != 0 && d.value.get(old) != d.value.get(next) && !slices.ContainsFunc(c.hooks, hooked) {
+		if d.flags&needsHook != 0 && d.value.get(old) != d.value.get(next) && !probed && !slices.ContainsFunc(c.hooks, hooked) {
 			return Refused(name, errNoHook)
 		}
 	}

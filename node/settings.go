@@ -45,6 +45,13 @@ const (
 // settings.
 const settingsPatience = time.Second
 
+// A node retries the settings that it could not apply. The pause doubles from firstSettingsRetry
+// up to lastSettingsRetry.
+const (
+	firstSettingsRetry = time.Second
+	lastSettingsRetry  = 30 * time.Second
+)
+
 var (
 	// ErrSettingsNotMade says for certain that a change of settings was not made, because the control group can't be reached.
 	ErrSettingsNotMade = errors.New("the control group has no leader that answers")
@@ -92,7 +99,7 @@ func (st *Settings) AwaitSharing(ctx context.Context) bool {
 
 // FollowSettings has apply put the cluster's settings in force from now on, one revision after the other and not necessarily
 // each; it returns why single ones can't be, by name. check says whether this node can take values. It is called once,
-// before clients are served.
+// before clients are served. While apply refuses a value, it is called again with the same revision.
 func (st *Settings) FollowSettings(known uint64, apply func(*slots.Settings) map[string]string, check func(map[string][]byte) error) {
 	st.n.WhenClustered(func() { st.beginSettings(known, apply, check) })
 }
@@ -124,8 +131,13 @@ func (st *Settings) followSettings(f *settings) {
 	if st.startup.awaitFiles() == errStopping { // appendfsync is about the log
 		return
 	}
+	var retry <-chan time.Time // nil: nothing is refused
+	pause, due := firstSettingsRetry, false
 	for {
-		if s := st.n.Map().Settings; s != nil && s.Revision > f.answer().Revision {
+		if s, have := st.n.Map().Settings, f.answer().Revision; s != nil && (s.Revision > have || due && s.Revision == have) {
+			if s.Revision > have {
+				pause = firstSettingsRetry
+			}
 			if !st.n.Map().LimitsNodes() {
 				st.memory.limitGroups()
 			}
@@ -133,6 +145,9 @@ func (st *Settings) followSettings(f *settings) {
 			st.memory.lookForMemory(s.Revision)
 			st.putLimitsInForce()
 			f.put(settingsAnswer{s.Revision, refused})
+			if retry, due = nil, false; len(refused) > 0 {
+				retry, pause = time.After(pause), min(2*pause, lastSettingsRetry)
+			}
 			continue
 		}
 		next, changed := st.n.Pace.Next(reconcileEvery, quietEvery)
@@ -140,6 +155,8 @@ func (st *Settings) followSettings(f *settings) {
 		case <-st.n.stop:
 			return
 		case <-f.wake:
+		case <-retry:
+			due = true
 		case <-changed:
 			st.putLimitsInForce() // likewise
 		case <-next:

@@ -132,6 +132,22 @@ func TestSettingsOfCluster(t *testing.T) {
 	}
 }
 
+// TestRefusedSettingIsRetried expects a node to apply a refused setting without another change.
+func TestRefusedSettingIsRetried(t *testing.T) {
+	t.Parallel()
+	c, f := startFollowing(t)
+	f.mu.Lock()
+	f.cannot[2] = "a"
+	f.mu.Unlock()
+	if err := c.set(0, "a", "x"); !errors.As(err, new(*SettingsRefusedError)) {
+		t.Fatal(err)
+	}
+	f.mu.Lock()
+	delete(f.cannot, 2)
+	f.mu.Unlock()
+	c.wait("the setting is applied", func() bool { return len(c.nodes[2].Settings.settings.Load().answer().Refused) == 0 })
+}
+
 // TestSettingsWithoutMajority: a change is refused or its outcome said to be unknown, and not made twice.
 func TestSettingsWithoutMajority(t *testing.T) {
 	t.Parallel()

@@ -32,12 +32,16 @@ import (
 var archiveDirectives = []string{"quorate-archive", "quorate-archive-recipient", "quorate-archive-keep"}
 
 const (
-	tryPlace    = 3 * time.Second  // for CONFIG SET to find out whether a place can be written: other changes wait, and the other nodes
+	tryPlace    = 30 * time.Second // for the whole test of a location by CONFIG SET, which takes dozens of round trips with SFTP
+	trySilence  = 3 * time.Second  // for which nothing may move on a connection during that test
+	reopenAfter = 2 * time.Second  // between attempts to read the files that the directives name
 	slowPlace   = 30 * time.Second // for which nothing may move on a connection
 	againWithin = 5 * time.Second  // for which a place tries again by itself: the archive does so anyway, and says that it has to. Bases may take hours
 )
 
 // archiveKeeper keeps the archive of the server to which a node belongs. Nothing is written before begin is called.
+// A node accepts what its cluster has agreed on even if it cannot use it: it then reports an error
+// and retries, instead of writing to the previous location.
 func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.Keeper, figures func() admin.ArchiveFigures, begin func()) {
 	log = log.Named("archive")
 	memory := &archiveMemory{log: log}
@@ -46,16 +50,28 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 		Shards: archivedShards(n), At: n.Clock.At, Log: log})
 	var mu sync.Mutex
 	var now config.Archive
-	set := func() {
+	var failure error // why now could not be opened
+	var retry *time.Timer
+	var set func()
+	set = func() {
 		mu.Lock()
 		defer mu.Unlock()
 		s := cfg.Current()
-		if reflect.DeepEqual(now, s.Archive) {
+		same := reflect.DeepEqual(now, s.Archive)
+		if same && failure == nil {
 			return // another directive of the same CONFIG SET has done it
 		}
-		now = s.Archive
 		t, err := archiveTarget(s, cfg, n)
+		if retry != nil {
+			retry.Stop()
+		}
 		if err != nil {
+			retry = time.AfterFunc(reopenAfter, set)
+		}
+		if same && err != nil && err.Error() == failure.Error() {
+			return
+		}
+		if now, failure = s.Archive, err; err != nil {
 			log.Error("there is no archive", "place", place.Shown(s.Archive.Place), "reason", err)
 		}
 		memory.note(t, err)
@@ -63,7 +79,7 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 			log.Info("the log of all shards goes to an archive", "place", t.Shown, "encrypted", len(t.Recipients) > 0)
 		}
 	}
-	cfg.OnApply(func(old, next *config.Settings) error {
+	cfg.OnProbe(func(old, next *config.Settings) error {
 		t, err := archiveTarget(next, cfg, n)
 		if err != nil || t == nil {
 			return err
@@ -94,7 +110,7 @@ func tryArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) err
 	result := make(chan error, 1)
 	// Ends with ctx, or when the file system answers.
 	go func() {
-		err := place.Try(ctx, text, false, place.Options{Timeout: tryPlace, Patience: time.Millisecond}, func(string) {})
+		err := place.Try(ctx, text, false, place.Options{Timeout: trySilence, Patience: time.Millisecond}, func(string) {})
 		if s, known := serverOf(cfg, n); err == nil && known {
 			err = keep.Check(ctx, p, s)
 		}
@@ -102,13 +118,12 @@ func tryArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) err
 	}()
 	select {
 	case err := <-result:
-		if errors.Is(err, context.DeadlineExceeded) {
-			break
+		if err == nil || ctx.Err() == nil {
+			return err
 		}
-		return err
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("%s couldn't be written within %v", place.Shown(text), tryPlace)
+	return fmt.Errorf("%s couldn't be written within %v: check the connection to it", place.Shown(text), tryPlace)
 }
 
 // archivePlace returns the place that a configuration names.
