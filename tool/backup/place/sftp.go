@@ -87,7 +87,7 @@ func (r *remote) open(ctx context.Context, name string, at int64) (body io.ReadC
 			return errors.Join(err, f.Close())
 		}
 		size = info.Size()
-		body = remoteBody{bufio.NewReaderSize(&watched{ctx, on, f}, 1<<20), f} // a large buffer is asked for by many requests at once
+		body = remoteBody{bufio.NewReaderSize(&watched{ctx, on, f}, 1<<20), on, f} // a large buffer is asked for by many requests at once
 		return nil
 	})
 	return body, size, err
@@ -95,7 +95,15 @@ func (r *remote) open(ctx context.Context, name string, at int64) (body io.ReadC
 
 type remoteBody struct {
 	io.Reader
-	io.Closer
+	on *session
+	f  *sftp.File
+}
+
+// Close implements io.Closer. A failure is ignored, because it does not affect what has been read:
+// rclone reports one if the file has been replaced since it was opened.
+func (b remoteBody) Close() error {
+	_ = b.on.during(context.Background(), b.f.Close)
+	return nil
 }
 
 // watched reads a file while somebody looks whether anything moves.
@@ -128,9 +136,14 @@ func (r *remote) list(ctx context.Context, dir string) (files []File, err error)
 		files = nil
 		all, err := on.ReadDirContext(ctx, r.file(dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			if _, err := on.Stat(r.file(dir)); err == nil {
-				return errors.New("it is no directory")
+			if info, bad := on.Stat(r.file(dir)); bad == nil {
+				if !info.IsDir() {
+					return errors.New("it is no directory")
+				}
+				all, err = on.ReadDirContext(ctx, r.file(dir)) // another client has just created it
 			}
+		}
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		for _, info := range all {

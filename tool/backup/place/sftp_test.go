@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -186,5 +187,40 @@ func TestHostCertificates(t *testing.T) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})
+	}
+}
+
+// TestSFTPCloseAfterRead expects no error if the server fails to close a file that has been read.
+func TestSFTPCloseAfterRead(t *testing.T) {
+	var fail atomic.Bool
+	p := open(t, startIntercepted(t, func(packet []byte) {
+		if packet[0] == sftpClose && fail.Load() {
+			packet[0] = sftpExtended
+		}
+	}))
+	write(t, p, "log", []byte("content"))
+	fail.Store(true)
+	r, err := p.Open(t.Context(), "log", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil || string(got) != "content" {
+		t.Errorf("read %q: %v", got, err)
+	}
+}
+
+// TestSFTPDirectoryCreated lists a location while another client creates it.
+func TestSFTPDirectoryCreated(t *testing.T) {
+	p := open(t, startIntercepted(t, func(packet []byte) {
+		if packet[0] == sftpStat {
+			if err := os.MkdirAll(filepath.Join(string(requestPath(packet)), "inner"), 0o700); err != nil {
+				t.Error(err)
+			}
+		}
+	}))
+	// The first Stat follows the listing that has found no directory.
+	if files, err := p.List(t.Context()); err != nil || len(files) != 1 {
+		t.Errorf("listed %v: %v", files, err)
 	}
 }
