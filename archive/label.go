@@ -26,6 +26,8 @@ type Label struct {
 	// Versions lists the contents that the file may have. A log file is replaced as it grows, and
 	// its label is written first, so a crash between the two leaves an earlier version.
 	Versions []Version `json:"versions"`
+	// Stored is set if a version of the log file was stored before this label was written.
+	Stored bool `json:"stored,omitempty"`
 }
 
 // Version is one content of a file.

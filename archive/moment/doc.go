@@ -8,6 +8,7 @@
 //	state.go   the groups at a moment, one after the other
 //	check.go   what an archive has, and whether all of it is sound
 //	files.go   the same without a key: checksums and completeness
+//	lost.go    files of which only the label is left
 //	reach.go   how far each shard reaches, and whether its end or a whole shard is lost
 //	list.go    what was written in a time, for people
 //

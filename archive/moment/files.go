@@ -102,24 +102,6 @@ func (a *Archive) checkChain(g *group, last map[archive.File]uint64) error {
 	return nil
 }
 
-// lostFiles returns an error for each label whose file was written and is gone.
-func (a *Archive) lostFiles(ctx context.Context) (lost []error, err error) {
-	for _, name := range a.orphans {
-		label, err := archive.ReadLabel(ctx, a.place, name)
-		if err != nil && !archive.IsLost(err) {
-			return nil, err
-		}
-		// The label of a log file precedes its first version, so only a later file proves the loss.
-		f, _ := archive.ParseName(name)
-		g, _ := a.groupOf(f.Group)
-		followed := g != nil && slices.ContainsFunc(g.logs, func(l *file) bool { return l.Node == f.Node && l.Term == f.Term && l.Index > f.Index })
-		if err == nil && len(label.Versions) > 0 && (f.Kind == archive.Base || followed) {
-			lost = append(lost, fmt.Errorf("%s is missing", name))
-		}
-	}
-	return lost, nil
-}
-
 // size returns the bytes of all bases and log files.
 func (a *Archive) size() (bytes int64) {
 	for _, g := range a.groups {
