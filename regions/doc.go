@@ -22,6 +22,7 @@
 //	clients         sessions.go, route.go: where their commands run; through.go: at a home; through_serve.go: the home's part of that;
 //	                marks.go: how a copy knows that it has a write; tokens.go: how any region does; messages.go: PUBLISH
 //	own writes      written.go: the slots that a forwarded batch wrote; pending.go: writes that have not arrived; own_writes.go: reads that depend on them
+//	reads           read_forms.go: commands such as SORT that are reads without STORE
 //	access          anonymous.go: writes without a password; addresses.go: the address that a region announces
 //	commands        commands.go: REGIONS; orders.go: what it changes; status.go: what it shows; commands_clients.go: what programs send;
 //	                patterns.go: removing key patterns; only_here.go: counting the writes that only a removed region has

@@ -3,6 +3,7 @@ package regions
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -77,8 +78,9 @@ func newNonce() []byte {
 type link struct {
 	socket, conn net.Conn // the second may have TLS
 	in           *bufio.Reader
-	id           stamp.Life // of the region there; 0: it has none yet
-	patient      bool       // the answer may take for ever
+	id           stamp.Life    // of the region there; 0: it has none yet
+	patient      bool          // the answer may take for ever
+	timeout      time.Duration // replaces silence until the link is given back; 0: it does not
 	broken       bool
 	rested       time.Time
 }
@@ -88,9 +90,12 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
+// deadline returns the time by which the next bytes must have moved.
+func (l *link) deadline() time.Time { return time.Now().Add(cmp.Or(l.timeout, silence)) }
+
 // Read implements io.Reader.
 func (l *link) Read(b []byte) (int, error) {
-	deadline := time.Now().Add(silence)
+	deadline := l.deadline()
 	if l.patient {
 		deadline = time.Time{}
 	}
@@ -119,7 +124,7 @@ func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
 		b = redcon.AppendBulk(b, w)
 	}
 	for part := range slices.Chunk(b, 256<<10) {
-		_ = l.conn.SetWriteDeadline(time.Now().Add(silence)) // Write says what is wrong
+		_ = l.conn.SetWriteDeadline(l.deadline()) // Write says what is wrong
 		if _, err := l.conn.Write(part); err != nil {
 			return nil, err
 		}
@@ -318,7 +323,7 @@ func (ls *links) give(l *link) {
 	if l.broken || ls.closed || len(idle) >= idleLinks {
 		l.close()
 	} else {
-		l.rested, l.patient, idle = time.Now(), false, append(idle, l)
+		l.rested, l.patient, l.timeout, idle = time.Now(), false, 0, append(idle, l)
 	}
 	ls.idle[l.id] = idle
 }

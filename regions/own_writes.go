@@ -1,13 +1,13 @@
 package regions
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/store"
 )
 
 // A read that depends on a pending write (pending.go) is sent to the primary region if possible.
@@ -40,14 +40,18 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 	if n < 0 {
 		return run(u)
 	}
+	deadline := time.Now().Add(arrivesWithin)
 	if !s.Merges && !u.ReadOnly && s.Ready && !s.Out && !ss.home.homeLost(s) && !slices.ContainsFunc(u.Ops, staysHere) {
-		err := ss.home.do(s, s.Home, u)
-		if _, refused := errors.AsType[notRun](err); !refused && !errors.Is(err, store.ErrUncertain) {
+		err := ss.home.read(s, u, deadline)
+		if _, refused := errors.AsType[notRun](err); !refused {
 			return err
 		}
 	}
 	if n > 0 {
 		return first(u, n, run)
+	}
+	if until.After(deadline) {
+		until = deadline
 	}
 	switch arrived := ss.home.awaitUntil(&need, until); {
 	case !arrived:
@@ -58,6 +62,30 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 		return first(u, 1, run)
 	}
 	return run(u)
+}
+
+// read sends a batch of reads to the primary region, whose answer must begin by the deadline. After
+// a timeout, pipelines are not sent for a while: each of their reads would wait again.
+func (t *through) read(s *state, u *fsm.Unit, deadline time.Time) error {
+	switch last := len(u.Ops) - 1; {
+	case last == 0:
+	case time.Since(time.Unix(0, t.stalled.Load())) < arrivesWithin:
+		return notRun(errNoHome)
+	case u.Waiter != nil: // the other replies must not wait for a blocking read
+		return first(u, last, func(part *fsm.Unit) error { return t.read(s, part, deadline) })
+	}
+	ctx, cancel := context.WithDeadline(t.ctx, deadline)
+	defer cancel()
+	l, err := t.reach(ctx, s, s.Home)
+	if err == nil {
+		defer t.links.give(l)
+		l.timeout = max(time.Until(deadline), time.Millisecond)
+		err = t.send(s, l, u)
+	}
+	if err != nil && !time.Now().Before(deadline) {
+		t.stalled.Store(time.Now().UnixNano())
+	}
+	return err
 }
 
 // staysHere reports whether a read cannot be sent to the primary region: a cursor is valid only in

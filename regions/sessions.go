@@ -161,6 +161,7 @@ func readHere(local transport.Group, u *fsm.Unit) error {
 	before := u.ReadOnly
 	u.ReadOnly = true
 	defer func() { u.ReadOnly = before }()
+	defer useReadOnlyForms(u.Ops)()
 	return local.Do(u)
 }
 

@@ -38,6 +38,7 @@ type through struct {
 	pending pendingWrites
 
 	late    atomic.Int64 // when a write hasn't arrived in time, Unix ns
+	stalled atomic.Int64 // when a forwarded read last timed out, Unix ns
 	watched atomic.Int32 // len(held)
 	mu      sync.Mutex
 	held    map[*fsm.Watch]heldWatch
@@ -102,7 +103,7 @@ func (t *through) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 }
 
 // reach returns a link with a home, or why nothing can run there.
-func (t *through) reach(s *state, id stamp.Life) (*link, error) {
+func (t *through) reach(ctx context.Context, s *state, id stamp.Life) (*link, error) {
 	switch home := t.greeter.of(id); {
 	case s.Out:
 		return nil, notRun(errGivenUp)
@@ -111,7 +112,7 @@ func (t *through) reach(s *state, id stamp.Life) (*link, error) {
 	case home.lost():
 		return nil, notRun(errNoHome)
 	}
-	l, err := t.links.take(t.ctx, s.Member(id), s.Seeds)
+	l, err := t.links.take(ctx, s.Member(id), s.Seeds)
 	if err != nil {
 		return nil, notRun(errNoHome)
 	}
@@ -123,7 +124,7 @@ func (t *through) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
 	l, begun := t.linkOf(w)
 	if !begun && s.has() && !w.Any() { // else it was begun here, when this region was the home
 		id, _ := watchesAt(s, keys)
-		l, _ = t.reach(s, id)
+		l, _ = t.reach(t.ctx, s, id)
 	}
 	if t.hold(w, l, keys...); l == nil {
 		return
@@ -172,7 +173,7 @@ func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case l == nil:
-		if l, err = t.reach(s, home); err != nil {
+		if l, err = t.reach(t.ctx, s, home); err != nil {
 			return err
 		}
 		defer t.links.give(l)
@@ -217,6 +218,9 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	r := wire.Reader{Rest: answer}
 	ran, failed, replies, marks := int(r.Number()), int(r.Number()), r.Bytes(), readMarks(&r)
 	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) {
+		if !u.Writes() {
+			return notRun(errNoHome) // a read has no outcome to be uncertain about
+		}
 		return store.ErrUncertain
 	}
 	t.awaitOrDefer(marks, u)

@@ -1,8 +1,14 @@
 package regions
 
 import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/wire"
 )
 
 // TestReadYourWrites: while a secondary region cannot take in writes, its clients read what they
@@ -36,6 +42,69 @@ func TestReadYourWrites(t *testing.T) {
 	c.must("READONLY", "OK", "GET k", "-TRYAGAIN")
 	us.await("REGIONS PROMOTE", "us is the home")
 	us.await("GET k", "old") // the write is lost, so nothing waits for it
+}
+
+// TestUnansweredReads: a read that the primary region does not answer fails soon, and never with
+// UNCERTAIN.
+func TestUnansweredReads(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	c, large := us.client(0), strings.Repeat("x", 2000)
+	sha := c.reply("SCRIPT LOAD return~redis.call('GET','k')")
+	eu.gate.stalled.Store(true)
+	c.must("SET k "+large, "OK")
+	eu.gate.narrow.Store(true)
+	const pipeline = 10
+	began := time.Now()
+	for range pipeline {
+		c.Send("MGET", "other", "k")
+	}
+	c.must("GET k", "-TRYAGAIN This region has not yet received")
+	for range pipeline {
+		if got := c.receive(); !strings.HasPrefix(got, "-TRYAGAIN This region has not yet received") {
+			t.Errorf("a read gets %.100s", got)
+		}
+	}
+	if took := time.Since(began); took > 12*time.Second {
+		t.Errorf("the reads fail after %v", took)
+	}
+	c.must("STRLEN k", "2000")
+	before := eu.gate.stuck.Load()
+	c.send("EVALSHA_RO " + sha + " 0")
+	until(t, "the reply is lost", func() error {
+		if eu.gate.stuck.Load() == before {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	eu.gate.drop()
+	if got := c.receive(); !strings.HasPrefix(got, "-TRYAGAIN") {
+		t.Errorf("a read-only script gets %.100s", got)
+	}
+}
+
+// TestReadingFormsOfWrites: SORT and the like are reads without STORE, also if a secondary region
+// runs them across shards while writes arrive.
+func TestReadingFormsOfWrites(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	us.divide(4)
+	c := us.client(0)
+	c.must("RPUSH list a b c d", "4", "MSET a 1 b 2 c 3 d 4", "OK", "GEOADD places 1 1 here", "1")
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for range 4 {
+		writers.Go(func() {
+			keep(ctx, eu.gate.addr(), func(c *wire.Conn) error { _, err := c.Do(words("MSET a 1 b 2 c 3 d 4")...); return err })
+		})
+	}
+	for range 200 {
+		c.must("SORT list BY nosort GET *", "[1 2 3 4]", "MULTI", "OK", "MGET a b c d", "QUEUED", "GEORADIUS places 1 1 1 km", "QUEUED",
+			"GEORADIUSBYMEMBER places here 1 km", "QUEUED", "SORT list ALPHA", "QUEUED",
+			"BITFIELD a OVERFLOW SAT GET u8 0", "QUEUED", "EXEC", "[[1 2 3 4] [here] [here] [a b c d] [49]]")
+	}
 }
 
 // TestRemovePattern: a pattern that loses its home is deleted, its keys follow the next pattern

@@ -36,6 +36,8 @@ type gate struct {
 	delay    atomic.Int64 // of what passes
 	silent   atomic.Bool  // nothing passes, and nobody is told
 	stalled  atomic.Bool  // replication does not pass, but forwarded commands and heartbeats do
+	narrow   atomic.Bool  // a connection stalls at its first message of more than 800 bytes
+	stuck    atomic.Int32 // how many forwarded commands that has hit
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool
@@ -89,6 +91,11 @@ func (g *gate) copy(to io.Writer, from io.Reader, replicates *atomic.Bool) {
 		}
 		if call := []byte("CALL\r\n$"); bytes.Contains(b[:n], call) {
 			replicates.Store(bytes.Contains(b[:n], append(call, "3\r\nask\r\n"...)))
+		}
+		if !lost && n > 800 && g.narrow.Load() {
+			if lost = true; !replicates.Load() {
+				g.stuck.Add(1)
+			}
 		}
 		if lost = lost || g.silent.Load() || g.stalled.Load() && replicates.Load(); lost {
 			continue
