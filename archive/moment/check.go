@@ -81,6 +81,9 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 	if err := a.conclude(ctx, r); err != nil {
 		return nil, err
 	}
+	if err := a.confirmSpans(ctx, r); err != nil {
+		return nil, err
+	}
 	for name, why := range a.unsound {
 		if needsKey(why) {
 			r.Locked++

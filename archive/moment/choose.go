@@ -29,6 +29,9 @@ type Moment struct {
 	Ended map[uint32]bool
 	// shards owned slots at that time. A gap in the log of any other shard loses nothing.
 	shards archive.ShardSet
+	// steps are those of each shard around that time, after its entry in from.
+	steps map[uint32][]Step
+	from  map[uint32]uint64
 }
 
 // EndError says that an archive ends before the moment that is wanted. It may go on.
@@ -83,6 +86,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 			m.Ended[id] = m.Ended[id] && n == before[id]
 		}
 		if whole {
+			m.steps, m.from = steps, from
 			return m, nil
 		}
 	}

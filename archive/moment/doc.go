@@ -7,6 +7,7 @@
 //	cut.go     the same, as far as groups need entries of each other; links.go: which those are; steps.go: what entries say of that
 //	state.go   the groups at a moment, one after the other
 //	check.go   what an archive has, and whether all of it is sound
+//	confirm.go whether both ends of the spans that a check reports can be restored
 //	files.go   the same without a key: checksums and completeness
 //	lost.go    files of which only the label is left
 //	reach.go   how far each shard reaches, and whether its end or a whole shard is lost

@@ -18,10 +18,11 @@ func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err 
 		if a.unsound[f.name] != nil {
 			continue
 		}
-		if ended, err = a.ownsNothing(ctx, f); err != nil {
+		slots, err := a.servedIn(ctx, f)
+		if err != nil {
 			return false, err
 		}
-		from = f.Index
+		ended, from = slots != nil && *slots == fsm.SlotSet{}, f.Index
 		break
 	}
 	var gap *Gap
@@ -41,22 +42,22 @@ func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err 
 	return ended, err
 }
 
-// ownsNothing reports whether a group served nothing when a base was made.
-func (a *Archive) ownsNothing(ctx context.Context, f *file) (nothing bool, err error) {
+// servedIn returns the slots that a shard served when a base was made, or nil for all.
+func (a *Archive) servedIn(ctx context.Context, f *file) (*fsm.SlotSet, error) {
 	c, err := a.open(ctx, f)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	z, err := zstd.NewReader(c, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true))
 	if err != nil {
-		return false, errors.Join(err, c.body.Close())
+		return nil, errors.Join(err, c.body.Close())
 	}
 	defer z.Close()
 	slots, err := fsm.ServedIn(z)
 	if err != nil {
-		return false, a.ended(ctx, f, c, err)
+		return nil, a.ended(ctx, f, c, err)
 	}
-	return slots != nil && *slots == fsm.SlotSet{}, c.body.Close()
+	return slots, c.body.Close()
 }
 
 // servesNothingAfter reports whether a group serves no slots after a step, by whether it did before.

@@ -135,7 +135,12 @@ func (a *Archive) beginning(ctx context.Context, g *group) (first int64, whole b
 				base = f.Index
 			}
 		}
+		// A later primary may repeat these entries, with restore points that it noted earlier.
+		covered := uint64(0)
 		for _, f := range g.logs {
+			if first != 0 && f.Index > covered+1 {
+				break
+			}
 			if !found || a.unsound[f.name] != nil || f.next != nil && f.next.Index <= base {
 				continue
 			}
@@ -143,9 +148,8 @@ func (a *Archive) beginning(ctx context.Context, g *group) (first int64, whole b
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(all, func(s sight) bool { return s.index >= base }); i >= 0 {
-				first = all[i].at
-				break
+			if i := slices.IndexFunc(all, func(s sight) bool { return s.index >= base }); i >= 0 && (first == 0 || all[i].at < first) {
+				first, covered = all[i].at, all[i].index
 			}
 		}
 		return nil

@@ -268,7 +268,7 @@ func (a *Archive) open(ctx context.Context, f *file) (*content, error) {
 		return nil, a.leaveOut(f, errors.New("it was deleted meanwhile"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.name, err)
+		return nil, storageError{fmt.Errorf("%s: %w", f.name, err)}
 	}
 	c := &content{body: body, o: &a.o}
 	c.Reader = watched{c}
@@ -352,7 +352,7 @@ func (a *Archive) ended(ctx context.Context, f *file, c *content, err error) err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case c.failed != nil:
-		return fmt.Errorf("%s: %w", f.name, c.failed)
+		return storageError{fmt.Errorf("%s: %w", f.name, c.failed)}
 	case err != nil:
 		return a.leaveOut(f, err)
 	}
