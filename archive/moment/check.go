@@ -134,8 +134,13 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 				end = retiredSince(sets, g.id)
 			}
 			spans = openEnded(spans, end)
-		} else if of.last.at != 0 {
-			r.Problems = append(r.Problems, a.lostTail(g, of.last))
+		} else if of.last.at != 0 && a.lostTail(g, of.last) != nil {
+			// After a change of primary, an earlier restore point may have a later entry.
+			highest, _, err := a.at(ctx, g, endless)
+			if err != nil {
+				return err
+			}
+			r.Problems = append(r.Problems, a.lostTail(g, highest))
 		}
 		all = both(all, spans)
 	}

@@ -83,3 +83,19 @@ func TestEndsOfSpans(t *testing.T) {
 		})
 	}
 }
+
+// TestLateRestorePoint: the restore point with the latest time need not have the last entry, and
+// the log has not lost its end then.
+func TestLateRestorePoint(t *testing.T) {
+	w := newWorld(t, 1)
+	w.simulate([]process{w.client, w.clock})
+	m, g := w.archive(), w.groups[1]
+	last := g.machine.Index() + 1
+	name := archive.File{Kind: archive.Log, Group: g.id, Index: last, Node: "z", Term: 999}.Name()
+	m[name] = w.file([]archive.Record{{Index: last, Term: 999}, {At: w.now - 1, Index: last}})
+	c := archive.Checkpoint{Name: archive.CheckpointName("z"), Shards: []archive.Position{{Shard: g.id, Index: last, Until: w.now, Term: 999, Log: name}}}
+	m[c.Name] = c.Encode()
+	if r, err := open(t, m).Check(t.Context()); err != nil || len(r.Problems) > 0 {
+		t.Errorf("%v: %+v", err, r)
+	}
+}
