@@ -76,7 +76,7 @@ func (f *logFile) send(ctx context.Context, t *Target, h habits, header archive.
 		f.versions = slices.Delete(f.versions, 1, 2)
 	}
 	f.versions = append(f.versions, version)
-	if err := putLabel(ctx, t.Place, archive.Label{Header: header, Versions: f.versions}); err != nil {
+	if err := putLabel(ctx, t.Place, archive.Label{Header: header, Versions: f.versions, Stored: f.size > 0}); err != nil {
 		return err
 	}
 	out, err := put(ctx, t.Place, nil, f.name.Name(), func(w io.Writer) error { _, err := w.Write(stored.Bytes()); return err })
