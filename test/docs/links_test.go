@@ -16,6 +16,7 @@ const root = "../.."
 var (
 	pageLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	codeLink = regexp.MustCompile(`(?:"([^"\\]+)\\?" in )?\b((?:docs/|test/)?[A-Za-z]+(?:-[A-Za-z]+)*\.md)(?:, "([^"\\]+)")?`)
+	anchor   = regexp.MustCompile(`<a id="([^"]+)"></a>`)
 	notInID  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
@@ -84,12 +85,15 @@ func read(t *testing.T, name string) string {
 	return string(text)
 }
 
-// headings returns the ids of a page's headings.
+// headings returns the IDs of a page's headings and explicit anchors.
 func headings(page string) map[string]bool {
 	ids, inCode := map[string]bool{}, false
 	for line := range strings.Lines(page) {
 		if strings.HasPrefix(strings.TrimSpace(line), "```") {
 			inCode = !inCode
+		}
+		for _, m := range anchor.FindAllStringSubmatch(line, -1) {
+			ids[m[1]] = true
 		}
 		if title := strings.TrimLeft(line, "#"); title != line && !inCode {
 			ids[headingID(strings.TrimSpace(title))] = true
