@@ -16,7 +16,7 @@ func TestLineCheck(t *testing.T) {
 		"rename-command config":                                             "Bad directive or wrong number of arguments",
 		"port 1\nuser bob on +nosuch":                                       "at line 3\n>>> 'user bob on +nosuch'\nError in user declaration 'bob': ",
 		"user bob on\nuser ann on\nuser bob off\nuser c on":                 "at line 4\n>>> 'user bob off'\nError in user declaration 'bob': Duplicate user found.",
-		strings.Repeat("rename-command get a\nrename-command a get\n", 501): "there are more lines rename-command than commands",
+		strings.Repeat("rename-command get a\nrename-command a get\n", 501): "too many rename-command lines",
 	} {
 		_, err := config.Load(config.Invocation{Options: options}, nil, config.Options{Check: CheckLines()})
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -85,7 +85,7 @@ func (c *Config) adoptLocked(values map[string]string) error {
 	return nil
 }
 
-var errNotEverywhere = errors.New("isn't a directive that holds on all nodes")
+var errNotEverywhere = errors.New("is not a cluster-wide directive")
 
 // withLocked returns the present values with others in their place.
 func (c *Config) withLocked(values map[string]string) (*Settings, []assignment, error) {

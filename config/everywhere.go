@@ -70,7 +70,7 @@ func (everywhereNames) names() []string {
 
 func (v everywhereNames) set(_ *Settings, args []string, _ bool) error {
 	if arg := strings.Join(args, " "); arg != "" && arg != v.get(nil) {
-		return errors.New("it lists what CONFIG SET changes on all nodes, and can't be set")
+		return errors.New("this directive is read-only: it lists the directives that CONFIG SET changes on all nodes")
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (l *loader) lines(content, file string, depth int) {
 }
 
 // errOnlyCR is for files of old Macintosh computers: all of one would be a comment, and none of its settings in force.
-var errOnlyCR = errors.New("lines end with a line feed (LF), and not with a carriage return (CR) alone: tr '\\r' '\\n' <old >new converts the file")
+var errOnlyCR = errors.New("lines must end with a line feed (LF), not a carriage return (CR) alone; convert the file with: tr '\\r' '\\n' <old >new")
 
 // hidesLines reports whether there are settings in a comment, behind a carriage return.
 func hidesLines(comment string) bool {

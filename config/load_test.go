@@ -161,12 +161,12 @@ func TestBadLines(t *testing.T) {
 
 func TestUnsupported(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"cluster-replica-no-failover yes", "cluster-replica-no-failover is not supported, only 'no' is accepted: any replica with all acknowledged writes may lead"},
-		{"mptcp yes", "mptcp is not supported: connections are plain TCP"},
-		{"gopher-enabled yes", "gopher-enabled is not supported: Redis 7.0 doesn't serve it either"},
+		{"cluster-replica-no-failover yes", "cluster-replica-no-failover is not supported, only 'no' is accepted: any replica that has all acknowledged writes can become the primary"},
+		{"mptcp yes", "mptcp is not supported: only standard TCP is available"},
+		{"gopher-enabled yes", "gopher-enabled is not supported: Gopher support was removed in Redis 7.0"},
 		{"quorate-initial-nodes a:1 b", "'b' is not of the form host:port"},
-		{"quorate-initial-nodes a:1 a:1", "'a:1' is named twice"},
-		{"quorate-initial-nodes a:0", "'a:0' has no valid port"},
+		{"quorate-initial-nodes a:1 a:1", "'a:1' is listed twice"},
+		{"quorate-initial-nodes a:0", "'a:0' has an invalid port"},
 	} {
 		_, err := load(t, c.line)
 		if err == nil || !strings.HasSuffix(err.Error(), "\n"+c.want) {

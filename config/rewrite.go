@@ -114,7 +114,7 @@ func (c *Config) differing(content string) ([]*directive, error) {
 	if err != nil {
 		var bad *LoadError
 		if errors.As(err, &bad) && bad.Problems[0].Line > 0 {
-			return nil, fmt.Errorf("line %d of the file is bad: %w", bad.Problems[0].Line, bad.Problems[0].Err)
+			return nil, fmt.Errorf("line %d of the file is invalid: %w", bad.Problems[0].Line, bad.Problems[0].Err)
 		}
 		return nil, err
 	}

@@ -105,7 +105,7 @@ func TestRewriteRefused(t *testing.T) {
 	if err := os.WriteFile(c.File(), []byte("timeout 1\nfoo\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Rewrite(); errText(err) != "Rewriting config file: line 2 of the file is bad: Bad directive or wrong number of arguments" {
+	if err := c.Rewrite(); errText(err) != "Rewriting config file: line 2 of the file is invalid: Bad directive or wrong number of arguments" {
 		t.Error(err)
 	}
 	if err := os.Remove(c.File()); err != nil {

@@ -112,8 +112,8 @@ var (
 	errSentinelTime      = errors.New("negative or zero time parameter.")
 	errSentinelLine      = errors.New("Unrecognized sentinel configuration statement.")
 	errSentinelID        = errors.New("Malformed Sentinel id in myid option.")
-	errSentinelNumber    = errors.New("a number is expected")
-	errSentinelLines     = errors.New("there are too many lines \"sentinel\"")
+	errSentinelNumber    = errors.New("expected a number")
+	errSentinelLines     = errors.New("too many \"sentinel\" lines")
 )
 
 // Add has a further master watched.
@@ -128,9 +128,9 @@ func (s *Sentinel) Add(m *SentinelMaster) error {
 	case !s.takes(m.Host):
 		return ErrSentinelHost
 	case m.Name == "" || len(m.Name) > maxSentinelMasterName || strings.ContainsFunc(m.Name, func(r rune) bool { return r <= ' ' || r == 0x7f }):
-		return fmt.Errorf("a master's name has up to %d characters, and no spaces", maxSentinelMasterName)
+		return fmt.Errorf("invalid master name: expected at most %d characters and no spaces", maxSentinelMasterName)
 	case len(s.Masters) == maxSentinelMasters:
-		return fmt.Errorf("a Sentinel watches up to %d masters", maxSentinelMasters)
+		return fmt.Errorf("too many masters: a Sentinel can monitor at most %d", maxSentinelMasters)
 	}
 	s.Masters = append(s.Masters, m)
 	return nil

@@ -170,10 +170,10 @@ func (c *Config) sentinelText(content string) (string, error) {
 	text := rewriteSentinel(content, s)
 	back, err := c.options.parse(text, c.defaults)
 	if err != nil {
-		return "", fmt.Errorf("the lines \"sentinel\" can't be written, perhaps because there are some in an included file: %w", err)
+		return "", fmt.Errorf("cannot rewrite the \"sentinel\" lines (an included file may contain some of them): %w", err)
 	}
 	if !reflect.DeepEqual(back.Sentinel.entries(), s.entries()) {
-		return "", errors.New("the lines \"sentinel\" can't be expressed in the file")
+		return "", errors.New("the \"sentinel\" lines can't be expressed in the file")
 	}
 	return text, nil
 }

@@ -211,7 +211,7 @@ func (c *Config) applyLocked(old, next *Settings, changed []string, last bool) e
 				continue
 			}
 			if undo := done.apply(next, old); undo != nil {
-				err = fmt.Errorf("%w; going back failed too: %w", err, undo)
+				err = fmt.Errorf("%w; restoring the previous value also failed: %w", err, undo)
 			}
 		}
 		return Refused(name, err)

@@ -260,7 +260,7 @@ func (s *Settings) EffectivePeerPort() (int64, error) {
 	if p := s.ClientPort() + 10000; p <= 65535 {
 		return p, nil
 	}
-	return 0, fmt.Errorf("port %d plus 10000 is no valid port for the other nodes: set quorate-peer-port", s.ClientPort())
+	return 0, fmt.Errorf("the default peer port (%d plus 10000) is out of range: set quorate-peer-port", s.ClientPort())
 }
 
 // EffectiveMetricsPort is the port of the metrics page, 0 when it is off:

@@ -52,7 +52,7 @@ type directive struct {
 	value   value
 	def     string // default, as in a file
 	flags   flags
-	doc     string // what it is, unit, what zero means
+	doc     string // purpose, unit, values and the meaning of zero, in Markdown; a line per paragraph
 	instead string // of one that is refused: why, and what does its work
 	differs string // what is different from Redis 7.0.15, beyond doc, in Markdown for docs/configuration.md
 }
@@ -71,379 +71,632 @@ var table = []directive{
 	// Where the server listens and what it writes.
 	{name: "port", def: "6379", flags: needsHook,
 		value: integer(0, 65535, func(s *Settings) *int64 { return &s.Port }),
-		doc:   "TCP port for clients. 0: do not listen for clients."},
+		doc:   "The TCP port for clients. 0 disables the listener."},
 	{name: "bind", def: "* -::*", flags: multi | needsHook,
 		value: list{func(s *Settings) *[]string { return &s.Bind }, checkBind},
-		doc:   `Addresses to listen on, at most 16; "-" before one: it may be missing; * and ::* are all of IPv4 and IPv6. Empty: none.`},
+		doc: "The addresses to listen on, at most 16. `*` means all IPv4 addresses and `::*` all IPv6 " +
+			"addresses. Prefix an address with `-` if the server should start even when that address " +
+			"is unavailable. If empty, the server listens on no address."},
 	{name: "unixsocket", def: `""`, flags: immutable,
-		value:   text(func(s *Settings) *string { return &s.UnixSocket }),
-		doc:     "Path of a socket for clients of this machine. Empty: none.",
-		differs: "A path that another server uses, or a file that is no socket, isn't replaced: the server doesn't start."},
+		value: text(func(s *Settings) *string { return &s.UnixSocket }),
+		doc:   "The path of a Unix socket for local clients. If empty, there is no socket.",
+		differs: "If another server is using the path, or the path is a file other than a socket, Quorate " +
+			"does not replace it and fails to start."},
 	{name: "unixsocketperm", def: "0", flags: immutable,
 		value: octal(func(s *Settings) *int64 { return &s.UnixSocketPerm }),
-		doc:   "Permissions of unixsocket, octal. 0: as the process's umask gives them."},
+		doc: "The permissions of `unixsocket`, in octal. With 0, the umask of the process determines " +
+			"them."},
 	{name: "protected-mode", def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ProtectedMode }),
-		doc:   "Refuse clients from other machines while no password is set."},
+		doc:   "Whether to reject clients from other machines while no password is set."},
 	{name: "tcp-backlog", def: "511", flags: immutable | cosmetic,
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.TCPBacklog }),
-		doc:   "Pending connections. No effect: the Go runtime takes the system's net.core.somaxconn."},
+		doc: "No effect: the Go runtime takes the length of the queue of pending connections from the " +
+			"system's `net.core.somaxconn`."},
 	{name: "tcp-keepalive", def: "300",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.TCPKeepAlive }),
-		doc:   "Seconds between keepalive probes on client connections. 0: none."},
+		doc: "The interval between TCP keepalive probes on client connections, in seconds. 0 disables " +
+			"the probes."},
 	{name: "timeout", def: "0",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.Timeout }),
-		doc:   "Seconds after which an idle client is closed. 0: never."},
+		doc:   "The time after which an idle client is disconnected, in seconds. 0 disables the timeout."},
 	{name: "maxclients", def: "10000",
 		value: integer(1, math.MaxUint32, func(s *Settings) *int64 { return &s.MaxClients }),
-		doc:   "Most client connections at a time. The node needs a file descriptor for each, one for each of its copies, two for each other node, and 128 others: with fewer it lowers the number and logs that, and closes idle clients when they run short."},
+		doc: "The maximum number of simultaneous client connections.\n" +
+			"A node needs one file descriptor per client, one per replica that it hosts, two per " +
+			"other node, and 128 more. If its descriptor limit is too low, the node lowers " +
+			"`maxclients` and logs the change. If it runs short of descriptors, it disconnects idle " +
+			"clients."},
 	{name: "databases", def: "16", flags: immutable,
-		value:   integer(1, maxInt, func(s *Settings) *int64 { return &s.Databases }),
-		doc:     "Number of databases for SELECT, but in cluster mode.",
-		differs: "There are 65535 at the most, whatever this says. Keys of databases that a lower number hides are kept, and are there again with the higher one. Of several nodes all should have the same."},
+		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.Databases }),
+		doc: "The number of databases available to `SELECT` in plain mode. Use the same value on all " +
+			"nodes.",
+		differs: "There are at most 65535 databases, even if you set a higher value. If you lower the " +
+			"value, the keys of the hidden databases are kept, and they reappear when you raise it " +
+			"again."},
 	{name: "cluster-databases", def: "1", flags: immutable,
 		value:   integer(1, maxInt, func(s *Settings) *int64 { return &s.ClusterDatabases }),
-		doc:     "Number of databases for SELECT in cluster mode.",
-		differs: "As for `databases`."},
+		doc:     "The number of databases available to `SELECT` in cluster mode.",
+		differs: "The notes on `databases` apply."},
 	{name: "requirepass", def: `""`, flags: alwaysApplied,
-		value:   text(func(s *Settings) *string { return &s.RequirePass }),
-		doc:     "Password of the default user. Empty: none.",
-		differs: "`CONFIG SET` is an error while the default user is off: the password would let nobody in. `CONFIG GET` is an error, and `CONFIG GET *` leaves it out, when `ACL SETUSER` has given that user another way to log in."},
+		value: text(func(s *Settings) *string { return &s.RequirePass }),
+		doc:   "The password of the default user. If empty, no password is required.",
+		differs: "`CONFIG SET requirepass` fails while the default user is disabled, because nobody could " +
+			"log in with the password. If `ACL SETUSER` has given the default user another way to log " +
+			"in, `CONFIG GET requirepass` fails and `CONFIG GET *` omits the directive."},
 	{name: "user", flags: multi | lineOnly | checked, value: usersValue{},
-		doc: "A user and rules, as for ACL SETUSER; one line for each. Not together with aclfile."},
+		doc: "Defines an ACL user: a name followed by rules, as for `ACL SETUSER`. Write one line per " +
+			"user. You cannot combine it with `aclfile`."},
 	{name: "rename-command", flags: multi | lineOnly | checked, value: renamesValue{},
-		doc:     "A command and its new name, \"\" for none; one line for each. Rules of ACL go on naming it as before.",
-		differs: "`MONITOR`, `SLOWLOG` and append-only files have the command's own name: nodes may have other names for it."},
+		doc: "Renames a command: the original name followed by the new name, or by `\"\"` to disable the " +
+			"command. Write one line per command. ACL rules continue to use the original name.",
+		differs: "`MONITOR`, `SLOWLOG` and the append-only files show the original name, because each node " +
+			"may rename the command differently."},
 	{name: "aclfile", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.ACLFile }),
-		doc:   "File of users, read at the start and by ACL LOAD, written by ACL SAVE. Empty: none."},
+		doc: "The file that defines ACL users. The server reads it at startup and on `ACL LOAD`, and " +
+			"writes it on `ACL SAVE`. If empty, no file is used."},
 	{name: "acllog-max-len", def: "128",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.ACLLogMaxLen }),
-		doc:   "Entries of ACL LOG."},
+		doc:   "The maximum number of entries in `ACL LOG`."},
 	{name: "acl-pubsub-default", def: "resetchannels",
 		value: enum(func(s *Settings) *string { return &s.ACLPubSubDefault }, "allchannels", "resetchannels"),
-		doc:   "Channels of new users: all or none."},
+		doc: "The Pub/Sub channels that new users may access: `allchannels` (all) or `resetchannels` " +
+			"(none)."},
 	{name: "dir", def: "./", flags: protected, value: directory{},
-		doc:     "Directory of the RDB file and the data; it must exist. Relative paths of other directives start here. CONFIG SET moves all but the data: see quorate-data-dir.",
-		differs: "`CONFIG SET` moves the RDB file and what else is relative. The log can't move while it is written, so the data stays. If you change the line by hand, without `quorate-data-dir`, the data stays behind."},
+		doc: "The working directory, which must exist. It holds the RDB file and, by default, the data " +
+			"directory (see `quorate-data-dir`). Relative paths in other directives are resolved " +
+			"against it.",
+		differs: "`CONFIG SET dir` changes the location of the RDB file and of other relative paths, but " +
+			"not of the data directory, because the Raft log cannot move while it is being written. " +
+			"If you edit `dir` in the file without setting `quorate-data-dir`, the existing data is " +
+			"left behind in the old directory."},
 	{name: "logfile", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.LogFile }),
-		doc:   "File to log to. Empty: standard output. An error that ends the server is on standard error, too."},
+		doc: "The file to write the server log to. If empty, the server logs to standard output. Fatal " +
+			"errors are also written to standard error."},
 	{name: "syslog-enabled", def: "no", flags: immutable,
 		value: boolean(func(s *Settings) *bool { return &s.SyslogEnabled }),
-		doc:   "Log to syslog too."},
+		doc:   "Whether to send the server log to syslog as well."},
 	{name: "syslog-ident", def: "redis", flags: immutable,
 		value: text(func(s *Settings) *string { return &s.SyslogIdent }),
-		doc:   "Name of the process in syslog."},
+		doc:   "The program name in syslog messages."},
 	{name: "syslog-facility", def: "local0", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.SyslogFacility },
 			"user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"),
-		doc: "Facility of the lines in syslog."},
+		doc: "The syslog facility: `user`, or `local0` to `local7`."},
 	{name: "loglevel", def: "notice",
 		value: enum(func(s *Settings) *string { return &s.LogLevel }, "debug", "verbose", "notice", "warning"),
-		doc:   "Least severe level that is logged."},
+		doc:   "The lowest severity that is logged: `debug`, `verbose`, `notice` or `warning`."},
 	{name: "daemonize", def: "no", flags: immutable,
 		value: boolean(func(s *Settings) *bool { return &s.Daemonize }),
-		doc:   "Run in the background."},
+		doc:   "Whether to run in the background."},
 	{name: "supervised", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.Supervised }, "upstart", "systemd", "auto", "no"),
-		doc:   "Who is notified when the server is ready and when it stops: systemd through $NOTIFY_SOCKET, upstart by a SIGSTOP; auto: whoever has started it. It stays in the foreground then, whatever daemonize says."},
+		doc: "The service manager to notify when the server is ready and when it stops: `systemd` " +
+			"(through `$NOTIFY_SOCKET`), `upstart` (with `SIGSTOP`), `auto` (whichever started the " +
+			"server) or `no`. A supervised server stays in the foreground regardless of `daemonize`."},
 	{name: "pidfile", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.PidFile }),
-		doc:   "File that holds the process id while the server runs. Empty: none."},
+		doc: "The file that holds the process ID while the server is running. If empty, no file is " +
+			"written."},
 
 	// Cluster.
 	{name: "cluster-enabled", def: "no", flags: immutable,
 		value: boolean(func(s *Settings) *bool { return &s.ClusterEnabled }),
-		doc:   "Cluster mode: hash slots and MOVED. `cluster-databases` says how many databases there are."},
+		doc: "Whether to run in cluster mode, in which clients see hash slots and follow `MOVED` " +
+			"redirects. `cluster-databases` sets the number of databases in this mode."},
 	{name: "cluster-node-timeout", def: "15000",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.ClusterNodeTimeout }),
-		doc:   "Milliseconds in which a node that is silent is replaced as a primary: a machine without power or network, not one that is busy. In plain mode down-after-milliseconds counts where Sentinels watch the nodes. A process that ends is replaced at once. Above the default elections take longer, from the next start on."},
+		doc: "The time within which an unresponsive primary is replaced, in milliseconds. It applies " +
+			"to a machine that has lost power or its network, not to one that is merely busy. A " +
+			"primary whose process exits is replaced immediately.\n" +
+			"A value above the default also makes elections slower, starting with the next restart. " +
+			"In plain mode, `down-after-milliseconds` applies instead if Sentinels monitor the nodes."},
 	{name: "cluster-config-file", def: "nodes.conf", flags: immutable,
-		value:   text(func(s *Settings) *string { return &s.ClusterConfigFile }),
-		doc:     "File in dir with what CLUSTER NODES replies, for tools that read it. It is a copy that the node writes and never reads: the log of the slot map holds what counts.",
-		differs: "Written a moment after a change. A node that finds it used by another one starts without, and logs that. One that another server has left is kept as `nodes.conf.found`."},
+		value: text(func(s *Settings) *string { return &s.ClusterConfigFile }),
+		doc: "The file in `dir` to which the node writes the output of `CLUSTER NODES`, for tools that " +
+			"read it. The node never reads this file: the Raft log of the slot map is authoritative.",
+		differs: "The file is written shortly after a change. If another node is using the file, this node " +
+			"starts without it and logs a message. A file left by another server is kept as " +
+			"`nodes.conf.found`."},
 	{name: "cluster-require-full-coverage", def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.ClusterFullCoverage }),
-		doc:     "Refuse all commands with keys while there is a slot that no node can serve. A cluster in which nobody has assigned or moved slots serves the others in any case.",
-		differs: "Commands go on while a shard elects its primary: a slot counts as down when it belongs to nobody or its shard has lost its majority."},
+		value: boolean(func(s *Settings) *bool { return &s.ClusterFullCoverage }),
+		doc: "Whether to reject all commands with keys while any slot is unavailable. A cluster whose " +
+			"slots have never been assigned or moved manually keeps serving its available slots " +
+			"regardless of this setting.",
+		differs: "Commands continue while a shard elects a primary. A slot is unavailable only if it is " +
+			"unassigned or its shard has lost its majority."},
 	{name: "cluster-allow-reads-when-down", def: "no",
-		value:   boolean(func(s *Settings) *bool { return &s.ClusterReadsWhenDown }),
-		doc:     "Answer reads while cluster-require-full-coverage has writes refused. They see every acknowledged write, so that they need a majority of the slot's shard: a client that may see old data says so with READONLY.",
-		differs: "Without a majority reads are refused whatever it says, but for those of `READONLY` connections."},
+		value: boolean(func(s *Settings) *bool { return &s.ClusterReadsWhenDown }),
+		doc: "Whether to serve reads while `cluster-require-full-coverage` causes writes to be " +
+			"rejected. These reads see every acknowledged write, so they need a majority of the " +
+			"slot's shard. A client that accepts stale data can send `READONLY`.",
+		differs: "If the shard has no majority, reads are rejected regardless of this setting, except on " +
+			"`READONLY` connections."},
 	{name: "cluster-allow-pubsubshard-when-down", def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ClusterShardPubSubWhenDown }),
-		doc:   "Take SPUBLISH and SSUBSCRIBE while cluster-require-full-coverage has commands with keys refused."},
+		doc: "Whether to accept `SPUBLISH` and `SSUBSCRIBE` while `cluster-require-full-coverage` " +
+			"causes commands with keys to be rejected."},
 
 	{name: "cluster-allow-replica-migration", def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ClusterReplicaMigration }),
-		doc:   "Move replicas from nodes with many to nodes with few. Which node decides that may change, so that all should say the same. With no, replicas still leave nodes that are drained or lost."},
+		doc: "Whether to move replicas automatically from nodes that host many to nodes that host few. " +
+			"Use the same value on all nodes, because the node that makes this decision can change. " +
+			"Even with `no`, replicas are moved off nodes that are drained or lost."},
 
 	// Durability.
 	{name: "appendfsync", def: "always", flags: needsHook | otherDefault,
-		value:   enum(func(s *Settings) *string { return &s.AppendFsync }, "everysec", "always", "no"),
-		doc:     "When the Raft log is synced. always: before a write is acknowledged. The others give up that promise for a power failure of a majority.",
-		differs: "Redis's default is `everysec`. `CONFIG REWRITE` writes the line once `CONFIG SET` has named it. With `quorate-log-store boltdb` the log is always synced."},
+		value: enum(func(s *Settings) *string { return &s.AppendFsync }, "everysec", "always", "no"),
+		doc: "When the Raft log is synced to disk: `always`, `everysec` or `no`. With `always`, the " +
+			"log is synced before a write is acknowledged. With the other values, acknowledged writes " +
+			"can be lost if a majority of the replicas lose power.",
+		differs: "Redis defaults to `everysec`. `CONFIG REWRITE` therefore writes this directive whenever " +
+			"it has been set with `CONFIG SET`, even to the default. With `quorate-log-store boltdb`, " +
+			"the log is always synced."},
 	{name: "appendonly", def: "no", flags: needsHook,
-		value:   boolean(func(s *Settings) *bool { return &s.AppendOnly }),
-		doc:     "Keep a copy of the data as append-only files of Redis's kind in appenddirname. In cluster mode it has all shards that the node has. Every write is in the Raft log in any case.",
-		differs: "The files are a copy, written beside the log: a crash can leave them up to a second behind. With a `dump.rdb` and no such files a new node begins with that, and not empty. See [Files](divergence.md#files)."},
+		value: boolean(func(s *Settings) *bool { return &s.AppendOnly }),
+		doc: "Whether to keep a copy of the data in Redis-format append-only files in `appenddirname`. " +
+			"In cluster mode, the files contain all shards that the node hosts. Every write is stored " +
+			"in the Raft log regardless of this setting.",
+		differs: "The files are a copy that is written alongside the Raft log, so a crash can leave them " +
+			"up to one second behind. A new node that finds a `dump.rdb` but no append-only files " +
+			"loads the RDB file instead of starting empty. See [Files](divergence.md#files)."},
 	{name: "appendfilename", def: `"appendonly.aof"`, flags: immutable,
 		value: namePart("appendfilename", "filename", func(s *Settings) *string { return &s.AppendFilename }),
-		doc:   "What the names of the append-only files begin with."},
+		doc:   "The prefix of the names of the append-only files."},
 	{name: "appenddirname", def: `"appendonlydir"`, flags: immutable,
-		value:   namePart("appenddirname", "dirname", func(s *Settings) *string { return &s.AppendDirName }),
-		doc:     "Directory of the append-only files, in dir.",
-		differs: "A Redis 6 file that is moved there is deleted when the first base is complete, unless its end was torn off. If there is a file of that name and no manifest, the server doesn't start. Each name in the manifest needs a line end."},
+		value: namePart("appenddirname", "dirname", func(s *Settings) *string { return &s.AppendDirName }),
+		doc:   "The directory within `dir` that holds the append-only files.",
+		differs: "A Redis 6 append-only file that is moved into this directory is deleted once the first " +
+			"base file is complete, unless it was truncated. If a file with this name exists and " +
+			"there is no manifest, the server does not start. Every entry in the manifest must end " +
+			"with a newline."},
 	{name: "auto-aof-rewrite-percentage", def: "100",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.AOFRewritePercentage }),
-		doc:   "By how much the append-only files may grow, compared with the last rewrite, before they are written anew. 0: never."},
+		doc: "The growth of the append-only files since the last rewrite, in percent, that triggers an " +
+			"automatic rewrite. 0 disables automatic rewrites."},
 	{name: "auto-aof-rewrite-min-size", def: "64mb",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.AOFRewriteMinSize }),
-		doc:   "Size of the append-only files, bytes, below which they aren't written anew by themselves."},
+		doc:   "The size, in bytes, below which the append-only files are not rewritten automatically."},
 	{name: "aof-load-truncated", def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.AOFLoadTruncated }),
-		doc:     "Whether a node without data begins with append-only files whose last one ends in the middle of a command.",
-		differs: "What is torn off at the end is left out and not cut off."},
+		value: boolean(func(s *Settings) *bool { return &s.AOFLoadTruncated }),
+		doc: "Whether a node without data loads append-only files if the last file ends in the middle " +
+			"of a command.",
+		differs: "The incomplete command is skipped, but the file is not truncated."},
 	{name: "save", def: "3600 1 300 100 60 10000", flags: multi,
-		value:   saveValue{},
-		doc:     "Pairs of seconds and changes: the RDB file is written after so many of both, and at the end of the process. Empty: never by itself.",
-		differs: "In a cluster the file also has the keys of which the node is a replica."},
+		value: saveValue{},
+		doc: "The save points, as pairs of a time in seconds and a number of changes. The server " +
+			"writes the RDB file when both values of a pair are reached, and at shutdown. If empty, " +
+			"the file is never written automatically.",
+		differs: "In cluster mode, the file also contains the keys of shards for which the node is only a " +
+			"replica."},
 	{name: "dbfilename", def: "dump.rdb", flags: protected,
-		value:   fileName("dbfilename", func(s *Settings) *string { return &s.DBFilename }),
-		doc:     "Name in dir of the RDB file that SAVE, BGSAVE, save points and the end of the process write. In cluster mode it has all shards that the node has. A node in plain mode begins with it as long as no client has written to it.",
-		differs: "In a cluster, or when a client has written to the node, the file isn't loaded at a start. One that this node has neither written nor loaded is kept as `dump.rdb.found`. `.` and `..` are refused. What is written has another compression, an auxiliary field with the node's ID, and its keys by slot, so that databases alternate."},
+		value: fileName("dbfilename", func(s *Settings) *string { return &s.DBFilename }),
+		doc: "The name of the RDB file in `dir`. The file is written by `SAVE` and `BGSAVE`, at save " +
+			"points and at shutdown. In cluster mode, it contains all shards that the node hosts. In " +
+			"plain mode, a node loads the file at startup as long as no client has ever written to " +
+			"the node.",
+		differs: "The file is not loaded at startup in cluster mode, or after a client has written to the " +
+			"node. An existing file that this node has neither written nor loaded is kept as " +
+			"`dump.rdb.found`. The names `.` and `..` are rejected.\n" +
+			"Files written by Quorate use a different compressor and include an auxiliary field with " +
+			"the node ID. Their keys are ordered by slot, so databases are interleaved."},
 	{name: "rdbcompression", def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.RDBCompression }),
-		doc:     "Compress strings in the RDB file and in that of SYNC. Raft snapshots and DUMP always do.",
-		differs: "Another compressor, which also tries short strings that Redis gives up."},
+		value: boolean(func(s *Settings) *bool { return &s.RDBCompression }),
+		doc: "Whether to compress strings in the RDB file and in the file sent for `SYNC`. Raft " +
+			"snapshots, and `DUMP` in a script, always use compression.",
+		differs: "Quorate uses a different compressor, which also tries to compress short strings that " +
+			"Redis skips."},
 	{name: "rdbchecksum", def: "yes", flags: immutable,
 		value: boolean(func(s *Settings) *bool { return &s.RDBChecksum }),
-		doc:   "Put a checksum at the end of the RDB file and that of SYNC; without, it is zero. Raft snapshots always have one. One that is there is always checked."},
+		doc: "Whether to end the RDB file, and the file sent for `SYNC`, with a checksum. With `no`, " +
+			"the checksum field is zero. Raft snapshots always have a checksum, and a checksum that " +
+			"is present is always verified."},
 	{name: "stop-writes-on-bgsave-error", def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.StopWritesOnBgsaveError }),
-		doc:     "Refuse writes with MISCONF while there are save points and the last RDB file that was written in the background has failed.",
-		differs: "`MISCONF` is also the reply where disks are short of room, to writes that need memory and to scripts that may write. In a cluster a node that can't write its file says so for the shards whose primary it is."},
+		value: boolean(func(s *Settings) *bool { return &s.StopWritesOnBgsaveError }),
+		doc: "Whether to reject writes with `MISCONF` while save points are configured and the last " +
+			"background save has failed.",
+		differs: "When disk space is low, writes that need memory and scripts that may write also get " +
+			"`MISCONF`. In cluster mode, a node that cannot write its RDB file returns the error for " +
+			"the shards of which it is the primary."},
 
 	// Limits on clients.
 	{name: "proto-max-bulk-len", def: "512mb",
-		value:   memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ProtoMaxBulkLen }),
-		doc:     "Largest single argument of a command, bytes.",
-		differs: "A command or transaction has 128 MiB at most, whatever it says: it must fit into a frame between nodes."},
+		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ProtoMaxBulkLen }),
+		doc:   "The maximum size of a single command argument, in bytes.",
+		differs: "Regardless of this setting, a command or transaction is limited to 128 MiB, because it " +
+			"must fit in one message between nodes."},
 	{name: "client-query-buffer-limit", def: "1gb",
-		value:   memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ClientQueryBufferLimit }),
-		doc:     "Bytes of unfinished input after which a client is closed.",
-		differs: "Where the process's memory is limited (`ulimit -v`, a container) a request may take an eighth of what is left at the start. A client that sends more is disconnected, with a line in the log. Requests above 1 MiB share 1 GiB, and replies above 1 MiB 256 MiB; where memory is limited each share is at most a sixteenth of what was left. What doesn't fit waits."},
+		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ClientQueryBufferLimit }),
+		doc: "The maximum amount of incomplete input from a client, in bytes. A client that exceeds it " +
+			"is disconnected.",
+		differs: "If the memory of the process is limited (by `ulimit -v` or a container), a request may " +
+			"use at most one eighth of the memory that was available at startup. A client that sends " +
+			"more is disconnected, and the server logs this.\n" +
+			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
+			"a budget of 256 MiB. If memory is limited, each budget is at most one sixteenth of the " +
+			"memory that was available at startup. A request or reply that does not fit waits."},
 	{name: "client-output-buffer-limit", flags: multi,
-		def:     "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",
-		value:   outputLimits{},
-		doc:     "Per class: hard limit, soft limit (bytes), seconds above the soft one, after which a client that does not read is closed. 0: no limit.",
-		differs: "A client that hasn't authenticated is closed when it leaves a reply unread for ten seconds. So is one that moves less than 256 KiB of a large request or reply in that time, if others wait for room."},
+		def:   "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",
+		value: outputLimits{},
+		doc: "The limits on unread output for each class of client: the class, a hard limit in bytes, " +
+			"a soft limit in bytes, and a time in seconds. A client is disconnected if it exceeds the " +
+			"hard limit, or stays above the soft limit for that time. 0 disables a limit.",
+		differs: "An unauthenticated client is disconnected if it leaves a reply unread for ten seconds. " +
+			"While other clients are waiting for buffer space, a client is also disconnected if it " +
+			"transfers less than 256 KiB of a large request or reply in ten seconds."},
 	{name: "repl-ping-replica-period", aliases: []string{"repl-ping-slave-period"}, def: "10",
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.ReplPingReplicaPeriod }),
-		doc:   "Seconds between the PINGs in the stream of those that sent SYNC."},
+		doc: "The interval between `PING` commands in the replication stream of servers that sent " +
+			"`SYNC`, in seconds."},
 	{name: "notify-keyspace-events", def: `""`,
-		value:   events(func(s *Settings) *string { return &s.NotifyKeyspaceEvents }),
-		doc:     "Classes of keyspace events that are published, and K and E for how. Empty: none.",
-		differs: "`n` together with `A` survives `CONFIG REWRITE`. In a cluster events come from the primary of the key's shard."},
+		value: events(func(s *Settings) *string { return &s.NotifyKeyspaceEvents }),
+		doc: "The classes of keyspace events to publish, together with `K` (keyspace channels) or `E` " +
+			"(keyevent channels). If empty, no events are published.",
+		differs: "`CONFIG REWRITE` preserves `n` when it is combined with `A`. In cluster mode, the " +
+			"primary of the key's shard publishes the event."},
 	{name: "tracking-table-max-keys", def: "1000000",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.TrackingTableMaxKeys }),
-		doc:   "Keys remembered for CLIENT TRACKING; beyond them clients get messages to forget some. 0: no bound."},
+		doc: "The maximum number of keys tracked for `CLIENT TRACKING`. Above this number, the server " +
+			"sends invalidation messages for some keys and stops tracking them. 0 means no limit."},
 	{name: "slowlog-log-slower-than", aliases: []string{"commandlog-execution-slower-than"}, def: "10000",
 		value: integer(-1, maxInt64, func(s *Settings) *int64 { return &s.SlowlogLogSlowerThan }),
-		doc:   "Microseconds from which a command enters the slow log. 0: every command, -1: none."},
+		doc: "The execution time at which a command is recorded in the slow log, in microseconds. 0 " +
+			"records every command, and -1 disables the log."},
 	{name: "slowlog-max-len", aliases: []string{"commandlog-slow-execution-max-len"}, def: "128",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.SlowlogMaxLen }),
-		doc:   "Entries the slow log keeps. 0: none."},
+		doc:   "The maximum number of entries in the slow log. With 0, no entries are kept."},
 	{name: "commandlog-request-larger-than", def: "1048576",
 		value: integer(-1, maxInt64, func(s *Settings) *int64 { return &s.LogRequestsFrom }),
-		doc:   "Bytes of arguments from which a command enters the log of large requests: COMMANDLOG. 0: every command, -1: none."},
+		doc: "The total argument size, in bytes, at which a command is recorded in the large-request " +
+			"log of `COMMANDLOG`. 0 records every command, and -1 disables the log."},
 	{name: "commandlog-large-request-max-len", def: "128",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.LargeRequestsMaxLen }),
-		doc:   "Entries that the log of large requests keeps. 0: none."},
+		doc:   "The maximum number of entries in the large-request log. With 0, no entries are kept."},
 	{name: "commandlog-reply-larger-than", def: "1048576",
 		value: integer(-1, maxInt64, func(s *Settings) *int64 { return &s.LogRepliesFrom }),
-		doc:   "Bytes of a reply from which a command enters the log of large replies: COMMANDLOG. 0: every command, -1: none."},
+		doc: "The reply size, in bytes, at which a command is recorded in the large-reply log of " +
+			"`COMMANDLOG`. 0 records every command, and -1 disables the log."},
 	{name: "commandlog-large-reply-max-len", def: "128",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.LargeRepliesMaxLen }),
-		doc:   "Entries that the log of large replies keeps. 0: none."},
+		doc:   "The maximum number of entries in the large-reply log. With 0, no entries are kept."},
 	{name: "lua-time-limit", aliases: []string{"busy-reply-threshold"}, def: "5000",
-		value:   integer(0, maxInt64, func(s *Settings) *int64 { return &s.LuaTimeLimit }),
-		doc:     "Milliseconds a script runs before other commands get BUSY. It ends by the number of its steps.",
-		differs: "Commands that came before that time was over, and what begins or ends a `WATCH`, wait until the script ends."},
+		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.LuaTimeLimit }),
+		doc: "How long a script may run before other commands get a `BUSY` error, in milliseconds. " +
+			"This limit does not stop the script; `quorate-script-steps` does.",
+		differs: "Commands that arrived before the limit was reached, and commands that start or end a " +
+			"`WATCH`, wait until the script finishes."},
 	{name: "quorate-script-steps", def: "1000000000",
 		value: integer(1000000, maxInt64, func(s *Settings) *int64 { return &s.ScriptSteps }),
-		doc:   "Steps after which a script fails, on all replicas at the same place: each instruction is one, a command some twenty. The default typically allows 3 to 30 seconds. The value of the shard's primary counts: set it alike on all nodes, and quorate-script-memory too."},
+		doc: "The maximum number of steps that a script may execute, at least 1000000. A Lua " +
+			"instruction counts as one step, and a command as about twenty. A script that exceeds the " +
+			"limit fails at the same point on every replica. The default typically allows 3 to 30 " +
+			"seconds of execution.\n" +
+			"Lower the limit to stop runaway scripts sooner, or raise it for long-running scripts. " +
+			"The value on the shard's primary applies, so use the same value on all nodes."},
 	{name: "quorate-script-memory", def: "1gb",
 		value: memory(16<<20, maxInt64, func(s *Settings) *int64 { return &s.ScriptMemory }),
-		doc:   "Bytes that a script may allocate while it runs, with what it has no more use for. Then it fails, on all replicas at the same place."},
+		doc: "The total number of bytes that a script may allocate during one run, at least `16mb`. " +
+			"Memory that the script no longer uses still counts. A script that exceeds the limit " +
+			"fails at the same point on every replica.\n" +
+			"Raise the limit for scripts that process large values. The value on the shard's primary " +
+			"applies, so use the same value on all nodes."},
 	{name: "quorate-once-ttl", def: "600",
 		value: integer(1, 30*24*3600, func(s *Settings) *int64 { return &s.OnceTTL }),
-		doc:   "Seconds for which the reply to a `ONCE` is kept: a retry that comes later is a new command."},
+		doc: "How long the reply to a [`ONCE`](clients.md#safe-retries) command is kept, in seconds, from 1 " +
+			"to 2592000 (30 days). A retry that arrives later runs the command again, so choose a " +
+			"value longer than the time for which your clients retry."},
 	{name: "quorate-once-memory", def: "256mb",
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.OnceMemory }),
-		doc:   "Bytes that these replies to one user may take in each shard, with their IDs some 200 for a small one. Then new ones of that user are refused, and nothing is executed."},
+		doc: "The maximum memory for stored `ONCE` replies, per user and shard, in bytes (at least " +
+			"`1mb`). A small reply uses about 200 bytes, including its ID. When a user reaches the " +
+			"limit, that user's new `ONCE` commands are rejected with `ONCEFULL` and are not " +
+			"executed. If that happens, raise this limit or lower `quorate-once-ttl`."},
 	{name: "latency-monitor-threshold", def: "0",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.LatencyMonitorThreshold }),
-		doc:   "Milliseconds from which LATENCY records what a command, a write to the log or a snapshot took. 0: off."},
+		doc: "The duration at which `LATENCY` records a command, a log write or a snapshot, in " +
+			"milliseconds. 0 disables latency monitoring."},
 
 	// Memory.
-	{name: "maxmemory", def: "0", differs: "`used_memory` is an estimate that replicas agree on (within 20% of the heap in tests); garbage and the log's cache come besides. Room is made when an entry is built, and before a read: a pipeline may evict up to about an entry's size earlier. The keys that maxmemory-policy would evict first go first, whichever shard has them; with several shards a 128th of the limit is kept free. GOMEMLIMIT in the environment overrides when garbage is collected.",
+	{name: "maxmemory", def: "0", differs: "`used_memory` is an estimate that is identical on all replicas (within 20% of the heap " +
+		"size in tests). It excludes garbage and the cache of the Raft log. The `GOMEMLIMIT` " +
+		"environment variable overrides when garbage is collected.\n" +
+		"Keys are evicted when a log entry is built and before a read, so a pipeline may start " +
+		"evicting up to about one entry's size early. Eviction follows `maxmemory-policy` across " +
+		"all shards. With several shards, 1/128 of the limit is kept free.",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MaxMemory }),
-		doc:   "Bytes that the data on a node may take, by used_memory: then keys are evicted or writes refused. 0: no limit."},
+		doc: "The maximum size of the data on a node, in bytes, as measured by `used_memory`. At the " +
+			"limit, the node evicts keys or rejects writes, depending on `maxmemory-policy`. 0 means " +
+			"no limit."},
 	{name: "maxmemory-policy", def: "noeviction",
 		value: enum(func(s *Settings) *string { return &s.MaxMemoryPolicy }, "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
 			"allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
-		doc: "What is evicted when maxmemory is reached."},
+		doc: "Which keys to evict when `maxmemory` is reached: `volatile-lru`, `volatile-lfu`, " +
+			"`volatile-random`, `volatile-ttl`, `allkeys-lru`, `allkeys-lfu`, `allkeys-random` or " +
+			"`noeviction`."},
 	{name: "min-replicas-to-write", aliases: []string{"min-slaves-to-write"}, def: "0",
-		value:   integer(0, maxInt, func(s *Settings) *int64 { return &s.MinReplicasToWrite }),
-		doc:     "Replicas of a shard that must answer its primary for writes to be taken, beyond the majority that has each of them anyway.",
-		differs: "Counts the shard's replicas that have answered its primary, which asks once a second, and servers that follow this node by `SYNC`."},
+		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.MinReplicasToWrite }),
+		doc: "The number of a shard's replicas that must be responding to the primary for writes to be " +
+			"accepted. This check is in addition to the majority that stores every write. 0 disables " +
+			"it.",
+		differs: "The count includes the shard's replicas that have responded to the primary, which polls " +
+			"them once per second, and servers that replicate from this node with `SYNC`."},
 	{name: "min-replicas-max-lag", aliases: []string{"min-slaves-max-lag"}, def: "10",
-		value:   integer(0, maxInt, func(s *Settings) *int64 { return &s.MinReplicasMaxLag }),
-		doc:     "Seconds within which a replica must have answered for min-replicas-to-write. 0 turns that off.",
-		differs: "The primary asks once a second, so a second is added."},
+		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.MinReplicasMaxLag }),
+		doc: "How recently a replica must have responded to count toward `min-replicas-to-write`, in " +
+			"seconds. 0 disables the check.",
+		differs: "One second is added to the value, because the primary polls once per second."},
 	{name: "maxmemory-samples", def: "5",
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.MaxMemorySamples }),
-		doc:   "Keys looked at for one to evict."},
+		doc:   "The number of keys sampled to choose one for eviction."},
 	{name: "maxmemory-eviction-tenacity", def: "10",
 		value: integer(0, 100, func(s *Settings) *int64 { return &s.MaxMemoryTenacity }),
-		doc:   "How much is evicted at once: a hundred keys for each step."},
+		doc: "How many keys may be evicted at a time, on a scale from 0 to 100. Each increment allows " +
+			"100 more keys."},
 	{name: "lfu-log-factor", def: "10",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.LFULogFactor }),
-		doc:   "How slowly counters of accesses grow under an LFU policy."},
+		doc: "How slowly access counters grow under an LFU eviction policy. Higher values make them " +
+			"grow more slowly."},
 	{name: "lfu-decay-time", def: "1",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.LFUDecayTime }),
-		doc:   "Minutes after which a counter of accesses loses one. 0: never."},
+		doc: "The time after which an LFU access counter is decremented, in minutes. 0 disables the " +
+			"decay."},
 
 	// Encodings of small values.
 	{name: "hash-max-listpack-entries", aliases: []string{"hash-max-ziplist-entries"}, def: "512",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.HashMaxListpackEntries }),
-		doc:   "Most fields of a compact hash."},
+		doc:   "The maximum number of fields in a hash that uses the compact encoding."},
 	{name: "hash-max-listpack-value", aliases: []string{"hash-max-ziplist-value"}, def: "64",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.HashMaxListpackValue }),
-		doc:   "Longest field or value of a compact hash, bytes."},
+		doc: "The maximum length, in bytes, of a field or value in a hash that uses the compact " +
+			"encoding."},
 	{name: "list-max-listpack-size", aliases: []string{"list-max-ziplist-size"}, def: "-2",
 		value: integer(math.MinInt32, maxInt, func(s *Settings) *int64 { return &s.ListMaxListpackSize }),
-		doc:   "Size of one piece of a list: elements, or -1 to -5 for 4, 8, 16, 32, 64 kb."},
+		doc: "The size of one node of a list. A positive value is a number of elements. The values -1 " +
+			"to -5 mean 4, 8, 16, 32 and 64 KB."},
 	{name: "list-compress-depth", def: "0", flags: cosmetic,
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.ListCompressDepth }),
-		doc:   "Pieces at each end of a list left uncompressed. No effect: lists are not compressed, only memory use differs."},
+		doc:   "No effect: lists are never compressed, which affects only memory usage."},
 	{name: "set-max-intset-entries", def: "512",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.SetMaxIntsetEntries }),
-		doc:   "Most members of a set of integers in compact form."},
+		doc:   "The maximum number of members in a set of integers that uses the compact encoding."},
 	{name: "zset-max-listpack-entries", aliases: []string{"zset-max-ziplist-entries"}, def: "128",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.ZSetMaxListpackEntries }),
-		doc:   "Most members of a compact sorted set."},
+		doc:   "The maximum number of members in a sorted set that uses the compact encoding."},
 	{name: "zset-max-listpack-value", aliases: []string{"zset-max-ziplist-value"}, def: "64",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.ZSetMaxListpackValue }),
-		doc:   "Longest member of a compact sorted set, bytes."},
+		doc: "The maximum length, in bytes, of a member of a sorted set that uses the compact " +
+			"encoding."},
 	{name: "stream-node-max-bytes", def: "4096",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.StreamNodeMaxBytes }),
-		doc:   "Bytes from which a node of a stream takes no further entry. 0: no limit."},
+		doc: "The size, in bytes, at which a node of a stream accepts no more entries. 0 means no " +
+			"limit."},
 	{name: "stream-node-max-entries", def: "100",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.StreamNodeMaxEntries }),
-		doc:   "Most entries of a node of a stream. 0: no limit."},
+		doc:   "The maximum number of entries in one node of a stream. 0 means no limit."},
 	{name: "hll-sparse-max-bytes", def: "3000",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.HLLSparseMaxBytes }),
-		doc:   "Longest HyperLogLog in sparse form, bytes."},
+		doc:   "The maximum size, in bytes, of a HyperLogLog that uses the sparse encoding."},
 
 	// Who may do what.
 	{name: "enable-debug-command", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableDebugCommand }, "no", "yes", "local"),
-		doc:   "Who may use DEBUG; local: clients on a loopback address."},
+		doc: "Whether clients may run `DEBUG`: `no`, `yes`, or `local` for clients on a loopback " +
+			"address only."},
 	{name: "enable-module-command", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableModuleCommand }, "no", "yes", "local"),
-		doc:   "Who may use MODULE."},
+		doc: "Whether clients may run `MODULE`: `no`, `yes`, or `local` for clients on a loopback " +
+			"address only."},
 	{name: "enable-protected-configs", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableProtectedConfigs }, "no", "yes", "local"),
-		doc:   "Who may change protected directives with CONFIG SET."},
+		doc: "Whether clients may change protected directives with `CONFIG SET`: `no`, `yes`, or " +
+			"`local` for clients on a loopback address only."},
 
 	// Quorate's own.
 	{name: "quorate-data-dir", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.DataDir }),
-		doc:   "Directory of the Raft log and its snapshots. Empty: quorate-data in dir. It stays where it is when CONFIG SET moves dir; CONFIG REWRITE writes it down then. Of two servers with one dir and different ports the second has its data in quorate-data-PORT, and its append-only files in appendonly-PORT.aof; dbfilename is of whose save was the last. If its port changes rename that directory, or name it here."},
+		doc: "The data directory, which holds the Raft log and its snapshots. If empty, it is " +
+			"`quorate-data` in `dir`. Set it to keep the data somewhere else, such as on a dedicated " +
+			"disk.\n" +
+			"`CONFIG SET dir` does not move the data directory. After such a change, `CONFIG REWRITE` " +
+			"records its location in this directive.\n" +
+			"If two servers with different ports share one `dir`, the second uses `quorate-data-PORT` " +
+			"for its data and `appendonly-PORT.aof` for its append-only files. They share " +
+			"`dbfilename`, so the RDB file belongs to whichever server saved last. If you change the " +
+			"second server's port, rename its data directory or set this directive to it."},
 	{name: "quorate-initial-nodes", def: `""`, flags: immutable | multi,
 		value: list{func(s *Settings) *[]string { return &s.InitialNodes }, checkNodes},
-		doc:   "Client addresses (host:port) of all nodes that form a new cluster together, the same list on each. Empty: none, the node starts alone. Read only while the data directory is empty."},
+		doc: "The client addresses (`host:port`, separated by spaces) of all nodes that together form " +
+			"a new server or cluster. Use the same list on every node. If empty, the node starts " +
+			"alone. The list is used only while the data directory is empty."},
 	{name: "quorate-initial-groups", def: "0", flags: immutable,
 		value: integer(0, 16384, func(s *Settings) *int64 { return &s.InitialGroups }),
-		doc:   "Number of shards that a new cluster divides the slots among. 0: one for each node, so that each is the primary of one. Each costs some CPU when idle. In plain mode 0 is one. `quorate cluster shards` changes the number."},
+		doc: "The number of shards among which a new server or cluster divides its slots, up to 16384. " +
+			"In cluster mode, 0 means one shard per node, so that every node is the primary of one " +
+			"shard. In plain mode, 0 means one shard.\n" +
+			"Each shard uses some CPU even when idle. To change the number later, run `quorate " +
+			"cluster shards`."},
 	{name: "quorate-peer-port", def: "0", flags: immutable,
 		value: integer(0, 65535, func(s *Settings) *int64 { return &s.PeerPort }),
-		doc:   "TCP port for links between nodes. 0: the client port plus 10000."},
+		doc: "The TCP port for connections between nodes. 0 means `cluster-port` if that is set, and " +
+			"otherwise the client port plus 10000. Set it if that port is in use or would exceed " +
+			"65535."},
 	{name: "quorate-metrics-port", def: "-1", flags: immutable,
 		value: integer(-1, 65535, func(s *Settings) *int64 { return &s.MetricsPort }),
-		doc:   "TCP port of the pages for machines: /metrics for Prometheus, and /health. 0: off. -1: the client port plus 20000, off when that is above 65535."},
+		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus) and `/health`. 0 disables " +
+			"the endpoints. -1 means the client port plus 20000, or disabled if that would exceed " +
+			"65535."},
 	{name: "quorate-operator-socket", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.OperatorSocket }),
-		doc: "Path of a socket for the operator of this machine; its file has the permissions 0600. Who connects there needs no password and may run every command, " +
-			"whatever becomes of the users: `ACL WHOAMI` says `(operator)`, a name that no user can have. `AUTH` makes the connection a user's, `RESET` the operator's again. " +
-			"Eight such connections don't count for maxclients, and `CLIENT PAUSE` holds up only their writes. Clients can't end them, and don't see them or their commands, neither in `CLIENT LIST` nor in `MONITOR`, `SLOWLOG` and `COMMANDLOG`. Empty: none."},
+		doc: "The path of a Unix socket for the operator: the person or program that administers this " +
+			"machine. If empty, there is no such socket. Set it if you need administrative access " +
+			"that does not depend on the ACL users.\n" +
+			"The socket file has mode 0600. A connection to it needs no password and may run every " +
+			"command. `ACL WHOAMI` returns `(operator)`, which is not a valid user name. `AUTH` " +
+			"switches the connection to an ACL user, and `RESET` switches it back.\n" +
+			"Up to eight operator connections are exempt from `maxclients`, and `CLIENT PAUSE` delays " +
+			"only their writes. Other clients cannot close these connections, and do not see them or " +
+			"their commands in `CLIENT LIST`, `MONITOR`, `SLOWLOG` or `COMMANDLOG`."},
 	{name: "quorate-await-operator", def: "0", flags: immutable,
 		value: integer(0, 3600, func(s *Settings) *int64 { return &s.AwaitOperator }),
-		doc: "How many seconds a server that starts waits at the most until its operator has said at quorate-operator-socket, by `CLIENT OPERATOR-READY`, that its users are as they should be: some may have lost their rights while the machine was away. " +
-			"Clients that connect meanwhile get their first answer then. 0: it doesn't wait. A new server, which has no users yet, never does."},
+		doc: "The maximum time that a starting server waits for `CLIENT OPERATOR-READY` on " +
+			"`quorate-operator-socket` before it serves clients, in seconds, up to 3600. Clients can " +
+			"connect in the meantime, but get no reply until the wait ends. 0 disables the wait. A " +
+			"new server has no users yet and never waits.\n" +
+			"Set it if a program manages the ACL users. The wait lets that program revoke permissions " +
+			"that were withdrawn while the machine was down."},
 	{name: "quorate-when-removed", def: "join",
 		value: enum(func(s *Settings) *string { return &s.WhenRemoved }, "join", "exit"),
-		doc: "What a node does that was removed from the others. join: one of several in plain mode that was away meanwhile joins them anew, with a copy of their data; " +
-			"others go on without serving anybody (removed in INFO quorate). exit: its process ends with status 69, and does so again at each start with the same data."},
+		doc: "What a node does after it has been removed from its server or cluster.\n" +
+			"`join`: a node in plain mode that was offline when it was removed joins again and " +
+			"receives a fresh copy of the data. Any other removed node keeps running but serves no " +
+			"clients, and reports `removed` in `INFO quorate`.\n" +
+			"`exit`: the process exits with status 69, and does so again whenever it is started with " +
+			"the same data. Use this if a supervisor needs to detect the removal."},
 	{name: "quorate-snapshot-log-bytes", def: "64mb", flags: immutable,
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.SnapshotLogSize }),
-		doc:   "Bytes of log after which a shard's next snapshot is taken, or as many as the last snapshot has if these are more. Up to four times as many where a snapshot would soon follow the last. High values make restarts slow, low ones write the data often."},
+		doc: "How many bytes a shard's Raft log grows before the next snapshot is taken, at least " +
+			"`1mb`. If the last snapshot is larger than this value, its size is the threshold " +
+			"instead. If snapshots would follow each other closely, the log may grow up to four times " +
+			"as much.\n" +
+			"Higher values make restarts slower. Lower values write the data to disk more often."},
 	{name: "quorate-log-store", def: "shared", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.LogStore }, "shared", "boltdb"),
-		doc:   "How the Raft log is stored. shared: one log for all shards of the node; boltdb: one file for each, always synced. A node keeps the kind it began with; \"quorate log migrate\" moves it."},
+		doc: "The storage format of the Raft log.\n" +
+			"`shared`: all shards on the node share one log.\n" +
+			"`boltdb`: each shard has its own file, which is always synced.\n" +
+			"A node keeps the format with which it was created. To convert it, run `quorate log " +
+			"migrate`."},
 	{name: "quorate-rdb-format", def: "oldest",
 		value: enum(func(s *Settings) *string { return &s.RDBFormat }, "oldest", "redis-7.0", "redis-7.4", "valkey-9.0"),
-		doc: "Who is to read the RDB file, backups, append-only files and payloads of DUMP: the named server and later ones of its kind. It matters only for hashes with fields that expire, as Redis and Valkey " +
-			"don't read each other's, and older servers know none. oldest: redis-server 7.0 as long as there is no such field, then Valkey 9.0; redis-7.0: the fields are there and stay for ever. In both cases the log names a key. " +
-			"Replicas get what they can read if they say which server they are: Valkey 8 and Redis 8 do. Others are refused while there is such a field, unless redis-7.4 or valkey-9.0 is set. Set it on every node."},
+		doc: "The server that must be able to read the RDB file, backups, append-only files and `DUMP` " +
+			"payloads. Later versions of the same product can read them too. Use the same value on " +
+			"all nodes.\n" +
+			"The setting matters only if a hash has fields with an expiry. Redis and Valkey store " +
+			"such fields in incompatible formats, and older versions do not support them.\n" +
+			"`oldest`: use the format of Redis 7.0 while no field has an expiry, and otherwise that " +
+			"of Valkey 9.0.\n" +
+			"`redis-7.0`: always use the format of Redis 7.0. The fields are written without their " +
+			"expiry, so they never expire on the server that reads them.\n" +
+			"`redis-7.4` or `valkey-9.0`: write the expiry in the format of that server.\n" +
+			"With `oldest` and `redis-7.0`, the server log names an affected key.\n" +
+			"A Redis or Valkey replica that identifies its version, as Valkey 8 and Redis 8 do, gets " +
+			"a format that it can read. Other replicas are rejected while any field has an expiry, " +
+			"unless you set `redis-7.4` or `valkey-9.0`."},
 	{name: "quorate-cross-slot", def: "no",
 		value: enum(func(s *Settings) *string { return &s.CrossSlot }, "no", "same-group", "yes"),
-		doc:   "What a cluster does with commands and transactions whose keys lie in several slots. no: -CROSSSLOT, as in Redis Cluster; same-group: it runs them while one shard has these slots. Slots that move apart end that, so it is for slots that are kept together; yes: it runs them wherever the slots are, as one moment. Clients with CLIENT TRACKING get -CROSSSLOT for keys of several shards. Set it on every node."},
+		doc: "How cluster mode handles a command or transaction whose keys are in different slots. Use " +
+			"the same value on all nodes.\n" +
+			"`no`: reject it with `CROSSSLOT`, as Redis Cluster does.\n" +
+			"`same-group`: run it if all of its slots belong to one shard. It is rejected again once " +
+			"the slots move to different shards, so use this only for slots that you keep together.\n" +
+			"`yes`: run it atomically, even across shards. Clients that use `CLIENT TRACKING` still " +
+			"get `CROSSSLOT` for keys in different shards."},
 	{name: "quorate-pipeline-order", def: "key",
 		value: enum(func(s *Settings) *string { return &s.PipelineOrder }, "key", "strict"),
-		doc:   "Which commands of a pipeline take effect in the order in which they were sent, on a plain server with several shards. key: those on the same key, while different shards run their commands in parallel; strict: all of them, as in Redis, at a [cost in throughput](clients.md#pipelines)."},
+		doc: "Which commands of a pipeline take effect in the order in which they were sent. It " +
+			"applies in plain mode with several shards.\n" +
+			"`key`: commands on the same key stay in order, and different shards run their commands " +
+			"in parallel.\n" +
+			"`strict`: all commands stay in order, as in Redis, at a [cost in " +
+			"throughput](clients.md#pipelines). Use this if your application relies on the order of " +
+			"pipelined commands on different keys."},
 	{name: "quorate-slow-disk", def: "5",
 		value: integer(0, 3600000, func(s *Settings) *int64 { return &s.SlowDisk }),
-		doc:   "Milliseconds for a write of the log from which on a primary hands over to a replica whose disk takes a quarter of its time or less, after two seconds of that. 0: never."},
+		doc: "The duration of a log write at which a primary considers its disk slow, in milliseconds, " +
+			"up to 3600000. If its disk stays slow for two seconds, and a replica's disk needs at " +
+			"most a quarter of the time, the primary hands its role to that replica. 0 disables this " +
+			"handover. Raise the value if the primary should stay in place despite a slower disk."},
 	{name: "quorate-witness", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Witness }),
-		doc:   "Has this node vote and keep log and snapshot on its disk, without the data in memory. The primary runs its clients' commands. For a plain server with one shard, of which two other nodes have the data: else the log says why it keeps them. With no it loads them from its own files, while it goes on voting."},
+		doc: "Whether this node is a witness (`yes` or `no`). A witness votes and stores the Raft log " +
+			"and snapshots on disk, but does not keep the data in memory. It forwards its clients' " +
+			"commands to the primary. Use a witness to get a third vote without a third copy of the " +
+			"data in memory.\n" +
+			"The setting applies in plain mode with one shard, when two other nodes hold the data. " +
+			"Otherwise the node keeps the data in memory and logs the reason. If you change it back " +
+			"to `no`, the node loads the data from its own files and continues to vote while it does."},
 	{name: "quorate-replica-reads", def: "stale",
 		value: enum(func(s *Settings) *string { return &s.ReplicaReads }, "stale", "linearizable"),
-		doc:   "What clients of a cluster read from replicas after READONLY. stale: what the replica has, as in Redis; linearizable: all that was acknowledged before, for which the replica asks the primary how far it is, one question for all that wait."},
+		doc: "The consistency of reads from a replica after `READONLY`, in cluster mode.\n" +
+			"`stale`: the replica returns the data that it has, which may lack recent writes, as in " +
+			"Redis.\n" +
+			"`linearizable`: the read sees every write that was acknowledged before it. The replica " +
+			"first asks the primary for its position in the log, with one request for all waiting " +
+			"reads. Use this to spread reads over replicas without returning stale data."},
 	{name: "quorate-read-lease", def: "0",
 		value: integer(0, 10000, func(s *Settings) *int64 { return &s.ReadLease }),
-		doc:   "Milliseconds for which a primary answers reads alone after a majority has agreed. 0: it asks for each read, or once for those that wait. A lease makes reads as quick as on one server and trusts the machines' clocks to run evenly: one that is suspended together with its clock may answer with old data. A primary whose process dies is replaced when its lease is over."},
+		doc: "The duration of the primary's read lease, in milliseconds, up to 10000. After a majority " +
+			"has confirmed the primary, it serves reads for this long without contacting other " +
+			"replicas. With 0, there is no lease: the primary confirms its role for every read, or " +
+			"once for all reads that are waiting.\n" +
+			"A lease makes reads as fast as on a single server, but it assumes that the machines' " +
+			"clocks run at the same rate. A primary that is suspended together with its clock may " +
+			"return stale data. If a primary's process dies, it is replaced only after its lease has " +
+			"expired."},
 	{name: "quorate-gather-max-us", def: "5000", flags: immutable,
 		value: integer(0, 1_000_000, func(s *Settings) *int64 { return &s.GatherMax }),
-		doc:   "Microseconds a log entry waits at most for the clients of the last one. It never waits longer than twice what that one took, or four times where most clients read and processors are short. 0: does not wait."},
+		doc: "The maximum time that the primary delays a log entry so that the clients of the previous " +
+			"entry can add their next commands, in microseconds, up to 1000000. This batches more " +
+			"writes into each entry. 0 disables the delay.\n" +
+			"The delay never exceeds twice the time that the previous entry took, or four times that " +
+			"time if most clients are reading and CPU is scarce."},
 	{name: "quorate-max-entry-bytes", def: "1mb", flags: immutable,
 		value: memory(4096, 64*mb, func(s *Settings) *int64 { return &s.MaxEntrySize }),
-		doc:   "Bytes after which a log entry takes no further command. One command may be larger."},
+		doc: "The size at which no more commands are added to a Raft log entry, in bytes, from `4kb` " +
+			"to `64mb`. This limits batching only: a single command may be larger."},
 	{name: "quorate-disk-watchdog-ms", def: "10000", flags: immutable,
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.DiskWatchdog }),
-		doc:   "Milliseconds after which a hanging disk sync ends the process, so that another node takes over. 0: never; a primary with a hung disk then stays one for ever."},
+		doc: "How long a disk sync may hang before the process exits so that another node can take " +
+			"over, in milliseconds. Raise it if healthy disks can stall for longer than this. 0 " +
+			"disables the watchdog, and a primary with a hung disk then remains the primary " +
+			"indefinitely."},
 	{name: "quorate-min-free-bytes", def: "64mb",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MinFreeSize }),
-		doc:   "Free bytes on the disk of dir below which the node counts as full: it is primary of nothing while others have room, and takes no writes that may need memory. Those are refused before, too, when the log would take the room of the next snapshot: only a snapshot makes the log shorter (disk_log_room in INFO quorate is what is left). 0: no reserve."},
+		doc: "The free space to reserve on the disk that holds `dir`, in bytes. 0 reserves nothing. " +
+			"Below this amount, the node considers its disk full: it gives up its primary roles if " +
+			"other nodes have free space, and it rejects writes that may need memory.\n" +
+			"Such writes are rejected earlier if the Raft log would use the space needed for the next " +
+			"snapshot, because only a snapshot can shorten the log. `disk_log_room` in `INFO quorate` " +
+			"shows how much the log may still grow."},
 	{name: "quorate-replace-after", def: "600",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.ReplaceAfter }),
-		doc:   "Seconds after which other nodes of a cluster get the copies of one that doesn't answer, if there are enough. Low values copy the data when a machine only restarts, high ones leave shards with fewer copies. 0: only when somebody asks for it."},
+		doc: "How long a node of a cluster may be unreachable before its replicas are recreated on " +
+			"other nodes, in seconds. This requires enough other nodes. With 0, replicas are replaced " +
+			"only on request.\n" +
+			"With a low value, even a reboot causes data to be copied. With a high value, shards run " +
+			"with fewer replicas for longer."},
 	{name: "quorate-spread-leaders-after", def: "300",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.SpreadAfter }),
-		doc:   "Seconds after which a node that failed or was restarted is primary again where it was before, of one shard after the other. Until then the nodes that took over stay. A replica that took the place of its primary keeps it. 0: the node gets all back at once."},
+		doc: "How long to wait before a node that failed or restarted gets its former primary roles " +
+			"back, in seconds. The roles return one shard at a time. Until then, the nodes that took " +
+			"over remain the primaries. With 0, all roles return immediately. Raise the value to keep " +
+			"primaries off an unstable node for longer.\n" +
+			"A node that was configured as a replica and has replaced its primary keeps that role."},
 	{name: "quorate-compare-every", def: "3600",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.CompareEvery }),
-		doc:   "Seconds after which the primary of a shard has all copies compared. One that differs from the majority gets its data from the others. Each node reads all of its data for it, in its spare time. 0: never."},
+		doc: "The interval at which the primary of a shard verifies that all replicas hold the same " +
+			"data, in seconds. A replica that differs from the majority is rebuilt from the others. 0 " +
+			"disables the comparison.\n" +
+			"Each comparison makes every node read all of its data in the background. Raise the " +
+			"interval to reduce that load."},
 	{name: "quorate-cluster-settings", def: `""`, flags: immutable | multi, value: everywhereNames{},
-		doc: "Only to be read: the directives that CONFIG SET changes on all nodes of a cluster, as it does those of LDAP and of the archive, and quorate-slow-disk. The others it changes on the node that gets the command."},
+		doc: "A read-only list of the directives that `CONFIG SET` changes on all nodes of a cluster.\n" +
+			"The list omits `quorate-ldap-*`, `quorate-archive*`, `quorate-region*`, " +
+			"`quorate-slow-disk` and `quorate-pipeline-order`, although they also change on all " +
+			"nodes. Any other directive changes only on the node that receives the command."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15"),
-		doc:   "Version of Redis that the server says it is, in INFO, HELLO and LOLWUT: clients choose by it what they send. 7.0.15 is for programs that want no other; the commands are the same."},
+		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: either the " +
+			"default or `7.0.15`. Clients use the version to decide which commands to send. Set " +
+			"`7.0.15` for programs that require that version. The available commands are the same " +
+			"with both values."},
 	{name: "quorate-feature-level", def: "0",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.FeatureLevel }),
-		doc:   "Highest feature level that may come into force (UPGRADING.md): until it rises nodes can go back to the release before. 0: the newest that all nodes know, by itself. It never falls."},
+		doc: "The highest [feature level](../UPGRADING.md) that this node allows to be activated. With " +
+			"0, the newest level that all nodes support is activated automatically. The active level " +
+			"never decreases.\n" +
+			"Set it to the active level before an upgrade if you want to be able to roll back: nodes " +
+			"can return to the previous release until the level rises."},
 }

@@ -16,15 +16,25 @@ type Archive struct {
 var archiveTable = []directive{
 	{name: "quorate-archive", def: `""`, flags: needsHook,
 		value: scalar[string]{at: func(s *Settings) *string { return &s.Archive.Place }, parse: openURL, format: asIs, file: Quote},
-		doc: "Where the log of all shards goes all the time, so that the data can be restored as they were at any second: a directory, the same one for all nodes, a URL as for [backups](backup.md#places), or @FILE, whose first line has one with keys. " +
-			"A place that can't be written, or has the archive of another server, is refused by `CONFIG SET`, and named in the log at a start. Empty: there is no archive. See [An archive](backup.md#an-archive)."},
+		doc: "The location of the [log archive](backup.md#an-archive). The server continuously copies " +
+			"the log of every shard there, so that you can restore the data as of any second. If " +
+			"empty, archiving is disabled.\n" +
+			"The value is a directory that all nodes share, the URL of a [backup " +
+			"location](backup.md#places), or `@FILE`. Use `@FILE` for a URL that contains " +
+			"credentials, and put the URL on the first line of that file.\n" +
+			"`CONFIG SET` rejects a location that is not writable or that contains another server's " +
+			"archive. At startup, the server logs these problems instead."},
 	{name: "quorate-archive-recipient", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.Archive.Recipients }, anyNumber},
-		doc: "The public keys for which the archive is encrypted, as for [backups](backup.md#encryption): age1..., or files of keys that exist on every node. The server needs no secret key. " +
-			"A change starts new bases, and existing files stay as they are. Empty: files aren't encrypted."},
+		doc: "The public keys to which the log archive is [encrypted](backup.md#encryption), separated " +
+			"by spaces. Each is an age key (`age1...`) or the path of a key file that exists on every " +
+			"node. The server does not need the private keys. If empty, the archive is not encrypted.\n" +
+			"Changing the keys starts new base snapshots. Existing files are not re-encrypted."},
 	{name: "quorate-archive-keep", def: "7", flags: needsHook,
 		value: integer(0, 36500, func(s *Settings) *int64 { return &s.Archive.KeepDays }),
-		doc:   "Days for which every moment can be restored from the archive. What only earlier ones need is deleted. 0: for ever."},
+		doc: "The retention period of the log archive, in days, up to 36500. You can restore to any " +
+			"point within this period. Files that are needed only for earlier restore points are " +
+			"deleted. 0 keeps all files."},
 }
 
 // openURL refuses a URL with a password: CONFIG GET and the log of a cluster would have it.
@@ -34,7 +44,7 @@ func openURL(arg string) (string, error) {
 			rest = rest[:end]
 		}
 		if at := strings.LastIndexByte(rest, '@'); at >= 0 && strings.Contains(rest[:at], ":") {
-			return "", errors.New("others may read a password in this URL: @FILE names a file that has it in its first line")
+			return "", errors.New("the URL contains a password that other users could read: put the URL on the first line of a file and specify @FILE")
 		}
 	}
 	return arg, nil

@@ -29,43 +29,66 @@ const LDAPBindPassword = "quorate-ldap-bind-password"
 var ldapTable = []directive{
 	{name: "quorate-ldap-servers", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.LDAP.Servers }, anyNumber},
-		doc: "Servers of a directory, ldap://host:port or ldaps://host:port, all with the same users. `AUTH` asks the first that answers for names that aren't users of ACL: see [LDAP](ldap.md). " +
-			"Empty: nobody logs in so, and who has is disconnected."},
+		doc: "The URLs of the LDAP servers (`ldap://host:port` or `ldaps://host:port`), separated by " +
+			"spaces. All of them must have the same users. For a name that is not an ACL user, `AUTH` " +
+			"queries the first server that responds. See [LDAP](ldap.md).\n" +
+			"If empty, LDAP authentication is disabled, and clients that logged in through LDAP are " +
+			"disconnected."},
 	{name: "quorate-ldap-starttls", def: "no", flags: needsHook,
 		value: boolean(func(s *Settings) *bool { return &s.LDAP.StartTLS }),
-		doc:   "Have connections to ldap:// encrypted (STARTTLS) before a password is sent."},
+		doc: "Whether to encrypt `ldap://` connections with STARTTLS before sending a password (`yes` " +
+			"or `no`)."},
 	{name: "quorate-ldap-ca-cert", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.CACert }),
-		doc: "Certificates of the CAs that those of the servers come from, in PEM form, or a file with them that all nodes have. Empty: the CAs of the system. " +
-			"The file is read when a quorate-ldap directive changes."},
+		doc: "The CA certificates used to verify the LDAP servers: either PEM text, or the path of a " +
+			"PEM file that exists on every node. If empty, the system's CAs are used. The file is " +
+			"read whenever a `quorate-ldap-*` directive changes."},
 	{name: "quorate-ldap-bind-dn", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.BindDN }),
-		doc:   "DN of the service account that searches, or for Active Directory `NAME@DOMAIN` or `DOMAIN\\NAME`. Empty: searches are anonymous."},
+		doc: "The distinguished name (DN) of the service account used for searches. Active Directory " +
+			"also accepts `NAME@DOMAIN` and `DOMAIN\\NAME`. If empty, searches are anonymous."},
 	{name: LDAPBindPassword, def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.BindPassword }),
-		doc:   "Its password."},
+		doc:   "The password of the service account in `quorate-ldap-bind-dn`."},
 	{name: "quorate-ldap-user-dn", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.UserDN }),
-		doc:   "DN of a user, with %u for the name that a client gives: uid=%u,ou=users,dc=example. For Active Directory also `%u@corp.example` or `CORP\\%u`. Empty: quorate-ldap-user-search finds it."},
+		doc: "The template for a user's DN, in which `%u` is the name that the client sends, for " +
+			"example `uid=%u,ou=users,dc=example`. Active Directory also accepts `%u@corp.example` " +
+			"and `CORP\\%u`. If empty, the DN is found with `quorate-ldap-user-search`."},
 	{name: "quorate-ldap-user-search", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.LDAP.UserSearch }, searchWords},
-		doc:   "How a user is found: the DN below which he is, a filter with %u, and base, one or subtree (the default), as in \"ou=users,dc=example (uid=%u)\". It must find one entry."},
+		doc: "The search that finds a user's entry: a base DN, a filter in which `%u` is the user " +
+			"name, and an optional scope (`base`, `one`, or the default `subtree`). An example is " +
+			"`ou=users,dc=example (uid=%u)`. The search must return exactly one entry. Use it if you " +
+			"cannot derive the DN from the name with `quorate-ldap-user-dn`."},
 	{name: "quorate-ldap-group-attribute", def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.LDAP.GroupAttribute }),
-		doc:   "Attribute of a user that names his groups, such as memberOf. Empty: quorate-ldap-group-search finds them."},
+		doc: "The attribute of a user's entry that lists the user's groups, such as `memberOf`. If " +
+			"empty, the groups are found with `quorate-ldap-group-search`."},
 	{name: "quorate-ldap-group-search", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.LDAP.GroupSearch }, searchWords},
-		doc:   "How the groups of a user are found, as in \"ou=groups,dc=example (uniqueMember=%D)\": %D is his DN, %u his name."},
+		doc: "The search that finds a user's groups: a base DN, a filter and an optional scope. In the " +
+			"filter, `%D` is the user's DN and `%u` is the user name. An example is " +
+			"`ou=groups,dc=example (uniqueMember=%D)`. Use it if user entries do not list their " +
+			"groups."},
 	{name: "quorate-ldap-groups", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.LDAP.Groups }, pairsOfWords},
-		doc: "Pairs of a group's DN and a user of ACL: who is in the group may do what that user may, under his own name. Of several groups the rights add up. " +
-			"A DN with spaces stands in quotes. A user that is off counts for nothing; one without a password lets nobody in himself."},
+		doc: "Maps LDAP groups to permissions, as pairs of a group DN and an ACL user. Quote a DN that " +
+			"contains spaces. Members of the group log in under their own names and get the " +
+			"permissions of that ACL user. A member of several groups gets their combined " +
+			"permissions.\n" +
+			"A disabled ACL user grants no permissions. If the ACL user has no password, clients " +
+			"cannot log in as that user directly."},
 	{name: "quorate-ldap-timeout", def: "5", flags: needsHook,
 		value: integer(1, 60, func(s *Settings) *int64 { return &s.LDAP.Timeout }),
-		doc:   "Seconds that a server has for a login. Then the next one is asked."},
+		doc: "How long to wait for an LDAP server during a login before trying the next server, in " +
+			"seconds, from 1 to 60."},
 	{name: "quorate-ldap-cache-ttl", def: "300", flags: needsHook,
 		value: integer(0, 24*3600, func(s *Settings) *int64 { return &s.LDAP.CacheTTL }),
-		doc:   "Seconds for which a name and password that were right are right without a question, also while no server answers. 0: each login asks."},
+		doc: "How long a successful LDAP login is cached, in seconds, up to 86400. During this time, " +
+			"the same name and password are accepted without a query, even if no LDAP server is " +
+			"reachable. 0 disables the cache. Lower the value if a password change must take effect " +
+			"sooner."},
 }
 
 // quotedWords is a directive with several arguments that may have spaces in them: they stand in quotes then, also in CONFIG SET and CONFIG GET.
@@ -104,14 +127,14 @@ func anyNumber([]string) error { return nil }
 
 func searchWords(words []string) error {
 	if n := len(words); n != 0 && n != 2 && n != 3 {
-		return errors.New("a search has a base, a filter and perhaps a scope")
+		return errors.New("invalid search: expected a base DN, a filter and an optional scope")
 	}
 	return nil
 }
 
 func pairsOfWords(words []string) error {
 	if len(words)%2 != 0 {
-		return errors.New("each group needs a user that stands for it; a name with spaces stands in quotes")
+		return errors.New("expected pairs of a group DN and an ACL user; quote names that contain spaces")
 	}
 	return nil
 }

@@ -10,83 +10,103 @@ import (
 // CONFIG doesn't show them, as 7.0 doesn't.
 var otherTable = []directive{
 	// Older than 7.0. Redis 7.0 skips the first three, too.
-	ignored("list-max-ziplist-entries", "see list-max-listpack-size."),
-	ignored("list-max-ziplist-value", "see list-max-listpack-size."),
-	ignored("lua-replicate-commands", "a script's effects are the same on all replicas."),
-	only("gopher-enabled", "no", "Serve the Gopher protocol.", "Redis 7.0 doesn't serve it either"),
-	ignored("maxheap", "of Redis for Windows; see maxmemory."),
-	ignored("heapdir", "of Redis for Windows."),
+	ignored("list-max-ziplist-entries", "see `list-max-listpack-size`."),
+	ignored("list-max-ziplist-value", "see `list-max-listpack-size`."),
+	ignored("lua-replicate-commands", "a script always has the same effects on all replicas."),
+	only("gopher-enabled", "no", "Enables the Gopher protocol.", "Gopher support was removed in Redis 7.0"),
+	ignored("maxheap", "specific to Redis for Windows. Use `maxmemory`."),
+	ignored("heapdir", "specific to Redis for Windows."),
 
 	// Newer Redis.
-	only("locale-collate", "", "Order of SORT with ALPHA.", "SORT with ALPHA compares bytes, so that all replicas agree").
+	only("locale-collate", "", "Sets the collation of `SORT` with `ALPHA`.", "SORT with ALPHA compares bytes, so that all replicas agree").
 		with("C", "POSIX"),
-	ignored("set-max-listpack-entries", "sets have the encodings of Redis 7.0."),
-	ignored("set-max-listpack-value", "sets have the encodings of Redis 7.0."),
-	ignored("cluster-announce-human-nodename", "a name for Redis's own log."),
-	ignored("cluster-compatibility-sample-ratio", "a figure for INFO."),
-	ignored("replica-full-sync-buffer-limit", "Raft copies snapshots."),
-	ignored("repl-rdb-channel", "Raft copies snapshots."),
-	ignored("lookahead", "a detail of how Redis reads commands."),
-	ignored("cluster-slot-migration-handoff-max-lag-bytes", "a detail of how Redis 8 moves slots."),
-	ignored("cluster-slot-migration-write-pause-timeout", "a detail of how Redis 8 moves slots."),
-	ignored("stream-idmp-duration", "100 seconds, unless XCFGSET says otherwise."),
-	ignored("stream-idmp-maxsize", "100 for each producer, unless XCFGSET says otherwise."),
-	only("cluster-slot-stats-enabled", "no", "More figures for each slot.", "CLUSTER SLOT-STATS counts keys; see the metrics page"),
+	ignored("set-max-listpack-entries", "sets use the encodings of Redis 7.0."),
+	ignored("set-max-listpack-value", "sets use the encodings of Redis 7.0."),
+	ignored("cluster-announce-human-nodename", "the name is used only in Redis's log."),
+	ignored("cluster-compatibility-sample-ratio", "Quorate does not collect this `INFO` statistic."),
+	ignored("replica-full-sync-buffer-limit", "replicas are synchronized with Raft snapshots."),
+	ignored("repl-rdb-channel", "replicas are synchronized with Raft snapshots."),
+	ignored("lookahead", "specific to how Redis parses commands."),
+	ignored("cluster-slot-migration-handoff-max-lag-bytes", "specific to slot migration in Redis 8."),
+	ignored("cluster-slot-migration-write-pause-timeout", "specific to slot migration in Redis 8."),
+	ignored("stream-idmp-duration", "the duration is 100 seconds unless you change it with `XCFGSET`."),
+	ignored("stream-idmp-maxsize", "the limit is 100 IDs per producer unless you change it with `XCFGSET`."),
+	only("cluster-slot-stats-enabled", "no", "Enables additional statistics per slot.", "CLUSTER SLOT-STATS reports only key counts; use the /metrics endpoint for other statistics"),
 
 	// Valkey.
-	ignored("hide-user-data-from-log", "a detail of Valkey's own log."),
-	ignored("dual-channel-replication-enabled", "Raft copies snapshots."),
-	ignored("extended-redis-compatibility", "clients always see Redis 7.2: quorate-redis-version."),
-	ignored("rdb-version-check", "what an RDB file holds decides whether it can be read, not its version."),
-	ignored("cluster-blacklist-ttl", "a node that was forgotten never comes back."),
-	ignored("cluster-ping-interval", "cluster-node-timeout scales Raft's timers."),
-	ignored("cluster-manual-failover-timeout", "Raft elects leaders."),
-	ignored("cluster-slot-migration-log-max-len", "a detail of how Valkey moves slots."),
-	ignored("slot-migration-max-failover-repl-bytes", "a detail of how Valkey moves slots."),
-	ignored("active-defrag-cycle-us", "Go's allocator has no such thing."),
+	ignored("hide-user-data-from-log", "specific to Valkey's log."),
+	ignored("dual-channel-replication-enabled", "replicas are synchronized with Raft snapshots."),
+	ignored("extended-redis-compatibility", "Quorate always identifies itself as Redis. See `quorate-redis-version`."),
+	ignored("rdb-version-check", "the contents of an RDB file, not its version, determine whether it can be loaded."),
+	ignored("cluster-blacklist-ttl", "a forgotten node never rejoins the cluster."),
+	ignored("cluster-ping-interval", "Raft's timeouts are derived from `cluster-node-timeout`."),
+	ignored("cluster-manual-failover-timeout", "failover uses a Raft election."),
+	ignored("cluster-slot-migration-log-max-len", "specific to slot migration in Valkey."),
+	ignored("slot-migration-max-failover-repl-bytes", "specific to slot migration in Valkey."),
+	ignored("active-defrag-cycle-us", "Go's allocator has no active defragmentation."),
 	ignored("events-per-io-thread", "connections are always served on all cores."),
 	ignored("io-threads-always-active", "connections are always served on all cores."),
 	ignored("prefetch-batch-max-size", "connections are always served on all cores."),
 	ignored("min-io-threads-avoid-copy-reply", "connections are always served on all cores."),
 	ignored("min-string-size-avoid-copy-reply", "connections are always served on all cores."),
 	ignored("min-string-size-avoid-copy-reply-threaded", "connections are always served on all cores."),
-	ignored("max-new-connections-per-cycle", "connections are taken as they come."),
-	ignored("max-new-tls-connections-per-cycle", "connections are taken as they come."),
+	ignored("max-new-connections-per-cycle", "connections are accepted as they arrive."),
+	ignored("max-new-tls-connections-per-cycle", "connections are accepted as they arrive."),
 	{name: "log-format", def: "legacy", flags: lineOnly | foreign, value: enum(func(s *Settings) *string { return &s.LogFormat }, "legacy", "logfmt", "json"),
-		doc: "Form of the log's lines. logfmt and json: pid, timestamp, level and message."},
+		doc: "The format of the server log: `legacy`, `logfmt` or `json`. The last two have the fields " +
+			"`pid`, `timestamp`, `level` and `message`."},
 	{name: "log-timestamp-format", def: "legacy", flags: lineOnly | foreign, value: enum(func(s *Settings) *string { return &s.LogTimes }, "legacy", "iso8601", "milliseconds"),
-		doc: "Times in the log: ISO 8601, or milliseconds since 1970."},
-	ignored("cluster-config-save-behavior", "what a node knows of its cluster is on the disk before it counts."),
-	ignored("hash-seed", "the order of SCAN is the same on all nodes anyway."),
-	ignored("tls-auto-reload-interval", "files of certificates that have changed are read at once."),
-	only("import-mode", "no", "Keep expired keys while data is imported.", "bring data over with \"quorate restore\""),
+		doc: "The format of timestamps in the server log: `legacy`, `iso8601`, or `milliseconds` since " +
+			"the Unix epoch."},
+	ignored("cluster-config-save-behavior", "cluster state is always written to disk before it takes effect."),
+	ignored("hash-seed", "`SCAN` always uses the same order on all nodes."),
+	ignored("tls-auto-reload-interval", "certificate files are reloaded as soon as they change."),
+	only("import-mode", "no", "Keeps expired keys while data is imported.", "import data with \"quorate restore\""),
 	{name: "unixsocketgroup", def: `""`, flags: lineOnly | foreign, value: text(func(s *Settings) *string { return &s.UnixSocketGroup }),
-		doc: "Group that the file of unixsocket belongs to. Empty: the one of the process."},
-	only("mptcp", "no", "Multipath TCP.", "connections are plain TCP"),
-	only("repl-mptcp", "no", "Multipath TCP between nodes.", "connections are plain TCP"),
-	only("rdma-bind", "", "Addresses for RDMA.", "connections are plain TCP"),
-	only("rdma-port", "0", "Port for RDMA.", "connections are plain TCP"),
-	ignored("rdma-rx-size", "see rdma-port."),
-	ignored("rdma-completion-vector", "see rdma-port."),
-	only("lua-enable-insecure-api", "no", "Old functions in scripts.", "scripts find what they do in Redis 7.0"),
-	only("lua-enable-deprecated-api", "no", "Old functions in scripts.", "scripts find what they do in Redis 7.0"),
+		doc: "The group that owns the `unixsocket` file. If empty, it is the group of the process."},
+	only("mptcp", "no", "Enables Multipath TCP.", "only standard TCP is available"),
+	only("repl-mptcp", "no", "Enables Multipath TCP between nodes.", "only standard TCP is available"),
+	only("rdma-bind", "", "Sets the addresses for RDMA.", "only standard TCP is available"),
+	only("rdma-port", "0", "Sets the port for RDMA.", "only standard TCP is available"),
+	ignored("rdma-rx-size", "see `rdma-port`."),
+	ignored("rdma-completion-vector", "see `rdma-port`."),
+	only("lua-enable-insecure-api", "no", "Enables deprecated Lua functions.", "scripts have the same Lua functions as in Redis 7.0"),
+	only("lua-enable-deprecated-api", "no", "Enables deprecated Lua functions.", "scripts have the same Lua functions as in Redis 7.0"),
 	only("cluster-announce-client-ipv4", "", announceClient, insteadAnnounce),
 	only("cluster-announce-client-ipv6", "", announceClient, insteadAnnounce),
 	only("cluster-announce-client-port", "0", announceClient, insteadAnnounce),
 	only("cluster-announce-client-tls-port", "0", announceClient, insteadAnnounce),
 
 	// Not to be had here whatever their value.
-	refused("loadmodule", "Load a module.", noModules),
+	refused("loadmodule", "Loads a module.", noModules),
 	{name: "sentinel", flags: multi | lineOnly | foreign, value: sentinelValue{},
-		doc: "monitor NAME ADDRESS PORT QUORUM: a name by which clients that use Sentinel find these nodes, where several are one server. Without such a line any name is taken. Address, port and quorum have no effect. Other lines are refused, as is this one elsewhere. In the file of a Sentinel (--sentinel) all lines of Redis's sentinel.conf are read. It listens for nodes on its port + 10000, and 1000 higher for each further server that it watches; if that is taken it keeps and logs another port below 32768. Behind a firewall set quorate-peer-port. Its clients count against maxclients, and there are no connections from other Sentinels. SENTINEL REMOVE waits until the server's nodes do without the vote of this process, and RESET removes nodes that don't answer from all others: some seconds each. SENTINEL DEBUG changes the times that have a meaning here, and INFO-CACHE has no texts; where nodes answer as Sentinels SET, CONFIG SET and DEBUG refuse values that aren't in force, and REMOVE is always refused. No effect have failover-timeout, parallel-syncs, master-reboot-down-after-period, rename-command, sentinel-user and sentinel-pass."},
+		doc: "In the file of a data node, only `sentinel monitor NAME ADDRESS PORT QUORUM` is " +
+			"accepted, and only if several nodes form one server in plain mode. It sets the name by " +
+			"which Sentinel clients find these nodes. The address, port and quorum are ignored. " +
+			"Without this line, the nodes accept any name.\n" +
+			"A Sentinel process (`--sentinel`) reads all directives of Redis's `sentinel.conf`. These " +
+			"have no effect: `failover-timeout`, `parallel-syncs`, `master-reboot-down-after-period`, " +
+			"`rename-command`, `sentinel-user` and `sentinel-pass`.\n" +
+			"A Sentinel listens for nodes on its own port plus 10000, and 1000 higher for each " +
+			"additional server that it monitors. If that port is in use, it chooses another below " +
+			"32768, logs it and keeps using it. Behind a firewall, set `quorate-peer-port`. Its " +
+			"clients count toward `maxclients`, and there are no client connections from other " +
+			"Sentinels.\n" +
+			"`SENTINEL REMOVE` waits until the server's nodes no longer count this Sentinel's vote. " +
+			"`SENTINEL RESET` removes unreachable nodes from the membership on all other nodes. Each " +
+			"takes a few seconds. `SENTINEL DEBUG` changes only the timers that apply to Quorate, and " +
+			"`SENTINEL INFO-CACHE` returns no `INFO` text.\n" +
+			"When data nodes answer Sentinel commands, `SENTINEL SET`, `SENTINEL CONFIG SET` and " +
+			"`SENTINEL DEBUG` reject any value other than the one in effect, and `SENTINEL REMOVE` is " +
+			"always rejected."},
 }
 
 const (
-	announceClient  = "The address that clients get, where other nodes get another one."
-	insteadAnnounce = "clients and nodes get the same address: set cluster-announce-ip or cluster-announce-hostname"
+	announceClient  = "Advertises different addresses to clients and to nodes."
+	insteadAnnounce = "clients and nodes use the same address; set cluster-announce-ip or cluster-announce-hostname"
 )
 
-const noModules = "modules are libraries for Redis's own process: take the line out, and do without it"
+const noModules = "modules run only in Redis; remove this line"
 
 // ignored is a directive with one argument, whatever it is.
 func ignored(name, why string) directive {
@@ -142,7 +162,7 @@ var modulePrefixes = []string{"search-", "ts-", "bf-", "cf-", "json-"}
 // unknown is the error for a line whose first word is no directive.
 func unknown(name string) error {
 	if strings.Contains(name, ".") || slices.ContainsFunc(modulePrefixes, func(p string) bool { return strings.HasPrefix(name, p) }) {
-		return notSupported(name, "it belongs to a module: take the line out")
+		return notSupported(name, "it configures a Redis module; remove this line")
 	}
 	return errBadDirective
 }

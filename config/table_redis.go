@@ -18,58 +18,62 @@ var redisTable = []directive{
 	{name: "active-defrag-threshold-lower", def: "10", flags: cosmetic, value: inertInt("active-defrag-threshold-lower", 0, 1000), doc: noDefrag},
 	{name: "active-defrag-threshold-upper", def: "100", flags: cosmetic, value: inertInt("active-defrag-threshold-upper", 0, 1000), doc: noDefrag},
 	{name: "active-expire-effort", def: "1", flags: cosmetic, value: inertInt("active-expire-effort", 1, 10),
-		doc: "No effect: the primary deletes expired keys as they are due."},
-	{name: "aof-disable-auto-gc", def: "no", flags: cosmetic, value: inertBool("aof-disable-auto-gc"), doc: "No effect: the log is cut after snapshots."},
+		doc: "No effect: the primary deletes keys when they expire."},
+	{name: "aof-disable-auto-gc", def: "no", flags: cosmetic, value: inertBool("aof-disable-auto-gc"), doc: "No effect: the Raft log is truncated after snapshots."},
 	{name: "server_cpulist", others: []string{"server-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("server_cpulist"), doc: noPinning},
 	{name: "bio_cpulist", others: []string{"bio-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("bio_cpulist"), doc: noPinning},
 	{name: "aof_rewrite_cpulist", others: []string{"aof-rewrite-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("aof_rewrite_cpulist"), doc: noPinning},
 	{name: "bgsave_cpulist", others: []string{"bgsave-cpulist"}, def: `""`, flags: immutable | cosmetic, value: inertText("bgsave_cpulist"), doc: noPinning},
-	{name: "crash-log-enabled", def: "yes", flags: cosmetic, value: inertBool("crash-log-enabled"), doc: "No effect: the Go runtime writes its own report."},
-	{name: "crash-memcheck-enabled", def: "yes", flags: cosmetic, value: inertBool("crash-memcheck-enabled"), doc: "No effect: memory is not tested."},
-	{name: "ignore-warnings", def: `""`, flags: cosmetic, value: inertText("ignore-warnings"), doc: "No effect: there is no such warning, as nothing here forks."},
+	{name: "crash-log-enabled", def: "yes", flags: cosmetic, value: inertBool("crash-log-enabled"), doc: "No effect: the Go runtime writes its own crash report."},
+	{name: "crash-memcheck-enabled", def: "yes", flags: cosmetic, value: inertBool("crash-memcheck-enabled"), doc: "No effect: Quorate runs no memory test after a crash."},
+	{name: "ignore-warnings", def: `""`, flags: cosmetic, value: inertText("ignore-warnings"), doc: "No effect: the warnings that it suppresses concern forking, and Quorate does not fork."},
 	{name: "latency-tracking", def: "yes", value: boolean(func(s *Settings) *bool { return &s.LatencyTracking }),
-		doc: "Keep how long the calls of each command take, for INFO latencystats and LATENCY HISTOGRAM."},
+		doc: "Whether to record the latency of each command for `INFO latencystats` and `LATENCY " +
+			"HISTOGRAM`."},
 	{name: "latency-tracking-info-percentiles", def: "50 99 99.9", flags: multi,
 		value: percentiles{list{at: func(s *Settings) *[]string { return &s.LatencyPercentiles }}},
-		doc:   "Percentiles that INFO latencystats shows."},
+		doc:   "The percentiles that `INFO latencystats` reports."},
 	{name: "propagation-error-behavior", def: "ignore", flags: cosmetic,
 		value: inertEnum("propagation-error-behavior", "ignore", "panic", "panic-on-replicas"),
-		doc:   "No effect: a replica whose state differs stops."},
+		doc:   "No effect: a replica stops if its state diverges."},
 	{name: "shutdown-on-sigint", def: "default", flags: multi | cosmetic,
 		value: inert{name: "shutdown-on-sigint", words: anyWords, parse: shutdownFlags}, doc: noSave},
 	{name: "shutdown-on-sigterm", def: "default", flags: multi | cosmetic,
 		value: inert{name: "shutdown-on-sigterm", words: anyWords, parse: shutdownFlags}, doc: noSave},
-	{name: "shutdown-timeout", def: "10", flags: cosmetic, value: inertInt("shutdown-timeout", 0, maxInt), doc: "No effect: leadership is handed over first."},
+	{name: "shutdown-timeout", def: "10", flags: cosmetic, value: inertInt("shutdown-timeout", 0, maxInt), doc: "No effect: a node hands over its primary roles before it stops."},
 	{name: "key-load-delay", def: "0", flags: cosmetic | hidden, value: inertInt("key-load-delay", -maxInt-1, maxInt),
-		doc: "No effect: clients are answered all the time while data is loaded."},
+		doc: "No effect: the server keeps responding to clients while it loads data."},
 	{name: "loading-process-events-interval-bytes", def: "2097152", flags: cosmetic | hidden,
-		value: inertInt("loading-process-events-interval-bytes", 1024, maxInt), doc: "No effect: nothing is served before all is loaded."},
+		value: inertInt("loading-process-events-interval-bytes", 1024, maxInt), doc: "No effect: no data is served until loading is complete."},
 	{name: "rdb-key-save-delay", def: "0", flags: cosmetic | hidden, value: inertInt("rdb-key-save-delay", -maxInt-1, maxInt),
-		doc: "No effect: no write waits for a snapshot, so slow ones show nothing."},
+		doc: "No effect: writes do not wait for snapshots, so a slower snapshot would reveal nothing."},
 
 	// Sockets.
-	{name: "socket-mark-id", def: "0", flags: immutable | unsupported, value: inertInt("socket-mark-id", 0, 1<<32-1), doc: "Mark of sockets.",
-		instead: "match the ports or the process's user in the firewall"},
+	{name: "socket-mark-id", def: "0", flags: immutable | unsupported, value: inertInt("socket-mark-id", 0, 1<<32-1), doc: "Sets a firewall mark on the server's sockets.",
+		instead: "match on the ports or on the user of the process in your firewall rules instead"},
 
 	// Cluster and replicas.
 	{name: "cluster-link-sendbuf-limit", def: "0", flags: cosmetic, value: inertMemory("cluster-link-sendbuf-limit"),
-		doc: "No effect: links between nodes have bounds of their own."},
+		doc: "No effect: connections between nodes have built-in limits."},
 	{name: "cluster-replica-no-failover", aliases: []string{"cluster-slave-no-failover"}, def: "no", flags: unsupported,
-		value: inertBool("cluster-replica-no-failover"), doc: "Keep this node from becoming a primary.",
-		instead: "any replica with all acknowledged writes may lead"},
+		value: inertBool("cluster-replica-no-failover"), doc: "Prevents this node from becoming a primary.",
+		instead: "any replica that has all acknowledged writes can become the primary"},
 	{name: "replica-announce-port", aliases: []string{"slave-announce-port"}, def: "0", flags: cosmetic, value: inertInt("replica-announce-port", 0, 65535), doc: noReplicas},
 	{name: "replica-ignore-disk-write-errors", def: "no", flags: cosmetic, value: inertBool("replica-ignore-disk-write-errors"),
-		doc: "No effect: a node whose disk fails stops."},
+		doc: "No effect: a node stops if its disk fails."},
 	{name: "replicaof", aliases: []string{"slaveof"}, def: `""`, flags: immutable | multi, value: otherServer{},
-		doc:     "Host and port of another server that this one follows, as by the command REPLICAOF, from its first start on. Where there is data already the line says nothing: then what counts is the last REPLICAOF. Not in cluster mode.",
-		differs: "A server with this line doesn't begin with a `dump.rdb` or append-only files: its data comes from its primary."},
+		doc: "The host and port of a server from which this node replicates, starting with its first " +
+			"startup, as with the `REPLICAOF` command. If the node already has data, the directive is " +
+			"ignored and the last `REPLICAOF` command applies. It is not allowed in cluster mode.",
+		differs: "A node with this directive does not load `dump.rdb` or append-only files. It gets its " +
+			"data from its primary."},
 }
 
 const (
-	noDefrag   = "No effect: Go's allocator has no such thing."
-	noPinning  = "No effect: the process runs on the cores that it is given."
-	noSave     = "No effect: a signal hands leadership over and stops; all that was acknowledged is in the log."
-	noReplicas = "No effect: replicas are known by their node's address."
+	noDefrag   = "No effect: Go's allocator has no active defragmentation."
+	noPinning  = "No effect: Quorate does not pin threads to CPUs."
+	noSave     = "No effect: on a signal, the node hands over its primary roles and stops. Every acknowledged write is already in the Raft log."
+	noReplicas = "No effect: replicas are identified by the address of their node."
 )
 
 var (

@@ -24,22 +24,35 @@ const shortestRegionSecret = 16
 var regionsTable = []directive{
 	{name: "quorate-region", def: `""`,
 		value: text(func(s *Settings) *string { return &s.Region.Name }),
-		doc:   "Name with which a database that has never had [regions](regions.md) becomes one: the first, or with `quorate-region-of` another. Afterwards `REGIONS` changes them. Empty: it does nothing by itself."},
+		doc: "The name under which this database becomes a [region](regions.md) at first setup. It " +
+			"becomes the first region, or joins an existing one if `quorate-region-of` is set. The " +
+			"directive applies only to a database that has never had regions; use the `REGIONS` " +
+			"command for later changes. If empty, no region is set up automatically."},
 	{name: "quorate-region-of", def: `""`,
 		value: scalar[string]{at: func(s *Settings) *string { return &s.Region.Of }, parse: regionAddress, format: asIs, file: Quote},
-		doc:   "HOST:PORT of a region whose database this one joins as `quorate-region`. Until it has the data clients get `-LOADING`."},
+		doc: "The address (`HOST:PORT`) of an existing region. This database joins it under the name " +
+			"in `quorate-region`. Clients get `LOADING` errors until the data has been copied. Leave " +
+			"it empty in the first region."},
 	{name: RegionSecret, def: `""`,
 		value: scalar[string]{at: func(s *Settings) *string { return &s.Region.Secret }, parse: regionSecret, format: asIs, file: Quote},
-		doc:   "Secret that all regions of a database have, of 16 characters or more. Who knows it reads and writes everything, whatever the users are. It is never sent. Empty: no region is heard."},
+		doc: "The secret that all regions of a database share, at least 16 characters long. It is " +
+			"never sent over the network. Anyone who knows it can read and write all data, regardless " +
+			"of ACLs. If empty, connections from other regions are rejected."},
 	{name: "quorate-region-addresses", def: `""`, flags: multi | quoted,
 		value: quotedWords{func(s *Settings) *[]string { return &s.Region.Addresses }, anyNumber},
-		doc:   "HOST:PORT at which other regions reach this one, as clients would; there can be several. Empty: those of its nodes."},
+		doc: "The client addresses (`HOST:PORT`, separated by spaces) at which other regions reach " +
+			"this one. If empty, the addresses of this region's nodes are used. Set it if other " +
+			"regions cannot reach those addresses directly."},
 	{name: "quorate-region-tls", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Region.TLS }),
-		doc:   "Whether other regions are spoken to with TLS, and told the ports that have it. The secret shows who is at the other end, so regions needn't know each other's CA."},
+		doc: "Whether to connect to other regions with TLS and advertise this region's TLS ports to " +
+			"them (`yes` or `no`). The shared secret authenticates the other side, so regions do not " +
+			"need to trust each other's CA."},
 	{name: "quorate-region-open", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.Region.Open }),
-		doc:   "Whether clients without a password or certificate may write in this region although the primary region requires authentication. With `no` they get `-NOPERM`."},
+		doc: "Whether clients without a password or certificate may write in this region even though " +
+			"the primary region requires authentication (`yes` or `no`). With `no`, their writes are " +
+			"rejected with `NOPERM`."},
 }
 
 func regionAddress(addr string) (string, error) {
@@ -51,7 +64,7 @@ func regionAddress(addr string) (string, error) {
 
 func regionSecret(secret string) (string, error) {
 	if secret != "" && len(secret) < shortestRegionSecret {
-		return "", errors.New("the secret must have 16 characters or more")
+		return "", errors.New("the secret must be at least 16 characters long")
 	}
 	return secret, nil
 }

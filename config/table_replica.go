@@ -3,20 +3,29 @@ package config
 // replicaTable has what a server of plain mode does for its clients while it is another one's replica.
 var replicaTable = []directive{
 	{name: "replica-read-only", aliases: []string{"slave-read-only"}, def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.ReplicaReadOnly }),
-		doc:     "Whether a replica refuses the writes of its clients. With no it hands them to the primary, where they count like any other; one that follows a server of another kind refuses them all the same.",
-		differs: "Writes that a replica takes are the primary's; in Redis they are its own, and get lost."},
+		value: boolean(func(s *Settings) *bool { return &s.ReplicaReadOnly }),
+		doc: "Whether a replica rejects writes from its clients. With `no`, it forwards them to the " +
+			"primary, which handles them like any other write. A node that replicates from a Redis or " +
+			"Valkey server always rejects writes.",
+		differs: "Writes that a replica accepts are applied on the primary. In Redis, they are local to " +
+			"the replica and are eventually lost."},
 	{name: "replica-serve-stale-data", aliases: []string{"slave-serve-stale-data"}, def: "yes",
-		value:   boolean(func(s *Settings) *bool { return &s.ReplicaServeStale }),
-		doc:     "Whether a replica without its primary answers reads from what it has, which may lack the newest writes. With no it replies MASTERDOWN.",
-		differs: "A client waits up to a second before the primary counts as down. With `no`, scripts get `MASTERDOWN`, those with `allow-stale` included."},
+		value: boolean(func(s *Settings) *bool { return &s.ReplicaServeStale }),
+		doc: "Whether a replica that has lost its primary serves reads from its local data, which may " +
+			"lack the latest writes. With `no`, it replies `MASTERDOWN`.",
+		differs: "A client waits up to one second before the primary is considered down. With `no`, " +
+			"scripts also get `MASTERDOWN`, even if they have the `allow-stale` flag."},
 	{name: "replica-priority", aliases: []string{"slave-priority"}, def: "100",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.ReplicaPriority }),
-		doc:   "The priority of this replica in INFO, for Sentinels of Redis: they promote the one with the lowest number, and none with 0. Which of this server's own nodes is primary doesn't depend on it."},
+		doc: "The priority that this replica reports in `INFO`, for Redis Sentinel. Sentinel promotes " +
+			"the replica with the lowest number, and never one with 0. The value does not affect " +
+			"which node Quorate itself elects as the primary."},
 	{name: "replica-announce-ip", aliases: []string{"slave-announce-ip"}, def: `""`,
 		value: text(func(s *Settings) *string { return &s.ReplicaAnnounceIP }),
-		doc:   "In plain mode the name of this node's host, as cluster-announce-hostname, which comes first: Sentinels with announce-hostnames send it to clients. An address has no effect: see cluster-announce-ip."},
+		doc: "The host name of this node in plain mode. Sentinels with `announce-hostnames` send it to " +
+			"clients. `cluster-announce-hostname` takes precedence. An IP address here has no effect; " +
+			"use `cluster-announce-ip` instead."},
 	{name: "replica-announced", def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ReplicaAnnounced }),
-		doc:   "Whether Sentinels of Redis may show this replica to clients."},
+		doc:   "Whether Redis Sentinel may list this replica to clients."},
 }

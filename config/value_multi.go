@@ -184,10 +184,10 @@ func checkNodes(nodes []string) error {
 			return fmt.Errorf("'%s' is not of the form host:port", node)
 		}
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-			return fmt.Errorf("'%s' has no valid port", node)
+			return fmt.Errorf("'%s' has an invalid port", node)
 		}
 		if slices.Contains(nodes[:i], node) {
-			return fmt.Errorf("'%s' is named twice", node)
+			return fmt.Errorf("'%s' is listed twice", node)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ type renamesValue struct{}
 // maxRenames is more than there are commands.
 const maxRenames = 1000
 
-var errRenames = errors.New("there are more lines rename-command than commands")
+var errRenames = errors.New("too many rename-command lines")
 
 func (renamesValue) set(s *Settings, args []string, _ bool) error {
 	switch len(args) {

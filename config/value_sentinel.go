@@ -6,8 +6,8 @@ import (
 )
 
 // insteadOfSentinel is why lines about Sentinel are refused.
-const insteadOfSentinel = "a cluster of this server replaces Sentinel: the majority of its nodes elects another leader. " +
-	"Only \"sentinel monitor NAME ADDRESS PORT QUORUM\" is for several nodes without cluster-enabled, and gives them a name"
+const insteadOfSentinel = "built-in failover replaces Sentinel: a majority of the nodes elects a new primary. " +
+	"Only \"sentinel monitor NAME ADDRESS PORT QUORUM\" is accepted, to name a server of several nodes in plain mode"
 
 // sentinelValue is the sentinel directive: of the lines that Sentinel's own file has, the one that names the service.
 type sentinelValue struct{}

@@ -31,13 +31,45 @@ func TestConfigurationDocument(t *testing.T) {
 	}
 }
 
+// configurationIntro opens the page. The anchors are those of the published headings.
+const configurationIntro = "# Configuration\n" +
+	"\n" +
+	"This page is the reference for all configuration directives. It is generated from the " +
+	"source code by `go test ./test/docs -update`; do not edit it by hand.\n" +
+	"\n" +
+	"Set directives in a configuration file (`quorate path/to/redis.conf`), or on the command " +
+	"line after the file name (`--directive value`). Sizes accept the suffixes `kb`, `mb` and " +
+	"`gb` (powers of 1024) and `k`, `m` and `g` (powers of 1000). The " +
+	"[glossary](modes.md#words) defines terms such as shard and plain mode.\n" +
+	"\n" +
+	"You can change many directives at runtime with `CONFIG SET`, and save the changes to the " +
+	"file with `CONFIG REWRITE`. Each entry shows how `CONFIG SET` applies:\n" +
+	"\n" +
+	"- **all nodes**: in a cluster, the change applies to all nodes at once. See also " +
+	"[`quorate-cluster-settings`](#quorate-cluster-settings).\n" +
+	"- **this node**: the change applies only to the node that receives the command.\n" +
+	"- **protected**: the change is allowed only if `enable-protected-configs` permits it.\n" +
+	"- **not supported**: you can set the directive only at startup.\n" +
+	"\n" +
+	"The directives are in five groups:\n" +
+	"\n" +
+	"- [Quorate directives](#quorate-directives)\n" +
+	"- [Redis directives](#redis-directives)\n" +
+	"- [Directives that have no effect](#directives-that-have-no-effect)\n" +
+	"- [Directives that accept only their " +
+	"default](#directives-that-accept-only-their-default)\n" +
+	"- [Directives from other Redis and Valkey " +
+	"versions](#directives-from-other-redis-and-valkey-versions)\n"
+
 func renderConfiguration() []byte {
-	var own, redis, inert, refused, foreign []config.Info
+	var own, redis, inert, refused, foreign, foreignInert []config.Info
 	for _, d := range (&config.Options{}).Describe() {
 		if d.Instead != "" {
-			d.Doc += " Refused: " + d.Instead + "."
+			d.Doc += " Not supported: " + d.Instead + "."
 		}
 		switch {
+		case d.Foreign && d.Cosmetic:
+			foreignInert = append(foreignInert, d)
 		case d.Foreign:
 			foreign = append(foreign, d)
 		case strings.HasPrefix(d.Name, "quorate-"):
@@ -51,44 +83,75 @@ func renderConfiguration() []byte {
 		}
 	}
 	var b bytes.Buffer
-	b.WriteString("# Configuration\n\nGenerated from the table of directives by `go test ./test/docs -update`; don't edit.\n\n" +
-		"Directives stand in a file, `quorate path/to/redis.conf`, or behind it as `--directive value`. `CONFIG SET` changes those with \"yes\" under *live*, and those with\n" +
-		"\"protected\" as `enable-protected-configs` allows; `CONFIG REWRITE` writes what it has changed into the file. `CONFIG GET 'quorate-*'` shows our own.\n\n" +
-		"In a cluster `CONFIG SET` changes those with \"all\" under *where* on all nodes at once, and those with \"node\" on the node that gets the command.\n" +
-		"`CONFIG GET quorate-cluster-settings` lists the former.\n")
-	directives(&b, "Our own", own)
-	directives(&b, "Redis's", redis)
-	directives(&b, "Accepted without effect", inert)
-	directives(&b, "Refused but for the default", refused)
-	b.WriteString("\n## Of other versions\n\nFiles of Redis 2.6 to 8 and of Valkey start the server too. Redis 7.0 doesn't have these directives, and `CONFIG` doesn't show them.\n" +
-		"Those with a default are refused with any other value, the last ones always.\n\n| directive | default | what it is |\n|---|---|---|\n")
-	for _, d := range foreign {
-		value := ""
-		if d.Default != "" {
-			value = "`" + d.Default + "`"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", d.Name, value, d.Doc)
+	b.WriteString(configurationIntro)
+
+	directiveSection(&b, "our-own", "Quorate directives",
+		"These directives exist only in Quorate. `CONFIG GET 'quorate-*'` shows their values.")
+	directiveEntries(&b, own)
+
+	directiveSection(&b, "rediss", "Redis directives",
+		"These directives come from Redis or Valkey. Differences from Redis 7.0.15 are noted.")
+	directiveEntries(&b, redis)
+
+	directiveSection(&b, "accepted-without-effect", "Directives that have no effect",
+		"Quorate accepts these directives so that existing configuration files load unchanged.")
+	b.WriteString("\n| Directive | Default | `CONFIG SET` | Notes |\n|---|---|---|---|\n")
+	for _, d := range inert {
+		fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", d.Name, d.Default, setScope(d), cell(d.Doc))
+	}
+
+	directiveSection(&b, "refused-but-for-the-default", "Directives that accept only their default",
+		"Quorate does not implement these features, and rejects any value other than the default.")
+	directiveEntries(&b, refused)
+
+	directiveSection(&b, "of-other-versions", "Directives from other Redis and Valkey versions",
+		"Quorate also loads the configuration files of Redis 2.6 to 8 and of Valkey. The "+
+			"following directives do not exist in Redis 7.0, and `CONFIG` does not show them. A "+
+			"directive marked as not supported is accepted only with its default. If it has no "+
+			"default, it is always rejected.")
+	directiveEntries(&b, foreign)
+	b.WriteString("\n### Ignored directives from other versions\n\n| Directive | Notes |\n|---|---|\n")
+	for _, d := range foreignInert {
+		fmt.Fprintf(&b, "| `%s` | %s |\n", d.Name, cell(d.Doc))
 	}
 	return b.Bytes()
 }
 
-func directives(b *bytes.Buffer, title string, all []config.Info) {
-	fmt.Fprintf(b, "\n## %s\n\n| directive | default | live | where | what it is |\n|---|---|---|---|---|\n", title)
+// directiveSection writes a heading that is also reachable by its previously published ID.
+func directiveSection(b *bytes.Buffer, id, title, intro string) {
+	fmt.Fprintf(b, "\n<a id=%q></a>\n\n## %s\n\n%s\n", id, title, intro)
+}
+
+// directiveEntries writes one entry, with its own heading, for each directive.
+func directiveEntries(b *bytes.Buffer, all []config.Info) {
+	paragraphs := strings.NewReplacer("\n", "\n\n")
 	for _, d := range all {
-		live, where := "yes", "node"
-		if d.Everywhere {
-			where = "all"
+		fmt.Fprintf(b, "\n### `%s`\n\n", d.Name)
+		if d.Default != "" {
+			fmt.Fprintf(b, "Default: `%s`. ", d.Default)
 		}
-		switch {
-		case d.Immutable:
-			live, where = "", ""
-		case d.Protected:
-			live = "protected"
+		fmt.Fprintf(b, "`CONFIG SET`: %s.", setScope(d))
+		if len(d.Aliases) > 0 {
+			fmt.Fprintf(b, " Alias: `%s`.", strings.Join(d.Aliases, "`, `"))
 		}
-		doc := d.Doc
+		fmt.Fprintf(b, "\n\n%s\n", paragraphs.Replace(d.Doc))
 		if d.Differs != "" {
-			doc += "\n**Unlike Redis:** " + d.Differs
+			fmt.Fprintf(b, "\n**Differences from Redis:** %s\n", paragraphs.Replace(d.Differs))
 		}
-		fmt.Fprintf(b, "| `%s` | `%s` | %s | %s | %s |\n", d.Name, d.Default, live, where, cell(doc))
 	}
+}
+
+// setScope describes how CONFIG SET applies to a directive.
+func setScope(d config.Info) string {
+	scope := "this node"
+	if d.Everywhere {
+		scope = "all nodes"
+	}
+	switch {
+	case d.Immutable:
+		return "not supported"
+	case d.Protected:
+		return scope + ", protected"
+	}
+	return scope
 }
