@@ -1,0 +1,211 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The statuses of a test. All except flaky are actions of "go test -json".
+const (
+	passed  = "pass"
+	failed  = "fail"
+	skipped = "skip"
+	flaky   = "flaky"
+)
+
+// A result is the outcome of a test or subtest, or of a package if name is empty.
+type result struct {
+	pkg, name string
+	status    string   // Empty if the test did not finish.
+	output    []string // Includes the output of failed subtests.
+	fatal     bool     // The package panicked or had a data race, so a retry proves nothing.
+}
+
+func (t *result) String() string {
+	return strings.TrimSpace(strings.TrimPrefix(t.pkg, "github.com/quorate/quorate/") + " " + t.name)
+}
+
+func (t *result) topLevel() bool { return !strings.Contains(t.name, "/") }
+
+// A report holds the results of one or more "go test" commands.
+type report struct {
+	tests  []*result
+	broken []*result // Packages that failed to build, or that failed outside a finished test.
+}
+
+// An event is one line of "go test -json".
+type event struct {
+	Action, Package, Test, Output string
+	ImportPath, FailedBuild       string
+	Elapsed                       float64
+}
+
+var (
+	started = time.Now()
+	// message matches the first line of a message from t.Log, t.Skip or t.Error.
+	message = regexp.MustCompile(`^\s+\w+\.go:\d+: `)
+	crash   = regexp.MustCompile(`^(panic: |fatal error: |WARNING: DATA RACE)`)
+)
+
+// read consumes the output of "go test -json", and prints progress to out.
+func (r *report) read(events *bufio.Reader, out io.Writer) {
+	open := map[[2]string]*result{}
+	get := func(pkg, name string) *result {
+		key := [2]string{pkg, name}
+		if open[key] == nil {
+			open[key] = &result{pkg: pkg, name: name}
+		}
+		return open[key]
+	}
+	for {
+		line, err := events.ReadBytes('\n')
+		if err != nil {
+			return
+		}
+		var e event
+		if json.Unmarshal(line, &e) != nil {
+			fmt.Fprintf(out, "%s", line)
+			continue
+		}
+		switch e.Action {
+		case "build-output":
+			t := get(e.ImportPath, "")
+			t.output = append(t.output, e.Output)
+		case "run", "output":
+			t := get(e.Package, e.Test)
+			if e.Output != "" && !strings.HasPrefix(e.Output, "=== ") {
+				t.output = append(t.output, e.Output)
+			}
+			if crash.MatchString(e.Output) {
+				get(e.Package, "").fatal = true
+			}
+		case passed, failed, skipped:
+			t := get(e.Package, e.Test)
+			delete(open, [2]string{e.Package, e.Test})
+			t.status = e.Action
+			if e.Test == "" {
+				if e.FailedBuild != "" {
+					t.output = append(t.output, get(e.FailedBuild, "").output...)
+				}
+				r.finishPackage(t, open)
+				if t.status != skipped {
+					fmt.Fprintf(out, "%7s  %s  %s (%.1fs)\n",
+						time.Since(started).Round(time.Second), t.status, t, e.Elapsed)
+				}
+				continue
+			}
+			r.tests = append(r.tests, t)
+			switch top, _, _ := strings.Cut(t.name, "/"); {
+			case t.status == passed:
+				t.output = nil
+			case t.status == failed && !t.topLevel():
+				parent := get(t.pkg, top)
+				parent.output = append(parent.output, t.output...)
+			}
+		}
+	}
+}
+
+// finishPackage records a package as broken unless its finished tests explain its failure.
+func (r *report) finishPackage(pkg *result, open map[[2]string]*result) {
+	if pkg.status != failed {
+		return
+	}
+	explained := false
+	for _, t := range r.with(failed) {
+		if t.pkg == pkg.pkg {
+			explained, t.fatal = true, pkg.fatal
+		}
+	}
+	for _, t := range open {
+		if t.pkg == pkg.pkg {
+			explained = false
+			pkg.output = slices.Concat(pkg.output, []string{t.name + " did not finish\n"}, t.output)
+		}
+	}
+	if !explained || pkg.fatal {
+		r.broken = append(r.broken, pkg)
+	}
+}
+
+// with returns the top-level tests that have the given status.
+func (r *report) with(status string) []*result {
+	return slices.DeleteFunc(slices.Clone(r.tests), func(t *result) bool {
+		return t.status != status || !t.topLevel()
+	})
+}
+
+// list returns one sorted line for each top-level test.
+func (r *report) list() string {
+	var lines []string
+	for _, t := range r.tests {
+		if t.topLevel() {
+			lines = append(lines, fmt.Sprintln(t, t.status))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// summarize prints the full output of failures, followed by a short summary. It returns an error
+// if anything failed.
+func (r *report) summarize(out io.Writer) error {
+	failures, retried := append(r.with(failed), r.broken...), r.with(flaky)
+	for _, t := range slices.Concat(retried, failures) {
+		fmt.Fprintf(out, "\n=== Output of %s\n%s", t, strings.Join(t.output, ""))
+	}
+	r.printSkipped(out)
+	printBriefly(out, "Flaky (passed only when retried; each one is a fault to fix):", retried)
+	printBriefly(out, "Failed (the full output is above):", failures)
+	fmt.Fprintf(out, "\n%d passed, %d skipped, %d flaky, %d failed in %s\n", len(r.with(passed)),
+		len(r.with(skipped)), len(retried), len(failures), time.Since(started).Round(time.Second))
+	if len(failures) > 0 {
+		return errors.New("tests failed")
+	}
+	return nil
+}
+
+// printSkipped names the skipped tests, grouped by the reason that they gave.
+func (r *report) printSkipped(out io.Writer) {
+	byReason := map[string][]string{}
+	for _, t := range r.tests {
+		if t.status != skipped {
+			continue
+		}
+		reason := "no reason given"
+		for _, line := range t.output {
+			if prefix := message.FindString(line); prefix != "" {
+				reason = strings.TrimSpace(line[len(prefix):])
+			}
+		}
+		byReason[reason] = append(byReason[reason], t.String())
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		fmt.Fprintf(out, "\nSkipped: %s\n  %s\n", reason, strings.Join(byReason[reason], "\n  "))
+	}
+}
+
+// printBriefly names each test with its first few messages.
+func printBriefly(out io.Writer, heading string, tests []*result) {
+	if len(tests) > 0 {
+		fmt.Fprintf(out, "\n%s\n", heading)
+	}
+	for _, t := range tests {
+		fmt.Fprintf(out, "  %s\n", t)
+		shown := 0
+		for _, line := range t.output {
+			if shown < 5 && (message.MatchString(line) || crash.MatchString(line)) {
+				fmt.Fprintf(out, "      %.300s\n", strings.TrimSpace(line))
+				shown++
+			}
+		}
+	}
+}
