@@ -580,8 +580,14 @@ func TestHangs(t *testing.T) {
 	r.term.Store(1)
 	n, p := startNode(t, "a", "s", r), at(t, t.TempDir())
 	p.hangs = make(chan struct{})
-	defer close(p.hangs)
 	n.Set(&Target{Place: p, Shown: "a share"})
+	// Close waits only for the current location. The released one is still written to, which must
+	// end before its directory is removed.
+	ended := n.ended["a share"]
+	defer func() {
+		close(p.hangs)
+		<-ended
+	}()
 	await(t, "it is said that the archive is behind", func() bool { return n.Figures().Behind > 20*time.Millisecond })
 	n.Set(&Target{Place: at(t, dir), Shown: dir})
 	whole(t, n)
