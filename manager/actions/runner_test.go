@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -154,6 +155,9 @@ func TestCancel(t *testing.T) {
 
 // TestKilled: what becomes of a job whose machine went down is decided by its kind, and it never runs twice at once.
 func TestKilled(t *testing.T) {
+	if _, err := exec.LookPath("flock"); err != nil {
+		t.Skip("flock is not installed")
+	}
 	h := newHost(t)
 	const script = `exec 9> lock; flock -n 9 || echo twice >> runs; echo $$ >> runs; until [ -e go ]; do sleep 0.01; done`
 	once, again := h.begin("once", script), h.begin("again", script)

@@ -15,7 +15,7 @@ func TestLooker(t *testing.T) {
 	program := filepath.Join(dir, "program")
 	const script = `#!/bin/sh
 case "$*" in
-*--json) echo "$*"; sed 1q "${3#@}"; echo "$HOME" ;;
+*--json) echo "$*"; head -n 1 "${3#@}"; echo "$HOME" ;;
 *) echo "trying again" >&2; echo "quorate backup: s3://b/x: access is denied" >&2; exit 1 ;;
 esac
 `

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -26,7 +27,9 @@ var errNotAllowed = errors.New("that needs Linux, and root or user namespaces")
 // if it is no.
 var Possible = sync.OnceValue(func() error {
 	err := errNotAllowed
-	if os.Getuid() == 0 {
+	if _, missing := exec.LookPath("mount"); missing != nil { // Command needs it.
+		err = missing
+	} else if os.Getuid() == 0 {
 		var w *Network
 		if w, err = New(1); err == nil {
 			err = errors.Join(w.Lose(0, 0, 50), w.Slow(0), w.Heal(), w.Close())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -44,6 +45,13 @@ func leave(prepare func() (env []string, err error)) error {
 	if os.Getenv(insidePrivate) != "" {
 		// ip keeps the names of namespaces in /run/netns.
 		return errors.Join(unix.Mount("tmpfs", "/run", "tmpfs", 0, ""), ip("", "link set lo up"))
+	}
+	// Without ip, not even the loopback interface of the new namespace can be brought up.
+	if !slices.ContainsFunc([]string{"ip", "/usr/sbin/ip", "/sbin/ip"}, func(name string) bool {
+		_, err := exec.LookPath(name)
+		return err == nil
+	}) {
+		return fmt.Errorf("%w, and the program ip", errNotAllowed)
 	}
 	env, err := prepare()
 	if err != nil {
