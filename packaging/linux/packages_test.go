@@ -22,6 +22,9 @@ import (
 
 // build makes the packages of a program that does nothing, in a new directory.
 func build(t *testing.T) (dist string) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("bash is not installed")
+	}
 	dist = t.TempDir()
 	for _, name := range []string{"bin/linux-amd64/quorate", "share/quorate.1", "share/quorate.bash", "share/_quorate", "share/licenses.txt"} {
 		path := filepath.Join(dist, name)

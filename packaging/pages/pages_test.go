@@ -30,6 +30,9 @@ func TestManual(t *testing.T) {
 
 // TestCompletion has bash complete words, and zsh read its file.
 func TestCompletion(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("bash is not installed")
+	}
 	dir := t.TempDir()
 	if err := run([]string{dir}); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 // pairs are facts that stand in two files. The first group of each expression, at its first place, is the fact.
 var pairs = []struct{ file, fact, other, same string }{
 	// Versions.
-	{"README.md", `\| Go (\d+\.\d+) \|`, "go.mod", `(?m)^go (\d+\.\d+)`},
+	{"README.md", `You need Go (\d+\.\d+)`, "go.mod", `(?m)^go (\d+\.\d+)`},
 	{"README.md", `To a client it is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
 	{"packaging/linux/nfpm.yaml", `To a client it is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
 	{"packaging/pages/quorate.1.tmpl", `To a client Quorate is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
@@ -21,7 +21,7 @@ var pairs = []struct{ file, fact, other, same string }{
 	{"docs/install.md", `tls-cert-file /etc/quorate/(\S+)`, "scripts/gen-certs.sh", `--tls-cert-file \$dir/(\S+)`},
 	{"docs/install.md", "`(LimitNOFILE=\\d+)`", "packaging/quorate.service", `(?m)^(LimitNOFILE=\d+)$`},
 	// Ports.
-	{"README.md", `The nodes are 127\.0\.0\.1:(\d+)`, "scripts/cluster.sh", `default_port=(\d+)`},
+	{"README.md", `The nodes listen on 127\.0\.0\.1:(\d+)`, "scripts/cluster.sh", `default_port=(\d+)`},
 	{"docs/manager.md", `(?m)^\| (\d+) \| you, with HTTPS`, "manager/machine/join.go", `const APIPort = (\d+)`},
 	{"docs/manager.md", `(?m)^\| (\d+)-\d+ \| clients`, "manager/state/database.go", `FirstPort = (\d+)`},
 	{"docs/manager.md", `(?m)^\| \d+-(\d+) \| clients`, "manager/state/database.go", `LastPort  = (\d+)`},
