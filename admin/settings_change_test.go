@@ -3,7 +3,6 @@ package admin
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/ports"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -28,15 +28,12 @@ type settingsMember struct {
 func settingsCluster(t *testing.T) []*settingsMember {
 	t.Helper()
 	var addrs []node.Address
-	for i := range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addrs = append(addrs, node.Address{Host: "127.0.0.1", Port: 1 + i, PeerPort: l.Addr().(*net.TCPAddr).Port})
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
+	free, err := ports.Free(3, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, port := range free {
+		addrs = append(addrs, node.Address{Host: "127.0.0.1", Port: 1 + i, PeerPort: port + ports.PeerOffset})
 	}
 	var all []*settingsMember
 	for i := range 3 {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/test/ports"
 )
 
 // echo answers what it gets until the test ends.
@@ -42,12 +43,11 @@ func echo(t *testing.T) string {
 
 // TestRelay: connections reach a member that is up, go on when the port is given up, and are limited.
 func TestRelay(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := ports.Free(1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := free.Addr().(*net.TCPAddr).Port
-	free.Close()
+	port := free[0]
 	dir := t.TempDir()
 	path := filepath.Join(dir, "relay.json")
 	configure := func(ports map[int]Route) {

@@ -8,16 +8,16 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/test/ports"
 )
 
 // free returns a port that nobody listens on.
 func free(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	drawn, err := ports.Free(1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+	return strconv.Itoa(drawn[0])
 }
 
 // TestMoveListeners: CONFIG SET port and bind move the listeners, or nothing changes.

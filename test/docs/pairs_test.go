@@ -16,8 +16,9 @@ var pairs = []struct{ file, fact, other, same string }{
 	{"packaging/helm/quorate/Chart.yaml", `(?m)^version: (.*)$`, "internal/version/version.go", `const Number = "(.*)"`},
 	{"packaging/helm/quorate/Chart.yaml", `(?m)^appVersion: (.*)$`, "internal/version/version.go", `const Number = "(.*)"`},
 	// What one types.
-	{"README.md", "`(apt install [^`]*)`", "docs/install.md", "`(apt install [^`]*)`"},
-	{"README.md", "`(dnf install [^`]*`, `systemctl [^`]*)`", "docs/install.md", "`(dnf install [^`]*`, `systemctl [^`]*)`"},
+	{"docs/install.md", "`apt install \\./(\\w+)_\\*_amd64\\.deb`", "packaging/linux/nfpm.yaml", `(?m)^name: (.*)$`},
+	{"docs/install.md", "`dnf install \\./(\\w+)-\\*\\.x86_64\\.rpm`", "packaging/linux/nfpm.yaml", `(?m)^name: (.*)$`},
+	{"docs/install.md", "`dnf install [^`]*`, `systemctl enable --now (\\w+)`", "packaging/linux/nfpm.yaml", `systemd/system/(\w+)\.service`},
 	{"docs/install.md", `tls-cert-file /etc/quorate/(\S+)`, "scripts/gen-certs.sh", `--tls-cert-file \$dir/(\S+)`},
 	{"docs/install.md", "`(LimitNOFILE=\\d+)`", "packaging/quorate.service", `(?m)^(LimitNOFILE=\d+)$`},
 	// Ports.

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/ports"
 )
 
 // fakeServer takes RESTORE, DUMP and what else the tools send, and does what a test says.
@@ -356,14 +357,11 @@ func TestDiscoverAwaitsLoading(t *testing.T) {
 	if err != nil || !top.isCluster() || asked != 3 {
 		t.Errorf("asked %d times: %v", asked, err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := ports.Free(1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	gone := fmt.Sprint("127.0.0.1:", free[0])
 	if _, err := discover(t.Context(), Access{Addr: gone, Timeout: time.Second}, nil); err == nil || isPassing(err) && isRefusal(err) {
 		t.Errorf("nobody is there: %v", err)
 	}
