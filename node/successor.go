@@ -180,9 +180,7 @@ func (r *Replication) reclaim(of datadir.Successor) {
 		if !r.waitsForSuccessor() {
 			return // REPLICAOF NO ONE FORCE
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		answer, err := r.askSuccessor(ctx, of, cluster)
-		cancel()
+		answer, err := r.askSuccessor(of, cluster)
 		if err != nil && time.Since(began) > r.n.opt.NodeTimeout && renounce(of) {
 			answer, err = reclaimed{of.Node, cluster}, nil
 		}
@@ -215,8 +213,14 @@ func (r *Replication) waitsForSuccessor() bool {
 	return r.n.identity().Successor != nil
 }
 
-// askSuccessor asks the replica, wherever it is now.
-func (r *Replication) askSuccessor(ctx context.Context, of datadir.Successor, cluster string) (answer reclaimed, err error) {
+// reclaimLimit is how long the primary waits for one answer of its replica.
+const reclaimLimit = time.Second
+
+// askSuccessor asks the replica, wherever it is now. Each of the two calls has its own time limit.
+// With a shared one, a slow machine would never have time left for the second.
+func (r *Replication) askSuccessor(of datadir.Successor, cluster string) (answer reclaimed, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), reclaimLimit)
+	defer cancel()
 	if err = r.n.call(ctx, of.Node, of.Addr, svcReclaim, cluster, &answer); err == nil {
 		return answer, nil
 	}
@@ -226,6 +230,8 @@ func (r *Replication) askSuccessor(ctx context.Context, of datadir.Successor, cl
 		return answer, errors.Join(err, merr)
 	}
 	defer mux.Close()
+	ctx, cancel = context.WithTimeout(context.Background(), reclaimLimit)
+	defer cancel()
 	err = callBy(ctx, mux, of.Node, addr, svcReclaim, cluster, &answer)
 	return answer, err
 }

@@ -13,10 +13,11 @@ import (
 
 // visitor returns what a node speaks with another cluster by, before it belongs to it.
 func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error) {
-	o := peer.Options{Addr: self.PeerAddr(), NodeID: self.ID, Network: dialOnly{sec.n.opt.Network},
-		Keys: peer.NewKeyring(peer.NewKey(sec.n.opt.Protection.Secret)), Logger: sec.n.log.Named("joining")}
+	o := peer.Options{Addr: self.PeerAddr(), NodeID: self.ID, Network: dialOnly{sec.n.opt.Network}, Logger: sec.n.log.Named("joining")}
 	if sec.n.clustered() {
 		o.Keys = sec.keys()
+	} else {
+		o.Keys = peer.NewKeyring(peer.NewKey(sec.n.opt.Protection.Secret)) // Deliberately slow.
 	}
 	if c := sec.n.opt.Protection.Certificates; c != nil {
 		host, _, _ := net.SplitHostPort(addr)
