@@ -65,6 +65,9 @@ func (a *Admin) setInCluster(ctx context.Context, users *security.Users, args []
 	if err := a.Config.Probe(args, local); err != nil { // may take longer than changeLimit
 		return err
 	}
+	// Sealing derives and caches keys, which takes seconds on a busy machine. Do that before the
+	// time limit starts. If it fails, agree reports the error.
+	_ = a.sealSecrets(&slots.Settings{Secrets: map[string][][]byte{}}, draft.Everywhere)
 	ctx, cancel := context.WithTimeout(ctx, changeLimit)
 	defer cancel()
 	if err := a.Node.Settings.CheckSettings(ctx, openValues(draft.Everywhere)); err != nil {
