@@ -24,7 +24,9 @@ func TestGroupWithoutMajority(t *testing.T) {
 	said := make(chan string, 1000)
 	c := startClusterWith(t, 5, func(i int, o *Options) {
 		stays(i, o)
-		o.NodeTimeout = 300 * time.Millisecond
+		// With a shorter timeout, a stall of the test process marks running nodes as failed, and
+		// the nodes rightly log a second loss of the majority.
+		o.NodeTimeout = 2 * time.Second
 		if i == 2 || i == 3 {
 			o.Logger = hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", i), Level: hclog.Info, Output: lines(said)})
 		}
@@ -45,6 +47,9 @@ func TestGroupWithoutMajority(t *testing.T) {
 	c.wait("all slots served", c.serves)
 	lost, kept := c.groupOn(0, 1), c.groupOn(2, 3)
 	addrs := []string{c.opts[0].Self.Addr(), c.opts[1].Self.Addr()}
+	for len(said) > 0 { // Only the outage below counts.
+		<-said
+	}
 	c.stop(0)
 	c.stop(1)
 	const warning, over = "groups have lost their majority", "groups have a majority again"

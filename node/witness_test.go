@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,17 +116,20 @@ func TestWitnessAmongMembers(t *testing.T) {
 	if n := c.nodes[0].Map().Nodes[w]; n == nil || !n.Witness {
 		t.Fatalf("the map has the witness as %+v", n)
 	}
-	began := time.Now()
-	if err := c.nodes[0].Settings.SetUsers(t.Context(), slots.Users{Revision: 1, All: []slots.User{{Name: []byte("u")}}}); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took > usersPatience {
-		t.Errorf("a change of users took %s: it waits for the witness", took)
-	}
+	// An election can delay or fail one change. A change that waits for the witness is always slow.
+	c.wait("a change of users that does not wait for the witness", func() bool {
+		users := slots.Users{Revision: c.nodes[0].Map().Users.Revision + 1, All: []slots.User{{Name: []byte("u")}}}
+		began := time.Now()
+		return c.nodes[0].Settings.SetUsers(t.Context(), users) == nil && time.Since(began) < usersPatience
+	})
 	for i, n := range c.nodes[:2] {
-		if f := n.Leadership.Followers(); len(f) != 1 || f[0].Witness {
-			t.Errorf("node %d: %d nodes could lead next", i, len(f))
-		}
+		c.wait(fmt.Sprintf("node %d knows the one node that could lead next", i), func() bool {
+			followers := n.Leadership.Followers() // Both data nodes, during an election.
+			if slices.ContainsFunc(followers, func(f *slots.Node) bool { return f.Witness }) {
+				t.Fatalf("node %d: the witness could lead next", i)
+			}
+			return len(followers) == 1
+		})
 	}
 	if err := c.nodes[0].Leadership.giveLead(t.Context(), w); err == nil {
 		t.Error("leadership is given to a witness")

@@ -148,7 +148,9 @@ func TestSaveKilled(t *testing.T) {
 		must(t, err)
 		return found
 	}
-	must(t, second(wire.Once(t.Context(), c.Addr(0), patience, "DEBUG", "POPULATE", "400000", "k", "100"))) // seconds, on a busy machine
+	for batch := range 20 { // A single command for all keys times out on a busy machine.
+		must(t, second(wire.Once(t.Context(), c.Addr(0), patience, "DEBUG", "POPULATE", "20000", fmt.Sprint("k", batch), "100")))
+	}
 	text(t, c.Addr(0), "BGSAVE")
 	eventually(t, "a file is being written", func() error {
 		if len(temps()) == 0 {
