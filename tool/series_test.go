@@ -29,7 +29,7 @@ func TestVerifyLocation(t *testing.T) {
 		}
 	}
 	verify(`"archives": []`, "", "--json")
-	verify("", "is no backup")
+	verify("", "is not a backup")
 	add("db-1-log/archive.json")
 	verify("db-1-log", "")
 	verify(`"id": "db-1-log"`, "", "--json")

@@ -40,7 +40,7 @@ func TestPlace(t *testing.T) {
 	for place, why := range map[string]string{
 		filepath.Join(file, "x"): "not a directory",
 		foreign:                  "",
-		"gopher://host/x":        "isn't a place for backups",
+		"gopher://host/x":        "unsupported backup location",
 		"sftp://ann:hush@host/x": "@FILE",
 	} {
 		text, err := ask(c.Addr(0), "CONFIG", "SET", "quorate-archive", place)

@@ -84,7 +84,7 @@ func TestBackup(t *testing.T) {
 		Log string `json:"log"`
 	}
 	w.must(w.api.ask(w.ctx, w.machines[0].address, http.MethodGet, "/v2/actions/"+now.ID+"/log", nil, &said))
-	if !strings.Contains(said.Log, "is there already") {
+	if !strings.Contains(said.Log, "already exists") {
 		t.Errorf("its log is %q", said.Log)
 	}
 }

@@ -196,8 +196,8 @@ func TestBackup(t *testing.T) {
 	tree, single := filepath.Join(dir, "tree"), filepath.Join(dir, "single.rdb")
 	mustRun(t, []string{"backup", "--from", c.Addr(1), "--to", tree}, "shard 1: slots 0-5460 ", "shard 3: ", "backup took: ")
 	mustRun(t, []string{"backup", "--from", c.Addr(2), "--to", single}, "keys: ", "size: ")
-	mustFail(t, "is there already", "backup", "--from", c.Addr(1), "--to", tree)
-	mustFail(t, "is there already", "backup", "--from", c.Addr(1), "--to", single)
+	mustFail(t, "already exists", "backup", "--from", c.Addr(1), "--to", tree)
+	mustFail(t, "already exists", "backup", "--from", c.Addr(1), "--to", single)
 	mustRun(t, []string{"backup", "--from", c.Addr(1), "--to", tree, "--force"}, "shard 2: ")
 	mustRun(t, []string{"backup", "--from", c.Addr(1), "--to", single, "--force"}, "shard 2: ")
 	m.stop()
@@ -252,7 +252,7 @@ func TestBackup(t *testing.T) {
 	mustRun(t, []string{"backup", "-h", "127.0.0.1", "-p", port(seeded, 0), "--to", filepath.Join(dir, "plain")}, "shard 1: slots 0-16383 ")
 	mustRun(t, []string{"verify", "--from", filepath.Join(dir, "plain"), "-p", port(plain, 0)}, "all data is there: yes", "extra: 0\n")
 	mustFail(t, "where to?", "restore", "--from", single)
-	mustFail(t, "no Quorate", "backup", "--from", redis, "--to", filepath.Join(dir, "redis"))
+	mustFail(t, "not Quorate", "backup", "--from", redis, "--to", filepath.Join(dir, "redis"))
 }
 
 // startRedis starts a redis-server with DEBUG allowed and returns its address.

@@ -112,7 +112,7 @@ func TestBackupUsers(t *testing.T) {
 	keeper := []string{"--user", "keeper", "-a", "pw"}
 	mustRun(t, append([]string{"backup", "--from", addr, "--to", with, "--users"}, keeper...), "users: 6\n")
 	mustRun(t, append([]string{"backup", "--from", addr, "--to", without}, keeper...))
-	mustFail(t, "no place for users", append([]string{"backup", "--from", addr, "--to", filepath.Join(base, "one.rdb"), "--users"}, keeper...)...)
+	mustFail(t, "cannot store users", append([]string{"backup", "--from", addr, "--to", filepath.Join(base, "one.rdb"), "--users"}, keeper...)...)
 	file := filepath.Join(with, "users.acl")
 	b, err := os.ReadFile(file)
 	must(t, err)
@@ -154,8 +154,8 @@ func TestBackupUsers(t *testing.T) {
 	// A node in plain mode: none, as they weren't asked for; none, as there are none; all.
 	plain := startPlain(t).Addr(0)
 	before := usersOf(t, plain)
-	mustFail(t, "has no users", "restore", "--from", without, "--to", plain, "--users")
-	mustFail(t, "has no users", "restore", "--from", filepath.Join(without, "group-1.rdb"), "--to", plain, "--users")
+	mustFail(t, "contains no users", "restore", "--from", without, "--to", plain, "--users")
+	mustFail(t, "contains no users", "restore", "--from", filepath.Join(without, "group-1.rdb"), "--to", plain, "--users")
 	if n := keysOf(plain); n != 0 {
 		t.Errorf("%d keys were restored", n)
 	}
@@ -210,7 +210,7 @@ func TestRestoreUsersOverOthers(t *testing.T) {
 	text(t, addr, "ACL", "SETUSER", "op", "on", ">pw", "~*", "&*", "+@all")
 	before := usersOf(t, addr)
 	op := []string{"restore", "--from", path, "--to", addr, "--user", "op", "-a", "pw", "--users", "--flush"}
-	mustFail(t, "alice, op; --replace replaces them", op...)
+	mustFail(t, "alice, op; use --replace to overwrite them", op...)
 	mustFail(t, "NOPERM", "restore", "--from", path, "--to", addr, "--user", "reader", "-a", "pw", "--users", "--flush", "--replace")
 	if got := usersOf(t, addr); got != before || text(t, c.Addr(0), "GET", "old") != "v" {
 		t.Errorf("a restore that was refused has left\n%s\nof\n%s", got, before)
@@ -303,9 +303,9 @@ func TestRestoreUsersDamaged(t *testing.T) {
 	whole, err := os.ReadFile(file)
 	must(t, err)
 	for want, damaged := range map[string][]byte{
-		"another SHA-256":   []byte(strings.Replace(string(whole), "bob off", "bob  on", 1)),
-		"the manifest says": whole[:len(whole)-20],
-		"no such file":      nil,
+		"its SHA-256 differs": []byte(strings.Replace(string(whole), "bob off", "bob  on", 1)),
+		"the manifest lists":  whole[:len(whole)-20],
+		"no such file":        nil,
 	} {
 		must(t, os.Remove(file))
 		if damaged != nil {

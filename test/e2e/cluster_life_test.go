@@ -64,50 +64,50 @@ func TestClusterLife(t *testing.T) {
 		}
 		return nil
 	})
-	run("It can do without any one node.", "status")
-	refused("would have the data then", "remove", c.Addr(2))
+	run("The cluster can survive the loss of any one node.", "status")
+	refused("would have the data, but", "remove", c.Addr(2))
 	refused("there is no node", "remove", "10.0.0.1:1")
-	refused("doesn't answer: start it", "add", "127.0.0.1:1")
+	refused("does not respond: start it", "add", "127.0.0.1:1")
 
 	fourth, fourthNode := startOne(t, "--cluster-enabled", "yes")
 	answers(t, fourth, nil, "PING").Close()
-	run("is in the cluster now", "add", fourth)
-	run("is in the cluster now", "add", fourth) // again
+	run("has joined the cluster", "add", fourth)
+	run("has joined the cluster", "add", fourth) // again
 	if out := run("slots from", "rebalance", "--dry-run"); strings.Count(out, "\n") != 3 {
 		t.Errorf("the plan is\n%s", out)
 	}
-	run("All nodes have the slots that they should", "rebalance")
+	run("The slots are balanced", "rebalance")
 	for _, n := range state().Nodes {
 		if n.Slots != 4096 {
 			t.Errorf("%s has %d slots", n.Address, n.Slots)
 		}
 	}
-	run("Nothing would move", "rebalance", "--dry-run")
-	run("All of these slots are at", "move", "0-99,200", "--to", c.Addr(1))
-	run("All of these slots are at", "move", "0-99", "200", "--to", c.Addr(1)) // again
+	run("Nothing to move: the slots are balanced", "rebalance", "--dry-run")
+	run("All of these slots are already on", "move", "0-99,200", "--to", c.Addr(1))
+	run("All of these slots are already on", "move", "0-99", "200", "--to", c.Addr(1)) // again
 	all()
 
-	run("has nothing to do any more", "drain", fourth)
+	run("is drained", "drain", fourth)
 	for _, n := range state().Nodes {
 		if n.Address == fourth && (n.State != "drained" || n.Slots != 0 || n.Groups != 0) {
 			t.Errorf("drained, it is %+v", n)
 		}
 	}
 	all()
-	run("gets copies again", "drain", "--undo", fourth)
+	run("replicas again", "drain", "--undo", fourth)
 
 	fifth, _ := startOne(t, "--cluster-enabled", "yes")
 	answers(t, fifth, nil, "PING").Close()
 	must(t, fourthNode.Kill())
-	run("has the place of", "replace", fourth, fifth)
+	run("has replaced", "replace", fourth, fifth)
 	all()
-	run("is out of the cluster", "remove", fifth)
+	run("has been removed from the cluster", "remove", fifth)
 	if s := state(); len(s.Nodes) != 3 {
 		t.Errorf("%d nodes are left", len(s.Nodes))
 	}
 	all()
 	refused("no slots", "move", "--to", c.Addr(0))
-	refused("no range of slots", "move", strconv.Itoa(1<<20), "--to", c.Addr(0))
+	refused("invalid slot range", "move", strconv.Itoa(1<<20), "--to", c.Addr(0))
 }
 
 var lifeCurve = flag.String("e2e.curve", "bin/cluster-life.svg", "where TestClusterLifeUnderLoad draws how its commands went, from the top of the repository")

@@ -74,7 +74,7 @@ func TestLDAP(t *testing.T) {
 	must(t, err)
 	for _, try := range []struct{ name, password, want string }{
 		{"alice", "red<1", "ok  roles that follow      admins readers"}, {"alice", "blue", "no  password right         Invalid Credentials"},
-		{"bob", "blue", "ok  roles that follow      readers"}, {"dave", "x", "no  user found             no entry below"}, {"admins", "x", "admins is a user of ACL on this server"},
+		{"bob", "blue", "ok  roles that follow      readers"}, {"dave", "x", "no  user found             no entry below"}, {"admins", "x", "admins is also an ACL user on this server"},
 	} {
 		out, err := runTool(try.password+"\n", program, "ldap", "test", try.name, "-p", port(c, 0))
 		if !strings.Contains(out, try.want) || (err == nil) != strings.HasPrefix(try.want, "ok") {

@@ -82,7 +82,7 @@ func TestRestoreWithoutMemory(t *testing.T) {
 	mustRun(t, []string{"backup", "--from", source.Addr(0), "--to", path})
 	to := startPlain(t, "--maxmemory", "8mb").Addr(0)
 	text(t, to, "SET", "there", "before")
-	mustFail(t, "and maxmemory leaves", "restore", "--from", path, "--to", to, "--flush")
+	mustFail(t, "is free below maxmemory", "restore", "--from", path, "--to", to, "--flush")
 	if text(t, to, "GET", "there") != "before" {
 		t.Error("the data is gone")
 	}

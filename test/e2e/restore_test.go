@@ -230,13 +230,13 @@ func TestRestoreDamaged(t *testing.T) {
 		{single, single, flip(-1), "wrong RDB checksum"},
 		{single, single, func(b []byte) []byte { return append(b[:len(b)-8], 0, 0, 0, 0, 0, 0, 0, 0) }, "wrong RDB checksum"},
 		{single, single, func([]byte) []byte { return nil }, "unexpected EOF"},
-		{tree, group, func(b []byte) []byte { return b[:len(b)/2] }, "the manifest says"},
+		{tree, group, func(b []byte) []byte { return b[:len(b)/2] }, "the manifest lists"},
 		{tree, group, flip(20000), ""},
-		{tree, group, func([]byte) []byte { b, _ := os.ReadFile(single); return b }, "the manifest says"},
+		{tree, group, func([]byte) []byte { b, _ := os.ReadFile(single); return b }, "the manifest lists"},
 		{tree, group, nil, "no such file"},
-		{tree, manifest, nil, "is no backup"},
+		{tree, manifest, nil, "is not a backup"},
 		{tree, manifest, func(b []byte) []byte { return b[:len(b)/2] }, "the manifest is damaged"},
-		{tree, manifest, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"index": `, `"index": 1`, 1)) }, "doesn't have its checksum"},
+		{tree, manifest, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"index": `, `"index": 1`, 1)) }, "its checksum does not match"},
 		{tree, manifest, func(b []byte) []byte {
 			return []byte(strings.Replace(string(b), `"format": 1`, `"format": 9`, 1))
 		}, "is of format 9"},

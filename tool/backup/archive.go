@@ -36,7 +36,7 @@ type Archive struct {
 
 // ErrNoArchive is returned, with the reason, for a place without an archive. It may have a backup: who may read that needn't have the right to hear
 // that there is nothing else.
-var ErrNoArchive = errors.New("it is no archive")
+var ErrNoArchive = errors.New("not a log archive")
 
 // OpenArchive opens an archive by a path or a URL.
 func OpenArchive(ctx context.Context, from string, o ArchiveOptions) (*Archive, error) {

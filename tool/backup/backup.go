@@ -173,8 +173,8 @@ type fetched struct {
 }
 
 var (
-	errMoving    = errors.New("slots have moved while the backup was taken")
-	errDuplicate = errors.New("the shard is there already")
+	errMoving    = errors.New("slots moved during the backup")
+	errDuplicate = errors.New("the shard is already in the backup")
 )
 
 // all fetches groups until every slot is there.
@@ -255,7 +255,7 @@ func (t *taking) group(ctx context.Context, slot int) error {
 			t.parts = append(t.parts, p)
 			t.mu.Unlock()
 			if !p.slots.Has(uint16(slot)) {
-				return fmt.Errorf("slot %d isn't among those that %s sent: %w", slot, addr, errMoving)
+				return fmt.Errorf("slot %d is not among the slots that %s sent: %w", slot, addr, errMoving)
 			}
 			return nil
 		case errors.Is(err, errDuplicate):
@@ -290,7 +290,8 @@ func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, 
 	if _, err := c.do("REPLCONF", "capa", "quorate-newlines", "quorate-slot", fmt.Sprint(slot)); err != nil {
 		var r refusal
 		if errors.As(err, &r) && strings.Contains(r.text, "Unrecognized REPLCONF option") {
-			err = fmt.Errorf("it is no Quorate, or an old one; of a redis-server redis-cli --rdb makes a file that restore takes: %w", err)
+			err = fmt.Errorf("the server is not Quorate, or is an old release; to back up a Redis "+
+				"server, use redis-cli --rdb, whose file quorate restore accepts: %w", err)
 		}
 		return nil, 0, err
 	}

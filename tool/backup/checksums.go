@@ -95,7 +95,7 @@ func (f storedFile) check(ctx context.Context, p *place.Place, show *progress) (
 	case n != f.size:
 		return fmt.Sprintf("has %d bytes instead of %d", max(n, r.Size()), f.size), nil
 	case sumText(sum) != f.sum:
-		return "has another SHA-256 than the one recorded", nil
+		return "does not match its recorded SHA-256", nil
 	}
 	return "", nil
 }

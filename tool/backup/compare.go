@@ -235,7 +235,7 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 	limits := keyspace.DefaultLimits()
 	theirs, err := rdb.ParseLenientDump(dump, &limits)
 	if err != nil {
-		return noValue, false, fmt.Errorf("what the server has: %w", err)
+		return noValue, false, fmt.Errorf("read the server's data: %w", err)
 	}
 	value = otherValue
 	if now := time.Now().UnixMilli(); digestOf(&theirs, now) == digestOf(&it.value, now) {

@@ -110,8 +110,8 @@ func (c *conn) goTo(node string) error {
 	_, err := c.do("CLIENT", "OPERATOR-NODE", node)
 	var refused refusal
 	if errors.As(err, &refused) && !isPassing(err) {
-		return mismatch{"the server runs in cluster mode, and this socket leads to one node only: name that of quorate-operator-socket (from release 0.6.0 on), " +
-			"or the node by host and port", err}
+		return mismatch{"the server runs in cluster mode, and this socket reaches only one node: use its " +
+			"quorate-operator-socket (release 0.6.0 or later), or its host and port", err}
 	}
 	return err
 }
@@ -200,7 +200,7 @@ type reply struct {
 	elems []reply
 }
 
-var errBadReply = errors.New("the server speaks another protocol")
+var errBadReply = errors.New("unexpected reply from the server")
 
 // send puts a command into the buffer.
 func (c *conn) send(args ...[]byte) {
@@ -337,7 +337,7 @@ func readGrowing(r io.Reader, n int) ([]byte, error) {
 func isRefusal(err error) bool { return errors.As(err, new(refusal)) }
 
 // errElsewhere is of what another server has.
-var errElsewhere = errors.New("it is elsewhere")
+var errElsewhere = errors.New("the key is on another server")
 
 // isUncertain reports whether an error reply leaves open whether the command ran.
 func isUncertain(err error) bool {

@@ -214,7 +214,7 @@ func (w *worker) deliver(ctx context.Context, items []*item) error {
 			w.d.top.waits(since, passing)
 			_ = w.d.top.refresh(ctx) // what fails is tried again
 		case stuck && !again(ctx, since, patience):
-			return errors.Join(ctx.Err(), fmt.Errorf("key %.80q: the servers send it to each other", items[0].key))
+			return errors.Join(ctx.Err(), fmt.Errorf("key %.80q: the servers redirect it in a loop", items[0].key))
 		case ctx.Err() != nil: // else there are only redirections and comparisons
 			return ctx.Err()
 		}

@@ -75,7 +75,7 @@ type local struct {
 	force, done bool
 }
 
-var errExists = errors.New("is there already; --force replaces it")
+var errExists = errors.New("already exists; use --force to replace it")
 
 // openLocal begins a backup at path, where nothing may be unless force is set.
 func openLocal(path string, force bool) (*local, error) {
@@ -118,7 +118,7 @@ func replaceable(path string) error {
 	case Single(path) && info.Mode().IsRegular():
 		return nil
 	case Single(path) || !info.IsDir():
-		return fmt.Errorf("%s is no backup of this form: --force doesn't replace it", path)
+		return fmt.Errorf("%s is not a backup in this format, so --force does not replace it", path)
 	}
 	names, err := os.ReadDir(path)
 	if err != nil {
@@ -126,7 +126,7 @@ func replaceable(path string) error {
 	}
 	for _, e := range names {
 		if !e.Type().IsRegular() || !isPart(e.Name()) {
-			return fmt.Errorf("%s has %s, which is no part of a backup: --force doesn't replace it", path, e.Name())
+			return fmt.Errorf("%s contains %s, which is not part of a backup, so --force does not replace it", path, e.Name())
 		}
 	}
 	return nil

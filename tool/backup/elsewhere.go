@@ -79,7 +79,7 @@ func (e *elsewhere) before() (old []string, err error) {
 	there := false
 	for _, f := range files {
 		if f.Dir || !isPart(f.Name) {
-			return nil, fmt.Errorf("%s has %s, which is no part of a backup: a backup needs a path of its own", e.place.Path(""), f.Name)
+			return nil, fmt.Errorf("%s contains %s, which is not part of a backup: use a separate path for the backup", e.place.Path(""), f.Name)
 		}
 		there = there || f.Name == manifestName
 	}
@@ -160,7 +160,7 @@ func (e *elsewhere) Commit() error {
 	e.done = true
 	for _, name := range old {
 		if err := e.place.Remove(e.ctx, name); err != nil {
-			e.say("the backup is there, and a file of the one before it is left over: %v", err)
+			e.say("the backup is complete, but a file of the previous backup could not be deleted: %v", err)
 		}
 	}
 	return e.place.Close()
@@ -178,7 +178,7 @@ func (e *elsewhere) complete() error {
 	}
 	for name, size := range e.files {
 		if there, found := sizes[name]; !found || there != size {
-			return fmt.Errorf("%s has taken %d bytes, and has %d now", e.place.Path(name), size, there)
+			return fmt.Errorf("%s: uploaded %d bytes, but the stored file has %d", e.place.Path(name), size, there)
 		}
 	}
 	return nil
@@ -198,7 +198,7 @@ func (e *elsewhere) Abort() error {
 		err = errors.Join(err, e.place.Remove(ctx, name))
 	}
 	if err != nil { // what has gone wrong before says more
-		e.say("something of the backup may be left over: %v", err)
+		e.say("files of the incomplete backup may remain: %v", err)
 	}
 	return e.place.Close()
 }

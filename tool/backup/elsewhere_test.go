@@ -99,7 +99,7 @@ func TestElsewhere(t *testing.T) {
 			}
 			return b
 		}
-		if err := force(to); err == nil || !strings.Contains(err.Error(), "came damaged") {
+		if err := force(to); err == nil || !strings.Contains(err.Error(), "damaged in transit") {
 			t.Errorf("%s: %v", name, err)
 		}
 		f.file = whole
@@ -142,7 +142,7 @@ func TestElsewhere(t *testing.T) {
 	if err := force(begin + "monday" + end); err != nil {
 		t.Errorf("behind one that was killed: %v", err)
 	}
-	if err := force(begin + end); err == nil || !strings.Contains(err.Error(), "no part of a backup") {
+	if err := force(begin + end); err == nil || !strings.Contains(err.Error(), "not part of a backup") {
 		t.Errorf("above other backups: %v", err)
 	}
 	if _, err := openSource(t.Context(), begin+"tuesday"+end, place.Options{}); !errors.Is(err, os.ErrNotExist) {

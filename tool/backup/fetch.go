@@ -89,10 +89,10 @@ func (p *fetched) receive(r io.Reader, size int64, got *tally, t *taking) (err e
 		_, err = io.Copy(io.Discard, in)
 	}
 	if err == nil && got.n != size {
-		err = fmt.Errorf("%w: %d of %d bytes came", errLost, got.n, size)
+		err = fmt.Errorf("%w: received %d of %d bytes", errLost, got.n, size)
 	}
 	if err == nil && !got.sound() {
-		err = fmt.Errorf("shard %d: the file came damaged", p.Group)
+		err = fmt.Errorf("shard %d: the file was damaged in transit", p.Group)
 	}
 	f, sent := w.(*sentFile)
 	switch {
@@ -121,7 +121,7 @@ func (p *fetched) readHead(in io.Reader) error {
 			return err
 		case err != nil || rec.Kind == rdb.KeyValue:
 			if !known {
-				return fmt.Errorf("%w: the file doesn't say which shard it is of", errBadReply)
+				return fmt.Errorf("%w: the file does not identify its shard", errBadReply)
 			}
 			p.form, p.timed = d.Timed()
 			return nil

@@ -37,7 +37,7 @@ func openSources(ctx context.Context, from string, more []string, o place.Option
 	}
 	for _, s := range all.files {
 		if s.dir || len(s.files) > 0 {
-			return nil, errors.Join(fmt.Errorf("%s is more than a file: several sources are RDB files that belong together", s.path), all.close())
+			return nil, errors.Join(fmt.Errorf("%s is not a single file: multiple sources must be RDB files that belong together", s.path), all.close())
 		}
 	}
 	return all, nil
@@ -87,7 +87,7 @@ func (s *source) readFiles(ctx context.Context, show *progress, c *Contents, vis
 			return err
 		}
 		if m := f.manifest; m != nil && (m.Keys != c.Keys-keys || m.Expires != c.Expires-expires) {
-			return fmt.Errorf("%s: %w: %d keys and %d that expire, the manifest says %d and %d", f.path, errDamaged, c.Keys-keys, c.Expires-expires, m.Keys, m.Expires)
+			return fmt.Errorf("%s: %w: it has %d keys and %d with an expiry, but the manifest lists %d and %d", f.path, errDamaged, c.Keys-keys, c.Expires-expires, m.Keys, m.Expires)
 		}
 	}
 	return nil

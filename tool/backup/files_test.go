@@ -94,8 +94,8 @@ func TestFilesDamaged(t *testing.T) {
 		file         []byte
 		want, reason string
 	}{
-		"cut off":             {whole[:len(whole)-9], "ends too early", "file-corrupted"},
-		"cut off, compressed": {packed[:len(packed)-20], "ends too early", "file-corrupted"},
+		"cut off":             {whole[:len(whole)-9], "is truncated", "file-corrupted"},
+		"cut off, compressed": {packed[:len(packed)-20], "is truncated", "file-corrupted"},
 		"only a beginning":    {packed[:5], "damaged", "file-corrupted"},
 		"damaged, compressed": {wrong, "damaged", "file-corrupted"},
 		"a page":              {[]byte("<html>"), "x.rdb", "file-corrupted"},

@@ -39,7 +39,7 @@ type SavedArchive struct {
 }
 
 // ErrArchives is returned for a location that is no backup but has log archives in subdirectories.
-var ErrArchives = errors.New("is no backup, but contains log archives")
+var ErrArchives = errors.New("is not a backup, but contains log archives")
 
 // TakeInventory lists the backups and log archives in a location. A backup is Good only if all its
 // files are present and have the recorded sizes.

@@ -57,7 +57,7 @@ func (b *building) add(ctx context.Context, p piece) error {
 				return err
 			}
 			if r.n != p.before {
-				return fmt.Errorf("the key that is put together has %d elements in place of %d or %d", r.n, p.before, p.after)
+				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r.n, p.before, p.after)
 			}
 		}
 		_, err := c.transaction(p.commands...)

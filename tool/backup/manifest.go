@@ -84,10 +84,10 @@ func parseManifest(b []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: %w", errManifest, err)
 	}
 	if m.Format < manifestFormat || m.Format > formatSealed {
-		return nil, fmt.Errorf("the backup is of format %d, this program knows %d to %d: a later release reads it", m.Format, manifestFormat, formatSealed)
+		return nil, fmt.Errorf("the backup has format %d, but this release reads formats %d to %d: use a later release", m.Format, manifestFormat, formatSealed)
 	}
 	if m.Checksum != m.sum() {
-		return nil, fmt.Errorf("%w: it doesn't have its checksum", errManifest)
+		return nil, fmt.Errorf("%w: its checksum does not match", errManifest)
 	}
 	return &m, nil
 }

@@ -80,7 +80,7 @@ func (a *Archive) find(ctx context.Context, w moment.Wish) (*moment.Moment, erro
 			return found, err
 		}
 		if !waits {
-			a.show.say("the archive has nothing of that time yet: while nothing is written that takes up to %v", moment.Idle)
+			a.show.say("the log archive has not reached that time yet: without writes, this takes up to %v", moment.Idle)
 		}
 		select {
 		case <-time.After(lookAgain):
@@ -190,7 +190,8 @@ func (b *bringing) share(cluster bool) error {
 	return nil
 }
 
-var errShared = errors.New("slots were on their way between shards, and the archive doesn't say which one has them: choose a moment some seconds earlier or later")
+var errShared = errors.New("slots were moving between shards at that time, and the log archive does not record " +
+	"which shard had them: choose a restore point a few seconds earlier or later")
 
 // bring makes a record what it is to be, and reports whether the group counts for it.
 func (m *Moment) bring(p *Part, rec *rdb.Record) bool {

@@ -183,7 +183,7 @@ func TestJustNow(t *testing.T) {
 	began := time.Now().Add(-3 * time.Second)
 	dir := archived(t, began, "SET a 1")
 	later := archived(t, began, "SET a 1", "SET a 1", "SET a 1", "SET a 1", "SET a 1", "SET a 2")
-	grows := &saidTo{"has nothing of that time yet", func() {
+	grows := &saidTo{"has not reached that time yet", func() {
 		name := archive.File{Kind: archive.Log, Group: 1, Index: 1, Node: "a", Term: 1}.Name()
 		if err := os.Rename(filepath.Join(later, name), filepath.Join(dir, name)); err != nil {
 			t.Error(err)

@@ -117,7 +117,8 @@ func (p *piecing) command(words ...string) {
 }
 
 // errPieces is of a stream with more than commands can build.
-var errPieces = errors.New("a stream too large to be sent as a whole has no entries, or pending entries that were deleted, which no command can make")
+var errPieces = errors.New("cannot restore a stream that is too large to send in one piece and has no " +
+	"entries, or has pending entries that were deleted: no command can recreate it")
 
 func (p *piecing) stream(s *keyspace.Stream) {
 	if s.Len() == 0 {

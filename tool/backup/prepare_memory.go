@@ -46,7 +46,7 @@ func parseMemory(info string) memoryInfo {
 func (r *restoring) enoughMemory(c *conn) error {
 	info, err := c.do("INFO", "memory", "keyspace", "quorate")
 	if isRefusal(err) && !isPassing(err) && !r.o.Compare {
-		r.show.say("whether there is enough memory isn't known: %v", err)
+		r.show.say("cannot check whether the server has enough memory: %v", err)
 		return nil
 	}
 	if err != nil {
@@ -66,12 +66,12 @@ func (r *restoring) enoughMemory(c *conn) error {
 	if m.limit == 0 || need <= free {
 		return nil
 	}
-	short := fmt.Sprintf("%s: the keys need about %s of memory, and maxmemory leaves %s", c.addr, Size(need), Size(free))
+	short := fmt.Sprintf("%s: the keys need about %s of memory, but only %s is free below maxmemory", c.addr, Size(need), Size(free))
 	switch {
 	case m.policy != "noeviction":
 		r.show.say("warning: %s: keys will be evicted (%s)", short, m.policy)
 	case !m.empty:
-		r.show.say("warning: %s: keys may be refused, unless they replace others", short)
+		r.show.say("warning: %s: keys may be refused unless they replace existing keys", short)
 	default:
 		return tooLarge{short, need, free}
 	}

@@ -85,7 +85,7 @@ func TestPrepare(t *testing.T) {
 				return "-BUSYKEY Target key name already exists.\r\n"
 			}
 		}, ""},
-		{"another version", func(f *fakeServer) {
+		{"a different version", func(f *fakeServer) {
 			f.tried = func(string) string { return "-ERR DUMP payload version or checksum are wrong\r\n" }
 		}, "payload version"},
 		{"no memory", func(f *fakeServer) { f.info = full + "noeviction\r\n" }, "the keys need about 1"},

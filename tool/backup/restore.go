@@ -158,7 +158,7 @@ func oneDatabase(t *topology, c *Contents, only int) error {
 	}
 	for _, db := range c.Databases {
 		if db != 0 {
-			return fmt.Errorf("there are keys in database %d, and a cluster has only database 0: --db N takes one database and leaves the others out", db)
+			return fmt.Errorf("there are keys in database %d, but a cluster has only database 0: use --db N to restore one database and skip the others", db)
 		}
 	}
 	return nil

@@ -21,7 +21,8 @@ import (
 // sealedEnd is how the names of encrypted files end.
 const sealedEnd = ".age"
 
-var errSealedName = errors.New("a backup in one file that is encrypted has a name that ends in .rdb.age, and no other has: --recipient encrypts it")
+var errSealedName = errors.New("a single-file backup must have a name ending in .rdb.age if it " +
+	"is encrypted with --recipient, and must not otherwise")
 
 // sentFile is a file of a backup on its way. It knows what of it is stored.
 type sentFile struct {

@@ -49,19 +49,19 @@ func (a Access) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 	)
 	switch {
 	case errors.As(err, &record):
-		return nil, mismatch{"the server speaks no TLS on this port: leave out --tls, or name its TLS port", err}
+		return nil, mismatch{"the server does not use TLS on this port: omit --tls, or specify its TLS port", err}
 	case errors.As(err, &unknown):
-		return nil, mismatch{"the server's certificate comes from a CA that isn't trusted here: --cacert or --cacertdir name those that are", err}
+		return nil, mismatch{"the server's certificate is from an untrusted CA: specify the CA with --cacert or --cacertdir", err}
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return nil, mismatch{"the server's certificate has expired, or isn't valid yet: " + invalid.Detail, err}
+		return nil, mismatch{"the server's certificate has expired or is not yet valid: " + invalid.Detail, err}
 	case errors.As(err, &invalid):
-		return nil, mismatch{"the server's certificate isn't valid: " + invalid.Error(), err}
+		return nil, mismatch{"the server's certificate is invalid: " + invalid.Error(), err}
 	case errors.As(err, &name):
-		return nil, mismatch{fmt.Sprintf("the server's certificate isn't for the name %s that --sni gives", name.Host), err}
+		return nil, mismatch{fmt.Sprintf("the server's certificate is not valid for the name %s given by --sni", name.Host), err}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, mismatch{fmt.Sprintf("the server didn't answer with TLS within %v: does it speak TLS on this port?", limit), err}
+		return nil, mismatch{fmt.Sprintf("the TLS handshake timed out after %v: check that the server uses TLS on this port", limit), err}
 	case isHungUp(err):
-		return nil, fmt.Errorf("the server has hung up during the TLS handshake: does it speak TLS on this port? %w", err)
+		return nil, fmt.Errorf("the server closed the connection during the TLS handshake: check that it uses TLS on this port: %w", err)
 	}
 	return nil, refusedCertificate(err)
 }
@@ -75,15 +75,16 @@ func (c *conn) explain(got []byte, err error) error {
 	_, secure := c.net.Conn.(*tls.Conn)
 	switch {
 	case secure && !c.answered && isHungUp(err):
-		return fmt.Errorf("%s: the server has hung up behind the TLS handshake: if it wants a certificate, --cert and --key name one: %w", c.addr, err)
+		return fmt.Errorf("%s: the server closed the connection after the TLS handshake: if "+
+			"it requires a client certificate, use --cert and --key: %w", c.addr, err)
 	case secure:
 		return refusedCertificate(err) // with TLS 1.3 that comes after the handshake
 	case c.answered:
 		return err
 	case len(got) > 0 && got[0] == firstOfAlert:
-		return mismatch{c.addr + ": the server speaks TLS on this port: --tls is missing", err}
+		return mismatch{c.addr + ": the server uses TLS on this port: add --tls", err}
 	case isHungUp(err):
-		return fmt.Errorf("%s: the server has hung up without an answer: if it speaks TLS on this port, --tls is missing: %w", c.addr, err)
+		return fmt.Errorf("%s: the server closed the connection without a reply: if it uses TLS on this port, add --tls: %w", c.addr, err)
 	}
 	return err
 }
@@ -92,7 +93,8 @@ func (c *conn) explain(got []byte, err error) error {
 func refusedCertificate(err error) error {
 	var sent *net.OpError
 	if errors.As(err, &sent) && sent.Op == "remote error" {
-		return mismatch{fmt.Sprintf("the server has refused the connection: %v (--cert and --key name the certificate to show, which must come from a CA that it trusts)", sent.Err), err}
+		return mismatch{fmt.Sprintf("the server refused the connection: %v (use --cert and --key to "+
+			"present a client certificate from a CA that the server trusts)", sent.Err), err}
 	}
 	return err
 }

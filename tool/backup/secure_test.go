@@ -30,8 +30,8 @@ func TestMoved(t *testing.T) {
 // tried again.
 func TestMismatch(t *testing.T) {
 	for answer, want := range map[string]string{
-		"-ERR unknown command\r\n": "no TLS on this port",
-		"":                         "didn't answer with TLS within",
+		"-ERR unknown command\r\n": "not use TLS on this port",
+		"":                         "handshake timed out after",
 	} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

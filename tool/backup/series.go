@@ -65,9 +65,10 @@ func CheckSeries(name string) error {
 	_, _, stamped := parseID(name)
 	switch {
 	case name == "" || len(name) > longestName:
-		return fmt.Errorf("the name of a series has 1 to %d bytes", longestName)
+		return fmt.Errorf("a series name must be 1 to %d bytes long", longestName)
 	case name[0] == '.' || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == '/' || r == '\\' || unicode.IsControl(r) }):
-		return fmt.Errorf("%.40q can't be the name of a series, as directories get it: it has no slashes and no control characters, and doesn't begin with a dot", name)
+		return fmt.Errorf("invalid series name %.40q: it is used in directory names, so it must "+
+			"not contain slashes or control characters, or begin with a dot", name)
 	case stamped:
 		return fmt.Errorf("%q is the name of a backup, not of a series", name)
 	}
@@ -157,7 +158,7 @@ func seriesIn(files []place.File) []Saved {
 }
 
 // ErrSeries is returned for a place that has backups of series and is none itself.
-var ErrSeries = errors.New("has backups of a series: --series NAME takes the newest good one, or the one of that name")
+var ErrSeries = errors.New("contains a series of backups: use --series NAME to select the newest good backup of a series, or one backup by its name")
 
 // mayBeSeries returns ErrSeries if that is what the source is.
 func (s *source) mayBeSeries(ctx context.Context) error {
@@ -287,5 +288,5 @@ func FindID(ctx context.Context, from, name string, o place.Options) (string, er
 	if len(others) > 0 {
 		text = "good backups of " + strings.Join(others[:min(len(others), 10)], ", ")
 	}
-	return "", fmt.Errorf("%s has no good backup of a series %.100q, but %s: %w", place.Shown(from), name, text, fs.ErrNotExist)
+	return "", fmt.Errorf("%s has no good backup of the series %.100q; it has %s: %w", place.Shown(from), name, text, fs.ErrNotExist)
 }

@@ -53,13 +53,14 @@ func takeSeries(ctx context.Context, p *place.Place, o TakeOptions, series Serie
 	m, err := (&taking{to: to, show: show}).take(ctx, o)
 	if err == nil {
 		if err = m.check(ctx, dir, show); err != nil {
-			err = fmt.Errorf("the backup doesn't count, as what the place has isn't what was sent: %w", err)
+			err = fmt.Errorf("the backup failed verification because the stored data differs from what was sent: %w", err)
 		}
 	}
 	if err != nil {
 		_ = p.Remove(context.WithoutCancel(ctx), s.ID) // the directory, if nothing is in it
 		if errors.Is(err, errExists) {
-			err = fmt.Errorf("%s was taken by another run that began in the same second: each database needs a series of its own, and each series one schedule", dir.Path(""))
+			err = fmt.Errorf("%s was created by another run that started in the same second: give "+
+				"each database its own series, and each series only one schedule", dir.Path(""))
 		}
 		return nil, nil, err
 	}
@@ -68,7 +69,7 @@ func takeSeries(ctx context.Context, p *place.Place, o TakeOptions, series Serie
 		return nil, nil, err
 	}
 	if err := tidy(ctx, p, series, time.Now(), show); err != nil {
-		return m, s, fmt.Errorf("the backup is good, and older ones can't be deleted: %w", err)
+		return m, s, fmt.Errorf("the backup succeeded, but older backups could not be deleted: %w", err)
 	}
 	return m, s, nil
 }
@@ -81,7 +82,8 @@ func nextTime(all []Saved, series string, now time.Time, show *progress) time.Ti
 		return now
 	}
 	if ahead := last.Time.Sub(now); ahead > time.Minute {
-		show.say("warning: %s is %v in the future: a clock is wrong, or was. The new backup is named as a second younger", last.ID, ahead)
+		show.say("warning: %s is dated %v in the future, so a clock is or was wrong. "+
+			"The new backup is named as if taken one second after it", last.ID, ahead)
 	}
 	return last.Time.Add(time.Second)
 }
@@ -151,7 +153,7 @@ func removeSaved(ctx context.Context, p *place.Place, s Saved) error {
 	}
 	for _, f := range files {
 		if f.Dir {
-			return fmt.Errorf("%s has the directory %s, which is no part of a backup", dir.Path(""), f.Name)
+			return fmt.Errorf("%s contains the directory %s, which is not part of a backup", dir.Path(""), f.Name)
 		}
 		if err := dir.Remove(ctx, f.Name); err != nil {
 			return err

@@ -122,8 +122,8 @@ func TestSeries(t *testing.T) {
 // TestSeriesDamaged: what the place has otherwise than it was sent doesn't count, and nothing is deleted for it.
 func TestSeriesDamaged(t *testing.T) {
 	for want, damage := range map[string]func([]byte) []byte{
-		"another SHA-256": func(b []byte) []byte { b[20] ^= 1; return b },
-		"bytes":           func(b []byte) []byte { return b[:20] },
+		"does not match its recorded SHA-256": func(b []byte) []byte { b[20] ^= 1; return b },
+		"bytes":                               func(b []byte) []byte { return b[:20] },
 	} {
 		begin, end := startStore(t, func(s http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -143,7 +143,7 @@ func TestSeriesDamaged(t *testing.T) {
 		old := idOf("a", time.Now().Add(-time.Hour))
 		put(t, to, old+"/"+manifestName)
 		put(t, to, (&Saved{ID: old}).markOf())
-		if s, _, err := next(t, to, Series{Name: "a", Keep: time.Minute}); s != nil || err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "doesn't count") {
+		if s, _, err := next(t, to, Series{Name: "a", Keep: time.Minute}); s != nil || err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "failed verification") {
 			t.Errorf("%v %v", s, err)
 		}
 		all := list(t, to)

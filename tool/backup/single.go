@@ -64,7 +64,8 @@ func (t *taking) writeGroups(m *Manifest, libraries []string, out *rdb.Writer) e
 func (t *taking) form(e *rdb.Encoder) (timed bool, err error) {
 	for _, p := range t.parts {
 		if p.timed && timed && p.form != e.Form {
-			return false, errors.New("the nodes write hashes whose fields expire in different forms, which don't fit into one file: set quorate-rdb-format alike on all of them, or take the backup into a directory")
+			return false, errors.New("the nodes write hashes with expiring fields in different formats, which one file cannot " +
+				"hold: set the same quorate-rdb-format on all nodes, or back up to a directory")
 		}
 		if p.timed {
 			e.Form, timed = p.form, true
@@ -88,7 +89,7 @@ func (t *taking) libraries() (all []string) {
 				have[name] = code
 				all = append(all, code)
 			case before != code:
-				t.show.say("warning: shard %d has another version of the function library %s, which won't be restored", p.Group, name)
+				t.show.say("warning: shard %d has a different version of the function library %s, which will not be restored", p.Group, name)
 			}
 		}
 	}

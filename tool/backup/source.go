@@ -107,7 +107,7 @@ func (s *source) lookElsewhere(ctx context.Context, single bool) error {
 		if err := s.mayHaveArchives(ctx); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s is no backup: there is neither such a file nor a %s in it: %w", s.path, manifestName, fs.ErrNotExist)
+		return fmt.Errorf("%s is not a backup: it is neither a file nor a directory that contains a %s: %w", s.path, manifestName, fs.ErrNotExist)
 	}
 	return first
 }
@@ -120,7 +120,7 @@ func (s *source) readManifest(ctx context.Context) error {
 	}
 	text, err := io.ReadAll(io.LimitReader(r, maxManifest))
 	if err = errors.Join(err, r.Close()); err != nil {
-		return fmt.Errorf("%s is no backup: %w", s.path, err)
+		return fmt.Errorf("%s is not a backup: %w", s.path, err)
 	}
 	if s.manifest, err = parseManifest(text); err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
@@ -140,7 +140,7 @@ func readAll(ctx context.Context, p *place.Place, name string, size int64) ([]by
 		return nil, err
 	}
 	if there := max(r.Size(), int64(len(text))); there != size {
-		return nil, fmt.Errorf("%s has %d bytes, the manifest says %d", p.Path(name), there, size)
+		return nil, fmt.Errorf("%s has %d bytes, but the manifest lists %d", p.Path(name), there, size)
 	}
 	return text, nil
 }
@@ -148,7 +148,8 @@ func readAll(ctx context.Context, p *place.Place, name string, size int64) ([]by
 // whatElse takes the RDB files of a directory that has no backup, or says what it is, and what to do with it.
 func (s *source) whatElse(ctx context.Context) error {
 	if found, _ := filepath.Glob(filepath.Join(s.path, "*.manifest")); len(found) > 0 {
-		return fmt.Errorf("%s has append-only files and is no backup. A new server begins with them: start one with \"--appendonly yes\", and with the directory above as \"--dir\"", s.path)
+		return fmt.Errorf("%s contains append-only files and is not a backup. To load them, start a new "+
+			`server with "--appendonly yes" and the parent directory as "--dir"`, s.path)
 	}
 	if s.lookForFiles(ctx) {
 		return nil
@@ -156,7 +157,8 @@ func (s *source) whatElse(ctx context.Context) error {
 	if err := s.mayHaveArchives(ctx); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s is no backup: it has no %s, without which files of a backup may be missing, and no RDB files of others", s.path, manifestName)
+	return fmt.Errorf("%s is not a backup: it has no %s to show that a Quorate "+
+		"backup is complete, and no RDB files from other servers", s.path, manifestName)
 }
 
 // visitor is shown a record and how many bytes it has at least.
@@ -205,7 +207,7 @@ func (s *source) read(ctx context.Context, show *progress, visit visitor) (*Cont
 		}
 	}
 	if m := s.manifest; m != nil && (m.Keys != c.Keys || m.Expires != c.Expires) {
-		return nil, fmt.Errorf("%s: %w: %d keys and %d that expire, the manifest says %d and %d", s.path, errDamaged, c.Keys, c.Expires, m.Keys, m.Expires)
+		return nil, fmt.Errorf("%s: %w: it has %d keys and %d with an expiry, but the manifest lists %d and %d", s.path, errDamaged, c.Keys, c.Expires, m.Keys, m.Expires)
 	}
 	if err := fsm.CheckFunctions(c.Libraries); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path, err)
@@ -223,7 +225,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 	}
 	defer f.Close()
 	if p != nil && f.Size() >= 0 && f.Size() != cmp.Or(p.Stored, p.Bytes) {
-		return fmt.Errorf("%s: %w: it has %d bytes, the manifest says %d", path, errDamaged, f.Size(), cmp.Or(p.Stored, p.Bytes))
+		return fmt.Errorf("%s: %w: it has %d bytes, but the manifest lists %d", path, errDamaged, f.Size(), cmp.Or(p.Stored, p.Bytes))
 	}
 	sum := sha256.New()
 	in, err := s.open(io.TeeReader(f, io.MultiWriter(sum, counted{show})))
@@ -243,10 +245,10 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 				return fmt.Errorf("%s: %w", path, damage(err))
 			}
 			if p != nil && sumText(sum) != p.SHA256 {
-				return fmt.Errorf("%s is not what the manifest says: %w: another SHA-256", path, errDamaged)
+				return fmt.Errorf("%s does not match the manifest: %w: its SHA-256 differs", path, errDamaged)
 			}
 			if !s.dir && s.manifest != nil && !d.Summed() { // Redis can be configured to leave it out, and the decoder lets that pass
-				return fmt.Errorf("%s: %w: there is none", path, rdb.ErrChecksum)
+				return fmt.Errorf("%s: %w: the file has none", path, rdb.ErrChecksum)
 			}
 			if modules != "" && !s.warnedModules {
 				s.warnedModules = true
@@ -254,7 +256,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			}
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*fs.PathError)):
-			return fmt.Errorf("%s: %w: it ends too early: %w", path, errDamaged, err)
+			return fmt.Errorf("%s: %w: it is truncated: %w", path, errDamaged, err)
 		case errors.Is(err, rdb.ErrEmptyKey) && p == nil:
 			continue // an old bug of Redis; it ignores such keys as well
 		case err != nil:

@@ -106,7 +106,7 @@ func TestTakeMoved(t *testing.T) {
 		t.Fatalf("%v: %+v, asked %d times\n%s", err, m, asked, said)
 	}
 	moves = 100
-	if _, _, err := take(t, f, filepath.Join(dir, "b")); err == nil || !strings.Contains(err.Error(), "slots have moved") {
+	if _, _, err := take(t, f, filepath.Join(dir, "b")); err == nil || !strings.Contains(err.Error(), "slots moved") {
 		t.Errorf("%v", err)
 	}
 	whole := f.file
@@ -115,7 +115,7 @@ func TestTakeMoved(t *testing.T) {
 		b[len(b)-1] ^= 1
 		return b
 	}
-	if _, _, err := take(t, f, filepath.Join(dir, "c.rdb")); err == nil || !strings.Contains(err.Error(), "came damaged") {
+	if _, _, err := take(t, f, filepath.Join(dir, "c.rdb")); err == nil || !strings.Contains(err.Error(), "damaged in transit") {
 		t.Errorf("%v", err)
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) != 1 {
@@ -144,9 +144,9 @@ func TestForce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range []struct{ to, want string }{
-		{dir, "no part of a backup"}, // the directory of all backups
-		{filepath.Join(dir, "dir.rdb"), "no backup of this form"},
-		{filepath.Join(dir, "monday", manifestName), "no backup of this form"},
+		{dir, "not part of a backup"}, // the directory of all backups
+		{filepath.Join(dir, "dir.rdb"), "not a backup in this format"},
+		{filepath.Join(dir, "monday", manifestName), "not a backup in this format"},
 	} {
 		if err := force(x.to); err == nil || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%s: %v, want %q", x.to, err, x.want)
@@ -173,7 +173,7 @@ func TestTakeOtherSlots(t *testing.T) {
 	f := newFakeServer(t)
 	f.slots = func() string { return "*2\r\n" + f.row(0, 99) + f.row(100, 16383) }
 	f.file = func(int) []byte { return groupFile(1, "0-99", "a") }
-	if _, _, err := take(t, f, filepath.Join(t.TempDir(), "a")); err == nil || !strings.Contains(err.Error(), "slots have moved") {
+	if _, _, err := take(t, f, filepath.Join(t.TempDir(), "a")); err == nil || !strings.Contains(err.Error(), "slots moved") {
 		t.Errorf("%v", err)
 	}
 }

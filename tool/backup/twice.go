@@ -73,4 +73,4 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
 	return err
 }
 
-var errTwice = errors.New("the file has a key twice, and nothing says which value counts")
+var errTwice = errors.New("the file contains the same key twice, so its value is ambiguous")

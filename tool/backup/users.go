@@ -26,8 +26,8 @@ const usersName = "users.acl"
 var usersSettle = 10 * time.Second
 
 var (
-	errUsersNoPlace = errors.New("an RDB file has no place for users: --users needs a directory")
-	errNoUsers      = errors.New("has no users: a directory that was taken with --users has")
+	errUsersNoPlace = errors.New("an RDB file cannot store users: --users needs a backup directory")
+	errNoUsers      = errors.New("contains no users: only a backup directory created with --users does")
 	errUsersDiffer  = errors.New("have different users")
 )
 
@@ -49,7 +49,7 @@ func (c *conn) users() (lines []string, err error) {
 	for _, e := range r.elems {
 		line := string(e.text)
 		if !isUser(line) {
-			return nil, fmt.Errorf("%w: ACL LIST has a line about no user", errBadReply)
+			return nil, fmt.Errorf("%w: ACL LIST returned a line that is not a user", errBadReply)
 		}
 		lines = append(lines, line)
 	}
@@ -100,7 +100,7 @@ func (t *topology) users(ctx context.Context) ([]string, error) {
 func (t *taking) writeUsers(lines []string, m *Manifest) error {
 	for _, line := range lines {
 		if strings.Contains(line, "\n") {
-			return fmt.Errorf("a rule of user %.80q has a line break, for which there is no place in %s", userName(line), usersName)
+			return fmt.Errorf("a rule of user %.80q contains a line break, which %s cannot store", userName(line), usersName)
 		}
 	}
 	text := []byte(strings.Join(lines, "\n") + "\n")
@@ -132,7 +132,7 @@ func (s *source) users(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != p.SHA256 {
-		return nil, fmt.Errorf("%s is not what the manifest says: another SHA-256", path)
+		return nil, fmt.Errorf("%s does not match the manifest: its SHA-256 differs", path)
 	}
 	clear, err := s.open(bytes.NewReader(text))
 	if err == nil {
@@ -144,11 +144,11 @@ func (s *source) users(ctx context.Context) ([]string, error) {
 	lines := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 	for i, line := range lines {
 		if !isUser(line) {
-			return nil, fmt.Errorf("%s: line %d is about no user", path, i+1)
+			return nil, fmt.Errorf("%s: line %d does not define a user", path, i+1)
 		}
 	}
 	if len(lines) != p.Users {
-		return nil, fmt.Errorf("%s has %d users, the manifest says %d", path, len(lines), p.Users)
+		return nil, fmt.Errorf("%s has %d users, but the manifest lists %d", path, len(lines), p.Users)
 	}
 	return lines, nil
 }

@@ -68,7 +68,7 @@ func prepareUsers(ctx context.Context, top *topology, o RestoreOptions, lines []
 			return nil, err
 		}
 		if version == "" {
-			return nil, fmt.Errorf("%s is part of a cluster that is no Quorate: there each server has users of its own", o.To.Addr)
+			return nil, fmt.Errorf("%s is part of a cluster that is not Quorate, where each server has its own users", o.To.Addr)
 		}
 	}
 	return u, top.anywhere(ctx, func(c *conn) error {
@@ -77,7 +77,7 @@ func prepareUsers(ctx context.Context, top *topology, o RestoreOptions, lines []
 			return err
 		}
 		if busy := u.busy(have); len(busy) > 0 {
-			return fmt.Errorf("users that are there already, and not as in the backup: %s; --replace replaces them", strings.Join(busy, ", "))
+			return fmt.Errorf("these users already exist and differ from the backup: %s; use --replace to overwrite them", strings.Join(busy, ", "))
 		}
 		// No rules, no change, but who may not change users gets the error now.
 		_, err = c.do("ACL", "SETUSER", u.self)
@@ -95,7 +95,8 @@ func (r *Restored) RestoreUsers(ctx context.Context) (*RestoredUsers, error) {
 	err := u.top.anywhere(ctx, u.restore)
 	var refused refusal
 	if errors.As(err, &refused) && u.sent[u.self] && slices.Contains([]string{"NOAUTH", "WRONGPASS", "NOPERM"}, refused.code()) {
-		err = fmt.Errorf("the reply was lost when user %q was set, as whom this command logs in, and now he has no access: it seems he was set: %w", u.self, err)
+		err = fmt.Errorf("the reply was lost while restoring user %q, as whom this command logs in; "+
+			"that login no longer works, so the user was probably restored: %w", u.self, err)
 	}
 	u.done.Set = len(u.set)
 	return &u.done, err

@@ -209,12 +209,12 @@ func TestUsersDamaged(t *testing.T) {
 		text, want string
 		seal       func(*UsersPart)
 	}{
-		{half, "bytes, the manifest says", keep},
-		{"", "bytes, the manifest says", keep},
-		{strings.Replace(string(text), "bob off", "bob  on", 1), "another SHA-256", keep},
-		{string(text) + "user eve on nopass ~* &* +@all\n", "the manifest says", keep},
-		{odd, "line 2 is about no user", as(odd)},
-		{half, "has 1 users, the manifest says 3", as(half)},
+		{half, "bytes, but the manifest lists", keep},
+		{"", "bytes, but the manifest lists", keep},
+		{strings.Replace(string(text), "bob off", "bob  on", 1), "its SHA-256 differs", keep},
+		{string(text) + "user eve on nopass ~* &* +@all\n", "the manifest lists", keep},
+		{odd, "line 2 does not define a user", as(odd)},
+		{half, "has 1 users, but the manifest lists 3", as(half)},
 		{string(text), errManifest.Error(), func(p *UsersPart) { p.File = "../" + usersName }},
 		{string(text), "no such file", func(p *UsersPart) { p.File = "other" }},
 	} {
@@ -283,7 +283,7 @@ func TestRestoreUsersOrder(t *testing.T) {
 	lost["admin"] = true
 	to.acl.shown = func(line string) string { return strings.Replace(line, "zoe off", "zoe on", 1) }
 	if _, u, err = restoreUsers(t, path, to, RestoreOptions{Replace: true, To: Access{User: "admin", Password: "pw"}}); err == nil ||
-		!strings.Contains(err.Error(), "it seems he was set") || u.Set != 4 || !slices.Equal(u.Differ, []string{"zoe"}) {
+		!strings.Contains(err.Error(), "the user was probably restored") || u.Set != 4 || !slices.Equal(u.Differ, []string{"zoe"}) {
 		t.Errorf("%v: %+v", err, u)
 	}
 }
@@ -303,7 +303,7 @@ func TestRestoreUsersBusy(t *testing.T) {
 		}
 	}
 	to.acl = newFakeUsers("user alice on nopass resetchannels -@all", "user default on #12 ~* &* +@all", bob)
-	fails("as in the backup: alice, default; --replace", RestoreOptions{Flush: true})
+	fails("differ from the backup: alice, default; use --replace", RestoreOptions{Flush: true})
 	to.acl.denied = func(string, string) string { return "-NOPERM no\r\n" }
 	fails("NOPERM", RestoreOptions{Replace: true, Flush: true})
 	to.acl.denied = func(_, command string) string {
@@ -315,7 +315,7 @@ func TestRestoreUsersBusy(t *testing.T) {
 	fails("NOPERM no changes", RestoreOptions{Replace: true, Flush: true})
 	to.acl = newFakeUsers(openDefault)
 	to.slots = func() string { return "*1\r\n" + to.row(0, 16383) }
-	fails("no Quorate", RestoreOptions{})
+	fails("not Quorate", RestoreOptions{})
 	to.info = "quorate_version:1\r\n"
 	if _, u, err := restoreUsers(t, path, to, RestoreOptions{}); err != nil || u.Set != 3 || u.Forgets {
 		t.Errorf("%v: %+v", err, u)
@@ -366,7 +366,7 @@ func TestRestoreUsersBusy(t *testing.T) {
 		t.Fatal(err)
 	}
 	to.acl.denied = func(string, string) string { return "-NOPERM no\r\n" }
-	if _, err := r.RestoreUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "NOPERM") || strings.Contains(err.Error(), "it seems") {
+	if _, err := r.RestoreUsers(t.Context()); err == nil || !strings.Contains(err.Error(), "NOPERM") || strings.Contains(err.Error(), "probably restored") {
 		t.Errorf("%v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -70,10 +70,11 @@ func FromServer(ctx context.Context, a backup.Access) (*Source, error) {
 // read returns the settings that a server shows.
 func read(values map[string]string) (*config.Settings, error) {
 	if len(values) == 0 {
-		return nil, errors.New("this server knows no directories of users: it has an earlier release")
+		return nil, errors.New("this server's release does not support LDAP: upgrade it first")
 	}
 	if values["quorate-ldap-bind-dn"] != "" && values[config.LDAPBindPassword] == "" {
-		return nil, fmt.Errorf("%s is shown to those only who may set it: come as such a user, or by the socket of quorate-operator-socket", config.LDAPBindPassword)
+		return nil, fmt.Errorf("%s is visible only to users who may set it: log in as such "+
+			"a user, or connect through quorate-operator-socket", config.LDAPBindPassword)
 	}
 	var text strings.Builder
 	for name, value := range values {
@@ -101,13 +102,13 @@ func (s *Source) Test(ctx context.Context, name, password string, out io.Writer)
 		return err
 	}
 	if d == nil {
-		return errors.New("no directory is configured: quorate-ldap-servers is empty")
+		return errors.New("no LDAP directory is configured: quorate-ldap-servers is empty")
 	}
 	var notes []string
 	results := d.Test(ctx, name, password, func(groups []string) (roles []string) {
 		for _, role := range directory.RolesOf(ldap.Mappings(s.settings), groups) {
 			if why := s.missing(ctx, role); why != "" {
-				notes = append(notes, fmt.Sprintf("%s stands for a group of this user, but %s.", role, why))
+				notes = append(notes, fmt.Sprintf("A group of this user maps to %s, but %s.", role, why))
 				continue
 			}
 			roles = append(roles, role)
@@ -115,7 +116,7 @@ func (s *Source) Test(ctx context.Context, name, password string, out io.Writer)
 		return roles
 	})
 	if s.local(ctx, name) {
-		notes = append(notes, fmt.Sprintf("%s is a user of ACL on this server: AUTH asks no directory for him.", name))
+		notes = append(notes, fmt.Sprintf("%s is also an ACL user on this server, so AUTH does not use LDAP for that name.", name))
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, r := range results {
@@ -137,7 +138,7 @@ func (s *Source) Test(ctx context.Context, name, password string, out io.Writer)
 		}
 	}
 	if !directory.Passed(results) {
-		return fmt.Errorf("the directory doesn't let %q in", name)
+		return fmt.Errorf("LDAP login failed for %q", name)
 	}
 	return nil
 }
@@ -150,12 +151,12 @@ func (s *Source) missing(ctx context.Context, role string) string {
 	user, err := s.server.Do(ctx, "ACL", "GETUSER", role).Slice()
 	switch {
 	case errors.Is(err, redis.Nil):
-		return "there is no such user of ACL"
+		return "no such ACL user exists"
 	case err != nil || len(user) < 2:
 		return "" // who asks may not know
 	}
 	if flags, ok := user[1].([]any); ok && !slices.Contains(flags, any("on")) {
-		return "is off"
+		return "that ACL user is disabled"
 	}
 	return ""
 }

@@ -30,7 +30,7 @@ func TestFromFile(t *testing.T) {
 	}{
 		{"alice", "red", "ok  roles that follow      admins", true},
 		{"alice", "blue", "no  password right         Invalid Credentials", false},
-		{"local", "red", "local is a user of ACL on this server", false},
+		{"local", "red", "local is also an ACL user on this server", false},
 	} {
 		var out strings.Builder
 		if err := s.Test(t.Context(), c.name, c.password, &out); (err == nil) != c.ok || !strings.Contains(out.String(), c.want) {
@@ -43,7 +43,7 @@ func TestFromFile(t *testing.T) {
 	if s, err = FromFile(path); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Test(t.Context(), "alice", "red", nil); err == nil || !strings.Contains(err.Error(), "no directory is configured") {
+	if err := s.Test(t.Context(), "alice", "red", nil); err == nil || !strings.Contains(err.Error(), "no LDAP directory is configured") {
 		t.Error(err)
 	}
 }
@@ -51,7 +51,7 @@ func TestFromFile(t *testing.T) {
 // TestHiddenPassword: a user who may not see the service account's password is told so, and not that it is wrong.
 func TestHiddenPassword(t *testing.T) {
 	_, err := read(map[string]string{"quorate-ldap-bind-dn": "cn=x", "quorate-ldap-bind-password": ""})
-	if err == nil || !strings.Contains(err.Error(), "shown to those only who may set it") {
+	if err == nil || !strings.Contains(err.Error(), "visible only to users who may set it") {
 		t.Error(err)
 	}
 }

@@ -65,9 +65,9 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 		case ctx.Err() != nil:
 			return "", ctx.Err()
 		case first == nil:
-			return "", errors.New("no other node is known that could be asked")
+			return "", errors.New("no other known node to ask")
 		case !answers && len(c.known) == 1: // it may be mistyped
-			return "", fmt.Errorf("%w. Is a server running there? --server HOST:PORT names another one", first)
+			return "", fmt.Errorf("%w. Check that a server is running there, or specify another with --server HOST:PORT", first)
 		case time.Since(began) > patience:
 			return "", first
 		}
@@ -87,11 +87,11 @@ func (c *Cluster) askAt(ctx context.Context, addr string, args ...string) (strin
 func explain(r *backup.Refusal) error {
 	switch {
 	case strings.Contains(r.Text, "unknown subcommand"), strings.Contains(r.Text, "unknown command"):
-		return fmt.Errorf("%w: this node's release can't do that: upgrade it first", r)
+		return fmt.Errorf("%w: this node's release does not support the operation: upgrade it first", r)
 	case strings.Contains(r.Text, "cluster support disabled"):
-		return fmt.Errorf("%w: this is a server in plain mode. REPLICAOF makes another one its replica, see \"Plain server with replicas\" in docs/install.md", r)
+		return fmt.Errorf(`%w: this server is in plain mode. Add replicas with REPLICAOF; see "Plain server with replicas" in docs/install.md`, r)
 	case strings.HasPrefix(r.Text, "NOAUTH"), strings.HasPrefix(r.Text, "WRONGPASS"):
-		return fmt.Errorf("%w Put the password into REDISCLI_AUTH, or say --askpass", r)
+		return fmt.Errorf("%w Set the password in REDISCLI_AUTH, or use --askpass", r)
 	}
 	return r
 }
@@ -124,7 +124,7 @@ func (c *Cluster) stateWithout(ctx context.Context, without string) (*node.State
 	}
 	s := &node.State{}
 	if err := json.Unmarshal([]byte(text), s); err != nil {
-		return nil, fmt.Errorf("%s: the answer to CLUSTER STATE: %w", c.known[0], err)
+		return nil, fmt.Errorf("%s: invalid reply to CLUSTER STATE: %w", c.known[0], err)
 	}
 	for _, n := range s.Nodes {
 		if addr := c.addressOf(&n); n.Up && !slices.Contains(c.known, addr) {
@@ -161,9 +161,9 @@ func find(s *node.State, name string) (*node.NodeState, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return nil, fmt.Errorf("there is no node %s: \"quorate cluster status\" lists them", plain(name))
+		return nil, fmt.Errorf(`there is no node %s: "quorate cluster status" lists the nodes`, plain(name))
 	}
-	return nil, fmt.Errorf("%d nodes have an ID that begins with %s: give more of it", len(found), plain(name))
+	return nil, fmt.Errorf("%d nodes have an ID that begins with %s: use a longer prefix", len(found), plain(name))
 }
 
 // sameAddress reports whether a name leads to where a node is, like localhost:6379 to 127.0.0.1:6379, or is the address to which the

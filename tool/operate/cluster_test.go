@@ -23,7 +23,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"-ERR unknown subcommand 'STATE'. Try CLUSTER HELP.\r\n": "upgrade it",
 		"-ERR This instance has cluster support disabled\r\n":    "REPLICAOF",
 		"$2\r\n{]\r\n":       "CLUSTER STATE",
-		"HTTP/1.1 400\r\n":   "another protocol",
+		"HTTP/1.1 400\r\n":   "unexpected reply",
 		"$-1\r\n":            "CLUSTER STATE",
 		"*1\r\n*1\r\n:1\r\n": "CLUSTER STATE",
 	} {

@@ -20,7 +20,7 @@ import (
 // join makes the node at an address a member, if it isn't, and returns it.
 func (c *Cluster) join(ctx context.Context, s *node.State, addr string) (*node.NodeState, error) {
 	if _, _, err := net.SplitHostPort(addr); err != nil {
-		return nil, fmt.Errorf("%s is no address: it has the form host:port", plain(addr))
+		return nil, fmt.Errorf("invalid address %s: expected host:port", plain(addr))
 	}
 	if s.Mode != "cluster" {
 		return c.joinPlain(ctx, s, addr)
@@ -43,18 +43,19 @@ func (c *Cluster) joinPlain(ctx context.Context, s *node.State, addr string) (*n
 	its, err := other.State(ctx)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the server at %s doesn't answer: start it in plain mode, with the passwords of the others (%w)", plain(addr), err)
+		return nil, fmt.Errorf("the server at %s does not respond: start it in plain mode, "+
+			"with the same passwords as the other nodes (%w)", plain(addr), err)
 	case its.Mode == "cluster":
-		return nil, fmt.Errorf("%s is in cluster mode, and this server isn't: start it without cluster-enabled, and with an empty dir", addr)
+		return nil, fmt.Errorf("%s is in cluster mode, but this server is in plain mode: start it without cluster-enabled and with an empty dir", addr)
 	case len(its.Nodes) > 1:
-		return nil, fmt.Errorf("%s belongs to other nodes: \"quorate cluster remove\" there first", addr)
+		return nil, fmt.Errorf(`%s belongs to another server: remove it there first with "quorate cluster remove"`, addr)
 	}
 	keys, err := c.askAt(ctx, addr, "INFO", "keyspace")
 	if err != nil {
 		return nil, err
 	}
 	if strings.Contains(keys, "keys=") {
-		return nil, fmt.Errorf("%s has keys, which it would give up: FLUSHALL there if nobody needs them", addr)
+		return nil, fmt.Errorf("%s has keys that it would lose by joining: run FLUSHALL on it if you do not need them", addr)
 	}
 	ip, port, err := resolve(ctx, c.known[0])
 	if err != nil {
@@ -68,7 +69,7 @@ func (c *Cluster) joinPlain(ctx context.Context, s *node.State, addr string) (*n
 	err = c.until(ctx, "", func(s *node.State) (bool, error) {
 		n, err := find(s, addr)
 		if err != nil || !n.Up || !hasFirst(s, n.ID) {
-			c.report(Event{Action: "add", Text: addr + " gets the data"})
+			c.report(Event{Action: "add", Text: "copying data to " + addr})
 			return false, nil
 		}
 		added = n
@@ -101,11 +102,11 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 		case ctx.Err() != nil:
 			return nil, errGoesOn
 		case time.Since(began) > joinsIn:
-			return nil, fmt.Errorf("%s hasn't joined after %s, and goes on trying: its log says what is in the way", addr, joinsIn)
+			return nil, fmt.Errorf("%s has not joined after %s and is still trying: see its log for the cause", addr, joinsIn)
 		case byID(s, id) == nil && time.Since(asked) > meetAgain:
 			c.report(Event{Action: "add", Node: id, Text: "adding " + addr})
 			if err := c.meet(ctx, s, addr, turn); err != nil {
-				return nil, fmt.Errorf("%w. A node with data joins after FLUSHALL and CLUSTER RESET there, which delete what it has", err)
+				return nil, fmt.Errorf("%w. To add a node that has data, first run FLUSHALL and CLUSTER RESET on it, which deletes that data", err)
 			}
 			turn, asked = turn+1, time.Now()
 		}
@@ -156,17 +157,18 @@ func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id st
 		}
 		switch {
 		case its != nil && its.Mode != "cluster":
-			return "", fmt.Errorf("%s is in plain mode: start it with cluster-enabled yes, and an empty dir", addr)
+			return "", fmt.Errorf("%s is in plain mode: start it with cluster-enabled yes and an empty dir", addr)
 		case err != nil:
-			return "", fmt.Errorf("the node at %s doesn't answer: start it with cluster-enabled yes and the passwords of the others (%w)", plain(addr), err)
+			return "", fmt.Errorf("the node at %s does not respond: start it with "+
+				"cluster-enabled yes and the same passwords as the other nodes (%w)", plain(addr), err)
 		case len(its.Nodes) > 1 && its.Cluster != s.Cluster:
-			return "", fmt.Errorf("%s belongs to another cluster: \"quorate cluster remove %[1]s\" there first, and then CLUSTER RESET", addr)
+			return "", fmt.Errorf(`%s belongs to another cluster: run "quorate cluster remove %[1]s" in that cluster, then CLUSTER RESET on the node`, addr)
 		case byID(its, id) != nil:
 			return id, nil
 		case len(its.Nodes) > 0 && time.Since(began) > patience:
-			return "", fmt.Errorf("%s was removed from the cluster: CLUSTER RESET there makes it a new node", addr)
+			return "", fmt.Errorf("%s was removed from the cluster: run CLUSTER RESET on it to add it as a new node", addr)
 		case time.Since(began) > patience:
-			return "", fmt.Errorf("%s waits for the nodes that its quorate-initial-nodes names: start it without", addr)
+			return "", fmt.Errorf("%s is waiting for the nodes in its quorate-initial-nodes: start it without that directive", addr)
 		}
 		if err := sleep(ctx, pollEvery); err != nil {
 			return "", err

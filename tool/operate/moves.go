@@ -30,7 +30,7 @@ func ParseSlots(words []string) ([]slots.Range, error) {
 		first, err := strconv.ParseUint(from, 10, 32)
 		last, lerr := strconv.ParseUint(to, 10, 32)
 		if err != nil || lerr != nil || first > last || last >= hashslot.Count {
-			return nil, fmt.Errorf("%s is no range of slots: they are 0 to %d, as in 0-100", plain(word), hashslot.Count-1)
+			return nil, fmt.Errorf("invalid slot range %s: expected slots from 0 to %d, such as 0-100", plain(word), hashslot.Count-1)
 		}
 		for s := first; s <= last; s++ {
 			in[s] = true
@@ -38,7 +38,7 @@ func ParseSlots(words []string) ([]slots.Range, error) {
 	}
 	ranges := slots.RangesWhere(func(slot int) bool { return in[slot] })
 	if ranges == nil {
-		return nil, errors.New("no slots: say which, as in 0-100")
+		return nil, errors.New("no slots specified: give a range, such as 0-100")
 	}
 	return ranges, nil
 }
@@ -50,11 +50,11 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 		return err
 	}
 	if master := byID(s, n.ReplicaOf); master != nil {
-		return fmt.Errorf("%s is a replica and serves no slots of its own: name its primary, %s", n.Address, master.Address)
+		return fmt.Errorf("%s is a replica and serves no slots of its own: specify its primary, %s", n.Address, master.Address)
 	}
 	if s.Placement == string(slots.Dense) && n.ID != leadsMost(s) {
-		return errors.New("one node is the primary of all shards, as \"--placement dense\" says, and slots at another one would come back: " +
-			"\"quorate cluster shards N --placement sparse\" has the nodes share them")
+		return errors.New(`with "--placement dense", one node is the primary of all shards, so moved slots would return to ` +
+			`it: run "quorate cluster shards N --placement sparse" to spread the shards over the nodes`)
 	}
 	var left [hashslot.Count]bool // what isn't there and not on its way there
 	each(ranges, func(slot int) { left[slot] = true })
@@ -87,7 +87,7 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 		}
 		moves = append(moves, id)
 	}
-	return c.await(ctx, "move", moves, o.Detach, fmt.Sprintf("All of these slots are at %s.", n.Address), nil)
+	return c.await(ctx, "move", moves, o.Detach, fmt.Sprintf("All of these slots are already on %s.", n.Address), nil)
 }
 
 // leadsMost returns the node that is the master of most slots, "" if nobody has any.
@@ -109,7 +109,7 @@ func (c *Cluster) begin(ctx context.Context, to *node.NodeState, ranges []slots.
 	}
 	id, err := c.askAt(ctx, c.addressOf(to), args...)
 	if err != nil && strings.Contains(err.Error(), "is being moved already") {
-		err = fmt.Errorf("%w: wait for that, or end it with \"quorate cluster move --cancel\" and its ID", err)
+		err = fmt.Errorf(`%w: wait for that move to finish, or cancel it with "quorate cluster move --cancel ID"`, err)
 	}
 	if err == nil && o.Rate > 0 {
 		err = c.limit(ctx, id, o.Rate)
@@ -126,7 +126,8 @@ func (c *Cluster) limit(ctx context.Context, id string, rate int64) error {
 // await waits for moves, and says then what through says. right looks at how the cluster is in the end; nil: it is as it should be.
 func (c *Cluster) await(ctx context.Context, action string, moves []string, detach bool, through string, right func(*node.State) error) error {
 	if detach && len(moves) > 0 {
-		c.report(Event{Action: action, Done: true, Text: "The cluster moves them. \"quorate cluster status\" shows how far it is, and \"quorate cluster move --cancel " + moves[0] + "\" ends it."})
+		c.report(Event{Action: action, Done: true, Text: `The slots are moving in the background. "quorate cluster status" ` +
+			`shows the progress, and "quorate cluster move --cancel ` + moves[0] + `" cancels the move.`})
 		return nil
 	}
 	e, err := c.follow(ctx, action, moves, right)
@@ -161,7 +162,8 @@ func (c *Cluster) follow(ctx context.Context, action string, moves []string, rig
 			case "completed":
 				ended++
 			case "cancelled", "failed":
-				return true, fmt.Errorf("the move of %d slots was %s when %d had moved, which stay where they are now. %s. The same command moves the rest",
+				return true, fmt.Errorf("the move of %d slots ended (%s) after %d had moved; those stay "+
+					"on the new node. %s. Repeat the command to move the rest",
 					mv.Total, mv.State, mv.Total-mv.Left, orDash(cut(mv.Error, 300)))
 			}
 			there = append(there, mv)
@@ -192,12 +194,12 @@ func (c *Cluster) Steer(ctx context.Context, name, how string) error {
 		}
 	}
 	if len(found) != 1 {
-		return fmt.Errorf("%s under way have an ID that begins with %s: \"quorate cluster status\" lists them", count(len(found), "move"), plain(name))
+		return fmt.Errorf(`%s in progress have an ID that begins with %s: "quorate cluster status" lists the moves`, count(len(found), "move"), plain(name))
 	}
 	if _, err := c.ask(ctx, "", "CLUSTER", "MIGRATION", how, "ID", found[0].ID); err != nil {
 		return err
 	}
-	text := map[string]string{"PAUSE": "The move rests.", "RESUME": "The move goes on.", "CANCEL": "The move has ended. Slots that had moved stay where they are."}[how]
+	text := map[string]string{"PAUSE": "The move is paused.", "RESUME": "The move has resumed.", "CANCEL": "The move is canceled. Slots that have already moved stay on the new node."}[how]
 	c.report(Event{Action: "move", Done: true, Text: text})
 	return nil
 }

@@ -129,7 +129,7 @@ func TestRebalanceWaitsForLeaders(t *testing.T) {
 	even := clusterOf(5461, 5461, 5462)
 	s := &stating{states: []*node.State{after, before, before, even}}
 	c, out := s.cluster(t)
-	if err := c.Rebalance(t.Context(), nil, false, MoveOptions{Rate: -1}); err != nil || !strings.Contains(out.String(), "All nodes have") || s.asked != nil {
+	if err := c.Rebalance(t.Context(), nil, false, MoveOptions{Rate: -1}); err != nil || !strings.Contains(out.String(), "The slots are balanced") || s.asked != nil {
 		t.Errorf("%v, asked %q\n%s", err, s.asked, out)
 	}
 }
@@ -140,7 +140,7 @@ func TestDenseStays(t *testing.T) {
 	dense.Placement = string(slots.Dense)
 	s := &stating{states: []*node.State{dense}}
 	c, out := s.cluster(t)
-	if err := c.Rebalance(t.Context(), nil, false, MoveOptions{Rate: -1}); err != nil || !strings.Contains(out.String(), "Nothing moves") {
+	if err := c.Rebalance(t.Context(), nil, false, MoveOptions{Rate: -1}); err != nil || !strings.Contains(out.String(), "Nothing to move: one node") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	for what, err := range map[string]error{

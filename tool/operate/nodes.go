@@ -17,14 +17,14 @@ import (
 const pollEvery = 300 * time.Millisecond
 
 // errGoesOn is returned when somebody doesn't want to wait any longer.
-var errGoesOn = errors.New("the cluster goes on with it. The same command shows how far it is")
+var errGoesOn = errors.New("the operation continues in the background. Repeat the command to see its progress")
 
 // until looks at the cluster until done says so. Nodes that are about to leave aren't asked: their map may be old.
 func (c *Cluster) until(ctx context.Context, without string, done func(*node.State) (bool, error)) error {
 	for {
 		s, err := c.stateWithout(ctx, without)
 		if err == nil && s.Confirmed == "no" {
-			c.report(Event{Action: "wait", Text: "waiting for a majority of the cluster, which says how it is"})
+			c.report(Event{Action: "wait", Text: "waiting for a majority of the cluster to report its state"})
 		} else if err == nil {
 			var through bool
 			if through, err = done(s); through {
@@ -57,9 +57,9 @@ func (c *Cluster) Add(ctx context.Context, addr, replicaOf string) error {
 		return err
 	}
 	if master == nil {
-		text := added.Address + " is in the cluster now."
+		text := added.Address + " has joined the cluster."
 		if s.Mode == "cluster" && added.Slots == 0 && added.ReplicaOf == "" {
-			text += " It has no slots yet: \"quorate cluster rebalance\" gives it some."
+			text += ` It has no slots yet: run "quorate cluster rebalance" to give it some.`
 		}
 		c.report(Event{Action: "add", Done: true, Node: added.ID, Text: text})
 		return nil
@@ -72,13 +72,13 @@ func (c *Cluster) Add(ctx context.Context, addr, replicaOf string) error {
 	return c.until(ctx, "", func(s *node.State) (bool, error) {
 		n := byID(s, added.ID)
 		if n == nil {
-			return true, fmt.Errorf("%s isn't in the cluster any more", addr)
+			return true, fmt.Errorf("%s is no longer in the cluster", addr)
 		}
 		if n.ReplicaOf == "" || !hasCopy(s, n.ID, n.ReplicaOf) && s.Complete != "yes" {
-			c.report(Event{Action: "add", Node: n.ID, Text: addr + " gets the data of " + master.Address})
+			c.report(Event{Action: "add", Node: n.ID, Text: "copying data to " + addr + " from " + master.Address})
 			return false, nil
 		}
-		c.report(Event{Action: "add", Done: true, Node: n.ID, Text: addr + " is a replica of " + master.Address + " now."})
+		c.report(Event{Action: "add", Done: true, Node: n.ID, Text: addr + " is now a replica of " + master.Address + "."})
 		return true, nil
 	})
 }
@@ -127,12 +127,12 @@ func (c *Cluster) Remove(ctx context.Context, name string, force bool) error {
 	if err := c.settled(ctx, "remove", n.ID, "", ""); err != nil {
 		return err
 	}
-	again := "; to use it again as it is, send it CLUSTER RESET first."
+	again := "; to reuse it as it is, send it CLUSTER RESET first."
 	if s.Mode == "plain" {
-		again = " before you use it again."
+		again = " before you reuse it."
 	}
 	c.report(Event{Action: "remove", Done: true, Node: n.ID,
-		Text: n.Address + " is out of the cluster. Stop it and delete its data" + again})
+		Text: n.Address + " has been removed from the cluster. Stop it and delete its data" + again})
 	return nil
 }
 
@@ -149,7 +149,7 @@ func (c *Cluster) Drain(ctx context.Context, name string, force bool) error {
 		return err
 	}
 	c.report(Event{Action: "drain", Done: true, Node: n.ID,
-		Text: fmt.Sprintf("%s has nothing to do any more. \"quorate cluster drain --undo %s\" gives it copies again.", n.Address, n.Address)})
+		Text: fmt.Sprintf(`%s is drained. To place replicas on it again, run "quorate cluster drain --undo %s".`, n.Address, n.Address)})
 	return nil
 }
 
@@ -162,9 +162,9 @@ func (c *Cluster) Resume(ctx context.Context, name string) error {
 	if _, err := c.ask(ctx, "", "CLUSTER", "DRAIN", n.ID, "STOP"); err != nil {
 		return err
 	}
-	text := n.Address + " gets copies again."
+	text := n.Address + " accepts replicas again."
 	if len(slotsAfter(s)) > 1 && s.Placement != string(slots.Dense) {
-		text = n.Address + " gets copies again, and then slots, by itself. If others keep more than it has, \"quorate cluster rebalance\" evens that out."
+		text = n.Address + ` will automatically receive replicas again, and then slots. If the slots stay uneven, run "quorate cluster rebalance".`
 	}
 	c.report(Event{Action: "resume", Done: true, Node: n.ID, Text: text})
 	return nil
@@ -185,7 +185,7 @@ func (c *Cluster) Replace(ctx context.Context, dead, by string) error {
 		return err
 	}
 	if heir.ID == old.ID {
-		return fmt.Errorf("%s can't take its own place: name another node", old.Address)
+		return fmt.Errorf("%s cannot replace itself: specify another node", old.Address)
 	}
 	if err := c.vacate(ctx, "replace", old, "BY", heir.ID); err != nil {
 		return err
@@ -194,7 +194,8 @@ func (c *Cluster) Replace(ctx context.Context, dead, by string) error {
 		return err
 	}
 	c.report(Event{Action: "replace", Done: true, Node: heir.ID,
-		Text: fmt.Sprintf("%s has the place of %s. Don't start that one again with its old data: it isn't in the cluster any more.", heir.Address, old.Address)})
+		Text: fmt.Sprintf("%s has replaced %s. Do not restart the replaced node "+
+			"with its old data: it is no longer in the cluster.", heir.Address, old.Address)})
 	return nil
 }
 
@@ -216,13 +217,14 @@ func enough(s *node.State, leaving *node.NodeState, force bool) error {
 		}
 	}
 	if others == 0 {
-		return fmt.Errorf("%s is the last node that has the data: \"quorate cluster add\" another one first", leaving.Address)
+		return fmt.Errorf(`%s is the last node that has the data: add another with "quorate cluster add" first`, leaving.Address)
 	}
 	gone := s.Mode == "plain" && !leaving.Up // the others do without it already, and need fewer votes then
 	if force || gone || others >= slots.Replicas || leaving.State != "member" {
 		return nil
 	}
-	return fmt.Errorf("%s would have the data then, and a cluster needs %d to do without one: \"quorate cluster add\" another one first, or say --force",
+	return fmt.Errorf("only %s would have the data, but a cluster needs %d to survive the loss of "+
+		`one: add a node with "quorate cluster add" first, or use --force`,
 		count(others, "node"), slots.Replicas)
 }
 
@@ -238,11 +240,11 @@ func (c *Cluster) vacate(ctx context.Context, action string, n *node.NodeState, 
 		case now == nil, now.State == "drained":
 			return true, nil
 		case now.State == "member":
-			return true, fmt.Errorf("%s stays, as somebody has called this off", n.Address)
+			return true, fmt.Errorf("%s stays in the cluster because the operation was canceled", n.Address)
 		}
 		text := fmt.Sprintf("%s still has %s", n.Address, copiesText(now.Groups))
 		if now.Groups == 0 {
-			text = "others get the data of " + n.Address
+			text = "moving data from " + n.Address + " to other nodes"
 		}
 		if s.Reason != "" {
 			text += " (" + cut(s.Reason, 60) + ")"
@@ -264,7 +266,7 @@ func (c *Cluster) settled(ctx context.Context, action, left, by, addr string) er
 			return true, nil
 		}
 		if by != "" && byID(s, by) == nil {
-			return true, fmt.Errorf("%s isn't in the cluster any more", addr)
+			return true, fmt.Errorf("%s is no longer in the cluster", addr)
 		}
 		c.report(Event{Action: action, Node: left, Text: why})
 		return false, nil
@@ -276,15 +278,15 @@ func unsettled(s *node.State, left, by string) string {
 	votes := 0
 	for _, g := range s.Groups {
 		if g.Leader == "" {
-			return fmt.Sprintf("shard %d has no primary at the moment", g.ID)
+			return fmt.Sprintf("shard %d currently has no primary", g.ID)
 		}
 		for _, m := range g.Members {
 			switch {
 			case m.Node == left:
-				return fmt.Sprintf("shard %d still needs the node that leaves", g.ID)
+				return fmt.Sprintf("shard %d still needs the node that is leaving", g.ID)
 			case m.Node != by || g.ID == 0: // not all nodes vote about the slot map
 			case !m.Voter || !m.Up:
-				return fmt.Sprintf("the new node gets the data of shard %d", g.ID)
+				return fmt.Sprintf("copying shard %d to the new node", g.ID)
 			default:
 				votes++
 			}

@@ -13,12 +13,12 @@ func TestUnsettled(t *testing.T) {
 		return node.MemberState{Node: id, Voter: votes, Up: up}
 	}
 	for want, members := range map[string][]node.MemberState{
-		"":                       {member("a", true, true), member("new", true, true)},
-		"gets the data":          {member("a", true, true), member("new", false, true)},
-		"still needs the node":   {member("a", true, true), member("new", true, true), member("old", true, false)},
-		"has 0 of 1 copy":        {member("a", true, true)},
-		"gets the data of":       {member("a", true, true), member("new", true, false)},
-		"shard 1 has no primary": nil,
+		"":                                 {member("a", true, true), member("new", true, true)},
+		"copying shard":                    {member("a", true, true), member("new", false, true)},
+		"still needs the node":             {member("a", true, true), member("new", true, true), member("old", true, false)},
+		"has 0 of 1 replica":               {member("a", true, true)},
+		"copying shard 1 to":               {member("a", true, true), member("new", true, false)},
+		"shard 1 currently has no primary": nil,
 	} {
 		s := &node.State{Nodes: []node.NodeState{{ID: "a", Groups: 1}, {ID: "new", Groups: 1}}, Groups: []node.GroupState{
 			{ID: 0, Leader: "a", Members: []node.MemberState{member("a", true, true), member("new", false, true)}},

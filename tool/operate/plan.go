@@ -56,7 +56,7 @@ func plan(s *node.State, weights map[string]float64) ([]Step, error) {
 		}
 	}
 	if sum <= 0 {
-		return nil, fmt.Errorf("no node is left to have the slots: one needs a weight above 0")
+		return nil, fmt.Errorf("no node is left to take the slots: at least one needs a weight above 0")
 	}
 	// What is left over by rounding goes to those that have most: fewer slots move.
 	want, rest := map[string]int{}, total

@@ -122,7 +122,7 @@ func TestPrint(t *testing.T) {
 			t.Errorf("%d characters: %q", len(line)-1, line)
 		}
 	}
-	for _, want := range []string{"Don't stop a node: a reason", "bbbbbb down", "16381 of 16384", "..", "draining"} {
+	for _, want := range []string{"Do not stop a node: a reason", "bbbbbb down", "16381 of 16384", "..", "draining"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}

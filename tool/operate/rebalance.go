@@ -33,7 +33,7 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 			return err
 		}
 		if !slices.Contains(masters(s), n.ID) {
-			return fmt.Errorf("%s can't have slots: it is down, leaving or a replica", n.Address)
+			return fmt.Errorf("%s cannot take slots: it is down, leaving or a replica", n.Address)
 		}
 		ids[n.ID] = w
 	}
@@ -62,10 +62,11 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 			return err
 		case steps == nil && len(moves) == 0:
 			sum.Action = "rebalance"
-			c.moved(sum, "All nodes have the slots that they should.")
+			c.moved(sum, "The slots are balanced.")
 			return nil
 		case round == rebalances:
-			return fmt.Errorf("the slots have moved %d times, and nodes still don't have what they should: shards get other primaries meanwhile. \"quorate cluster status\" shows where they are", rebalances)
+			return fmt.Errorf("the slots are still unbalanced after %d rounds of moves, because shards keep "+
+				`changing their primaries. "quorate cluster status" shows where the slots are`, rebalances)
 		}
 		begun, err := c.beginSteps(ctx, s, steps, o)
 		if err != nil {
@@ -85,15 +86,15 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 
 // staysDense says that nothing moves where one node is to lead all shards.
 func (c *Cluster) staysDense(weighted, dry bool) error {
-	const why = "one node is the primary of all shards, as \"--placement dense\" says, and slots that moved would come back. " +
-		"\"quorate cluster shards N --placement sparse\" has the nodes share them"
+	const why = `one node is the primary of all shards ("--placement dense"), so moved slots would return to it. ` +
+		`Run "quorate cluster shards N --placement sparse" to spread the shards over the nodes`
 	switch {
 	case weighted:
-		return fmt.Errorf("nodes can't have slots by weights while %s", why)
+		return fmt.Errorf("cannot assign slots by weight while %s", why)
 	case dry && c.JSON:
 		return c.encode([]Step{})
 	}
-	c.report(Event{Action: "rebalance", Done: true, Text: "Nothing moves: " + why + "."})
+	c.report(Event{Action: "rebalance", Done: true, Text: "Nothing to move: " + why + "."})
 	return nil
 }
 
@@ -106,7 +107,7 @@ func (c *Cluster) showPlan(s *node.State, steps []Step) error {
 		fmt.Fprintln(c.Out, stepText(s, st))
 	}
 	if steps == nil {
-		fmt.Fprintln(c.Out, "Nothing would move: all nodes have what they should.")
+		fmt.Fprintln(c.Out, "Nothing to move: the slots are balanced.")
 	}
 	return nil
 }
@@ -153,7 +154,7 @@ func (c *Cluster) leadersPlaced(ctx context.Context) (*node.State, error) {
 		if !leadersMove(s) || time.Since(since) > leadersRest { // an operator may have nodes keep their groups: cluster-allow-replica-migration
 			return s, nil
 		}
-		c.report(Event{Action: "rebalance", Text: "shards are about to get other primaries"})
+		c.report(Event{Action: "rebalance", Text: "waiting for shards to change their primaries"})
 		if err := sleep(ctx, pollEvery); err != nil {
 			return nil, errGoesOn
 		}

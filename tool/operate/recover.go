@@ -34,7 +34,7 @@ func (c *Cluster) Recover(ctx context.Context, o RecoverOptions) error {
 		return err
 	}
 	if len(lost) == 0 {
-		c.report(Event{Action: "recover", Done: true, Text: "Nothing to recover: every shard that you mean has a majority."})
+		c.report(Event{Action: "recover", Done: true, Text: "Nothing to recover: every selected shard has a majority."})
 		return nil
 	}
 	if err := mayRecover(lost, o.Empty); err != nil {
@@ -61,12 +61,12 @@ func (c *Cluster) Recover(ctx context.Context, o RecoverOptions) error {
 	return c.until(ctx, "", func(s *node.State) (bool, error) {
 		for _, l := range lost {
 			if i := slices.IndexFunc(s.Groups, func(g node.GroupState) bool { return g.ID == l.Group }); i >= 0 && s.Groups[i].Leader == "" {
-				c.report(Event{Action: "recover", Text: fmt.Sprintf("shard %d is about to go on from %s", l.Group, l.Address)})
+				c.report(Event{Action: "recover", Text: fmt.Sprintf("recovering shard %d from %s", l.Group, l.Address)})
 				return false, nil
 			}
 		}
-		c.report(Event{Action: "recover", Done: true, Text: fmt.Sprintf("%s served again. New copies get the data by themselves. "+
-			"\"quorate cluster remove\" takes nodes out that are gone for good.", areOrIs(len(lost)))})
+		c.report(Event{Action: "recover", Done: true, Text: fmt.Sprintf("%s available again. New replicas are created automatically. "+
+			`Remove permanently lost nodes with "quorate cluster remove".`, areOrIs(len(lost)))})
 		return true, nil
 	})
 }
@@ -86,7 +86,7 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 	}
 	for _, name := range o.Groups {
 		if !slices.ContainsFunc(s.Groups, func(g node.GroupState) bool { return g.ID != 0 && strconv.Itoa(int(g.ID)) == name }) {
-			return nil, fmt.Errorf("there is no shard %s: \"quorate cluster status\" lists them", plain(name))
+			return nil, fmt.Errorf(`there is no shard %s: "quorate cluster status" lists the shards`, plain(name))
 		}
 	}
 	for began := time.Now(); ; {
@@ -95,7 +95,7 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 			return nil, err
 		}
 		if err := json.Unmarshal([]byte(text), &lost); err != nil {
-			return nil, fmt.Errorf("%s: the answer to CLUSTER RECOVER: %w", c.known[0], err)
+			return nil, fmt.Errorf("%s: invalid reply to CLUSTER RECOVER: %w", c.known[0], err)
 		}
 		if o.Groups != nil {
 			lost = slices.DeleteFunc(lost, func(l node.LostGroup) bool { return !slices.Contains(o.Groups, strconv.Itoa(int(l.Group))) })
@@ -104,7 +104,7 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 		if unclear < 0 || time.Since(began) > stillUp {
 			return lost, nil
 		}
-		c.report(Event{Action: "recover", Text: fmt.Sprintf("waiting for what becomes of shard %d: %s", lost[unclear].Group, plain(lost[unclear].Reason))})
+		c.report(Event{Action: "recover", Text: fmt.Sprintf("waiting to see whether shard %d regains its majority: %s", lost[unclear].Group, plain(lost[unclear].Reason))})
 		if err := sleep(ctx, pollEvery); err != nil {
 			return nil, err
 		}
@@ -117,9 +117,10 @@ func mayRecover(lost []node.LostGroup, empty bool) error {
 	for _, l := range lost {
 		switch {
 		case l.Reason != "":
-			why = append(why, fmt.Sprintf("shard %d may get its majority back: %s", l.Group, l.Reason))
+			why = append(why, fmt.Sprintf("shard %d may regain its majority: %s", l.Group, l.Reason))
 		case l.Node == "" && !empty:
-			why = append(why, fmt.Sprintf("no copy of shard %d is left, and with it all keys of slots %s are gone: --empty has them served again without keys",
+			why = append(why, fmt.Sprintf("no replica of shard %d is left, so all keys in slots %s are lost: use "+
+				"--empty to make these slots available again without their keys",
 				l.Group, rangesText(l.Slots, 3)))
 		}
 	}
@@ -131,7 +132,7 @@ func mayRecover(lost []node.LostGroup, empty bool) error {
 
 // showLost says what groups would go on with.
 func (c *Cluster) showLost(lost []node.LostGroup) error {
-	fmt.Fprint(c.Out, "These shards have lost their majority, and could go on with what is left:\n\n")
+	fmt.Fprint(c.Out, "These shards have lost their majority and can be recovered from the remaining replicas:\n\n")
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SHARD\tSLOTS\tKEYS\tLAST WRITE\tFROM\tMISSING")
 	keys := []slots.Range{}
@@ -154,11 +155,12 @@ func (c *Cluster) showLost(lost []node.LostGroup) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	text := "\nWrites after the last one here are lost, also acknowledged ones: the missing nodes may have had some.\n"
+	text := "\nAny writes after LAST WRITE will be lost, even acknowledged ones: the missing nodes may have some.\n"
 	if len(keys) > 0 {
-		text += "All keys of slots " + rangesText(keys, 8) + " are lost.\n"
+		text += "All keys in slots " + rangesText(keys, 8) + " will be lost.\n"
 	}
-	_, err := fmt.Fprint(c.Out, text+"If a missing node can come back with its disk, start it instead: then nothing is lost.\n"+
-		"Make sure that the missing nodes don't run: one that is only cut off may go on serving its clients.\n\n")
+	_, err := fmt.Fprint(c.Out, text+"If a missing node can be restarted with its disk, start it instead: "+
+		"then nothing is lost.\nMake sure that the missing nodes are stopped: "+
+		"one that is only cut off may keep serving its clients.\n\n")
 	return err
 }

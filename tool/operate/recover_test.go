@@ -16,7 +16,7 @@ func TestMayRecover(t *testing.T) {
 		want  string
 	}{
 		{[]node.LostGroup{left}, false, ""},
-		{[]node.LostGroup{left, {Group: 2, Node: "b", Reason: "b is loading"}}, true, "shard 2 may get its majority back: b is loading"},
+		{[]node.LostGroup{left, {Group: 2, Node: "b", Reason: "b is loading"}}, true, "shard 2 may regain its majority: b is loading"},
 		{[]node.LostGroup{left, {Group: 3}}, false, "--empty"},
 		{[]node.LostGroup{left, {Group: 3}}, true, ""},
 	} {

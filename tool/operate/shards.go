@@ -15,7 +15,7 @@ func (c *Cluster) Place(ctx context.Context, placement string) error {
 	if _, err := c.ask(ctx, "", "CLUSTER", "MIGRATION", "PLACEMENT", placement); err != nil {
 		return err
 	}
-	text := map[string]string{"dense": "One node is the primary of all shards in a moment.", "sparse": "The nodes share the primaries evenly in a moment."}[placement]
+	text := map[string]string{"dense": "One node will shortly be the primary of all shards.", "sparse": "The primaries will shortly be spread evenly over the nodes."}[placement]
 	c.report(Event{Action: "shards", Done: true, Text: text})
 	return nil
 }
@@ -44,7 +44,8 @@ func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {
 	var moves []string
 	for _, mv := range underWay(s) {
 		if to := shardsAfter(s); to != count {
-			return fmt.Errorf("slots are on their way, after which there are %s: wait for that, or end it with \"quorate cluster move --cancel %.8s\"", shardsText(to), mv.ID)
+			return fmt.Errorf("a slot migration to %s is in progress: wait for it to finish, "+
+				`or cancel it with "quorate cluster move --cancel %.8s"`, shardsText(to), mv.ID)
 		}
 		if moves = append(moves, mv.ID); o.Rate >= 0 && o.Rate != mv.RateLimit {
 			if err := c.limit(ctx, mv.ID, o.Rate); err != nil {
@@ -55,7 +56,8 @@ func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {
 	through := fmt.Sprintf("The server has %s.", shardsText(count))
 	return c.await(ctx, "shards", moves, o.Detach, through, func(s *node.State) error {
 		if has := shardsAfter(s); has != count && len(s.Nodes) > 0 { // a server alone that was never divided says nothing of slots
-			return fmt.Errorf("the slots have moved, and the server has %s: somebody else has changed that. The same command changes it again", shardsText(has))
+			return fmt.Errorf("the slots have moved, but the server has %s because of a "+
+				"concurrent change. Repeat the command to set the number again", shardsText(has))
 		}
 		return nil
 	})

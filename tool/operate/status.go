@@ -22,7 +22,7 @@ const screen = 100
 // Print writes how a cluster is, as tables for people.
 func Print(out io.Writer, s *node.State) error {
 	if len(s.Nodes) == 0 {
-		_, err := fmt.Fprintln(out, "One server that belongs to no cluster yet, or is alone in plain mode.")
+		_, err := fmt.Fprintln(out, "This is a single server: it is in plain mode without replicas, or has not joined a cluster yet.")
 		return err
 	}
 	short := shortIDs(s)
@@ -39,7 +39,7 @@ func Print(out io.Writer, s *node.State) error {
 		b.WriteByte('\n')
 	}
 	table(func(w io.Writer) {
-		fmt.Fprintln(w, "NODE\tADDRESS\tZONE\tSTATE\tROLE\tSLOTS\tCOPIES")
+		fmt.Fprintln(w, "NODE\tADDRESS\tZONE\tSTATE\tROLE\tSLOTS\tREPLICAS")
 		for i := range s.Nodes {
 			n := &s.Nodes[i]
 			role := n.Role
@@ -128,12 +128,13 @@ func withoutMajority(s *node.State) []string {
 			down = append(down, plain(s.Nodes[i].Address))
 		}
 	}
-	lines := []string{fmt.Sprintf("Without a majority since %s: shard %s. So %s.", time.UnixMilli(first).UTC().Format("2006-01-02 15:04:05 UTC"),
+	lines := []string{fmt.Sprintf("No majority since %s in shard %s, so %s.", time.UnixMilli(first).UTC().Format("2006-01-02 15:04:05 UTC"),
 		strings.Join(groups, ", "), notServed(all))}
 	if len(down) > 0 {
-		lines = append(lines, "Can't be reached: "+strings.Join(down, ", ")+".")
+		lines = append(lines, "Unreachable nodes: "+strings.Join(down, ", ")+".")
 	}
-	return append(lines, "All goes on by itself when enough of these nodes are back. Only if they are lost for good, with their disks, "+lastResort(s)+".")
+	return append(lines, "Service resumes automatically when enough of these nodes are "+
+		"back. Only if they and their disks are permanently lost, "+lastResort(s)+".")
 }
 
 // lastResort says how those go on that are left. "quorate recover" makes a new cluster and ends this one: it is only for when the slot map has no
@@ -142,22 +143,22 @@ func lastResort(s *node.State) string {
 	control := slices.IndexFunc(s.Groups, func(g node.GroupState) bool { return g.ID == 0 })
 	switch {
 	case control >= 0 && s.Groups[control].NoMajorityMs == 0:
-		return "\"quorate cluster recover --all\" has these shards go on from what is left, while the others serve"
+		return `run "quorate cluster recover --all" to recover these shards from the remaining replicas while the other shards keep serving`
 	case s.Mode == "plain" && len(s.Nodes) == 2:
-		return "REPLICAOF NO ONE FORCE has the replica go on alone"
+		return "run REPLICAOF NO ONE FORCE on the replica to continue with it alone"
 	}
-	return "stop all that still run, and \"quorate recover\" makes a new cluster of what they have"
+	return `stop all remaining nodes and run "quorate recover" to create a new cluster from their data`
 }
 
 // notServed says how many slots aren't.
 func notServed(slots int) string {
 	switch slots {
 	case 0:
-		return "the cluster can't be changed"
+		return "the cluster cannot be reconfigured"
 	case hashslot.Count:
-		return "no slot is served"
+		return "all slots are unavailable"
 	}
-	return count(slots, "slot") + " aren't served"
+	return count(slots, "slot") + " cannot be served"
 }
 
 // fromLog puts what a server says in the words of its log into those of docs/modes.md.
@@ -168,15 +169,15 @@ func canDoWithout(s *node.State) string {
 	reason := fromLog.Replace(cut(s.Reason, 400))
 	switch {
 	case s.Complete == "yes" && len(s.Nodes) < 3:
-		return "Don't stop a node: a cluster needs three to do without one. \"quorate cluster add\" adds one."
+		return `Do not stop a node: a cluster needs three nodes to survive the loss of one. Add a node with "quorate cluster add".`
 	case s.Complete == "yes":
-		return "It can do without any one node."
+		return "The cluster can survive the loss of any one node."
 	case s.Complete == "no" && fullNodes(s):
-		return "Don't stop a node: " + reason + ". Free some room there: it goes on by itself."
+		return "Do not stop a node: " + reason + ". Free some disk space there; the node then resumes automatically."
 	case s.Complete == "no":
-		return "Don't stop a node: " + reason + "."
+		return "Do not stop a node: " + reason + "."
 	}
-	return "It isn't known whether it can do without a node: " + reason + "."
+	return "It is unknown whether the cluster can survive the loss of a node: " + reason + "."
 }
 
 // wrap breaks a sentence into lines that fit the screen.
@@ -292,9 +293,9 @@ func orDash(text string) string {
 
 func copiesText(n int) string {
 	if n == 1 {
-		return "1 copy"
+		return "1 replica"
 	}
-	return fmt.Sprintf("%d copies", n)
+	return fmt.Sprintf("%d replicas", n)
 }
 
 func count(n int, what string) string {

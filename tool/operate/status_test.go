@@ -31,9 +31,9 @@ func TestStatusSaysWhatIsWrong(t *testing.T) {
 		Groups: []node.GroupState{{ID: 0, NoMajorityMs: 1000}, {ID: 1, Slots: []slots.Range{{First: 0, Last: 99}}, NoMajorityMs: 2000},
 			{ID: 2, Slots: []slots.Range{{First: 100, Last: 16383}}, Leader: "aaaaaaa"}}}
 	text := show(s)
-	has(text, "Without a majority since 1970-01-01 00:00:01 UTC: shard 0 (the slot map), 1. So 100 slots aren't served.",
-		"Can't be reached: b:1, c:1.", `stop all that still run, and "quorate recover"`)
-	if strings.Contains(text, "It isn't known") {
+	has(text, "No majority since 1970-01-01 00:00:01 UTC in shard 0 (the slot map), 1, so 100 slots cannot be served.",
+		"Unreachable nodes: b:1, c:1.", `stop all remaining nodes and run "quorate recover"`)
+	if strings.Contains(text, "It is unknown") {
 		t.Errorf("it says twice that there is no majority:\n%s", text)
 	}
 
@@ -46,5 +46,5 @@ func TestStatusSaysWhatIsWrong(t *testing.T) {
 
 	s = &node.State{Mode: "cluster", Complete: "no", Reason: "b:1: its disk is full",
 		Nodes: []node.NodeState{{ID: "aaaaaaa", Up: true, State: "member"}, {ID: "bbbbbbb", Up: true, Full: true, State: "member"}}}
-	has(show(s), "Don't stop a node: b:1: its disk is full. Free some room there", "bbbbbb - disk full")
+	has(show(s), "Do not stop a node: b:1: its disk is full. Free some disk space there", "bbbbbb - disk full")
 }

@@ -36,7 +36,7 @@ func (l *awsLogin) keys(given *url.Userinfo) (*credentials.Credentials, error) {
 	if given != nil {
 		secret, _ := given.Password()
 		if given.Username() == "" || secret == "" {
-			return nil, errors.New("keys in the URL have the form s3://KEY:SECRET@BUCKET/PATH")
+			return nil, errors.New("invalid credentials in the URL: expected s3://KEY:SECRET@BUCKET/PATH")
 		}
 		return credentials.NewStaticV4(given.Username(), secret, ""), nil
 	}
@@ -53,7 +53,8 @@ func (l *awsLogin) keys(given *url.Userinfo) (*credentials.Credentials, error) {
 		}
 		return l.assume(awsRole{arn: os.Getenv("AWS_ROLE_ARN"), session: os.Getenv("AWS_ROLE_SESSION_NAME"), tokenFile: file})
 	}
-	return nil, fmt.Errorf("there are no keys: %w. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure a profile in ~/.aws, or put KEY:SECRET@ into the URL", err)
+	return nil, fmt.Errorf("no AWS credentials: %w. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+		"configure a profile in ~/.aws, or put KEY:SECRET@ into the URL", err)
 }
 
 // errNoAWSKeys is returned for a profile that does not exist or names no source of credentials.

@@ -34,7 +34,7 @@ func openAzure(u *url.URL, o Options) (store, error) {
 	}
 	endpoint, err := url.Parse(cmp.Or(query.Get("endpoint"), "https://"+login.account+".blob.core.windows.net"))
 	if err != nil || endpoint.Host == "" || endpoint.User != nil || endpoint.RawQuery != "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
-		return nil, errors.New("the endpoint has the form https://HOST:PORT")
+		return nil, errors.New("invalid endpoint: expected https://HOST:PORT")
 	}
 	t, err := transport(o.Timeout, "")
 	if err != nil {
@@ -104,7 +104,7 @@ func (a *azureContainer) list(ctx context.Context, dir string) (files []File, er
 			NextMarker string
 		}
 		if err := xml.Unmarshal(text, &page); err != nil {
-			return nil, fmt.Errorf("the store's list can't be read: %w", err)
+			return nil, fmt.Errorf("cannot parse the store's file listing: %w", err)
 		}
 		for _, p := range page.Prefixes {
 			files = append(files, File{Name: strings.TrimSuffix(strings.TrimPrefix(p, prefix), "/"), Dir: true})

@@ -36,18 +36,18 @@ func newAzureLogin(given *url.Userinfo, account string) (*azureLogin, error) {
 	}
 	switch {
 	case l.account == "":
-		return nil, errors.New("which account? AZURE_STORAGE_ACCOUNT in the environment names it, or az://ACCOUNT@CONTAINER")
+		return nil, errors.New("no Azure storage account: set AZURE_STORAGE_ACCOUNT, or use az://ACCOUNT@CONTAINER")
 	case key == "" && token == "":
-		return nil, errors.New("there are no keys: AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN in the environment has them, or the URL as ACCOUNT:KEY@")
+		return nil, errors.New("no Azure credentials: set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN, or put ACCOUNT:KEY@ into the URL")
 	}
 	var err error
 	if l.key, err = base64.StdEncoding.DecodeString(key); err != nil {
-		return nil, errors.New("the key (AZURE_STORAGE_KEY, or that in the URL) is none: one is written in base64")
+		return nil, errors.New("invalid Azure storage key (in AZURE_STORAGE_KEY or the URL): expected base64")
 	}
 	if key == "" {
 		// A token in a URL may have been decoded once too often. It never has spaces, for which a + would stand.
 		if l.token, err = url.ParseQuery(strings.ReplaceAll(strings.TrimPrefix(token, "?"), "+", "%2B")); err != nil {
-			return nil, errors.New("the token (AZURE_STORAGE_SAS_TOKEN, or that in the URL) is none: one looks like the end of a URL")
+			return nil, errors.New("invalid SAS token (in AZURE_STORAGE_SAS_TOKEN or the URL): expected the query string of a URL")
 		}
 	}
 	return l, nil

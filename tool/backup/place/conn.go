@@ -27,7 +27,7 @@ func noMetadata(addr string) error {
 	}
 	switch at.Addr().Unmap().WithZone("").String() {
 	case "169.254.169.254", "169.254.170.2", "169.254.170.23", "fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254":
-		return errors.New("a cloud's metadata address isn't a place for backups")
+		return errors.New("a cloud metadata address cannot be a backup location")
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func transport(timeout time.Duration, bundle string) (*http.Transport, error) {
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 	if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s has no certificates", bundle)
+		return nil, fmt.Errorf("%s contains no certificates", bundle)
 	}
 	return t, nil
 }
@@ -91,10 +91,10 @@ func only(query map[string][]string, words string, known ...string) error {
 			found = found || k == word
 		}
 		if !found {
-			return fmt.Errorf("behind the question mark can be %s, and not %.40q", words, word)
+			return fmt.Errorf("invalid URL parameter: expected %s, got %.40q", words, word)
 		}
 		if len(values) != 1 {
-			return errors.New(word + " is there more than once")
+			return errors.New(word + " is specified more than once")
 		}
 	}
 	return nil

@@ -95,7 +95,7 @@ func ftpFault(err error) error {
 	}
 	switch {
 	case answer.Code == ftp.StatusNotLoggedIn:
-		return denied{fmt.Errorf("the user isn't let in: %w", err)}
+		return denied{fmt.Errorf("login failed: %w", err)}
 	case answer.Code == 452: // no room
 		return err
 	case answer.Code < 500:
@@ -290,7 +290,7 @@ func (d *ftpDir) mkdir(on *ftpConn, dir string) error {
 			if on.ChangeDir(to) == nil { // another client was faster
 				continue
 			}
-			return fmt.Errorf("the directory can't be made: %w", err)
+			return fmt.Errorf("cannot create the directory: %w", err)
 		}
 		d.made = d.made || name == ""
 	}
@@ -307,7 +307,7 @@ func (f *ftpFile) finish(ctx context.Context, size int64) error {
 			}
 		}
 		if err == nil && has != size {
-			return fmt.Errorf("the server has %d of %d bytes", has, size)
+			return fmt.Errorf("the server stored only %d of %d bytes", has, size)
 		}
 		if err != nil && (isNone(err) || !errors.As(err, new(*textproto.Error))) {
 			return err

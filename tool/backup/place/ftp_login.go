@@ -44,7 +44,7 @@ func newFTPLogin(u *url.URL, o Options) (*ftpLogin, error) {
 	l.addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	if u.Scheme == "ftp" {
 		if query.Get("cacert") != "" {
-			return nil, errors.New("cacert is for TLS: ftpes:// or ftps://")
+			return nil, errors.New("cacert requires TLS: use ftpes:// or ftps://")
 		}
 		return l, nil
 	}
@@ -111,7 +111,7 @@ func (l *ftpLogin) connect(ctx context.Context) (*ftpConn, error) {
 	err = on.Login(l.user, l.password)
 	if err == nil {
 		if on.home, err = on.CurrentDir(); err == nil && !path.IsAbs(on.home) {
-			err = fmt.Errorf("the server's directories have a form that isn't known: %.80q", on.home)
+			err = fmt.Errorf("the server's directory path has an unknown format: %.80q", on.home)
 		}
 	}
 	if err != nil {

@@ -32,7 +32,7 @@ func openGCS(u *url.URL, o Options) (store, error) {
 		return nil, err
 	}
 	if u.User != nil {
-		return nil, errors.New("a user doesn't belong into the URL: GOOGLE_APPLICATION_CREDENTIALS or ?credentials=FILE names the file that has the keys")
+		return nil, errors.New("the URL must not contain a user: specify the credentials file with GOOGLE_APPLICATION_CREDENTIALS or ?credentials=FILE")
 	}
 	t, err := transport(o.Timeout, "")
 	if err != nil {
@@ -45,7 +45,7 @@ func openGCS(u *url.URL, o Options) (store, error) {
 	}
 	g.endpoint = strings.TrimSuffix(cmp.Or(query.Get("endpoint"), emulator, "https://storage.googleapis.com"), "/")
 	if e, err := url.Parse(g.endpoint); err != nil || e.Host == "" || e.User != nil || e.Scheme != "http" && e.Scheme != "https" {
-		return nil, errors.New("the endpoint has the form https://HOST:PORT")
+		return nil, errors.New("invalid endpoint: expected https://HOST:PORT")
 	}
 	if emulator != "" && query.Get("endpoint") == "" && query.Get("credentials") == "" {
 		return g, nil
@@ -179,7 +179,7 @@ func (f *googleFile) put(ctx context.Context, p piece) error {
 		}
 		f.session = a.Header.Get("Location")
 		if err := a.Body.Close(); err != nil || f.session == "" {
-			return errors.Join(errors.New("the store has begun no upload"), err)
+			return errors.Join(errors.New("the store did not start the upload"), err)
 		}
 	}
 	total, end := "*", p.at+int64(len(p.bytes))
@@ -193,7 +193,7 @@ func (f *googleFile) put(ctx context.Context, p piece) error {
 			return err
 		}
 		if have < p.at {
-			return fmt.Errorf("the store has lost what it had: it has %d bytes of %d", have, p.at)
+			return fmt.Errorf("the store lost part of the upload: it has %d of %d bytes", have, p.at)
 		}
 	}
 	f.tried = p.number + 1
@@ -203,7 +203,7 @@ func (f *googleFile) put(ctx context.Context, p piece) error {
 	}
 	have, err := f.send(ctx, p.bytes[have-p.at:], part, end)
 	if err == nil && have < end {
-		err = busy{fmt.Errorf("the store has taken %d bytes of %d", have, end)}
+		err = busy{fmt.Errorf("the store accepted only %d of %d bytes", have, end)}
 	}
 	return err
 }
@@ -212,7 +212,7 @@ func (f *googleFile) put(ctx context.Context, p piece) error {
 func (f *googleFile) send(ctx context.Context, part []byte, which string, end int64) (int64, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPut, f.session, bytes.NewReader(part))
 	if err != nil {
-		return 0, errors.New("the store has named no URL for the upload")
+		return 0, errors.New("the store returned no upload URL")
 	}
 	r.Header.Set("Content-Range", which)
 	a, err := f.g.client.Do(r)

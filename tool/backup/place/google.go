@@ -26,7 +26,8 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("there are no keys: GOOGLE_APPLICATION_CREDENTIALS or ?credentials=FILE names the file of a service account: %w", err)
+		return nil, fmt.Errorf("no Google credentials: specify a service account's key file with "+
+			"GOOGLE_APPLICATION_CREDENTIALS or ?credentials=FILE: %w", err)
 	}
 	var key struct {
 		Type         string `json:"type"`
@@ -53,7 +54,7 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 		c := &oauth2.Config{ClientID: key.ClientID, ClientSecret: key.ClientSecret, Endpoint: oauth2.Endpoint{TokenURL: key.TokenURL}}
 		return c.TokenSource(ctx, &oauth2.Token{RefreshToken: key.RefreshToken}), nil
 	}
-	return nil, errors.New(path + " is neither of a service account nor of gcloud auth application-default login")
+	return nil, errors.New(path + " is neither a service account key nor a file from gcloud auth application-default login")
 }
 
 // retryableTokens is a token source whose errors tell whether a retry can help.

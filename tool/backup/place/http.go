@@ -19,7 +19,7 @@ type web struct {
 	client *http.Client
 }
 
-var errReadOnly = errors.New("over HTTP backups can only be read")
+var errReadOnly = errors.New("HTTP backup locations are read-only")
 
 func openHTTP(u *url.URL, o Options) (store, error) {
 	t, err := transport(o.Timeout, "")
@@ -34,7 +34,7 @@ func (w *web) open(ctx context.Context, name string, at int64) (io.ReadCloser, i
 	u.User = nil
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		return nil, 0, errors.New("the URL can't be asked for")
+		return nil, 0, errors.New("cannot make a request for this URL")
 	}
 	if w.url.User != nil {
 		password, given := w.url.User.Password()
@@ -78,7 +78,7 @@ func sizeOf(a *http.Response, at int64) (int64, error) {
 	case a.StatusCode == http.StatusPartialContent && at > 0:
 		first, all, _ := strings.Cut(strings.TrimPrefix(a.Header.Get("Content-Range"), "bytes "), "/")
 		if !strings.HasPrefix(first, strconv.FormatInt(at, 10)+"-") {
-			return 0, errors.New("the server has sent another part of the file than it was asked for")
+			return 0, errors.New("the server sent a different range of the file than requested")
 		}
 		if size, err := strconv.ParseInt(all, 10, 64); err == nil && size >= at {
 			return size, nil
@@ -92,7 +92,7 @@ func sizeOf(a *http.Response, at int64) (int64, error) {
 
 // refused returns the error that an answer is. why is what the server says about it.
 func refused(a *http.Response, why string) error {
-	err := fmt.Errorf("the server answers %.80q", a.Status)
+	err := fmt.Errorf("the server responded with %.80q", a.Status)
 	if why != "" {
 		err = fmt.Errorf("%w: %.300s", err, why)
 	}

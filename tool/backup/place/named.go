@@ -26,7 +26,7 @@ func Named(file string) (text string, open bool, err error) {
 		return "", open, err
 	}
 	if line = strings.TrimSpace(line); line == "" {
-		return "", open, fmt.Errorf("%s has no place in its first line", file)
+		return "", open, fmt.Errorf("the first line of %s contains no backup location", file)
 	}
 	return line, open, nil
 }

@@ -87,7 +87,7 @@ var kinds = []struct {
 	{[]string{"sftp"}, "sftp://USER@HOST/PATH", openSFTP},
 	{[]string{"swift"}, "swift://CONTAINER/PATH", openSwift},
 	{[]string{"ftp", "ftps", "ftpes"}, "ftpes://USER@HOST/PATH", openFTP},
-	{[]string{"http", "https"}, "https://HOST/PATH (only to read from)", openHTTP},
+	{[]string{"http", "https"}, "https://HOST/PATH (read-only)", openHTTP},
 }
 
 // Forms returns the URLs that there are.
@@ -144,7 +144,7 @@ func Open(text string, o Options) (*Place, error) {
 			return &Place{store: s, shown: shown(u), o: o}, nil
 		}
 	}
-	return nil, fmt.Errorf("%s:// isn't a place for backups. These are: a path, %s", u.Scheme, strings.Join(Forms(), ", "))
+	return nil, fmt.Errorf("unsupported backup location %s://: expected a path, %s", u.Scheme, strings.Join(Forms(), ", "))
 }
 
 // parse reads a URL. Its errors have nothing of what may be a password.
@@ -160,7 +160,7 @@ func parse(text string) (*url.URL, error) {
 		name, err := url.PathUnescape(name)
 		password, bad := url.PathUnescape(password)
 		if err != nil || bad != nil {
-			return nil, errors.New("the URL's user or password has a % that isn't followed by two hexadecimal digits: %25 stands for it")
+			return nil, errors.New("the URL's user or password contains a % that is not followed by two hexadecimal digits: write it as %25")
 		}
 		if user = url.User(name); both {
 			user = url.UserPassword(name, password)
@@ -169,10 +169,11 @@ func parse(text string) (*url.URL, error) {
 	}
 	u, err := url.Parse(strings.ToLower(scheme) + "://" + host + path)
 	if err != nil || u.Host == "" || u.Port() != "" && user == nil && slices.Contains([]string{"s3", "az", "gs", "swift"}, u.Scheme) { // a bucket has no port: that is half of a key
-		return nil, fmt.Errorf("the URL has no form that can be read: it is %s://HOST/PATH, and in a user, a password and a path %%2F stands for /, %%3F for ?, %%23 for # and %%25 for %%", scheme)
+		return nil, fmt.Errorf("invalid URL: expected %s://HOST/PATH; in the user, password and "+
+			"path, write %%2F for /, %%3F for ?, %%23 for # and %%25 for %%", scheme)
 	}
 	if u.Fragment != "" {
-		return nil, errors.New("the URL has a #: %23 stands for it")
+		return nil, errors.New("the URL contains a #: write it as %23")
 	}
 	u.User = user
 	return u, nil

@@ -299,7 +299,7 @@ func TestURLs(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_CONFIG_FILE", "")
 	for text, want := range map[string]string{
-		"gopher://ann:hush@host/x":              "isn't a place for backups. These are: a path, s3://BUCKET/PATH, gs://",
+		"gopher://ann:hush@host/x":              "unsupported backup location gopher://: expected a path, s3://BUCKET/PATH, gs://",
 		"sftp://ann:hush%zz@host/x":             "%25",
 		"sftp://ann:hu/sh@host/x":               "%2F",
 		"sftp://ann:hush@host/x#y":              "%23",
@@ -308,7 +308,7 @@ func TestURLs(t *testing.T) {
 		"s3://key:12/hush@bucket/x":             "%2F",
 		"az://ann:hush!@bucket/x":               "base64",
 		"gs://ann:hush@bucket/x":                "?credentials=FILE",
-		"s3://bucket/x":                         "there are no keys",
+		"s3://bucket/x":                         "no AWS credentials",
 		"s3://bucket/x?endpoint=ftp://host":     "https://HOST:PORT",
 		"s3:///x":                               "HOST/PATH",
 	} {

@@ -67,7 +67,7 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 				_ = r.body.Close() // it broke
 				r.body = nil
 				if errors.Is(err, io.EOF) {
-					err = fmt.Errorf("only %d of %d bytes came: %w", r.at, r.size, io.ErrUnexpectedEOF)
+					err = fmt.Errorf("received only %d of %d bytes: %w", r.at, r.size, io.ErrUnexpectedEOF)
 				}
 				if r.at == 0 && r.restarts < mostRestarts && !errors.Is(err, fs.ErrPermission) {
 					r.restarts++
@@ -86,14 +86,14 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 
 func (r *Reader) reopen() error {
 	if r.size < 0 && r.at > 0 {
-		return errors.New("the connection broke, and the server doesn't say how large the file is")
+		return errors.New("the connection was lost, and the server does not report the file's size")
 	}
 	body, size, err := r.p.store.open(r.ctx, r.name, r.at)
 	if err != nil {
 		return err
 	}
 	if size != r.size && r.at > 0 {
-		return errors.Join(fmt.Errorf("the file has changed while it was read: it had %d bytes and has %d", r.size, size), body.Close())
+		return errors.Join(fmt.Errorf("the file changed while it was being read: its size went from %d to %d bytes", r.size, size), body.Close())
 	}
 	r.body, r.size = body, size
 	return nil

@@ -47,7 +47,7 @@ func openS3(u *url.URL, o Options) (store, error) {
 		}
 		e, err := url.Parse(endpoint)
 		if err != nil || e.Host == "" || e.User != nil || strings.Trim(e.Path, "/") != "" || e.Scheme != "http" && e.Scheme != "https" {
-			return nil, errors.New("the endpoint of S3 has the form https://HOST:PORT")
+			return nil, errors.New("invalid S3 endpoint: expected https://HOST:PORT")
 		}
 		host, secure, region = e.Host, e.Scheme == "https", cmp.Or(region, "us-east-1")
 	}
@@ -125,7 +125,7 @@ func (b *bucket) open(ctx context.Context, name string, at int64) (io.ReadCloser
 		return nil, 0, b.fault(err)
 	}
 	if at > 0 && header.Get("Content-Range") == "" {
-		return nil, 0, errors.Join(errors.New("the store has sent all of the file instead of a part"), body.Close())
+		return nil, 0, errors.Join(errors.New("the store sent the whole file instead of the requested range"), body.Close())
 	}
 	return body, at + info.Size, nil
 }

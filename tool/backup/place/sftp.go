@@ -138,7 +138,7 @@ func (r *remote) list(ctx context.Context, dir string) (files []File, err error)
 		if errors.Is(err, fs.ErrNotExist) {
 			if info, bad := on.Stat(r.file(dir)); bad == nil {
 				if !info.IsDir() {
-					return errors.New("it is no directory")
+					return errors.New("not a directory")
 				}
 				all, err = on.ReadDirContext(ctx, r.file(dir)) // another client has just created it
 			}
@@ -232,7 +232,7 @@ func (r *remote) tolerateChmod(err error) error {
 
 func missing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the directory above it isn't there: %w", err)
+		return fmt.Errorf("the parent directory is missing: %w", err)
 	}
 	return err
 }
@@ -281,7 +281,7 @@ func (u *remoteFile) full(on *session, err error) error {
 	}
 	if _, known := on.HasExtension("statvfs@openssh.com"); known {
 		if disk, bad := on.StatVFS(path.Dir(u.aside)); bad == nil && disk.Bavail*disk.Frsize < 1<<20 {
-			return fmt.Errorf("the disk there is full: %w", err)
+			return fmt.Errorf("the server's disk is full: %w", err)
 		}
 	}
 	return err
@@ -320,7 +320,7 @@ func (u *remoteFile) finish(ctx context.Context, size int64) error {
 			return err
 		}
 		if info.Size() != size {
-			return fmt.Errorf("the server has %d of %d bytes", info.Size(), size)
+			return fmt.Errorf("the server stored only %d of %d bytes", info.Size(), size)
 		}
 		u.renaming = true
 		if _, known := on.HasExtension("posix-rename@openssh.com"); known {

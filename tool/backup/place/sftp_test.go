@@ -173,8 +173,8 @@ func TestHostCertificates(t *testing.T) {
 		{"expired", certify(ca, "127.0.0.1", 1), trusted, "expired"},
 		{"revoked CA", valid, trusted + "HOST " + public(host) + "@revoked * " + public(ca), "revoked"},
 		{"revoked key", valid, trusted + "@revoked * " + public(host), "revoked"},
-		{"CA for other hosts", valid, "@cert-authority *.example " + public(ca), "isn't among the known hosts"},
-		{"changed key", valid, "HOST " + public(other), "shows another key"},
+		{"CA for other hosts", valid, "@cert-authority *.example " + public(ca), "is not in the known hosts"},
+		{"changed key", valid, "HOST " + public(other), "host key differs"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			text, l := startSFTPWith(t, host, func(c io.ReadWriteCloser) io.ReadWriteCloser { return c }, c.certificates...)

@@ -42,7 +42,7 @@ func newLogin(u *url.URL) (*login, error) {
 	if l.user == "" {
 		me, err := user.Current()
 		if err != nil {
-			return nil, fmt.Errorf("as whom to log in? sftp://USER@HOST says it: %w", err)
+			return nil, fmt.Errorf("cannot determine the user name: use sftp://USER@HOST: %w", err)
 		}
 		l.user = me.Username
 	}
@@ -83,7 +83,7 @@ func (l *login) methods() (all []ssh.AuthMethod, closes func(), err error) {
 		switch {
 		case l.key == "" || err == nil:
 		case errors.As(err, new(*ssh.PassphraseMissingError)):
-			return nil, closes, fmt.Errorf("the key %s has a passphrase: ssh-add gives it to an agent, and then the URL does without key=", file)
+			return nil, closes, fmt.Errorf("the key %s has a passphrase: add it to an agent with ssh-add, and remove key= from the URL", file)
 		default:
 			return nil, closes, fmt.Errorf("the key %s: %w", file, err)
 		}
@@ -158,7 +158,7 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 		}
 		s.Client, err = sftp.NewClient(ssh.NewClient(c, channels, requests), sftp.UseConcurrentWrites(true))
 		if err != nil {
-			return fmt.Errorf("the machine has SSH, but no SFTP: %w", err)
+			return fmt.Errorf("the server accepts SSH but not SFTP: %w", err)
 		}
 		return nil
 	})
@@ -171,7 +171,7 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 		return nil, host
 	}
 	if strings.Contains(err.Error(), "unable to authenticate") {
-		return nil, denied{fmt.Errorf("user %s isn't let in: %w", l.user, err)}
+		return nil, denied{fmt.Errorf("login failed for user %s: %w", l.user, err)}
 	}
 	return nil, err
 }
@@ -195,7 +195,7 @@ func (s *session) during(ctx context.Context, do func() error) error {
 				if why != nil || time.Duration(now.UnixNano()-max(began, s.conn.last.Load())) < s.timeout {
 					continue
 				}
-				why = busy{fmt.Errorf("nothing has moved for %v", s.timeout)}
+				why = busy{fmt.Errorf("no data was transferred for %v", s.timeout)}
 			}
 			s.end()
 			<-done

@@ -116,7 +116,8 @@ func (h *knownHost) verify(_ string, remote net.Addr, key ssh.PublicKey) error {
 	case !errors.As(err, new(*knownhosts.KeyError)):
 		return err
 	case len(h.keys) > 0:
-		return refusedHost{fmt.Errorf("the machine shows another key than the one that %s has in line %d, %s: it was installed anew, or somebody is in between",
+		return refusedHost{fmt.Errorf("the server's host key differs from the one in %s, line %d; it is now %s: "+
+			"the server was reinstalled, or the connection is being intercepted",
 			h.keys[0].Filename, h.keys[0].Line, ssh.FingerprintSHA256(key))}
 	case len(h.cas) > 0:
 		return refusedHost{fmt.Errorf("cannot verify the server with the CA in %s, line %d: %w. Give the server a valid host certificate, or add its key %s to that file",
@@ -126,7 +127,8 @@ func (h *knownHost) verify(_ string, remote net.Addr, key ssh.PublicKey) error {
 	if len(files) == 0 {
 		files = []string{inHome("known_hosts")}
 	}
-	return refusedHost{fmt.Errorf("the machine isn't among the known hosts (%s), and shows the %s key %s: if that is its, log in with ssh once, or see ssh-keyscan",
+	return refusedHost{fmt.Errorf("the server is not in the known hosts (%s) and presents the %s key %s: if that "+
+		"key is correct, add it by logging in once with ssh, or with ssh-keyscan",
 		strings.Join(files, ", "), key.Type(), ssh.FingerprintSHA256(key))}
 }
 

@@ -45,7 +45,8 @@ func openSwift(u *url.URL, o Options) (store, error) {
 		return nil, err
 	}
 	if c.AuthUrl == "" && c.StorageUrl == "" {
-		return nil, errors.New("where to log in? OS_AUTH_URL in the environment says it, with OS_USERNAME, OS_PASSWORD and OS_PROJECT_NAME as for OpenStack's tools, or ?auth_url=URL")
+		return nil, errors.New("no OpenStack authentication URL: set OS_AUTH_URL or add ?auth_url=URL, and set " +
+			"OS_USERNAME, OS_PASSWORD and OS_PROJECT_NAME as for OpenStack's tools")
 	}
 	return &swiftContainer{c: c, container: u.Host, path: strings.Trim(u.Path, "/"), say: o.Say}, nil
 }
@@ -176,7 +177,7 @@ func (s *swiftContainer) delete(ctx context.Context, object string) error {
 		}
 		text, err = s.ask(ctx, http.MethodDelete, object, url.Values{"multipart-manifest": {"delete"}}, nil)
 		if err == nil && json.Unmarshal(text, &said) == nil && said.Status != "" && !strings.HasPrefix(said.Status, "200") {
-			err = fmt.Errorf("not everything of it was deleted: %.80s", said.Status)
+			err = fmt.Errorf("the file was only partly deleted: %.80s", said.Status)
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -307,7 +308,7 @@ func (f *swiftFile) look(ctx context.Context) error {
 		}
 		var old []struct{ Name string }
 		if err := json.Unmarshal(text, &old); err != nil {
-			return fmt.Errorf("the list of the old file's segments can't be read: %w", err)
+			return fmt.Errorf("cannot list the old file's segments: %w", err)
 		}
 		for _, o := range old {
 			container, name, _ := strings.Cut(strings.TrimPrefix(o.Name, "/"), "/")
@@ -324,14 +325,14 @@ func (f *swiftFile) look(ctx context.Context) error {
 func (f *swiftFile) clean(ctx context.Context) {
 	for _, name := range f.before {
 		if err := f.s.delete(ctx, name); err != nil {
-			f.s.say("the file is there, and a part of the one before it is left over: %s: %v", name, err)
+			f.s.say("the file was written, but a part of the previous file could not be deleted: %s: %v", name, err)
 		}
 	}
 }
 
 func (f *swiftFile) abort(ctx context.Context) (err error) {
 	if f.listed { // the answer may have been lost, and the file needs them
-		return fmt.Errorf("whether the file is there isn't known: its segments in %s stay", f.own)
+		return fmt.Errorf("cannot tell whether the file was written, so its segments in %s are kept", f.own)
 	}
 	for _, s := range append(f.done, f.current...) {
 		_, name, _ := strings.Cut(s.Path, "/")

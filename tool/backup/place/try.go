@@ -45,7 +45,7 @@ func Try(ctx context.Context, text string, single bool, o Options, tell func(ste
 	defer cancel()
 	removal := p.Remove(cleanup, name)
 	if err != nil && removal != nil {
-		p.o.Say("the test file is left over: %v", removal)
+		p.o.Say("the test file could not be deleted: %v", removal)
 	}
 	if err := cmp.Or(err, removal); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (p *Place) tryReading(ctx context.Context, name string, content []byte, tel
 			return err
 		}
 		if !slices.ContainsFunc(files, func(f File) bool { return f.Name == name && f.Size == int64(len(content)) }) {
-			return p.fault("list", "", errors.New("the file that was just written isn't there"))
+			return p.fault("list", "", errors.New("the file that was just written is missing"))
 		}
 		tell("list")
 	}
@@ -75,7 +75,7 @@ func (p *Place) tryReading(ctx context.Context, name string, content []byte, tel
 			return err
 		}
 		if !bytes.Equal(got, content[at:]) {
-			return p.fault("read", name, fmt.Errorf("from byte %d on it isn't what was just written", at))
+			return p.fault("read", name, fmt.Errorf("the data read back from byte %d differs from what was just written", at))
 		}
 	}
 	tell("read")

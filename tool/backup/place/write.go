@@ -117,7 +117,7 @@ func (w *Writer) Close() error {
 	}
 	if w.err != nil {
 		if err := w.Abort(); err != nil {
-			w.p.o.Say("something may be left over: %v", err)
+			w.p.o.Say("a partial upload may remain: %v", err)
 		}
 		return w.err
 	}
@@ -133,7 +133,7 @@ func (w *Writer) Abort() error {
 	w.done = true
 	w.wait()
 	if w.err == nil {
-		w.err = errors.New("the file was given up")
+		w.err = errors.New("the upload was aborted")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), farewell)
 	defer cancel()
