@@ -127,7 +127,8 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 		s.moved = time.Now() // a new cluster may just be about to take the address
 	case time.Since(s.moved) > heldAddress && !s.reported:
 		s.reported = true
-		ad.n.log.Warn("this node has another address, which the cluster can't take before all nodes run a release that knows how: clients are sent to the old one",
+		ad.n.log.Warn("this node's address has changed, but the cluster cannot record that until all "+
+			"nodes are upgraded: clients are still redirected to the old address",
 			"known-at", known.Addr(), "now-at", self.Addr(), "feature-level", int(rules.OrFirst(m.Level)))
 	}
 }

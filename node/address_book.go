@@ -47,7 +47,7 @@ func (ad *Addresses) openBook() {
 	found, names := map[string]string{}, map[string]string{}
 	saved, err := datadir.ReadAddresses(ad.n.opt.Dir)
 	if err != nil {
-		ad.n.log.Warn("the file of other nodes' addresses can't be read; they are looked for anew", "reason", err)
+		ad.n.log.Warn("cannot read the file with the other nodes' addresses; discovering them again", "reason", err)
 	}
 	for id, e := range saved {
 		if e.Found != "" {
@@ -78,7 +78,7 @@ func (ad *Addresses) keepBook(found, names map[string]string) {
 		err = datadir.WriteFile(filepath.Join(ad.n.opt.Dir, datadir.AddressesFile), checksum.AddJSON(text))
 	}
 	if err != nil {
-		ad.n.log.Warn("the addresses of other nodes aren't kept", "reason", err)
+		ad.n.log.Warn("cannot save the other nodes' addresses", "reason", err)
 	}
 }
 

@@ -30,7 +30,7 @@ func (w mapWriter) mayJoin(ctx context.Context, change []byte) error {
 		lives := w.lives(ctx, m, old.Node)
 		switch {
 		case lives && (old.Address || old.Failed):
-			return fmt.Errorf("node %s lives and has the address %s: the new one needs another, or has to wait until that one has reported where it is now",
+			return fmt.Errorf("node %s is alive and has the address %s: give the new node another address, or wait until that node has reported its new one",
 				old.ID, old.PeerAddr())
 		case !lives && !old.Failed:
 			return fmt.Errorf("node %s, which had the same name or address, %w", old.ID, errNotAway)

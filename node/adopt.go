@@ -14,7 +14,7 @@ import (
 // the group's, so it doesn't wait for the others: it founds the cluster by itself, and serves. The others find it as nodes
 // that come later do, and get replicas.
 
-var errOwnData = errors.New("this node has data of its own, so it founds the cluster itself")
+var errOwnData = errors.New("this node has data of its own, so it must be the one that creates the cluster")
 
 // hasOwnData reports whether this node was alone until now, and has data.
 func (bt *Bootstrap) hasOwnData() bool {
@@ -35,8 +35,8 @@ func (bt *Bootstrap) foundAlone(ctx context.Context) error {
 		case h.Node == bt.n.ID():
 			self.Host, self.Port, self.PeerPort = a.Host, a.Port, a.PeerPort
 		case h.Cluster != "":
-			return fmt.Errorf("this node has data of its own, and %s belongs to a cluster with other data: start this one alone, without quorate-initial-nodes, "+
-				"or delete its quorate-data directory to have it join", a.Addr())
+			return fmt.Errorf("this node has data of its own, and %s belongs to a cluster with other data: start this node alone, "+
+				"without quorate-initial-nodes, or delete its quorate-data directory so that it can join", a.Addr())
 		}
 	}
 	bt.n.present(self)

@@ -18,7 +18,7 @@ import (
 // The identity says first that this is so. The rest can be repeated, and is, if a crash comes between.
 
 // ErrPrimaryThere says that a node doesn't go on alone because leadership can move to it.
-var ErrPrimaryThere = errors.New("the primary answers: REPLICAOF NO ONE has this server take over with all that was acknowledged")
+var ErrPrimaryThere = errors.New("the primary is reachable: use REPLICAOF NO ONE to promote this server without losing acknowledged writes")
 
 // GoAlone has this node go on alone with what it has.
 func (r *Replication) GoAlone(ctx context.Context) error { return r.goAlone(ctx, false) }
@@ -39,14 +39,15 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 		return ErrPrimaryThere
 	case r.waitsForSuccessor(): // it has led
 	case g == nil || !g.Startup.Complete():
-		return fmt.Errorf("this server has never had all data of the primary. What it had before is kept in %s until then", datadir.ReplacedDir)
+		return fmt.Errorf("this server has never completed a sync with the primary. Its previous data is kept in %s until it does", datadir.ReplacedDir)
 	}
 	if r.hasShards() {
 		if entrusted {
 			return ErrNoPrimary
 		}
-		return errors.New("this server has several shards, and REPLICAOF would have it go on with the first alone. Start the nodes that are missing; if they are gone for good, " +
-			"\"quorate recover\" makes a new server of what this one has")
+		return errors.New("this server has several shards, and REPLICAOF would continue with only " +
+			"the first. Start the missing nodes; if they are permanently lost, run " +
+			`"quorate recover" to create a new server from this node's data`)
 	}
 	self := r.n.Self()
 	self.Replica, self.Witness, self.Serves = false, false, false
@@ -63,12 +64,12 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 		return err
 	}
 	if err := r.leaveOthers(); err != nil && !r.n.stopping() {
-		r.n.opt.Fatal(fmt.Errorf("go on alone: %w", err)) // the next start goes on
+		r.n.opt.Fatal(fmt.Errorf("continue as a single server: %w", err)) // the next start goes on
 		return err
 	}
-	r.n.log.Warn("this server goes on alone, with what it has of the primary's data", "cluster", m.Cluster)
+	r.n.log.Warn("continuing as a single server, with the data replicated from the primary so far", "cluster", m.Cluster)
 	if !poll(ctx, func() bool { return f.Here() != nil || r.n.stopping() }) {
-		return errors.New("it takes longer than expected: this server is going on alone")
+		return errors.New("this is taking longer than expected: the server is still switching to run alone")
 	}
 	return nil
 }

@@ -190,8 +190,8 @@ func (s *Slots) assignAll() {
 		}
 		for id, set := range sets {
 			if err := s.assign(ctx, id, set, awaited); err != nil {
-				s.n.log.Warn("slots stay where they were", "to", id, "reason", err)
-				a.fail(fmt.Errorf("slots stay where they were: %w", err))
+				s.n.log.Warn("the slots were not moved", "to", id, "reason", err)
+				a.fail(fmt.Errorf("the slots were not moved: %w", err))
 			}
 		}
 		a.given()
@@ -289,7 +289,7 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 		case ctx.Err() != nil:
 			return errors.Join(ctx.Err(), problem)
 		case time.Since(moved) > stuckFor:
-			return errors.Join(errors.New("they don't move"), problem)
+			return errors.Join(errors.New("the move is making no progress"), problem)
 		}
 		s.awaitMap(ctx, m)
 	}
@@ -318,7 +318,7 @@ func (s *Slots) awaitMap(ctx context.Context, m *slots.Map) {
 }
 
 // errMoveOver says that somebody has ended a move of slots, or that it can't succeed.
-var errMoveOver = errors.New("the move of the slots is over")
+var errMoveOver = errors.New("the slot migration has ended")
 
 // give gives slots of one group, or of none, to another, and waits for those with keys.
 // Only moving keys may take long. The requests have a short timeout, because the group that they

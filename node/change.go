@@ -67,7 +67,7 @@ func (w mapWriter) report(ctx context.Context, ch slots.Change) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if err := w.change(ctx, ch); err != nil {
-		w.log.Debug("map not changed", "error", err)
+		w.log.Debug("the slot map was not changed", "error", err)
 	}
 }
 

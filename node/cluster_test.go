@@ -441,7 +441,7 @@ func TestNotWhereItWas(t *testing.T) {
 	for wait := time.After(time.Minute); ; {
 		select {
 		case line := <-said:
-			if !strings.Contains(line, "isn't where its cluster has known it") {
+			if !strings.Contains(line, "address has changed, and it has not found a majority") {
 				continue
 			}
 			if !strings.Contains(line, before) {

@@ -113,7 +113,7 @@ func (rp *Repair) compareLoop(ctx context.Context, g *store.Group) {
 			continue
 		}
 		if err := rp.compare(ctx, g); err != nil && ctx.Err() == nil {
-			rp.n.log.Warn("the replicas of a group couldn't be compared", "group", g.ID(), "error", err)
+			rp.n.log.Warn("cannot compare the replicas of a shard", "group", g.ID(), "error", err)
 		}
 		last = time.Now()
 	}
@@ -166,10 +166,11 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 	}
 	rp.comparing.differed.Add(1)
 	if !decided {
-		rp.n.log.Error("replicas of a group differ, and no majority agrees: compare their data, and wipe the node whose data is wrong", "group", g.ID(), "digests", fmt.Sprint(sums))
+		rp.n.log.Error("the replicas of a shard differ, and no majority agrees: "+
+			"compare their data, and wipe the node whose data is wrong", "group", g.ID(), "digests", fmt.Sprint(sums))
 		return nil
 	}
-	rp.n.log.Error("a replica differs from the majority: it gets its data from the others", "group", g.ID(), "replica", odd[0], "digests", fmt.Sprint(sums))
+	rp.n.log.Error("a replica differs from the majority and will be rebuilt from the others", "group", g.ID(), "replica", odd[0], "digests", fmt.Sprint(sums))
 	reason := "its state differed from that of the majority of the replicas"
 	if odd[0] != g.Self() {
 		id, addr := rp.placeOf(odd[0], members)
@@ -178,7 +179,7 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 	// Who leads then may give the lead back at once, as the map prefers this node. The data goes all the same, when the others can do without it:
 	// else a wrong replica would go on leading until the next comparison, and so on.
 	if err := g.HandOver(ctx); err != nil {
-		rp.n.log.Warn("a replica that is wrong leads its group, and nobody else keeps the lead", "group", g.ID(), "reason", err)
+		rp.n.log.Warn("a diverged replica is the primary of its shard, and no other replica has taken over", "group", g.ID(), "reason", err)
 	}
 	rp.n.spawn(func() { rp.renewReplica(g, reason) }) // ends when the replica is open again; not waited for, as this ends with the leadership
 	return nil
@@ -240,7 +241,7 @@ func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r 
 		err = rp.n.call(limited, id, addr, svcSum, req, &r)
 	}
 	if err == nil && r.Replica != string(of.ID) {
-		err = errors.New("the node has another replica of the group")
+		err = errors.New("the node has a different replica of the shard")
 	}
 	return r, err
 }
@@ -248,7 +249,7 @@ func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r 
 func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
 	g := rp.n.Groups()[req.Group]
 	if g == nil {
-		return r, fmt.Errorf("no replica of group %d", req.Group)
+		return r, fmt.Errorf("no replica of shard %d", req.Group)
 	}
 	if req.Begin {
 		err = g.Comparison.SumBehind(req.Seed)
@@ -290,14 +291,14 @@ func (rp *Repair) serveRenew(ctx context.Context, from string, body []byte) ([]b
 	}
 	g := rp.n.Groups()[req.Group]
 	if g == nil {
-		return nil, fmt.Errorf("no replica of group %d", req.Group)
+		return nil, fmt.Errorf("no replica of shard %d", req.Group)
 	}
 	if req.Refused != nil {
 		if outvoted, err := rp.isDiverged(ctx, g, req.Refused); !outvoted {
 			return nil, err
 		}
 	} else if leader, _ := g.Leader(); leader == g.Self() || slots.NodeOf(leader) != from {
-		return nil, errors.New("only the leader of a group can say that its replicas differ")
+		return nil, errors.New("only the primary of a shard can report that its replicas differ")
 	}
 	rp.n.spawn(func() { rp.renewReplica(g, req.Reason) }) // ends when the replica is open again
 	return nil, nil

@@ -89,7 +89,7 @@ func (dp *departures) finish() {
 		err = json.Unmarshal(text, &d)
 	}
 	if err != nil {
-		dp.n.log.Warn("nobody knows for whom this node was about to leave its cluster", "error", err)
+		dp.n.log.Warn("cannot determine which cluster this node was about to move to", "error", err)
 		_ = dp.forget() // it is of no use
 		return
 	}
@@ -111,7 +111,7 @@ func (dp *departures) depart(d departure) {
 	defer cancel()
 	var err error
 	if dp.n.clusterNow() == d.Cluster {
-		dp.n.log.Info("leaves its cluster, which has no keys, for another one", "address", d.To, "slots", d.Slots)
+		dp.n.log.Info("leaving this cluster, which has no keys, to join another", "address", d.To, "slots", d.Slots)
 		err = dp.removal.leaveWith(ctx, d.Slots)
 	}
 	if err == nil {
@@ -122,7 +122,7 @@ func (dp *departures) depart(d departure) {
 	}
 	dp.underWay.Store(false)
 	if err = errors.Join(err, dp.forget()); err != nil {
-		dp.n.log.Warn("this node doesn't come along with its cluster", "address", d.To, "reason", err)
+		dp.n.log.Warn("this node cannot follow its cluster into the other cluster", "address", d.To, "reason", err)
 	}
 }
 
@@ -146,7 +146,7 @@ func (dp *departures) arrive(ctx context.Context, d departure) error {
 	defer cancel()
 	if !poll(come, func() bool { return dp.n.Map().Nodes[d.Of] != nil || dp.underWay.Load() || dp.n.stopping() }) {
 		dp.master.Store(nil)
-		return fmt.Errorf("its master %s hasn't come", d.Of)
+		return fmt.Errorf("its primary %s has not joined", d.Of)
 	}
 	if !dp.underWay.CompareAndSwap(false, true) {
 		return errGoesOn
@@ -159,4 +159,4 @@ func (dp *departures) arrive(ctx context.Context, d departure) error {
 }
 
 // errGoesOn says that a node leaves the cluster again that it has just joined.
-var errGoesOn = errors.New("it goes on to another cluster")
+var errGoesOn = errors.New("the node is moving to another cluster")

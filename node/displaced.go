@@ -30,9 +30,10 @@ type displacement struct {
 // reply returns the error that clients get.
 func (d *displacement) reply() string {
 	if d.Superseded {
-		return "CLUSTERDOWN This node's cluster was recovered without it, as the one of " + d.At + ". If nothing is missing there, delete this node's data to have it join that one"
+		return "CLUSTERDOWN This node's cluster was recovered without it and now runs at " + d.At + ". If no data is missing there, delete this node's data so that it can join that cluster"
 	}
-	return "CLUSTERDOWN This node has begun anew at the address of a member of the cluster of " + d.At + ", and has keys of its own. If you don't need them, delete its data to have it join that one"
+	return "CLUSTERDOWN This node started as a new node at the address of a member of the cluster at " + d.At + ", and has keys of its own. If you do not need them, " +
+		"delete its data so that it can join that cluster"
 }
 
 // Displaced reports whether another cluster serves in this node's place.
@@ -63,14 +64,14 @@ func (r *Replacement) noteDisplacement(d *displacement) bool {
 		return false
 	}
 	path := filepath.Join(r.n.opt.Dir, datadir.DisplacedFile)
-	r.n.log.Warn("this node doesn't serve any more: "+d.reply()[len("CLUSTERDOWN "):]+". To have it serve all the same, stop it and delete the file",
+	r.n.log.Warn("this node has stopped serving: "+d.reply()[len("CLUSTERDOWN "):]+". To make it serve anyway, stop it and delete the file",
 		"cluster", d.Cluster, "own-cluster", r.n.clusterNow(), "file", path)
 	text, err := json.Marshal(d)
 	if err == nil {
 		err = datadir.WriteFile(path, text)
 	}
 	if err != nil {
-		r.n.log.Warn("the next start won't know at once that this node doesn't serve any more", "error", err)
+		r.n.log.Warn("cannot record that this node has stopped serving, so it will not know immediately after a restart", "error", err)
 	}
 	return true
 }
@@ -93,10 +94,10 @@ func (r *Replacement) readDisplacement() *displacement {
 		err = json.Unmarshal(text, d)
 	}
 	if err != nil {
-		r.n.log.Warn("the file that says why this node doesn't serve can't be read; it asks the others", "file", datadir.DisplacedFile, "reason", err)
+		r.n.log.Warn("cannot read the file that records why this node stopped serving; asking the other nodes", "file", datadir.DisplacedFile, "reason", err)
 		return nil
 	}
-	r.n.log.Warn("this node doesn't serve: "+d.reply()[len("CLUSTERDOWN "):], "cluster", d.Cluster, "file", filepath.Join(r.n.opt.Dir, datadir.DisplacedFile))
+	r.n.log.Warn("this node is not serving: "+d.reply()[len("CLUSTERDOWN "):], "cluster", d.Cluster, "file", filepath.Join(r.n.opt.Dir, datadir.DisplacedFile))
 	return d
 }
 
@@ -140,7 +141,7 @@ func (r *Replacement) mayLead(ctx context.Context) error {
 		return errors.New("the node is stopping")
 	}
 	if d := r.n.displaced.Load(); d != nil {
-		return fmt.Errorf("displaced by cluster %s", d.Cluster)
+		return fmt.Errorf("superseded by cluster %s", d.Cluster)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ type refusal struct {
 
 // diverged is called when an entry has shown that this node's replica isn't like the one that proposed it.
 func (rp *Repair) diverged(g *store.Group, e *fsm.DivergedError) {
-	rp.n.log.Error("this node's replica of a group isn't like the one that proposed an entry", "group", g.ID(), "error", e)
+	rp.n.log.Error("this node's replica of a shard has diverged from the replica that proposed an entry", "group", g.ID(), "error", e)
 	r := &refusal{e.Index, e.Origin, e.Here}
 	rp.refusals.Store(g.ID(), r)
 	defer rp.refusals.CompareAndDelete(g.ID(), r)
@@ -61,7 +61,7 @@ func (rp *Repair) diverged(g *store.Group, e *fsm.DivergedError) {
 	case said == refused:
 		rp.outvote(g, r)
 	default:
-		rp.n.opt.Fatal(fmt.Errorf("group %d: %w, and no majority says which of the two is wrong", g.ID(), e))
+		rp.n.opt.Fatal(fmt.Errorf("shard %d: %w, and no majority can decide which of the two is wrong", g.ID(), e))
 	}
 }
 
@@ -117,7 +117,8 @@ func majority(members []raft.Server, ask func(raft.Server) opinion) opinion {
 
 // outvote has this replica go on without what an entry's proposer says about its state, and notifies that one.
 func (rp *Repair) outvote(g *store.Group, r *refusal) {
-	rp.n.log.Error("a majority of a group's replicas is like this one: the proposer of the entry is wrong, and gets its data from the others", "group", g.ID(), "entry", r.Index)
+	rp.n.log.Error("a majority of the shard's replicas agrees with this one: the replica that "+
+		"proposed the entry has diverged and will be rebuilt from the others", "group", g.ID(), "entry", r.Index)
 	if err := rp.leaveOut(g.ID(), fsm.Poison{Origin: r.Origin}); err != nil {
 		rp.n.opt.Fatal(err)
 		return
@@ -125,13 +126,13 @@ func (rp *Repair) outvote(g *store.Group, r *refusal) {
 	members := g.Members()
 	rp.n.spawn(func() { rp.reportDiverged(g, members, r) }) // ends when all know it, with reportFor, or with the node
 	if err := rp.replicas.openAgain(g); err != nil {
-		rp.n.opt.Fatal(fmt.Errorf("open group %d again: %w", g.ID(), err))
+		rp.n.opt.Fatal(fmt.Errorf("reopen shard %d: %w", g.ID(), err))
 	}
 }
 
 // reportDiverged notifies the other members of a group of what a majority has refused, as any of them may have proposed it, until all have answered.
 func (rp *Repair) reportDiverged(g *store.Group, members []raft.Server, r *refusal) {
-	req, err := json.Marshal(renewRequest{Group: g.ID(), Reason: "a majority of the replicas has refused what it has proposed", Refused: r})
+	req, err := json.Marshal(renewRequest{Group: g.ID(), Reason: "a majority of the replicas rejected an entry that it proposed", Refused: r})
 	if err != nil {
 		rp.n.opt.Fatal(err)
 		return
@@ -164,7 +165,7 @@ func (rp *Repair) isDiverged(ctx context.Context, g *store.Group, r *refusal) (b
 		return false, nil
 	}
 	if said, _ := rp.askAbout(ctx, g, r); said != refused {
-		return false, errors.New("no majority of the replicas says so")
+		return false, errors.New("no majority of the replicas confirms the divergence")
 	}
 	return true, nil
 }

@@ -65,10 +65,10 @@ func (rm *Removal) giveAway(ctx context.Context, m *slots.Map, mg *slots.Group, 
 			continue
 		}
 		if err := g.Transfer(ctx, string(s.ID), node.PeerAddr()); err != nil {
-			rm.n.log.Debug("leadership not given away", "group", mg.ID, "to", node.ID, "error", err)
+			rm.n.log.Debug("leadership transfer failed", "group", mg.ID, "to", node.ID, "error", err)
 			continue
 		}
-		rm.n.log.Info("leadership given away by a node that leaves", "group", mg.ID, "to", node.ID)
+		rm.n.log.Info("transferred leadership because this node is leaving", "group", mg.ID, "to", node.ID)
 		return true
 	}
 	return false

@@ -38,7 +38,7 @@ type Files struct {
 
 // ErrIncomplete is returned by Dump while a replica of this node is missing: a file
 // without it would be taken for the whole.
-var ErrIncomplete = errors.New("this node doesn't have all its data at the moment")
+var ErrIncomplete = errors.New("this node does not currently have all its data")
 
 // Dump writes what this node has as one RDB file: in plain mode all data, some of which it may fetch from others, in cluster mode
 // what its replicas have, whether they lead or not: all that was acknowledged before, as far as
@@ -85,7 +85,7 @@ func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all f
 		parts = append(parts, part)
 	}
 	if now, err := fl.complete(); err != nil || !slices.Equal(now, groups) {
-		return errors.Join(fmt.Errorf("%w: its groups have changed", ErrIncomplete), err)
+		return errors.Join(fmt.Errorf("%w: its shards have changed", ErrIncomplete), err)
 	}
 	if err := fl.allSlots(parts, fetched); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (fl *Files) HasData() bool {
 func (fl *Files) complete() (groups []*store.Group, err error) {
 	m := fl.n.Map()
 	if fl.n.clustered() && m.Cluster == "" {
-		return nil, fmt.Errorf("%w: the slot map isn't known yet", ErrIncomplete)
+		return nil, fmt.Errorf("%w: the slot map is not known yet", ErrIncomplete)
 	}
 	var ids []uint32
 	self := fl.n.identity()
@@ -158,9 +158,9 @@ func (fl *Files) complete() (groups []*store.Group, err error) {
 		switch g := usable[id]; {
 		case g == nil && planted.On(planted.FileLacksGroup):
 		case g == nil:
-			return nil, fmt.Errorf("%w: the replica of group %d is being opened, rebuilt or given up", ErrIncomplete, id)
+			return nil, fmt.Errorf("%w: the replica of shard %d is being opened, rebuilt or removed", ErrIncomplete, id)
 		case !g.Startup.Complete():
-			return nil, fmt.Errorf("%w: the replica of group %d is behind", ErrIncomplete, id)
+			return nil, fmt.Errorf("%w: the replica of shard %d is behind", ErrIncomplete, id)
 		default:
 			groups = append(groups, g)
 		}
@@ -197,5 +197,5 @@ func (fl *Files) allSlots(parts []fsm.SnapshotPart, fetched []*fsm.FetchedPart) 
 	if len(missing) > 5 {
 		missing = append(missing[:5], "...")
 	}
-	return fmt.Errorf("%w: slots %s were on their way to another group", ErrIncomplete, strings.Join(missing, ", "))
+	return fmt.Errorf("%w: slots %s were moving to another shard", ErrIncomplete, strings.Join(missing, ", "))
 }

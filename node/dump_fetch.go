@@ -60,7 +60,7 @@ func (gf *groupFiles) lend(f io.ReadCloser, size int64) (uint64, error) {
 	gf.mu.Lock()
 	defer gf.mu.Unlock()
 	if len(gf.all) >= maxGroupFiles {
-		return 0, errors.Join(errors.New("TRYAGAIN other nodes fetch files here"), f.Close())
+		return 0, errors.Join(errors.New("TRYAGAIN other nodes are fetching files from this node"), f.Close())
 	}
 	if gf.all == nil {
 		gf.all = map[uint64]*groupFile{}
@@ -100,7 +100,7 @@ func (gf *groupFiles) part(number uint64, offset int64) ([]byte, error) {
 	defer gf.mu.Unlock()
 	lent := gf.all[number]
 	if lent == nil || offset < 0 || offset > lent.size {
-		return nil, errors.New("TRYAGAIN this file is gone")
+		return nil, errors.New("TRYAGAIN the file no longer exists")
 	}
 	lent.unused.Reset(groupFileLasts)
 	answer := make([]byte, 16+min(groupFilePart, lent.size-offset))
@@ -174,7 +174,8 @@ func (fl *Files) Whole() error {
 		if fl.n.witnesses() {
 			return fmt.Errorf("%w: a witness has no data for append-only files", ErrIncomplete)
 		}
-		return fmt.Errorf("%w: append-only files would lack the keys of shards of which other nodes have the replicas. On up to %d nodes each has all",
+		return fmt.Errorf("%w: append-only files would lack the keys of shards that have no replica "+
+			"on this node. Every node has all shards only with up to %d nodes",
 			ErrIncomplete, slots.Replicas)
 	}
 	return nil
@@ -191,7 +192,7 @@ func (fl *Files) fetch(groups []uint32, kind fsm.File) (parts []*fsm.FetchedPart
 	for _, group := range groups {
 		f, size, err := fl.fetchGroup(group, kind)
 		if err != nil {
-			return nil, done, fmt.Errorf("%w: group %d, of which other nodes have the replicas: %w", ErrIncomplete, group, err)
+			return nil, done, fmt.Errorf("%w: shard %d, whose replicas are on other nodes: %w", ErrIncomplete, group, err)
 		}
 		files = append(files, f)
 		part, err := fsm.ReadPart(f, size)
@@ -208,7 +209,7 @@ func (fl *Files) fetchGroup(group uint32, kind fsm.File) (f *os.File, size int64
 	m := fl.n.Map()
 	mg := m.Groups[group]
 	if mg == nil {
-		return nil, 0, errors.New("it is gone")
+		return nil, 0, errors.New("it no longer exists")
 	}
 	if f, err = os.CreateTemp(fl.n.opt.Dir, "fetched-*.rdb"); err != nil {
 		return nil, 0, err
@@ -216,7 +217,7 @@ func (fl *Files) fetchGroup(group uint32, kind fsm.File) (f *os.File, size int64
 	if err = os.Remove(f.Name()); err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}
-	err = errors.New("no node that has it answers")
+	err = errors.New("no node that has it responds")
 	for _, id := range mg.Members {
 		node := m.Nodes[id]
 		if node == nil || node.Witness || id == fl.n.ID() || !fl.n.mux.Up(id) {
@@ -245,7 +246,7 @@ func (fl *Files) fetchFrom(node *slots.Node, r groupFileRequest, f *os.File) (si
 			return 0, err
 		}
 		if len(answer) <= 16 {
-			return 0, errors.New("the file ends too soon")
+			return 0, errors.New("the file is truncated")
 		}
 		r.File, size = binary.BigEndian.Uint64(answer), int64(binary.BigEndian.Uint64(answer[8:]))
 		if _, err := f.WriteAt(answer[16:], r.Offset); err != nil {

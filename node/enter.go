@@ -22,11 +22,11 @@ func (j *Join) enter(cluster string, founding *slots.Image) error {
 			return err
 		}
 		if m.Nodes[j.n.ID()] == nil {
-			return errors.New("the first map doesn't name this node")
+			return errors.New("the initial slot map does not include this node")
 		}
 	}
 	if cluster == "" {
-		return errors.New("a cluster without an ID")
+		return errors.New("the cluster has no ID")
 	}
 	before := ""
 	if err := j.n.update(func(next *datadir.Identity) bool {
@@ -49,7 +49,7 @@ func (j *Join) enter(cluster string, founding *slots.Image) error {
 		return fmt.Errorf("node %s belongs to another cluster", j.n.ID())
 	}
 	j.n.clusterID.Store(&cluster)
-	j.n.log.Info("belongs to a cluster", "cluster", cluster, "node", j.n.ID(), "founder", founding != nil)
+	j.n.log.Info("this node belongs to a cluster", "cluster", cluster, "node", j.n.ID(), "founder", founding != nil)
 	err := j.replicas.openControl()
 	if err != nil && !j.n.stopping() {
 		j.n.opt.Fatal(fmt.Errorf("start the control group: %w", err)) // the next start tries again

@@ -102,19 +102,19 @@ func (ld *Leadership) fail(ctx context.Context, to string) {
 	for {
 		err := ld.giveLead(ctx, to)
 		if err == nil {
-			ld.n.log.Info("leadership given away as asked", "to", to)
+			ld.n.log.Info("transferred leadership as requested", "to", to)
 			return
 		}
 		pause := failoverAgain
 		if err == errTaking {
 			pause = askAgain
 		}
-		ld.n.log.Debug("leadership not given away yet", "to", to, "error", err)
+		ld.n.log.Debug("leadership transfer has not succeeded yet", "to", to, "error", err)
 		select {
 		case <-ld.n.stop:
 			return
 		case <-ctx.Done():
-			ld.n.log.Warn("leadership not given away in time", "to", to, "error", err)
+			ld.n.log.Warn("leadership transfer timed out", "to", to, "error", err)
 			return
 		case <-time.After(pause):
 		}
@@ -123,7 +123,7 @@ func (ld *Leadership) fail(ctx context.Context, to string) {
 
 // errTaking: leadership was given away, and the node that is to have it hasn't said yet that it leads. What others know of the leader
 // can be of the past.
-var errTaking = errors.New("the node that is to lead doesn't do so yet")
+var errTaking = errors.New("the target node is not the primary yet")
 
 // giveLead makes one attempt, here or at the node that leads.
 func (ld *Leadership) giveLead(ctx context.Context, to string) error {
@@ -158,9 +158,9 @@ func (ld *Leadership) lead(ctx context.Context, to string) error {
 	case to == ld.n.ID():
 		return nil
 	case node == nil:
-		return errors.New("there is no such node any more")
+		return errors.New("the node is no longer a member")
 	case node.Witness:
-		return errors.New("a witness serves nobody")
+		return errors.New("a witness cannot serve clients")
 	}
 	if err := ld.letVote(g.Members(), to, g.Serving()); err != nil {
 		return err

@@ -84,7 +84,7 @@ func (w *failureDetector) addReplica(ctx context.Context, m *slots.Map) bool {
 			continue
 		}
 		if add := fewestReplicas(m, g); add != "" {
-			n.log.Info("group gets a replica", "group", strconv.Itoa(int(id)), "node", add)
+			n.log.Info("adding a replica to a shard", "group", strconv.Itoa(int(id)), "node", add)
 			n.report(ctx, slots.Change{Members: &slots.Members{Group: id, Nodes: append(slices.Clone(g.Members), add)}})
 			return true
 		}

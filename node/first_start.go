@@ -30,7 +30,7 @@ func AwaitRoom(ctx context.Context, dir string, log hclog.Logger) error {
 			return nil
 		}
 		if !reported {
-			log.Warn("this server can't begin: the disk is full. It goes on when there is room", "dir", dir)
+			log.Warn("this server cannot start because the disk is full; it continues when space is freed", "dir", dir)
 			reported = true
 		}
 		select {

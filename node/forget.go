@@ -42,7 +42,7 @@ func (r *replicas) forget(group uint32) error {
 func (r *replicas) remove(group uint32) error {
 	if w := r.wal.Load(); w != nil {
 		if err := w.Drop(group); err != nil {
-			return fmt.Errorf("delete the log of group %d: %w", group, err)
+			return fmt.Errorf("delete the log of shard %d: %w", group, err)
 		}
 	}
 	// The log first: it is found by the directory.
@@ -78,14 +78,14 @@ func (r *replicas) check() error {
 		if !id.GivenUp[group] {
 			used, err := r.used(group)
 			if err != nil {
-				return fmt.Errorf("look at the replica of group %d, which %s doesn't name: %w", group, id.Path, err)
+				return fmt.Errorf("inspect the replica of shard %d, which %s does not list: %w", group, id.Path, err)
 			}
 			if used && !planted.On(planted.UnknownReplicaDeleted) {
 				unknown = append(unknown, group)
 				continue
 			}
 		}
-		r.n.log.Info("deleting what is left of a replica that was removed or never used", "group", group)
+		r.n.log.Info("deleting the remains of a replica that was removed or never used", "group", group)
 		if err := r.remove(group); err != nil {
 			return err
 		}
@@ -98,8 +98,9 @@ func (r *replicas) check() error {
 	}
 	switch {
 	case unknown != nil:
-		return fmt.Errorf("%s is damaged: it doesn't name the replicas of groups %v, which are here; of those that it names, %v are missing. "+
-			"Put back what it was, or wipe the whole data directory to come back as a new node", id.Path, unknown, missing)
+		return fmt.Errorf("%s is damaged: it does not list the replicas of shards %v, which are "+
+			"present; of those that it lists, %v are missing. Restore the file, or "+
+			"wipe the whole data directory to rejoin as a new node", id.Path, unknown, missing)
 	case missing != nil:
 		return r.lost(missing[0])
 	}
@@ -126,8 +127,8 @@ func (r *replicas) used(group uint32) (bool, error) {
 func (r *replicas) lost(group uint32) error {
 	dir := r.dirOf(group)
 	if info, err := os.Stat(filepath.Join(dir, "raft.db")); (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) && !planted.On(planted.WipedReplicaVotes) {
-		return fmt.Errorf("the log of group %d is gone from %s, and with it what this node promised: "+
-			"wipe the whole data directory to come back as a new node", group, dir)
+		return fmt.Errorf("the Raft log of shard %d is missing from %s, and with it this node's votes and "+
+			"acknowledged entries: wipe the whole data directory to rejoin as a new node", group, dir)
 	}
 	return nil
 }

@@ -224,10 +224,10 @@ func TestLostFiles(t *testing.T) {
 		lose func(dir string) error
 		want string
 	}{
-		{func(dir string) error { return os.Remove(datadir.IdentityPath(dir)) }, "node.json is gone"},
+		{func(dir string) error { return os.Remove(datadir.IdentityPath(dir)) }, "node.json is missing"},
 		{func(dir string) error {
 			return os.Truncate(filepath.Join(datadir.GroupDir(dir, plainGroup), "raft.db"), 0)
-		}, "the log of group 1 is gone"},
+		}, "the Raft log of shard 1 is missing"},
 	} {
 		copied := t.TempDir()
 		if err := errors.Join(os.CopyFS(copied, os.DirFS(dir)), x.lose(copied)); err != nil {

@@ -128,7 +128,7 @@ func (bt *Bootstrap) lookForSelf() {
 		if err != nil && time.Since(began) > bt.n.opt.NodeTimeout && time.Since(reported) > 10*time.Second {
 			reported = time.Now()
 			self := bt.n.Self()
-			bt.n.log.Warn("this node isn't where its cluster has known it, and it doesn't find a majority of the others yet",
+			bt.n.log.Warn("this node's address has changed, and it has not found a majority of the other nodes yet",
 				"known-at", addr, "now-at", self.PeerAddr(), "reason", err)
 			if leader != "" {
 				return // the cluster works: perhaps only this node can't reach its own address
@@ -158,9 +158,9 @@ func (bt *Bootstrap) isAt(addr string) (bool, error) {
 	case h.Process == bt.n.process:
 		return true, nil
 	case h.Node == bt.n.ID():
-		bt.n.opt.Fatal(fmt.Errorf("another process runs as node %s, at %s: %s is a copy of its data", h.Node, addr, bt.n.opt.Dir))
+		bt.n.opt.Fatal(fmt.Errorf("another process is running as node %s at %s: %s is a copy of its data", h.Node, addr, bt.n.opt.Dir))
 	}
-	return false, fmt.Errorf("node %s answers there", h.Node)
+	return false, fmt.Errorf("node %s responds at that address", h.Node)
 }
 
 // knownAs returns where other nodes look for this one, "" if that isn't known here yet.
@@ -222,7 +222,7 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 		return false, errors.Join(errNobodyToJoin, why)
 	}
 	if old != "" {
-		return false, fmt.Errorf("another cluster serves instead of that of %s, and none of the initial nodes that answer belongs to it", old)
+		return false, fmt.Errorf("another cluster has superseded the cluster of %s, and none of the reachable initial nodes belongs to it", old)
 	}
 	if missing != nil {
 		return false, fmt.Errorf("no answer from %s: %w", strings.Join(missing, ", "), why)
@@ -279,7 +279,7 @@ func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders [
 	errs := make([]error, len(founders))
 	hand := func(i int) {
 		if _, err := bt.n.mux.Call(ctx, founders[i].ID, founders[i].PeerAddr(), svcFound, text); err != nil {
-			errs[i] = fmt.Errorf("hand the first map to %s: %w", founders[i].Addr(), err)
+			errs[i] = fmt.Errorf("send the initial slot map to %s: %w", founders[i].Addr(), err)
 		}
 	}
 	if hand(0); errs[0] != nil {
@@ -308,7 +308,7 @@ func isSuperseded(answers map[string]hello, cluster string) bool {
 	return false
 }
 
-var errNobodyToJoin = errors.New("none of the nodes that this one is to join belongs to a cluster")
+var errNobodyToJoin = errors.New("none of the nodes to join belongs to a cluster")
 
 // serveFound takes the first map from the node that made it.
 func (bt *Bootstrap) serveFound(_ context.Context, _ string, req []byte) ([]byte, error) {
@@ -339,7 +339,7 @@ func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byt
 		return nil, err
 	}
 	if in := rules.OrFirst(bt.n.Map().Level); rules.OrFirst(who.Level) < in {
-		return nil, fmt.Errorf("this cluster has feature level %d and the node %s takes %d at the most: it needs a later release, or a higher quorate-feature-level",
+		return nil, fmt.Errorf("this cluster has feature level %d, but node %s supports at most %d: upgrade that node, or raise its quorate-feature-level",
 			in, who.Addr(), rules.OrFirst(who.Level))
 	}
 	if len(who.ID) != 40 || who.Host == "" || who.Port == 0 || who.PeerPort == 0 {

@@ -149,14 +149,14 @@ func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 		err := r.Transfer(tctx, string(s.ID), string(s.Address))
 		cancel()
 		if err == nil {
-			h.n.log.Info("leadership given away, as this node's disk is full", "group", r.ID(), "node", s.Address)
+			h.n.log.Info("transferred leadership because this node's disk is full", "group", r.ID(), "node", s.Address)
 			if h.room.shed == nil {
 				h.room.shed = map[uint32]time.Time{}
 			}
 			h.room.shed[r.ID()] = time.Now()
 			return
 		}
-		h.n.log.Debug("leadership not given away by a node whose disk is full", "group", r.ID(), "node", s.Address, "error", err)
+		h.n.log.Debug("cannot transfer leadership although this node's disk is full", "group", r.ID(), "node", s.Address, "error", err)
 	}
 }
 

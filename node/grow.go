@@ -40,7 +40,7 @@ func (bt *Bootstrap) Admit(who JoinRequest) (port int, cluster string, err error
 	defer cancel()
 	if !bt.n.clustered() {
 		if err := bt.grow(ctx); err != nil {
-			return 0, "", fmt.Errorf("this server can't take in other nodes: %w", err)
+			return 0, "", fmt.Errorf("this server cannot accept other nodes: %w", err)
 		}
 	}
 	if !poll(ctx, func() bool { return bt.n.Map().Cluster != "" || bt.n.stopping() }) || bt.n.stopping() {
@@ -53,19 +53,21 @@ func (bt *Bootstrap) Admit(who JoinRequest) (port int, cluster string, err error
 func (bt *Bootstrap) maySee(who JoinRequest) error {
 	switch {
 	case bt.n.clusterMode():
-		return errors.New("this server runs in cluster mode: other nodes join it by quorate-initial-nodes")
+		return errors.New("this server runs in cluster mode: other nodes join it with quorate-initial-nodes")
 	case who.ID == bt.n.ID():
 		return errors.New("this is the server itself")
 	case who.Witness && bt.n.Map().Sharded():
-		return errors.New("this server has several shards, and a witness votes in one: it needs three nodes with data, or \"quorate cluster shards 1\"")
+		return errors.New(`this server has several shards, but a witness votes in only one: use three nodes with data, or run "quorate cluster shards 1"`)
 	case bt.about():
-		return errors.New("TRYAGAIN this server is about to follow another one itself")
+		return errors.New("TRYAGAIN this server is itself about to replicate another server")
 	case bt.startup.Loading():
 		return errors.New("TRYAGAIN this server is loading its data")
 	case !bt.n.Level().Has(rules.TakesInNodes):
-		return fmt.Errorf("this server has feature level %d and takes in other nodes from %d on: it rises unless quorate-feature-level holds it", bt.n.Level(), rules.TakesInNodes)
+		return fmt.Errorf("this server has feature level %d, but accepting other nodes requires %d: "+
+			"the level rises automatically unless quorate-feature-level limits it", bt.n.Level(), rules.TakesInNodes)
 	case who.Level < bt.n.Level():
-		return fmt.Errorf("this server has feature level %d and the node takes %d at the most: it needs a later release, or a higher quorate-feature-level", bt.n.Level(), who.Level)
+		return fmt.Errorf("this server has feature level %d, but the node supports at most "+
+			"%d: upgrade that node, or raise its quorate-feature-level", bt.n.Level(), who.Level)
 	}
 	return nil
 }
@@ -90,7 +92,7 @@ func (bt *Bootstrap) grow(ctx context.Context) error {
 	if err := bt.becomeClustered(); err != nil {
 		return err
 	}
-	bt.n.log.Info("this server takes in other nodes", "port", self.PeerPort, "took", time.Since(began).Round(time.Millisecond))
+	bt.n.log.Info("this server now accepts other nodes", "port", self.PeerPort, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 

@@ -74,10 +74,10 @@ func (ld *Leadership) Stay() {
 // logNotHandedOver: a node that leaves last has nobody to give anything to.
 func (ld *Leadership) logNotHandedOver(r *store.Replica, err error) {
 	if errors.Is(err, store.ErrNobodyThere) {
-		ld.n.log.Info("leadership not handed over: no other node answers", "group", r.ID())
+		ld.n.log.Info("cannot transfer leadership: no other node responds", "group", r.ID())
 		return
 	}
-	ld.n.log.Warn("leadership not handed over", "group", r.ID(), "error", err)
+	ld.n.log.Warn("cannot transfer leadership", "group", r.ID(), "error", err)
 }
 
 // awaitLeader waits for the election that follows a handover, so that clients

@@ -29,7 +29,7 @@ func (rp *Repair) loadPoison(group uint32) ([]fsm.Poison, error) {
 
 // heal rebuilds a group without the step that panicked.
 func (rp *Repair) heal(group uint32, g *store.Group, e *fsm.PanicError) {
-	rp.n.log.Error("a command panicked: rebuilding the group without it; please report this",
+	rp.n.log.Error("a command panicked: rebuilding the shard without it; please report this",
 		"group", group, "error", e, "stack", string(e.Stack))
 	panics.Note(e.Value)
 	err := rp.leaveOut(group, e.Poison)

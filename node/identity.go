@@ -64,7 +64,7 @@ func (c *core) noteLevel(l rules.Level) error {
 		next.Version, next.Needs = l, l.Release()
 		return true
 	}); err != nil {
-		return fmt.Errorf("note the feature level: %w", err)
+		return fmt.Errorf("record the feature level: %w", err)
 	}
 	c.level.Store(int64(l))
 	c.log.Info("feature level", "level", int(l), "before", int(before))
@@ -107,7 +107,8 @@ func (c *core) mayBeginAnew() error {
 	if !c.isDisplaced() {
 		return nil
 	}
-	return fmt.Errorf("this node doesn't serve, and what it has may be nowhere else: stop it, delete %s and start it, to have it begin anew", c.opt.Dir)
+	return fmt.Errorf("this node is not serving, and may have the only copy of its data: to "+
+		"start it as a new node, stop it, delete %s and start it again", c.opt.Dir)
 }
 
 // take has the node be another one from now on, by an identity that is on the disk already.

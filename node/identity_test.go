@@ -171,7 +171,7 @@ func TestUnknownReplica(t *testing.T) {
 	if err := errors.Join(err, n.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openPlain(t, dir); err == nil || !strings.Contains(err.Error(), "replicas of groups [7], which are here") {
+	if _, err := openPlain(t, dir); err == nil || !strings.Contains(err.Error(), "replicas of shards [7], which are present") {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(datadir.GroupDir(dir, 7), "raft.db")); err != nil {

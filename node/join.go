@@ -34,10 +34,10 @@ type Invitation struct {
 }
 
 // ErrMember says that a node belongs to the cluster already that it was invited to.
-var ErrMember = errors.New("this server and that one are one already")
+var ErrMember = errors.New("both nodes already belong to the same server")
 
 // ErrOthersThere says that a node doesn't leave its cluster because others of it live.
-var ErrOthersThere = errors.New("this server is one of several")
+var ErrOthersThere = errors.New("this server has several nodes")
 
 // Accept has this node give up its data and belong to the cluster that it was invited to.
 // After an error it is as it was.
@@ -50,7 +50,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 	case j.n.clustered() && m.Cluster == to.Cluster:
 		return ErrMember
 	case j.n.disk == nil:
-		return errors.New("this node's files can't be replaced")
+		return errors.New("this node's files cannot be replaced")
 	case slices.ContainsFunc(m.NodeIDs(), func(id string) bool { return id != j.n.ID() && j.n.mux.Up(id) }):
 		return ErrOthersThere
 	}
@@ -70,7 +70,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 // meet completes the options of a node that was alone.
 func (j *Join) meet() error {
 	if j.n.opt.Meet == nil {
-		return errors.New("this one can't have links with others")
+		return errors.New("this node cannot connect to other nodes")
 	}
 	o := j.n.opt
 	if err := j.n.opt.Meet(&o); err != nil {
@@ -88,7 +88,7 @@ func (j *Join) meet() error {
 // joinAnew has this node give up its data and belong to a cluster under another ID. addrs are where its nodes may be.
 func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error {
 	defer j.n.alterMembership()()
-	err := errors.New("none of them is known")
+	err := errors.New("no address of the other nodes is known")
 	for _, addr := range addrs {
 		self := j.n.calledBy(addr)
 		self.ID, self.Replica = datadir.NewID(), replica
@@ -111,7 +111,7 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 	defer mux.Close()
 	var h hello
 	if err := callBy(ctx, mux, "", to.PeerAddr, svcHello, struct{}{}, &h); err != nil {
-		return fmt.Errorf("the port of %s for other nodes: %w", to.PeerAddr, err)
+		return fmt.Errorf("the peer port of %s: %w", to.PeerAddr, err)
 	}
 	if h.Cluster != to.Cluster {
 		return fmt.Errorf("%w at %s", errOther, to.PeerAddr)
@@ -121,7 +121,7 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 		return fmt.Errorf("%w %s: %w", errNotJoined, to.PeerAddr, err)
 	}
 	if reply.Cluster != to.Cluster {
-		return fmt.Errorf("%s has entered this node into another cluster", to.PeerAddr)
+		return fmt.Errorf("%s has added this node to another cluster", to.PeerAddr)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (j *Join) begin(next *datadir.Identity) error {
 		j.n.opt.Fatal(fmt.Errorf("join other nodes: %w", err))
 		return err
 	}
-	j.n.log.Info("joins another server's nodes: the data of its own is kept until it has theirs", "cluster", next.Cluster, "node", next.Node, "kept-in", filepath.Join(j.n.opt.Dir, datadir.ReplacedDir))
+	j.n.log.Info("joining another server: this node's own data is kept until the sync completes", "cluster", next.Cluster, "node", next.Node, "kept-in", filepath.Join(j.n.opt.Dir, datadir.ReplacedDir))
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (j *Join) replace(next *datadir.Identity, several bool) error {
 	defer done()
 	if w := j.replicas.wal.Swap(nil); w != nil {
 		if err := w.Close(); err != nil {
-			j.n.log.Warn("closing the log that is given up", "error", err)
+			j.n.log.Warn("cannot close the discarded log", "error", err)
 		}
 	}
 	if err := finishJoining(j.n.opt.Dir); err != nil {
@@ -204,7 +204,7 @@ func (j *Join) awaitWhole(g *store.Group) {
 		return
 	}
 	if err := descriptors.RemoveAll(aside); err != nil {
-		j.n.log.Warn("the data that this node had before it joined the others can't be deleted", "error", err)
+		j.n.log.Warn("cannot delete the data that this node had before it joined", "error", err)
 		return
 	}
 	j.n.log.Info("MASTER <-> REPLICA sync: Finished with success") // as in Redis's log, where scripts look for it
@@ -238,13 +238,13 @@ func finishJoining(dir string) error {
 			identity = name
 		case name == filepath.Base(datadir.SharedLogDir(dir)), name == datadir.AddressesFile, name == datadir.DisplacedFile, strings.HasPrefix(name, datadir.GroupPrefix):
 			if err := put(name); err != nil {
-				return fmt.Errorf("put aside what the node had: %w", err)
+				return fmt.Errorf("move the node's previous data aside: %w", err)
 			}
 		}
 	}
 	if identity != "" {
 		if err := errors.Join(datadir.SyncDir(aside), put(identity)); err != nil {
-			return fmt.Errorf("put aside what the node had: %w", err)
+			return fmt.Errorf("move the node's previous data aside: %w", err)
 		}
 	}
 	if err := errors.Join(datadir.SyncDir(aside), datadir.SyncDir(dir), os.Rename(next, datadir.IdentityPath(dir))); err != nil {

@@ -89,7 +89,7 @@ func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Gr
 		self == nil || master == nil || self.Of != master.ID || ld.n.mayMoveSlots() != nil {
 		return false
 	}
-	ld.n.log.Info("this node keeps the place of its master, which is back as a replica", "master", master.ID)
+	ld.n.log.Info("this node stays the primary; the former primary has returned as a replica", "master", master.ID)
 	ld.n.report(ctx, slots.Change{Follow: &slots.Follow{Node: self.ID, Lead: true}})
 	return true
 }
@@ -109,10 +109,10 @@ func (ld *Leadership) leadAsWanted(ctx context.Context, m *slots.Map, mg *slots.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if err := g.Transfer(ctx, slots.ServerID(p.ID, mg.Life(p.ID)), p.PeerAddr()); err != nil {
-		ld.n.log.Debug("leadership not given to the preferred node", "group", mg.ID, "error", err)
+		ld.n.log.Debug("cannot transfer leadership to the preferred node", "group", mg.ID, "error", err)
 		return
 	}
-	ld.n.log.Info("leadership given to the preferred node", "group", mg.ID, "node", p.ID)
+	ld.n.log.Info("transferred leadership to the preferred node", "group", mg.ID, "node", p.ID)
 	if ld.returning.groups[mg.ID].away {
 		ld.returning.last = time.Now()
 	}

@@ -125,7 +125,7 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 }
 
 // ErrServesSlots says that a node can't be forgotten because it is the master of slots.
-var ErrServesSlots = errors.New("the node serves slots: move them to others first")
+var ErrServesSlots = errors.New("the node serves slots: move them to other nodes first")
 
 // Forget removes another node from the cluster: CLUSTER FORGET. Its replicas move to others first, and it keeps them until then.
 // With drain it may be the master of slots, which go to others as well.
@@ -185,7 +185,7 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 	}
 	if !rm.n.clusterMode() {
 		if l.OneServer = true; l.Keep && !rules.OrFirst(m.Level).Has(rules.Shards) {
-			return fmt.Errorf("this server has feature level %d and drains nodes from %d on", rules.OrFirst(m.Level), rules.Shards)
+			return fmt.Errorf("this server has feature level %d, but draining nodes requires %d", rules.OrFirst(m.Level), rules.Shards)
 		}
 		if err := rm.maySpare(m, l.Node); err != nil && l.By == "" {
 			return err
@@ -199,7 +199,7 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 		node := m.Nodes[l.Node]
 		return node == nil || l.Keep && (node.Drained || rm.spares(ctx, m, l.Node)) || l.Node == rm.n.ID() && rm.n.removed() || rm.n.stopping() // who is removed may not hear it by the map
 	}) || rm.n.stopping() {
-		return fmt.Errorf("TRYAGAIN node %s is leaving: its replicas are still being copied to others. %s", l.Node, rm.placement.Redundancy().Reason)
+		return fmt.Errorf("TRYAGAIN node %s is leaving: its replicas are still being copied to other nodes. %s", l.Node, rm.placement.Redundancy().Reason)
 	}
 	return nil
 }
@@ -255,7 +255,7 @@ func (rm *Removal) Reset(ctx context.Context) error {
 	m, removed := rm.n.Map(), rm.n.removed()
 	self := rm.n.identity()
 	if self.Cluster != "" && m.Cluster == "" && !removed {
-		return errors.New("TRYAGAIN this node hasn't heard from its cluster yet")
+		return errors.New("TRYAGAIN this node has not heard from its cluster yet")
 	}
 	for id, g := range rm.n.Groups() {
 		if mg := m.Groups[id]; mg == nil || mg.Preferred != rm.n.ID() || m.Nodes[rm.n.ID()] == nil || removed {
@@ -275,7 +275,7 @@ func (rm *Removal) Reset(ctx context.Context) error {
 	default: // another one has begun in its place
 		for id := range self.Groups {
 			if id != controlGroup && !poll(ctx, func() bool { return rm.letsGo(rm.n.Map(), id, self.Life(id)) }) {
-				return fmt.Errorf("TRYAGAIN this node still has a vote in group %d", id)
+				return fmt.Errorf("TRYAGAIN this node is still a voter in shard %d", id)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func (n *Node) halt() (done func(), err error) {
 		n.Forwarder.FollowAll()
 		n.several.Store(true) // commands wait for the other nodes from here on
 	})); err != nil {
-		n.log.Warn("closing the replicas that this node had", "error", err)
+		n.log.Warn("cannot close this node's previous replicas", "error", err)
 	}
 	return done, nil
 }

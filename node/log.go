@@ -27,8 +27,8 @@ func (r *replicas) openLog() error {
 	}
 	dir := datadir.SharedLogDir(r.n.opt.Dir)
 	if there, err := wal.Exists(dir); groups > 0 && err == nil && !there {
-		return fmt.Errorf("the log is gone from %s, and with it what this node promised: "+
-			"wipe the whole data directory to come back as a new node", dir)
+		return fmt.Errorf("the Raft log is missing from %s, and with it this node's votes and "+
+			"acknowledged entries: wipe the whole data directory to rejoin as a new node", dir)
 	}
 	w, err := r.openShared(wal.Options{Sync: r.n.opt.Fsync, Failed: r.n.opt.Fatal})
 	if err != nil {
@@ -61,7 +61,8 @@ func (r *replicas) logKind() (kind string, groups int, err error) {
 	}
 	id := r.n.identity()
 	if id.Log != r.n.opt.LogStore {
-		return "", 0, fmt.Errorf("this node's log is kept as %q: set quorate-log-store to that, or move it with \"quorate log migrate --dir %s --to %s\"",
+		return "", 0, fmt.Errorf("this node's log is stored as %q: set quorate-log-store to that, "+
+			`or convert it with "quorate log migrate --dir %s --to %s"`,
 			id.Log, r.n.opt.Dir, r.n.opt.LogStore)
 	}
 	return id.Log, len(id.Groups), nil

@@ -38,7 +38,7 @@ func (o *quorumLoss) look() {
 	}
 	if leader, _ := c.Leader(); leader != "" {
 		if o.reported {
-			n.log.Info("a majority of the cluster's nodes answers", "after", time.Since(o.since).Round(time.Millisecond))
+			n.log.Info("a majority of the cluster's nodes is reachable", "after", time.Since(o.since).Round(time.Millisecond))
 		}
 		o.since, o.reported, o.asked = time.Time{}, false, time.Time{}
 		o.health.setCutOff(false)
@@ -69,8 +69,9 @@ func (o *quorumLoss) look() {
 			missing = append(missing, string(s.Address))
 		}
 	}
-	n.log.Warn("waiting for other nodes: without a majority of the cluster nothing is served. Start those that are missing; "+
-		"if too many are gone for good, stop those that are left: \"quorate recover\" makes a new cluster of what they have", "missing", strings.Join(missing, " "))
+	n.log.Warn("waiting for other nodes: the cluster is unavailable without a majority. Start "+
+		"the missing nodes; if too many are permanently lost, stop the remaining nodes "+
+		`and run "quorate recover" to create a new cluster from their data`, "missing", strings.Join(missing, " "))
 }
 
 // groupQuorumLosses are the data groups that have lost their majority.
@@ -116,12 +117,13 @@ func (o *groupQuorumLosses) look(n *core, h *Health) {
 	}
 	if lost != nil {
 		slices.Sort(missing)
-		n.log.Warn("groups have lost their majority, and nobody serves their slots. Start the nodes that are missing; "+
-			"if they are gone for good, \"quorate cluster recover\" has the groups go on with what is left",
+		n.log.Warn("shards have lost their majority, and their slots are unavailable. Start "+
+			`the missing nodes; if they are permanently lost, run "quorate cluster `+
+			`recover" to recover the shards from the remaining replicas`,
 			"groups", lost, "missing", strings.Join(slices.Compact(missing), " "))
 	}
 	if back != nil {
-		n.log.Info("groups have a majority again", "groups", back)
+		n.log.Info("shards have regained their majority", "groups", back)
 	}
 }
 

@@ -52,7 +52,7 @@ func TestGroupWithoutMajority(t *testing.T) {
 	}
 	c.stop(0)
 	c.stop(1)
-	const warning, over = "groups have lost their majority", "groups have a majority again"
+	const warning, over = "shards have lost their majority", "shards have regained their majority"
 	c.wait("two nodes say what is missing", heard(warning, 2))
 	for _, want := range append(addrs, "quorate cluster recover", fmt.Sprint(lost)) {
 		if !strings.Contains(log, want) {

@@ -29,7 +29,7 @@ func TestLogsWhatItWaitsFor(t *testing.T) {
 			}
 		}
 	}
-	const waits, over = "waiting for other nodes: ", "a majority of the cluster's nodes answers: "
+	const waits, over = "waiting for other nodes: ", "a majority of the cluster's nodes is reachable: "
 	c.wait("the cluster serves", c.serves)
 	c.stop(1)
 	c.stop(2)

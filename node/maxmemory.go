@@ -221,8 +221,9 @@ func (mem *Memory) lookForMemory(settings uint64) {
 func (mem *Memory) warnOfGroupMemory(m *slots.Map) {
 	if groups := len(mem.n.Groups()); mem.n.clusterMode() && m.GroupMemory && groups > 1 && mem.maxMemory() > 0 && !mem.warned {
 		mem.warned = true
-		mem.n.log.Warn("maxmemory is still the limit of each group, as it was when this cluster was set up: the data of this node may take as much for each. "+
-			"CONFIG SET maxmemory makes it the limit of the node's data: set it to what all of them may take", "maxmemory", mem.maxMemory(), "groups", groups)
+		mem.n.log.Warn("maxmemory still applies to each shard separately, as it did when this "+
+			"cluster was created, so this node may use that much for every shard. To "+
+			"limit the node's data as a whole, set the total with CONFIG SET maxmemory", "maxmemory", mem.maxMemory(), "groups", groups)
 	}
 }
 

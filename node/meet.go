@@ -78,7 +78,7 @@ func (j *Join) Pristine() bool { return !j.n.Map().Claimed && j.free() }
 var errNobodyThere = errors.New("no node answers at")
 
 // errNotYet says that what a meeting waits for is under way.
-var errNotYet = errors.New("TRYAGAIN the nodes are joining each other at the moment")
+var errNotYet = errors.New("TRYAGAIN the nodes are currently joining each other")
 
 // permanentError is why two nodes can't become members of one cluster, however often they try.
 type permanentError struct {
@@ -138,7 +138,7 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 	case h.Node == j.n.ID():
 		return nil
 	case j.n.removed():
-		return never(true, "this node was removed from the cluster: CLUSTER RESET makes it a new one that can join again")
+		return never(true, "this node was removed from the cluster: run CLUSTER RESET so that it can rejoin as a new node")
 	case h.Cluster == "", m.Nodes[j.n.ID()] == nil:
 		return errNotYet
 	case h.Cluster == m.Cluster:
@@ -146,7 +146,7 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 	case h.Self != nil && h.Self.Witness:
 		return never(true, "the node at %s is a witness", addr)
 	case rules.OrFirst(h.Level) < level:
-		return never(true, "this node has feature level %d and the one at %s takes %d at the most: it needs a later release, or a higher quorate-feature-level",
+		return never(true, "this node has feature level %d, but the node at %s supports at most %d: upgrade that node, or raise its quorate-feature-level",
 			level, addr, rules.OrFirst(h.Level))
 	case j.free() && !j.ahead.gone(ctx, j.n.core):
 		return errNotYet
@@ -169,7 +169,7 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 func (j *Join) haveMet(ctx context.Context, id, addr string) error {
 	switch {
 	case slices.Contains(j.n.Map().Gone, id):
-		return never(true, "the node at %s was removed from the cluster: CLUSTER RESET there makes it a new one that can join again", addr)
+		return never(true, "the node at %s was removed from the cluster: run CLUSTER RESET on it so that it can rejoin as a new node", addr)
 	case !j.soonMember(ctx, id):
 		return errNotYet
 	}

@@ -49,7 +49,7 @@ func (j *Join) meetingNoted() (to Invitation, noted bool) {
 		return to, false
 	}
 	if err := json.Unmarshal(b, &to); err != nil {
-		j.n.log.Warn("nobody knows whom this node was about to join", "error", err)
+		j.n.log.Warn("cannot determine which cluster this node was about to join", "error", err)
 		_ = j.forgetMeeting() // it is of no use
 		return to, false
 	}
@@ -64,12 +64,12 @@ func (j *Join) finishMeeting() {
 	}
 	if j.n.clusterNow() == to.Cluster {
 		if err := errors.Join(j.dropReplaced(), j.forgetMeeting()); err != nil {
-			j.n.log.Warn("what this node had before it joined others can't be deleted", "error", err)
+			j.n.log.Warn("cannot delete the data that this node had before it joined", "error", err)
 		}
 		return
 	}
-	j.n.log.Info("goes on joining others", "address", to.PeerAddr)
+	j.n.log.Info("resuming an interrupted join", "address", to.PeerAddr)
 	if _, err := j.beginMeeting(to.PeerAddr, true); err != nil && !j.n.stopping() {
-		j.n.log.Warn("this node doesn't join the others after all", "address", to.PeerAddr, "error", err)
+		j.n.log.Warn("abandoned the interrupted join", "address", to.PeerAddr, "error", err)
 	}
 }

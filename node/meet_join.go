@@ -42,7 +42,7 @@ var errOther = errors.New("another cluster answers")
 var errNotJoined = errors.New("join the cluster of")
 
 // errUnclear says that others may have entered this node into their map.
-var errUnclear = errors.New("the others may have entered this node already")
+var errUnclear = errors.New("the other cluster may already have added this node")
 
 // enrollSurely is enroll for a node that the others may count on from the first request on. It repeats the request, which changes
 // nothing the second time, until the answer says that they do or that they don't.
@@ -128,7 +128,7 @@ func (j *Join) release(ctx context.Context) error {
 		}
 		err := j.leaders.askLed(ctx, id, svcGive, giveRequest{Group: id, Slots: ranges, Empty: true})
 		if err != nil {
-			return fmt.Errorf("group %d serves all slots: %w", id, err)
+			return fmt.Errorf("shard %d serves all slots: %w", id, err)
 		}
 	}
 	if !poll(ctx, func() bool { return j.n.Map().Claimed }) {
@@ -214,7 +214,7 @@ func (j *Join) claim(ctx context.Context, brings []slots.Range) error {
 		return nil
 	}
 	if err := j.n.insist(ctx, slots.Change{Assign: j.n.ID(), Slots: left}); err != nil {
-		j.n.log.Warn("slots that this node has served are served by nobody", "slots", left, "reason", err)
+		j.n.log.Warn("slots that this node used to serve are now unassigned", "slots", left, "reason", err)
 	}
 	return nil
 }
@@ -251,13 +251,13 @@ func (j *Join) giveUp(ctx context.Context) (done func(), err error) {
 		open, err := g.Hold(ctx, drainFor, &all)
 		if err != nil {
 			done()
-			return nil, fmt.Errorf("TRYAGAIN clients' commands take long: %w", err)
+			return nil, fmt.Errorf("TRYAGAIN client commands are taking too long: %w", err)
 		}
 		opens = append(opens, open)
 		keys := 0
 		if g.View(func(m *fsm.Machine) { keys = m.Keyspace().Len() }); keys > 0 {
 			done()
-			return nil, fmt.Errorf("this node has keys, in group %d", id)
+			return nil, fmt.Errorf("this node has keys in shard %d", id)
 		}
 	}
 	return done, nil

@@ -48,9 +48,9 @@ type meeting struct {
 }
 
 // errManyMeetings refuses to begin another meeting.
-var errManyMeetings = fmt.Errorf("%d other nodes are being met already: wait for them", mostMeet)
+var errManyMeetings = fmt.Errorf("this node is already meeting %d other nodes: wait for those to finish", mostMeet)
 
-var errCalledOff = errors.New("it was called off")
+var errCalledOff = errors.New("it was canceled")
 
 // add adds a meeting, or returns the one that is under way with the same address.
 func (s *meetings) add(m *meeting) (*meeting, error) {
@@ -127,7 +127,7 @@ func (j *Join) attend(ctx context.Context, m *meeting) {
 	case j.n.stopping():
 	case m.err != nil:
 		j.ahead.forget()
-		j.n.log.Warn("this node and another one don't become one cluster", "address", m.addr, "reason", m.err)
+		j.n.log.Warn("cannot form one cluster with another node", "address", m.addr, "reason", m.err)
 		if m.noted {
 			_ = j.forgetMeeting() // else the next start asks again
 		}
@@ -172,7 +172,7 @@ func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
 		}
 		if now.Sub(logged) > remindsMeet {
 			logged = now
-			j.n.log.Info("the nodes haven't met yet", "address", m.addr, "reason", err)
+			j.n.log.Info("the nodes have not met yet", "address", m.addr, "reason", err)
 		}
 		if errors.Is(err, errNotYet) {
 			j.n.pause(ctx, askJoining)

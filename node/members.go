@@ -212,7 +212,7 @@ func (p *Placement) fixMembers(ctx context.Context, m *slots.Map, r *store.Repli
 	case removeMember:
 		p.logStep("remove replica", step.node, r.Remove(step.node))
 	case readdress:
-		p.logStep("change the address of a replica in its group", step.node, r.Readdress(step.node, step.addr))
+		p.logStep("change the address of a replica in its Raft group", step.node, r.Readdress(step.node, step.addr))
 	case giveVote:
 		for _, l := range step.learners {
 			var err error
@@ -232,7 +232,7 @@ func (p *Placement) fixMembers(ctx context.Context, m *slots.Map, r *store.Repli
 
 func (p *Placement) logStep(what, id string, err error) {
 	if err != nil {
-		p.n.log.Debug(what+" not done yet", "node", id, "error", err)
+		p.n.log.Debug(what+": not done yet", "node", id, "error", err)
 		return
 	}
 	p.n.log.Info(what, "node", id)

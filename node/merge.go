@@ -39,7 +39,7 @@ var errClusterHasKeys = errors.New("its cluster has keys")
 func (j *Join) mergeWith(ctx context.Context, to Invitation, h hello, self slots.Node) error {
 	m := j.n.Map()
 	if !rules.OrFirst(m.Level).Has(rules.MergesClusters) || !rules.OrFirst(h.Level).Has(rules.MergesClusters) {
-		return never(false, "both nodes have keys or belong to others already, and one has to be empty and alone: this one and the one at %s", to.PeerAddr)
+		return never(false, "this node and the node at %s both have keys or belong to a cluster: one of them must be empty and alone", to.PeerAddr)
 	}
 	ends := []func() error{
 		func() error { return j.dissolve(ctx, to.PeerAddr) },
@@ -62,7 +62,7 @@ func (j *Join) mergeWith(ctx context.Context, to Invitation, h hello, self slots
 			return errors.Join(errNotYet, err)
 		}
 	}
-	return never(false, "both clusters have keys, and one has to be empty: that of this node and that of the one at %s", to.PeerAddr)
+	return never(false, "both clusters have keys: either this node's cluster or that of the node at %s must be empty", to.PeerAddr)
 }
 
 // serveYield implements svcYield. This node meets the other one, and finds that its own cluster is to end.
@@ -107,7 +107,7 @@ func (j *Join) dissolve(ctx context.Context, to string) error {
 		ctx, cancel := context.WithTimeout(ctx, joins)
 		defer cancel()
 		if err := j.n.call(ctx, id, m.Nodes[id].PeerAddr(), svcDepart, departure{Cluster: m.Cluster, To: to}, nil); err != nil {
-			return fmt.Errorf("%s is to come along: %w", m.Nodes[id].Addr(), err)
+			return fmt.Errorf("move %s to the other cluster: %w", m.Nodes[id].Addr(), err)
 		}
 		j.ahead.add(id, m.Nodes[id].PeerAddr())
 		return nil // the next look shows whether it has left

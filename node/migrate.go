@@ -46,10 +46,10 @@ const migrateBytes = 1 << 20
 
 func (m *migration) run() error {
 	if m.to != datadir.LogShared && m.to != datadir.LogBolt {
-		return fmt.Errorf("no log store %q: there are %s and %s", m.to, datadir.LogShared, datadir.LogBolt)
+		return fmt.Errorf("unknown log store %q: expected %s or %s", m.to, datadir.LogShared, datadir.LogBolt)
 	}
 	if _, err := os.Stat(datadir.IdentityPath(m.dir)); err != nil {
-		return fmt.Errorf("no node's data: %w", err)
+		return fmt.Errorf("no node data: %w", err)
 	}
 	lock, err := datadir.LockDir(m.dir)
 	if err != nil {
@@ -83,10 +83,10 @@ func (m *migration) run() error {
 		}
 	}
 	if err := datadir.KeepOwner(m.dir); err != nil {
-		return fmt.Errorf("the log is moved, but not all of it belongs to whom the data directory does: %w", err)
+		return fmt.Errorf("the log was migrated, but not all of its files belong to the owner of the data directory: %w", err)
 	}
 	if err := m.clean(); err != nil {
-		return fmt.Errorf("the log is moved, but the old one isn't deleted: %w", err)
+		return fmt.Errorf("the log was migrated, but the old log could not be deleted: %w", err)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (m *migration) toBolt() (err error) {
 		return err
 	}
 	if there, err := wal.Exists(datadir.SharedLogDir(m.dir)); len(m.groups) > 0 && err == nil && !there { // opening it would make a new one
-		return fmt.Errorf("the log is gone from %s", datadir.SharedLogDir(m.dir))
+		return fmt.Errorf("the log is missing from %s", datadir.SharedLogDir(m.dir))
 	}
 	w, err := wal.Open(datadir.SharedLogDir(m.dir), wal.Options{})
 	if err != nil {
@@ -190,7 +190,7 @@ func (m *migration) clean() error {
 func (m *migration) withBolt(group uint32, do func(raft.LogStore) error) error {
 	dir := datadir.GroupDir(m.dir, group)
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err != nil {
-		return fmt.Errorf("the log of group %d is gone: %w", group, err)
+		return fmt.Errorf("the log of group %d is missing: %w", group, err)
 	}
 	f, err := store.OpenFiles(dir, true, hclog.NewNullLogger())
 	if err != nil {

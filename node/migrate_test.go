@@ -228,12 +228,12 @@ func TestMigrateLogRefuses(t *testing.T) {
 			t.Errorf("to %s: %v, want %q", to, err, want)
 		}
 	}
-	refused("no node's data", datadir.LogBolt)
+	refused("no node data:", datadir.LogBolt)
 	if names, _ := os.ReadDir(dir); len(names) > 0 {
 		t.Errorf("%v was made in a directory that is none of a node", names)
 	}
 	all := newMigrated(t, dir)
-	refused("no log store", "leveldb")
+	refused("unknown log store", "leveldb")
 	lock, err := datadir.LockDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -268,14 +268,14 @@ func TestMigrateLogRefuses(t *testing.T) {
 	if err := os.Rename(datadir.SharedLogDir(dir), filepath.Join(dir, "elsewhere")); err != nil {
 		t.Fatal(err)
 	}
-	refused("the log is gone", datadir.LogBolt)
+	refused("log is missing", datadir.LogBolt)
 	if err := os.Rename(filepath.Join(dir, "elsewhere"), datadir.SharedLogDir(dir)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(datadir.GroupDir(dir, 7), "raft.db"), filepath.Join(dir, "away")); err != nil {
 		t.Fatal(err)
 	}
-	refused("log of group 7 is gone", datadir.LogBolt)
+	refused("log of group 7 is missing", datadir.LogBolt)
 }
 
 // TestMigrateLogOfAnother: root may move the log of a server that runs as another user, who must be

@@ -36,7 +36,7 @@ const (
 )
 
 // errMoveEnded says that a move was ended or paused while keys were copied.
-var errMoveEnded = errors.New("the move of the slots doesn't go on")
+var errMoveEnded = errors.New("the slot migration is not continuing")
 
 // settledGroups remembers which groups need nothing, and what moves.
 type settledGroups struct {
@@ -156,11 +156,11 @@ func (mvs *Moves) tend(m *slots.Map, g *store.Group, group uint32) (done bool) {
 		}
 	}()
 	if err := mvs.settleSlots(ctx, g, group); err != nil {
-		mvs.n.log.Debug("a group doesn't serve its slots yet", "group", group, "error", err)
+		mvs.n.log.Debug("a shard is not serving its slots yet", "group", group, "error", err)
 		return false
 	}
 	if err := mvs.tidySlots(ctx, m, g, group); err != nil {
-		mvs.n.log.Debug("what was moved isn't deleted yet", "group", group, "error", err)
+		mvs.n.log.Debug("the migrated keys have not been deleted from the source shard yet", "group", group, "error", err)
 		return false
 	}
 	if mvs.toMove(m, group) {
@@ -283,7 +283,7 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 		if errors.Is(err, errMoveEnded) {
 			return err
 		}
-		mvs.n.log.Info("slots don't move at the moment", "move", mv.ID, "from", group, "slots", part, "reason", err)
+		mvs.n.log.Info("the slot migration is stalled", "move", mv.ID, "from", group, "slots", part, "reason", err)
 		if hopeless(err) {
 			mvs.n.report(ctx, slots.Change{EndMove: &slots.EndMove{ID: mv.ID, State: "failed", Error: err.Error(), At: time.Now().UnixMilli()}})
 		}

@@ -188,7 +188,7 @@ func Open(o Options) (*Node, error) {
 		o.InitialGroups = 1
 	}
 	if o.Witness && (!o.Cluster || !o.Plain || len(o.Join) == 0) {
-		return nil, errors.New("a witness joins several nodes in plain mode: it needs the address of one of them")
+		return nil, errors.New("a witness joins a server in plain mode and needs the address of one of its nodes")
 	}
 	if len(o.Join) > 0 {
 		o.InitialNodes = append(slices.Clone(o.Join), o.Self) // where it looks for them, and for itself
@@ -213,7 +213,7 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	if _, err := offline.FinishLocked(o.Dir, nil); err != nil {
-		return nil, errors.Join(fmt.Errorf("go on with the recovery: %w", err), lock.Close())
+		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), lock.Close())
 	}
 	if err = withRoom(func() (err error) { n.id, err = datadir.LoadIdentity(o.Dir, mode, o.Logger); return err }); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -223,7 +223,7 @@ func Open(o Options) (*Node, error) {
 	}
 	if n.id.Cluster != "" && !o.Cluster { // it has taken in others, or joined them
 		if err := n.Join.meet(); err != nil {
-			return nil, errors.Join(fmt.Errorf("the data in %s is that of one of several nodes: %w", o.Dir, err), lock.Close())
+			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
 		}
 	}
 	n.several.Store(o.Cluster || n.id.Cluster != "")
@@ -262,7 +262,7 @@ func Open(o Options) (*Node, error) {
 // reportRoom logs that the disk is too full for writes, or no longer.
 func (n *Node) reportRoom(full bool, free int64) {
 	if full {
-		n.log.Warn("writes are refused: less is free on the disk than quorate-min-free-bytes says", "free", free)
+		n.log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
 		return
 	}
 	n.log.Info("there is enough free disk space again", "free", free)
@@ -304,7 +304,7 @@ func (n *Node) openState() error {
 		for _, step := range []func() error{n.replicas.openLog, n.Replication.finishAlone, n.replicas.check} { // each may write the identity
 			err := step()
 			for errors.Is(err, unix.ENOSPC) && !n.stopping() {
-				n.replicas.awaitRoom("this node can't begin: the disk is full", err)
+				n.replicas.awaitRoom("this node cannot start: the disk is full", err)
 				err = step()
 			}
 			if err != nil {

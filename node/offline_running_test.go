@@ -34,7 +34,7 @@ func TestRecoverWhileOthersRun(t *testing.T) {
 	c.stop(1)
 	refused(0, "majority", `"quorate cluster recover --all --server `+c.opts[2].Self.Addr())
 	c.stop(2)
-	refused(2, "together with this node", "start it as it is") // two run
+	refused(2, "together with this node", "Start this node as it is") // two run
 	// One is left that runs. It has the only copy of a group that has no replica on the node to be recovered.
 	left, here := 3, 0
 	apart := func(i, j int) bool {

@@ -39,7 +39,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	}
 	files, life, err := n.replicas.files(group, life)
 	for errors.Is(err, unix.ENOSPC) && !n.stopping() {
-		n.replicas.awaitRoom(fmt.Sprintf("the replica of group %d can't begin: the disk is full", group), err)
+		n.replicas.awaitRoom(fmt.Sprintf("the replica of shard %d cannot start: the disk is full", group), err)
 		files, life, err = n.replicas.files(group, life)
 	}
 	if err != nil {
@@ -84,8 +84,9 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 		}
 	}
 	if !n.clustered() && !slices.ContainsFunc(g.Members(), func(s raft.Server) bool { return string(s.ID) == n.ID() }) {
-		return fmt.Errorf("node %s, as %s names this one, has no vote in its own group: that file is damaged, or log and snapshot are gone from %s. "+
-			"Put back what was there, or wipe the whole data directory to begin anew", n.ID(), datadir.IdentityPath(n.opt.Dir), n.opt.Dir)
+		return fmt.Errorf("node %s (this node, according to %s) is not a voter in its own Raft group: "+
+			"either that file is damaged, or the log and snapshot are missing from %s. "+
+			"Restore the files, or wipe the whole data directory to start as a new node", n.ID(), datadir.IdentityPath(n.opt.Dir), n.opt.Dir)
 	}
 	standIfSole(t, g.Members(), g.Self())
 	if n.clustered() {

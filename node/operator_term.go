@@ -18,10 +18,11 @@ type OperatorTerms struct {
 }
 
 // errNoTerms: a node that is alone has no control group, and whoever takes it in brings one with other terms.
-var errNoTerms = errors.New("this server is alone and can't keep an operator's term: with quorate-initial-nodes, naming itself, it begins as the first of several")
+var errNoTerms = errors.New("a single server cannot store an operator term: start it with its own address in " +
+	"quorate-initial-nodes to make it the first node of a multi-node server")
 
 // errTermUnknown is what follows from a majority that doesn't answer.
-var errTermUnknown = errors.New("CLUSTERDOWN nothing was changed: a majority of the control group doesn't answer")
+var errTermUnknown = errors.New("CLUSTERDOWN nothing was changed: a majority of the control group is unreachable")
 
 // levelTakes is how long is waited for the feature level of a server that has just begun.
 const levelTakes = 3 * time.Second

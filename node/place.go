@@ -75,14 +75,14 @@ func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (
 		p, why, err := choose(shared, own, s)
 		if p != nil || err != nil {
 			if p != nil && p.Dir == own {
-				log.Info("the data gets a directory of its own", "directory", own, "reason", why)
+				log.Info("using a separate directory for this server's data", "directory", own, "reason", why)
 				notifyOthers(shared, log)
 			}
 			return p, err
 		}
 		if !reported {
 			reported = true
-			log.Info("waiting for the server that stops and whose data this may be", "directory", shared, "reason", why)
+			log.Info("waiting for another server to finish shutting down, because it may own this data", "directory", shared, "reason", why)
 		}
 		select {
 		case <-ctx.Done():
@@ -112,7 +112,7 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		case note.port == 0, note.stopping, dying(note.pid):
 			return nil, holder, nil
 		case slices.Contains(note.removed, s.Port):
-			return nil, "", fmt.Errorf("%s, with the data that this server had before: stop that one, or name another directory in quorate-data-dir", holder)
+			return nil, "", fmt.Errorf("%s, which holds this server's previous data: stop that server, or set quorate-data-dir to another directory", holder)
 		}
 		return &Place{Dir: own}, holder, nil
 	}
@@ -120,9 +120,9 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		switch {
 		case slices.Contains(note.removed, s.Port): // it has been this server's
 		case names(s.Master, note.port), exists(shared, s.Master):
-			why = "this server is a replica of one whose data is beside"
+			why = "this server is a replica of a server that keeps its data in the same dir"
 		case names(note.master, s.Port):
-			why = fmt.Sprintf("%s has the copy of this server's data that a replica on port %d keeps", filepath.Base(shared), note.port)
+			why = fmt.Sprintf("%s holds a copy of this server's data that belongs to a replica on port %d", filepath.Base(shared), note.port)
 		}
 		if why != "" {
 			return &Place{Dir: own}, why, lock.Close()
@@ -283,7 +283,7 @@ func names(master string, port int) bool {
 func notifyOthers(shared string, log hclog.Logger) {
 	others, _ := filepath.Glob(shared + "-*") // the pattern is good unless the path has brackets, and then nothing is reported
 	if len(others) > 0 {
-		log.Info("there is data of servers with other ports, too: if this one's port was changed, name its directory in quorate-data-dir",
+		log.Info("found data of servers with other ports: if you changed this server's port, set quorate-data-dir to its previous directory",
 			"directories", strings.Join(others, ", "))
 	}
 }

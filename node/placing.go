@@ -31,14 +31,14 @@ func (w *failureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 	ch := place(w.lost(m, now), w.progress(m), n.opt.Evens == nil || n.opt.Evens())
 	if n.clusterMode() {
 		if id := m.Homeless(ch); id != "" {
-			n.log.Info("a master gets a group without slots", "node", id)
+			n.log.Info("creating a shard without slots for a primary", "node", id)
 			n.report(ctx, slots.Change{Home: id})
 			return
 		}
 	}
 	if ch != nil {
 		g := m.Groups[ch.Group]
-		n.log.Info("replicas of a group", "group", ch.Group, "nodes", ch.Nodes, "before", g.Members, "leads", ch.Preferred)
+		n.log.Info("changing the placement of a shard's replicas", "group", ch.Group, "nodes", ch.Nodes, "before", g.Members, "leads", ch.Preferred)
 		n.report(ctx, slots.Change{Members: ch})
 		w.placed[ch.Group] = n.Map().Version
 		return

@@ -32,10 +32,10 @@ func (n *Node) awaitPlain() {
 	}
 	n.Files.countLoaded(g)
 	if err := n.noteLevel(n.HighestLevel()); err != nil {
-		n.log.Warn("the feature level stays", "error", err)
+		n.log.Warn("cannot raise the feature level", "error", err)
 	}
 	if err := n.bringUpToDate(g, plainGroup); err != nil {
-		n.log.Warn("thresholds that were changed while loading are not in force", "error", err)
+		n.log.Warn("encoding thresholds that were changed during loading are not in effect", "error", err)
 	}
 }
 

@@ -45,7 +45,7 @@ func (s *successor) of(term uint64, self string) string {
 }
 
 // errVoteFirst: the node that is to lead is a learner, and is about to get its vote.
-var errVoteFirst = errors.New("the node that is to lead doesn't vote yet")
+var errVoteFirst = errors.New("the target node is not a voter yet")
 
 // letVote has a learner get its vote in order to lead. It returns nil if the node votes already.
 func (ld *Leadership) letVote(members []raft.Server, id string, term uint64) error {
@@ -69,7 +69,7 @@ func (r *Replication) Outside(cluster string, f func() error) error {
 }
 
 // ErrNoPrimary says that leadership can't move here, because nobody has it who answers.
-var ErrNoPrimary = errors.New("the node that leads doesn't answer")
+var ErrNoPrimary = errors.New("the primary does not respond")
 
 // Lead has this node lead the others from now on, with all that was acknowledged. After ErrNoPrimary nothing has changed.
 func (r *Replication) Lead(ctx context.Context) error {
@@ -93,7 +93,7 @@ func (r *Replication) Lead(ctx context.Context) error {
 			heard = time.Now()
 			r.n.poke()
 		}
-		r.n.log.Debug("this node doesn't lead yet", "reason", err)
+		r.n.log.Debug("this node is not the primary yet", "reason", err)
 		if time.Since(heard) > r.n.opt.NodeTimeout {
 			return ErrNoPrimary
 		}

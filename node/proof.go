@@ -166,7 +166,7 @@ func (sec *LinkSecurity) proofLoop() {
 			continue
 		}
 		if who := strings.Join(missing, ", "); r.due(who, time.Now()) {
-			sec.n.log.Warn("the former masterauth is still accepted: not all nodes have proved that they know the present one", "missing", who)
+			sec.n.log.Warn("the previous masterauth is still accepted: not all nodes have authenticated with the current one", "missing", who)
 		}
 	}
 }
@@ -224,9 +224,9 @@ func (sec *LinkSecurity) forgetSecrets() {
 	changed, err := sec.protection.forget(!sec.n.Level().Has(rules.ProvenNodes))
 	switch {
 	case err != nil:
-		sec.n.log.Warn("the former masterauth is still accepted: it can't be taken out of the file", "error", err)
+		sec.n.log.Warn("the previous masterauth is still accepted: it cannot be removed from the file", "error", err)
 	case changed:
-		sec.n.log.Info("all nodes have proved the present masterauth: the former one isn't accepted any more")
+		sec.n.log.Info("all nodes have authenticated with the current masterauth: the previous one is no longer accepted")
 	}
 }
 

@@ -39,7 +39,7 @@ func loadSecrets(dir string, present peer.Key, member bool, log hclog.Logger) (*
 		former = []peer.Key{{}}
 	case err != nil || kerr != nil:
 		// Without it the node has the secret in force. That is enough unless it is being changed right now.
-		log.Warn("the file with the former masterauth can't be read: it is written anew, without the former one", "file", s.path, "error", errors.Join(err, kerr))
+		log.Warn("cannot read the file with the previous masterauth: rewriting it without the previous one", "file", s.path, "error", errors.Join(err, kerr))
 		former = nil
 	}
 	if !member {
@@ -58,7 +58,7 @@ func (s *secrets) keys() ([]peer.Key, error) {
 	for _, text := range s.Keys {
 		b, err := hex.DecodeString(text)
 		if err != nil || len(b) != 0 && len(b) != len(peer.Key{}) {
-			return nil, errors.New("it has something that is no key")
+			return nil, errors.New("it contains an invalid key")
 		}
 		var k peer.Key
 		copy(k[:], b)

@@ -52,7 +52,7 @@ func (n *Node) reconcileLoop() {
 			continue
 		}
 		if err := n.noteLevel(m.Level); err != nil {
-			n.log.Warn("entries are still written by the rules before", "error", err)
+			n.log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
 		}
 		n.Memory.lookForMemory(n.Settings.SettingsRevision())
 		n.Memory.warnOfGroupMemory(m)
@@ -140,7 +140,8 @@ func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 		ops = append(ops, n.Settings.limitOps(m)...)
 	})
 	if hidden >= 0 {
-		n.log.Warn("there are keys in databases that clients can't select: databases, or cluster-databases, is lower than it was", "group", group, "highest", hidden)
+		n.log.Warn("there are keys in databases that clients cannot select, "+
+			"because databases or cluster-databases was lowered", "group", group, "highest", hidden)
 	}
 	if len(ops) == 0 {
 		return nil
@@ -216,7 +217,7 @@ func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *failureDetector
 		want := w.controlNodesNow(m)
 		if !slices.Contains(want, n.ID()) {
 			if err := c.HandOver(ctx); err != nil {
-				n.log.Debug("leadership not handed over", "group", controlGroup, "error", err)
+				n.log.Debug("cannot transfer leadership", "group", controlGroup, "error", err)
 			}
 			return
 		}
@@ -240,7 +241,7 @@ func (n *Node) leadNothing(ctx context.Context) {
 	}
 	for _, r := range led {
 		if err := r.HandOver(ctx); err != nil { // nil where it doesn't lead
-			n.log.Debug("leadership not handed over", "group", r.ID(), "error", err)
+			n.log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
 		}
 	}
 }

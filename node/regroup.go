@@ -42,7 +42,7 @@ func (p *Placement) offerRegrouping() {
 }
 
 // errNotHeard says that a replica could be one that its group has given up.
-var errNotHeard = errors.New("this node has just started, and no majority of the cluster says yet whether its replica still counts")
+var errNotHeard = errors.New("this node has just started, and no majority of the cluster has confirmed yet that its replica is still valid")
 
 // hearWithin is how long a new leader waits for the newest map before another one tries.
 const hearWithin = 2 * time.Second
@@ -64,7 +64,7 @@ func (p *Placement) mayServe(ctx context.Context, g *store.Group) error {
 		p.regrouping.heard.Store(true)
 	}
 	if p.n.Map().Superseded(g.ID(), g.Status().Term) {
-		return errors.New("the group goes on without this replica")
+		return errors.New("the shard was recovered without this replica")
 	}
 	return nil
 }
@@ -83,10 +83,10 @@ func (p *Placement) followRegroupings(m *slots.Map) {
 			continue // it is about to be deleted, or is where the slot map is
 		}
 		if term := g.Serving(); term != 0 && m.Superseded(id, term) {
-			p.n.log.Warn("a group goes on without the replicas that this node has led until now: they were given up", "group", id)
+			p.n.log.Warn("a shard was recovered without the replicas that this node was leading: they have been discarded", "group", id)
 			p.n.spawn(func() { // ends when the replica is open again, as one that doesn't serve
 				if err := p.replicas.openAgain(g); err != nil {
-					p.n.opt.Fatal(fmt.Errorf("open group %d again: %w", id, err))
+					p.n.opt.Fatal(fmt.Errorf("reopen shard %d: %w", id, err))
 				}
 			})
 		}
@@ -102,16 +102,16 @@ func (p *Placement) refound(g *store.Group, mg *slots.Group, life int) {
 	if p.n.stopping() || !p.replicas.claim(g) {
 		return
 	}
-	p.n.log.Warn("a group goes on from the replica on this node: its majority was given up", "group", id, "last-entry", g.Raft().LastIndex)
+	p.n.log.Warn("recovering a shard from this node's replica after the loss of its majority", "group", id, "last-entry", g.Raft().LastIndex)
 	if err := g.Close(); err != nil {
-		p.n.log.Warn("closing the replica", "group", id, "error", err)
+		p.n.log.Warn("cannot close the replica", "group", id, "error", err)
 	}
 	err := p.refoundFiles(mg, life)
 	if err == nil {
 		err = p.replicas.openBusy(id, life, nil)
 	}
 	if err != nil && !p.n.stopping() {
-		p.n.opt.Fatal(fmt.Errorf("have group %d go on from the replica on this node: %w", id, err))
+		p.n.opt.Fatal(fmt.Errorf("recover shard %d from this node's replica: %w", id, err))
 	}
 	p.n.poke()
 }

@@ -112,11 +112,13 @@ func (p *Placement) mayRegroup(ctx context.Context) (*slots.Map, error) {
 		version, ok := p.n.newestMap(ctx)
 		return ok && poll(ctx, func() bool { return p.n.Map().Version >= version })
 	}) {
-		return nil, errors.New("the cluster itself has no majority. If it is gone for good, stop all nodes that are left: \"quorate recover\" makes a new cluster of what they have")
+		return nil, errors.New("the cluster itself has no majority. If that majority is permanently lost, stop all " +
+			`remaining nodes and run "quorate recover" to create a new cluster from their data`)
 	}
 	m := p.n.Map()
 	if l := rules.OrFirst(m.Level); !l.Has(rules.RecoversGroups) {
-		return nil, fmt.Errorf("this cluster has feature level %d and recovers single groups from %d on: it rises when all nodes run release %s or a later one",
+		return nil, fmt.Errorf("this cluster has feature level %d, but recovering individual shards "+
+			"requires %d: the level rises when all nodes run release %s or later",
 			l, rules.RecoversGroups, rules.RecoversGroups.Release())
 	}
 	return m, nil
@@ -150,7 +152,7 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 		led = led || c.Leader != "" && !m.Superseded(mg.ID, c.Term)
 		switch {
 		case c.Opening:
-			l.Reason = m.Nodes[c.node].Addr() + " is still loading its replica. If that doesn't end, restart it"
+			l.Reason = m.Nodes[c.node].Addr() + " is still loading its replica. If it does not finish, restart it"
 		case c.Index > 0:
 			has[c.Replica] = true
 			if best == nil || cmp.Or(cmp.Compare(c.Term, best.Term), cmp.Compare(c.Index, best.Index)) > 0 {
@@ -175,7 +177,7 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 		default:
 			l.Missing = append(l.Missing, node.Addr())
 			if !node.Failed && !left.answered[id] {
-				l.Reason = node.Addr() + " has answered a moment ago"
+				l.Reason = node.Addr() + " responded a moment ago"
 			}
 		}
 	}
@@ -183,9 +185,9 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 	case 2*len(l.Missing) < l.Voters && led:
 		return nil
 	case 2*len(l.Missing) < l.Voters:
-		l.Reason = "most of its replicas are on nodes that run, and elect a leader"
+		l.Reason = "most of its replicas are on running nodes and are electing a primary"
 	case led && l.Reason == "": // a leader that has lost the others goes on for as long as they may be silent
-		l.Reason = "its leader hasn't given up yet those that are missing"
+		l.Reason = "its primary is still waiting for the missing replicas"
 	}
 	return l
 }
@@ -203,22 +205,22 @@ func (p *Placement) Regroup(ctx context.Context, group uint32, node string) erro
 			return fmt.Errorf("no group %d", group)
 		}
 		if p.n.isFirst(group) {
-			return fmt.Errorf("group %d is on all nodes: start those that are missing", group)
+			return fmt.Errorf("shard %d has replicas on all nodes: start the missing nodes", group)
 		}
 		lost := lostGroup(m, mg, p.allCopies(ctx, m))
 		switch {
 		case lost == nil:
-			return fmt.Errorf("group %d has a majority", group)
+			return fmt.Errorf("shard %d has a majority", group)
 		case lost.Reason != "":
-			return fmt.Errorf("TRYAGAIN group %d may get its majority back: %s", group, lost.Reason)
+			return fmt.Errorf("TRYAGAIN shard %d may regain its majority: %s", group, lost.Reason)
 		case lost.Node == "" && node != "":
-			return fmt.Errorf("no replica of group %d is left", group)
+			return fmt.Errorf("no replica of shard %d is left", group)
 		case lost.Node != node:
-			return fmt.Errorf("the newest replica of group %d that is left is on node %s", group, lost.Node)
+			return fmt.Errorf("the newest remaining replica of shard %d is on node %s", group, lost.Node)
 		case lost.Under:
 			return nil
 		}
-		p.n.log.Warn("an operator has a group go on without its majority", "group", group, "from", cmp.Or(lost.Address, "nothing"), "missing", strings.Join(lost.Missing, " "))
+		p.n.log.Warn("an operator is recovering a shard that has lost its majority", "group", group, "from", cmp.Or(lost.Address, "nothing"), "missing", strings.Join(lost.Missing, " "))
 		err = p.n.change(ctx, slots.Change{Regroup: &slots.Regroup{Group: group, Map: m.Version, Node: node, Life: lost.life}})
 		if err == nil || !strings.Contains(err.Error(), slots.ErrChanged.Error()) || try == 5 {
 			return err

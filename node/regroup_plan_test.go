@@ -32,7 +32,7 @@ func TestLostGroup(t *testing.T) {
 		missing  int
 	}{
 		{"one of three is left", []copyReport{has("n2", 2, 9)}, "n2 n3 n4", "n2", "", 2},
-		{"most are there", []copyReport{has("n1", 2, 9), has("n2", 2, 9)}, "n1 n2 n3 n4", "n1", "elect a leader", 1},
+		{"most are there", []copyReport{has("n1", 2, 9), has("n2", 2, 9)}, "n1 n2 n3 n4", "n1", "electing a primary", 1},
 		{"a learner has more", []copyReport{has("n2", 2, 9), has("n3", 3, 4)}, "n2 n3 n4", "n3", "", 2},
 		{"a new node has nothing yet", []copyReport{has("n2", 2, 9), has("n3", 0, 0)}, "n2 n3 n4", "n2", "", 2},
 		{"one is loading", []copyReport{{Group: 1, Opening: true, node: "n2"}}, "n2 n3 n4", "", "loading", 3},
@@ -57,7 +57,7 @@ func TestLostGroup(t *testing.T) {
 		t.Errorf("it has a leader and a majority: %+v", l)
 	}
 	// Else a recovery soon after the loss would leave the group out, and end well.
-	if l := lostGroup(m, m.Groups[1], left(led)); l == nil || !strings.Contains(l.Reason, "hasn't given up yet") {
+	if l := lostGroup(m, m.Groups[1], left(led)); l == nil || !strings.Contains(l.Reason, "is still waiting for the missing") {
 		t.Errorf("its leader doesn't know yet that it is alone: %+v", l)
 	}
 }

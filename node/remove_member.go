@@ -31,8 +31,9 @@ const svcRemoved byte = 180
 
 var (
 	// ErrNodeThere says that a node isn't removed because it answers.
-	ErrNodeThere = errors.New("the node is there: only nodes that are gone can be removed")
-	errRemoving  = errors.New("TRYAGAIN it takes longer than expected: the node is removed as soon as a majority of the others answers")
+	ErrNodeThere = errors.New("the node is reachable: only nodes that are down can be removed")
+	errRemoving  = errors.New("TRYAGAIN this is taking longer than expected: the node will be " +
+		"removed as soon as a majority of the other nodes responds")
 )
 
 // RemoveMember removes a member of plain mode's nodes for good: one that is gone, or this one if it is a witness. After an error the
@@ -42,11 +43,11 @@ func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 	node := m.Nodes[id]
 	switch {
 	case !rm.n.oneServer():
-		return errors.New("this server has no other nodes of plain mode")
+		return errors.New("this is not a multi-node server in plain mode")
 	case node == nil:
 		return nil
 	case !rules.OrFirst(m.Level).Has(rules.MovesSlots):
-		return fmt.Errorf("this server has feature level %d and removes nodes from %d on", rules.OrFirst(m.Level), rules.MovesSlots)
+		return fmt.Errorf("this server has feature level %d, but removing nodes requires %d", rules.OrFirst(m.Level), rules.MovesSlots)
 	case id == rm.n.ID() && !node.Sentinel(), id != rm.n.ID() && (!node.Failed || rm.n.mux.Up(id)):
 		return ErrNodeThere
 	}
@@ -127,7 +128,7 @@ func (p *Placement) partWith(ctx context.Context, m *slots.Map, r *store.Replica
 			p.n.report(ctx, slots.Change{Members: &slots.Members{Group: plainGroup, Nodes: slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })}})
 			return true
 		case r.ID() == controlGroup && !has:
-			p.n.log.Info("a node has left for good", "node", id)
+			p.n.log.Info("a node has left permanently", "node", id)
 			p.n.report(ctx, slots.Change{Remove: id})
 			return true
 		}
@@ -201,14 +202,14 @@ func (rm *Removal) askRemoved() {
 	if rm.ends() {
 		return
 	}
-	rm.n.log.Warn("this node was removed from the others while it was away: it joins them anew", "node", rm.n.ID())
+	rm.n.log.Warn("this node was removed while it was down: rejoining as a new node", "node", rm.n.ID())
 	if rm.n.opt.Witness {
 		rm.memberRemoval.once.Do(func() { close(rm.memberRemoval.found) })
 		return
 	}
 	// Who wasn't configured to be one of several is a replica then: another node has led meanwhile.
 	if err := rm.join.joinAnew(ctx, *rm.n.clusterID.Load(), slices.Collect(maps.Values(rm.othersKnown())), !rm.n.opt.Cluster); err != nil && !rm.n.stopping() {
-		rm.n.log.Warn("the others don't take this node in yet", "reason", err)
+		rm.n.log.Warn("the other nodes have not accepted this node yet", "reason", err)
 	}
 }
 

@@ -19,7 +19,7 @@ func (rm *Removal) AwaitSettled(ctx context.Context, removed string) error {
 			return nil
 		}
 		if rm.n.pause(ctx, settledPoll); ctx.Err() != nil || rm.n.stopping() {
-			return fmt.Errorf("TRYAGAIN the node is removed, and the others aren't ready for the next change yet: %s", why)
+			return fmt.Errorf("TRYAGAIN the node was removed, but the other nodes are not ready for the next change yet: %s", why)
 		}
 	}
 }
@@ -40,9 +40,9 @@ func Unsettled(s *State, removed string) string {
 		for _, m := range g.Members {
 			switch {
 			case m.Node == removed:
-				return fmt.Sprintf("group %d still counts on it", g.ID)
+				return fmt.Sprintf("shard %d still lists it as a member", g.ID)
 			case m.Voter && !m.Up && !down[m.Node]:
-				return fmt.Sprintf("a voter of group %d doesn't answer", g.ID)
+				return fmt.Sprintf("a voter of shard %d does not respond", g.ID)
 			case m.Voter && !m.Up:
 				lost++
 			case !m.Voter && m.Up:
@@ -54,7 +54,7 @@ func Unsettled(s *State, removed string) string {
 		}
 		// In these all nodes have a replica, and voters.go says who votes: an odd number, and nobody who is down while another one learns.
 		if g.ID <= plainGroup && (votes%2 == 0 || lost > 0 && spare > 0) {
-			return fmt.Sprintf("the votes in group %d are being divided anew", g.ID)
+			return fmt.Sprintf("the voters of shard %d are being reassigned", g.ID)
 		}
 	}
 	if len(down) == 0 && s.Complete != "yes" {

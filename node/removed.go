@@ -25,10 +25,11 @@ func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 }
 
 // errRemoved is the reply to commands at a node that was removed.
-const errRemoved = "CLUSTERDOWN This node was removed from the cluster. CLUSTER RESET makes it a new one that can join again"
+const errRemoved = "CLUSTERDOWN This node was removed from the cluster. Run CLUSTER RESET so that it can rejoin as a new node"
 
 // errRemovedPlain is errRemoved in plain mode.
-const errRemovedPlain = "CLUSTERDOWN This node was removed from its server. REPLICAOF has it join that again, and a new one begins without its data"
+const errRemovedPlain = "CLUSTERDOWN This node was removed from its server. Run REPLICAOF to " +
+	"rejoin that server, or delete its data to start a new one"
 
 // Removed reports whether this node was removed from its cluster.
 func (rm *Removal) Removed() bool {
@@ -91,12 +92,12 @@ func (rm *Removal) noteGone(id string) {
 		known := rm.othersKnown()
 		rm.staying.Store(&known)
 		if err := datadir.WriteFile(filepath.Join(rm.n.opt.Dir, removedFile), []byte(id)); err != nil {
-			rm.n.log.Warn("after its next start this node joins the others anew, from which it was removed", "error", err)
+			rm.n.log.Warn("cannot record that this node was removed: after its next start it will rejoin as a new node", "error", err)
 		}
 	}
 	as := rm.n.membership(id)
 	if before := rm.n.expelled.Swap(&as); before == nil || *before != as {
-		rm.n.log.Warn("this node doesn't serve any more: " + rm.n.removedReply()[len("CLUSTERDOWN "):])
+		rm.n.log.Warn("this node has stopped serving: " + rm.n.removedReply()[len("CLUSTERDOWN "):])
 		if rm.n.removed() { // it may have another ID by now
 			rm.ends()
 		}

@@ -27,11 +27,12 @@ func (rp *Repair) renewReplica(g *store.Group, reason string) {
 	if _, twice := rp.renewals.LoadOrStore(g.Origin(), true); twice {
 		return
 	}
-	rp.n.log.Error("this node's replica of a group is wrong: it gives up its data and gets it from the others", "group", g.ID(), "reason", reason)
+	rp.n.log.Error("this node's replica of a shard has diverged: discarding "+
+		"its data and rebuilding it from the other replicas", "group", g.ID(), "reason", reason)
 	defer rp.givingUp.Delete(g.ID())
 	for reported := false; !rp.othersSound(g); reported = true {
 		if !reported && !rp.n.stopping() {
-			rp.n.log.Warn("a replica that is wrong keeps its data until a majority of the others is sound", "group", g.ID())
+			rp.n.log.Warn("a diverged replica keeps its data until a majority of the other replicas is healthy", "group", g.ID())
 		}
 		if rp.n.pause(context.Background(), rand.N(renewAgain)); rp.n.stopping() || rp.n.Groups()[g.ID()] != g {
 			return // whoever opens the replica again looks at it anew
@@ -42,7 +43,7 @@ func (rp *Repair) renewReplica(g *store.Group, reason string) {
 		err = rp.replicas.openAgain(g)
 	}
 	if err != nil {
-		rp.n.opt.Fatal(fmt.Errorf("renew the replica of group %d, as %s: %w", g.ID(), reason, err))
+		rp.n.opt.Fatal(fmt.Errorf("rebuild the replica of shard %d (%s): %w", g.ID(), reason, err))
 		return
 	}
 	rp.comparing.renewed.Add(1)

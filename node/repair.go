@@ -35,11 +35,11 @@ func (r *replicas) openShared(o wal.Options) (*wal.WAL, error) {
 	kept, err := (&repair{dir: r.n.opt.Dir, id: &id, reason: err.Error()}).run()
 	if err != nil {
 		if r.n.clustered() {
-			err = fmt.Errorf("%w. If other nodes have replicas of its groups, it can also come back as a new node: wipe the whole data directory", err)
+			err = fmt.Errorf("%w. If other nodes have replicas of its shards, you can also wipe the whole data directory to rejoin as a new node", err)
 		}
 		return nil, err
 	}
-	r.n.log.Error("the log was damaged: this node goes on without the damaged part and votes when others have brought it up to date",
+	r.n.log.Error("the log was damaged: this node continues without the damaged part, and votes again once it has caught up",
 		"file", damage.File, "offset", damage.Offset, "reason", damage.What, "kept", kept)
 	return wal.Open(dir, o)
 }
@@ -57,10 +57,10 @@ func (r *replicas) deleteDamaged() {
 	}
 	deleted, err := w.DeleteDamaged()
 	if len(deleted) > 0 {
-		r.n.log.Warn("damaged files of the log are deleted: the disk is short of room, and other nodes have their entries", "files", deleted)
+		r.n.log.Warn("deleted damaged log files because the disk is low on space and other nodes have their entries", "files", deleted)
 	}
 	if err != nil {
-		r.n.log.Debug("damaged files of the log stay until the next look at the disk", "error", err)
+		r.n.log.Debug("cannot delete the damaged log files; retrying at the next disk check", "error", err)
 	}
 }
 
@@ -68,7 +68,7 @@ func (r *replicas) deleteDamaged() {
 // With vote its replicas vote at once, also where others could bring them up to date first.
 func RepairLog(dir string, vote bool, out io.Writer) error {
 	if _, err := os.Stat(datadir.IdentityPath(dir)); err != nil {
-		return fmt.Errorf("no node's data: %w", err)
+		return fmt.Errorf("no node data: %w", err)
 	}
 	lock, err := datadir.LockDir(dir)
 	if err != nil {
@@ -86,10 +86,10 @@ func RepairLog(dir string, vote bool, out io.Writer) error {
 		}
 	}
 	if !r.damaged {
-		fmt.Fprintln(out, "The log isn't damaged.")
+		fmt.Fprintln(out, "The log is not damaged.")
 	}
 	for _, name := range kept {
-		fmt.Fprintf(out, "What was damaged is kept as %s.\n", name)
+		fmt.Fprintf(out, "The damaged data is kept as %s.\n", name)
 	}
 	if vote {
 		for _, g := range r.groups() {
@@ -97,7 +97,7 @@ func RepairLog(dir string, vote bool, out io.Writer) error {
 				return fmt.Errorf("group %d: %w", g, err)
 			}
 		}
-		fmt.Fprintln(out, "All replicas of this node vote from its next start on.")
+		fmt.Fprintln(out, "All replicas on this node will vote after its next start.")
 	}
 	return datadir.KeepOwner(dir)
 }
@@ -128,15 +128,15 @@ func (r *repair) prepare(w *wal.WAL) error {
 		l := w.Group(g)
 		voters, err := store.Voters(datadir.GroupDir(r.dir, g), l)
 		if err != nil {
-			return fmt.Errorf("%s; and without what follows the replica of group %d can't start: %w", r.reason, g, err)
+			return fmt.Errorf("%s; the replica of shard %d cannot start without the entries after the damage: %w", r.reason, g, err)
 		}
 		alone := r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
 		switch {
 		case alone && !r.alone:
-			return fmt.Errorf("%s. Writes that were acknowledged may be lost from there on, and no other node has them: "+
-				"restore a backup, or have the node go on without them with \"quorate log repair --dir %s\"", r.reason, r.dir)
+			return fmt.Errorf("%s. Acknowledged writes after that point may be lost, and no other node has them: "+
+				`restore a backup, or continue without them by running "quorate log repair --dir %s"`, r.reason, r.dir)
 		case alone && len(voters) == 0:
-			return fmt.Errorf("nothing would be left of group %d: restore a backup, or wipe the data directory to begin anew", g)
+			return fmt.Errorf("nothing would be left of shard %d: restore a backup, or wipe the data directory to start empty", g)
 		case !alone && !r.vote:
 			ask = append(ask, g)
 		}
@@ -145,7 +145,7 @@ func (r *repair) prepare(w *wal.WAL) error {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(r.out, "The log of group %d ends with entry %d now.\n", g, last)
+			fmt.Fprintf(r.out, "The log of group %d now ends with entry %d.\n", g, last)
 		}
 	}
 	for _, g := range ask {

@@ -82,7 +82,7 @@ func (r *replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 	if reason, err := f.Discard(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	} else if reason != "" {
-		r.n.log.Info("a replica begins without log and snapshots", "group", group, "reason", reason)
+		r.n.log.Info("a replica is starting without a log or snapshots", "group", group, "reason", reason)
 	}
 	// After an error it is tried again when the disk has room.
 	if err := r.n.update(func(next *datadir.Identity) bool {
@@ -244,7 +244,7 @@ func (r *replicas) release(group uint32) {
 func (r *replicas) openAgain(g *store.Group) error {
 	// Closing answers what is in flight; an error of it changes nothing.
 	if err := g.Close(); err != nil {
-		r.n.log.Warn("closing the broken group", "group", g.ID(), "error", err)
+		r.n.log.Warn("cannot close the failed replica", "group", g.ID(), "error", err)
 	}
 	done, ok := r.n.stay()
 	if !ok {
@@ -261,7 +261,7 @@ func (r *replicas) openAgain(g *store.Group) error {
 // without this node's replica, and begins those of which it may begin one.
 func (r *replicas) follow(m *slots.Map, free, begins map[uint32]bool) {
 	for id, g := range r.compare(m, free, begins) {
-		r.n.log.Info("replica is no longer ours", "group", id)
+		r.n.log.Info("removing a replica that is no longer assigned to this node", "group", id)
 		if g != nil {
 			if err := g.Close(); err != nil {
 				r.n.log.Warn("closing a replica", "group", id, "error", err)
@@ -429,7 +429,7 @@ func (r *replicas) rest() {
 	all := r.takeLocked()
 	r.mu.Unlock()
 	if err := closeAll(all); err != nil {
-		r.n.log.Warn("closing the replicas of a removed node", "error", err)
+		r.n.log.Warn("cannot close the replicas of a removed node", "error", err)
 	}
 }
 

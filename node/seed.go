@@ -53,7 +53,7 @@ func (fl *Files) seed(files *store.Files, members []raft.Server, o *store.GroupO
 		return nil, nil
 	}
 	if !unwritten {
-		fl.n.log.Info("files not loaded: there is data already", "files", name)
+		fl.n.log.Info("files not loaded: this node already has data", "files", name)
 		return nil, nil
 	}
 	var limits map[string]int
@@ -69,9 +69,9 @@ func (fl *Files) seed(files *store.Files, members []raft.Server, o *store.GroupO
 		return fl.n.noteLevel(o.Level)
 	}, members, like, o.Loading, limits)
 	if err != nil {
-		return nil, fmt.Errorf("load %s, as there is no other data: %w", name, err)
+		return nil, fmt.Errorf("load %s as the initial data: %w", name, err)
 	}
-	fl.n.log.Info("began with files of another server", "files", name, "keys", fl.began().Keys, "expired", fl.began().Expired, "took", time.Since(start))
+	fl.n.log.Info("loaded the initial data from another server's files", "files", name, "keys", fl.began().Keys, "expired", fl.began().Expired, "took", time.Since(start))
 	return m, nil
 }
 
@@ -187,7 +187,7 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 		return err
 	}
 	if l.failures > logFailures {
-		fl.n.log.Error(fmt.Sprintf("%d commands of the append-only files were answered with an error: the data differs from that of the server that has written them", l.failures))
+		fl.n.log.Error(fmt.Sprintf("%d commands in the append-only files failed: the data differs from that of the server that wrote them", l.failures))
 	}
 	l.replay.Done()
 	fl.note(l.loaded, whole)

@@ -145,7 +145,7 @@ func TestBeginBesideFile(t *testing.T) {
 				}
 				if c.loaded { // what can't be read stops the start and changes nothing
 					put(theirs[:len(theirs)-3])
-					if _, err := plainNode(t, o); err == nil || !strings.Contains(err.Error(), "as there is no other data") {
+					if _, err := plainNode(t, o); err == nil || !strings.Contains(err.Error(), "as the initial data") {
 						t.Errorf("a damaged file: %v", err)
 					}
 				}

@@ -114,7 +114,7 @@ func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duratio
 	}
 	l.mux.Go(slots.NodeOf(string(id)), string(addr), svcStatus, req, limit, func(b []byte, err error) {
 		if err == nil && len(b) < 24 {
-			err = errors.New("no replica of this group there")
+			err = errors.New("that node has no replica of this shard")
 		}
 		if err != nil {
 			answer(store.Status{}, err)

@@ -56,7 +56,7 @@ var (
 	// ErrSettingsNotMade says for certain that a change of settings was not made, because the control group can't be reached.
 	ErrSettingsNotMade = errors.New("the control group has no leader that answers")
 	// ErrSettingsUncertain says that nobody knows yet whether it was.
-	ErrSettingsUncertain = errors.New("the control group didn't answer in time")
+	ErrSettingsUncertain = errors.New("the control group did not respond in time")
 )
 
 // settings is what a node knows of the directives that hold on all nodes.
@@ -273,7 +273,7 @@ func (st *Settings) putLimitsInForce() {
 			continue
 		}
 		if err := g.Propose(&fsm.Unit{Ops: ops}); err != nil {
-			st.n.log.Debug("thresholds of encodings not in force yet", "group", id, "error", err)
+			st.n.log.Debug("encoding thresholds are not in effect yet", "group", id, "error", err)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 		return nil, err
 	}
 	if !poll(ctx, func() bool { return s.n.Map().Cluster != "" || s.n.stopping() }) || s.n.stopping() {
-		return nil, errors.New("TRYAGAIN this server doesn't know its slot map yet")
+		return nil, errors.New("TRYAGAIN this server does not know its slot map yet")
 	}
 	want := &slots.Shards{Count: count, Rate: rate, Began: time.Now().UnixMilli(), Cluster: s.n.clusterMode()}
 	for range count {
@@ -41,7 +41,7 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 		return nil, err
 	}
 	if !known(s.n.Map()) && !s.n.newestHas(ctx, known) && (ctx.Err() != nil || s.n.stopping()) { // else nothing had to move
-		return nil, errors.New("TRYAGAIN the server changes its shards, and this node doesn't know yet how")
+		return nil, errors.New("TRYAGAIN the server is changing its shards, and this node does not have the new slot map yet")
 	}
 	m := s.n.Map()
 	for _, id := range want.IDs {
@@ -62,7 +62,7 @@ func (s *Slots) mayShard(count int) error {
 		return mayHaveGroups(len(m.Nodes), count)
 	}
 	if g := s.n.Groups()[plainGroup]; count > 1 && g != nil && g.Startup.Following() != nil {
-		return errors.New("a server that follows another one has one shard: REPLICAOF NO ONE has it go on alone")
+		return errors.New("a server that replicates another server can have only one shard: run REPLICAOF NO ONE first")
 	}
 	var nodes []*slots.Node
 	for _, node := range m.Nodes {
@@ -75,12 +75,13 @@ func (s *Slots) mayShard(count int) error {
 
 // errShardsLevel returns why a server has one shard at a level.
 func errShardsLevel(l rules.Level) error {
-	return fmt.Errorf("this server has feature level %d and can have several shards from %d on: it rises when all nodes run release %s or a later one, unless quorate-feature-level holds it",
+	return fmt.Errorf("this server has feature level %d, but several shards require %d: the level rises "+
+		"when all nodes run release %s or later, unless quorate-feature-level limits it",
 		l, rules.Shards, rules.Shards.Release())
 }
 
 // errPair is why two nodes have one shard.
-const errPair = "two nodes have one shard, which goes on without the replica: others would need both nodes"
+const errPair = "a server with two nodes can have only one shard: additional shards would be unavailable whenever the replica is down"
 
 // mayHaveShards returns why a server of these nodes, none for one that is alone, can't have so many groups. It is a pure function.
 func mayHaveShards(nodes []*slots.Node, count int) error {
@@ -88,10 +89,10 @@ func mayHaveShards(nodes []*slots.Node, count int) error {
 		return nil
 	}
 	if slices.ContainsFunc(nodes, func(n *slots.Node) bool { return n.Witness }) {
-		return errors.New("a server with a witness has one shard: the witness votes only there")
+		return errors.New("a server with a witness can have only one shard, because the witness votes in only one")
 	}
 	if len(nodes) == 2 {
-		return errors.New(errPair + ". Add a third one first")
+		return errors.New(errPair + ". Add a third node first")
 	}
 	return mayHaveGroups(len(nodes), count)
 }
@@ -99,7 +100,8 @@ func mayHaveShards(nodes []*slots.Node, count int) error {
 // mayHaveGroups returns why so many groups are too many for so many nodes.
 func mayHaveGroups(nodes, count int) error {
 	if most := shardsPerNode * max(nodes, slots.Replicas) / slots.Replicas; count < 1 || count > most {
-		return fmt.Errorf("this server can have 1 to %d shards: each takes memory and threads of up to %d nodes, and one for each processor is enough", most, slots.Replicas)
+		return fmt.Errorf("this server can have 1 to %d shards: each uses memory and threads "+
+			"on up to %d nodes, and one shard per processor is enough", most, slots.Replicas)
 	}
 	return nil
 }
@@ -108,7 +110,7 @@ func mayHaveGroups(nodes, count int) error {
 // one group after the other.
 func (s *Slots) PlaceLeaders(ctx context.Context, p slots.Placement) error {
 	if l := s.n.Level(); !l.Has(rules.PlacesLeaders) {
-		return fmt.Errorf("this server has feature level %d and places leaders from %d on", l, rules.PlacesLeaders)
+		return fmt.Errorf("this server has feature level %d, but placing primaries requires %d", l, rules.PlacesLeaders)
 	}
 	if err := s.bootstrap.beSeveral(); err != nil {
 		return err
@@ -130,7 +132,7 @@ const shardsPerNode = 64
 // maySpare returns why a server in plain mode can't do without a node that is about to give up its replicas.
 func (rm *Removal) maySpare(m *slots.Map, id string) error {
 	if node := m.Nodes[id]; m.Sharded() && node != nil && !node.Witness && !node.Leaving && m.DataNodes(id) == 2 {
-		return errors.New(errPair + ". Add another node first, or have one shard: \"quorate cluster shards 1\"")
+		return errors.New(errPair + `. Add another node first, or merge the shards with "quorate cluster shards 1"`)
 	}
 	return nil
 }
@@ -162,10 +164,10 @@ func (n *Node) beginShards() {
 	for {
 		moves, err := n.Slots.SetShards(ctx, n.opt.InitialGroups, 0)
 		if err == nil || ctx.Err() != nil {
-			n.log.Info("this server gets its shards", "shards", n.opt.InitialGroups, "moves", len(moves))
+			n.log.Info("dividing this server into its initial shards", "shards", n.opt.InitialGroups, "moves", len(moves))
 			return
 		}
-		n.log.Warn("this server has one shard yet", "reason", err)
+		n.log.Warn("cannot divide this server into shards yet", "reason", err)
 		n.await(ctx, failedFor(moveAgain))
 	}
 }
@@ -180,7 +182,7 @@ func (bt *Bootstrap) initialShards(nodes []*slots.Node, level rules.Level) int {
 		err = errShardsLevel(level)
 	}
 	if err != nil {
-		bt.n.log.Error("this server begins with one shard, and not with those that quorate-initial-groups asks for", "asked", bt.n.opt.InitialGroups, "reason", err)
+		bt.n.log.Error("this server starts with one shard instead of the number in quorate-initial-groups", "asked", bt.n.opt.InitialGroups, "reason", err)
 		return 1
 	}
 	return bt.n.opt.InitialGroups
@@ -202,7 +204,7 @@ func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (l
 	if len(g.Participant.Debts())+len(g.Participant.Loans()) > 0 { // others would never hear what became of their keys
 		return true
 	}
-	mvs.n.log.Info("a shard without slots ends", "group", g.ID())
+	mvs.n.log.Info("removing a shard that has no slots", "group", g.ID())
 	mvs.n.report(ctx, slots.Change{Dissolve: g.ID()})
 	return false
 }

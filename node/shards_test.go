@@ -22,7 +22,7 @@ func TestMayHaveShards(t *testing.T) {
 		{nil, 0, "1 to 64 shards"},
 		{[]*slots.Node{data}, 16, ""},
 		{[]*slots.Node{data, data}, 1, ""},
-		{[]*slots.Node{data, data}, 2, "two nodes have one shard"},
+		{[]*slots.Node{data, data}, 2, "two nodes can have only one shard"},
 		{[]*slots.Node{data, data, witness}, 2, "witness"},
 		{[]*slots.Node{data, data, data}, 64, ""},
 		{[]*slots.Node{data, data, data, data, data, data}, 128, ""},

@@ -158,7 +158,7 @@ func (s *shift) run(ctx context.Context) error {
 	turn, cancel := context.WithTimeout(ctx, turnFor)
 	ours := poll(turn, func() bool { return mvs.shifts.begin(s.from) })
 	if cancel(); !ours {
-		return errors.New("TRYAGAIN other slots of the group are being moved")
+		return errors.New("TRYAGAIN other slots of the shard are being moved")
 	}
 	defer mvs.shifts.end(s.from)
 	if err := mvs.settle(ctx, s.g, s.from); err != nil {
@@ -185,7 +185,7 @@ func (s *shift) run(ctx context.Context) error {
 	began := time.Now()
 	open, err := s.g.Hold(ctx, drainFor, &s.set)
 	if err != nil {
-		return fmt.Errorf("TRYAGAIN commands for the slots take long: %w", err)
+		return fmt.Errorf("TRYAGAIN commands for the slots are taking too long: %w", err)
 	}
 	release := mvs.shifts.hold(&s.set)
 	defer func() {
@@ -201,7 +201,7 @@ func (s *shift) run(ctx context.Context) error {
 	back, cancel := context.WithTimeout(context.Background(), holdFor)
 	defer cancel()
 	if unsettled := mvs.settle(back, s.g, s.from); unsettled != nil {
-		mvs.n.log.Warn("nobody serves some slots until the control group answers", "group", s.from, "reason", unsettled)
+		mvs.n.log.Warn("some slots are unavailable until the control group responds", "group", s.from, "reason", unsettled)
 	}
 	return err
 }
@@ -242,7 +242,7 @@ func (s *shift) name() error {
 		}
 	})
 	if !served {
-		return fmt.Errorf("group %d doesn't serve all of these slots", s.from)
+		return fmt.Errorf("shard %d does not serve all of these slots", s.from)
 	}
 	move := s.move
 	if move == "" {
@@ -366,7 +366,7 @@ func (s *shift) send(ctx context.Context, next func([]byte, int) ([]byte, int, b
 	if _, err := s.of.leaders.sendLeader(ctx, s.to, svcInto, b); mentions(err, store.ErrTooLarge) { // a piece that large has one key
 		return false, s.tooLarge((len(b)-head)/1e6, err)
 	} else if err != nil {
-		return false, fmt.Errorf("send keys to group %d: %w", s.to, err)
+		return false, fmt.Errorf("send keys to shard %d: %w", s.to, err)
 	}
 	s.pieces++
 	s.keys, s.bytes = s.keys+int64(keys), s.bytes+int64(len(b)-head)
@@ -380,9 +380,10 @@ func (s *shift) send(ctx context.Context, next func([]byte, int) ([]byte, int, b
 func (s *shift) tooLarge(megabytes int, err error) error {
 	what, needed := "an element", ""
 	if !s.out.InParts {
-		what, needed = "a key", " Larger ones need feature level "+strconv.Itoa(int(rules.MovesInParts))+", which a server has when all nodes know it."
+		what, needed = "a key", " Larger keys need feature level "+strconv.Itoa(int(rules.MovesInParts))+", which a server reaches when all nodes support it."
 	}
-	return &tooLargeError{fmt.Sprintf("%s of about %d MB can't move, as it has more than 128 MiB. \"redis-cli --memkeys\" finds the key: delete it or divide it.%s",
+	return &tooLargeError{fmt.Sprintf("%s of about %d MB cannot be moved because it exceeds 128 MiB. Find "+
+		`the key with "redis-cli --memkeys", and delete or split it.%s`,
 		what, megabytes, needed), err}
 }
 
@@ -400,7 +401,7 @@ func (s *shift) handOver(ctx context.Context) error {
 	mvs := s.of
 	mg := mvs.n.Map().Groups[s.from]
 	if mg == nil {
-		return fmt.Errorf("group %d is gone", s.from)
+		return fmt.Errorf("shard %d no longer exists", s.from)
 	}
 	guard := mg.Guard // before the seal: who lifts that raises it
 	if err := s.g.Propose(&fsm.Unit{Ops: fsm.Seal(&s.set)}); err != nil {
@@ -415,7 +416,7 @@ func (s *shift) handOver(ctx context.Context) error {
 		_, sealed = m.Transfer.Sealed()
 	})
 	if !same && s.to != 0 {
-		return errors.New("functions have changed meanwhile: the other group may not have them")
+		return errors.New("functions changed during the move: the target shard may not have them")
 	}
 	if s.move == "" && (s.empty || s.to != 0) && left > 0 {
 		return errHasKeys // they have just come
@@ -447,12 +448,12 @@ func (s *shift) handOver(ctx context.Context) error {
 			return
 		}
 		if err := mvs.own(s.g, s.from, sealed); err != nil {
-			mvs.n.log.Debug("the seal of slots that have moved isn't lifted yet", "group", s.from, "error", err)
+			mvs.n.log.Debug("the source shard has not unsealed the migrated slots yet", "group", s.from, "error", err)
 		}
 	}()
 	if s.to != 0 {
 		if err := mvs.leaders.askLeader(ctx, s.to, svcOwn, ownRequest{s.to, s.ranges, epoch}, nil); err != nil {
-			mvs.n.log.Debug("the new owner of slots hasn't said that it serves them", "group", s.to, "error", err)
+			mvs.n.log.Debug("the new owner of the slots has not confirmed that it serves them", "group", s.to, "error", err)
 		}
 	}
 	<-lifted

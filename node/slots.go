@@ -123,7 +123,8 @@ func (w mapWriter) mayMoveSlots() error {
 		return errors.New("TRYAGAIN this node belongs to no cluster yet")
 	}
 	if l := rules.OrFirst(m.Level); !l.Has(rules.MovesSlots) {
-		return fmt.Errorf("this cluster has feature level %d and moves slots from %d on: it rises when all nodes run release %s or a later one, unless quorate-feature-level holds it",
+		return fmt.Errorf("this cluster has feature level %d, but moving slots requires %d: the level rises "+
+			"when all nodes run release %s or later, unless quorate-feature-level limits it",
 			l, rules.MovesSlots, rules.MovesSlots.Release())
 	}
 	return nil

@@ -112,12 +112,12 @@ func (h *Health) handOverSlow(ctx context.Context, r *store.Replica, to raft.Ser
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if err := r.Transfer(ctx, string(to.ID), string(to.Address)); err != nil {
-		h.n.log.Debug("leadership not given away by a node whose disk is slow", "group", r.ID(), "node", to.Address, "error", err)
+		h.n.log.Debug("cannot transfer leadership although this node's disk is slow", "group", r.ID(), "node", to.Address, "error", err)
 		return
 	}
 	if h.slow.handed == nil {
 		h.slow.handed = map[uint32]time.Time{}
 	}
 	h.slow.handed[r.ID()] = time.Now()
-	h.n.log.Warn("leadership given away, as this node's disk is slow", "group", r.ID(), "node", to.Address, "write-here", own.Round(time.Microsecond), "there", other.Round(time.Microsecond))
+	h.n.log.Warn("transferred leadership because this node's disk is slow", "group", r.ID(), "node", to.Address, "write-here", own.Round(time.Microsecond), "there", other.Round(time.Microsecond))
 }

@@ -139,7 +139,7 @@ func (p *PubSub) sendSpread(s *spread, id string, q *spreadTo) {
 			return
 		}
 		if dropped > 0 {
-			p.n.log.Warn("published messages dropped: the node doesn't keep up", "node", id, "messages", dropped)
+			p.n.log.Warn("published messages dropped: the node cannot keep up", "node", id, "messages", dropped)
 		}
 		to := p.n.Map().Nodes[id]
 		if to == nil {

@@ -29,7 +29,7 @@ func (n *Node) OpenStream(name string) (net.Conn, error) {
 	}
 	c, err := n.mux.OpenStream(to.ID, to.PeerAddr())
 	if err != nil {
-		return nil, fmt.Errorf("node %s at %s can't be reached: %w", to.ID, to.PeerAddr(), err)
+		return nil, fmt.Errorf("node %s at %s is unreachable: %w", to.ID, to.PeerAddr(), err)
 	}
 	return c, nil
 }
@@ -47,7 +47,7 @@ func findNode(m *slots.Map, name string) (found *slots.Node, err error) {
 			continue
 		}
 		if found != nil {
-			return nil, fmt.Errorf("%s is the address of several nodes: name one by its ID", name)
+			return nil, fmt.Errorf("%s is the address of several nodes: specify one by its ID", name)
 		}
 		found = n
 	}

@@ -106,7 +106,7 @@ func (r *Replication) entrust(to *slots.Node) {
 	}
 	h := &datadir.Successor{Node: to.ID, Addr: to.PeerAddr()}
 	if err := note(h); err != nil {
-		r.n.log.Warn("the replica can't take over while this server is stopped", "reason", err)
+		r.n.log.Warn("the replica cannot take over while this server is stopped", "reason", err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), successorLimit)
@@ -115,7 +115,7 @@ func (r *Replication) entrust(to *slots.Node) {
 	err := r.n.call(ctx, to.ID, to.PeerAddr(), svcEntrust, at, &dir)
 	if err == nil && dir == "" || errors.Is(err, peer.ErrNotDelivered) { // other errors leave open whether it may take over
 		if err := note(nil); err != nil {
-			r.n.log.Warn("this server asks its replica at the next start", "reason", err)
+			r.n.log.Warn("this server will check with its replica at the next start", "reason", err)
 		}
 		return
 	}
@@ -124,7 +124,7 @@ func (r *Replication) entrust(to *slots.Node) {
 		known.Dir = dir
 		err = note(&known)
 	}
-	r.n.log.Info("the replica has all data: REPLICAOF NO ONE has it take over while this server is stopped", "replica", to.Addr(), "error", err)
+	r.n.log.Info("the replica has all data: run REPLICAOF NO ONE on it to promote it while this server is stopped", "replica", to.Addr(), "error", err)
 }
 
 // serveEntrust answers the primary with this node's data directory, "" if it lacks something or stops itself.
@@ -143,7 +143,7 @@ func (r *Replication) serveEntrust(_ context.Context, from string, req []byte) (
 	}); err != nil {
 		return nil, err
 	}
-	r.n.log.Info("the primary was stopped and has left everything here: REPLICAOF NO ONE has this server take over", "primary", from)
+	r.n.log.Info("the primary was stopped, and this replica has all its data: run REPLICAOF NO ONE to promote this server", "primary", from)
 	return json.Marshal(r.n.opt.Dir)
 }
 
@@ -197,7 +197,8 @@ func (r *Replication) reclaim(of datadir.Successor) {
 		}
 		if time.Since(began) > r.n.opt.NodeTimeout && time.Since(reported) > 10*time.Second {
 			reported = time.Now()
-			r.n.log.Warn("waiting for the replica, which may have taken over while this server was stopped: start it, or have this server go on alone with REPLICAOF NO ONE FORCE",
+			r.n.log.Warn("waiting for the replica, which may have been promoted while this server was "+
+				"stopped: start it, or run REPLICAOF NO ONE FORCE to continue without it",
 				"replica", of.Addr, "reason", err)
 		}
 		select {

@@ -56,7 +56,7 @@ func (n *Node) swapDatabases(a, b int) error {
 		return store.ErrUncertain
 	}
 	if err := n.carryOutSwap(ctx, n.Map()); err != nil {
-		n.log.Warn("databases aren't exchanged at all shards yet", "error", err)
+		n.log.Warn("SWAPDB has not completed on all shards yet", "error", err)
 		return store.ErrUncertain
 	}
 	return nil
@@ -94,7 +94,7 @@ func (n *Node) serveSwap(ctx context.Context, _ string, req []byte) ([]byte, err
 	defer cancel()
 	soon(hears, func() bool { return n.Map().Swap != nil && n.Map().Swap.Number >= r.Swap.Number })
 	if s := n.Map().Swap; s == nil || s.Number != r.Swap.Number || s.Done {
-		return nil, fmt.Errorf("databases %d and %d aren't being exchanged any more", r.Swap.A, r.Swap.B)
+		return nil, fmt.Errorf("databases %d and %d are no longer being swapped", r.Swap.A, r.Swap.B)
 	}
 	return nil, proposeAll(g, []fsm.Op{fsm.Swap(r.Swap.Number, r.Swap.A, r.Swap.B)})
 }
@@ -117,10 +117,10 @@ func (n *Node) finishSwap(m *slots.Map) {
 		ctx, cancel := context.WithTimeout(context.Background(), swapWithin)
 		defer cancel()
 		if err := n.carryOutSwap(ctx, m); err != nil {
-			n.log.Warn("databases aren't exchanged at all shards yet", "error", err)
+			n.log.Warn("SWAPDB has not completed on all shards yet", "error", err)
 			return
 		}
-		n.log.Info("databases that another node had begun to exchange are exchanged", "a", m.Swap.A, "b", m.Swap.B)
+		n.log.Info("completed a SWAPDB that another node had started", "a", m.Swap.A, "b", m.Swap.B)
 	}) {
 		s.running.Store(false)
 	}

@@ -22,7 +22,7 @@ const takeoverWait = time.Second
 const copiedWithin = 10 * time.Second
 
 // ErrNotCopied: a replica that doesn't have its master's data can't take its place.
-var ErrNotCopied = errors.New("TRYAGAIN this replica is still being made, and can't take the place of its master yet")
+var ErrNotCopied = errors.New("TRYAGAIN this replica is still syncing and cannot replace its master yet")
 
 // TakeOver has this node take the place of its master.
 func (ld *Leadership) TakeOver(ctx context.Context) error {
@@ -32,7 +32,7 @@ func (ld *Leadership) TakeOver(ctx context.Context) error {
 	m := ld.n.Map()
 	self := m.Nodes[ld.n.ID()]
 	if self == nil || self.Of == "" {
-		return errors.New("this node is no replica any more")
+		return errors.New("this node is no longer a replica")
 	}
 	var groups []uint32
 	for _, id := range m.GroupIDs() {

@@ -366,10 +366,10 @@ func (r *Replacement) serveVacancy(_ context.Context, _ string, req []byte) ([]b
 		return nil, err
 	}
 	if _, _, err := net.SplitHostPort(call.At); err != nil || !datadir.IsID(call.Cluster) || !datadir.IsID(call.Node) {
-		return nil, errors.New("a call without a cluster, a node or its address")
+		return nil, errors.New("the replacement request lacks a cluster, a node or its address")
 	}
 	if _, _, err := net.SplitHostPort(call.Place.Addr); err != nil {
-		return nil, errors.New("a call for no place")
+		return nil, errors.New("the replacement request names no node to replace")
 	}
 	cluster, m, older := r.n.clusterNow(), r.n.Map(), r.supersedes()
 	switch {

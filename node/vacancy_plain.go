@@ -31,8 +31,8 @@ func (r *Replacement) callMissed(p place) {
 		return // nobody is there, or one who doesn't know the call
 	}
 	if r.vacancies.isNew(p.Node) {
-		r.n.log.Warn("at the address of a member there is another server, which is in use by itself. Clients that know the address may write there: "+
-			"have it follow this one by REPLICAOF, or remove the member", "member", p.Node, "at", member.Addr())
+		r.n.log.Warn("an independent server is running at a member's address, and clients that know the address may "+
+			"write to it: make it a replica of this server with REPLICAOF, or remove the member", "member", p.Node, "at", member.Addr())
 	}
 }
 

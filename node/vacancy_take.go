@@ -41,7 +41,7 @@ func (r *Replacement) isAtPlace(p place) bool {
 // hearCall notes a call, for a node that belongs to no cluster.
 func (r *Replacement) hearCall(call vacancyCall) {
 	if r.vacancies.hear(call) {
-		r.n.log.Info("a cluster misses a member at this node's address: it joins that cluster", "cluster", call.Cluster, "member", call.Place.Node, "caller", call.At)
+		r.n.log.Info("a cluster is missing a member at this node's address: joining that cluster", "cluster", call.Cluster, "member", call.Place.Node, "caller", call.At)
 	}
 }
 
@@ -86,8 +86,9 @@ func (r *Replacement) withoutSlots(m *slots.Map) {
 		return
 	}
 	m.Slots, m.Claimed = [len(m.Slots)]uint32{}, true
-	r.n.log.Warn("this node begins without slots: clients of a cluster know its address, as that of a former member. " +
-		"\"quorate cluster add\" has it join the others, CLUSTER ADDSLOTSRANGE 0 16383 has it serve alone")
+	r.n.log.Warn("this node starts without slots, because clients of a cluster know its " +
+		`address as that of a former member. Run "quorate cluster add" to add it to ` +
+		"that cluster, or CLUSTER ADDSLOTSRANGE 0 16383 to make it serve alone")
 }
 
 // inPlace returns this node as it presents itself to the cluster that has called it: at the address where it was found. If it is
@@ -104,7 +105,7 @@ func (r *Replacement) inPlace(p place) slots.Node {
 // takePlace joins the cluster that has called this node, which belongs to none.
 func (r *Replacement) takePlace(ctx context.Context, call vacancyCall) error {
 	if _, err := r.join.joinAs(ctx, call.Node, call.At, r.inPlace(call.Place)); err != nil {
-		return fmt.Errorf("take the place of node %s: %w", call.Place.Node, err)
+		return fmt.Errorf("replace node %s: %w", call.Place.Node, err)
 	}
 	r.n.spawn(func() { r.takeRole(call.Place) })
 	return nil
@@ -131,7 +132,7 @@ func (r *Replacement) takeRole(p place) {
 	}
 	for id, of := range follow {
 		if err := r.n.insist(ctx, slots.Change{Follow: &slots.Follow{Node: id, Of: of}}); err != nil {
-			r.n.log.Warn("a node isn't the replica any more that it was configured to be", "node", id, "master", of, "reason", err)
+			r.n.log.Warn("cannot restore a node's configured role as a replica", "node", id, "master", of, "reason", err)
 		}
 	}
 }
@@ -155,7 +156,7 @@ func (r *Replacement) giveWayTo(call vacancyCall) {
 		return
 	}
 	if err != nil && !r.n.stopping() {
-		r.n.log.Warn("a cluster misses a member at this node's address, and this node can't join it", "cluster", call.Cluster, "caller", call.At, "reason", err)
+		r.n.log.Warn("a cluster is missing a member at this node's address, but this node cannot join it", "cluster", call.Cluster, "caller", call.At, "reason", err)
 		v.deny()
 	}
 }
@@ -247,7 +248,8 @@ func (r *Replacement) joinCaller(call vacancyCall) error {
 		}
 		r.n.pause(ctx, askEvery)
 	}
-	r.n.log.Info("this node had founded a cluster of its own, which nobody has used: it joins the one that misses a member at its address", "cluster", call.Cluster, "member", call.Place.Node)
+	r.n.log.Info("this node had created its own cluster, which was never used: "+
+		"joining the cluster that is missing a member at this address", "cluster", call.Cluster, "member", call.Place.Node)
 	if err := r.join.restart(r.n.another("cluster", self.ID, to.Cluster)); err != nil {
 		return err
 	}

@@ -116,12 +116,12 @@ func TestCalledLate(t *testing.T) {
 			c.one()
 			continue
 		}
-		c.refuses(2, "at the address of a member")
+		c.refuses(2, "running at a member's address")
 		c.stop(2)
 		c.stop(0)
 		c.stop(1)
 		c.start(2)
-		c.refuses(2, "at the address of a member") // nobody calls it now
+		c.refuses(2, "running at a member's address") // nobody calls it now
 		c.stop(2)
 		if err := os.Remove(filepath.Join(c.opts[2].Dir, datadir.DisplacedFile)); err != nil {
 			t.Fatal(err)
@@ -233,7 +233,7 @@ func TestOldPlainNodesReturn(t *testing.T) {
 	}
 	n := c.nodes[1]
 	to := Invitation{PeerAddr: c.nodes[2].opt.Self.PeerAddr(), Cluster: c.nodes[2].Map().Cluster}
-	if err := n.Join.Accept(t.Context(), to); err == nil || !strings.Contains(err.Error(), "doesn't serve") {
+	if err := n.Join.Accept(t.Context(), to); err == nil || !strings.Contains(err.Error(), "is not serving") {
 		t.Errorf("it gives up its data: %v", err)
 	}
 }

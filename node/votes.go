@@ -27,7 +27,8 @@ func (p *Placement) reportVotes(r *store.Replica, nodes int) {
 	}
 	p.reportedVotes = votes
 	if votes == 1 {
-		p.n.log.Warn("acknowledged writes are on one disk only until there are three nodes: the replica has them a moment later, as in Redis", "nodes", nodes)
+		p.n.log.Warn("acknowledged writes are on only one disk until there are three "+
+			"nodes: the replica receives them asynchronously, as in Redis", "nodes", nodes)
 		return
 	}
 	p.n.log.Info("acknowledged writes are on the disks of a majority", "voters", votes, "nodes", nodes)
@@ -71,14 +72,14 @@ func (p *Placement) fixVotes(ctx context.Context, m *slots.Map, r *store.Replica
 		if !slices.Contains(want, first) { // it leaves
 			first = want[0]
 		}
-		p.logStep("give leadership to the node that is to have it", first, p.giveTo(ctx, m, r, first))
+		p.logStep("transfer leadership to the designated node", first, p.giveTo(ctx, m, r, first))
 	default:
 		one, enough := leastNeeded(extra, have, func(id string) bool { return id == p.n.ID() || p.n.mux.Up(id) })
 		if !enough {
-			p.n.log.Debug("a vote isn't taken: too few of the others answer", "node", one.ID)
+			p.n.log.Debug("not demoting a voter: too few of the other voters respond", "node", one.ID)
 			return false
 		}
-		p.logStep("replica votes no more", string(one.ID), r.Demote(string(one.ID)))
+		p.logStep("demote a replica to non-voter", string(one.ID), r.Demote(string(one.ID)))
 	}
 	return true
 }
@@ -87,7 +88,7 @@ func (p *Placement) fixVotes(ctx context.Context, m *slots.Map, r *store.Replica
 func (p *Placement) giveTo(ctx context.Context, m *slots.Map, r *store.Replica, id string) error {
 	to := m.Nodes[id]
 	if to == nil || id == p.n.ID() {
-		return errors.New("there is no such node any more")
+		return errors.New("the node is no longer a member")
 	}
 	return r.Transfer(ctx, id, to.PeerAddr())
 }

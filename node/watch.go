@@ -62,6 +62,6 @@ func (p *PubSub) spreadEvent(group uint32, channel, payload []byte) {
 		return to.Serves || mg != nil && !to.Witness && !slices.Contains(mg.Members, to.ID)
 	}, channel, payload)
 	if err != nil {
-		p.n.log.Warn("a keyspace event isn't sent to the other nodes", "reason", err)
+		p.n.log.Warn("cannot send a keyspace event to the other nodes", "reason", err)
 	}
 }

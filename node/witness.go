@@ -17,8 +17,8 @@ import (
 // the node's groups: whoever looks there for data or for a leader that serves finds none.
 
 var (
-	errWitnessInCluster = errors.New("a witness votes for the one group of several nodes in plain mode, and this cluster has hash slots")
-	errWitnessTooEarly  = errors.New("this cluster's feature level knows no witnesses: they need all nodes at a later release, or a higher quorate-feature-level")
+	errWitnessInCluster = errors.New("a witness can vote only in a single-shard server in plain mode, but this cluster has hash slots")
+	errWitnessTooEarly  = errors.New("this cluster's feature level does not support witnesses: upgrade all nodes, or raise quorate-feature-level")
 )
 
 // Witness reports whether this node votes without having data. It is a Sentinel's, and serves no clients.
@@ -57,7 +57,7 @@ func (p *Placement) runWitness(m *slots.Map) {
 	w := p.n.witness.Load()
 	switch {
 	case gone:
-		p.n.log.Info("replica is no longer ours", "group", plainGroup)
+		p.n.log.Info("removing a replica that is no longer assigned to this node", "group", plainGroup)
 		if w != nil {
 			p.n.witness.Store(nil)
 			if err := w.Close(); err != nil {

@@ -73,7 +73,7 @@ func (p *Placement) announceRole(ctx context.Context, witness bool) {
 	change := slots.Change{Witness: &slots.Witnessing{Node: p.n.ID(), On: witness}}
 	if _, err := p.n.Map().With(&change); err != nil {
 		if err.Error() != p.role.refusal {
-			p.n.log.Warn("this node keeps its data in memory, in spite of quorate-witness", "reason", err)
+			p.n.log.Warn("this node keeps its data in memory despite quorate-witness", "reason", err)
 		}
 		p.role.refusal = err.Error()
 		return
@@ -88,7 +88,7 @@ func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		if err := g.HandOver(ctx); err != nil {
-			p.n.log.Debug("leadership not handed over by a node that becomes a witness", "error", err)
+			p.n.log.Debug("cannot transfer leadership before becoming a witness", "error", err)
 		}
 		p.n.poke()
 		return false
@@ -102,7 +102,7 @@ func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 		p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
 	}
 	g.Startup.Drop()
-	p.n.log.Info("this node is a witness: it votes and keeps its files, and has no data in memory")
+	p.n.log.Info("this node is a witness: it votes and stores the data on disk, but not in memory")
 	return true
 }
 
@@ -113,14 +113,14 @@ func (p *Placement) leaveWitnessing(o *store.GroupOptions) {
 		return
 	}
 	began := time.Now()
-	p.n.log.Info("this witness loads its data from its own files")
+	p.n.log.Info("this witness is loading its data from its own files")
 	if err := w.Preload(o); err != nil && !p.n.stopping() {
-		p.n.log.Warn("the data can't be loaded beside the witness: the node doesn't vote until it has them", "error", err)
+		p.n.log.Warn("cannot load the data while running as a witness: the node does not vote until loading finishes", "error", err)
 	}
 	if p.n.witness.CompareAndSwap(w, nil) {
 		if err := w.Close(); err != nil {
 			p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
 		}
 	}
-	p.n.log.Info("this node is no witness any more", "took", time.Since(began).Round(time.Millisecond))
+	p.n.log.Info("this node is no longer a witness", "took", time.Since(began).Round(time.Millisecond))
 }

@@ -52,7 +52,7 @@ func (p *Placement) offerSnapshots() {
 	})
 }
 
-var errNoReplica = errors.New("this node has no data at the moment")
+var errNoReplica = errors.New("this node currently has no data")
 
 // snapshotSources returns the data nodes, for a witness.
 func (p *Placement) snapshotSources() (all []store.SnapshotSource) {

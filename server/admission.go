@@ -31,7 +31,7 @@ func (s *server) awaitUsers(ctx context.Context) {
 		return // nobody else can have changed them
 	}
 	if !s.node.Settings.AwaitUsers(ctx) && ctx.Err() == nil {
-		s.log.Warn("no majority of nodes says whether users have changed: clients are served by those that this node knows")
+		s.log.Warn("cannot confirm with a majority of nodes that the users are current: serving clients with the users that this node knows")
 	}
 	most := time.Duration(s.start.AwaitOperator) * time.Second
 	if most == 0 {
@@ -43,7 +43,7 @@ func (s *server) awaitUsers(ctx context.Context) {
 	case <-s.admits.open:
 		process.Milestone(s.log, "the operator has confirmed the users", "after", time.Since(began).Round(time.Millisecond))
 	case <-late.C:
-		s.log.Warn("the operator hasn't said that the users are as they should be: clients are served by those that this node knows", "after", most)
+		s.log.Warn("the operator has not confirmed the users: serving clients with the users that this node knows", "after", most)
 	case <-ctx.Done():
 	}
 }

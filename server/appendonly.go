@@ -40,7 +40,7 @@ func canKeep(files func() *node.Files, log hclog.Logger) func() bool {
 	return func() bool {
 		err := files().Whole()
 		if err != nil && !missing {
-			log.Warn("no append-only files are written", "reason", err)
+			log.Warn("append-only files are not being written", "reason", err)
 		}
 		missing = err != nil
 		return !missing && files().HasData()
@@ -70,7 +70,7 @@ func keepAppendOnly(cfg *config.Config, adm *admin.Admin, log hclog.Logger) (beg
 		select {
 		case <-begun:
 		case <-time.After(time.Second): // other changes of the configuration wait as well
-			return errors.New("this server doesn't have its data yet. Try again when it has")
+			return errors.New("this server has not received its data yet. Try again later")
 		}
 		if next.AppendOnly {
 			if err := adm.Node.Files.Whole(); err != nil {
@@ -78,7 +78,7 @@ func keepAppendOnly(cfg *config.Config, adm *admin.Admin, log hclog.Logger) (beg
 			}
 		}
 		if err := set(next); err != nil {
-			log.Error("append-only files", "error", err)
+			log.Error("cannot enable append-only files", "error", err)
 			adm.AOF.SetRewriteOK(false)
 			return errors.New("Unable to turn on AOF. Check server logs.")
 		}

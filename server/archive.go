@@ -72,11 +72,11 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 			return
 		}
 		if now, failure = s.Archive, err; err != nil {
-			log.Error("there is no archive", "place", place.Shown(s.Archive.Place), "reason", err)
+			log.Error("cannot start the log archive", "place", place.Shown(s.Archive.Place), "reason", err)
 		}
 		memory.note(t, err)
 		if k.Set(t); t != nil {
-			log.Info("the log of all shards goes to an archive", "place", t.Shown, "encrypted", len(t.Recipients) > 0)
+			log.Info("archiving the log of all shards", "place", t.Shown, "encrypted", len(t.Recipients) > 0)
 		}
 	}
 	cfg.OnProbe(func(old, next *config.Settings) error {
@@ -123,7 +123,7 @@ func tryArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) err
 		}
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("%s couldn't be written within %v: check the connection to it", place.Shown(text), tryPlace)
+	return fmt.Errorf("cannot write to %s within %v: check the connection to it", place.Shown(text), tryPlace)
 }
 
 // archivePlace returns the place that a configuration names.
@@ -187,10 +187,10 @@ const longLogs = 4
 // before writes would be refused: the log has to grow until the next snapshot, and that has to fit.
 func roomFor(dir string, s *config.Settings, n *node.Node) error {
 	if free, known := node.FreeAbove(dir); known && free < s.MinFreeSize {
-		return fmt.Errorf("%s: %d bytes are free on the disk, and quorate-min-free-bytes wants %d", dir, free, s.MinFreeSize)
+		return fmt.Errorf("%s: only %d bytes are free on the disk, but quorate-min-free-bytes is %d", dir, free, s.MinFreeSize)
 	}
 	if d := n.Disk(); d != nil && d.LogRoom() < longLogs*s.SnapshotLogSize && sameDisk(dir, s.DataPath()) {
-		return fmt.Errorf("%s: the disk has the data, too, and their log and next snapshot need what is free", dir)
+		return fmt.Errorf("%s: this disk also holds the node's data, and the free space is needed for its log and next snapshot", dir)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func placeData(ctx context.Context, cfg *config.Config, log hclog.Logger) (*node
 	cfg.PlaceData(filepath.Base(p.Dir))
 	cfg.OnChange("replicaof", func(s *config.Settings) {
 		if err := p.Follows(s.ReplicaOf); err != nil {
-			log.Warn("the data directory doesn't say whom this server follows", "error", err)
+			log.Warn("cannot record in the data directory which primary this server replicates", "error", err)
 		}
 	})
 	return p, nil

@@ -78,7 +78,7 @@ func joinServer(cfg *config.Config, n *node.Node, secure *network.TLS) func(cont
 			return nobody()
 		}
 		if errors.Is(err, node.ErrOthersThere) {
-			return fmt.Errorf("%w: %w, and all of them follow it", follow.ErrNotOurs, err)
+			return fmt.Errorf("%w: %w, and all of them replicate it", follow.ErrNotOurs, err)
 		}
 		return err
 	}

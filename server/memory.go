@@ -34,7 +34,7 @@ func evictInTime(cfg *config.Config, n *node.Node) {
 func warnOfMaxMemory(cfg *config.Config, n *node.Node, used func() int64, log hclog.Logger) {
 	cfg.OnChange("maxmemory", func(s *config.Settings) {
 		if now := used(); s.MaxMemory > 0 && n.Memory.MaxMemory(s.MaxMemory) < now {
-			log.Warn("the new maxmemory is smaller than what the data take: keys are evicted, or writes refused, as maxmemory-policy says",
+			log.Warn("the new maxmemory is below the memory in use: keys will be evicted or writes refused, depending on maxmemory-policy",
 				"maxmemory", s.MaxMemory, "used", now)
 		}
 	})

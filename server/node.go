@@ -49,7 +49,7 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 	o.MaxLevel = func() rules.Level { return rules.Level(cfg.Current().FeatureLevel) }
 	o.EndsRemoved = func() bool { return cfg.Current().WhenRemoved == "exit" }
 	o.Fatal = func(err error) {
-		log.Error("the node stops because going on would risk data", "error", err)
+		log.Error("stopping the node because continuing would put data at risk", "error", err)
 		os.Exit(70) // EX_SOFTWARE: not an ordinary end
 	}
 	o.Group = func(g *store.GroupOptions) {

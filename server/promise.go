@@ -33,9 +33,10 @@ func promise(s *config.Settings, voters int, change string, log hclog.Logger) {
 	}
 	switch policy {
 	case "everysec":
-		log.Warn(fmt.Sprintf("With appendfsync everysec %s loses about the last second of acknowledged writes. To prevent that: %s", failure, change))
+		log.Warn(fmt.Sprintf("With appendfsync everysec, %s loses about the last second of acknowledged writes. To prevent that: %s", failure, change))
 	case "no":
-		log.Warn(fmt.Sprintf("With appendfsync no %s loses the acknowledged writes that the system hasn't stored yet, half a minute or so. To prevent that: %s", failure, change))
+		log.Warn(fmt.Sprintf("With appendfsync no, %s loses the acknowledged writes that the operating system "+
+			"has not flushed yet, about half a minute's worth. To prevent that: %s", failure, change))
 	default:
 		log.Info(fmt.Sprintf("Acknowledged writes are %s: neither a crash nor %s loses them", where, failure))
 	}

@@ -41,7 +41,7 @@ func TestPromise(t *testing.T) {
 	for lines, want := range map[string]string{
 		"":                                       "[INFO]  Acknowledged writes are on the disk: neither a crash nor a power failure loses them",
 		"cluster-enabled yes":                    "[INFO]  Acknowledged writes are on the disks of a majority: ",
-		"appendfsync always\nappendfsync no":     "[WARN]  With appendfsync no a power failure loses the acknowledged writes that ",
+		"appendfsync always\nappendfsync no":     "[WARN]  With appendfsync no, a power failure loses the acknowledged writes that ",
 		"# x\n\nappendfsync everysec\nport 7000": "To prevent that: write 'appendfsync always' in line 3 of ",
 		"cluster-enabled yes\nappendfsync everysec":      "a power failure of a majority loses about the last second",
 		"appendfsync everysec\nquorate-log-store boltdb": "[INFO]  Acknowledged writes are on the disk",

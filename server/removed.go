@@ -5,7 +5,8 @@ type errRemoved struct{}
 
 // Error implements error.
 func (errRemoved) Error() string {
-	return "this node was removed from the others, and quorate-when-removed is exit: with an empty data directory it can join them as a new one"
+	return "this node was removed from its cluster and exits because quorate-when-removed " +
+		"is exit: start it with an empty data directory to rejoin as a new node"
 }
 
 // ExitStatus is EX_UNAVAILABLE. Whoever starts servers again when they fail can leave this one alone by it.

@@ -299,7 +299,7 @@ func (s *server) close() error {
 	log, adm, clients, n := s.log, s.adm, s.clients, s.node
 	s.manager.Stopping()
 	if err := s.place.Leaves(); err != nil {
-		log.Warn("who starts next may not know that this server stops", "error", err)
+		log.Warn("cannot mark the data directory for the next server while this one shuts down", "error", err)
 	}
 	leave, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -316,7 +316,7 @@ func (s *server) close() error {
 	}
 	s.regions.Close() // clients may wait for another region
 	if err := clients.Close(leave); err != nil {
-		log.Warn("clients were cut off", "reason", err)
+		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
 	var err error
 	if s.pages != nil {
@@ -330,7 +330,7 @@ func (s *server) close() error {
 	s.wg.Wait()
 	adm.AOF.Stop()
 	if err := adm.RDB.SaveAtEnd(); err != nil {
-		log.Warn("RDB file not written at the end; the data is in the log", "error", err)
+		log.Warn("cannot write the RDB file at shutdown; the data is in the Raft log", "error", err)
 	}
 	if adm.Follower != nil {
 		adm.Follower.Close()

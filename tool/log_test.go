@@ -23,14 +23,14 @@ func TestLog(t *testing.T) {
 		{[]string{"shred"}, `there is no "shred"`},
 		{[]string{"migrate"}, "--dir and --to are needed"},
 		{[]string{"migrate", "--dir", dir, "--to", "boltdb", "more"}, `unexpected "more"`},
-		{[]string{"migrate", "--dir", dir, "--to", "boltdb"}, "no node's data"},
+		{[]string{"migrate", "--dir", dir, "--to", "boltdb"}, "no node data:"},
 		{[]string{"repair"}, "--dir is needed"},
-		{[]string{"repair", "--dir", dir}, "no node's data"},
+		{[]string{"repair", "--dir", dir}, "no node data:"},
 		{[]string{"dump"}, "--dir is needed"},
-		{[]string{"dump", "--dir", dir}, "no data of a node"},
+		{[]string{"dump", "--dir", dir}, "no node data in"},
 		{[]string{"dump", "--dir", "/dev/null"}, "not a directory"}, // it isn't known what is there
 		{[]string{"export", "--dir", dir}, "--dir and --out are needed"},
-		{[]string{"export", "--dir", dir, "--out", dir}, "no data of a node"},
+		{[]string{"export", "--dir", dir, "--out", dir}, "no node data in"},
 	} {
 		err := c.Run(context.Background(), x.args, io.Discard, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), x.want) {

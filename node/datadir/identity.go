@@ -106,8 +106,8 @@ func LoadIdentity(dir, mode string, log hclog.Logger) (*Identity, error) {
 			return nil, fmt.Errorf("look for data: %w", err)
 		}
 		if there || slices.ContainsFunc(names, func(n os.DirEntry) bool { return strings.HasPrefix(n.Name(), GroupPrefix) }) {
-			return nil, fmt.Errorf("%s is gone, which says whose data is beside it: "+
-				"put it back, or wipe the whole data directory to come back as a new node", IdentityPath(dir))
+			return nil, fmt.Errorf("the identity file %s is missing, so the data next to it cannot be identified: "+
+				"restore the file, or wipe the whole data directory to rejoin as a new node", IdentityPath(dir))
 		}
 		id = &Identity{State: checksum.Right, Unserved: mode == "plain", unserved: mode == "plain", Version: rules.First, Node: NewID(), Mode: mode, Groups: map[uint32]bool{}, GivenUp: map[uint32]bool{}, Path: IdentityPath(dir)}
 		return id, id.Save()
@@ -116,11 +116,11 @@ func LoadIdentity(dir, mode string, log hclog.Logger) (*Identity, error) {
 		return nil, err
 	}
 	if id.Mode != mode {
-		return nil, fmt.Errorf("the data in %s is that of a node in %s mode: set cluster-enabled accordingly, or use another directory", dir, id.Mode)
+		return nil, fmt.Errorf("the data in %s belongs to a node in %s mode: set cluster-enabled accordingly, or use another directory", dir, id.Mode)
 	}
 	id.unserved = id.Unserved
 	if id.State == checksum.Repaired {
-		log.Warn("a bit of the node's identity had changed on the disk; it is repaired", "file", id.Path)
+		log.Warn("repaired a flipped bit in the node's identity file", "file", id.Path)
 		return id, id.Save()
 	}
 	return id, nil
@@ -143,8 +143,8 @@ func ReadIdentity(dir string) (*Identity, error) {
 		return nil, &rules.UnknownError{What: "the data in " + dir, Level: id.Version, Release: id.Needs}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the node's identity in %s can't be trusted: %w. "+
-			"Put back what it was, or wipe the whole data directory to come back as a new node", id.Path, err)
+		return nil, fmt.Errorf("the node's identity in %s is invalid: %w. Restore the file, or "+
+			"wipe the whole data directory to rejoin as a new node", id.Path, err)
 	}
 	if id.Groups == nil {
 		id.Groups = map[uint32]bool{}
@@ -174,24 +174,24 @@ func (id *Identity) check() error {
 	case id.Version < rules.First, id.Version > rules.First && id.State == checksum.Missing: // later releases add a checksum
 		return fmt.Errorf("version %d is unknown", id.Version)
 	case !IsID(id.Node):
-		return fmt.Errorf("%q is no node's ID", id.Node)
+		return fmt.Errorf("invalid node ID %q", id.Node)
 	case id.Mode != "plain" && id.Mode != "cluster":
-		return fmt.Errorf("%q is no mode", id.Mode)
+		return fmt.Errorf("invalid mode %q", id.Mode)
 	case id.Log != "" && id.Log != LogShared && id.Log != LogBolt:
-		return fmt.Errorf("%q is no log store", id.Log)
+		return fmt.Errorf("invalid log store %q", id.Log)
 	case id.Cluster != "" && !IsID(id.Cluster):
-		return fmt.Errorf("%q is no cluster's ID", id.Cluster)
+		return fmt.Errorf("invalid cluster ID %q", id.Cluster)
 	case id.Founding != nil && (id.Founding.Cluster != id.Cluster || id.Founding.Founded[id.Node] == ""):
-		return errors.New("this node isn't one of those that founded its cluster")
+		return errors.New("this node is not among the founders of its cluster")
 	}
 	for group := range id.Groups {
 		if id.GivenUp[group] {
-			return fmt.Errorf("group %d is both there and removed", group)
+			return fmt.Errorf("shard %d is listed as both present and removed", group)
 		}
 	}
 	for group, life := range id.Lives {
 		if life < 2 || !id.Groups[group] && !id.GivenUp[group] {
-			return fmt.Errorf("life %d of group %d makes no sense", life, group)
+			return fmt.Errorf("invalid incarnation %d of shard %d", life, group)
 		}
 	}
 	return nil

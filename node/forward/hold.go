@@ -219,8 +219,8 @@ func (s *Shards) hold() (*hold, error) {
 }
 
 var (
-	errHoldBusy = errors.New("the commands of a group take long")
-	errPartly   = errors.New("slots are on their way between groups")
+	errHoldBusy = errors.New("the commands of a shard are taking too long")
+	errPartly   = errors.New("slots are moving between shards")
 )
 
 // take asks the groups, and makes sure that each slot is served by one of them.

@@ -229,7 +229,7 @@ func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 	}
 	next, err := f.passOn(at, req[16:])
 	if err != nil {
-		f.fw.opt.Logger.Error("another node's list of changed keys can't be read", "node", from, "error", err)
+		f.fw.opt.Logger.Error("cannot decode another node's list of changed keys", "node", from, "error", err)
 		f.fw.opt.Tracker.Replaced()
 		h.endLocked()
 		return dst
@@ -319,7 +319,7 @@ func (f *Group) passOnUpTo(number, heard uint64, notes []byte, u *fsm.Unit) {
 	}
 	cut := func() { lost = true }
 	if err := u.Notify(notes, at, cut); err != nil {
-		f.fw.opt.Logger.Error("what the leader says of a unit can't be read", "error", err)
+		f.fw.opt.Logger.Error("cannot decode the primary's response to a batch", "error", err)
 		lost = true
 	}
 	if tracked && lost {

@@ -84,7 +84,7 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 	b := l.kept[of]
 	l.mu.Unlock()
 	if offset >= uint64(len(b)) {
-		return nil, errors.New("this reply isn't kept any more")
+		return nil, errors.New("this reply is no longer available")
 	}
 	if b = b[offset:]; len(b) <= replyPiece {
 		l.forget(of)

@@ -89,7 +89,7 @@ func (g *RecoveredGroup) voters() (ids []string) {
 func (g *RecoveredGroup) Whole() bool { return 2*g.Here > g.Voters }
 
 // ErrNoRecovery says that nothing is lost that would need a recovery.
-var ErrNoRecovery = errors.New("these nodes are a majority of every group: start them as they are, and nothing is lost")
+var ErrNoRecovery = errors.New("these nodes form a majority of every shard: start them as they are, and nothing is lost")
 
 // OpenRecovery reads what survivors have. It changes nothing.
 func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error) {
@@ -103,7 +103,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 	for _, dir := range append([]string{o.Dir}, o.More...) {
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			if named[real] {
-				return r, fmt.Errorf("%s is named twice", dir)
+				return r, fmt.Errorf("%s is specified twice", dir)
 			}
 			named[real] = true
 		}
@@ -128,14 +128,14 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 		return r, ErrNoRecovery // it was recovered, and not started since
 	}
 	if control == nil {
-		return r, errors.New("none of these nodes has ever had the slot map: they have no data of the cluster")
+		return r, errors.New("none of these nodes has ever received the slot map, so they have no data of the cluster")
 	}
 	if r.old, err = readMap(control); err != nil {
 		return r, err
 	}
 	self := r.old.Nodes[r.sources[0].ID]
 	if self == nil {
-		return r, fmt.Errorf("node %s was removed from its cluster: begin with another survivor, and add this one", r.sources[0].ID)
+		return r, fmt.Errorf("node %s was removed from its cluster: recover from another surviving node, and pass this one with --add", r.sources[0].ID)
 	}
 	r.Node = *self
 	safe := control.Whole()
@@ -155,7 +155,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 	case safe:
 		return r, ErrNoRecovery
 	case len(r.Groups) == 0:
-		return r, errors.New("none of these nodes has data of any group")
+		return r, errors.New("none of these nodes has data of any shard")
 	}
 	r.findRunning(ctx, control)
 	if err := r.mayEnd(control); err != nil {
@@ -183,13 +183,14 @@ func (r *Recovery) Close() (err error) {
 func (r *Recovery) belongs(s *Stopped) error {
 	first := r.sources[0]
 	if _, err := os.Stat(filepath.Join(s.Dir, datadir.NextIdentity)); err == nil {
-		return fmt.Errorf("this node was about to give up its data and join others. What it had is there or in %s, as the data of another server", datadir.ReplacedDir)
+		return fmt.Errorf("this node was about to discard its data and join another server. Its "+
+			"previous data is in place or in %s, as the data of a separate server", datadir.ReplacedDir)
 	}
 	switch {
 	case s.id.Cluster == "":
-		return errors.New("this server is alone and needs no others: start it as it is")
+		return errors.New("this is a single server, which needs no other nodes: start it as it is")
 	case s.id.Cluster != first.id.Cluster:
-		return fmt.Errorf("this node belongs to cluster %s, and not to %s as the first", s.id.Cluster, first.id.Cluster)
+		return fmt.Errorf("this node belongs to cluster %s, but the first node belongs to %s", s.id.Cluster, first.id.Cluster)
 	}
 	for _, other := range r.sources[:len(r.sources)-1] {
 		if other.ID == s.ID {
@@ -303,7 +304,7 @@ func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
 	if f := g.source.id.Founding; f != nil { // it ended before the first entry was made
 		return f.Map()
 	}
-	return nil, errors.New("read the slot map: there is none")
+	return nil, errors.New("read the slot map: the node has none")
 }
 
 // load reads a group's state to its end, and drops it again.
@@ -311,7 +312,7 @@ func (r *Recovery) load(ctx context.Context, g *RecoveredGroup) (err error) {
 	fmt.Fprintf(r.opt.Progress, "reading shard %d\n", g.Group)
 	defer func() {
 		if err != nil && !r.Cluster && strings.Contains(err.Error(), "database") {
-			err = fmt.Errorf("%w (--databases says how many the server has)", err)
+			err = fmt.Errorf("%w (use --databases to specify how many the server has)", err)
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: group %d: %w", g.Dir, g.Group, err)

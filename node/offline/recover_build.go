@@ -173,7 +173,7 @@ func cloneReplica(from, to string) error {
 		case d.IsDir():
 			return os.MkdirAll(at, 0o700)
 		case !d.Type().IsRegular():
-			return fmt.Errorf("%s is no file", path)
+			return fmt.Errorf("%s is not a file", path)
 		case d.Name() == "state.bin" && os.Link(path, at) == nil:
 			return nil
 		}
@@ -263,7 +263,7 @@ func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 			continue // it is the new one
 		}
 		if err := errors.Join(at("keep"), os.Rename(filepath.Join(dir, name), filepath.Join(kept, name))); err != nil {
-			return "", fmt.Errorf("put aside what the node had: %w", err)
+			return "", fmt.Errorf("move the node's previous data aside: %w", err)
 		}
 	}
 	if err := errors.Join(datadir.SyncDir(kept), datadir.SyncDir(dir)); err != nil {
@@ -275,7 +275,7 @@ func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 			err = os.Rename(filepath.Join(aside, name), filepath.Join(dir, name))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("put the new data in its place: %w", err)
+			return "", fmt.Errorf("move the new data into place: %w", err)
 		}
 	}
 	if err := errors.Join(datadir.SyncDir(dir), at("switch"), datadir.KeepOwner(dir)); err != nil {

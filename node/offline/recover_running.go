@@ -45,7 +45,7 @@ func (r *Recovery) findRunning(ctx context.Context, control *RecoveredGroup) {
 	for _, s := range r.sources {
 		known, err := datadir.ReadAddresses(s.Dir)
 		if err != nil {
-			fmt.Fprintf(r.opt.Progress, "%s: %v: other nodes are looked for where the slot map has them\n", s.Dir, err)
+			fmt.Fprintf(r.opt.Progress, "%s: %v: looking for the other nodes at their addresses in the slot map\n", s.Dir, err)
 		}
 		for id, k := range known {
 			if places[id] != nil {
@@ -99,13 +99,15 @@ func (r *Recovery) mayEnd(control *RecoveredGroup) error {
 	at := r.Running()
 	switch {
 	case 2*run > control.Voters:
-		return fmt.Errorf("%s: that is a majority of the cluster, which goes on. Made a cluster of its own, this node would end it, and with it what only the others have. "+
-			"So start the node as it is. \"quorate cluster recover --all --server %s\" has groups go on that have lost their majority, while the others serve", theyRun(at), at[0])
+		return fmt.Errorf("%s: that is a majority of the cluster, which is still working. Recovering this node as "+
+			"a new cluster would stop that cluster and lose the data that only the other nodes "+
+			"have. Start the node as it is. To recover shards that have lost their majority while "+
+			`the others keep serving, run "quorate cluster recover --all --server %s"`, theyRun(at), at[0])
 	case r.running[r.Node.ID] != "":
-		return fmt.Errorf("%s runs, and this is a copy of its data: stop it first", r.Node.Addr())
+		return fmt.Errorf("%s is running, and this is a copy of its data: stop it first", r.Node.Addr())
 	case run > 0 && 2*(run+here) > control.Voters:
-		return fmt.Errorf("%s: together with this node that is a majority of the cluster. So start it as it is, and nothing is lost. "+
-			"If what runs is to be given up all the same, stop it first", theyRun(at))
+		return fmt.Errorf("%s: together with this node, that is a majority of the cluster. Start this node as it "+
+			"is, and nothing is lost. To abandon the running nodes anyway, stop them first", theyRun(at))
 	}
 	return nil
 }
@@ -129,7 +131,8 @@ func (r *Recovery) mayLose() error {
 		return nil
 	}
 	slices.Sort(have)
-	return fmt.Errorf("%s, and may have the keys of slots of which no copy is here: stop what runs, and name its data, or a copy of it, with --add", theyRun(have))
+	return fmt.Errorf("%s, and may have the keys of slots that have no replica here: stop the running "+
+		"nodes, and pass their data directories, or copies of them, with --add", theyRun(have))
 }
 
 func theyRun(addrs []string) string {

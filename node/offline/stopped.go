@@ -33,7 +33,7 @@ func OpenStopped(dir string) (*Stopped, error) {
 		below := filepath.Join(dir, datadir.Name)
 		switch _, err := os.Stat(datadir.IdentityPath(below)); {
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, fmt.Errorf("no data of a node in %s", dir)
+			return nil, fmt.Errorf("no node data in %s", dir)
 		case err != nil:
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func OpenStopped(dir string) (*Stopped, error) {
 // Renounce takes the right to take over from its primary from the node, or says that it has none.
 func (s *Stopped) Renounce() error {
 	if s.id.Entrusted == nil {
-		return errors.New("this node has no such right")
+		return errors.New("this node has no right to take over from its primary")
 	}
 	s.id.Entrusted = nil
 	return s.id.Save()

@@ -213,7 +213,7 @@ func RenameNode(cfg *config.Config, n *node.Node) {
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(next.BindSourceAddr, "0"))
 		if err != nil {
-			return errors.New("this machine has no such address for bind-source-addr")
+			return errors.New("bind-source-addr is not an address of this machine")
 		}
 		return l.Close()
 	}, names...)
@@ -230,7 +230,7 @@ func warnUnreachable(s *config.Settings, log hclog.Logger) {
 	}
 	for _, node := range s.InitialNodes {
 		if host, _, _ := net.SplitHostPort(node); !isLoopback(host) {
-			log.Warn("nodes on other machines can't connect to this one: bind names only addresses that lead nowhere else",
+			log.Warn("nodes on other machines cannot connect to this node: bind lists only loopback addresses",
 				"node", node, "bind", strings.Join(s.Bind, " "))
 			return
 		}

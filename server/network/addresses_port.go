@@ -58,9 +58,9 @@ func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Log
 		if taken(port) {
 			return // to listen at the usual one says why
 		}
-		log.Warn("the port for other nodes is taken: they reach this one at another. quorate-peer-port chooses one", "port", port, "taken", before)
+		log.Warn("the default peer port is in use, so this node uses another; set quorate-peer-port to choose one", "port", port, "taken", before)
 		if err := os.WriteFile(path, []byte(strconv.Itoa(port)+"\n"), 0o640); err != nil {
-			log.Warn("the port for other nodes isn't kept for the next start", "reason", err)
+			log.Warn("cannot save the peer port for the next start", "reason", err)
 		}
 	}
 	o.Self.PeerPort = port

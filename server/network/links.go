@@ -93,7 +93,8 @@ func (l *Links) report(s *config.Settings) {
 	case secret:
 		l.log.Info("links between nodes are protected", "by", "masterauth", "encrypted", false)
 	default:
-		l.log.Info("only nodes on this machine can connect to this one: for others set masterauth to the same secret on all nodes, or tls-cluster yes")
+		l.log.Info("only nodes on this machine can connect to this node: to allow others, set " +
+			"masterauth to the same secret on all nodes, or set tls-cluster yes")
 	}
 }
 
@@ -145,7 +146,7 @@ func (l *Links) load() (*tls.Certificate, *x509.CertPool) {
 			l.files, l.reported = files, ""
 		case l.files != nil && err.Error() != l.reported:
 			l.reported = err.Error()
-			l.log.Warn("the files for TLS between nodes can't be used: what they said before stays in force", "error", err)
+			l.log.Warn("cannot load the files for TLS between nodes: the previous TLS configuration stays in effect", "error", err)
 		}
 	}
 	if l.files == nil {
@@ -183,7 +184,8 @@ func (l *Links) Follow(n *node.Node) {
 			l.report(next)
 		}
 		if wantsSecureLinks(old) != wantsSecureLinks(next) {
-			l.log.Warn("TLS between nodes is as the configuration says again after this node's next start: CONFIG REWRITE writes the change into it", "tls-cluster", next.TLS.Cluster)
+			l.log.Warn("TLS between nodes reverts to the configuration file's setting when "+
+				"this node restarts: run CONFIG REWRITE to keep the change", "tls-cluster", next.TLS.Cluster)
 		}
 		return nil
 	}, append([]string{"masterauth", "requirepass", "tls-cluster", "tls-replication", "quorate-tls-node-names"}, linkFiles...)...)

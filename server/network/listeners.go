@@ -218,11 +218,11 @@ func MoveListeners(cfg *config.Config, l *Listeners, several func() bool) {
 			text = "Failed to bind to specified addresses."
 		}
 		if err := l.move(places(next)); err != nil {
-			l.log.Error("can't listen for clients where CONFIG SET says", "reason", err)
+			l.log.Error("cannot listen for clients at the address given to CONFIG SET", "reason", err)
 			return errors.New(text)
 		}
 		if several() && !samePorts {
-			return errors.Join(errors.New("the port of a cluster's node can't be changed while it runs"), l.move(places(old)))
+			return errors.Join(errors.New("the port of a cluster node cannot be changed while it is running"), l.move(places(old)))
 		}
 		return nil
 	}, "port", "tls-port", "bind")

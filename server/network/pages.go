@@ -48,7 +48,7 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 		go func() {
 			defer wg.Done()
 			if err := pages.Serve(descriptors.Guard(one)); err != nil {
-				log.Error("metrics page ended", "addr", one.Addr(), "error", err)
+				log.Error("the metrics endpoint has stopped", "addr", one.Addr(), "error", err)
 			}
 		}()
 	}}
@@ -56,18 +56,18 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 	switch {
 	case len(l.open) > 0:
 		for _, err := range failed {
-			log.Warn("no metrics page on one of the addresses", "reason", err)
+			log.Warn("cannot serve metrics on one of the addresses", "reason", err)
 		}
 	case s.MetricsPort < 0:
 		// Nobody asked for this port: it is only where the page would be by default.
-		log.Warn("no metrics page", "reason", errors.Join(failed...))
+		log.Warn("cannot serve metrics", "reason", errors.Join(failed...))
 		return nil, pages.Close()
 	default:
 		return nil, errors.Join(fmt.Errorf("metrics page: %w", errors.Join(failed...)), pages.Close())
 	}
 	follow := func(s *config.Settings) {
 		for _, err := range l.follow(s) {
-			log.Warn("no metrics page on one of the addresses", "reason", err)
+			log.Warn("cannot serve metrics on one of the addresses", "reason", err)
 		}
 	}
 	cfg.OnChange("bind", follow)

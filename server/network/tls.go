@@ -59,7 +59,7 @@ func OpenTLS(cfg *config.Config, log hclog.Logger) (*TLS, error) {
 	}
 	cfg.OnApply(func(_, next *config.Settings) error {
 		if err := t.set(next); err != nil {
-			t.log.Error("CONFIG SET has changed nothing", "reason", err)
+			t.log.Error("CONFIG SET failed and changed nothing", "reason", err)
 			return errors.New("Unable to update TLS configuration. Check server logs.")
 		}
 		return nil
@@ -157,10 +157,10 @@ func (t *TLS) refresh() bool {
 	}
 	switch {
 	case err != nil:
-		t.log.Warn("files have changed and can't be used: what they said before stays in force, and they are tried again when they change", "reason", err)
+		t.log.Warn("the TLS files have changed but cannot be loaded: the previous ones stay in effect until the files change again", "reason", err)
 	case changed:
 		server, _ := t.files.Ends()
-		t.log.Info("files have changed and are in use", "certificate-ends", server.UTC().Format(time.DateOnly))
+		t.log.Info("reloaded the changed TLS files", "certificate-ends", server.UTC().Format(time.DateOnly))
 	}
 	return changed && err == nil
 }
@@ -176,9 +176,9 @@ func (t *TLS) warnOfEnds(now time.Time) (warned bool) {
 		case c.end.IsZero() || left > warnOfTheEnd:
 			continue
 		case left <= 0:
-			t.log.Error("the certificate, or its CA's, has expired: others refuse it", "directive", c.directive, "ended", c.end.UTC().Format(time.DateTime))
+			t.log.Error("the certificate or its CA certificate has expired: clients and other nodes will reject it", "directive", c.directive, "ended", c.end.UTC().Format(time.DateTime))
 		default:
-			t.log.Warn("the certificate, or its CA's, ends soon: replace the file, the server reads it again by itself",
+			t.log.Warn("the certificate or its CA certificate expires soon: replace the file, and the server reloads it automatically",
 				"directive", c.directive, "ends", c.end.UTC().Format(time.DateTime), "days", int(left.Hours()/24))
 		}
 		warned = true

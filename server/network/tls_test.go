@@ -90,7 +90,7 @@ func TestTLSDirectives(t *testing.T) {
 	if secure.refresh() || secure.now.Load() != now {
 		t.Error("a broken file is in use")
 	}
-	said("can't be used")
+	said("cannot be loaded")
 	if secure.refresh() || log.Len() > 0 {
 		t.Errorf("it is logged twice: %s", log.String())
 	}

@@ -29,7 +29,7 @@ const longestPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 // anybody can connect; 0 leaves them to the umask, "" to the process's group.
 func listenUnix(path string, perm uint32, group string) (net.Listener, error) {
 	if len(path) > longestPath {
-		return nil, fmt.Errorf("the path has %d bytes, and a socket's may have %d", len(path), longestPath)
+		return nil, fmt.Errorf("the path is %d bytes long, but the limit for a socket is %d", len(path), longestPath)
 	}
 	gid, err := groupID(group)
 	if err != nil {
@@ -108,7 +108,7 @@ func removeStale(path string) error {
 	case err != nil:
 		return err
 	case info.Mode().Type() != fs.ModeSocket:
-		return errors.New("there is a file that is no socket")
+		return errors.New("the path exists and is not a socket")
 	}
 	conn, err := net.Dial("unix", path)
 	switch {

@@ -100,7 +100,7 @@ func TestCatchUpKilled(t *testing.T) {
 	for i := range c.Len() {
 		log, err := os.ReadFile(c.Node(i).LogPath())
 		must(t, err)
-		if strings.Contains(string(log), "would risk data") {
+		if strings.Contains(string(log), "would put data at risk") {
 			t.Errorf("node %d stopped by itself", i+1)
 		}
 	}

@@ -41,7 +41,7 @@ func TestDamagedMemory(t *testing.T) {
 		return nil
 	})
 	haveData(t, before, c.Addr(victim))
-	if log := c.Node(victim).LogTail(200); !strings.Contains(log, "gives up its data and gets it from the others") {
+	if log := c.Node(victim).LogTail(200); !strings.Contains(log, "discarding its data and rebuilding it from the other replicas") {
 		t.Error("its log says nothing")
 	}
 }

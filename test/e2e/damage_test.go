@@ -53,7 +53,7 @@ func TestDamagedLogAlone(t *testing.T) {
 	must(t, c.Node(0).Start())
 	waitExit(t, c, 0, "a start with a damaged log")
 	command := "quorate log repair --dir " + filepath.Join(c.Node(0).Dir(), "quorate-data")
-	for _, want := range []string{file + ", offset ", "Writes that were acknowledged may be lost", command} {
+	for _, want := range []string{file + ", offset ", "Acknowledged writes after that point may be lost", command} {
 		if tail := c.Node(0).LogTail(5); !strings.Contains(tail, want) {
 			t.Errorf("no %q in\n%s", want, tail)
 		}
@@ -61,7 +61,7 @@ func TestDamagedLogAlone(t *testing.T) {
 	bin, err := harness.Binary()
 	must(t, err)
 	out, err := runTool("", bin, strings.Fields(command)[1:]...)
-	if err != nil || !strings.Contains(out, "What was damaged is kept as "+file+".damaged-") {
+	if err != nil || !strings.Contains(out, "The damaged data is kept as "+file+".damaged-") {
 		t.Fatalf("%s: %v\n%s", command, err, out)
 	}
 	must(t, c.Restart(0))
@@ -90,7 +90,7 @@ func TestDamagedLogInCluster(t *testing.T) {
 	homes(t, c)
 	replicasAgree(t, c)
 	eventually(t, "all replicas vote", func() error { return recovering(c) })
-	for _, want := range []string{"the log was damaged: this node goes on", "this replica votes"} {
+	for _, want := range []string{"the log was damaged: this node continues", "this replica votes"} {
 		if tail := c.Node(0).LogTail(1000); !strings.Contains(tail, want) {
 			t.Errorf("no %q in\n%s", want, tail)
 		}

@@ -53,7 +53,7 @@ func TestLogDump(t *testing.T) {
 		if out, err := dump(dir, "--group", "7"); err == nil || !strings.Contains(out, "no replica of group 7") {
 			t.Errorf("another group: %v\n%s", err, out)
 		}
-		if out, err := dump(t.TempDir()); err == nil || !strings.Contains(out, "no data of a node") {
+		if out, err := dump(t.TempDir()); err == nil || !strings.Contains(out, "no node data in") {
 			t.Errorf("another directory: %v\n%s", err, out)
 		}
 		for path, b := range contents(t, dir) {

@@ -86,7 +86,7 @@ func TestLogIsGone(t *testing.T) {
 	must(t, os.Mkdir(log, 0o700))
 	must(t, c.Node(0).Start())
 	waitExit(t, c, 0, "a start without the log")
-	if tail := c.Node(0).LogTail(5); !strings.Contains(tail, "the log is gone from") {
+	if tail := c.Node(0).LogTail(5); !strings.Contains(tail, "log is missing from") {
 		t.Errorf("a log without segments was taken for one:\n%s", tail)
 	}
 	must(t, os.Remove(log))

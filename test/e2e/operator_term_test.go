@@ -65,7 +65,7 @@ func TestOperatorTerm(t *testing.T) {
 	}
 
 	alone := startPlain(t)
-	answer(dial(t, alone.Addr(0), askTimeout), "-ERR this server is alone and can't keep an operator's term", "CLIENT", "OPERATOR-TERM", "1")
+	answer(dial(t, alone.Addr(0), askTimeout), "-ERR a single server cannot store an operator term", "CLIENT", "OPERATOR-TERM", "1")
 	held := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 1, Loopback: true, Args: []string{"--quorate-feature-level", "3"}})
 	answer(dial(t, held.Addr(0), askTimeout), "-ERR CLIENT OPERATOR-TERM needs feature level 4, and this server is at 3", "CLIENT", "OPERATOR-TERM", "1")
 }

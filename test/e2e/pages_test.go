@@ -116,7 +116,7 @@ func TestPagesInFront(t *testing.T) {
 		}
 		return nil
 	})
-	if log := c.LogTails(20); !strings.Contains(log, "no metrics page on one of the addresses") {
+	if log := c.LogTails(20); !strings.Contains(log, "cannot serve metrics on one of the addresses") {
 		t.Errorf("no warning in\n%s", log)
 	}
 }

@@ -119,7 +119,7 @@ func TestPlainShards(t *testing.T) {
 	operate("shards", "4")
 	shards(first, 4)
 	operate("add", second)
-	if out, err := runTool("", binary, "cluster", "shards", "--server", first, "8"); err == nil || !strings.Contains(out+err.Error(), "two nodes have one shard") {
+	if out, err := runTool("", binary, "cluster", "shards", "--server", first, "8"); err == nil || !strings.Contains(out+err.Error(), "two nodes can have only one shard") {
 		t.Errorf("two nodes get more shards: %v %s", err, out)
 	}
 	operate("add", third)

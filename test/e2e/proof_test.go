@@ -36,7 +36,7 @@ func awaitLog(t *testing.T, c *harness.Cluster, text string, times int, nodes ..
 	}
 }
 
-const formerForgotten = "the former one isn't accepted any more"
+const formerForgotten = "the previous one is no longer accepted"
 
 // TestSecretChanges begins without masterauth, sets it and changes it while clients write: by CONFIG SET on one node after
 // the other, then by restarts with another configuration. No write is lost, and no node keeps the former one.

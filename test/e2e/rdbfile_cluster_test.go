@@ -228,7 +228,7 @@ func TestRDBFileCluster(t *testing.T) {
 	must(t, c.Restart(1))
 	eventually(t, "SAVE says what is missing", func() error {
 		r, err := wire.Once(t.Context(), c.Addr(1), askTimeout, "SAVE")
-		if err == nil || !strings.HasPrefix(string(r.Str), "ERR this node doesn't have all its data at the moment: ") {
+		if err == nil || !strings.HasPrefix(string(r.Str), "ERR this node does not currently have all its data: ") {
 			return fmt.Errorf("%q %v", r.Raw, err)
 		}
 		return nil

@@ -239,7 +239,7 @@ func TestRestoreDamaged(t *testing.T) {
 		{tree, manifest, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"index": `, `"index": 1`, 1)) }, "its checksum does not match"},
 		{tree, manifest, func(b []byte) []byte {
 			return []byte(strings.Replace(string(b), `"format": 1`, `"format": 9`, 1))
-		}, "is of format 9"},
+		}, "has format 9"},
 	} {
 		whole, err := os.ReadFile(d.file)
 		must(t, err)

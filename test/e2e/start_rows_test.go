@@ -45,7 +45,7 @@ func TestStartRefused(t *testing.T) {
 	}{
 		"a port in use":          {args: []string{"--port", port}, want: "listen for clients on 127.0.0.1:" + port + ".*address already in use"},
 		"an address that's gone": {args: []string{"--bind", "192.0.2.1"}, want: "listen for clients on 192.0.2.1:.*cannot assign requested address"},
-		"a socket too deep":      {args: []string{"--quorate-operator-socket", "/" + strings.Repeat("x", 107)}, want: "x: the path has 108 bytes, and a socket's may have 107"},
+		"a socket too deep":      {args: []string{"--quorate-operator-socket", "/" + strings.Repeat("x", 107)}, want: "x: the path is 108 bytes long, but the limit for a socket is 107"},
 		"no file of users":       {args: []string{"--aclfile", "none.acl"}, want: "none.acl': No such file or directory"},
 		"no such group":          {args: []string{"--unixsocket", "s", "--unixsocketgroup", "no-such-group"}, want: "unixsocketgroup: group: unknown group no-such-group"},
 		"a page without a port":  {args: []string{"--quorate-metrics-port", port}, want: "metrics page: .*address already in use", data: true},

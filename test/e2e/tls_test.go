@@ -195,7 +195,7 @@ func TestTLSConfigSet(t *testing.T) {
 		}
 		return nil
 	})
-	s.logs("the certificate, or its CA's, ends soon")
+	s.logs("the certificate or its CA certificate expires soon")
 
 	must(t, s.says("OK", "CONFIG", "SET", "tls-port", "0", "port", s.port))
 	if out, err := exec.Command("redis-cli", "-p", s.port, "GET", "k").CombinedOutput(); string(out) != "v\n" {

@@ -14,7 +14,7 @@ func TestStopReportsPanics(t *testing.T) {
 		"[INFO] ready": false,
 		"panic: runtime error: index out of range":                        true,
 		"[ERROR] " + panics.Message + `: panic="nil map"`:                 true,
-		"[ERROR] a command panicked: rebuilding the group":                true,
+		"[ERROR] a command panicked: rebuilding the shard":                true,
 		"[ERROR] " + panics.Message + ": " + panics.Provoked("x").Error(): false,
 	} {
 		p := NewProcess("node", filepath.Join(t.TempDir(), "node"), "unused")

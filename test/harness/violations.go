@@ -12,7 +12,7 @@ import (
 
 // What logs say about elections. The control group has the name control, others their number.
 var (
-	belongs = regexp.MustCompile(`(?:belongs to a cluster|joins another server's nodes).* cluster=([0-9a-f]+)`)
+	belongs = regexp.MustCompile(`(?:belongs to a cluster|joins another server's nodes|joining another server).* cluster=([0-9a-f]+)`)
 	won     = regexp.MustCompile(`quorate\.([a-z0-9-]+)\.raft: election won: .*term=(\d+)`)
 )
 

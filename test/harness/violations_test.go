@@ -7,7 +7,7 @@ func TestTwoLeaders(t *testing.T) {
 		alone   = "x [INFO]  quorate.group-1.raft: election won: term=2 tally=1\n"
 		enters  = "x [INFO]  quorate: belongs to a cluster: cluster=ab node=1 founder=true\n"
 		another = "x [INFO]  quorate: belongs to a cluster: cluster=cd node=1 founder=true\n"
-		joins   = "x [INFO]  quorate: joins another server's nodes: the data of its own is kept until it has theirs: cluster=ab node=2 kept-in=/d\n"
+		joins   = "x [INFO]  quorate: joining another server: this node's own data is kept until the sync completes: cluster=ab node=2 kept-in=/d\n"
 		third   = "x [INFO]  quorate.group-1.raft: election won: term=3 tally=2\n"
 		control = "x [INFO]  quorate.control.raft: election won: term=3 tally=2\n"
 	)

@@ -171,7 +171,7 @@ func (h *Hub) dropLocked(l *link, reason error) {
 		l.lapses++
 	}
 	if was == listening {
-		h.log.Warn("a node misses messages; its subscribers and tracking clients will be disconnected", "node", l.node, "reason", reason)
+		h.log.Warn("a node has missed messages; its subscribers and tracking clients will be disconnected", "node", l.node, "reason", reason)
 		h.reportLocked(l)
 	}
 	h.changedLocked()
