@@ -24,7 +24,7 @@ const (
 )
 
 // errUsersUnknown is the reply after which a client must look itself.
-var errUsersUnknown = errors.New("UNCERTAIN the change of the users may or may not be made: the control group didn't answer in time")
+var errUsersUnknown = errors.New("UNCERTAIN the change to the users may or may not have been applied: the control group did not respond in time")
 
 // changeUsers makes a change of the users for a session, which may be nil. What
 // edit returns is returned; an error from elsewhere begins with its own code.
@@ -63,7 +63,7 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 			return security.Change{}, level
 		}
 		if err != nil && !strings.Contains(err.Error(), slots.ErrUsersChanged.Error()) {
-			ac.a.Node.Log().Warn("users not changed", "reason", err)
+			ac.a.Node.Log().Warn("the users were not changed", "reason", err)
 			return change, errUsersUnknown
 		}
 		// Ours, or the one that was faster, is going to be in force here.
@@ -78,7 +78,7 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 			return change, problem
 		}
 	}
-	return security.Change{}, errors.New("TRYAGAIN the users are being changed by others, nothing was executed")
+	return security.Change{}, errors.New("TRYAGAIN the users are being changed concurrently, nothing was executed")
 }
 
 // clusterUsers words users as a revision of the cluster's.

@@ -19,7 +19,7 @@ func LoadUsers(users *security.Users, s *config.Settings) error {
 		return err
 	}
 	if s.ACLFile != "" && len(s.Users) > 0 {
-		return fmt.Errorf("configuring users both in the configuration and in an ACL file (%s) leads to errors: use one of them", s.ACLFile)
+		return fmt.Errorf("users are defined both in the configuration and in an ACL file (%s): use only one of the two", s.ACLFile)
 	}
 	if s.ACLFile != "" {
 		all, err := readUsers(users, s)
@@ -48,7 +48,7 @@ func WarnPassword(users *security.Users, s *config.Settings, warn func(text stri
 	if s.RequirePass == "" || rules.Accepts(s.RequirePass) && !rules.NoPass() {
 		return
 	}
-	by := "a line user in the configuration"
+	by := `a "user" line in the configuration`
 	switch {
 	case users.Revision() > 0:
 		by = "the cluster's users, which ACL SETUSER and CONFIG SET requirepass change"
@@ -102,7 +102,7 @@ func (ac *ACLCommands) aclSave(s *transport.Session, _ [][]byte) {
 		return
 	}
 	if err := config.WriteText(settings.Path(settings.ACLFile), s.Server().Users().Text()); err != nil {
-		ac.a.Warn("users not saved", "error", err)
+		ac.a.Warn("cannot save the users", "error", err)
 		s.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
 		return
 	}

@@ -14,8 +14,9 @@ import (
 // shown then, as users have hashes. Who asks for the name gets an error; a pattern, for which one value isn't worth the
 // others, leaves it out, and who sets back all that a pattern has shown keeps the password.
 
-var errPasswordElsewhere = errors.New("requirepass doesn't say how the default user logs in: ACL SETUSER, ACL LOAD, a line 'user' or the ACL file has changed that. " +
-	"See ACL GETUSER default; CONFIG SET requirepass sets his password again")
+var errPasswordElsewhere = errors.New("requirepass no longer reflects how the default user logs in, because ACL " +
+	"SETUSER, ACL LOAD, a 'user' line or the ACL file has changed that user. See " +
+	"ACL GETUSER default; CONFIG SET requirepass sets its password again")
 
 // truePassword returns the pairs of a CONFIG GET without requirepass if that isn't true.
 func truePassword(pairs []config.Pair, patterns []string, users *security.Users) ([]config.Pair, error) {

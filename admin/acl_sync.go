@@ -38,11 +38,11 @@ func (c *ClusterUsers) Restore() error {
 		state, err = checksum.DecodeJSON(data, &u)
 	}
 	if err != nil {
-		return fmt.Errorf("users of the cluster in %s: %w. Without this file the node begins with the users of its own configuration, "+
-			"until it hears from the others", c.Path, err)
+		return fmt.Errorf("cluster users in %s: %w. If you delete this file, the node uses the "+
+			"users in its own configuration until it hears from the other nodes", c.Path, err)
 	}
 	if state == checksum.Repaired {
-		c.Warn("a bit of the file with the users of the cluster had changed on the disk; it is repaired", "file", c.Path)
+		c.Warn("repaired a flipped bit in the file with the cluster's users", "file", c.Path)
 	}
 	c.protected = state == checksum.Right
 	c.Users.Sync(u.Revision, rulesOf(u))
@@ -57,7 +57,7 @@ func (c *ClusterUsers) Sync(srv *transport.Server, u slots.Users) {
 	}
 	err := c.keep(u)
 	if err != nil {
-		c.Warn("users of the cluster not kept on this node", "error", err)
+		c.Warn("cannot save the cluster's users on this node", "error", err)
 	}
 	c.protected = err == nil
 	if u.Revision == before {

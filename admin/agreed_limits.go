@@ -21,7 +21,7 @@ const (
 func fitSettings(values map[string]string) error {
 	for name, value := range values {
 		if len(value) > largestSetting {
-			return config.Refused(name, fmt.Errorf("the value has %d bytes, and a cluster agrees on %d at the most", len(value), largestSetting))
+			return config.Refused(name, fmt.Errorf("the value has %d bytes, but a cluster-wide setting is limited to %d", len(value), largestSetting))
 		}
 	}
 	return nil
@@ -39,12 +39,12 @@ func fitUsers(before, next slots.Users) error {
 		n := size(u)
 		total += n
 		if n > largestRules && n > old[string(u.Name)] {
-			return fmt.Errorf("the rules of user '%.64s' would have %d bytes, and a cluster keeps %d for each user: "+
-				"fewer and wider patterns do the same", u.Name, n, largestRules)
+			return fmt.Errorf("the rules of user '%.64s' would take %d bytes, but a "+
+				"cluster allows %d per user: use fewer, broader patterns", u.Name, n, largestRules)
 		}
 	}
 	if total > largestUsers && total > oldTotal {
-		return fmt.Errorf("the rules of all users would have %d bytes, and a cluster keeps %d", total, largestUsers)
+		return fmt.Errorf("the rules of all users would take %d bytes, but a cluster allows %d", total, largestUsers)
 	}
 	return nil
 }

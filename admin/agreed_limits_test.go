@@ -13,7 +13,7 @@ import (
 func TestTooLargeToAgree(t *testing.T) {
 	m := settingsCluster(t)[0]
 	err := m.setInCluster(t.Context(), m.users, []string{"masterauth", strings.Repeat("x", 70_000)}, true)
-	if err == nil || !strings.Contains(err.Error(), "'masterauth') - the value has 70000 bytes, and a cluster agrees on 65536") {
+	if err == nil || !strings.Contains(err.Error(), "'masterauth') - the value has 70000 bytes, but a cluster-wide setting is limited to 65536") {
 		t.Errorf("a large setting: %v", err)
 	}
 	patterns := func(n int) func(*security.Users) (security.Change, error) {
@@ -28,7 +28,7 @@ func TestTooLargeToAgree(t *testing.T) {
 	}
 	before := m.users.Revision()
 	_, err = m.ACL().changeClusterUsers(t.Context(), m.users, patterns(10_000))
-	if err == nil || !strings.Contains(err.Error(), "the rules of user 'many' would have") || m.users.Revision() != before {
+	if err == nil || !strings.Contains(err.Error(), "the rules of user 'many' would take") || m.users.Revision() != before {
 		t.Errorf("10,000 patterns: %v, revision %d, was %d", err, m.users.Revision(), before)
 	}
 }

@@ -55,7 +55,7 @@ func (cc *ClusterCommands) KeepNodesFile(stop <-chan struct{}) {
 	for {
 		if err := cc.writeNodesFile(false); err != nil && err.Error() != f.problem {
 			f.problem = err.Error()
-			cc.a.Warn("the file for tools that read the cluster's nodes isn't written", "directive", "cluster-config-file", "reason", err)
+			cc.a.Warn("cannot write the cluster configuration file that tools read", "directive", "cluster-config-file", "reason", err)
 		} else if err == nil {
 			f.problem = ""
 		}

@@ -60,7 +60,7 @@ func (cc *ClusterCommands) migration(s *transport.Session, args [][]byte) {
 		}
 		var ok bool
 		if rate, ok = keyspace.ParseInt(rest[len(rest)-1]); !ok || rate < 0 {
-			s.Error("ERR the rate is a number of bytes a second, 0 for no limit")
+			s.Error("ERR invalid rate: expected bytes per second, or 0 for no limit")
 			return
 		}
 		rest = rest[:len(rest)-1]
@@ -162,7 +162,7 @@ func (cc *ClusterCommands) migrationImport(s *transport.Session, args [][]byte) 
 			case wanted[slot]:
 				problem = "specified multiple times"
 			case m.Slots[slot] == 0:
-				problem = "is served by nobody: CLUSTER ADDSLOTS assigns it"
+				problem = "is unassigned: assign it with CLUSTER ADDSLOTS"
 			case home != nil && m.Slots[slot] == home.ID:
 				problem = "can't be imported: this node is already the owner of the slot"
 			}
@@ -191,7 +191,7 @@ func (cc *ClusterCommands) migrationShards(s *transport.Session, args [][]byte) 
 	}
 	count, ok := keyspace.ParseInt(args[0])
 	if !ok || count < 1 || count > hashslot.Count {
-		s.Error("ERR a server has 1 to " + strconv.Itoa(hashslot.Count) + " shards")
+		s.Error("ERR the number of shards must be between 1 and " + strconv.Itoa(hashslot.Count))
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), changeWithin)
@@ -217,7 +217,7 @@ func (cc *ClusterCommands) migrationPlacement(s *transport.Session, args [][]byt
 	if word(args[0], "DENSE") {
 		placement = slots.Dense
 	} else if !word(args[0], "SPARSE") {
-		s.Error("ERR the leaders of shards can be DENSE or SPARSE")
+		s.Error("ERR the placement must be DENSE or SPARSE")
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), changeWithin)

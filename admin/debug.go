@@ -147,7 +147,7 @@ func (a *Admin) debugSleep(s *transport.Session, arg []byte) {
 			err := g.HandOver(ctx)
 			cancel()
 			if err != nil {
-				a.Warn("DEBUG SLEEP: no other node takes over", "reason", err)
+				a.Warn("DEBUG SLEEP: no other node took over", "reason", err)
 			}
 		}
 	}
@@ -229,7 +229,7 @@ func (a *Admin) debugReload(s *transport.Session, options [][]byte) {
 	}
 	if save && !a.Node.Router.Cluster() {
 		if err := a.RDB.SaveFile(); err != nil {
-			a.Warn("nothing saved for DEBUG RELOAD", "error", err)
+			a.Warn("cannot save the RDB file for DEBUG RELOAD", "error", err)
 			s.Error("ERR")
 			return
 		}

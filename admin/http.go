@@ -117,7 +117,7 @@ func (p *Pages) unready() string {
 			return ""
 		}
 	}
-	return "the replicas of this node don't have all data yet"
+	return "this node's replicas do not have all data yet"
 }
 
 // unhealthy returns why the node can't serve or redirect every slot, or "".

@@ -29,10 +29,11 @@ const refusalTime = 50 * time.Millisecond
 const maxLoggedName = 256
 
 const (
-	errNoPassword = "This node is in protected mode and its default user has no password: only readers on this machine are served. " +
-		"Set a password (requirepass, or ACL SETUSER default), and come as a user who may run INFO, by basic authentication; or set protected-mode no."
-	errNeedsUser  = "Readers on other machines need the name and password of a user who may run %s, by basic authentication."
-	errNeedsHTTPS = "Readers on other machines are served with HTTPS only."
+	errNoPassword = "This node is in protected mode and its default user has no password, so it serves only " +
+		"requests from this machine. Set a password (requirepass, or ACL SETUSER default) and use " +
+		"basic authentication as a user who may run INFO, or set protected-mode no."
+	errNeedsUser  = "Requests from other machines need basic authentication as a user who may run %s."
+	errNeedsHTTPS = "Requests from other machines must use HTTPS."
 )
 
 // only serves a page to those who may run a command.

@@ -243,7 +243,8 @@ func (a *Admin) latencyDoctor(s *transport.Session, _ [][]byte) {
 		fmt.Fprintf(&out, "%d. %s: %d samples in %d seconds, %d ms on average, %d ms at worst (%d ms since the last reset).\n",
 			i+1, name, n, span, sum/n, worst, series.max)
 	}
-	out.WriteString("What a command took is its execution alone. INFO latencystats has what clients waited for, with the commit by a majority, " +
-		"the metrics of log syncs show slow disks, and SLOWLOG GET has the commands themselves.\n")
+	out.WriteString("Command times cover execution only. INFO latencystats shows how long " +
+		"clients waited, including the commit by a majority; the log sync " +
+		"metrics show slow disks; and SLOWLOG GET lists the slow commands.\n")
 	s.Verbatim("txt", out.String())
 }

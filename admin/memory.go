@@ -69,14 +69,14 @@ func (a *Admin) memoryMallocStats(s *transport.Session, _ [][]byte) {
 
 func (a *Admin) memoryDoctor(s *transport.Session, _ [][]byte) {
 	used, rss, all := a.allocator().allocated, residentBytes(), totalMemory()
-	text := fmt.Sprintf("%s are in use, %s resident, of %s that the machine has.", human(used), human(rss), human(all))
+	text := fmt.Sprintf("%s in use and %s resident, of the machine's %s.", human(used), human(rss), human(all))
 	switch {
 	case all > 0 && rss > all/10*8:
-		text += " That is more than 80%: snapshots and the lag of followers need the rest."
+		text += " That is more than 80%: snapshots and lagging replicas need the rest."
 	case used > 64<<20 && rss > 3*used:
-		text += " Much of it is free: MEMORY PURGE gives it back to the system."
+		text += " Much of it is free: MEMORY PURGE returns it to the operating system."
 	default:
-		text += " There is nothing to be said against it."
+		text += " No memory problems were found."
 	}
 	s.Verbatim("txt", text+"\n")
 }

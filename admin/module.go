@@ -38,7 +38,7 @@ func (a *Admin) moduleLoad(s *transport.Session, args [][]byte) {
 	case word(args[1], "UNLOAD"):
 		s.Error("ERR Error unloading module: no such module with that name")
 	default:
-		a.Node.Log().Warn("modules can't be loaded", "path", string(args[2]), "client", s.Addr())
+		a.Node.Log().Warn("modules are not supported", "path", string(args[2]), "client", s.Addr())
 		s.Error("ERR Error loading the extension. Please check the server logs.")
 	}
 }

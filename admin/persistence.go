@@ -136,7 +136,7 @@ func (a *Admin) shutdown(s *transport.Session, args [][]byte) {
 	}
 	if save && !a.Node.Startup.Loading() { // else there is nothing that could be saved, as in Redis
 		if err := a.RDB.SaveForShutdown(); err != nil {
-			a.Warn("nothing saved for SHUTDOWN", "error", err)
+			a.Warn("cannot save the RDB file for SHUTDOWN", "error", err)
 			s.Error("ERR Errors trying to SHUTDOWN. Check logs.")
 			return
 		}

@@ -74,7 +74,7 @@ func (rp *Replication) replicaof(s *transport.Session, args [][]byte) {
 		return
 	}
 	if rp.a.Node.Map().Sharded() {
-		s.Error("ERR A server with several shards can't follow another one: CLUSTER MIGRATION SHARDS 1 gives it one")
+		s.Error("ERR A server with several shards cannot replicate another server: merge them first with CLUSTER MIGRATION SHARDS 1")
 		return
 	}
 	switch err := rp.followServer(host, port); {
@@ -90,7 +90,7 @@ func (rp *Replication) replicaof(s *transport.Session, args [][]byte) {
 		s.Error("ERR " + err.Error())
 		return
 	}
-	rp.a.Warn("REPLICAOF " + host + ":" + strconv.Itoa(port) + " enabled (user request from '" + s.Addr() + "'): this server's own data goes when the other's is here")
+	rp.a.Warn("REPLICAOF " + host + ":" + strconv.Itoa(port) + " enabled (user request from '" + s.Addr() + "'): this server's own data is discarded once the primary's has arrived")
 	s.OK()
 }
 
@@ -116,7 +116,8 @@ func (rp *Replication) lead(s *transport.Session) {
 	defer cancel()
 	switch err := rp.a.Node.Replication.Lead(ctx); {
 	case errors.Is(err, node.ErrNoPrimary):
-		s.Error("ERR The primary doesn't answer, and may have writes that this server lacks. Start it again, or have this server go on alone with what it has: REPLICAOF NO ONE FORCE")
+		s.Error("ERR The primary is unreachable and may have writes that this server lacks. " +
+			"Restart it, or run REPLICAOF NO ONE FORCE to continue with this server's data")
 	case err != nil:
 		s.Error(problemOf(err))
 	default:
@@ -133,7 +134,7 @@ func masterMode(s *transport.Session) string {
 // goAlone answers REPLICAOF NO ONE FORCE, our own.
 func (rp *Replication) goAlone(s *transport.Session) {
 	if rp.following() != nil {
-		s.Error("ERR This server follows another one by its stream, and needs no FORCE: REPLICAOF NO ONE")
+		s.Error("ERR This server uses the Redis replication protocol and does not need FORCE: use REPLICAOF NO ONE")
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
@@ -142,14 +143,14 @@ func (rp *Replication) goAlone(s *transport.Session) {
 		s.Error(problemOf(err))
 		return
 	}
-	rp.a.Warn(masterMode(s) + ": what the primary had acknowledged and not sent is lost")
+	rp.a.Warn(masterMode(s) + ": writes that the primary had acknowledged but not replicated are lost")
 	s.OK()
 }
 
 // followMember answers REPLICAOF with the address of a node that is one server with this one.
 func (rp *Replication) followMember(s *transport.Session, id string) {
 	if id == rp.a.Node.ID() {
-		s.Error("ERR Can't follow this server: " + follow.ErrItself.Error())
+		s.Error("ERR Cannot replicate that server: " + follow.ErrItself.Error())
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
@@ -192,7 +193,7 @@ func (rp *Replication) followServer(host string, port int) error {
 		return err
 	}
 	if err := rp.a.Follower.Probe(host, port, rp.a.RunID); follow.MayPass(err) {
-		rp.a.Warn("the server that is to be followed doesn't let this one in: it is tried again until it does", "server", host, "port", port, "reason", err)
+		rp.a.Warn("the primary refuses this server; retrying until it accepts", "server", host, "port", port, "reason", err)
 	} else if err != nil {
 		return errors.New("Can't follow " + host + ":" + strconv.Itoa(port) + ": " + err.Error())
 	}
@@ -230,7 +231,8 @@ func (rp *Replication) FollowConfigured() {
 		return
 	}
 	if !rp.empty() {
-		rp.a.Warn("replicaof in the configuration is left alone, as this server has data of its own: REPLICAOF has it follow another one", "server", host, "port", text)
+		rp.a.Warn("ignoring replicaof in the configuration because this server "+
+			"has data of its own: run REPLICAOF to make it a replica", "server", host, "port", text)
 		return
 	}
 	port, _ := strconv.Atoi(text) // it was checked
@@ -239,7 +241,7 @@ func (rp *Replication) FollowConfigured() {
 		err = rp.a.Node.Replication.Outside("", func() error { return rp.follow(step) })
 	}
 	if err != nil {
-		rp.a.Warn("the server that replicaof names isn't followed", "reason", err)
+		rp.a.Warn("cannot replicate the server in replicaof", "reason", err)
 	}
 }
 

@@ -35,7 +35,7 @@ func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 	}
 	if rp.following() == nil {
 		if err := rp.a.Node.Replacement.NoteServed(); err != nil {
-			rp.a.Warn("this server counts as new at its next start, too", "error", err)
+			rp.a.Warn("this server will still count as new at its next start", "error", err)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (rp *Replication) Missed(clients *transport.Server, host string, port int) 
 		if !rp.unused() {
 			return errors.New(node.OwnData)
 		}
-		rp.a.Warn("another server misses a member at this address: this one, which is new, follows it", "server", net.JoinHostPort(host, strconv.Itoa(port)))
+		rp.a.Warn("another server is missing a member at this address: this new server becomes its replica", "server", net.JoinHostPort(host, strconv.Itoa(port)))
 		return rp.follow(step)
 	})
 }

@@ -86,7 +86,7 @@ func (a *Admin) WatchNodes(clients *transport.Server, stop <-chan struct{}) {
 		return
 	}
 	if names := a.Config.Current().SentinelNames; len(names) > 0 {
-		a.Node.Log().Info("clients that use Sentinel find these nodes by the names in the configuration; address and quorum beside them aren't used",
+		a.Node.Log().Info("Sentinel clients find these nodes by the names in the configuration; the addresses and quorums given there are ignored",
 			"names", strings.Join(names, " "))
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -97,7 +97,7 @@ func (a *Admin) WatchNodes(clients *transport.Server, stop <-chan struct{}) {
 	for {
 		s.ports.Load().review()
 		if a.demoted() {
-			a.Node.Log().Info("this server is a replica now: its clients have to ask for the new master")
+			a.Node.Log().Info("this server is now a replica: its clients must ask for the new master")
 			clients.Retire()
 		}
 		next, changed := a.Node.Pace.Next(sentinelLook, sentinelQuiet)

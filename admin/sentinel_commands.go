@@ -268,7 +268,7 @@ func (s *service) handOver(ctx context.Context) string {
 	case errors.Is(err, store.ErrNobodyThere):
 		return errNoGoodReplica
 	case err != nil:
-		return "ERR The leadership wasn't handed over: " + err.Error()
+		return "ERR Leadership transfer failed: " + err.Error()
 	}
 	return ""
 }

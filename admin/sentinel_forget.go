@@ -42,10 +42,11 @@ func (s *service) forgetGone() error {
 		removed = removed || err == nil
 	}
 	if removed && !until(ctx, func() bool { return n.Placement.Redundancy().Complete }) {
-		return fmt.Errorf("TRYAGAIN the nodes that are gone are removed, and the others aren't ready for the next change yet: %s", n.Placement.Redundancy().Reason)
+		return fmt.Errorf("TRYAGAIN the lost nodes were removed, but the other "+
+			"nodes are not ready for the next change yet: %s", n.Placement.Redundancy().Reason)
 	}
 	if silent != "" {
-		return fmt.Errorf("TRYAGAIN the node at %s doesn't answer, and doesn't count as failed yet", silent)
+		return fmt.Errorf("TRYAGAIN the node at %s does not respond, but is not marked as failed yet", silent)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,7 +57,7 @@ func (p *Pages) openSentinel(log hclog.Logger) *sentinelPorts {
 			Databases: 1, Version: p.admin.Config.Current().RedisVersion, Limits: limits, Logger: log.Named("sentinel")})
 		p.wg.Go(func() { // owned by Pages; stops when the server closes
 			if err := ports.servers[i].Serve(ports.conns[i]); err != nil && !errors.Is(err, net.ErrClosed) {
-				log.Error("clients that look for a Sentinel aren't served any more", "error", err)
+				log.Error("the Sentinel port has stopped serving clients", "error", err)
 			}
 		})
 	}

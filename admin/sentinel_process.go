@@ -94,7 +94,7 @@ func (p *SentinelProcess) Start(srv *transport.Server) error {
 	}
 	p.o.Log(true, "Sentinel ID is "+p.conf().ID)
 	if len(p.conf().Masters) == 0 {
-		p.o.Log(true, "this Sentinel watches nothing: its file has no line \"sentinel monitor NAME ADDRESS PORT QUORUM\". SENTINEL MONITOR adds one")
+		p.o.Log(true, `this Sentinel monitors nothing: its file has no "sentinel monitor NAME ADDRESS PORT QUORUM" line. Add one with SENTINEL MONITOR`)
 	}
 	p.wg.Go(p.keep)
 	for _, m := range p.conf().Masters {
@@ -222,7 +222,7 @@ func (w *watched) join(ctx context.Context) *node.Node {
 		}
 		if text := err.Error(); text != said || time.Since(when) > time.Minute {
 			said, when = text, time.Now()
-			w.p.o.Log(true, fmt.Sprintf("can't watch master %s %s %d yet: %s", m.Name, m.Host, m.Port, text))
+			w.p.o.Log(true, fmt.Sprintf("cannot monitor master %s %s %d yet: %s", m.Name, m.Host, m.Port, text))
 		}
 		w.unseen()
 		select {

@@ -329,5 +329,5 @@ func (p *SentinelProcess) say(channel, text string) {
 
 // errTime is for a time that can't be changed.
 func errTime(name, value string) string {
-	return fmt.Sprintf("ERR '%s' is %s and can't be changed: the nodes elect their leader by times of their own", strings.ToUpper(name), value)
+	return fmt.Sprintf("ERR '%s' is %s and cannot be changed: the nodes use their own election timeouts", strings.ToUpper(name), value)
 }

@@ -109,7 +109,7 @@ func TestSentinelProcessUnreached(t *testing.T) {
 		t.Errorf("the file: %v\n%s", err, text)
 	}
 	all := strings.Join(lines(), "\n")
-	for _, want := range []string{"+monitor master m 127.0.0.1 6379 quorum 2", "can't watch master m 127.0.0.1 6379 yet: nobody there",
+	for _, want := range []string{"+monitor master m 127.0.0.1 6379 quorum 2", "cannot monitor master m 127.0.0.1 6379 yet: nobody there",
 		"+set master n 127.0.0.1 7000 auth-pass ******", "-monitor master m 127.0.0.1 6379"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("the log lacks %q:\n%s", want, all)

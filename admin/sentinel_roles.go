@@ -81,7 +81,7 @@ func (s *service) takeRole(ctx context.Context, role string) {
 		err = n.Replication.FollowMember(ctx, leader)
 	}
 	if err != nil {
-		n.Log().Debug("the role stays", "role", role, "reason", err)
+		n.Log().Debug("cannot change the role", "role", role, "reason", err)
 	}
 }
 

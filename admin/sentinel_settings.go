@@ -55,9 +55,9 @@ type sentinelOption struct{ name, value, decides string }
 
 // options returns those of a master.
 func (s *sentinel) options(v *sentinelView) []sentinelOption {
-	const majority, users, scripts = "a majority of the nodes elects the leader", "the nodes need no password of each other's clients", "no scripts are called"
+	const majority, users, scripts = "a majority of the nodes elects the leader", "the nodes do not use client passwords to reach each other", "no scripts are called"
 	return []sentinelOption{
-		{"down-after-milliseconds", strconv.FormatInt(s.a.Node.NodeTimeout().Milliseconds(), 10), "it follows from cluster-node-timeout"},
+		{"down-after-milliseconds", strconv.FormatInt(s.a.Node.NodeTimeout().Milliseconds(), 10), "it is derived from cluster-node-timeout"},
 		{"failover-timeout", strconv.FormatInt(handOverLimit.Milliseconds(), 10), majority},
 		{"parallel-syncs", strconv.Itoa(max(v.nodes-1, 1)), "all nodes have the same log"},
 		{"quorum", strconv.Itoa(v.needed()), majority},
@@ -108,7 +108,7 @@ func (s *sentinel) config(c *transport.Session, args [][]byte) {
 	if now.Announce.Endpoint == "hostname" {
 		names = "yes"
 	}
-	const node = "the directives cluster-announce-* and cluster-preferred-endpoint-type say how a node is announced"
+	const node = "use the cluster-announce-* and cluster-preferred-endpoint-type directives to set how a node is announced"
 	options := []sentinelOption{
 		{"resolve-hostnames", names, node},
 		{"announce-hostnames", names, node},
@@ -152,7 +152,7 @@ func (s *sentinel) debug(c *transport.Session, args [][]byte) {
 	const fixed = "it is fixed"
 	options := []sentinelOption{
 		{"PING-PERIOD", ms(sentinelAsk.Milliseconds()), fixed},
-		{"DEFAULT-DOWN-AFTER", ms(s.a.Node.NodeTimeout().Milliseconds()), "it follows from cluster-node-timeout"},
+		{"DEFAULT-DOWN-AFTER", ms(s.a.Node.NodeTimeout().Milliseconds()), "it is derived from cluster-node-timeout"},
 		{"DEFAULT-FAILOVER-TIMEOUT", ms(handOverLimit.Milliseconds()), fixed},
 	}
 	for i := 2; i < len(args); i += 2 {
@@ -214,9 +214,9 @@ func (s *sentinel) monitor(c *transport.Session, args [][]byte) {
 	case slices.Contains(s.names(), name):
 		c.Error("ERR Duplicate master name.")
 	case len(s.a.Config.Current().SentinelNames) > 0:
-		c.Error("ERR The names are in the configuration: add a line \"sentinel monitor\" to that of each node")
+		c.Error(`ERR Master names are set in the configuration: add a "sentinel monitor" line on each node`)
 	case !s.knows(name):
-		c.Error("ERR A name has up to " + strconv.Itoa(maxSentinelName) + " characters, and no spaces")
+		c.Error("ERR A name must have at most " + strconv.Itoa(maxSentinelName) + " characters and no spaces")
 	default:
 		c.OK()
 	}
@@ -228,9 +228,9 @@ func (s *sentinel) remove(c *transport.Session, args [][]byte) {
 	case !slices.Contains(s.names(), string(args[2])):
 		c.Error(errNoMaster)
 	case len(s.a.Config.Current().SentinelNames) > 0:
-		c.Error("ERR The names are in the configuration: take the line \"sentinel monitor\" out of that of each node")
+		c.Error(`ERR Master names are set in the configuration: remove the "sentinel monitor" line on each node`)
 	default:
-		c.Error("ERR Any name is that of these nodes, unless there are lines \"sentinel monitor\" in their configuration")
+		c.Error(`ERR These nodes answer to any master name unless their configuration has "sentinel monitor" lines`)
 	}
 }
 

@@ -26,7 +26,7 @@ const (
 	sentinelAsk   = time.Second // between two questions to a node, and how long it may take to answer
 )
 
-var errQuestion = errors.New("a question that this node doesn't understand")
+var errQuestion = errors.New("this node does not understand the request")
 
 // sentinelQuestion is what a node asks another one.
 type sentinelQuestion struct {

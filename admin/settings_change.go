@@ -22,10 +22,10 @@ import (
 // the same time the second is made again, from the values of the first.
 
 var (
-	errSettingsUnknown = errors.New("UNCERTAIN the settings may or may not be changed: the control group didn't answer in time")
-	errSettingsRace    = errors.New("TRYAGAIN the settings are being changed by others, nothing was executed")
-	errSettingsDown    = errors.New("CLUSTERDOWN no setting was changed: a majority of the cluster's nodes doesn't answer")
-	errOtherAuth       = errors.New("this node's masterauth isn't the cluster's: send the command to another node")
+	errSettingsUnknown = errors.New("UNCERTAIN the settings may or may not have been changed: the control group did not respond in time")
+	errSettingsRace    = errors.New("TRYAGAIN the settings are being changed concurrently, nothing was executed")
+	errSettingsDown    = errors.New("CLUSTERDOWN no setting was changed: a majority of the cluster's nodes is unreachable")
+	errOtherAuth       = errors.New("this node's masterauth differs from the cluster's: send the command to another node")
 )
 
 // setConfig is CONFIG SET.
@@ -48,7 +48,7 @@ func (a *Admin) setConfig(s *transport.Session, args []string) (err error) {
 		return err
 	}
 	if err = a.Config.Set(args, isLocal(s)); err == nil {
-		a.Node.Log().Warn("CONFIG SET has changed this node only: it holds on all nodes when these run release "+rules.ClusterSettings.Release()+" or a later one",
+		a.Node.Log().Warn("CONFIG SET changed only this node: it applies to all nodes once they run release "+rules.ClusterSettings.Release()+" or later",
 			"directives", strings.Join(everywhere, " "), "to-do", "send it to each node")
 	}
 	return err
@@ -96,7 +96,7 @@ func (a *Admin) setOwn(own []string, local bool) (takeBack func(), err error) {
 	}
 	return func() {
 		if err := a.Config.Set(before, local); err != nil {
-			a.Node.Log().Error("CONFIG SET has failed, and this node can't go back to its settings before", "error", err)
+			a.Node.Log().Error("CONFIG SET failed, and this node cannot restore its previous settings", "error", err)
 		}
 	}, a.Config.Set(own, local)
 }
@@ -132,7 +132,7 @@ func (a *Admin) agree(ctx context.Context, users *security.Users, args []string,
 		case errors.Is(err, node.ErrSettingsNotMade):
 			return errSettingsDown
 		default:
-			a.Node.Log().Warn("it isn't known whether settings were changed", "reason", err)
+			a.Node.Log().Warn("the outcome of a settings change is unknown", "reason", err)
 			return errSettingsUnknown
 		}
 		if ctx.Err() != nil {
@@ -187,7 +187,7 @@ func (a *Admin) goBack(ctx context.Context, users *security.Users, before settin
 			awaitRevision(ctx, users.Revision, next.Users.Revision-1)
 			continue
 		case err != nil:
-			a.Node.Log().Error("a node can't follow a CONFIG SET, and the others can't go back", "reason", refused, "error", err)
+			a.Node.Log().Error("a node cannot apply a CONFIG SET, and the other nodes cannot roll it back", "reason", refused, "error", err)
 			return errSettingsUnknown
 		}
 		return failed

@@ -80,7 +80,7 @@ func (k *sealKeys) open(secret, directive string, sealed []byte) (string, bool) 
 	return string(value), err == nil
 }
 
-var errSealed = errors.New("it is sealed with a masterauth that this node doesn't have")
+var errSealed = errors.New("it is encrypted with a masterauth that this node does not have")
 
 // openAuth returns the newest masterauth, for a node that has it or one of those before.
 func (k *sealKeys) openAuth(own string, seals [][]byte) (string, error) {

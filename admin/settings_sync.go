@@ -61,11 +61,11 @@ func (c *ClusterSettings) Restore() error {
 		state, err = checksum.DecodeJSON(data, &c.kept)
 	}
 	if err != nil {
-		return fmt.Errorf("settings of the cluster in %s: %w. Without this file the node begins with its own configuration, "+
-			"until it hears from the others", c.Path, err)
+		return fmt.Errorf("cluster settings in %s: %w. If you delete this file, the node uses "+
+			"its own configuration until it hears from the other nodes", c.Path, err)
 	}
 	if state == checksum.Repaired {
-		c.Warn("a bit of the file with the settings of the cluster had changed on the disk; it is repaired", "file", c.Path)
+		c.Warn("repaired a flipped bit in the file with the cluster's settings", "file", c.Path)
 	}
 	c.reportOverruled(c.Config.Begin(texted(c.kept.Values)))
 	return nil
@@ -75,8 +75,8 @@ func (c *ClusterSettings) Restore() error {
 func (c *ClusterSettings) Revision() uint64 { return c.kept.Revision }
 
 const (
-	overruled    = "the cluster's setting counts, and not the one in this node's configuration"
-	overruledFix = "CONFIG REWRITE on this node writes it there; CONFIG SET changes it on all nodes"
+	overruled    = "the cluster's setting overrides the one in this node's configuration"
+	overruledFix = "CONFIG REWRITE on this node saves the cluster's value; CONFIG SET changes it on all nodes"
 )
 
 // reportOverruled logs which directives have another value in this node's configuration. Where that has the default
@@ -89,8 +89,8 @@ func (c *ClusterSettings) reportOverruled(all []config.Overruled) {
 		}
 		switch {
 		case o.Err != nil:
-			c.Warn("this node can't take a setting of the cluster", "directive", o.Name, "in-force", inForce, "reason", o.Err,
-				"to-do", "run the release of the other nodes")
+			c.Warn("this node cannot apply a cluster setting", "directive", o.Name, "in-force", inForce, "reason", o.Err,
+				"to-do", "run the same release as the other nodes")
 		case o.Default:
 			c.Info(overruled, "directive", o.Name, "configuration", file, "in-force", inForce, "to-do", overruledFix)
 		default:
@@ -117,11 +117,11 @@ func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]st
 		}
 	}
 	if len(changed) > 0 {
-		c.Info("settings of the cluster in force", "revision", s.Revision, "changed", strings.Join(changed, " "))
+		c.Info("applied the cluster's settings", "revision", s.Revision, "changed", strings.Join(changed, " "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		if refused[name] != c.refused[name] {
-			c.Warn("this node can't take a setting of the cluster, and goes on with its own", "directive", name, "reason", refused[name],
+			c.Warn("this node cannot apply a cluster setting and keeps its own value", "directive", name, "reason", refused[name],
 				"to-do", "fix the cause; the node retries automatically")
 		}
 	}
@@ -131,7 +131,7 @@ func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]st
 		revision-- // the next start tries again
 	}
 	if err := c.keep(revision, after); err != nil {
-		c.Warn("settings of the cluster not kept on this node", "error", err)
+		c.Warn("cannot save the cluster's settings on this node", "error", err)
 	}
 	return refused
 }
@@ -154,7 +154,7 @@ func (c *ClusterSettings) openSecrets(s *slots.Settings, values, refused map[str
 	if seals := s.Secrets[masterAuth]; seals != nil {
 		next, err := c.keys.openAuth(auth, seals)
 		if err != nil {
-			refused[masterAuth] = err.Error() + ": set masterauth in its configuration to that of the other nodes, and start it again"
+			refused[masterAuth] = err.Error() + ": set masterauth in its configuration to the same value as on the other nodes, and restart it"
 			return
 		}
 		auth, values[masterAuth] = next, next

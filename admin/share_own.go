@@ -30,7 +30,7 @@ func (a *Admin) ShareOwn(srv *transport.Server) {
 	own.All = slices.DeleteFunc(own.All, func(u slots.User) bool { return string(u.Name) == security.DefaultName })
 	if revision == 0 && len(own.All) > 0 {
 		if err := a.Node.Settings.SetUsers(ctx, own); err != nil {
-			a.Node.Log().Warn("the users of this server stay its own: ACL SETUSER hands all of them on", "reason", err)
+			a.Node.Log().Warn("this server's users were not shared with the other nodes: any ACL SETUSER shares all of them", "reason", err)
 		}
 	}
 	var values []string
@@ -43,6 +43,6 @@ func (a *Admin) ShareOwn(srv *transport.Server) {
 		return
 	}
 	if err := a.agree(ctx, srv.Users(), values, true); err != nil {
-		a.Node.Log().Warn("settings of this server stay its own: CONFIG SET hands them on", "settings", values, "reason", err)
+		a.Node.Log().Warn("this server's settings were not shared with the other nodes: CONFIG SET shares them", "settings", values, "reason", err)
 	}
 }

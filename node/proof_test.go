@@ -109,7 +109,7 @@ func TestUpgradeOverNetwork(t *testing.T) {
 		c.start(i)
 	}
 	c.wait("the cluster serves without a secret", c.serves)
-	c.wait("the warning", func() bool { return log.has("a node is let in though it has proved nothing") })
+	c.wait("the warning", func() bool { return log.has("admitted an unauthenticated node") })
 	c.wait("all nodes have reported", func() bool { return c.nodes[0].Releases() != "" && !strings.Contains(c.nodes[0].Releases(), "unknown") })
 	time.Sleep(3 * reconcileEvery) // in which the level would rise
 	if !c.atLevel(rules.ProvenNodes-1) || c.nodes[0].HighestLevel() != rules.ProvenNodes-1 {

@@ -213,7 +213,7 @@ func clusterScan(s *Session, args [][]byte) {
 	}
 	next, keys, ok := scanReply(reply)
 	if !ok {
-		s.Error("ERR unexpected reply of a group")
+		s.Error("ERR unexpected reply from a shard")
 		return
 	}
 	last := w.slot

@@ -22,7 +22,7 @@ type Directory interface {
 	Login(ctx context.Context, name, password string) (u *security.User, refusal string, undecided bool)
 }
 
-const errDirectoryInMulti = "ERR a user of the directory can't log in inside of a transaction"
+const errDirectoryInMulti = "ERR an LDAP user cannot log in inside a transaction"
 
 // authCmd implements AUTH [username] password.
 func authCmd(s *Session, args [][]byte) {
@@ -103,4 +103,4 @@ func (a *authorization) askDirectory(name, password string) (u *security.User, r
 }
 
 // errStopping is for a client that waits while the server ends.
-const errStopping = "TRYAGAIN the server stops"
+const errStopping = "TRYAGAIN the server is shutting down"

@@ -76,7 +76,7 @@ func TestAuthByDirectory(t *testing.T) {
 	c.do("multi", "+OK\r\n")
 	c.do("auth bob bob", "+QUEUED\r\n")
 	c.do("set b:2 x", "+QUEUED\r\n")
-	c.do("exec", "*2\r\n-ERR a user of the directory can't log in inside of a transaction\r\n+OK\r\n")
+	c.do("exec", "*2\r\n-ERR an LDAP user cannot log in inside a transaction\r\n+OK\r\n")
 	other, killer := dial(t, addr), dial(t, addr)
 	other.do("hello 2 auth alice alice setname x", "*14\r\n$6\r\nserver\r\n")
 	killer.do("client kill user nobody", ":0\r\n")

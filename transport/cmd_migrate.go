@@ -147,8 +147,8 @@ const (
 )
 
 const (
-	errMigrateChanged = "TRYAGAIN The keys changed while they were migrated, they are still here"
-	errMigrateShared  = "ERR MIGRATE without COPY is refused where another region writes: use COPY, and then DEL"
+	errMigrateChanged = "TRYAGAIN The keys changed during the migration and are still on this server"
+	errMigrateShared  = "ERR MIGRATE without COPY is not allowed for keys that another region writes: use COPY, and then DEL"
 )
 
 // run moves the keys and writes the reply, or returns the error.

@@ -63,7 +63,7 @@ func TestMigrate(t *testing.T) {
 
 	// To itself: the deletion would take what has just arrived.
 	own := from[strings.LastIndex(from, ":")+1:]
-	c.do("MIGRATE 127.0.0.1 "+own+" k 3 1000 REPLACE", "-TRYAGAIN The keys changed while they were migrated, they are still here\r\n")
+	c.do("MIGRATE 127.0.0.1 "+own+" k 3 1000 REPLACE", "-TRYAGAIN The keys changed during the migration and are still on this server\r\n")
 	c.do("GET k", "$1\r\nv\r\n")
 }
 

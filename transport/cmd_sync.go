@@ -42,7 +42,7 @@ func PSync(s *Session, args [][]byte) {
 // follow turns the session into one that follows.
 func (rf *replicaFeed) follow(partial bool) {
 	if rf.s.srv.opts.Source == nil {
-		rf.s.Error("ERR this server is no source for replicas")
+		rf.s.Error("ERR this server does not accept replicas")
 		return
 	}
 	if rf.feed != nil && rf.feed.groups != nil {
@@ -70,7 +70,7 @@ func (rf *replicaFeed) follow(partial bool) {
 	done()
 	if err != nil {
 		if rf.s.srv.feeds.mention(hostOf(rf.s.addr), err) {
-			rf.s.srv.log.Warn("no snapshot for a replica", "client", rf.s.addr, "reason", err)
+			rf.s.srv.log.Warn("cannot create a snapshot for a replica", "client", rf.s.addr, "reason", err)
 		}
 		rf.stopFollowing()
 		reply := "ERR Unable to perform background save"
@@ -117,7 +117,7 @@ func (rf *replicaFeed) sendBackup(slot int) {
 	rdb, size, redirect, err := rf.s.srv.opts.Source.Backup(slot)
 	done()
 	if err != nil {
-		rf.s.srv.log.Warn("no snapshot for a backup", "client", rf.s.addr, "reason", err)
+		rf.s.srv.log.Warn("cannot create a snapshot for a backup", "client", rf.s.addr, "reason", err)
 		rf.s.Error("ERR Unable to perform background save")
 		return
 	}
@@ -176,7 +176,7 @@ func (rf *replicaFeed) hand(head []byte, rdb io.Reader, size int64) bool {
 	for left := size; left > 0; {
 		n, err := rdb.Read(chunk[:min(left, int64(len(chunk)))])
 		if err != nil {
-			rf.s.srv.log.Warn("snapshot for a replica can't be read", "client", rf.s.addr, "reason", err)
+			rf.s.srv.log.Warn("cannot read the snapshot for a replica", "client", rf.s.addr, "reason", err)
 			return false
 		}
 		if left -= int64(n); !rf.s.transmit(chunk[:n]) {

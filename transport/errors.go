@@ -26,13 +26,13 @@ const (
 	errMaxClients   = "ERR max number of clients reached"
 
 	// The code is Redis's for a replica without its master; replicas write the text into their log.
-	errNoSource = "NOMASTERLINK This node leads no group and has nothing to send: follow a master that CLUSTER SHARDS names"
+	errNoSource = "NOMASTERLINK This node is not the primary of any shard: replicate a master that CLUSTER SHARDS lists"
 	// Not in Redis, where all keys of a node can be watched together.
-	errWatchGroups = "CROSSSLOT Watched keys and transaction must be served by one group"
+	errWatchGroups = "CROSSSLOT Watched keys and the transaction must be in the same shard"
 	// Not in Redis, where a node has one keyspace.
-	errLeadsNothing = "CLUSTERDOWN This node leads no group"
+	errLeadsNothing = "CLUSTERDOWN This node is not the primary of any shard"
 
-	errKeylessTx = "ERR This command has no key and can't be part of a transaction on a node that serves several groups"
+	errKeylessTx = "ERR This command has no key and cannot be part of a transaction on a node that serves several shards"
 )
 
 // replyFor returns the error reply for what a group's Do or Watch returned. All
@@ -64,7 +64,8 @@ func replyFor(err error, cluster bool, redirect func() string) string {
 	case errors.Is(err, store.ErrNoSpace):
 		return "MISCONF Too little free disk space to accept writes, nothing was executed"
 	case errors.Is(err, store.ErrTooLarge):
-		return "ERR The command or transaction has more than 128 MiB, or needs more than 64 MB in small values of other shards. Nothing was executed: divide it"
+		return "ERR The command or transaction has more than 128 MiB, or needs more than 64 " +
+			"MB in small values of other shards. Nothing was executed: split it"
 	case errors.Is(err, store.ErrNoMemory):
 		return "OOM the process has no memory left for this command, nothing was executed"
 	case errors.Is(err, store.ErrClosed):

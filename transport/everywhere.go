@@ -85,7 +85,7 @@ func deputyArgs(name string) int {
 	return 2
 }
 
-var errRequest = errors.New("malformed request of another node's server")
+var errRequest = errors.New("malformed request from another node")
 
 // Answer does this server's part of a command that a client of another node has sent.
 func (s *Server) Answer(request []byte) ([]byte, error) {

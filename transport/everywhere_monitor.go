@@ -39,7 +39,7 @@ type watcher struct {
 // shownHere answers the server of another node: MONITOR, its name, and whether it wants lines or only announces itself.
 func shownHere(s *Session, args [][]byte) {
 	if s.srv.role().Has(IsReplica) {
-		s.Error("ERR a replica shows its clients' commands to its own clients only")
+		s.Error("ERR a replica reports its clients' commands only to its own clients")
 		return
 	}
 	m := &s.srv.monitors

@@ -138,7 +138,7 @@ func (s *Server) Effects(g Group, e fsm.Effects) {
 	defer f.mu.Unlock()
 	for _, c := range f.list {
 		if e.Timed != nil && c.old && c.groups[g] {
-			s.log.Warn("closing replica: it doesn't know fields of hashes that expire, and now there is one", "client", c.s.addr, "key", string(e.Timed))
+			s.log.Warn("disconnecting a replica: it does not support expiring hash fields, and one now exists", "client", c.s.addr, "key", string(e.Timed))
 			c.s.kill()
 		}
 		// To a replica it would be about the other groups, too: also about those that are
@@ -221,7 +221,7 @@ func (s *Server) checkFeeds() {
 			same = same && c.groups[g]
 		}
 		if c.online && !same {
-			s.log.Info("closing replica: this node leads other groups than before", "client", c.s.addr)
+			s.log.Info("disconnecting a replica: this node is now the primary of different shards", "client", c.s.addr)
 			c.s.kill()
 		}
 	}

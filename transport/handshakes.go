@@ -45,8 +45,8 @@ const (
 const ousted = -1
 
 var (
-	errLongHandshake  = errors.New("it has sent too much before the handshake was done")
-	errManyHandshakes = errors.New("too many handshakes are under way")
+	errLongHandshake  = errors.New("it sent too much data before the handshake completed")
+	errManyHandshakes = errors.New("too many handshakes are in progress")
 )
 
 // handshakes are those under way. The zero value has none.
@@ -136,7 +136,7 @@ func (g *greeting) write(w *wire, b []byte) (int, error) {
 func (g *greeting) reason(err error) string {
 	reason := certs.Reason(err)
 	if reason == certs.Gone && g.greeted.Load() {
-		reason += ", having seen this server's certificate: maybe it doesn't trust that"
+		reason += ", after receiving this server's certificate, which it may not trust"
 	}
 	return reason
 }

@@ -21,7 +21,7 @@ func TestHold(t *testing.T) {
 	c := dial(t, addr)
 	c.do("set k v", "-"+errLoading+"\r\n")
 	loading.Store(false)
-	c.do("replconf quorate-node "+strings.Repeat("ab", 20)+" 3 replica", "-TRYAGAIN this server finds out first whether it is to follow another one\r\n")
+	c.do("replconf quorate-node "+strings.Repeat("ab", 20)+" 3 replica", "-TRYAGAIN this server is still checking whether it must replicate another server\r\n")
 	c.send("set k v")
 	dial(t, addr).do("ping", "+PONG\r\n")
 	if n := c.r.Buffered(); n > 0 {

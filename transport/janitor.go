@@ -83,10 +83,10 @@ func (s janitor) tidy(now time.Time) {
 		}
 	}
 	for _, c := range s.largeRequests.stuck(now) {
-		s.evict(c, overInput, "others wait for the memory that its unfinished request takes")
+		s.evict(c, overInput, "other clients are waiting for the memory used by its incomplete request")
 	}
 	for _, c := range s.largeReplies.stuck(now) {
-		s.evict(c, overOutput, "others wait for the memory that its unread replies take")
+		s.evict(c, overOutput, "other clients are waiting for the memory used by its unread replies")
 	}
 	if total := lim.TotalOutput.Load(); total > 0 {
 		s.dropLargest(unread, total)
@@ -138,7 +138,7 @@ func (s janitor) giveBack(n int) {
 		return -1
 	})
 	for _, c := range all[:min(n, len(all))] {
-		s.evict(c, noDescriptor, "the node needs the descriptor")
+		s.evict(c, noDescriptor, "the node needs the file descriptor")
 	}
 }
 

@@ -37,7 +37,7 @@ func (s *Session) admitNode(id, level, role []byte) {
 		return
 	}
 	if s.srv.hold.on.Load() { // two that joined each other would both give up their data
-		s.Error("TRYAGAIN this server finds out first whether it is to follow another one")
+		s.Error("TRYAGAIN this server is still checking whether it must replicate another server")
 		return
 	}
 	who.Level = int(n)
@@ -46,7 +46,7 @@ func (s *Session) admitNode(id, level, role []byte) {
 	case "witness":
 		who.Witness = true
 	default:
-		s.Error("ERR A node is a replica or a witness")
+		s.Error("ERR A node joins as either a replica or a witness")
 		return
 	}
 	port, cluster, err := s.srv.opts.Admit(who)
@@ -67,7 +67,7 @@ func (s *Session) isMissed(addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	n, _ := strconv.Atoi(port)
 	if err != nil || n < 1 || n > 65535 || len(host) == 0 || len(host) > 255 || strings.ContainsAny(host, " \t\r\n\x00") {
-		s.Error("ERR Invalid address of the server that calls")
+		s.Error("ERR Invalid address of the calling server")
 		return
 	}
 	if err := s.srv.opts.Missed(host, n); err != nil {

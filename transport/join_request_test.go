@@ -28,7 +28,7 @@ func TestNewcomer(t *testing.T) {
 	c.do("replconf quorate-node "+id+" 3 witness", "+OK 16379 the-cluster\r\n")
 	c.do("replconf quorate-node "+id+" 2 replica", "-ERR too old\r\n")
 	c.do("replconf quorate-node "+id+" 0 replica", "-ERR Invalid feature level\r\n")
-	c.do("replconf quorate-node "+id+" 3 king", "-ERR A node is a replica or a witness\r\n")
+	c.do("replconf quorate-node "+id+" 3 king", "-ERR A node joins as either a replica or a witness\r\n")
 	c.do("replconf quorate-node "+id[2:]+" 3 replica", "-ERR Invalid node ID\r\n")
 	c.do("replconf quorate-node "+strings.ToUpper(id)+" 3 replica", "-ERR Invalid node ID\r\n")
 	if want := []JoinRequest{{id, 3, false}, {id, 3, true}, {id, 2, false}}; len(came) != len(want) || came[0] != want[0] || came[1] != want[1] || came[2] != want[2] {

@@ -176,7 +176,7 @@ func (f *fanout) each(led []Part, node *Node, args [][]byte, take func(reply []b
 			return false
 		}
 		if !take(reply) {
-			f.s.Error("ERR unexpected reply of a group")
+			f.s.Error("ERR unexpected reply from a shard")
 			return false
 		}
 	}
@@ -204,7 +204,7 @@ func (f *fanout) run(p Part, node *Node, args [][]byte) ([]byte, error) {
 // succeeded returns what run did, or replies the error and returns false.
 func (f *fanout) succeeded(reply []byte, err error) ([]byte, bool) {
 	if err != nil {
-		f.s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A group of this node is changing its leader" }))
+		f.s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
 		return nil, false
 	}
 	if len(reply) == 0 || reply[0] == '-' {
@@ -285,7 +285,7 @@ func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) 
 	}
 	next, keys, ok := scanReply(reply)
 	if !ok {
-		f.s.Error("ERR unexpected reply of a group")
+		f.s.Error("ERR unexpected reply from a shard")
 		return
 	}
 	if at+1 < len(all) && (next == 0 || int(next>>placeBits) > all[at].Last) {

@@ -52,7 +52,7 @@ func dialTarget(s *Session, host string, port []byte, timeout time.Duration) (*t
 	pc := &patientConn{Conn: c, timeout: timeout, gone: func() bool { return s.killed.Load() || s.srv.closing.Load() }}
 	t := &target{conn: pc}
 	if t.conn, err = overTLS(s.srv.opts.TargetTLS, pc); err != nil {
-		s.srv.log.Warn("MIGRATE can't speak TLS with the other server", "addr", c.RemoteAddr(), "reason", err)
+		s.srv.log.Warn("MIGRATE cannot establish TLS with the target server", "addr", c.RemoteAddr(), "reason", err)
 		_ = c.Close() // no command was sent
 		return nil, errTargetConnect
 	}

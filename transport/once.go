@@ -12,12 +12,12 @@ import (
 
 // Errors of ONCE.
 const (
-	errOnceNested  = "ERR ONCE inside MULTI: ONCE id MULTI begins a transaction that runs once"
-	errOnceWatch   = "ERR ONCE with WATCH: another connection, which repeats the transaction, would have watched nothing"
-	errOnceOwn     = "ERR ONCE takes commands that write data, and MULTI"
-	errOnceKey     = "ERR ONCE needs a command with a key: its reply is kept where that is"
-	errOnceID      = "ERR the ID of a ONCE has 1 to 256 bytes"
-	errOnceReading = "ERR ONCE takes no command that depends on who answers it: "
+	errOnceNested  = "ERR ONCE inside MULTI is not allowed: use ONCE id MULTI to begin a transaction that runs once"
+	errOnceWatch   = "ERR ONCE with WATCH is not allowed: a retry on another connection would not watch the keys"
+	errOnceOwn     = "ERR ONCE accepts only write commands and MULTI"
+	errOnceKey     = "ERR ONCE needs a command with a key, because the reply is stored in that key's shard"
+	errOnceID      = "ERR the ID for ONCE must be 1 to 256 bytes long"
+	errOnceReading = "ERR ONCE does not accept a command whose reply depends on the node that executes it: "
 )
 
 const maxOnceID = 256

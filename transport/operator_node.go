@@ -18,7 +18,7 @@ import (
 func clientOperatorNode(s *Session, args [][]byte) {
 	switch open := s.srv.opts.OperatorAt; {
 	case !s.auth.operator || s.User() != s.srv.users.Operator():
-		s.Error("NOPERM only who has connected to quorate-operator-socket gets to other nodes as their operator")
+		s.Error("NOPERM only connections to quorate-operator-socket can reach other nodes as their operator")
 	case open == nil:
 		s.Error("ERR This instance has cluster support disabled")
 	default:

@@ -48,6 +48,6 @@ func TestOperatorNode(t *testing.T) {
 
 	for _, c := range []*client{dial(t, addr), connect()} {
 		c.do("auth default any", "+OK\r\n") // also the operator, who is a user now
-		c.do("client operator-node there", "-NOPERM only who has connected to quorate-operator-socket gets to other nodes as their operator\r\n")
+		c.do("client operator-node there", "-NOPERM only connections to quorate-operator-socket can reach other nodes as their operator\r\n")
 	}
 }

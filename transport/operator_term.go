@@ -39,9 +39,9 @@ func clientOperatorTerm(s *Session, args [][]byte) {
 	terms := s.srv.opts.OperatorTerms
 	switch {
 	case !s.MaySetConfig():
-		s.Error("NOPERM only who may run CONFIG SET has an operator's term")
+		s.Error("NOPERM only users who may run CONFIG SET can have an operator term")
 	case terms == nil:
-		s.Error("ERR this server keeps no operator's term")
+		s.Error("ERR this server does not store an operator term")
 	case len(args) == 2:
 		s.Int(int64(min(terms.Newest(s.Context()), math.MaxInt64)))
 	case len(args) > 3:
@@ -49,7 +49,7 @@ func clientOperatorTerm(s *Session, args [][]byte) {
 	default:
 		term, ok := parseLength(args[2])
 		if !ok || term < 1 {
-			s.Error("ERR an operator's term is an integer from 1 on")
+			s.Error("ERR an operator term must be a positive integer")
 			return
 		}
 		ctx, cancel := context.WithTimeout(slots.WithTerm(s.srv.changes, uint64(term)), termWithin)

@@ -313,7 +313,7 @@ func (s *Server) spreadShard(channel, payload []byte) error {
 func (s *Server) PublishHere(shard bool, channel, payload []byte) {
 	if shard {
 		if err := s.spreadShard(channel, payload); err != nil {
-			s.log.Warn("a script's message isn't sent to the other nodes", "reason", err)
+			s.log.Warn("cannot send a script's message to the other nodes", "reason", err)
 		}
 		s.hub.publish(shardChannels, channel, payload)
 		s.publishElsewhere(channel, payload)
@@ -321,7 +321,7 @@ func (s *Server) PublishHere(shard bool, channel, payload []byte) {
 	}
 	if s.opts.Spread != nil {
 		if err := s.opts.Spread(channel, payload); err != nil {
-			s.log.Warn("a script's message isn't sent to the other nodes", "reason", err)
+			s.log.Warn("cannot send a script's message to the other nodes", "reason", err)
 		}
 	}
 	s.hub.publish(channels, channel, payload)

@@ -23,7 +23,7 @@ const (
 var (
 	errInputLimit = errors.New("client reached max query buffer length")
 	errTotalInput = errors.New("input buffers of all clients reached their limit")
-	errNoTurn     = errors.New("other clients' large requests take the memory for them")
+	errNoTurn     = errors.New("other clients' large requests are using the memory for input buffers")
 )
 
 // input is a connection's input buffer. What it holds in memory follows what

@@ -63,7 +63,7 @@ func clientOperatorLog(s *Session, args [][]byte) {
 	users := s.srv.users
 	switch {
 	case !s.auth.operator || s.User() != users.Operator():
-		s.Error("NOPERM only who has connected to quorate-operator-socket sees this node's part of the log")
+		s.Error("NOPERM only connections to quorate-operator-socket can read this node's part of the log")
 	case equalFold(args[2], "REFUSED"):
 		refusalsHere(s, nil)
 	case equalFold(args[2], "LOGINS"):

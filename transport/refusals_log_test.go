@@ -77,8 +77,8 @@ func TestOperatorLog(t *testing.T) {
 	}
 	operator.do("client operator-log nothing", "-ERR syntax error\r\n")
 	operator.do("client operator-ready", "+OK\r\n")
-	c.do("client operator-ready", "-NOPERM only who has connected to quorate-operator-socket says that the users are as they should be\r\n")
-	c.do("client operator-log refused", "-NOPERM only who has connected to quorate-operator-socket sees this node's part of the log\r\n")
+	c.do("client operator-ready", "-NOPERM only connections to quorate-operator-socket can confirm the users\r\n")
+	c.do("client operator-log refused", "-NOPERM only connections to quorate-operator-socket can read this node's part of the log\r\n")
 	if len(ready) != 1 {
 		t.Errorf("the server has heard %d times that it may serve", len(ready))
 	}

@@ -57,7 +57,8 @@ type unreadableError struct{ key string }
 
 // Error implements error.
 func (e unreadableError) Error() string {
-	return fmt.Sprintf("key %.200q has a field that expires, which servers before Redis 7.4 and Valkey 9.0 don't know. Redis 7.4 gets it with quorate-rdb-format redis-7.4", e.key)
+	return fmt.Sprintf("key %.200q has an expiring field, which servers before Redis 7.4 and Valkey "+
+		"9.0 do not support. For Redis 7.4, set quorate-rdb-format redis-7.4", e.key)
 }
 
 // content returns what the session is to get.

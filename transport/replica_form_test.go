@@ -37,7 +37,7 @@ func TestReplicaForms(t *testing.T) {
 		conn.do("replconf "+c.says, "+OK\r\n")
 		if c.old {
 			conn.send("psync ? -1")
-			conn.want("-NOMASTERLINK key \"h\" has a field that expires")
+			conn.want("-NOMASTERLINK key \"h\" has an expiring field")
 			conn.Close()
 			continue
 		}

@@ -76,7 +76,7 @@ func (k *Keeper) KeepFoundDir(dir aof.Dir) error {
 		return err
 	}
 	if orphans {
-		k.Warn("append-only files aren't loaded without their manifest, which says what belongs to the data", "path", dir.Path)
+		k.Warn("append-only files are not loaded because their manifest is missing", "path", dir.Path)
 		return k.MoveFound(dir.Path)
 	}
 	m, err := dir.Manifest()
@@ -96,9 +96,9 @@ func (k *Keeper) MoveFound(path string) error {
 		err = os.Rename(path, kept)
 	}
 	if err != nil {
-		return fmt.Errorf("keep what was here before: %w", err)
+		return fmt.Errorf("keep the existing files: %w", err)
 	}
-	k.Warn("files that somebody else has put there were kept under another name", "path", path, "now", kept)
+	k.Warn("renamed existing files that this node did not write", "path", path, "now", kept)
 	return nil
 }
 
@@ -121,7 +121,7 @@ func nameForFound(path string) (string, error) {
 func (k *Keeper) ReportFound() {
 	path := k.dumpPath()
 	if found, err := k.foundFile(path); err == nil && found {
-		k.Warn("there is an RDB file that this node hasn't written. It isn't loaded, as there is data already: quorate restore loads it. "+
-			"It is kept under another name when the node writes its own", "file", path)
+		k.Warn("found an RDB file that this node did not write. It is not loaded because the node already has "+
+			"data: use quorate restore to load it. It will be renamed when the node writes its own", "file", path)
 	}
 }

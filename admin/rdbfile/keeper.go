@@ -189,14 +189,14 @@ func (s stoppable) Write(p []byte) (int, error) {
 	case s.k.superseded.Load():
 		return 0, errSuperseded
 	case s.k.stop.Load():
-		return 0, errors.New("the server stops")
+		return 0, errors.New("the server is shutting down")
 	}
 	return s.Writer.Write(p)
 }
 
 // errSuperseded is why a save in the background was given up that saved what FLUSHALL has
 // deleted. As in Redis it doesn't count as failed.
-var errSuperseded = errors.New("all keys were deleted meanwhile")
+var errSuperseded = errors.New("all keys were deleted during the save")
 
 // save writes the RDB file and, if compact says so, takes a Raft snapshot of each
 // replica. A save has begun, and ends.
@@ -236,7 +236,7 @@ func (k *Keeper) compact(background bool) (err error) {
 }
 
 // ErrSaving says that a save runs already.
-var ErrSaving = errors.New("a save runs already")
+var ErrSaving = errors.New("a save is already running")
 
 // Save is SAVE: it writes the file and, if compact says so, takes a Raft snapshot of each replica.
 func (k *Keeper) Save(compact bool) error {
@@ -260,7 +260,7 @@ func (k *Keeper) SaveInBackground() bool {
 func (k *Keeper) saveAside(compact bool) {
 	switch err := k.save(true, compact); {
 	case errors.Is(err, errSuperseded):
-		k.Warn("Background saving given up", "reason", err)
+		k.Warn("Background saving aborted", "reason", err)
 	case err != nil:
 		k.Warn("Background saving error", "error", err)
 	}
@@ -283,7 +283,7 @@ func (k *Keeper) Flushed() {
 	changes, err := k.writeDump(0)
 	k.endSave(false, changes, err)
 	if err != nil {
-		k.Warn("nothing saved for FLUSHALL", "error", err)
+		k.Warn("cannot save the RDB file after FLUSHALL", "error", err)
 	}
 }
 

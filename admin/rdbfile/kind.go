@@ -67,9 +67,9 @@ func (n *Notice) say(form rdb.Form, key string) {
 	switch {
 	case again:
 	case form == rdb.ForOldServer:
-		n.Warn("fields of hashes that expire stay for ever in RDB files, as quorate-rdb-format is redis-7.0", "first-key", key)
+		n.Warn("hash fields lose their expiry in RDB files because quorate-rdb-format is redis-7.0", "first-key", key)
 	default:
-		n.Warn("no redis-server can read the RDB files that are written now: they have a hash with a field that expires, and so the form of Valkey 9.0. "+
-			"quorate-rdb-format redis-7.4 writes them for Redis", "first-key", key)
+		n.Warn("Redis cannot read the RDB files written from now on: they contain a hash with an expiring field, and "+
+			"so use the format of Valkey 9.0. Set quorate-rdb-format redis-7.4 to write them for Redis", "first-key", key)
 	}
 }

@@ -136,7 +136,7 @@ func eachRecord(f *os.File, visit func(*rdb.Record) error) error {
 // Load puts the file in the place of the data, or with merge beside it.
 func (k *Keeper) Load(merge bool) error {
 	if k.Node.Router.Cluster() {
-		return errors.New("a node of a cluster doesn't load its RDB file")
+		return errors.New("a cluster node does not load its RDB file")
 	}
 	path := k.dumpPath()
 	head, err := node.ReadHead(path)

@@ -48,7 +48,7 @@ func TestOperatorTerm(t *testing.T) {
 	answer(next, "+OK", "CONFIG", "SET", "maxmemory", "300mb")
 	answer(dial(t, c.Addr(0), askTimeout), "+OK", "CONFIG", "SET", "maxmemory", "0") // who has no term isn't checked
 	app := answers(t, c.Addr(0), []string{"AUTH", "app", "a"}, "PING")
-	answer(app, "-NOPERM only who may run CONFIG SET", "CLIENT", "OPERATOR-TERM", "9")
+	answer(app, "-NOPERM only users who may run CONFIG SET", "CLIENT", "OPERATOR-TERM", "9")
 	answer(next, "+OK", "ACL", "SETUSER", "app", "+config|get")
 	for _, args := range [][]string{{"CONFIG", "GET", "*"}, {"INFO", "server"}} { // where files are on the machine is nothing for those who can't change the server
 		mine, err := next.Do(args...)
@@ -61,7 +61,7 @@ func TestOperatorTerm(t *testing.T) {
 		}
 	}
 	for _, wrong := range []string{"0", "-1", "x", "9223372036854775808"} {
-		answer(next, "-ERR an operator's term is an integer from 1 on", "CLIENT", "OPERATOR-TERM", wrong)
+		answer(next, "-ERR an operator term must be a positive integer", "CLIENT", "OPERATOR-TERM", wrong)
 	}
 
 	alone := startPlain(t)

@@ -87,7 +87,7 @@ func TestForgottenSecret(t *testing.T) {
 	c := startNodesHere(t, "--masterauth", "right")
 	must(t, c.Terminate(2))
 	must(t, c.Wipe(2)) // starts anew, as a node that nobody knows
-	for secret, reason := range map[string]string{"": "no proof: the node that connects has no masterauth", "wrong": "wrong secret: masterauth isn't the same"} {
+	for secret, reason := range map[string]string{"": "authentication failed: masterauth is set on the accepting node but not on the connecting node", "wrong": "wrong secret: masterauth differs"} {
 		before := logCount(t, c, 2, "waiting to form or join a cluster")
 		c.Node(2).SetArgs("--masterauth", secret)
 		must(t, c.Node(2).Start())
@@ -154,7 +154,7 @@ func TestSecureLinks(t *testing.T) {
 		l.wait(100)
 	}
 	for i := range c.Len() {
-		if answer := greetPeer(t, c.Addr(i)); !strings.Contains(answer, "plain text where TLS is asked for") {
+		if answer := greetPeer(t, c.Addr(i)); !strings.Contains(answer, "TLS is required: tls-cluster is yes") {
 			t.Errorf("node %d answers %q to a connection without TLS", i, answer)
 		}
 	}
@@ -163,7 +163,7 @@ func TestSecureLinks(t *testing.T) {
 	must(t, c.Wipe(2))
 	c.Node(2).SetArgs(append(ca.directives(t, "client"), "--tls-cluster", "yes")...)
 	must(t, c.Node(2).Start())
-	awaitLog(t, c, "the certificate of client has no name of a member", 1, 0, 2)
+	awaitLog(t, c, "the certificate of client does not name a member", 1, 0, 2)
 	must(t, c.Terminate(2))
 	c.Node(2).SetArgs(append(ca.directives(t, "redis-node"), "--tls-cluster", "yes")...)
 	must(t, c.Node(2).Start())

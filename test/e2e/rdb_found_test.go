@@ -131,7 +131,7 @@ func TestFilesOfOthersStay(t *testing.T) {
 		w.do()
 		kept(w.when, path+".found*", content)
 	}
-	if n := strings.Count(c.LogTails(400), "were kept under another name"); n != 5 {
+	if n := strings.Count(c.LogTails(400), "renamed existing files"); n != 5 {
 		t.Errorf("the log names %d files that were kept", n)
 	}
 	kept("the file of a killed server", unfinished, "all that it had saved")

@@ -256,8 +256,8 @@ func TestRDBFileCluster(t *testing.T) {
 	if again, err := filepath.Glob(nodeFile(c, 1) + ".found-*"); err != nil || len(again) > 0 {
 		t.Errorf("a node keeps its own file: %v %v", again, err)
 	}
-	if log := c.Node(1).LogTail(400); !strings.Contains(log, "there is an RDB file that this node hasn't written") ||
-		!strings.Contains(log, "were kept under another name") {
+	if log := c.Node(1).LogTail(400); !strings.Contains(log, "found an RDB file that this node did not write") ||
+		!strings.Contains(log, "renamed existing files") {
 		t.Errorf("the log doesn't say what became of the file: %s", log)
 	}
 }

@@ -115,7 +115,7 @@ func TestRDBFile(t *testing.T) {
 		t.Errorf("a file was written without save points: %v", err)
 	}
 	again(t, c)
-	if log := c.LogTails(30); strings.Contains(log, "hasn't written") {
+	if log := c.LogTails(30); strings.Contains(log, "an RDB file that this node did not write") {
 		t.Errorf("the file that the node began with counts as another's:\n%s", log)
 	}
 	text(t, c.Addr(0), "SAVE")

@@ -77,5 +77,5 @@ func TestRequirepassOverruled(t *testing.T) {
 	must(t, p.Stop(patience))
 	must(t, p.Start())
 	answers(t, addr, []string{"AUTH", "b"}, "GET", "k")
-	eventually(t, "the cluster's setting is named", func() error { return warned(p, "the cluster's setting counts", "directive=requirepass") })
+	eventually(t, "the cluster's setting is named", func() error { return warned(p, "the cluster's setting overrides", "directive=requirepass") })
 }

@@ -178,7 +178,7 @@ func TestSettingsRewrite(t *testing.T) {
 	}
 	must(t, p.Start())
 	answers(t, addr, []string{"AUTH", "hidden-word"}, "PING")
-	if logged(p, "the cluster's setting counts") == nil {
+	if logged(p, "the cluster's setting overrides") == nil {
 		t.Error("what the file has is said to be overruled")
 	}
 }
@@ -231,7 +231,7 @@ func TestSettingsAmongOld(t *testing.T) {
 			t.Errorf("beside an old build node %d has %s, want %s", i, got, want)
 		}
 	}
-	must(t, logged(c.Node(0), "[WARN]", "CONFIG SET has changed this node only", "slowlog-max-len"))
+	must(t, logged(c.Node(0), "[WARN]", "CONFIG SET changed only this node", "slowlog-max-len"))
 	replace(2)
 	for i := range c.Len() {
 		eventually(t, "the feature level rises", func() error { return hasLevel(c.Addr(i), int(rules.Newest)) })

@@ -206,7 +206,7 @@ func TestLoneServers(t *testing.T) {
 // TestMigrate: keys are moved to another server only by a region that writes all of them by itself. Any region can copy them, wherever they have their home.
 func TestMigrate(t *testing.T) {
 	t.Parallel()
-	const refused = "-ERR MIGRATE without COPY is refused"
+	const refused = "-ERR MIGRATE without COPY is not allowed"
 	eu, us := pair(t, 1, 1)
 	target := start(t, "target", 1)
 	host, port, _ := net.SplitHostPort(target.Addr(0))

@@ -14,13 +14,16 @@ import (
 
 // The reasons for refusals. They are read at both ends, so they don't say "here" and "there".
 var (
-	errUnproven    = errors.New("nodes on different machines must prove that they belong together: set masterauth to the same secret on all nodes, or tls-cluster yes")
-	errWrongSecret = errors.New("wrong secret: masterauth isn't the same on both nodes")
-	errNoSecret    = errors.New("no proof: the node that connects has no masterauth, and the one that it connects to has: set the same secret on all nodes")
-	errOneSecret   = errors.New("masterauth is set on the node that connects, and not on the one that it connects to: set the same secret on all nodes")
-	errPlain       = errors.New("plain text where TLS is asked for: tls-cluster is yes on the node that was connected to; " +
-		"the one that connects needs tls-cert-file, tls-key-file and tls-ca-cert-file")
-	errOld = errors.New("no proof: masterauth is set on one node, and the other runs a release before 0.3.0, which can't prove it")
+	errUnproven = errors.New("nodes on different machines must authenticate each other: set " +
+		"masterauth to the same secret on all nodes, or tls-cluster yes")
+	errWrongSecret = errors.New("wrong secret: masterauth differs between the two nodes")
+	errNoSecret    = errors.New("authentication failed: masterauth is set on the accepting node but " +
+		"not on the connecting node: set the same secret on all nodes")
+	errOneSecret = errors.New("masterauth is set on the connecting node but not on the accepting node: set the same secret on all nodes")
+	errPlain     = errors.New("TLS is required: tls-cluster is yes on the accepting node, so the " +
+		"connecting node needs tls-cert-file, tls-key-file and tls-ca-cert-file")
+	errOld = errors.New("authentication failed: masterauth is set on one node, but the other " +
+		"runs a release before 0.3.0, which cannot authenticate with it")
 )
 
 // askedForTLS is the error of a plain connection to a node that asks for TLS.
@@ -53,7 +56,7 @@ func (m *Mux) admit(p proof, node, cluster string, addr net.Addr) error {
 	if !m.opts.Earlier() || cluster == "" || ours != cluster || !p.old && m.wantsTLS() {
 		return lacking
 	}
-	m.refusals.note("a node is let in though it has proved nothing, since earlier releases can't: anybody could take its place until this is set",
+	m.refusals.note("admitted an unauthenticated node, because earlier releases cannot authenticate: anyone could impersonate it until this is set",
 		addr, node, lacking)
 	return nil
 }

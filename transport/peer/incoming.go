@@ -114,9 +114,9 @@ func (m *Mux) receive(raw net.Conn) (net.Conn, visitor, error) {
 	}
 	why := err
 	if crowded {
-		why = errors.New("too many connections have proved nothing yet")
+		why = errors.New("too many connections are still unauthenticated")
 	} else if late.Load() {
-		why = errors.New("it proved nothing in time")
+		why = errors.New("it did not authenticate in time")
 	}
 	m.refusals.note("peer refused", raw.RemoteAddr(), v.node, why)
 	return raw, v, err

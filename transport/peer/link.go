@@ -189,7 +189,7 @@ func (m *Mux) TrySecure(addr string) error {
 }
 
 // errNoTLSThere says that the other end doesn't speak TLS.
-var errNoTLSThere = errors.New("TLS is asked for on the node that connects, and the one that it connects to has no certificate, or runs a release before 0.3.0")
+var errNoTLSThere = errors.New("the connecting node requires TLS, but the accepting node has no certificate or runs a release before 0.3.0")
 
 // dialOnce is dial with or without TLS.
 func (m *Mux) dialOnce(addr string, purpose byte, secure bool) (net.Conn, dialled, error) {

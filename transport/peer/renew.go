@@ -20,7 +20,7 @@ const (
 )
 
 // errOutOfForce is why a connection is closed whose other end hasn't proved what is asked for now.
-var errOutOfForce = errors.New("what was proved on it isn't enough any more: masterauth, or TLS, has changed here and not there")
+var errOutOfForce = errors.New("its authentication is no longer sufficient: masterauth or TLS has changed on this node but not on the other")
 
 // fits reports whether a proof is the one that this node asks for now. An old release can't give a better one.
 func (m *Mux) fits(p proof) bool {

@@ -97,7 +97,7 @@ func (m *Mux) secure(ctx context.Context, raw net.Conn, dialled bool) (c net.Con
 // checkMember says why a certificate isn't one of a member, in words for both ends.
 func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certificate, members []string, now time.Time) error {
 	if len(chain) == 0 {
-		return errors.New("no certificate was shown")
+		return errors.New("no certificate was presented")
 	}
 	c := *chain[0]
 	c.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), oidCertType.Equal)
@@ -111,17 +111,17 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 		return fmt.Errorf("%s has expired: it was valid until %s", who, c.NotAfter.UTC().Format(time.DateTime))
 	}
 	if now.Before(c.NotBefore) {
-		return fmt.Errorf("%s isn't valid yet: only from %s on", who, c.NotBefore.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s is not valid until %s", who, c.NotBefore.UTC().Format(time.DateTime))
 	}
 	_, err := c.Verify(x509.VerifyOptions{Roots: cas, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return fmt.Errorf("%s comes from another CA than those in tls-ca-cert-file", who)
+		return fmt.Errorf("%s is not signed by a CA in tls-ca-cert-file", who)
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage, err == nil && !mayServe(&c):
-		return fmt.Errorf("%s isn't one for servers", who)
+		return fmt.Errorf("%s is not a server certificate", who)
 	case err != nil:
-		return fmt.Errorf("%s can't be trusted: %w", who, err)
+		return fmt.Errorf("%s cannot be verified: %w", who, err)
 	}
 	if own != nil {
 		members = append(slices.Clone(members), certificateNames(own)...)
@@ -132,7 +132,7 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 	}
 	delete(known, "")
 	if !slices.ContainsFunc(theirs, func(name string) bool { return known[plainName(name)] }) {
-		return fmt.Errorf("%s has no name of a member: name it in quorate-tls-node-names, if it is one", who)
+		return fmt.Errorf("%s does not name a member: if it belongs to one, add its name to quorate-tls-node-names", who)
 	}
 	return nil
 }

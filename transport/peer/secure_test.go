@@ -121,13 +121,13 @@ func TestCertificates(t *testing.T) {
 			{"the type of a server", ca.issue(t, "redis-node", certType(t, 0x40, false)), ""},
 			{"the type of a server, critical", ca.issue(t, "redis-node", certType(t, 0x40, true)), ""},
 			{"the use of a server", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }), ""},
-			{"no name of a member", ca.issue(t, "client", nil), "client has no name of a member"},
-			{"no name", ca.issue(t, "", nil), "has no name of a member"},
-			{"another CA", other.issue(t, "redis-node", nil), "comes from another CA"},
+			{"no name of a member", ca.issue(t, "client", nil), "client does not name a member"},
+			{"no name", ca.issue(t, "", nil), "does not name a member"},
+			{"another CA", other.issue(t, "redis-node", nil), "is not signed by a CA in tls-ca-cert-file"},
 			{"expired", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) }), "has expired"},
-			{"not valid yet", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Second) }), "isn't valid yet"},
-			{"the type of a client", ca.issue(t, "redis-node", certType(t, 0x80, false)), "isn't one for servers"},
-			{"the use of a client", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} }), "isn't one for servers"},
+			{"not valid yet", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Second) }), "is not valid until"},
+			{"the type of a client", ca.issue(t, "redis-node", certType(t, 0x80, false)), "is not a server certificate"},
+			{"the use of a client", ca.issue(t, "redis-node", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} }), "is not a server certificate"},
 		} {
 			for _, dials := range []bool{true, false} {
 				n := simnet.New(1)

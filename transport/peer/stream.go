@@ -26,7 +26,7 @@ func (m *Mux) OpenStream(nodeID, addr string) (net.Conn, error) {
 	addr = m.opts.Resolve(nodeID, addr)
 	conn, d, err := m.dial(addr, purposeStream)
 	if err != nil && strings.Contains(err.Error(), unknownPurpose) {
-		return nil, notDelivered(errors.New("its release is older than 0.6.0, and takes no streams"))
+		return nil, notDelivered(errors.New("its release is older than 0.6.0 and does not support streams"))
 	}
 	if err != nil {
 		return nil, err
