@@ -41,7 +41,7 @@ func describe(s *state) string {
 	case !s.has():
 		return "none"
 	case s.Out:
-		return s.Name + " was given up, and takes no writes"
+		return s.Name + " was removed and does not accept writes"
 	}
 	var all []string
 	for _, m := range s.Members {
@@ -65,7 +65,7 @@ func (r *Regions) report(ctx context.Context) (*roster.Status, error) {
 	}
 	name := r.opt.Config.Current().Region.Name
 	if _, trouble := r.greeter.fetched(); trouble != nil && now == nil && name != "" {
-		return nil, fmt.Errorf("region %s hasn't begun: %s", name, trouble.Error())
+		return nil, fmt.Errorf("region %s is not active yet: %s", name, trouble.Error())
 	}
 	return nil, nil
 }
