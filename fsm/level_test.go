@@ -32,7 +32,7 @@ func TestCommandLevels(t *testing.T) {
 		case known && !slices.Contains(released, line):
 			t.Errorf("%s needs another feature level than in the releases", line)
 		case !known && level <= releasedLevel:
-			t.Errorf("%s is new: nodes of earlier releases stop at an entry that has it. Its entry in the table needs Level: see CONTRIBUTING.md, A feature level", line)
+			t.Errorf("%s is new: nodes of earlier releases stop at an entry that has it. Its entry in the table needs Level: see CONTRIBUTING.md, Add a feature level", line)
 		}
 	}
 	for _, c := range append(Commands(), internalCommands...) {
