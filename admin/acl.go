@@ -30,13 +30,23 @@ func (ac *ACLCommands) aclCommand() *transport.Command {
 	dryrun.Since = "7.0.0"
 	return &transport.Command{
 		Spec: command.Spec{Name: "ACL", Arity: -2, Group: "server", Since: "6.0.0", Complexity: "That of the subcommand.",
-			Summary: "A container of the commands about users.",
-			Differs: "In a cluster `SETUSER`, `DELUSER` and `LOAD` change the users of all nodes, and answer when the nodes that can be reached follow. Without a majority for the slot map nothing changes.\n" +
-				"`LIST`, `GETUSER`: single commands stand in the order of their names, and patterns with quotes or parentheses inside a selector in quotes.\n" +
-				"`LOAD` ends only the connections of users that it removes there. Errors in the file have words of our own.\n" +
-				"`LOG` has what all nodes have refused that are one server in plain mode. It keeps 1 KiB of a key or channel. Of a transaction it has what was refused to data commands first.\n" +
-				"`SETUSER`: the rules `db=0,1`, `alldbs` and `resetdbs` are those of Valkey 9.1. `GETUSER` has the field `databases` only if some are forbidden.\n" +
-				"`SETUSER` refuses a rule with a zero byte; Redis reads the part in front of it. The first change that gives the default user a password ends that user's connections on the other nodes."},
+			Summary: "Manages users and their permissions.",
+			Differs: "In a cluster, `SETUSER`, `DELUSER` and `LOAD` change the users on all " +
+				"nodes, and reply when all reachable nodes have applied the change. If the slot " +
+				"map has no majority, nothing changes.\n" +
+				"`LIST`, `GETUSER`: Individual commands are sorted by name. Inside a selector, " +
+				"patterns that contain quotes or parentheses are quoted.\n" +
+				"`LOAD` closes only the connections of users that it removes. Errors in the file " +
+				"are worded differently than in Redis.\n" +
+				"`LOG` includes the denials of all nodes of a plain server. It records up to 1 KiB " +
+				"of a key or channel name. For a transaction, denials of data commands are " +
+				"recorded first.\n" +
+				"`SETUSER` supports the rules `db=0,1`, `alldbs` and `resetdbs` of Valkey 9.1. " +
+				"`GETUSER` includes the field `databases` only if some databases are denied.\n" +
+				"`SETUSER` rejects a rule that contains a zero byte, whereas Redis truncates the " +
+				"rule there.\n" +
+				"When the default user first gets a password, that user's connections to the other " +
+				"nodes are closed."},
 		Sub: []*transport.Command{
 			sub("CAT", -2, plain, "[categoryname]", "O(1)", "Lists the categories, or the commands of one.", aclCat),
 			sub("DELUSER", -3, admin, "username [username ...]", "O(1)", "Deletes users.", ac.aclDelUser),

@@ -61,18 +61,37 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	subs = append(subs, &transport.Command{Run: clusterHelpFor(subs), Spec: helpSpec("cluster", "5.0.0", command.Loading|command.Stale)})
 	return &transport.Command{
 		Spec: command.Spec{Name: "CLUSTER", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on subcommand.",
-			Summary: "A container of the commands about the cluster.",
-			Differs: "What changes the cluster changes it for all nodes at once: `DELSLOTS`, `FORGET` and `SETSLOT NODE` needn't be repeated on the others, and do no harm there.\n" +
-				"`NODES`, `SLOTS`, `SHARDS`: nodes that `REPLICATE` has made replicas are shown as such. The others are masters, and the shards of which they have copies besides aren't shown. `PING` and `PONG` times are 0.\n" +
-				"`BUMPEPOCH` always replies `STILL`, and `SET-CONFIG-EPOCH` changes nothing: epochs are terms of Raft.\n" +
-				"`FORGET` works for several nodes in plain mode, too, dead or alive. There it is answered when the next one may be stopped.\n" +
-				"`COUNT-FAILURE-REPORTS` is 1 for a node that has failed: the node that leads the slot map alone decides that.\n" +
-				"`INFO` counts no messages, and has fields of our own, `quorate_*`.\n" +
-				"`MEET` is answered when the nodes have met, or after two seconds with `OK`; the node goes on by itself. Two clusters become one if one of them has no keys: its nodes keep their IDs, slots and masters. If the two can never be one cluster (both have keys, another `masterauth`, an older release) the reply is an error with the reason.\n" +
-				"`RESET` gives the node a new ID also when it is soft: the old one has had votes.\n" +
-				"`SETSLOT MIGRATING` and `IMPORTING` only mark a slot. The first `MIGRATE` of its keys or `SETSLOT NODE` moves it as a whole, and no client gets `-ASK`. `SETSLOT NODE` is answered when the node has the slot with its keys. For slots of a row, as redis-cli moves them, it is answered up to a second earlier; until then the slot works where it is.\n" +
-				"`SHARDS`: `replication-offset` counts entries of the log.\n" +
-				"`COUNTKEYSINSLOT`, `GETKEYSINSLOT`, `SLOT-STATS`: an error while the slot has no primary. `MYSHARDID` and `SLOT-STATS` are those of later versions of Redis; the latter counts keys only."},
+			Summary: "Inspects and manages the cluster.",
+			Differs: "Changes to the cluster apply to all nodes at once. You do not need to " +
+				"repeat `DELSLOTS`, `FORGET` or `SETSLOT NODE` on the other nodes, but doing so is " +
+				"harmless.\n" +
+				"`NODES`, `SLOTS`, `SHARDS`: Only nodes that were assigned with `REPLICATE` are " +
+				"shown as replicas. All other nodes are shown as masters, and the replicas that " +
+				"they hold of other shards are not listed. The `PING` and `PONG` times are 0.\n" +
+				"`BUMPEPOCH` always replies `STILL`, and `SET-CONFIG-EPOCH` has no effect, because " +
+				"epochs are Raft terms.\n" +
+				"`FORGET` also works on a plain server with several nodes, for both dead and " +
+				"running nodes. In plain mode, it replies when it is safe to stop the next node.\n" +
+				"`COUNT-FAILURE-REPORTS` returns 1 for a failed node, because only the leader of " +
+				"the slot map decides whether a node has failed.\n" +
+				"`INFO` does not count messages, and has additional fields named `quorate_*`.\n" +
+				"`MEET` replies when the nodes have met. If that takes more than two seconds, it " +
+				"replies `OK` and the node keeps trying. Two clusters merge if one of them has no " +
+				"keys, and the nodes of that cluster keep their IDs, slots and masters. If the " +
+				"clusters cannot merge, the reply is an error with the reason: both have keys, " +
+				"their `masterauth` differs, or one runs an older release.\n" +
+				"`RESET` gives the node a new ID even with `SOFT`, because the old ID has voted in " +
+				"elections.\n" +
+				"`SETSLOT MIGRATING` and `IMPORTING` only mark a slot. The first `MIGRATE` of one " +
+				"of its keys, or `SETSLOT NODE`, moves the whole slot, so clients never get " +
+				"`-ASK`. `SETSLOT NODE` replies when the target has the slot and its keys. For " +
+				"consecutive slots, as redis-cli moves them, it replies up to a second earlier, " +
+				"and the slot remains available on its old node until it has moved.\n" +
+				"`SHARDS`: `replication-offset` counts log entries.\n" +
+				"`COUNTKEYSINSLOT`, `GETKEYSINSLOT` and `SLOT-STATS` fail while the slot has no " +
+				"primary.\n" +
+				"`MYSHARDID` and `SLOT-STATS` come from later versions of Redis. `SLOT-STATS` " +
+				"reports only key counts."},
 		Sub: subs,
 	}
 }

@@ -11,7 +11,10 @@ func (cc *ClusterCommands) clusterFailoverCommand() *transport.Command {
 	return &transport.Command{Run: cc.inCluster(cc.a.inTerm(cc.clusterFailover)), Spec: command.Spec{Name: "FAILOVER", Arity: -2,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 		Summary: "Has this replica and its master change places.",
-		Differs: "`FORCE` and `TAKEOVER` change nothing: only a replica with all acknowledged writes takes over, and a majority decides. The reply comes once it has, or after a second. A new replica waits up to ten seconds before for its primary's data.", Syntax: "[FORCE | TAKEOVER]"}}
+		Differs: "`FORCE` and `TAKEOVER` have no effect. A failover always needs a " +
+			"majority, and a replica that has all acknowledged writes. The command replies " +
+			"when the replica has taken over, or after one second. A new replica first waits " +
+			"up to ten seconds for its primary's data.", Syntax: "[FORCE | TAKEOVER]"}}
 }
 
 // clusterFailover implements CLUSTER FAILOVER [FORCE | TAKEOVER]. The checks and their words are those of redis-server 7.0.15.

@@ -25,9 +25,17 @@ func (cc *ClusterCommands) clusterMigration() *transport.Command {
 	return &transport.Command{Run: cc.migration, Spec: command.Spec{Name: "MIGRATION", Arity: -3,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "8.4.0", Complexity: "O(N) where N is the number of slots",
 		Summary: "Moves slots with their keys to this node, and shows and controls moves.",
-		Differs: "In plain mode, too, where clients see no slots. `STATUS` has fields of our own: `seconds_left`, -1 while unknown, and `write_pause_ms`, the longest that clients had to wait. " +
-			"`RATE` is in bytes a second from each node, 0: as many as it can. `CANCEL` leaves slots that have arrived where they are. What is on its way begins anew after `FLUSHALL`, or when the old owner's shard gets another primary. " +
-			"`SHARDS` has the server divide its keys evenly among so many shards, in both modes. `PLACEMENT` has one node be the primary of all of them, as far as possible, or each node of as many as the others.",
+		Differs: "This command also works in plain mode, although clients see no slots " +
+			"there.\n" +
+			"`STATUS` has two additional fields: `seconds_left`, which is -1 while unknown, " +
+			"and `write_pause_ms`, the longest time that clients had to wait.\n" +
+			"`RATE` limits the bytes per second that each node sends. 0 means no limit.\n" +
+			"`CANCEL` leaves slots that have already moved on their new shard.\n" +
+			"A transfer in progress starts again after `FLUSHALL`, or when the source shard " +
+			"changes its primary.\n" +
+			"`SHARDS` divides the keys evenly among the given number of shards, in both modes.\n" +
+			"`PLACEMENT` either makes one node the primary of all shards, as far as possible, " +
+			"or spreads the primaries evenly over the nodes.",
 		Syntax: "<IMPORT start-slot end-slot [start-slot end-slot ...] | STATUS [ID task-id | ALL] | CANCEL <ID task-id | ALL> | PAUSE <ID task-id | ALL> | RESUME <ID task-id | ALL> | RATE <ID task-id | ALL> bytes-per-second | SHARDS count | PLACEMENT <DENSE | SPARSE>>"}}
 }
 

@@ -51,8 +51,11 @@ func (l *LargeLogs) commandlogCommand() *transport.Command {
 	}
 	return &transport.Command{
 		Spec: command.Spec{Name: "COMMANDLOG", Arity: -2, Group: "server", Since: "8.1.0", Complexity: "That of the subcommand.",
-			Summary: "A container of the commands about the logs of slow and large commands.",
-			Differs: "As with `SLOWLOG`. The size of a request is that of its arguments, without the protocol's bytes. Commands without a key that several shards of a cluster answer aren't in the logs of large ones."},
+			Summary: "Inspects the logs of slow commands, large requests and large replies.",
+			Differs: "The notes on `SLOWLOG` also apply here.\n" +
+				"The size of a request is the size of its arguments, without protocol overhead.\n" +
+				"Keyless commands that run on several shards of a cluster do not appear in the " +
+				"logs of large requests and replies."},
 		Sub: []*transport.Command{
 			sub("GET", 4, "count "+types, "O(N), N: entries returned", "Returns the latest entries of a log.", l.commandlogGet, "nondeterministic_output"),
 			sub("LEN", 3, types, "O(1)", "Returns the number of entries of a log.", l.ofLog(func(s *transport.Session, log *slowLog) { s.Int(int64(log.len())) }),

@@ -18,9 +18,17 @@ func (a *Admin) configCommand() *transport.Command {
 	}
 	return &transport.Command{
 		Spec: command.Spec{Name: "CONFIG", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on subcommand.",
-			Summary: "A container of the commands about the configuration.",
-			Differs: "`SET` in a cluster changes all nodes where clients notice a difference ([which](configuration.md)). What is agreed so comes before `redis.conf` at the next start. One value may have 64 KiB, and so may one user's name and rules, all users together 4 MiB.\n" +
-				"`GET` answers an empty value for `masterauth`, `masteruser`, `requirepass` and the passphrases of keys to a user who may not run `SET`. On a server that a program operates (`CLIENT OPERATOR-TERM`) he doesn't see paths of the machine either, nor in `INFO`."},
+			Summary: "Reads and changes the configuration.",
+			Differs: "In a cluster, `SET` changes a directive on all nodes if clients could " +
+				"notice a difference between nodes. The [configuration " +
+				"reference](configuration.md) gives the scope of each directive. At the next " +
+				"start, such cluster-wide values take precedence over `redis.conf`.\n" +
+				"A value is limited to 64 KiB, as are the name and rules of one user. All users " +
+				"together are limited to 4 MiB.\n" +
+				"`GET` returns empty values for `masterauth`, `masteruser`, `requirepass` and key " +
+				"passphrases to a user who may not run `CONFIG SET`. On a server that is " +
+				"controlled by an operator program (`CLIENT OPERATOR-TERM`), file system paths are " +
+				"also hidden from such a user, both here and in `INFO`."},
 		Sub: []*transport.Command{
 			{Run: a.configGet, Spec: spec("GET", -3, "2.0.0", "Returns the values of directives.", "parameter [parameter ...]")},
 			{Run: a.configSet, Spec: spec("SET", -4, "2.0.0", "Sets directives while the server runs.", "parameter value [parameter value ...]")},

@@ -20,14 +20,26 @@ import (
 func (a *Admin) debugCommand() *transport.Command {
 	return &transport.Command{Run: a.debug, Spec: command.Spec{Name: "DEBUG", Internal: true, Arity: -2,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale,
-		Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.", Summary: "A container of the commands for debugging.",
-		Differs: "Has the subcommands that `DEBUG HELP` lists; the others look into Redis's own structures.\n" +
-			"`SLEEP` stops the connection, not the server, which would no longer be primary. In `MULTI` it sleeps behind the transaction. At a master that Sentinels watch it gives the leadership away first, if the others would have missed it.\n" +
-			"`OBJECT` has no `lru` fields. `at` is where the key's entry lies in this process, `ql_compressed` is 0.\n" +
-			"`RELOAD NOSAVE` is refused in a cluster, where no `RELOAD` writes the file, and changes nothing if the file can't be read. On several plain nodes it writes the file's keys, and other clients see parts of it meanwhile.\n" +
-			"`LOADAOF` is `RELOAD`: the append-only files are a copy.\n" +
-			"`SET-DISABLE-DENY-SCRIPTS 1`: the primary's switch counts. Of `DEBUG`, scripts can then call `PROTOCOL` and `SLEEP`, which keeps the reply back and not the script.\n" +
-			"Where it is disabled a user without permission for it gets `NOPERM`. So with `MODULE`."}}
+		Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.", Summary: "Provides debugging subcommands.",
+		Differs: "Only the subcommands listed by `DEBUG HELP` are supported. The others " +
+			"inspect Redis's internal structures.\n" +
+			"`SLEEP` blocks only the connection, because a blocked server would lose its " +
+			"primary role. Inside `MULTI`, it sleeps after the transaction. A primary that " +
+			"Sentinels monitor first hands over its role if the sleep is long enough that they " +
+			"would have considered it down.\n" +
+			"`OBJECT` has no `lru` fields. `at` is the address of the key's entry in this " +
+			"process, and `ql_compressed` is 0.\n" +
+			"`RELOAD NOSAVE` is rejected in a cluster, where `RELOAD` never writes the RDB " +
+			"file. It changes nothing if the file cannot be read. On a plain server with " +
+			"several nodes, it loads the file's keys as writes, so other clients can see " +
+			"partially loaded data.\n" +
+			"`LOADAOF` is the same as `RELOAD`, because the append-only files are only a copy " +
+			"of the data.\n" +
+			"`SET-DISABLE-DENY-SCRIPTS 1`: The setting on the primary applies. Scripts can " +
+			"then call `DEBUG PROTOCOL` and `DEBUG SLEEP`. In a script, `SLEEP` delays the " +
+			"reply, not the script.\n" +
+			"If `DEBUG` is disabled, a user without permission for it gets `NOPERM`. The same " +
+			"applies to `MODULE`."}}
 }
 
 func (a *Admin) debug(s *transport.Session, args [][]byte) {

@@ -23,12 +23,28 @@ import (
 func (a *Admin) infoCommand() *transport.Command {
 	return &transport.Command{Run: a.info, Spec: command.Spec{Name: "INFO", Arity: -1, Flags: command.Loading | command.Stale,
 		ACL: command.Dangerous, Group: "server", Since: "1.0.0", Complexity: "O(1)", Syntax: "[section [section ...]]",
-		Summary: "Returns figures about the server.",
-		Differs: "Figures about forks, defragmentation and the replication backlog are 0, and so are `used_memory_lua` and `used_memory_vm_*`. `used_memory_scripts` and `used_memory_functions` count text only. `used_cpu_*_main_thread` are missing.\n" +
-			"[Fields of our own](#fields-of-info) are about the shards, the disk and Go. `INFO metrics` returns what the page `/metrics` has, in the text format of Prometheus, and `INFO totals` what is cheap enough to be asked for every second.\n" +
-			"`rdb_last_load_keys_loaded` and `_expired`: how many keys a plain node had after it loaded its own snapshot and log, and how many had expired; 0 in a cluster.\n" +
-			"`loading_total_bytes` counts the log besides the file. `current_cow_size` is what had to be copied because it was about to change. `aof_rewrite_in_progress` is about the append-only files, or without them about the log.\n" +
-			"`Replication` of a master that is also a replica of other shards has `master_host`, `master_link_status` and the like besides, of the worst link to a leader. `master_repl_offset` counts entries of the log while no replica of Redis's kind follows and `appendonly` is off, else bytes of the stream.",
+		Summary: "Returns information and statistics about the server.",
+		Differs: "The fields for forks, defragmentation and the replication backlog are 0, " +
+			"as are `used_memory_lua` and `used_memory_vm_*`. `used_memory_scripts` and " +
+			"`used_memory_functions` count only source text. The fields " +
+			"`used_cpu_*_main_thread` are missing.\n" +
+			"[Additional fields](#fields-of-info) describe the shards, the disk and the Go " +
+			"runtime.\n" +
+			"`INFO metrics` returns the contents of `/metrics` in the Prometheus text format. " +
+			"`INFO totals` returns values that are cheap enough to poll every second.\n" +
+			"`rdb_last_load_keys_loaded` is the number of keys that a plain node had after " +
+			"loading its own snapshot and log, and `rdb_last_load_keys_expired` is the number " +
+			"that had expired. Both are 0 in a cluster.\n" +
+			"`loading_total_bytes` includes the log as well as the file.\n" +
+			"`current_cow_size` is the amount of data that had to be copied because it was " +
+			"about to change.\n" +
+			"`aof_rewrite_in_progress` refers to the append-only files, or to the Raft log if " +
+			"they are disabled.\n" +
+			"On a primary that is also a replica of other shards, the `Replication` section " +
+			"includes `master_host`, `master_link_status` and related fields. They describe " +
+			"the node's worst link to another primary.\n" +
+			"`master_repl_offset` counts log entries if no Redis-protocol replica is attached " +
+			"and `appendonly` is off. Otherwise, it counts bytes of the replication stream.",
 		Tips: []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}}}
 }
 
@@ -144,11 +160,11 @@ func infoServer(a *Admin, s *transport.Session, f *fields) {
 	f.add("io_threads_active", 0)
 	infoListeners(a.Config.Current(), f)
 	if zone := a.Config.Current().Announce.Zone; zone != "" { // Redis 7.0 has no such line
-		f.add("availability_zone", zone) // `availability-zone`, if it is set
+		f.add("availability_zone", zone) // value of `availability-zone`, if set
 	}
-	f.add("go_version", runtime.Version()) // release of Go that built the program
-	f.add("quorate_version", a.Version)    // release of the program
-	f.add("quorate_commit", a.Commit)      // commit that it was built from
+	f.add("go_version", runtime.Version()) // Go version that built the binary
+	f.add("quorate_version", a.Version)    // Quorate release
+	f.add("quorate_commit", a.Commit)      // commit from which the binary was built
 }
 
 // infoListeners says where clients can connect. The numbers are those of the kinds.
@@ -158,13 +174,13 @@ func infoListeners(s *config.Settings, f *fields) {
 		at += ",bind=" + b
 	}
 	if s.Port != 0 {
-		f.add("listener0", fmt.Sprintf("name=tcp%s,port=%d", at, s.Port)) // addresses and port for clients, as from Redis 7.2 on
+		f.add("listener0", fmt.Sprintf("name=tcp%s,port=%d", at, s.Port)) // client addresses and port, in the format of Redis 7.2
 	}
 	if s.UnixSocket != "" {
 		f.add("listener1", "name=unix,bind="+s.UnixSocket) // the same for `unixsocket`
 	}
 	if s.TLS.Port != 0 {
-		f.add("listener2", fmt.Sprintf("name=tls%s,port=%d", at, s.TLS.Port)) // and for `tls-port`
+		f.add("listener2", fmt.Sprintf("name=tls%s,port=%d", at, s.TLS.Port)) // the same for `tls-port`
 	}
 }
 
@@ -186,11 +202,11 @@ func infoClients(a *Admin, s *transport.Session, f *fields) {
 		waited, untilGone = waited+all, untilGone+gone
 		g.View(watches.Add)
 	}
-	f.add("pubsub_clients", st.PubSub.Clients)          // clients that subscribe to something
-	f.add("watching_clients", len(watches.Sessions))    // clients that have keys watched, `WATCH`
-	f.add("total_watched_keys", watches.Watched)        // keys that they watch
-	f.add("total_blocking_keys", waited+watches.Waited) // keys for which blocked clients wait
-	f.add("total_blocking_keys_on_nokey", untilGone)    // of them those whose deletion ends a wait, too
+	f.add("pubsub_clients", st.PubSub.Clients)          // clients with at least one subscription
+	f.add("watching_clients", len(watches.Sessions))    // clients that are watching keys with `WATCH`
+	f.add("total_watched_keys", watches.Watched)        // keys that clients are watching
+	f.add("total_blocking_keys", waited+watches.Waited) // keys on which clients are blocked
+	f.add("total_blocking_keys_on_nokey", untilGone)    // blocking keys whose deletion also unblocks a client
 }
 
 // peerConnections returns how many connections there are with other nodes.
@@ -241,59 +257,62 @@ func infoKeyspace(a *Admin, _ *transport.Session, f *fields) {
 
 // infoQuorate writes what Redis has no section for: the node, its cluster, its disk and its replicas.
 func infoQuorate(a *Admin, s *transport.Session, f *fields) {
-	f.add("node_id", a.Node.ID())                         // ID of this node, as `CLUSTER MYID` returns it
+	f.add("node_id", a.Node.ID())                         // ID of this node, as returned by `CLUSTER MYID`
 	f.add("release", a.Version)                           // release that this node runs
-	f.add("releases", a.Node.Releases())                  // how many nodes run which release
-	f.add("feature_level", a.Node.Level())                // feature level in force
-	f.add("feature_level_allowed", a.Node.HighestLevel()) // highest level that this node agrees to
+	f.add("releases", a.Node.Releases())                  // number of nodes that run each release
+	f.add("feature_level", a.Node.Level())                // active feature level
+	f.add("feature_level_allowed", a.Node.HighestLevel()) // highest feature level that this node allows
 	if v := a.Node.Placement.Voters(); v > 0 {
-		f.add("voters", v) // plain mode: how many nodes vote; a majority of them has what is acknowledged
+		f.add("voters", v) // in plain mode, the number of voting nodes; a majority stores each acknowledged write
 	}
 	if !a.Node.Router.Cluster() {
-		f.add("shards", max(1, len(a.Node.Map().Groups))) // plain mode: how many there are
+		f.add("shards", max(1, len(a.Node.Map().Groups))) // in plain mode, the number of shards
 	}
 	if a.Node.Router.Cluster() || a.Node.Forwarder.Group() != nil {
 		f.add("cluster_id", a.Node.Map().Cluster)  // ID of the cluster
-		f.add("map_version", a.Node.Map().Version) // version of the slot map that this node has
+		f.add("map_version", a.Node.Map().Version) // version of this node's slot map
 		complete := a.Node.Placement.Redundancy()
-		f.add("cluster_complete", complete) // whether the next node may be stopped: yes, no, or unknown while the node can't find out
+		f.add("cluster_complete", complete) // whether it is safe to stop a node: `yes`, `no`, or `unknown` if this node cannot tell
 		if complete.Reason != "" {
-			f.add("cluster_incomplete_reason", complete.Reason) // why `cluster_complete` isn't yes
+			f.add("cluster_incomplete_reason", complete.Reason) // why `cluster_complete` is not `yes`
 		}
 	}
 	if a.Node.Router.Clustered() {
-		f.add("removed", a.Node.Removal.Removed()) // whether this node was removed from the others, and serves nobody
+		f.add("removed", a.Node.Removal.Removed()) // whether this node was removed from the cluster and no longer serves clients
 		c := a.Node.Repair.Compared()
-		f.add("replicas_compared", c.Done) // comparisons of a shard's copies that this node has led
+		f.add("replicas_compared", c.Done) // replica comparisons that this node has led
 		if !c.Last.IsZero() {
-			f.add("replicas_compared_last", c.Last.Unix()) // when the last of them ended, in Unix seconds
+			f.add("replicas_compared_last", c.Last.Unix()) // Unix time at which the last comparison ended
 		}
-		f.add("replicas_differed", c.Differed) // how many of them found a difference
-		f.add("replicas_renewed", c.Renewed)   // replicas of this node that were wrong and got their data from the others
+		f.add("replicas_differed", c.Differed) // comparisons that found a difference
+		f.add("replicas_renewed", c.Renewed)   // replicas on this node that were rebuilt because their data was wrong
 	}
 	scope := "group"
 	if a.Node.Memory.LimitsNode() {
 		scope = "node"
 	}
-	f.add("maxmemory_scope", scope) // what `maxmemory` limits: the data of the node, or of each shard
+	f.add("maxmemory_scope", scope) // whether `maxmemory` limits the data of the node or of each shard
 	if d := a.Node.Disk(); d != nil {
 		n, total := d.Syncs()
 		avg := time.Duration(0)
 		if n > 0 {
 			avg = total / time.Duration(n)
 		}
-		f.add("log_writes", n)                          // writes to the log since the start
-		f.add("log_write_avg_usec", avg.Microseconds()) // how long one takes on average, sync included, in microseconds
-		f.add("disk_free", d.Free())                    // free bytes on the disk of `dir`
-		f.add("disk_full", d.Full())                    // whether writes are refused because the disk is full
-		f.add("disk_log_room", d.LogRoom())             // bytes by which the log may grow until writes are refused
+		f.add("log_writes", n)                          // log writes since startup
+		f.add("log_write_avg_usec", avg.Microseconds()) // average duration of a log write including its sync, in microseconds
+		f.add("disk_free", d.Free())                    // free bytes on the disk that holds `dir`
+		f.add("disk_full", d.Full())                    // whether writes are rejected because the disk is full
+		f.add("disk_log_room", d.LogRoom())             // bytes that the log can grow before writes are rejected
 	}
 	infoTLS(a, s, f)
 	for _, g := range a.groupFigures() {
-		// This node's copy of a shard; `group0` is the slot map. `state` is leader (the primary), follower, candidate or recovering: then
-		// the log was damaged, or the data differed from the others', and the copy doesn't vote until it is up to date again. Copies with
-		// the same `applied` have the same `chain`. In plain mode with several shards `loans` are transactions for which the shard's keys
-		// are lent to another one, and `debts` those whose new values it has yet to bring to others: both are 0 when nobody writes.
+		// State of this node's replica of shard N. `group0` is the slot map. `state` is `leader`
+		// (the primary), `follower`, `candidate` or `recovering`. A recovering replica had a
+		// damaged log or data that differed from the others, and does not vote until it has caught
+		// up. Replicas with the same `applied` index have the same `chain` checksum. In plain mode
+		// with several shards, `loans` counts cross-shard transactions that have locked keys of
+		// this shard, and `debts` counts those whose results it must still write back to other
+		// shards. Both are 0 when there are no writes.
 		f.add("group"+g.Group, fmt.Sprintf("state=%s,serving=%v,term=%d,last=%d,commit=%d,applied=%d,chain=%016x,keys=%.0f,log_bytes=%.0f,used_memory=%d,loans=%d,debts=%d",
 			strings.ToLower(g.State), g.Serving, g.Term, g.LastIndex, g.CommitIndex, g.machineIndex, g.chain, g.Keys, g.LogBytes, g.used, g.loans, g.debts))
 	}

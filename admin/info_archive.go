@@ -21,7 +21,7 @@ func infoArchive(a *Admin, f *fields) {
 	if a.Archive != nil {
 		now = a.Archive()
 	}
-	f.add("quorate_archive_enabled", map[bool]int{true: 1}[now.On]) // 1 if the log goes to an archive (`quorate-archive`)
+	f.add("quorate_archive_enabled", map[bool]int{true: 1}[now.On]) // 1 if a log archive is configured (`quorate-archive`)
 	if !now.On && now.Err == "" {
 		return
 	}
@@ -29,13 +29,13 @@ func infoArchive(a *Admin, f *fields) {
 	if now.Pending {
 		status = "pending"
 	}
-	f.add("quorate_archive_place", now.Place)                              // where that is
-	f.add("quorate_archive_seconds_behind", int64(now.Behind/time.Second)) // for how long writes to shards of this node wait to be in it
+	f.add("quorate_archive_place", now.Place)                              // location of the log archive
+	f.add("quorate_archive_seconds_behind", int64(now.Behind/time.Second)) // how long writes to this node's shards have waited to be archived
 	f.add("quorate_archive_last_write_status", status)                     // `ok` if all shards are archived and were checked to be restorable, `pending` until that is known, or `err`
 	f.add("quorate_archive_last_error", now.Err)                           // the reason for `err`
 	f.add("quorate_archive_restorable_until", now.Until)                   // the newest restore point of the whole server in Unix ms, or 0
 	f.add("quorate_archive_last_check_time", checked)                      // Unix time by which the files of all shards were last checked, or 0
-	f.add("quorate_archive_damage_found", now.Damage)                      // how often this node has found files missing or damaged
+	f.add("quorate_archive_damage_found", now.Damage)                      // number of times that this node found missing or damaged files
 }
 
 func statusOf(ok bool) string {

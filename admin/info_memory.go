@@ -117,10 +117,10 @@ func infoMemory(a *Admin, s *transport.Session, f *fields) {
 	f.add("active_defrag_running", 0)
 	f.add("lazyfree_pending_objects", 0)
 	f.add("lazyfreed_objects", lazyFreed(a))
-	f.add("go_heap_alloc", m.heap.HeapAlloc)                // bytes of objects on Go's heap, garbage included
-	f.add("go_heap_sys", m.heap.HeapSys)                    // bytes of address space that Go has for its heap
-	f.add("go_gc_runs", m.heap.NumGC)                       // garbage collections since the start
-	f.add("go_gc_pause_total_us", m.heap.PauseTotalNs/1000) // how long they have stopped the process in all, in microseconds
+	f.add("go_heap_alloc", m.heap.HeapAlloc)                // bytes allocated on the Go heap, including garbage
+	f.add("go_heap_sys", m.heap.HeapSys)                    // bytes of address space reserved for the Go heap
+	f.add("go_gc_runs", m.heap.NumGC)                       // garbage collections since startup
+	f.add("go_gc_pause_total_us", m.heap.PauseTotalNs/1000) // total garbage collection pause time, in microseconds
 }
 
 // ratio adds how large a is in relation to b, and by how many bytes it is larger.

@@ -32,8 +32,8 @@ func infoPersistence(a *Admin, _ *transport.Session, f *fields) {
 		infoLoading(a.Node.Startup.Progress(), f)
 	}
 	infoArchive(a, f)
-	f.add("quorate_log_bytes", bytes)                             // bytes that the log has grown by since the last snapshots
-	f.add("quorate_fsync_policy", a.Config.Current().AppendFsync) // `appendfsync`, as it is in force
+	f.add("quorate_log_bytes", bytes)                             // bytes added to the log since the last snapshots
+	f.add("quorate_fsync_policy", a.Config.Current().AppendFsync) // effective value of `appendfsync`
 }
 
 // infoAppendOnly shows the append-only files, and of the log what would be theirs

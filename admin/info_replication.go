@@ -52,10 +52,10 @@ func infoReplication(a *Admin, s *transport.Session, f *fields) {
 		f.add(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d", c.IP, c.Port, state, c.Offset, c.Lag))
 	}
 	if several {
-		f.add("quorate_role", map[bool]string{true: "leader", false: "follower"}[leads]) // plain mode with several nodes: leader (the primary) or follower
+		f.add("quorate_role", map[bool]string{true: "leader", false: "follower"}[leads]) // in plain mode with several nodes, `leader` (the primary) or `follower`
 	}
 	if alone {
-		f.add("quorate_acknowledges_without_replicas", 1) // 1 if this node acknowledges alone: no replica votes
+		f.add("quorate_acknowledges_without_replicas", 1) // 1 if this node acknowledges writes alone, because no replica votes
 	}
 	failover := "no-failover"
 	if a.Node.Leadership.FailingOver() {

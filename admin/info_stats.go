@@ -49,7 +49,7 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("sync_partial_ok", 0)
 	f.add("sync_partial_err", 0)
 	f.add("expired_keys", expired)
-	f.add("expired_fields", expiredFields) // fields of hashes that have expired
+	f.add("expired_fields", expiredFields) // hash fields that have expired
 	f.add("expired_stale_perc", fmt.Sprintf("%.2f", a.stalePercent()))
 	f.add("expired_time_cap_reached_count", 0) // expired keys are deleted by the entries of the log
 	f.add("expire_cycle_cpu_milliseconds", 0)
@@ -84,15 +84,15 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("io_threaded_writes_processed", 0)
 	f.add("reply_buffer_shrinks", 0)
 	f.add("reply_buffer_expands", 0)
-	f.add("client_query_buffer_limit_disconnections", st.OverInput)   // clients that were closed because of what they had sent
-	f.add("client_output_buffer_limit_disconnections", st.OverOutput) // clients that were closed because of replies and messages that they hadn't read
+	f.add("client_query_buffer_limit_disconnections", st.OverInput)   // clients disconnected for exceeding the query buffer limit
+	f.add("client_output_buffer_limit_disconnections", st.OverOutput) // clients disconnected for exceeding the output buffer limit
 	f.add("quorate_panics", panics.Count())                           // panics that the process recovered from; each is a bug, and the log has its stack
 	log := &s.Server().Users().Log
-	f.add("acl_access_denied_auth", log.Refused(security.Auth))       // logins that were refused
-	f.add("acl_access_denied_cmd", log.Refused(security.Command))     // commands that their user may not run
-	f.add("acl_access_denied_key", log.Refused(security.Key))         // commands with a key that their user may not use
-	f.add("acl_access_denied_channel", log.Refused(security.Channel)) // commands with a channel that their user may not use
-	f.add("acl_access_denied_db", log.Refused(security.Database))     // commands in a database that their user may not use
+	f.add("acl_access_denied_auth", log.Refused(security.Auth))       // failed authentication attempts
+	f.add("acl_access_denied_cmd", log.Refused(security.Command))     // commands denied by command permissions
+	f.add("acl_access_denied_key", log.Refused(security.Key))         // commands denied by key permissions
+	f.add("acl_access_denied_channel", log.Refused(security.Channel)) // commands denied by channel permissions
+	f.add("acl_access_denied_db", log.Refused(security.Database))     // commands denied by database permissions
 }
 
 // catchUp waits until the node's replicas have what their leaders had, where there is a node: a Sentinel has none.

@@ -21,13 +21,13 @@ func infoTLS(a *Admin, s *transport.Session, f *fields) {
 	if t.ServerEnds.IsZero() {
 		return
 	}
-	f.add("tls_cert_ends", t.ServerEnds.UTC().Format(time.RFC3339)) // when `tls-cert-file` or its CA's certificate ends
-	f.add("tls_cert_ends_in_days", daysUntil(t.ServerEnds))         // whole days until then
+	f.add("tls_cert_ends", t.ServerEnds.UTC().Format(time.RFC3339)) // expiry time of `tls-cert-file` or of its CA certificate
+	f.add("tls_cert_ends_in_days", daysUntil(t.ServerEnds))         // whole days until `tls_cert_ends`
 	if !t.ClientEnds.IsZero() {
-		f.add("tls_client_cert_ends", t.ClientEnds.UTC().Format(time.RFC3339)) // the same of `tls-client-cert-file`
-		f.add("tls_client_cert_ends_in_days", daysUntil(t.ClientEnds))         // whole days until then
+		f.add("tls_client_cert_ends", t.ClientEnds.UTC().Format(time.RFC3339)) // the same expiry time for `tls-client-cert-file`
+		f.add("tls_client_cert_ends_in_days", daysUntil(t.ClientEnds))         // whole days until `tls_client_cert_ends`
 	}
-	f.add("tls_failed_handshakes", s.Server().FailedHandshakes()) // clients that didn't get through the TLS handshake
+	f.add("tls_failed_handshakes", s.Server().FailedHandshakes()) // failed TLS handshakes with clients
 }
 
 // daysUntil returns the whole days that are left, less than 0 behind the end.

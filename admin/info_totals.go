@@ -29,11 +29,12 @@ func infoTotals(a *Admin, s *transport.Session, f *fields) {
 	f.add("rdb_last_save_time", saves.LastSave.Unix())
 	f.add("rdb_changes_since_last_save", saves.Changes)
 	f.add("aof_rewrite_in_progress", map[bool]int{true: 1}[a.AOF.Figures().Rewriting])
-	f.add("monitoring_clients", st.Monitors) // clients that have sent `MONITOR`
+	f.add("monitoring_clients", st.Monitors) // clients that are running `MONITOR`
 	f.add("pubsub_channels", st.PubSub.Channels)
 	f.add("pubsub_patterns", st.PubSub.Patterns)
 	for i, t := range a.Counters.kinds() {
-		// Commands of clients, and how long they took in microseconds: those that read data, that may write, and others.
+		// Number of client commands and their total duration in microseconds. N is `read`, `write`
+		// or `other`.
 		f.add("commands_"+[...]string{"read", "write", "other"}[i], fmt.Sprintf("calls=%d,usec=%d", t.Calls, t.Micros))
 	}
 	groups := a.groups()
@@ -48,7 +49,8 @@ func infoTotals(a *Admin, s *transport.Session, f *fields) {
 				ttl = max(0, all.Sum/float64(all.Expires)-float64(time.Now().UnixMilli()))
 			}
 			_, scripts := m.Scripting.Scripts()
-			// This node's copy of a shard, with what has happened to its keys since the start.
+			// Key statistics of this node's replica of shard N, including hits, misses, expirations
+			// and evictions since startup.
 			f.add("shard"+fmt.Sprint(id), fmt.Sprintf("leads=%t,keys=%d,expires=%d,avg_ttl=%.0f,used_memory=%d,scripts=%d,hits=%d,misses=%d,expired=%d,evicted=%d",
 				g.Replica.Leading(), all.Keys, all.Expires, ttl, m.Used()-fsm.StartupMemory, scripts+m.Scripting.FunctionBytes(), m.Stats.Hits.Load(), m.Stats.Misses.Load(), m.Stats.Expired.Load(), m.Stats.Evicted.Load()))
 		})

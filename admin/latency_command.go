@@ -20,10 +20,21 @@ func (a *Admin) latencyCommand() *transport.Command {
 	histogram.Complexity = "O(N), N: commands in the reply"
 	return &transport.Command{
 		Spec: command.Spec{Name: "LATENCY", Arity: -2, Group: "server", Since: "2.8.13", Complexity: "That of the subcommand.",
-			Summary: "A container of the commands about latency.",
-			Differs: "Times of events are those of the execution, as in Redis, without waiting for disks and other nodes. `HISTOGRAM`, and `commandstats` and `latencystats` of `INFO`, have what the client waited for.\n" +
-				"Events: `command` and `fast-command`; `aof-fsync-always`, a write to the node's log with its sync; `aof-write-alone`, one without; `fork`, the beginning of a snapshot or an RDB file, for which writes wait (nothing forks); `expire-cycle`, an entry that only deletes expired keys, its commit included; `eviction-cycle`, the primary's choice of keys to evict. No client waits for what Redis's other events measure.\n" +
-				"`DOCTOR` has texts of our own."},
+			Summary: "Reports latency events and histograms.",
+			Differs: "As in Redis, events measure execution time. They exclude the wait for " +
+				"disks and other nodes. In contrast, `HISTOGRAM` and the `INFO` sections " +
+				"`commandstats` and `latencystats` measure how long the client waited.\n" +
+				"The events `command` and `fast-command` measure commands.\n" +
+				"The event `aof-fsync-always` measures a write to the node's log including its " +
+				"sync, and `aof-write-alone` a write without a sync.\n" +
+				"The event `fork` measures the start of a snapshot or RDB file, during which " +
+				"writes wait. The process does not actually fork.\n" +
+				"The event `expire-cycle` measures a log entry that only deletes expired keys, " +
+				"including its commit. `eviction-cycle` measures how long the primary takes to " +
+				"choose keys for eviction.\n" +
+				"Redis's other events are not reported, because clients never wait for what they " +
+				"measure.\n" +
+				"`DOCTOR` returns different text than in Redis."},
 		Sub: []*transport.Command{
 			sub("LATEST", 2, "2.8.13", "", "Returns the latest sample of every event.", special, a.latency.latest),
 			sub("HISTORY", 3, "2.8.13", "event", "Returns the samples of an event.", special, a.latency.history),

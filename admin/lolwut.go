@@ -12,8 +12,8 @@ func lolwutCommand(cfg *config.Config) *transport.Command {
 		Name: "LOLWUT", Arity: -1, Flags: command.ReadOnly | command.Fast,
 		Group: "server", Since: "5.0.0", Complexity: "O(1)",
 		Syntax:  "[VERSION version]",
-		Summary: "Returns the version of Redis whose commands the server answers.",
-		Differs: "Prints the version line.",
+		Summary: "Returns the Redis version that the server is compatible with.",
+		Differs: "The reply contains only the version line.",
 	}}
 }
 

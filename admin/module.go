@@ -15,7 +15,7 @@ func (a *Admin) moduleCommand() *transport.Command {
 	}
 	return &transport.Command{
 		Spec: command.Spec{Name: "MODULE", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "That of the subcommand.",
-			Summary: "A container of the commands about modules."},
+			Summary: "Provides the module subcommands. Modules cannot be loaded."},
 		Sub: []*transport.Command{
 			{Run: func(s *transport.Session, _ [][]byte) { s.Array(0) }, Spec: command.Spec{Name: "LIST", Arity: 2, Flags: flags, Group: "server",
 				Since: "4.0.0", Complexity: "O(N), N: modules", Summary: "Lists the modules: none.", Tips: []string{"nondeterministic_output_order"}}},

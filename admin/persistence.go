@@ -16,8 +16,13 @@ const saveFlags = command.Admin | command.NoScript | command.NoAsyncLoading
 // are served meanwhile.
 func (a *Admin) saveCommand() *transport.Command {
 	return &transport.Command{Run: a.saveNow, Spec: command.Spec{Name: "SAVE", Arity: 1, Flags: saveFlags | command.NoMulti,
-		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Writes a snapshot to disk and waits for it.",
-		Differs: "Blocks its client, not the server. In a cluster it also takes Raft snapshots, which make the log short. While a replica of the node is missing or behind its own log it waits five seconds and then replies what is missing. The file stays as it was, and writes go on: no file shall lack a shard."}}
+		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Writes a snapshot to disk and replies when it is complete.",
+		Differs: "The command blocks only its client, not the server. In a cluster, it also " +
+			"takes Raft snapshots, which compact the log.\n" +
+			"If one of the node's replicas is missing or has not yet applied its own log, the " +
+			"command waits five seconds and then fails with an error that names what is " +
+			"missing. The existing file is kept, so that an RDB file never lacks a shard, and " +
+			"writes continue."}}
 }
 
 func (a *Admin) saveNow(s *transport.Session, _ [][]byte) {
@@ -39,8 +44,9 @@ const errSaving = "ERR Background save already in progress"
 // bgsaveCommand is BGSAVE [SCHEDULE].
 func (a *Admin) bgsaveCommand() *transport.Command {
 	return &transport.Command{Run: a.bgsave, Spec: command.Spec{Name: "BGSAVE", Arity: -1, Flags: saveFlags,
-		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Starts to write a snapshot to disk.",
-		Differs: "As `SAVE`; what is missing sets the status to `err`. Only another save is in its way.", Syntax: "[SCHEDULE]"}}
+		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Writes a snapshot to disk in the background.",
+		Differs: "The notes on `SAVE` also apply here. If a replica is missing, the save " +
+			"status becomes `err`. Only another save can prevent the command from starting.", Syntax: "[SCHEDULE]"}}
 }
 
 func (a *Admin) bgsave(s *transport.Session, args [][]byte) {
@@ -63,8 +69,9 @@ func (a *Admin) bgsave(s *transport.Session, args [][]byte) {
 func (a *Admin) bgrewriteaofCommand() *transport.Command {
 	return &transport.Command{Run: a.bgrewriteaof, Spec: command.Spec{Name: "BGREWRITEAOF", Arity: 1,
 		Flags: command.Admin | command.NoScript | command.NoAsyncLoading, Group: "server", Since: "1.0.0", Complexity: "O(1)",
-		Summary: "Writes the append-only files anew in the background, and shortens the log.",
-		Differs: "Writes the append-only files anew, if `appendonly` is on, and takes snapshots, which make the Raft log short."}}
+		Summary: "Rewrites the append-only files in the background and compacts the log.",
+		Differs: "The command rewrites the append-only files if `appendonly` is on. It also " +
+			"takes snapshots, which compact the Raft log."}}
 }
 
 func (a *Admin) bgrewriteaof(s *transport.Session, _ [][]byte) {
@@ -92,7 +99,7 @@ func (a *Admin) lastsaveCommand() *transport.Command {
 	return &transport.Command{Run: func(s *transport.Session, _ [][]byte) { s.Int(a.RDB.LastSave().Unix()) },
 		Spec: command.Spec{Name: "LASTSAVE", Arity: 1, Flags: command.Loading | command.Stale | command.Fast,
 			ACL: command.Admins | command.Dangerous, Group: "server", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Returns the Unix time of the last snapshot that succeeded.", Tips: []string{"nondeterministic_output"}}}
+			Summary: "Returns the Unix time of the last successful snapshot.", Tips: []string{"nondeterministic_output"}}}
 }
 
 // shutdownCommand is SHUTDOWN. Everything acknowledged is in the log, so there
@@ -100,9 +107,10 @@ func (a *Admin) lastsaveCommand() *transport.Command {
 func (a *Admin) shutdownCommand() *transport.Command {
 	return &transport.Command{Run: a.shutdown, Spec: command.Spec{Name: "SHUTDOWN", Arity: -1,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
-		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Hands leadership over and stops the server.",
-		Differs: "Has other nodes take over first. An RDB file that can't be written doesn't keep it from ending: the data is in the log.",
-		Syntax:  "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]"}}
+		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Hands over the node's primary roles and stops the server.",
+		Differs: "The node first hands its primary roles over to other nodes. It shuts down " +
+			"even if it cannot write the RDB file, because the data is in the Raft log.",
+		Syntax: "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]"}}
 }
 
 func (a *Admin) shutdown(s *transport.Session, args [][]byte) {

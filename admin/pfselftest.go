@@ -13,7 +13,7 @@ func (a *Admin) pfselftestCommand() *transport.Command {
 		Name: "PFSELFTEST", Internal: true, Arity: 1, Flags: command.Admin, ACL: command.HyperLogLog,
 		Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1), a fraction of a second",
 		Summary: "Tests the HyperLogLog implementation.",
-		Differs: "Takes a million elements and 20 rounds.",
+		Differs: "The test uses one million elements and 20 rounds.",
 	}}
 }
 

@@ -29,36 +29,62 @@ func (rp *Replication) replicationCommands() []*transport.Command {
 	}
 	role := cmd("ROLE", 1, command.NoScript|command.Loading|command.Stale|command.Fast, "2.8.12", "O(1)", "", "Returns the role of this node.", rp.role)
 	role.ACL = command.Admins | command.Dangerous
-	role.Differs = "`slave` on nodes of one server that aren't the primary, also where `INFO` says `master`: some libraries look there before they read."
+	role.Differs = "The reply is `slave` on every node of a plain server except the primary, " +
+		"even if `INFO` reports `master`. Some client libraries check `ROLE` before they " +
+		"read."
 	differing := func(c *transport.Command, differences string) *transport.Command {
 		c.Differs = differences
 		return c
 	}
 	const hosts = "<host port | NO ONE>"
 	replicaOf := func(name, since string) *transport.Command {
-		c := cmd(name, 3, flags|command.Stale|command.NoAsyncLoading, since, "O(1)", hosts, "Has this server follow another one, or go on alone.", rp.a.inTerm(rp.replicaof))
+		c := cmd(name, 3, flags|command.Stale|command.NoAsyncLoading, since, "O(1)", hosts, "Makes this server a replica of another server, or stops replication.", rp.a.inTerm(rp.replicaof))
 		c.Spec.Also = 4 // NO ONE FORCE
 		return c
 	}
 	slaveOf := replicaOf("SLAVEOF", "1.0.0")
 	slaveOf.Deprecated, slaveOf.ReplacedBy = "5.0.0", "`REPLICAOF`"
-	replConf := cmd("REPLCONF", -1, flags|command.Loading|command.Stale|command.AllowBusy, "3.0.0", "O(1)", "", "Replicas describe themselves by it.", transport.ReplConf)
+	replConf := cmd("REPLCONF", -1, flags|command.Loading|command.Stale|command.AllowBusy, "3.0.0", "O(1)", "", "Configures a replica's replication connection.", transport.ReplConf)
 	replConf.Internal = true
 	return []*transport.Command{
 		role,
-		differing(replicaOf("REPLICAOF", "5.0.0"), "A server of this kind is joined: `NO ONE` then makes the replica the primary and the former primary its replica, and `NO ONE FORCE` is for when that is gone.\n"+
-			"While it follows a Redis server, writes are refused whatever `replica-read-only` says, and so is a value or transaction above 100 MB. The connection's time-out is 60 s. Tried with Redis 2.8.24, 3.2.13, 4.0.14, 5.0.14, 6.0.20, 6.2.16, 7.0.15, 7.2.6, 7.4.1 and 8.0.6, and with Valkey 8.0.1 and 9.1.2."),
-		differing(slaveOf, "As `REPLICAOF`."),
-		differing(cmd("PSYNC", -3, flags|command.NoAsyncLoading|command.NoMulti, "2.8.0", "", "replicationid offset", "Sends the state and then the stream of changes.", transport.PSync),
-			"Always `+FULLRESYNC`, after the file is complete; until then a newline comes each second. In a cluster a node that is primary of nothing replies `-NOMASTERLINK`, and the replica keeps its data and tries again.\n"+
-				"The stream has what this node is primary of, shards interleaved. Who follows has to attach again when that changes, slots move, or a snapshot replaces a state; with several shards also after `FLUSHALL`, `FUNCTION LOAD` and the like.\n"+
-				"`PUBLISH` stands in it at once, outside the `MULTI` of its transaction, under whatever database is selected. Stream commands that came after Redis 7.0 are sent by what they do, as `XACK`, `XCLAIM`, `XDEL` and `XTRIM`, without what streams remember of producers. "+
-				"What `STOREDIST` stores is sent as `DEL` and `ZADD`, as the last bit of a distance may differ there. An expired key is sent as `DEL`, never `UNLINK`, when a log entry deletes it; a read that finds one makes such an entry."),
-		cmd("SYNC", 1, flags|command.NoAsyncLoading|command.NoMulti, "1.0.0", "", "", "Sends the state and then the stream of changes.", transport.Sync),
+		differing(replicaOf("REPLICAOF", "5.0.0"), "If the target is a Quorate server, this node joins it. After that, "+
+			"`REPLICAOF NO ONE` makes this node the primary and the former primary its "+
+			"replica. Use `NO ONE FORCE` if the primary is permanently lost.\n"+
+			"While the server replicates from Redis, it rejects writes regardless of "+
+			"`replica-read-only`. It also rejects a replicated value or transaction larger "+
+			"than 100 MB. The connection times out after 60 s.\n"+
+			"Replication has been tested with Redis 2.8.24, 3.2.13, 4.0.14, 5.0.14, 6.0.20, "+
+			"6.2.16, 7.0.15, 7.2.6, 7.4.1 and 8.0.6, and with Valkey 8.0.1 and 9.1.2."),
+		differing(slaveOf, "The notes on `REPLICAOF` also apply here."),
+		differing(cmd("PSYNC", -3, flags|command.NoAsyncLoading|command.NoMulti, "2.8.0", "", "replicationid offset", "Sends the data set to a replica, followed by the replication stream.", transport.PSync),
+			"The reply is always `+FULLRESYNC`, and is sent when the RDB file is "+
+				"complete. Until then, the server sends a newline every second.\n"+
+				"In a cluster, a node that is not the primary of any shard replies "+
+				"`-NOMASTERLINK`. The replica then keeps its data and retries.\n"+
+				"The stream interleaves all shards for which this node is the primary. A replica "+
+				"must resynchronize when that set of shards changes, when slots move, or when a "+
+				"shard is restored from a snapshot. With several shards, it must also "+
+				"resynchronize after commands such as `FLUSHALL` and `FUNCTION LOAD`.\n"+
+				"`PUBLISH` enters the stream immediately, outside the `MULTI` of its transaction, "+
+				"and under whichever database is currently selected.\n"+
+				"Stream commands newer than Redis 7.0 are sent as the equivalent `XACK`, `XCLAIM`, "+
+				"`XDEL` and `XTRIM` commands, without the streams' information about producers.\n"+
+				"The result of `STOREDIST` is sent as `DEL` and `ZADD`, because the replica might "+
+				"compute a distance that differs in the last bit.\n"+
+				"An expired key is sent as `DEL`, never as `UNLINK`, when a log entry deletes it. "+
+				"A read that finds an expired key triggers such an entry."),
+		cmd("SYNC", 1, flags|command.NoAsyncLoading|command.NoMulti, "1.0.0", "", "", "Sends the data set to a replica, followed by the replication stream.", transport.Sync),
 		differing(replConf,
-			"`ip-address` is taken and not shown. `quorate-slot N` is our own: `SYNC` then sends the shard of that slot alone, with its number, term and index in an auxiliary field and no stream behind it, or replies `-MOVED`. With `capa quorate-newlines` newlines come before that file, too. `quorate backup` uses both."),
-		differing(cmd("FAILOVER", -1, flags|command.Stale, "6.2.0", "O(1)", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]", "Has another node take over.", rp.a.inTerm(rp.failover)),
-			"`FORCE` changes nothing: a node that lacks writes never takes over. Any node of the server takes the command."),
+			"`ip-address` is accepted but not displayed.\n"+
+				"`quorate-slot N` is specific to Quorate. A subsequent `SYNC` sends only the shard "+
+				"that has slot N, or replies `-MOVED`. The file has the shard's number, term and "+
+				"log index in an auxiliary field, and no command stream follows it.\n"+
+				"With `capa quorate-newlines`, the server also sends newlines while it prepares "+
+				"that file. `quorate backup` uses both options."),
+		differing(cmd("FAILOVER", -1, flags|command.Stale, "6.2.0", "O(1)", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]", "Hands the primary role over to another node.", rp.a.inTerm(rp.failover)),
+			"`FORCE` has no effect, because a node that is missing writes never takes "+
+				"over. You can send the command to any node of the server."),
 	}
 }
 

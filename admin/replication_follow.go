@@ -309,11 +309,11 @@ func (rp *Replication) infoFollowing(f *fields, at *fsm.Following) {
 		f.add("master_link_down_since_seconds", since(st.Down))
 	}
 	rp.infoAsReplica(f, true)
-	f.add("quorate_follow_bytes_behind", max(st.ReadOffset-at.Offset, 0)) // bytes of the stream that have arrived and aren't applied
-	f.add("quorate_follow_keys_total", st.Keys)                           // keys in the file that the followed server has sent
-	f.add("quorate_follow_keys_loaded", at.Loaded)                        // how many of them are loaded
-	f.add("quorate_follow_failed_commands", at.Failed)                    // commands that failed here and not there: if it isn't 0 the data differ
-	f.add("quorate_follow_full_syncs", st.FullSyncs)                      // how often the whole data set was sent
-	f.add("quorate_follow_broken_links", st.Links)                        // connections that have failed
-	f.add("quorate_follow_last_error", st.Error)                          // why the last one failed; empty if none has since
+	f.add("quorate_follow_bytes_behind", max(st.ReadOffset-at.Offset, 0)) // bytes of the replication stream received but not yet applied
+	f.add("quorate_follow_keys_total", st.Keys)                           // keys in the RDB file that the source server sent
+	f.add("quorate_follow_keys_loaded", at.Loaded)                        // keys loaded from that file so far
+	f.add("quorate_follow_failed_commands", at.Failed)                    // commands that succeeded on the source but failed here; if not 0, the data differs
+	f.add("quorate_follow_full_syncs", st.FullSyncs)                      // number of full synchronizations
+	f.add("quorate_follow_broken_links", st.Links)                        // failed connections to the source server
+	f.add("quorate_follow_last_error", st.Error)                          // reason for the last connection failure, or empty if there is none
 }

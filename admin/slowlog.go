@@ -144,8 +144,15 @@ func (a *Admin) slowlogCommand() *transport.Command {
 	all := "request_policy:all_nodes"
 	return &transport.Command{
 		Spec: command.Spec{Name: "SLOWLOG", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "That of the subcommand.",
-			Summary: "A container of the commands about the slow log.",
-			Differs: "Times are those of the execution, without waiting for disks and other nodes. Commands of a pipeline are measured 16 together, those of a transaction with it; they share their time. Where several nodes are one server a command is in the log of the node that has run it, with the address of the node that its client has sent it to. It also hides `tls-key-file-pass` and the arguments of an incomplete `AUTH2`."},
+			Summary: "Inspects the log of slow commands.",
+			Differs: "Durations measure execution time, and exclude the wait for disks and " +
+				"other nodes.\n" +
+				"Pipelined commands are timed in batches of 16, and the commands of a transaction " +
+				"are timed together. The commands in such a batch share the measured time.\n" +
+				"On a plain server with several nodes, a command appears in the log of the node " +
+				"that executed it, with the address of the node that received it from the client.\n" +
+				"The log also redacts `tls-key-file-pass` and the arguments of an incomplete " +
+				"`AUTH2`."},
 		Sub: []*transport.Command{
 			{Run: a.slowlogGet, Spec: command.Spec{Name: "GET", Arity: -2, Flags: flags, Group: "server", Since: "2.2.12", Syntax: "[count]",
 				Complexity: "O(N), N: entries returned", Summary: "Returns the latest entries.", Tips: []string{all, "nondeterministic_output"}}},

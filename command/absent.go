@@ -10,8 +10,8 @@ type Family struct {
 }
 
 const (
-	ofModule = "a module: a library for Redis's own process, with types and files of its own"
-	ofRedis8 = "a type that only Redis 8 has: neither Valkey nor earlier files know it"
+	ofModule = "Provided by a Redis module, which is a native library with its own data types and file formats."
+	ofRedis8 = "This data type exists only in Redis 8. Valkey and earlier file formats do not support it."
 )
 
 // Absent are the families that clients may ask for.

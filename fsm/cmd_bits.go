@@ -13,8 +13,9 @@ var bitCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "bitmap", Since: "2.2.0", Complexity: "O(1)",
 		Syntax:  "key offset value",
-		Summary: "Sets or clears one bit of the string at a key, which grows as needed, and returns what it was.",
-		Differs: "A bit offset reaches 1 GiB at most, also where `proto-max-bulk-len` is larger. So with `BITFIELD`.",
+		Summary: "Sets or clears one bit of a string, extending the string if needed, and returns the old bit.",
+		Differs: "A bit offset can address at most 1 GiB, even if `proto-max-bulk-len` is " +
+			"larger. The same limit applies to `BITFIELD`.",
 	}},
 	{Read: getbit, Spec: command.Spec{
 		Name: "GETBIT", Arity: 3, Flags: command.ReadOnly | command.Fast, ACL: command.Bitmap,
@@ -35,7 +36,7 @@ var bitCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "bitmap", Since: "2.8.7", Complexity: "O(N) where N is the length of the range",
 		Syntax:  "key bit [start [end [BYTE | BIT]]]",
-		Summary: "Finds the first bit that is set, or the first that isn't, in the string at a key or in a range of it.",
+		Summary: "Finds the first set or clear bit in a string, or in a range of it.",
 	}},
 	{Write: bitop, Needs: bitopNeeds, Options: laterBitops(), Spec: command.Spec{
 		Name: "BITOP", Arity: -4, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
@@ -55,7 +56,7 @@ var bitCommands = []*Command{
 		Group: "bitmap", Since: "3.2.0", Complexity: "O(1) for each subcommand",
 		Syntax:  "key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | INCRBY encoding offset increment> ...]",
 		Summary: "Reads, sets and increments integers of any width within the string at a key.",
-		Differs: "One that only makes the string longer counts as a change for `WATCH`.",
+		Differs: "A call that only extends the string counts as a modification for `WATCH`.",
 	}},
 	{Read: bitfieldRO, Spec: command.Spec{
 		Name: "BITFIELD_RO", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Bitmap,

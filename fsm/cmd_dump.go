@@ -20,17 +20,25 @@ var dumpCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value",
 		Syntax:  "key",
-		Summary: "Returns the value of a key in a form that RESTORE understands.",
-		Differs: "Compressed values and lists with elements above 8 KiB have other bytes; both servers read both. In a script it always compresses, whatever `rdbcompression` says: replicas must write the same.",
-		Tips:    []string{"nondeterministic_output"},
+		Summary: "Returns the value of a key, serialized for RESTORE.",
+		Differs: "The payload differs from Redis's for compressed values, and for lists " +
+			"with elements larger than 8 KiB. Both servers can read both forms.\n" +
+			"In a script, `DUMP` always compresses, regardless of `rdbcompression`, because " +
+			"all replicas must get the same result.",
+		Tips: []string{"nondeterministic_output"},
 	}},
 	{Write: restoreValue, Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
 		Name: "RESTORE", Arity: -4, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace | command.Dangerous,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value, O(N*log(N)) for a sorted set",
 		Syntax:  restoreSyntax,
-		Summary: "Creates a key with a value that DUMP has returned.",
-		Differs: "Always checks in full, whatever `sanitize-dump-payload` says. It refuses bytes behind the value, and streams whose nodes, groups, consumers or pending entries are out of order or contradict each other. Payloads of Redis up to 8.10 and Valkey up to 9 are taken, but for types that aren't known.",
+		Summary: "Creates a key from a value that DUMP has serialized.",
+		Differs: "The payload is always fully validated, regardless of " +
+			"`sanitize-dump-payload`. It is rejected if bytes follow the value, or if a " +
+			"stream's nodes, groups, consumers or pending entries are out of order or " +
+			"inconsistent.\n" +
+			"Payloads from Redis up to 8.10 and Valkey up to 9 are accepted, except for " +
+			"unsupported data types.",
 	}},
 	{Write: restoreValue, Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
 		Name: "RESTORE-ASKING", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking, ACL: command.Keyspace | command.Dangerous,
@@ -38,7 +46,7 @@ var dumpCommands = []*Command{
 		Keys:     command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group:    "server", Since: "3.0.0", Complexity: "O(N) where N is the size of the value, O(N*log(N)) for a sorted set",
 		Syntax:  restoreSyntax,
-		Summary: "Creates a key in a slot that is being imported, with a value that DUMP has returned.",
+		Summary: "Creates a key from a DUMP payload in a slot that is being imported.",
 	}},
 }
 

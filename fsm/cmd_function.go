@@ -26,7 +26,7 @@ var functionCommands = []*Command{
 		Name: "FCALL_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, evalNotesRO),
 		Group: "scripting", Since: "7.0.0", Complexity: "Depends on the function that is executed.",
 		Syntax:  "function numkeys [key ...] [arg ...]",
-		Summary: "Calls a function that only reads.",
+		Summary: "Calls a read-only function.",
 	}},
 	functionContainer,
 }

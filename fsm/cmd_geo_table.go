@@ -17,14 +17,15 @@ var geoCommands = []*Command{
 		Group: "geo", Since: "3.2.0", Complexity: "O(1)",
 		Syntax:  "key member1 member2 [M | KM | FT | MI]",
 		Summary: "Returns the distance between two members.",
-		Differs: "Distances are correctly rounded; the C library may differ in the last bit.",
+		Differs: "Distances are correctly rounded, so they can differ in the last bit from " +
+			"those that Redis computes with the C library.",
 	}},
 	{Read: geohash, Spec: command.Spec{
 		Name: "GEOHASH", Arity: -2, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "3.2.0", Complexity: "O(1) for each member",
 		Syntax:  "key [member [member ...]]",
-		Summary: "Returns the positions of members as geohashes in text.",
+		Summary: "Returns the positions of members as geohash strings.",
 	}},
 	{Read: geopos, Spec: command.Spec{
 		Name: "GEOPOS", Arity: -2, Flags: command.ReadOnly, ACL: command.Geo,
@@ -62,7 +63,8 @@ var geoCommands = []*Command{
 		Syntax: "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]]" +
 			" [ASC | DESC] [STORE key] [STOREDIST key]",
 		Summary: "Returns the members inside a circle around a position, or stores them at another key.",
-		Differs: "Of several `STORE` options a user needs permission for the key that is written.",
+		Differs: "If there are several `STORE` options, the user needs permission for the " +
+			"key that is actually written.",
 	}},
 	{Read: georadiusRO, Spec: command.Spec{
 		Name: "GEORADIUS_RO", Arity: -6, Flags: command.ReadOnly, ACL: command.Geo,
@@ -79,7 +81,7 @@ var geoCommands = []*Command{
 		Group: "geo", Since: "3.2.0", Complexity: geoComplexity,
 		Syntax: "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]]" +
 			" [ASC | DESC] [STORE key] [STOREDIST key]",
-		Summary: "Returns the members inside a circle around one of them, or stores them at another key.",
+		Summary: "Returns the members inside a circle around a member, or stores them at another key.",
 	}},
 	{Read: georadiusbymemberRO, Spec: command.Spec{
 		Name: "GEORADIUSBYMEMBER_RO", Arity: -5, Flags: command.ReadOnly, ACL: command.Geo,
@@ -87,7 +89,7 @@ var geoCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "3.2.10", Complexity: geoComplexity,
 		Syntax:  "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]",
-		Summary: "Returns the members inside a circle around one of them.",
+		Summary: "Returns the members inside a circle around a member.",
 	}},
 }
 

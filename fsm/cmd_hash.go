@@ -29,7 +29,7 @@ var hashCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "2.0.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax:  "key field value [field value ...]",
-		Summary: "Sets fields of a hash: HSET with an older reply.",
+		Summary: "Sets fields of a hash. Same as HSET, but replies OK.",
 	}},
 	{Read: hget, Spec: command.Spec{
 		Name: "HGET", Arity: 3, Flags: command.ReadOnly | command.Fast, ACL: command.Hash,
@@ -95,7 +95,7 @@ var hashCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "hash", Since: "2.0.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax:  "key field [field ...]",
-		Summary: "Deletes fields of a hash, and the key with the last of them.",
+		Summary: "Deletes fields of a hash, and deletes the key if no fields remain.",
 	}},
 	{Write: hincrby, InPlace: hincrbyInPlace, Spec: command.Spec{
 		Name: "HINCRBY", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
@@ -116,7 +116,7 @@ var hashCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "6.2.0", Complexity: "O(N) where N is the number of fields returned",
 		Syntax:  "key [count [WITHVALUES]]",
-		Summary: "Returns fields of a hash drawn at random.",
+		Summary: "Returns random fields of a hash.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Read: hscan, Options: []Option{loneScanOption("NOVALUES")}, Spec: command.Spec{
@@ -124,7 +124,7 @@ var hashCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of fields of the hash",
 		Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
-		Summary: "Walks the fields and values of a hash, some at every call.",
+		Summary: "Iterates over the fields and values of a hash.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 }

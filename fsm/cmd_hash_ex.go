@@ -23,14 +23,14 @@ var fieldCommands = []*Command{
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax: "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] " +
 			"FIELDS numfields field value [field value ...]",
-		Summary: "Sets fields of a hash with their expiry, if all may be set.",
+		Summary: "Sets fields of a hash and their expiry, optionally under a condition.",
 	}},
 	{Write: hgetdel, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: "HGETDEL", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "hash", Since: "9.1.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax:  "key FIELDS numfields field [field ...]",
-		Summary: "Returns the values of fields of a hash and deletes them, and the key with the last of them.",
+		Summary: "Returns and deletes fields of a hash, and deletes the key if no fields remain.",
 	}},
 }
 

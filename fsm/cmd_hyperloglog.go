@@ -14,7 +14,9 @@ var hyperloglogCommands = []*Command{
 		Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1) for each element",
 		Syntax:  "key [element [element ...]]",
 		Summary: "Adds elements to the HyperLogLog at a key, which is created if it is missing.",
-		Differs: "On a sparse value whose last run is cut off: `INVALIDOBJ` where it has to write into that run, which Redis overwrites. Registers that it changed before count as a change for `WATCH`.",
+		Differs: "If the last run of a sparse value is truncated, a write to that run fails " +
+			"with `INVALIDOBJ`, whereas Redis overwrites it. Registers that were changed " +
+			"before the error count as a modification for `WATCH`.",
 	}},
 	{Read: pfcount, Logged: &Command{Write: pfcountLogged, Spec: pfcountSpec}, Spec: pfcountSpec},
 	{Write: pfmerge, Spec: command.Spec{
@@ -33,8 +35,8 @@ var hyperloglogCommands = []*Command{
 		Keys:     []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess, Pos: 2, Step: 1}},
 		Group:    "hyperloglog", Since: "2.8.9", Complexity: "O(1), with a large constant",
 		Syntax:  "subcommand key",
-		Summary: "Shows how the HyperLogLog at a key is held, or makes it dense.",
-		Differs: "`DECODE` with a reply above `proto-max-bulk-len` is an error.",
+		Summary: "Inspects the encoding of a HyperLogLog, or converts it to the dense encoding.",
+		Differs: "`DECODE` fails if its reply would exceed `proto-max-bulk-len`.",
 	}},
 }
 
@@ -45,8 +47,9 @@ var pfcountSpec = command.Spec{
 	},
 	Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1) for one key, O(N) where N is the number of keys otherwise, with a large constant",
 	Syntax:  "key [key ...]",
-	Summary: "Estimates how many different elements were added to HyperLogLogs together.",
-	Differs: "On a `READONLY` connection to a replica the estimate isn't kept in the value: only a log entry changes values.",
+	Summary: "Estimates the number of distinct elements in the union of HyperLogLogs.",
+	Differs: "On a `READONLY` connection to a replica, the estimate is not cached in " +
+		"the value, because only a log entry can change a value.",
 }
 
 // sketch returns the bytes of the HyperLogLog that e is, which must not be

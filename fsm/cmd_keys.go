@@ -22,7 +22,7 @@ var keyCommands = []*Command{
 		Keys:  command.AllArgs(command.KeyRM | command.KeyDelete),
 		Group: "generic", Since: "4.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...]",
-		Summary: "Deletes keys and leaves it to the memory manager to free their values later.",
+		Summary: "Deletes keys and frees their memory in the background.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
 	{Read: exists, Spec: command.Spec{
@@ -45,7 +45,7 @@ var keyCommands = []*Command{
 		Keys:  command.AllArgs(command.KeyRO),
 		Group: "generic", Since: "3.2.1", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...]",
-		Summary: "Counts how many of the given keys exist and takes note of the access.",
+		Summary: "Updates the last access time of keys and returns how many of them exist.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
 	{Read: keys, Spec: command.Spec{
@@ -59,14 +59,19 @@ var keyCommands = []*Command{
 		Name: "SCAN", Arity: -2, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of keys in the database",
 		Syntax:  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
-		Summary: "Walks the keys of the database, some at every call.",
-		Differs: "A cursor has up to 53 bits. A walk goes on at the same node when primaries change, and finds all keys that were there from its beginning. In a cluster it is about the slots whose primary the node is, or is to be again (`quorate-spread-leaders-after`). Without a primary it is an error. So with `KEYS`, `DBSIZE` and `RANDOMKEY`.",
-		Tips:    []string{"nondeterministic_output", "request_policy:special"},
+		Summary: "Iterates over the keys of the database.",
+		Differs: "A cursor has up to 53 bits. An iteration can continue on the same node " +
+			"after a change of primary, and returns every key that existed throughout the " +
+			"iteration.\n" +
+			"In cluster mode, the command covers the slots for which the node is the primary, " +
+			"or will become the primary again (`quorate-spread-leaders-after`). It fails if " +
+			"these slots have no primary. The same applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
+		Tips: []string{"nondeterministic_output", "request_policy:special"},
 	}},
 	{Read: randomkey, Spec: command.Spec{
 		Name: "RANDOMKEY", Arity: 1, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
-		Summary: "Returns a key of the database drawn at random.",
+		Summary: "Returns a random key of the database.",
 		Tips:    []string{"request_policy:all_shards", "nondeterministic_output"},
 	}},
 	{Write: rename, Spec: command.Spec{
@@ -77,7 +82,7 @@ var keyCommands = []*Command{
 		},
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key newkey",
-		Summary: "Gives a key another name and overwrites what the name held.",
+		Summary: "Renames a key, overwriting the destination if it exists.",
 	}},
 	{Write: renamenx, Spec: command.Spec{
 		Name: "RENAMENX", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
@@ -87,7 +92,7 @@ var keyCommands = []*Command{
 		},
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key newkey",
-		Summary: "Gives a key another name unless that name exists.",
+		Summary: "Renames a key unless the destination exists.",
 	}},
 	{Write: copyKey, Needs: copyNeeds, Spec: command.Spec{
 		Name: "COPY", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace,
@@ -109,8 +114,9 @@ var keyCommands = []*Command{
 	{Spec: command.Spec{
 		Name: "OBJECT", Arity: -2,
 		Group: "generic", Since: "2.2.3", Complexity: "That of the subcommand.",
-		Summary: "Shows how the value at a key is held.",
-		Differs: "`IDLETIME`, `FREQ`: each node counts its own accesses, and a new primary knows of writes only.",
+		Summary: "Inspects how the value at a key is stored.",
+		Differs: "`IDLETIME`, `FREQ`: Each node tracks its own accesses. A new primary " +
+			"therefore knows only about earlier writes, not earlier reads.",
 	}, Sub: []*Command{
 		{Read: objectIdletime, Bound: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,

@@ -16,14 +16,14 @@ var listBlockingCommands = []*Command{
 		Keys:  allButLast,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
-		Summary: "Takes the first element of the first of several lists that has any, and waits until one has.",
+		Summary: "Pops the first element of the first non-empty list, blocking until one is available.",
 	}},
 	{Write: brpop, Wait: blpopWait, Spec: command.Spec{
 		Name: "BRPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  allButLast,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
-		Summary: "Takes the last element of the first of several lists that has any, and waits until one has.",
+		Summary: "Pops the last element of the first non-empty list, blocking until one is available.",
 	}},
 	{Write: brpoplpush, Wait: brpoplpushWait, Spec: command.Spec{
 		Name: "BRPOPLPUSH", Arity: 4, Flags: command.Write | command.DenyOOM | command.NoScript | command.Blocking, ACL: command.List,
@@ -31,21 +31,21 @@ var listBlockingCommands = []*Command{
 		Keys:  moveKeys,
 		Group: "list", Since: "2.2.0", Complexity: "O(1)",
 		Syntax:  "source destination timeout",
-		Summary: "Moves the last element of a list to the front of another and returns it; it waits until there is one. BLMOVE replaces it.",
+		Summary: "Moves the last element of a list to the front of another and returns it, blocking until one is available. Superseded by BLMOVE.",
 	}},
 	{Write: blmove, Wait: blmoveWait, Spec: command.Spec{
 		Name: "BLMOVE", Arity: 6, Flags: command.Write | command.DenyOOM | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout",
-		Summary: "Moves an element from one end of a list to one end of another and returns it; it waits until there is one.",
+		Summary: "Moves an element from one end of a list to one end of another and returns it, blocking until one is available.",
 	}},
 	{Write: blmovem, Wait: blmovemWait, Needs: manyMoveNeeds, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "BLMOVEM", Arity: -6, Flags: command.Write | command.DenyOOM | command.Blocking, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout [<COUNT count | EXACTLY count> <OBO | BULK>]",
-		Summary: "Moves elements from one end of a list to one end of another and returns them; it waits until there are enough.",
+		Summary: "Moves elements from one end of a list to one end of another and returns them, blocking until enough are available.",
 	}},
 	{Write: blmpop, Wait: blmpopWait, Spec: command.Spec{
 		Name: "BLMPOP", Arity: -5, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.List,
@@ -53,7 +53,7 @@ var listBlockingCommands = []*Command{
 			Pos: 2, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},
 		Group: "list", Since: "7.0.0", Complexity: "O(N+M) where N is the number of keys and M that of the elements returned",
 		Syntax:  "timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]",
-		Summary: "Takes elements from one end of the first of several lists that has any, and waits until one has.",
+		Summary: "Pops elements from the first non-empty list, blocking until one is available.",
 	}},
 }
 

@@ -12,8 +12,10 @@ var memoryCommands = []*Command{
 	{Spec: command.Spec{
 		Name: "MEMORY", Arity: -2,
 		Group: "server", Since: "4.0.0", Complexity: "That of the subcommand.",
-		Summary: "Shows how much memory things take.",
-		Differs: "`STATS` is about the process; figures of Redis's own structures are 0. `DOCTOR` and `MALLOC-STATS` have texts of our own.",
+		Summary: "Reports memory usage.",
+		Differs: "`STATS` describes the whole process. Fields for Redis's internal " +
+			"structures are 0.\n" +
+			"`DOCTOR` and `MALLOC-STATS` return different text than in Redis.",
 	}, Sub: []*Command{
 		{Read: memoryUsage, Bound: true, Spec: command.Spec{
 			Name: "USAGE", Arity: -3, Flags: command.ReadOnly,
@@ -21,7 +23,7 @@ var memoryCommands = []*Command{
 			Group: "server", Since: "4.0.0", Complexity: "O(1)",
 			Syntax:  "key [SAMPLES count]",
 			Summary: "Estimates the memory that a key and its value take.",
-			Differs: "An estimate of this server's own. `SAMPLES` changes nothing.",
+			Differs: "The result is Quorate's own estimate. `SAMPLES` has no effect.",
 		}},
 		{Read: memoryHelp, Spec: command.Spec{
 			Name: "HELP", Arity: 2, Flags: command.Loading | command.Stale,

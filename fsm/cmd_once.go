@@ -34,8 +34,10 @@ var onceCommands = []*Command{
 		Extract: onceKeys,
 		Group:   "transactions", Since: "0.5.0", Complexity: "That of the command, and O(N) where N is the size of its reply",
 		Syntax:  "id command [arg ...]",
-		Summary: "Runs a command that writes, once: with the same ID again it replies what it replied the first time.",
-		Differs: "A command of Quorate, since its release 0.5.0. `ONCE id MULTI` begins a transaction whose `EXEC` runs once. How to use it: [safe retries](clients.md#safe-retries).",
+		Summary: "Executes a write command at most once. A retry with the same ID returns the original reply.",
+		Differs: "This command is specific to Quorate, and was added in release 0.5.0. " +
+			"`ONCE id MULTI` starts a transaction whose `EXEC` runs only once. See [Safe " +
+			"retries](clients.md#safe-retries).",
 	}},
 }
 

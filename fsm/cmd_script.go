@@ -35,16 +35,18 @@ var scriptCommands = []*Command{
 		Group: "scripting", Since: "2.6.0", Complexity: scriptComplexity,
 		Syntax:  "script numkeys [key ...] [arg ...]",
 		Summary: "Runs a Lua script.",
-		Differs: "A script or function has a budget of steps and memory. The memory includes what commands such as `SETBIT` allocate.\n" +
-			"It runs with the ACL that its user had when it was sent. `server.SERVER_NAME` is `redis`.\n" +
+		Differs: "Each script or function has a limit on execution steps and on memory. " +
+			"Memory that commands such as `SETBIT` allocate counts toward the limit.\n" +
+			"A script runs with the permissions that its user had when it was sent.\n" +
+			"`server.SERVER_NAME` is `redis`.\n" +
 			"[Lua](lua.md) lists the limits, and differences such as the order of `pairs`.",
 	}},
 	{Read: evalReadOnly, Spec: command.Spec{
 		Name: "EVAL_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, evalNotesRO),
 		Group: "scripting", Since: "7.0.0", Complexity: scriptComplexity,
 		Syntax:  "script numkeys [key ...] [arg ...]",
-		Summary: "Runs a Lua script that only reads.",
-		Differs: "Doesn't add its script to the cache.",
+		Summary: "Runs a read-only Lua script.",
+		Differs: "The script is not added to the script cache.",
 	}},
 	{Write: evalsha, script: evalshaFlagsOf, try: evalshaTried, wrote: evalshaWrote, Spec: command.Spec{
 		Name: "EVALSHA", Arity: -3, Flags: evalFlags | command.MayReplicate, ACL: command.Scripting, Keys: scriptKeys(evalRW, ""),
@@ -56,7 +58,7 @@ var scriptCommands = []*Command{
 		Name: "EVALSHA_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, ""),
 		Group: "scripting", Since: "7.0.0", Complexity: scriptComplexity,
 		Syntax:  "sha1 numkeys [key ...] [arg ...]",
-		Summary: "Runs a cached Lua script that only reads.",
+		Summary: "Runs a cached read-only Lua script.",
 	}},
 	scriptContainer,
 }

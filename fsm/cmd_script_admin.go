@@ -26,21 +26,23 @@ var scriptContainer = &Command{Spec: command.Spec{
 		Name: "FLUSH", Arity: -2, Flags: command.NoScript, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(1)", Syntax: "[ASYNC | SYNC]",
 		Summary: "Empties the script cache.",
-		Differs: "At a replica of a cluster it removes only the scripts that were sent there, not the primary's.",
-		Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+		Differs: "On a replica in cluster mode, this removes only the scripts that were " +
+			"sent to that replica, not those of the primary.",
+		Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 	}},
 	{Read: scriptKill, Aside: scriptKillAside, Spec: command.Spec{
 		Name: "KILL", Arity: 2, Flags: command.NoScript | command.AllowBusy, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Ends the read-only script that is running.",
-		Differs: "A script from the log can't be killed from its beginning: `UNKILLABLE`, also before its first write.",
-		Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
+		Differs: "A script that runs from the Raft log cannot be killed. The reply is " +
+			"`UNKILLABLE` even before the script's first write.",
+		Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 	}},
 	{Write: scriptLoad, here: scriptLoadHere, Spec: command.Spec{
 		Name: "LOAD", Arity: 3, Flags: command.NoScript | command.Stale, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(N), N being the length of the script.", Syntax: "script",
 		Summary: "Puts a script into the cache without running it.",
-		Differs: "The cache holds 256 MiB at most, a script 1 MiB.",
+		Differs: "The cache is limited to 256 MiB, and each script to 1 MiB.",
 		Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 	}},
 	{Read: scriptShow, Level: rules.LaterCommands, Spec: command.Spec{

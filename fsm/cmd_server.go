@@ -15,16 +15,23 @@ var serverCommands = []*Command{
 		Name: "DBSIZE", Arity: 1, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns the number of keys in the database.",
-		Differs: "In a cluster it is about the same keys as `SCAN`. While a node has taken over another one's slots, both count them: the sum over all masters of `CLUSTER NODES` is too high, the one over those of `CLUSTER SLOTS` is right.",
-		Tips:    []string{"request_policy:all_shards", "response_policy:agg_sum"},
+		Differs: "In cluster mode, the command counts the keys that `SCAN` covers. While " +
+			"one node has taken over another's slots, both nodes count the keys in them. To " +
+			"get a correct total, add up the masters in `CLUSTER SLOTS`, not those in `CLUSTER " +
+			"NODES`.",
+		Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
 	}},
 	{Write: flushall, Spec: command.Spec{
 		Name: "FLUSHALL", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in all databases",
 		Syntax:  "[ASYNC | SYNC]",
 		Summary: "Deletes all keys of all databases.",
-		Differs: "In a transaction or a script the RDB file follows when that has ended, with what it has written. Only its client waits. In a cluster the node that got the command writes its file; the files of others have the keys until their next save point.",
-		Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
+		Differs: "In a transaction or script, the RDB file is written after the transaction " +
+			"or script ends, and includes its writes. Only the calling client waits for the " +
+			"file.\n" +
+			"In cluster mode, only the node that received the command writes its RDB file. The " +
+			"files of the other nodes keep the keys until their next save point.",
+		Tips: []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 	}},
 	{Write: flushdb, Spec: command.Spec{
 		Name: "FLUSHDB", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
@@ -38,7 +45,7 @@ var serverCommands = []*Command{
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
 		Summary: "Exchanges the contents of two databases.",
-		Differs: "Invalidates all tracked keys.",
+		Differs: "The command invalidates all keys that clients are tracking.",
 	}},
 }
 

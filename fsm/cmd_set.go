@@ -23,21 +23,21 @@ var setCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members given",
 		Syntax:  "key member [member ...]",
-		Summary: "Removes members from a set, and the key with the last of them.",
+		Summary: "Removes members from a set, and deletes the key if no members remain.",
 	}},
 	{Read: sismember, Spec: command.Spec{
 		Name: "SISMEMBER", Arity: 3, Flags: command.ReadOnly | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRO),
 		Group: "set", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key member",
-		Summary: "Returns whether something is a member of a set.",
+		Summary: "Returns whether a value is a member of a set.",
 	}},
 	{Read: smismember, Spec: command.Spec{
 		Name: "SMISMEMBER", Arity: -3, Flags: command.ReadOnly | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "6.2.0", Complexity: "O(N) where N is the number of members asked about",
 		Syntax:  "key member [member ...]",
-		Summary: "Returns of several things whether they are members of a set.",
+		Summary: "Returns whether each of several values is a member of a set.",
 	}},
 	{Read: scard, Spec: command.Spec{
 		Name: "SCARD", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Set,
@@ -62,14 +62,14 @@ var setCommands = []*Command{
 		},
 		Group: "set", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "source destination member",
-		Summary: "Takes a member out of one set and puts it into another.",
+		Summary: "Moves a member from one set to another.",
 	}},
 	{Write: spop, Spec: command.Spec{
 		Name: "SPOP", Arity: -2, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "set", Since: "1.0.0", Complexity: "O(1), with a count O(N) where N is the count",
 		Syntax:  "key [count]",
-		Summary: "Removes members drawn at random from a set and returns them.",
+		Summary: "Removes and returns random members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Read: srandmember, Spec: command.Spec{
@@ -77,7 +77,7 @@ var setCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(1), with a count O(N) where N is the count without its sign",
 		Syntax:  "key [count]",
-		Summary: "Returns members of a set drawn at random.",
+		Summary: "Returns random members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Read: sscan, Spec: command.Spec{
@@ -85,7 +85,7 @@ var setCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of members of the set",
 		Syntax:  "key cursor [MATCH pattern] [COUNT count]",
-		Summary: "Walks the members of a set, some at every call.",
+		Summary: "Iterates over the members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Read: sinter, Needs: copyNeeds, Spec: command.Spec{
@@ -93,7 +93,7 @@ var setCommands = []*Command{
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
 		Syntax:  "key [key ...]",
-		Summary: "Returns what is in all of several sets.",
+		Summary: "Returns the intersection of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
 	{Read: sunion, Needs: copyNeeds, Spec: command.Spec{
@@ -101,7 +101,7 @@ var setCommands = []*Command{
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "key [key ...]",
-		Summary: "Returns what is in at least one of several sets.",
+		Summary: "Returns the union of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
 	{Read: sdiff, Needs: copyNeeds, Spec: command.Spec{
@@ -109,7 +109,7 @@ var setCommands = []*Command{
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "key [key ...]",
-		Summary: "Returns what is in the first of several sets and in no other.",
+		Summary: "Returns the difference between the first set and the other sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
 	{Write: sinterstore, Needs: copyNeeds, Spec: command.Spec{
@@ -120,7 +120,7 @@ var setCommands = []*Command{
 		},
 		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
 		Syntax:  "destination key [key ...]",
-		Summary: "Stores what is in all of several sets.",
+		Summary: "Stores the intersection of sets.",
 	}},
 	{Write: sunionstore, Needs: copyNeeds, Spec: command.Spec{
 		Name: "SUNIONSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
@@ -130,7 +130,7 @@ var setCommands = []*Command{
 		},
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "destination key [key ...]",
-		Summary: "Stores what is in at least one of several sets.",
+		Summary: "Stores the union of sets.",
 	}},
 	{Write: sdiffstore, Needs: copyNeeds, Spec: command.Spec{
 		Name: "SDIFFSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
@@ -140,7 +140,7 @@ var setCommands = []*Command{
 		},
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "destination key [key ...]",
-		Summary: "Stores what is in the first of several sets and in no other.",
+		Summary: "Stores the difference between the first set and the other sets.",
 	}},
 	{Read: sintercard, Spec: command.Spec{
 		Name: "SINTERCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
@@ -149,21 +149,21 @@ var setCommands = []*Command{
 		},
 		Group: "set", Since: "7.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
-		Summary: "Counts what is in all of several sets, up to a limit on request.",
+		Summary: "Counts the members of the intersection of sets, optionally up to a limit.",
 	}},
 	{Read: sunioncard, Needs: copyNeeds, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SUNIONCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
 		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "8.10.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "numkeys key [key ...] [APPROX] [LIMIT limit]",
-		Summary: "Counts or estimates what is in at least one of several sets, up to a limit on request.",
+		Summary: "Counts or estimates the members of the union of sets, optionally up to a limit.",
 	}},
 	{Read: sdiffcard, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SDIFFCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
 		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "8.10.0", Complexity: "O(N*M) where N is the size of the first set and M the number of sets",
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
-		Summary: "Counts what is in the first of several sets and in no other, up to a limit on request.",
+		Summary: "Counts the members of the difference of sets, optionally up to a limit.",
 	}},
 }
 

@@ -26,7 +26,12 @@ var sortCommands = []*Command{
 		Group:   "generic", Since: "1.0.0", Complexity: sortComplexity,
 		Syntax:  "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
 		Summary: "Sorts the elements of a list, a set or a sorted set, and returns or stores them.",
-		Differs: "`ALPHA` compares bytes (locale C). `GET` refuses a result beyond `proto-max-bulk-len`. An earlier number's errno can't make it fail. A large value is sorted while others go on, but with `STORE`, and with `BY` or `GET` of other keys, they wait, as in Redis.",
+		Differs: "`ALPHA` compares bytes, as in the C locale.\n" +
+			"With `GET`, the command fails if the result would exceed `proto-max-bulk-len`.\n" +
+			"Unlike in Redis, an `errno` left over from parsing an earlier number cannot make " +
+			"the command fail.\n" +
+			"Other commands continue to run while a large value is sorted. They wait, as in " +
+			"Redis, if you use `STORE`, or if `BY` or `GET` refers to other keys.",
 	}},
 	{Read: sortRO, Needs: copyNeeds, Spec: command.Spec{
 		Name: "SORT_RO", Arity: -2, Flags: command.ReadOnly | command.MovableKeys,
@@ -39,7 +44,7 @@ var sortCommands = []*Command{
 		Group:   "generic", Since: "7.0.0", Complexity: sortComplexity,
 		Syntax:  "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
 		Summary: "Sorts the elements of a list, a set or a sorted set and returns them.",
-		Differs: "Leaves a small sorted set in its compact form.",
+		Differs: "A small sorted set keeps its compact encoding.",
 	}},
 }
 

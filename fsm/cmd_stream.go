@@ -19,8 +19,11 @@ var streamCommands = []*Command{
 		Group: "stream", Since: "5.0.0", Complexity: "O(1), and O(N) for trimming where N is the number of entries removed",
 		Syntax:  "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
 		Summary: "Adds an entry to a stream and returns its ID.",
-		Differs: "`ms-*` whose sequence is exhausted always says \"equal or smaller\". In Redis the text depends on a stale errno.\n" +
-			"A stream remembers a million idempotent IDs at the most. `DUMP` and files for other servers don't have them.",
+		Differs: "If the sequence numbers for an ID of the form `ms-*` are exhausted, the " +
+			"error always says \"equal or smaller\". In Redis, the text depends on a stale " +
+			"`errno`.\n" +
+			"A stream remembers at most one million idempotent IDs. They are not included in " +
+			"`DUMP` payloads, or in files written for other servers.",
 		Tips: []string{"nondeterministic_output"},
 	}},
 	{Write: xtrim, Options: referenceOptions(nil), Spec: command.Spec{
@@ -28,7 +31,7 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of entries removed",
 		Syntax:  "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
-		Summary: "Removes the oldest entries of a stream and returns how many.",
+		Summary: "Deletes the oldest entries of a stream and returns how many were deleted.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Write: xdel, Spec: command.Spec{
@@ -36,14 +39,14 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of entries",
 		Syntax:  "key id [id ...]",
-		Summary: "Removes entries of a stream and returns how many there were.",
+		Summary: "Deletes entries from a stream and returns how many were deleted.",
 	}},
 	{Write: xdelex, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "XDELEX", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "8.2.0", Complexity: "O(log N) for each ID and group where N is the number of entries",
 		Syntax:  "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
-		Summary: "Removes entries of a stream and says what became of each, with a choice of what happens to consumer groups that have them pending.",
+		Summary: "Deletes entries from a stream, with a policy for entries that are pending in consumer groups, and returns the result for each.",
 	}},
 	{Write: xsetid, Spec: command.Spec{
 		Name: "XSETID", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
@@ -57,7 +60,7 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "8.6.0", Complexity: "O(1)",
 		Syntax:  "key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]",
-		Summary: "Sets for how long a stream remembers the idempotent IDs of producers, and how many of each. A change forgets all.",
+		Summary: "Sets how long a stream remembers idempotent IDs, and how many per producer. A change clears the remembered IDs.",
 	}},
 	{Write: xidmprecord, Level: rules.Redis88Streams, Spec: command.Spec{
 		Name: "XIDMPRECORD", Arity: 5, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
@@ -93,14 +96,14 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) where N is the number of entries and M how many are returned",
 		Syntax:  "key end start [COUNT count]",
-		Summary: "Returns the entries of a stream between two IDs, the last first.",
+		Summary: "Returns the entries of a stream between two IDs, in reverse order.",
 	}},
 	{Read: xread, Blocks: xreadBlocks, Spec: command.Spec{
 		Name: "XREAD", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(1),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
 		Syntax:  "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-		Summary: "Returns the entries of streams behind given IDs.",
+		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
 	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, Spec: command.Spec{
@@ -109,7 +112,8 @@ var streamCommands = []*Command{
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
 		Syntax:  "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]",
 		Summary: "Delivers new entries of streams to a consumer of a group, or returns those that it has not acknowledged.",
-		Differs: "With `BLOCK`, an entry that becomes idle enough for `CLAIM` meanwhile may come a second late.",
+		Differs: "With `BLOCK` and `CLAIM`, an entry that reaches the minimum idle time " +
+			"during the wait may be delivered a second late.",
 	}},
 	{Write: xack, Spec: command.Spec{
 		Name: "XACK", Arity: -4, Flags: command.Write | command.Fast, ACL: command.Stream,
@@ -123,14 +127,14 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate|command.KeyDelete, ""),
 		Group: "stream", Since: "8.2.0", Complexity: "O(log N) for each ID and group where N is the number of entries",
 		Syntax:  "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
-		Summary: "Acknowledges entries that were delivered to consumers of a group, removes them, and says what became of each.",
+		Summary: "Acknowledges and deletes entries that were delivered to a consumer group, and returns the result for each.",
 	}},
 	{Write: xclaim, Spec: command.Spec{
 		Name: "XCLAIM", Arity: -6, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of pending entries",
 		Syntax:  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
-		Summary: "Hands pending entries to another consumer.",
+		Summary: "Transfers pending entries to another consumer.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
 	{Write: xautoclaim, Spec: command.Spec{
@@ -138,9 +142,10 @@ var streamCommands = []*Command{
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "6.2.0", Complexity: "O(log N) for each entry looked at where N is the number of pending entries",
 		Syntax:  "key group consumer min-idle-time start [COUNT count] [JUSTID]",
-		Summary: "Hands the pending entries that were idle for some time to another consumer.",
-		Differs: "A huge `COUNT` says \"Insufficient memory\" from 2^43 on, whatever the machine.",
-		Tips:    []string{"nondeterministic_output"},
+		Summary: "Transfers pending entries that have been idle for a given time to another consumer.",
+		Differs: "A `COUNT` of 2^43 or more fails with \"Insufficient memory\", regardless of " +
+			"the machine's memory.",
+		Tips: []string{"nondeterministic_output"},
 	}},
 	{Read: xpending, Spec: command.Spec{
 		Name: "XPENDING", Arity: -3, Flags: command.ReadOnly, ACL: command.Stream,
@@ -153,13 +158,15 @@ var streamCommands = []*Command{
 	{Spec: command.Spec{
 		Name: "XGROUP", Arity: -2,
 		Group: "stream", Since: "5.0.0", Complexity: "That of the subcommand.",
-		Summary: "Makes, changes and removes consumer groups.",
+		Summary: "Creates, changes and deletes consumer groups.",
 	}, Sub: xgroupCommands},
 	{Spec: command.Spec{
 		Name: "XINFO", Arity: -2,
 		Group: "stream", Since: "5.0.0", Complexity: "That of the subcommand.",
 		Summary: "Describes streams, consumer groups and consumers.",
-		Differs: "`STREAM` has the fields about producers only if the stream has had one, or `XCFGSET`: older clients don't know them.",
+		Differs: "`STREAM` includes the fields about producers only if the stream has had a " +
+			"producer or was configured with `XCFGSET`, because older clients do not recognize " +
+			"these fields.",
 	}, Sub: xinfoCommands},
 }
 

@@ -24,29 +24,30 @@ var stringCommands = []*Command{
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax: "key value [NX | XX | IFEQ match-value | IFNE match-value | IFDEQ match-digest | IFDNE match-digest] [GET]" +
 			" [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-		Summary: "Gives a key a string value, whatever it held, with conditions and an expiry on request.",
-		Differs: "Acknowledged when a majority of copies has it on disk, as every write.",
+		Summary: "Sets a key to a string, replacing a value of any type, optionally with a condition and an expiry.",
+		Differs: "Like every write, `SET` is acknowledged only when a majority of the " +
+			"replicas has stored it on disk.",
 	}},
 	{Write: setnx, Spec: command.Spec{
 		Name: "SETNX", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyInsert),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key value",
-		Summary: "Gives a key a string value unless the key exists.",
+		Summary: "Sets a key to a string unless the key exists.",
 	}},
 	{Write: setex, Log: logSetex, InPlace: replaces(1, 2), Spec: command.Spec{
 		Name: "SETEX", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group: "string", Since: "2.0.0", Complexity: "O(1)",
 		Syntax:  "key seconds value",
-		Summary: "Gives a key a string value that expires after some seconds.",
+		Summary: "Sets a key to a string, with an expiry in seconds.",
 	}},
 	{Write: psetex, Log: logSetex, InPlace: replaces(1, 2), Spec: command.Spec{
 		Name: "PSETEX", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group: "string", Since: "2.6.0", Complexity: "O(1)",
 		Syntax:  "key milliseconds value",
-		Summary: "Gives a key a string value that expires after some milliseconds.",
+		Summary: "Sets a key to a string, with an expiry in milliseconds.",
 	}},
 	{Write: getset, Needs: valueNeeds, InPlace: replaces(1, 1), Spec: command.Spec{
 		Name: "GETSET", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
@@ -54,7 +55,7 @@ var stringCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key value",
-		Summary: "Gives a key a string value and returns the one it had.",
+		Summary: "Sets a key to a string and returns the previous value.",
 	}},
 	{Write: getdel, Needs: valueNeeds, Spec: command.Spec{
 		Name: "GETDEL", Arity: 2, Flags: command.Write | command.Fast, ACL: command.String,
@@ -70,14 +71,14 @@ var stringCommands = []*Command{
 		},
 		Group: "string", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
-		Summary: "Returns the string at a key and sets or removes its expiry on request.",
+		Summary: "Returns the string at a key and optionally sets or removes its expiry.",
 	}},
 	{Write: appendTo, Needs: appendNeeds, Spec: command.Spec{
 		Name: "APPEND", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "string", Since: "2.0.0", Complexity: "O(N) where N is the length of what is added, amortised",
 		Syntax:  "key value",
-		Summary: "Adds bytes to the end of the string at a key, which is created if it is missing.",
+		Summary: "Appends a value to a string, creating the key if needed.",
 	}},
 	{Read: strlen, Spec: command.Spec{
 		Name: "STRLEN", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.String,
@@ -91,7 +92,7 @@ var stringCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "string", Since: "2.2.0", Complexity: "O(N) where N is the length of the value, plus the padding with zero bytes",
 		Syntax:  "key offset value",
-		Summary: "Overwrites a part of the string at a key from an offset on.",
+		Summary: "Overwrites part of a string, starting at an offset.",
 	}},
 	{Read: getrange, Spec: command.Spec{
 		Name: "GETRANGE", Arity: 4, Flags: command.ReadOnly, ACL: command.String,
@@ -106,7 +107,7 @@ var stringCommands = []*Command{
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "string", Since: "1.0.0", Complexity: "O(N) where N is the length of the part",
 		Syntax:  "key start end",
-		Summary: "Returns the part of the string at a key between two offsets, under the name that GETRANGE had before.",
+		Summary: "Returns the part of a string between two offsets. This is the former name of GETRANGE.",
 	}},
 	{Write: incr, InPlace: countsInPlace, Spec: command.Spec{
 		Name: "INCR", Arity: 2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
@@ -156,7 +157,7 @@ var stringCommands = []*Command{
 		Keys:  []command.KeySpec{{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Last: -1, Step: 2}},
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key value [key value ...]",
-		Summary: "Gives several keys string values in one step.",
+		Summary: "Atomically sets several keys to strings.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 	}},
 	{Write: msetnx, Spec: command.Spec{
@@ -164,7 +165,7 @@ var stringCommands = []*Command{
 		Keys:  []command.KeySpec{{Flags: command.KeyOW | command.KeyInsert, Pos: 1, Last: -1, Step: 2}},
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key value [key value ...]",
-		Summary: "Gives several keys string values in one step, unless one of them exists.",
+		Summary: "Atomically sets several keys to strings, unless any of them exists.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_min"},
 	}},
 	{Write: msetex, Log: logMsetex, Level: rules.LaterCommands, Spec: command.Spec{
@@ -173,7 +174,7 @@ var stringCommands = []*Command{
 		Group: "string", Since: "8.4.0", Complexity: "O(N) where N is the number of keys",
 		Syntax: "numkeys key value [key value ...] [NX | XX]" +
 			" [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-		Summary: "Gives several keys string values in one step, with one expiry for all and a condition on request.",
+		Summary: "Atomically sets several keys to strings, optionally with a shared expiry and a condition.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 	}},
 	{Write: increx, Log: logIncrex, Level: rules.LaterCommands, Spec: command.Spec{
@@ -182,7 +183,7 @@ var stringCommands = []*Command{
 		Group: "string", Since: "8.8.0", Complexity: "O(1)",
 		Syntax: "key [NX | XX] [BYFLOAT increment | BYINT increment] [LBOUND lowerbound] [UBOUND upperbound] [SATURATE]" +
 			" [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",
-		Summary: "Adds to the number at a key within bounds, sets its expiry on request, and returns the number and what was added.",
+		Summary: "Increments the number at a key within bounds, optionally sets its expiry, and returns the new value and the amount added.",
 	}},
 	{Read: stringDigest, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "DIGEST", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.String,
@@ -198,14 +199,14 @@ var stringCommands = []*Command{
 		},
 		Group: "string", Since: "8.4.0", Complexity: "O(N) where N is the length of the string",
 		Syntax:  "key [IFEQ match-value | IFNE match-value | IFDEQ match-digest | IFDNE match-digest]",
-		Summary: "Deletes a key if its string, or the digest of it, is the given one, or isn't.",
+		Summary: "Deletes a key, optionally depending on a comparison with its string value or digest.",
 	}},
 	{Write: delifeq, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "DELIFEQ", Arity: 3, Flags: command.Write | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRM | command.KeyAccess | command.KeyDelete),
 		Group: "string", Since: "9.0.0", Complexity: "O(N) where N is the length of the string",
 		Syntax:  "key value",
-		Summary: "Deletes a key if its string is the given one. A command of Valkey; DELEX with IFEQ is the same.",
+		Summary: "Deletes a key if its string equals the given value. This Valkey command is equivalent to DELEX with IFEQ.",
 	}},
 	{Read: lcs, Spec: command.Spec{
 		Name: "LCS", Arity: -3, Flags: command.ReadOnly, ACL: command.String,

@@ -13,14 +13,14 @@ var zsetBlockingCommands = []*Command{
 		Keys:  allButLast,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
-		Summary: "Removes the member with the lowest score from the first of several sorted sets that has any, and waits until one has.",
+		Summary: "Pops the lowest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
 	{Write: bzpopmax, Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMAX", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
 		Keys:  allButLast,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
-		Summary: "Removes the member with the highest score from the first of several sorted sets that has any, and waits until one has.",
+		Summary: "Pops the highest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
 	{Write: bzmpop, Wait: bzmpopWait, Spec: command.Spec{
 		Name: "BZMPOP", Arity: -5, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.SortedSet,
@@ -28,7 +28,7 @@ var zsetBlockingCommands = []*Command{
 			Pos: 2, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(K+M*log(N)) where K is the number of keys, N the size of the sorted set and M the number of members removed",
 		Syntax:  "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
-		Summary: "Removes members from the first of several sorted sets that is not empty, and waits until one isn't.",
+		Summary: "Pops members from the first non-empty sorted set, blocking until one is available.",
 	}},
 }
 

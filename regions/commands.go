@@ -28,7 +28,7 @@ func Command(of func() *Regions) *transport.Command {
 			}}
 	}
 	// What is taken from a user of the command is taken of all its subcommands. It shows no more than CLUSTER NODES does.
-	c := entry("REGIONS", -1, client|command.Stale, "", "Shows the regions of the database: which one is the home, what each lacks, and what is only here.", (*Regions).show)
+	c := entry("REGIONS", -1, client|command.Stale, "", "Manages the regions of the database, and shows the primary region, replication lag and unreplicated writes.", (*Regions).show)
 	c.Sub = []*transport.Command{
 		entry("JSON", 2, client|command.Stale, "", "Shows the same as JSON, for programs.", (*Regions).show),
 		entry("CREATE", 3, order, "name", "Makes the database the first region, and the home.", ordering(func(r *Regions, _ *transport.Session, words []string) error {

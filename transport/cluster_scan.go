@@ -25,10 +25,10 @@ func clusterScanCommand() *Command {
 	return &Command{Run: clusterScan, Spec: command.Spec{Name: "CLUSTERSCAN", Arity: -2, Flags: command.ReadOnly,
 		ACL: command.Keyspace, Group: "cluster", Since: "9.1.0", Complexity: "O(N) where N is the number of elements returned.",
 		Syntax:  "cursor [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]",
-		Summary: "Walks through the keys of the whole cluster.",
+		Summary: "Iterates over the keys of the whole cluster.",
 		Keys:    command.FirstArg(command.KeyNotKey),
 		Tips:    []string{"nondeterministic_output", "request_policy:special", "response_policy:special"},
-		Differs: "A cursor is good at each replica of its slot, also after another one has taken over."}}
+		Differs: "A cursor is valid on every replica of its slot, even after a failover."}}
 }
 
 // slotTags has the shortest text, and of these the first, that lies in each slot.

@@ -24,21 +24,35 @@ func clientCommand() *Command {
 		false, clientKill)
 	kill.Complexity = list.Complexity
 	capa := sub("CAPA", -3, plain, "8.0.0", "Says what the client can do.", "capability [capability ...]", true, clientCapa)
-	capa.Differs = "`REDIRECT` holds on a server that is a replica in its clients' eyes: reads and writes get `-REDIRECT` with the master's address. `READONLY` ends that for reads."
+	capa.Differs = "`REDIRECT` applies on a server that clients see as a replica. Reads and " +
+		"writes then get `-REDIRECT` with the primary's address. After `READONLY`, reads " +
+		"are no longer redirected."
 	importSource := sub("IMPORT-SOURCE", 3, plain, "8.1.0", "Marks the connection as one that imports data.", "<ON | OFF>", true, clientImportSource)
-	importSource.Differs = "There is no import mode, and `ON` is the error for that."
+	importSource.Differs = "Quorate has no import mode, so `ON` returns an error."
 	setInfo := sub("SETINFO", 4, plain, "7.2.0", "Names the client library of the connection.", "<lib-name libname | lib-ver libver>", true, clientSetInfo)
 	setInfo.Tips = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 	return &Command{
 		Spec: command.Spec{Name: "CLIENT", Arity: -2, Group: "connection", Since: "2.4.0",
-			Summary: "Commands about connections.",
-			Differs: "`TRACKING`: when another node takes over, clients get the message that all keys are invalid, as after `FLUSHALL`. A redirected RESP2 client always gets a null for \"all keys\".\n" +
-				"`MAINT_NOTIFICATIONS` is answered: a client that asked gets another node's address when its own stops.\n" +
-				"`OPERATOR-TERM` protects a server from a program that operated it, and doesn't know yet that another one does. Each new operator sends a higher number than the last, on every connection. " +
-				"Once that is answered, changes of settings, users, nodes and slots from connections with a lower one get `-STALETERM`: what the new operator reads afterwards stays as it is. " +
-				"Who sends none isn't checked. Without a number it returns the highest. The server must have begun with `quorate-initial-nodes`, be it alone.\n" +
-				"`OPERATOR-NODE` is for connections to `quorate-operator-socket` in cluster mode: behind its `OK` another node serves them, also as the operator's.\n" +
-				"`OPERATOR-READY` at that socket is what a server with `quorate-await-operator` waits for, and `OPERATOR-LOG` there returns one node's part of `ACL LOG`, or who has logged in. It is JSON, with names and objects in base64.", Complexity: "Depends on subcommand."},
+			Summary: "Inspects and manages client connections.",
+			Differs: "`TRACKING`: After a failover, clients are told that all keys are invalid, " +
+				"as after `FLUSHALL`. A RESP2 client that receives redirected invalidations always " +
+				"gets a null for \"all keys\".\n" +
+				"`MAINT_NOTIFICATIONS`: A client that has enabled notifications receives the " +
+				"address of another node when its own node shuts down.\n" +
+				"`OPERATOR-TERM` fences off an operator program that has been replaced but does " +
+				"not know it yet. Each new operator sends a higher term than its predecessor, on " +
+				"every connection. After the reply, connections with a lower term get `-STALETERM` " +
+				"if they try to change settings, users, nodes or slots, so they cannot change what " +
+				"the new operator reads. Connections that send no term are not checked. Without an " +
+				"argument, the command returns the highest term. The server must have been created " +
+				"with `quorate-initial-nodes`, even if it has only one node.\n" +
+				"`OPERATOR-NODE` applies to connections to `quorate-operator-socket` in cluster " +
+				"mode. After the `OK` reply, another node serves the connection, and also treats " +
+				"it as an operator connection.\n" +
+				"`OPERATOR-READY`, sent to that socket, is the signal that a server with " +
+				"`quorate-await-operator` waits for.\n" +
+				"`OPERATOR-LOG`, sent to that socket, returns this node's part of `ACL LOG`, or " +
+				"the users who have logged in. The reply is JSON, with names and objects in base64.", Complexity: "Depends on subcommand."},
 		Sub: []*Command{
 			sub("ID", 2, plain, "5.0.0", "Returns the number of the connection.", "", true,
 				func(s *Session, _ [][]byte) { s.Int(s.id) }),

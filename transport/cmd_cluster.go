@@ -9,9 +9,9 @@ func clusterCommands() []*Command {
 	}
 	const flags = command.Loading | command.Stale | command.Fast
 	return []*Command{
-		{Run: readonlyCmd, Spec: spec("READONLY", flags, "Lets the connection read from replicas, whose data may be old.")},
-		{Run: readwrite, Spec: spec("READWRITE", flags, "Takes READONLY back.")},
-		{Run: asking, Spec: spec("ASKING", command.Fast, "Announces a command that follows an ASK redirect.")},
+		{Run: readonlyCmd, Spec: spec("READONLY", flags, "Allows the connection to read from replicas, whose data may be stale.")},
+		{Run: readwrite, Spec: spec("READWRITE", flags, "Cancels READONLY for the connection.")},
+		{Run: asking, Spec: spec("ASKING", command.Fast, "Signals that the next command follows an ASK redirect.")},
 	}
 }
 

@@ -32,8 +32,12 @@ func commandCommand() *Command {
 		Run: commandAll, Pure: true,
 		Spec: command.Spec{Name: "COMMAND", Arity: -1, Flags: flags, ACL: command.Connection, Group: "server",
 			Since: "2.8.13", Summary: "Describes all commands.",
-			Differs: "`GETKEYS` of `SORT` and `GEORADIUS` with several or odd `STORE` words gives the keys that the command uses. A number of keys such as `01`, `1x` or one beyond 32 bits is an error, as the command refuses it.\n" +
-				"`DOCS` has no history; its texts and the notes about keys are our own.", Complexity: list.Complexity, Tips: unordered},
+			Differs: "`GETKEYS` returns the keys that the command actually uses, even for a " +
+				"`SORT` or `GEORADIUS` with repeated or misplaced `STORE` words. A key count such " +
+				"as `01`, `1x` or a number beyond 32 bits is an error, because the command itself " +
+				"would reject it.\n" +
+				"`DOCS` does not include the command's history. Its descriptions and notes on keys " +
+				"are worded differently than in Redis.", Complexity: list.Complexity, Tips: unordered},
 		Sub: []*Command{
 			sub("COUNT", 2, "2.8.13", "Counts the commands.", "",
 				func(s *Session, _ [][]byte) { s.Int(int64(len(s.srv.opts.Table.All()))) }),

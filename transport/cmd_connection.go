@@ -16,19 +16,19 @@ func connectionCommands() []*Command {
 		return command.Spec{Name: name, Arity: arity, Flags: flags, ACL: command.Connection, Group: "connection",
 			Since: since, Summary: summary, Complexity: "O(1)", Syntax: syntax}
 	}
-	ping := spec("PING", -1, command.Fast, "1.0.0", "Answers PONG, or the message.", "[message]")
+	ping := spec("PING", -1, command.Fast, "1.0.0", "Returns PONG, or the given message.", "[message]")
 	ping.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	auth := spec("AUTH", -2, connFlags, "1.0.0", "Authenticates the connection.", "[username] password")
 	auth.Complexity = "O(N) where N is the number of passwords defined for the user"
 	return []*Command{
 		{Run: pingCmd, Pure: true, Spec: ping},
 		{Run: echo, Pure: true, Spec: spec("ECHO", 2, command.Loading|command.Stale|command.Fast, "1.0.0",
-			"Answers the message.", "message")},
+			"Returns the given message.", "message")},
 		{Run: quit, Spec: spec("QUIT", -1, connFlags, "1.0.0", "Closes the connection.", "")},
-		{Run: reset, Spec: spec("RESET", 1, connFlags, "6.2.0", "Puts the connection into the state of a new one.", "")},
+		{Run: reset, Spec: spec("RESET", 1, connFlags, "6.2.0", "Resets the connection to its initial state.", "")},
 		{Run: selectDB, Pure: true, Spec: spec("SELECT", 2, command.Loading|command.Stale|command.Fast, "1.0.0",
 			"Changes the database of the connection.", "index")},
-		{Run: hello, Spec: spec("HELLO", -1, connFlags, "6.0.0", "Agrees on the protocol and describes the server.",
+		{Run: hello, Spec: spec("HELLO", -1, connFlags, "6.0.0", "Negotiates the protocol version and describes the server.",
 			"[protover [AUTH username password] [SETNAME clientname]]")},
 		{Run: authCmd, Spec: auth},
 		{Run: timeCmd, Pure: true, Spec: command.Spec{Name: "TIME", Arity: 1,

@@ -28,7 +28,15 @@ func migrateCommand() *Command {
 		Extract: func(args [][]byte) ([]int, bool) { return migrateKeys(args), true },
 		Syntax:  "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH [password] | AUTH2 [username password]] [KEYS key [key ...]]",
 		Summary: "Moves keys to another server.",
-		Differs: "Doesn't stop others. A key that changes before it is deleted here is sent again, with `REPLACE`; after five times the reply is `TRYAGAIN`, and the key stays. `AUTH` or `SELECT` that the target refuses ends it before any key is sent. It connects each time. Scripts can't call it. In a database with regions it needs `COPY`, except at a home that alone writes all keys.", Tips: []string{"nondeterministic_output"}}}
+		Differs: "The command does not block other clients. If a key changes before it is " +
+			"deleted from the source, it is sent again with `REPLACE`. After five attempts, " +
+			"the reply is `TRYAGAIN` and the key remains on the source.\n" +
+			"If the target rejects `AUTH` or `SELECT`, the command fails before it sends any " +
+			"key.\n" +
+			"Each call opens a new connection.\n" +
+			"Scripts cannot call `MIGRATE`.\n" +
+			"In a database with regions, `COPY` is required, except in a primary region that " +
+			"is the only writer of all keys.", Tips: []string{"nondeterministic_output"}}}
 }
 
 // migrateOptions are the arguments of MIGRATE behind the fixed ones.

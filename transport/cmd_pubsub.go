@@ -25,8 +25,12 @@ func pubsubCommands() []*Command {
 	return []*Command{
 		{Run: publish, Spec: spec("PUBLISH", 3, publishing, "2.0.0", "Sends a message to the subscribers of a channel.",
 			"O(N+M) where N is the number of subscribers and M the number of all patterns.", "channel message").Differing(
-			"In a cluster a message has 16 MiB at most, and 64 MiB may wait for a node: beyond that messages are dropped and logged. " +
-				"On a replica it reaches the clients of the primary, too. In a script it replies 0: how many clients heard the message differs between replicas.")},
+			"In a cluster, a message is limited to 16 MiB, and at most 64 MiB of " +
+				"messages can be queued for each node. Messages beyond these limits are dropped, " +
+				"and the node logs this.\n" +
+				"A message published on a replica also reaches the clients of the primary.\n" +
+				"In a script, the reply is 0, because the number of receivers differs between " +
+				"replicas.")},
 		{Run: spublish, Spec: shard(spec("SPUBLISH", 3, publishing, "7.0.0", "Sends a message to the subscribers of a shard channel.",
 			"O(N) where N is the number of subscribers.", "shardchannel message"), one)},
 		{Run: of(channels, subscribe), Spec: spec("SUBSCRIBE", -2, listen, "2.0.0", "Subscribes to channels.",
@@ -34,12 +38,12 @@ func pubsubCommands() []*Command {
 		{Run: of(patterns, subscribe), Spec: spec("PSUBSCRIBE", -2, listen, "2.0.0", "Subscribes to all channels that match patterns.",
 			perName, "pattern [pattern ...]")},
 		{Run: of(shardChannels, subscribe), Spec: shard(spec("SSUBSCRIBE", -2, listen, "7.0.0", "Subscribes to shard channels.",
-			perName, "shardchannel [shardchannel ...]"), all).Differing("Shard channels exist at the slot's primary only.")},
-		{Run: of(channels, unsubscribe), Spec: spec("UNSUBSCRIBE", -1, listen, "2.0.0", "Ends subscriptions to channels.",
+			perName, "shardchannel [shardchannel ...]"), all).Differing("Shard channels are available only on the primary of their slot.")},
+		{Run: of(channels, unsubscribe), Spec: spec("UNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from channels.",
 			perName, "[channel [channel ...]]")},
-		{Run: of(patterns, unsubscribe), Spec: spec("PUNSUBSCRIBE", -1, listen, "2.0.0", "Ends subscriptions to patterns.",
+		{Run: of(patterns, unsubscribe), Spec: spec("PUNSUBSCRIBE", -1, listen, "2.0.0", "Unsubscribes from patterns.",
 			perPattern, "[pattern [pattern ...]]")},
-		{Run: of(shardChannels, unsubscribe), Spec: shard(spec("SUNSUBSCRIBE", -1, listen, "7.0.0", "Ends subscriptions to shard channels.",
+		{Run: of(shardChannels, unsubscribe), Spec: shard(spec("SUNSUBSCRIBE", -1, listen, "7.0.0", "Unsubscribes from shard channels.",
 			perName, "[shardchannel [shardchannel ...]]"), all)},
 		pubsubContainer(),
 	}
@@ -61,8 +65,9 @@ func pubsubContainer() *Command {
 	help.Flags = command.Loading | command.Stale
 	return &Command{
 		Spec: command.Spec{Name: "PUBSUB", Arity: -2, Group: "pubsub", Since: "2.8.0",
-			Summary: "Commands about subscriptions.",
-			Differs: "Names in lists are sorted. So with `UNSUBSCRIBE`.", Complexity: "Depends on subcommand."},
+			Summary: "Inspects channels and subscriptions.",
+			Differs: "Lists of channel names are sorted. The same applies to the replies of " +
+				"`UNSUBSCRIBE`.", Complexity: "Depends on subcommand."},
 		Sub: []*Command{
 			sub("CHANNELS", -2, "2.8.0", "Lists the channels that have subscribers.", perName, "[pattern]", names(channels)),
 			sub("NUMPAT", 2, "2.8.0", "Counts the patterns that have subscribers.", "O(1)", "",

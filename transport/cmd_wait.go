@@ -22,8 +22,10 @@ func waitCommand() *Command {
 	return &Command{Run: waitReplicas, Spec: command.Spec{Name: "WAIT", Arity: 3, Flags: command.NoScript | command.Blocking,
 		ACL: command.Connection, Group: "generic", Since: "3.0.0", Complexity: "O(1)", Syntax: "numreplicas timeout",
 		Tips:    []string{"request_policy:all_shards", "response_policy:agg_min"},
-		Summary: "Waits until so many replicas are known to have the connection's last write on stable storage.",
-		Differs: "Counts replicas of the shard that has the connection's last write, and servers that follow this node by `SYNC`."}}
+		Summary: "Waits until the given number of replicas have the connection's last write on stable storage.",
+		Differs: "The command counts the replicas of the shard that executed the " +
+			"connection's last write, and any servers that replicate from this node with " +
+			"`SYNC`."}}
 }
 
 // waitReplicas implements WAIT numreplicas timeout.

@@ -6,9 +6,14 @@ func waitAOFCommand() *Command {
 	return &Command{Run: waitAOF, Spec: command.Spec{Name: "WAITAOF", Arity: 4, Flags: command.NoScript | command.Blocking,
 		ACL: command.Connection, Group: "generic", Since: "7.2.0", Complexity: "O(1)", Syntax: "numlocal numreplicas timeout",
 		Tips:    []string{"request_policy:all_shards", "response_policy:agg_min"},
-		Summary: "Waits until the connection's last write is on stable storage here and on so many replicas.",
-		Differs: "It is about the Raft log, whatever `appendonly` says: a write is on stable storage of a majority when it is answered, so that `1 N` is answered at once for N other nodes of the majority. " +
-			"Servers that follow this node by `SYNC` count with their append-only files. While `appendfsync` isn't `always` it is an error."}}
+		Summary: "Waits until the connection's last write is on stable storage locally and on the given number of replicas.",
+		Differs: "The command refers to the Raft log, regardless of `appendonly`. An " +
+			"acknowledged write is already on stable storage on a majority, so `WAITAOF 1 N` " +
+			"returns immediately if N does not exceed the number of other nodes in that " +
+			"majority.\n" +
+			"Servers that replicate from this node with `SYNC` are counted when the write is " +
+			"in their append-only files.\n" +
+			"The command fails unless `appendfsync` is `always`."}}
 }
 
 // errLazySync is instead of Redis's error for a server without append-only files.

@@ -43,7 +43,11 @@ func monitorCommand() *Command {
 	return &Command{Run: monitor, Spec: command.Spec{Name: "MONITOR", Arity: 1,
 		Flags: command.Admin | command.NoScript | command.Loading | command.Stale, Group: "server", Since: "1.0.0",
 		Summary: "Shows every command that the server runs.",
-		Differs: "Shows the clients of all nodes of a server. The lines of other nodes come in batches: their times show the order. Of a script that runs at another node it has the first megabyte of commands. On a replica it shows that node's clients and the primary's stream, without the commands within scripts."}}
+		Differs: "The output includes the clients of all nodes of a server. Lines from " +
+			"other nodes arrive in batches, so use the timestamps to order them. For a script " +
+			"that runs on another node, only the first megabyte of commands is shown.\n" +
+			"On a replica, the output includes that node's clients and the primary's " +
+			"replication stream, but not the commands inside scripts."}}
 }
 
 // monitor implements MONITOR. Redis answers nothing to a connection that monitors

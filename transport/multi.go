@@ -64,22 +64,24 @@ func transactionCommands() []*Command {
 			Since: since, Summary: summary, Complexity: complexity}
 	}
 	watch := spec("WATCH", -2, flags|command.Fast|command.AllowBusy, "2.2.0",
-		"Watches keys: the next transaction runs only if none of them changes before it.", "O(1) for every key.")
+		"Watches keys, so that the next transaction runs only if none of them has changed.", "O(1) for every key.")
 	watch.Keys, watch.Syntax = command.AllArgs(command.KeyRO), "key [key ...]"
-	watch.Differs = "After a change of primary `EXEC` answers null: the new one didn't see what happened before."
+	watch.Differs = "After a change of primary, `EXEC` returns null, because the new primary " +
+		"cannot know whether the watched keys changed."
 	return []*Command{
 		{Run: multi, Pure: true, Spec: spec("MULTI", 1, flags|command.Fast|command.AllowBusy, "1.2.0",
-			"Starts a transaction: commands are collected until EXEC.", "O(1)").Differing(
-			"Commands about the server or the connection reply in their place, and take effect behind the data commands of the `EXEC`. " +
-				"`PUBLISH` and `SPUBLISH` take effect in their place if the transaction writes.")},
+			"Starts a transaction. Commands are queued until EXEC.", "O(1)").Differing(
+			"Server and connection commands keep their position in the reply of " +
+				"`EXEC`, but take effect after the transaction's data commands. If the transaction " +
+				"writes, `PUBLISH` and `SPUBLISH` take effect at their position.")},
 		// EXEC decides itself whether it must wait for the unit before it.
 		{Run: execTx, Pure: true, Spec: spec("EXEC", 1, flags|command.SkipSlowlog, "1.2.0",
-			"Runs the collected commands as one piece.", "Depends on commands in the transaction")},
+			"Atomically executes the queued commands of a transaction.", "Depends on commands in the transaction")},
 		{Run: discard, Spec: spec("DISCARD", 1, flags|command.Fast|command.AllowBusy, "2.0.0",
-			"Drops the collected commands.", "O(N), when N is the number of queued commands")},
+			"Discards the queued commands of a transaction.", "O(N), when N is the number of queued commands")},
 		{Run: watchKeys, Spec: watch},
 		{Run: unwatchKeys, Spec: spec("UNWATCH", 1, flags|command.Fast|command.AllowBusy, "2.2.0",
-			"Forgets all watched keys.", "O(1)")},
+			"Stops watching all keys.", "O(1)")},
 	}
 }
 

@@ -90,37 +90,70 @@ func render(t *testing.T, redis map[string]bool) []byte {
 	}
 
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "# Commands\n\nGenerated from the command table by `go test ./test/docs -update`; don't edit. Redis 7.0.15 has %d commands and subcommands,\n"+
-		"Quorate has %d of them. What concerns more than one command is in [divergence.md](divergence.md).\n", len(redis), len(redis)-len(missing))
+	fmt.Fprintf(&b, introduction, len(redis)-len(missing), len(redis))
 	for _, group := range sortedKeys(groups) {
-		rows := groups[group]
-		slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.spec.Name, b.spec.Name) })
-		fmt.Fprintf(&b, "\n## %s\n\n| command | since | what it does | different here |\n|---|---|---|---|\n", cmp.Or(group, "other"))
-		for _, r := range rows {
-			name := "`" + r.spec.Name + "`"
-			var notes []string
-			if r.spec.Differs != "" {
-				notes = append(notes, r.spec.Differs)
-			}
-			slices.SortFunc(r.subs, func(a, b *command.Spec) int { return cmp.Compare(a.Name, b.Name) })
-			for i, s := range r.subs {
-				name += []string{" ", ", "}[min(i, 1)] + s.Name
-				if s.Differs != "" {
-					notes = append(notes, "`"+s.Name+"`: "+s.Differs)
-				}
-			}
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, r.spec.Since, cell(r.spec.Summary), cell(strings.Join(notes, "\n")))
-		}
+		renderGroup(&b, cmp.Or(group, "other"), groups[group])
 	}
 	renderInfo(t, &b)
-	list(&b, "Missing", "Commands of Redis 7.0.15 that Quorate refuses as unknown.", missing)
-	b.WriteString("\n## Left out\n\nCommands of other servers that Quorate doesn't have. The error says so behind `ERR unknown command`.\n\n| commands | about | why |\n|---|---|---|\n")
+	list(&b, "missing", "Missing Redis 7.0 commands", "Commands of Redis 7.0.15 that Quorate rejects as unknown:", missing)
+	b.WriteString(unsupported)
 	for _, f := range command.Absent {
 		names := "`" + strings.Join(f.Names, "`, `") + "`"
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.ReplaceAll(names, ".`", ".*`"), f.About, f.Why)
 	}
-	list(&b, "Not in Redis", "Commands that redis-server's COMMAND LIST doesn't have.", own)
+	list(&b, "not-in-redis", "Commands beyond Redis 7.0", additional, own)
 	return b.Bytes()
+}
+
+const (
+	introduction = "# Commands\n\n" +
+		"This page lists every command that Quorate supports, including %d of the %d commands and " +
+		"subcommands of Redis 7.0.15. *Since* is the version of Redis or Valkey that introduced a " +
+		"command. Quorate's own commands show 8.4.0, or the Quorate release that added them. " +
+		"The notes below each table describe how its commands differ from Redis. For " +
+		"differences that affect many commands, see [Differences from Redis](divergence.md).\n\n" +
+		"This page is generated from the command table by `go test ./test/docs -update`. Do not " +
+		"edit it directly.\n"
+	unsupported = "\n<a id=\"left-out\"></a>\n\n## Unsupported modules and data types\n\n" +
+		"Quorate does not support the following commands of other servers. It replies " +
+		"`ERR unknown command`, followed by an explanation.\n\n" +
+		"| Commands | Feature | Reason |\n|---|---|---|\n"
+	additional = "These commands come from later versions of Redis, come from Valkey, or are " +
+		"specific to Quorate:"
+)
+
+// renderGroup writes the table of a command group, followed by the notes on its commands.
+func renderGroup(b *bytes.Buffer, group string, rows []row) {
+	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.spec.Name, b.spec.Name) })
+	fmt.Fprintf(b, "\n## %s\n\n| Command | Since | Description |\n|---|---|---|\n", group)
+	var sections strings.Builder
+	for _, r := range rows {
+		name, notes := "`"+r.spec.Name+"`", bullets("", r.spec.Differs)
+		slices.SortFunc(r.subs, func(a, b *command.Spec) int { return cmp.Compare(a.Name, b.Name) })
+		for i, s := range r.subs {
+			name += []string{" ", ", "}[min(i, 1)] + s.Name
+			if strings.Contains(s.Differs, "\n") {
+				notes += "- `" + s.Name + "`:\n" + bullets("  ", s.Differs)
+			} else if s.Differs != "" {
+				notes += "- `" + s.Name + "`: " + s.Differs + "\n"
+			}
+		}
+		description := cell(r.spec.Summary)
+		if notes != "" {
+			description += fmt.Sprintf(" See the [notes](#notes-on-%s).", strings.ToLower(r.spec.Name))
+			fmt.Fprintf(&sections, "\n### Notes on %s\n\n%s", r.spec.Name, notes)
+		}
+		fmt.Fprintf(b, "| %s | %s | %s |\n", name, r.spec.Since, description)
+	}
+	b.WriteString(sections.String())
+}
+
+// bullets returns a Markdown list with one item for each line of text.
+func bullets(indent, text string) (items string) {
+	for line := range strings.Lines(text) {
+		items += indent + "- " + strings.TrimSuffix(line, "\n") + "\n"
+	}
+	return items
 }
 
 // cell returns text for a cell of a table, in which a line break is "<br>".
@@ -128,9 +161,10 @@ func cell(text string) string {
 	return strings.NewReplacer("|", "\\|", "\n", "<br>").Replace(text)
 }
 
-func list(b *bytes.Buffer, title, what string, names []string) {
+// list writes a section that lists commands. id is the anchor under which it was first published.
+func list(b *bytes.Buffer, id, title, what string, names []string) {
 	slices.Sort(names)
-	fmt.Fprintf(b, "\n## %s\n\n%s\n\n", title, what)
+	fmt.Fprintf(b, "\n<a id=%q></a>\n\n## %s\n\n%s\n\n", id, title, what)
 	if len(names) == 0 {
 		b.WriteString("None.\n")
 		return

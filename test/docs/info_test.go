@@ -153,7 +153,9 @@ func fieldName(e ast.Expr) string {
 }
 
 func renderInfo(t *testing.T, b *bytes.Buffer) {
-	b.WriteString("\n## Fields of INFO\n\nThose that Redis 7.0.15 doesn't have. Some are there only where they apply.\n\n| section | field | what it is |\n|---|---|---|\n")
+	b.WriteString("\n## Fields of INFO\n\n" +
+		"`INFO` has the following fields in addition to those of Redis 7.0.15. Some appear only if " +
+		"the corresponding feature is in use.\n\n| Section | Field | Description |\n|---|---|---|\n")
 	for _, f := range infoFields(t) {
 		fmt.Fprintf(b, "| %s | `%s` | %s |\n", f.section, f.name, cell(f.meaning))
 	}
