@@ -1,6 +1,6 @@
-// Package admin holds the commands of the operator (INFO, CONFIG, CLUSTER, DEBUG,
-// SAVE ...) and the pages for machines (/metrics, /health). A command is one
-// handler beside one table entry, in the file of its theme.
+// Package admin implements administrative commands and HTTP endpoints, such as INFO, CONFIG,
+// CLUSTER, DEBUG, SAVE, /metrics and /health. A command is one handler beside one table entry, in
+// the file of its theme.
 package admin
 
 import (

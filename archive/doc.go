@@ -1,5 +1,5 @@
-// Package archive is the form in which the logs of a server's groups lie in a place for backups, so that its data come back as they were at any
-// second.
+// Package archive defines the format of log archives, which store the logs of a server's shards in
+// a backup location so that the data can be restored to any second.
 //
 // An archive is a directory, or what stands for one elsewhere, of files that are written once or replaced as a whole:
 //

@@ -1,4 +1,4 @@
-// Package certs makes configurations of crypto/tls from the files that operators have.
+// Package certs builds crypto/tls configurations from certificate and key files.
 package certs
 
 import (

@@ -1,7 +1,6 @@
-// Package config is the configuration of a node, in the model of Redis 7.0: a
-// table of directives (table.go, table_inert.go), set by a file and the command
-// line (load.go, args.go), read and changed by CONFIG GET, SET and REWRITE
-// (get.go, set.go, rewrite.go).
+// Package config manages the configuration of a node, modeled on Redis 7.0. It has a table of
+// directives (table.go, table_inert.go), which are set by a file and the command line (load.go,
+// args.go), and accessed by CONFIG GET, SET and REWRITE (get.go, set.go, rewrite.go).
 //
 // The rest of the server reads typed values:
 //

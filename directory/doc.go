@@ -1,4 +1,4 @@
-// Package directory asks a directory of users, by LDAP: whether a password is right, and to which groups its user belongs.
+// Package directory is an LDAP client that verifies passwords and looks up groups.
 //
 // What may be configured is in config.go. A login goes through the cache (directory.go), which asks one server after the other
 // (server.go) in the steps of login.go; Test (report.go) takes the same steps and says how each went. Which roles follow from groups

@@ -1,5 +1,5 @@
-// Package follow has a group follow another server of Redis's kind: it fetches that server's file, then its stream
-// of replication, and puts both through the group's log.
+// Package follow replicates an external Redis-compatible server into a shard. It fetches that
+// server's RDB file and then its replication stream, and writes both through the shard's log.
 //
 // Only the node that leads the group is connected with the other server. What it has got so far is part of the group's
 // state (fsm/following.go), so whoever leads next goes on at the same place. The file is complete on the disk, and read

@@ -1,6 +1,6 @@
-// Package fsm is the deterministic machine of a group: a function from state
-// and log entry to state, replies and effects. It sees no clock, no chance, no
-// network, no file and no goroutine; time and a seed come in the entry.
+// Package fsm implements the deterministic state machine of a shard: a function from a state and a
+// log entry to a new state, replies and effects. It sees no clock, no chance, no network, no file
+// and no goroutine; time and a seed come in the entry.
 //
 // # Invariants
 //

@@ -1,5 +1,5 @@
-// Package glob matches byte strings against the glob patterns of KEYS, SCAN
-// MATCH, PSUBSCRIBE, CONFIG GET and ACL key patterns.
+// Package glob matches byte strings against Redis glob patterns, as used by KEYS, SCAN MATCH,
+// PSUBSCRIBE, CONFIG GET and ACL key patterns.
 //
 // The language is Redis's, quirks included (observed on redis-server 7.0.15):
 //

@@ -1,6 +1,7 @@
-// Package manager runs many databases on a set of machines, each a server of Quorate with as many members as it needs. It is an operator like
-// any other: it starts servers with a configuration file and sends them commands, and imports nothing of what they are made of. What it can't do
-// that way an operator couldn't either; then the server gets a command.
+// Package manager runs many databases on a set of machines. Each database is a Quorate server with
+// as many nodes as it needs. It is an operator like any other: it starts servers with a
+// configuration file and sends them commands, and imports nothing of what they are made of. What it
+// can't do that way an operator couldn't either; then the server gets a command.
 //
 // A manager runs on each machine. They are reached over HTTPS (package rest), and keep what is wanted in a database of their own, which is a
 // server of Quorate as well (package system).

@@ -1,7 +1,6 @@
-// Package metrics holds the figures that /metrics shows. It knows numbers and
-// label strings and nobody else's types. Units are in the names: _seconds,
-// _bytes, _total. Commands are labelled by their name from the command table,
-// never by key or client.
+// Package metrics defines the Prometheus metrics that /metrics exposes. It knows numbers and label
+// strings and nobody else's types. Units are in the names: _seconds, _bytes, _total. Commands are
+// labelled by their name from the command table, never by key or client.
 package metrics
 
 import (

@@ -1,6 +1,6 @@
-// Package node is one process's part of a cluster: it forms or joins the
-// cluster, runs the replicas that the slot map gives it, keeps their membership
-// as the map says, and routes commands to groups.
+// Package node manages one process's membership in a cluster. It forms or joins the cluster, runs
+// the replicas that the slot map assigns to it, keeps their Raft membership in line with the map,
+// and routes commands to shards.
 //
 // # Who may call what
 //

@@ -1,5 +1,7 @@
-// Package regions has a database be in several regions: servers in plain mode, far apart, each with as many nodes and shards as it likes. At first one is the home,
-// and writes. The others are copies, whose clients read there and write through the home; each can take over. Or all write, but for keys that have a home.
+// Package regions replicates a database between regions. Each region is a server in plain mode,
+// with any number of nodes and shards. At first one is the home, and writes. The others are copies,
+// whose clients read there and write through the home; each can take over. Or all write, but for
+// keys that have a home.
 //
 // # Invariants
 //

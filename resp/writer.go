@@ -1,5 +1,5 @@
-// Package resp writes replies in RESP2 and RESP3, append style, and reads
-// nothing: requests are parsed by redcon behind transport's bounded reader.
+// Package resp encodes RESP2 and RESP3 replies, by appending to a buffer. It does not read
+// requests, which redcon parses behind the bounded reader in package transport.
 package resp
 
 import (

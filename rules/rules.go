@@ -1,4 +1,4 @@
-// Package rules numbers the rules by which nodes store data and talk to each other.
+// Package rules defines the feature levels that govern how nodes store data and communicate.
 //
 // The state of a group is a function of the entries in its log, and a log outlives the build that wrote
 // it. So whatever changes the effect of an entry, or the form of something that nodes store or send, is a new

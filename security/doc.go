@@ -1,5 +1,5 @@
-// Package security holds the users of Redis's ACL: their rules, the check of a
-// command against them, and the log of what was refused.
+// Package security implements Redis's ACL: users and their rules, permission checks for commands,
+// and the log of denials.
 //
 // Rules are immutable once they are in force, so a check takes no lock: a User is
 // a name and an atomic pointer to its present Rules. The texts are those of

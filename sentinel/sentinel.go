@@ -1,5 +1,6 @@
-// Package sentinel is the program as a Sentinel: redis-server sentinel.conf --sentinel. admin.SentinelProcess says what that is
-// here. This file builds the process, runs it and closes it, and join.go has it belong to the servers that it watches.
+// Package sentinel runs the program as a Sentinel, like redis-server sentinel.conf --sentinel.
+// admin.SentinelProcess describes what a Sentinel does in Quorate. This file builds the process,
+// runs it and closes it, and join.go has it belong to the servers that it watches.
 package sentinel
 
 import (

@@ -1,5 +1,5 @@
-// Package store runs Raft groups: it turns units of commands into log entries,
-// decides when a read may be answered, and keeps logs, snapshots and membership.
+// Package store runs Raft groups. It turns batches of commands into log entries, decides when a
+// read may be answered, and maintains logs, snapshots and membership.
 //
 // # Invariants
 //

@@ -1,5 +1,5 @@
-// Package transport serves clients: listeners, RESP2 and RESP3, sessions, MULTI,
-// and the commands that concern the connection itself.
+// Package transport serves client connections: listeners, RESP2 and RESP3, sessions, MULTI, and the
+// commands that concern the connection itself.
 //
 // One goroutine per connection reads what has arrived (frame.go, reader.go),
 // resolves each command (dispatch.go), decides whether it may run now (admission.go), collects data commands into units for

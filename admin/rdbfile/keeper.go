@@ -1,6 +1,6 @@
-// Package rdbfile has the RDB file of a node: what SAVE, BGSAVE, the save points and the end of the process
-// leave at dir/dbfilename, and in plain mode a node to which no client has written begins with. It is a copy for
-// others: what the node itself goes by is in its data directory.
+// Package rdbfile manages a node's RDB file, dir/dbfilename. SAVE, BGSAVE, save points and shutdown
+// write the file. In plain mode, a node that has never received a client's write loads it at
+// startup. It is a copy for others: what the node itself goes by is in its data directory.
 //
 // It has what Redis would write: how keys were used, compressed and with a checksum as configured. A Raft snapshot can't have
 // that, as it is a function of the log, by which replicas are compared. A hard link to the snapshot was turned down: who copies a

@@ -1,4 +1,5 @@
-// Package keep writes the archive of a server (package archive) all the time: what the groups commit that this node leads, a few seconds later.
+// Package keep continuously writes a server's log archive (see package archive). It archives the
+// entries of the shards that this node leads, a few seconds after they commit.
 //
 // It holds up nobody. No write waits for it or knows of it: it asks groups how far they are, and reads entries from their logs, the newest of
 // which are in memory. What a place doesn't take stays in the log. If the log is shortened before it could be sent, the archive has a gap in time, and

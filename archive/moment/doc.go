@@ -1,4 +1,5 @@
-// Package moment brings the data of a server back as they were at a moment, from an archive (package archive).
+// Package moment restores a server's data to a point in time, from a log archive (see package
+// archive).
 //
 //	open.go    what a place has, and files that turn out to be unsound
 //	walk.go    the entries of a group, whichever files have them

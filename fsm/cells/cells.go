@@ -1,4 +1,5 @@
-// Package cells says what a key is that several regions write, so that all end with the same in whatever order they hear of each other.
+// Package cells defines the CRDT model of active-active keys, so that all regions converge
+// regardless of the order in which they receive writes.
 //
 // A string, field, member or element is a cell. A write replaces the versions of it that its region has seen; others stay beside it until the next write, and
 // the latest is shown. On a counter each life has a share, of which others take away what they have seen. What is deleted leaves nothing behind: what one

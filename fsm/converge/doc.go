@@ -1,4 +1,5 @@
-// Package converge keeps what keys that several regions write need beside their values: the stamps of their cells (package cells), and what isn't shown.
+// Package converge stores the CRDT metadata of active-active keys: the timestamps of their elements
+// (see package cells), and their hidden state.
 //
 // Commands know nothing of that. They work on the keyspace as ever, and leave deeds, which say what they have touched. At the end of the entry these become
 // stamps and a piece. What comes from another region is merged with what is here, and the difference is run as ordinary commands: so replicas of Redis's kind,

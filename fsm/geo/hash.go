@@ -1,6 +1,6 @@
-// Package geo is the mathematics of the geospatial commands: positions as
-// 52-bit geohashes, the cells around a search area, and distances on a sphere.
-// It knows nothing of keys, replies or sorted sets.
+// Package geo implements the mathematics of the geospatial commands: positions as 52-bit geohashes,
+// the cells around a search area, and distances on a sphere. It knows nothing of keys, replies or
+// sorted sets.
 //
 // All results are the same on every processor, because replicas store them:
 // sums of products are rounded step by step, and the functions of

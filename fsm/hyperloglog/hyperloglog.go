@@ -1,6 +1,5 @@
-// Package hyperloglog estimates how many different elements were added to a
-// string: the algorithm and the byte layouts of Redis's HyperLogLog, so that
-// values move both ways.
+// Package hyperloglog implements Redis's HyperLogLog, with the same algorithm and byte layouts, so
+// that values can move between Redis and Quorate.
 //
 // A value is a header of 16 bytes and the registers. The header is "HYLL", the
 // encoding (0 dense, 1 sparse), three bytes without meaning, and the cached

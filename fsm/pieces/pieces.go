@@ -1,4 +1,5 @@
-// Package pieces has the forms in which regions tell each other what was written, and the newest of it that a group keeps.
+// Package pieces defines the deltas that regions replicate to each other, and holds the most recent
+// deltas of a shard.
 //
 // A piece is what one log entry has done to one hash slot. A copy is a whole slot. Both have a body: commands with plain values, each as
 //

@@ -1,5 +1,5 @@
-// Package rdb reads and writes RDB, the file format of Redis snapshots, and
-// the payloads of DUMP and RESTORE, which are one value of it.
+// Package rdb reads and writes Redis's RDB snapshot format, and the payloads of DUMP and RESTORE,
+// which contain a single RDB value.
 //
 // Written is version 10, that of Redis 7.0: redis-check-rdb accepts it and a
 // stock redis-server loads it. Only a snapshot of our own has newer types, for

@@ -1,4 +1,5 @@
-// Package stamp says when and where something was written in a database with several regions, and what a hash slot has of it.
+// Package stamp defines timestamps for multi-region databases. They record when and where a write
+// happened, and which writes a hash slot has received.
 package stamp
 
 import (

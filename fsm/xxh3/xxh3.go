@@ -1,5 +1,5 @@
-// Package xxh3 computes the digest that DIGEST replies and that IFDEQ and IFDNE compare with: XXH3 of 64 bits, without a seed
-// or a secret of its own.
+// Package xxh3 computes the XXH3 digest for DIGEST and its related conditions, IFDEQ and IFDNE. It
+// uses the 64-bit variant without a seed or a custom secret.
 //
 // It is plain Go: what a condition decides is part of the replicated state, so there is one way for all processors.
 package xxh3

@@ -1,5 +1,5 @@
-// Package access says who may do what with a cluster: a request has a principal, and a route names the right that it needs. Nothing else
-// decides by who somebody is.
+// Package access defines roles and checks permissions. Each request has a principal, and each route
+// declares the permission that it requires. Nothing else decides by who somebody is.
 //
 // A route could have asked for a role. But roles are made by people, and what a route needs is known when it is written: so there are rights, with the
 // names that Redis Enterprise has for its permissions, and a role is a set of them (roles.go).

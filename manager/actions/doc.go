@@ -1,5 +1,5 @@
-// Package actions has processes run once for a cluster, such as a backup, on one of its machines. They are in the list of what takes a while
-// (state.Action), beside what the managers do by themselves.
+// Package actions runs one-off jobs such as backups on a machine of the cluster. They are in the
+// list of what takes a while (state.Action), beside what the managers do by themselves.
 //
 //   - kinds.go: what there is; places.go: those with a place that only the managers know how to get into
 //   - location.go: imports that select a backup or a log archive in a backup location

@@ -1,5 +1,6 @@
-// Package adopt finds out what a server is like that somebody has made by hand, whether a database can take its place, and prepares it for that. How
-// the database does it is for the leading manager: see package control.
+// Package adopt prepares a manually started server for adoption. It inspects the server and checks
+// whether a managed database can replace it. How the database does it is for the leading manager:
+// see package control.
 //
 //   - server.go: the server, its nodes and users
 //   - tls.go: the certificates that it needs and shows

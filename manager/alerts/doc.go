@@ -1,4 +1,5 @@
-// Package alerts tells people what is wrong with a cluster, once when it begins and once when it is over, by mail and by webhook.
+// Package alerts sends alerts by email and webhook, once when a problem starts and once when it
+// ends.
 //
 // What is wrong is a finding of package health, so a page, the command line and a mail say the same sentence. The manager that leads looks every few seconds
 // and writes into the state which alerts hold (watch.go). What each way of telling people has told is there, too, beside a message that is on its way: so

@@ -1,5 +1,7 @@
-// Package audit writes down who has changed what in a cluster, and what was refused: as lines of JSON in a file of each machine, for other systems. The
-// event log of the cluster has the changes, too, and the same from where (Request.Changes). Nothing here ever sees a request's body: there are passwords.
+// Package audit writes the audit log of changes and denied requests, as JSON lines in a file on
+// each machine, for use by other systems. The event log of the cluster has the changes, too, and
+// the same from where (Request.Changes). Nothing here ever sees a request's body: there are
+// passwords.
 package audit
 
 import (

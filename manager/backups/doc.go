@@ -1,4 +1,4 @@
-// Package backups has databases saved by themselves, at a place that people name once.
+// Package backups takes scheduled backups of databases, to a configured backup location.
 //
 // The leading manager looks what is due, and has a job take the backup on a machine with a copy (package actions). A backup counts when the job has read it
 // back and checked it. What is wanted and what has come of it is in the state (package plan), so any manager goes on where another one has stopped, and a job

@@ -1,5 +1,6 @@
-// Package cluster has the state of a cluster as one machine knows it: read from the system database, kept as a file for the time when that doesn't
-// answer, and changed with events that say what has happened.
+// Package cluster holds one machine's view of the cluster's state. It reads the state from the
+// system database, caches it in a file for use while that database is unavailable, and records an
+// event for each change.
 //
 //   - cluster.go: what is known
 //   - follow.go: how it stays as new as the system database has it

@@ -1,5 +1,6 @@
-// Package console is the page on which people see their databases and machines, and change them. It is plain HTML, CSS and JavaScript modules, embedded as
-// they are: no packages, no build, and nothing from elsewhere. So it works from "go install", without the internet, and in ten years.
+// Package console serves the web console for databases and machines. It is plain HTML, CSS and
+// JavaScript modules, embedded as they are: no packages, no build, and nothing from elsewhere. So
+// it works from "go install", without the internet, and in ten years.
 //
 //   - console.go: how browsers get the page; routes.go: who somebody is
 //   - web/app.js: the frame, and which pages there are. A feature brings its page: a module in web/pages, and a line there

@@ -1,5 +1,7 @@
-// Package crdb has databases that several clusters write, as Redis Enterprise's API has them (/v1/crdbs). Such a database has an instance in each cluster:
-// a database of its manager that is a region. The servers know all about regions. This package makes, changes and deletes the instances together.
+// Package crdb implements Redis Enterprise's API for Active-Active databases (/v1/crdbs), which
+// accept writes in several clusters. Such a database has an instance in each cluster: a database of
+// its manager that is a region. The servers know all about regions. This package makes, changes and
+// deletes the instances together.
 //
 // No cluster is above the others, as any may be lost. Each keeps the whole description, with a version, and the one that is asked for a change has a task
 // that sends orders to all. Each order can be repeated, and the task is in the cluster's state: so another leading manager goes on with it.

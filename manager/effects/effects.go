@@ -1,6 +1,7 @@
-// Package effects says what a change of a database does, before somebody makes it: on which machines it takes memory, what moves, and what clients
-// notice. Whether a change can be made is decided where it is made (packages requests and place), and the reason against it has the number that is
-// missing. So nobody who asks with ?dry_run has to know how memory is counted.
+// Package effects previews the effects of a change to a database: which machines need memory, what
+// moves, and what clients notice. Whether a change can be made is decided where it is made
+// (packages requests and place), and the reason against it has the number that is missing. So
+// nobody who asks with ?dry_run has to know how memory is counted.
 package effects
 
 import (

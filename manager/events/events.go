@@ -1,5 +1,6 @@
-// Package events says what can happen in a cluster: each type of event is declared once, with how bad it is and what people read of it. The log of the
-// cluster, the journal of the machine, the API and the command line have all of it from here.
+// Package events declares the event types of a cluster, each with its severity and message. The log
+// of the cluster, the journal of the machine, the API and the command line have all of it from
+// here.
 //
 //   - events.go: what a type is
 //   - types.go: the types

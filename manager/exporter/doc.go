@@ -1,5 +1,6 @@
-// Package exporter shows metrics of the whole cluster to Prometheus, at port 8070 of every machine, with the names, labels and units of Redis Enterprise:
-// so dashboards and rules that are made for that work unchanged.
+// Package exporter exports cluster-wide metrics to Prometheus, on port 8070 of every machine. It
+// uses the names, labels and units of Redis Enterprise, so that existing dashboards and rules work
+// unchanged.
 //
 //   - exporter.go: the pages
 //   - v1.go: metrics that are rates already; v2.go: counters

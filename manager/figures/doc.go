@@ -1,4 +1,4 @@
-// Package figures measures machines and databases, and keeps what it has measured for a year.
+// Package figures collects metrics of machines and databases, and retains them for a year.
 //
 //   - last.go: how all are now, for other packages of the manager
 //   - keeper.go: what is measured when; server.go, machine.go: how

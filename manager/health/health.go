@@ -1,5 +1,7 @@
-// Package health says how a cluster is, in sentences: what isn't served now, which single loss would stop something, and what people have yet
-// to do. It is a function of what is known and asks nobody, so that a page, the command line, alerts and exit statuses all say the same.
+// Package health assesses the health of a cluster, and describes it in sentences: what is
+// unavailable, which single failure would cause an outage, and what administrators still need to
+// do. It is a function of what is known and asks nobody, so that a page, the command line, alerts
+// and exit statuses all say the same.
 //
 //   - health.go: what is known, and what follows from it
 //   - databases.go: what is said of a database

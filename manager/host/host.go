@@ -1,5 +1,6 @@
-// Package host is what runs on this machine: the servers that the cluster's state puts there, each with its configuration and certificates, and the
-// relay for databases that have none here.
+// Package host manages the processes on the local machine: the servers that the cluster's state
+// assigns to it, with their configuration and certificates, and the relay for databases that have
+// no node on it.
 //
 //   - host.go: what a state means for the machine
 //   - config.go: the configuration of a server

@@ -1,5 +1,6 @@
-// Package jobs runs processes that end: a recovery, a backup. They work beside the servers, and can take memory, hang and crash alone. A change of
-// managers doesn't touch them. What they are for package servers knows, and package actions.
+// Package jobs runs one-off processes such as recoveries and backups. They work beside the servers,
+// and can take memory, hang and crash alone. A change of managers doesn't touch them. What they are
+// for package servers knows, and package actions.
 //
 //   - process.go: a process with a directory: it begins once, and is looked at and ended by whoever manages the machine
 //   - supervise.go: the supervisor beside it, which outlives managers and keeps the result

@@ -1,4 +1,5 @@
-// Package ldap has people of a directory log in to the managers, and to databases: their groups there stand for roles of the cluster.
+// Package ldap authenticates LDAP users for the manager and its databases, and maps their directory
+// groups to the cluster's roles.
 //
 //   - settings.go: what is configured, as the state has it
 //   - editor.go: who changes it; routes.go: by which requests

@@ -1,5 +1,6 @@
-// Package local is the door of a manager for its own machine: a Unix socket in its directory, with the same API as at port 9443. Who may open
-// it is the user as whom the manager runs, and could read the whole state anyway. So he needs no password.
+// Package local serves the manager's API on a local Unix socket, which is in the manager's
+// directory. The API is the same as on port 9443. Who may open it is the user as whom the manager
+// runs, and could read the whole state anyway. So he needs no password.
 package local
 
 import (

@@ -1,4 +1,4 @@
-// Package logins has who was refused at databases, and who has logged in there.
+// Package logins collects the logins and access denials of databases.
 //
 // Each server keeps that of its own clients, as ACL LOG has it: what looks alike is one entry. So a client that fails a thousand times a second takes no
 // more room than one that fails once.

@@ -1,5 +1,5 @@
-// Package logs is what people read to find out what has happened: the events of the cluster, the slow commands of a database, and what its servers have
-// written. Any machine answers for all.
+// Package logs serves event logs and server logs: the cluster's events, the slow commands of a
+// database, and the output of its servers. Any machine answers for all.
 package logs
 
 import (

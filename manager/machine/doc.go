@@ -1,6 +1,7 @@
-// Package machine is the manager of one machine. All managers of a cluster are alike: each runs the servers that the cluster's state puts on
-// its machine, and takes requests for the whole cluster. The one beside the leader of the system database also brings databases from what
-// they are to what is wanted.
+// Package machine runs the manager of one machine. All managers of a cluster are alike: each runs
+// the servers that the cluster's state puts on its machine, and takes requests for the whole
+// cluster. The one beside the leader of the system database also brings databases from what they
+// are to what is wanted.
 //
 // Here its parts are put together: the state (package cluster), what runs on the machine (host), what only the
 // leading manager does (control), what people ask for (requests), and how all machines are (survey).

@@ -1,5 +1,6 @@
-// Package names answers DNS queries for databases: redis-12000.cluster.local is where a client of the database at port 12000 should connect.
-// A machine that doesn't answer is left out within seconds, so clients that ask again find the others.
+// Package names answers DNS queries for databases. For example, redis-12000.cluster.local resolves
+// to the addresses for clients of the database on port 12000. A machine that doesn't answer is left
+// out within seconds, so clients that ask again find the others.
 //
 //   - names.go: the answers
 //   - listen.go: the addresses where queries come in

@@ -1,5 +1,5 @@
-// Package news tells browsers and programs what has changed, as a stream of server-sent events. A page that asked again and again would either be late or
-// ask for nothing most of the time.
+// Package news notifies browsers and programs of changes, as a stream of server-sent events. A page
+// that asked again and again would either be late or ask for nothing most of the time.
 //
 // What a reader is told isn't put into a queue for him: his own connection looks at how things are, and writes what is different from what it wrote
 // last. So a slow reader misses what is over, costs no memory, and holds up nobody; and each is told what he may see now, not when he came.

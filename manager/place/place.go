@@ -1,5 +1,6 @@
-// Package place decides on which machines the members of a database are. It is a pure function of the state: memory is counted as it was
-// promised, not as it is used, so a database can always fill what it was given, and two managers come to the same result.
+// Package place chooses the machines for the nodes of a database. It is a pure function of the
+// state: memory is counted as it was promised, not as it is used, so a database can always fill
+// what it was given, and two managers come to the same result.
 package place
 
 import (

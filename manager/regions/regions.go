@@ -1,5 +1,6 @@
-// Package regions answers the requests about the regions of a database: how they are, and which one is the home. The servers do the work, and know all about
-// it (REGIONS): a manager only knows its own cluster, and is asked for a promotion just when the other one is gone.
+// Package regions handles API requests about the regions of a database: their status, and which one
+// is the primary region. The servers do the work, and know all about it (REGIONS): a manager only
+// knows its own cluster, and is asked for a promotion just when the other one is gone.
 package regions
 
 import (

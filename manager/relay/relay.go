@@ -1,5 +1,6 @@
-// Package relay has a database answer on machines that have no member of it: what comes to its port there is passed on to one that has. It runs
-// as a process of its own, so a manager can be restarted without a client noticing.
+// Package relay forwards client connections from machines that have no node of a database, to a
+// machine that has one. It runs as a process of its own, so a manager can be restarted without a
+// client noticing.
 //
 // It knows nothing of what is said, so TLS and passwords are between the client and the database. The database sees the relay's address.
 package relay

@@ -1,5 +1,6 @@
-// Package remote asks managers over their REST API, and shows what they answer as tables. It is what the commands of "quorate manager" and
-// rladmin do, and knows no more of a manager than any other program could.
+// Package remote is a client for the manager's REST API, and formats the responses as tables. It is
+// what the commands of "quorate manager" and rladmin do, and knows no more of a manager than any
+// other program could.
 //
 //   - client.go: how to reach a manager, and whom to trust
 //   - refusal.go: errors, with what to do about them

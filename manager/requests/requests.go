@@ -1,5 +1,6 @@
-// Package requests is what people ask of a cluster: other databases, machines that leave, shards elsewhere. Each request is decided at once, with the
-// reason if it can't be met. What is accepted is stored, and the leading manager brings it about: see package control.
+// Package requests validates and records requests to change a cluster, such as changing databases,
+// removing machines and moving shards. Each request is decided at once, with the reason if it can't
+// be met. What is accepted is stored, and the leading manager brings it about: see package control.
 //
 //   - databases.go: databases; changed.go: how the log describes a change
 //   - upgrade.go: they get the release of the managers

@@ -1,5 +1,6 @@
-// Package rest is the API of the managers: HTTPS at port 9443, with the routes, fields and errors of Redis Enterprise where it has them, as
-// agents and scripts expect. Any machine answers for the whole cluster.
+// Package rest serves the manager's REST API, over HTTPS on port 9443. It uses the routes, fields
+// and errors of Redis Enterprise where they exist, as agents and scripts expect. Any machine
+// answers for the whole cluster.
 //
 //   - rest.go: routes, and how errors are answered
 //   - etag.go: ETag and If-Match

@@ -1,5 +1,6 @@
-// Package route is how a feature answers requests: it says which, what right one needs for them, and what is done. Whether somebody may is decided here,
-// in one place, and package rest has the rest: who has sent a request, and how an answer is written.
+// Package route defines API routes: the requests that a feature handles, the permission that each
+// requires, and its handler. Whether somebody may is decided here, in one place, and package rest
+// has the rest: who has sent a request, and how an answer is written.
 package route
 
 import (

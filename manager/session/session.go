@@ -1,4 +1,5 @@
-// Package session has people and programs go on without their password, for a while.
+// Package session manages login sessions, which let users and programs authenticate without their
+// password for a limited time.
 //
 //   - session.go: browsers, by a cookie
 //   - token.go: programs, by a token that they have asked for

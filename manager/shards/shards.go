@@ -1,5 +1,5 @@
-// Package shards reads how the keys of a database are divided among shards, which of its nodes have them, and who leads each: what CLUSTER STATE
-// says of it.
+// Package shards reads the shard layout of a database from CLUSTER STATE: how the keys are divided,
+// which nodes hold each shard, and which node is its primary.
 package shards
 
 import (

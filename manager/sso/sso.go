@@ -1,5 +1,6 @@
-// Package sso logs people in at a provider of OpenID Connect, where they have their account: they prove there who they are, and come back
-// with a code, for which the provider tells their name and groups. Which roles follow from groups isn't decided here.
+// Package sso implements single sign-on with OpenID Connect. A user authenticates at the provider
+// and returns with a code, which the manager exchanges for the user's name and groups. Which roles
+// follow from groups isn't decided here.
 //
 //   - sso.go: the way there and back; person.go: who has come; client.go: how the provider is asked
 //   - userinfo.go: claims that the ID token lacks

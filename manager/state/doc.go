@@ -1,5 +1,5 @@
-// Package state is what a manager knows and wants: the machines of a cluster, the databases on them, and what is being changed. It is
-// plain data with pure functions.
+// Package state defines the current and desired state of a cluster: its machines, its databases,
+// and the changes in progress. It is plain data with pure functions.
 //
 // All of it is one value with one revision. Who changes it says which revision the change was made from, so two changes never mix:
 // of a hundred databases that are created at once none gets the port or the memory of another. Each object could have had a revision

@@ -1,4 +1,5 @@
-// Package survey is how a whole cluster is: its machines, and the shards of its databases on them. It asks all machines when somebody wants to know.
+// Package survey collects the status of all machines and of the shards on them. It asks all
+// machines when somebody wants to know.
 package survey
 
 import (

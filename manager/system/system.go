@@ -1,5 +1,5 @@
-// Package system keeps the state of a cluster in its system database: a server of Quorate with a member on every machine. A manager speaks
-// to the one beside it, through its operator's socket.
+// Package system stores the cluster's state in the system database, a Quorate server with a node on
+// every machine. A manager speaks to the one beside it, through its operator's socket.
 //
 // The state is a hash, with a field for each object, so that a change writes what it changes (fields.go). All changes are a stream: entry N-0
 // made revision N, and has what happened in words. It wakes managers up, and is the event log.

@@ -1,5 +1,5 @@
-// Package trial says whether a rule for data allows a command, before anybody has the rule. A server judges it: what people read here is what their
-// programs would get.
+// Package trial tests whether an ACL allows a command, before the ACL is assigned to anyone. A
+// server judges it: what people read here is what their programs would get.
 package trial
 
 import (

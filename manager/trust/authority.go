@@ -1,5 +1,5 @@
-// Package trust has what machines and people prove with who they are: certificates of the cluster's own authority, and passwords that
-// nobody has to send or store.
+// Package trust manages certificates and passwords: certificates from the cluster's own CA, and
+// passwords that never need to be sent or stored.
 package trust
 
 import (

@@ -1,4 +1,5 @@
-// Package users has who may do what in a cluster: it changes users, roles and ACLs, and brings what follows from them to the databases.
+// Package users manages the users and permissions of a cluster. It changes users, roles and ACLs,
+// and applies the result to the databases.
 //
 // A user of the cluster and a user of a database are two things. The first is somebody with a password and roles; the second is a name with Redis's
 // rules that a server knows. What a database is to know follows from the state (accounts.go), and the leading manager sends it what is different

@@ -1,5 +1,5 @@
-// Package forward has several nodes look like one server of Redis's plain mode: a node passes what it can't serve on to the
-// one that leads.
+// Package forward forwards commands to the primary in plain mode, so that several nodes appear as a
+// single Redis server.
 //
 // # Who may call what
 //

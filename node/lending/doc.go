@@ -1,5 +1,6 @@
-// Package lending runs commands whose keys lie in several groups: each is one moment for all clients, whoever dies meanwhile. The groups
-// lend their keys to the one in whose log the transaction runs.
+// Package lending executes cross-shard transactions. Each one is atomic for all clients, even if
+// nodes fail while it runs. The groups lend their keys to the one in whose log the transaction
+// runs.
 //
 // # Who may call what
 //

@@ -1,4 +1,5 @@
-// Package roster says which regions a database has, and which of them is the home.
+// Package roster records the region membership of a database, including which region is the
+// primary.
 //
 // Each region has a roster of its own, in its first group, and hears those of the others. Nobody decides for all: a region that is cut off must be able to
 // take over. So a roster only grows (regions that were given up, lives, the term of the home), and two that meet become one, in whatever order that happens.

@@ -1,5 +1,5 @@
-// Package ldap has those log in to a server whom a directory of users knows: it gives package directory what the configuration says, and turns
-// groups into members (security/members.go).
+// Package ldap authenticates a server's clients against an LDAP directory. It configures package
+// directory, and maps directory groups to members (security/members.go).
 //
 // Nothing of it is kept on a disk, and nodes don't tell each other: the directives and the users who stand for groups are the same on
 // all nodes of a cluster, so that each comes to the same answer.

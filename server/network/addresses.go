@@ -1,5 +1,5 @@
-// Package network puts a process among others, a server as well as a Sentinel, as its configuration says: where it listens for
-// clients, for other nodes and for readers of its pages, what it is called, TLS, and how nodes prove that they belong together.
+// Package network configures the networking of a server or Sentinel: its listeners for clients,
+// peers and HTTP, its name, TLS, and authentication between nodes.
 package network
 
 import (

@@ -1,5 +1,5 @@
-// Package checksum protects the small files and records that a node trusts: it adds a checksum
-// to them that earlier releases read over, and looks at it when they are read.
+// Package checksum adds checksums to a node's small files and records, and verifies them on
+// reading. Earlier releases ignore the checksums.
 //
 // A CRC of 64 bits shows which bit it was if a single one has changed, so that such damage is repaired.
 // The probability that other damage looks like that is the number of bits divided by 2^64.

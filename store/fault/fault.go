@@ -1,5 +1,5 @@
-// Package fault names the places where a test can end the process or have an
-// operation fail. In a build without the tag "hooks" they do nothing.
+// Package fault defines fault points at which a test can kill the process or fail an operation. In
+// a build without the tag "hooks" they do nothing.
 //
 // With it, QUORATE_FAULT=ACTION:POINT:N acts when POINT is reached for the Nth
 // time: "kill" ends the process as kill -9 does, "error" has the operation there

@@ -1,7 +1,7 @@
-// Package wal is the log of a node: one append-only, checksummed, segmented file
-// that all groups share, so that one sync serves every group that is waiting.
-// Each group sees it as a raft.LogStore of its own. Term and vote live elsewhere. With a log for each
-// group, in raft-boltdb or raft-wal, each has syncs of its own; test/bench/logstores compares them.
+// Package wal implements a node's write-ahead log: one append-only, checksummed, segmented log that
+// all groups share, so that one sync serves every waiting group. Each group sees it as a
+// raft.LogStore of its own. Term and vote live elsewhere. With a log for each group, in raft-boltdb
+// or raft-wal, each has syncs of its own; test/bench/logstores compares them.
 //
 // # On disk
 //

@@ -56,9 +56,14 @@ func packagesPage(t *testing.T) []byte {
 		return strings.Compare(a.dir, b.dir)
 	})
 	var b bytes.Buffer
-	b.WriteString("# Packages\n\nWritten by `go test ./test/arch -update`, from the first words of their documentation. A package imports only what stands below it.\nPackages in `internal` are helpers that stand lower than who uses them.\n\n")
+	b.WriteString("# Packages\n\n" +
+		"This page lists Quorate's Go packages from the highest layer to the lowest. A package may " +
+		"import only packages that are listed below it. The helper packages in `internal` are not " +
+		"listed; each of them is in a lower layer than the packages that use it.\n\n" +
+		"This page is generated from the package comments by `go test ./test/arch -update`. Do not " +
+		"edit it directly.\n\n")
 	for _, r := range rows {
-		fmt.Fprintf(&b, "- [`%s`](../%s) %s\n", r.dir, r.dir, r.text)
+		fmt.Fprintf(&b, "- [`%s`](../%s) %s.\n", r.dir, r.dir, r.text)
 	}
 	return b.Bytes()
 }

@@ -1,5 +1,5 @@
-// Package backup takes backups of a running server or cluster, restores them and
-// other RDB files into one, and compares the two, as one of its clients.
+// Package backup takes and restores backups of a running server or cluster. It also restores other
+// RDB files, and compares a backup with a server. It connects as a client.
 //
 // A backup has for each group of hash slots its state at one committed index. It is a
 // directory with one RDB file a group and a manifest, or one RDB file of all groups with

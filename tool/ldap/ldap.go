@@ -1,5 +1,5 @@
-// Package ldap tests how a server would log in a user of a directory: it takes the settings from the server or its file, asks the directory
-// itself, and says which step fails.
+// Package ldap tests the LDAP login of a user. It reads the settings from a server or its
+// configuration file, queries the directory directly, and reports which step fails.
 package ldap
 
 import (

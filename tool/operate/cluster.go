@@ -1,5 +1,6 @@
-// Package operate changes a running cluster as one of its clients: it adds, removes and replaces nodes, and moves slots. What it
-// begins the cluster goes on with by itself, so each call can be broken off and taken up again.
+// Package operate administers a running cluster through a client connection: it adds, removes and
+// replaces nodes, and moves slots. What it begins the cluster goes on with by itself, so each call
+// can be broken off and taken up again.
 package operate
 
 import (

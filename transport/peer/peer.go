@@ -1,6 +1,6 @@
-// Package peer is the port between nodes: one listener and, for each pair of
-// nodes and direction, one TCP connection that carries Raft for every group and
-// the small request/response services of the layers above.
+// Package peer implements the connections between nodes. It has one listener, and one TCP
+// connection for each pair of nodes and direction. That connection carries Raft traffic for every
+// group, and the request/response services of higher layers.
 //
 // The node that dials sends requests, the node that accepted answers; a pair of
 // nodes that talk both ways therefore has two connections. Frames carry a length,

@@ -1,5 +1,6 @@
-// Package plan is what is wanted of a database's backups, what has come of them, and what follows from both: when the next one is due, and how late
-// the last good one is. It is a function of what the managers know: it asks nobody, and starts nothing.
+// Package plan models the backup settings and results of a database. From these, it computes when
+// the next backup is due and how overdue the last good one is. It is a function of what the
+// managers know: it asks nobody, and starts nothing.
 //
 //   - plan.go: what is wanted, as the state has it
 //   - edit.go: how requests change it

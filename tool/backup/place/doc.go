@@ -1,4 +1,5 @@
-// Package place writes and reads the files of backups here and elsewhere: docs/backup-locations.md describes the kinds of location.
+// Package place reads and writes files in local and remote backup locations.
+// docs/backup-locations.md describes the kinds of location.
 //
 // What a kind of place has to do is store, in place.go. There is a file for each kind, and a line in kinds. All else is the same everywhere: a
 // file is sent in pieces that can be sent again (write.go), it is read on from where a connection broke (read.go), and again.go says for how

@@ -1,8 +1,7 @@
-// Package simnet is a network in memory for simulations: hosts with names, and
-// between each two of them, in each direction, a link with a delay that can be
-// cut. It offers byte streams with the semantics of TCP: what was written arrives
-// in order and complete or the connection is reset; a cut link holds bytes until
-// it heals, and the writer notices nothing until its buffer is full.
+// Package simnet simulates a network in memory. It has named hosts, and a link in each direction
+// between any two hosts, which has a delay and can be cut. It offers byte streams with the
+// semantics of TCP: what was written arrives in order and complete or the connection is reset; a
+// cut link holds bytes until it heals, and the writer notices nothing until its buffer is full.
 //
 // It uses only package time and works in a testing/synctest bubble. Random
 // choices come from one seed, in the order in which goroutines ask for them: a
