@@ -82,7 +82,7 @@ func (w *Wish) edit(s *state.State) (happened []system.Event, err error) {
 			continue // it is what the answer had
 		}
 		if err := json.Unmarshal(fmt.Appendf(nil, `{%q:%s}`, name, w.sender[name]), &is); err != nil {
-			return nil, state.Invalid("invalid_param", "%s: %.40s can't be there", name, w.sender[name])
+			return nil, state.Invalid("invalid_param", "%s: invalid value %.40s", name, w.sender[name])
 		}
 	}
 	if is.Host != was.Host && is.Password == was.Password && w.sender["smtp_password"] == nil {
@@ -152,13 +152,13 @@ func (o *Sender) differs(was *Sender) string {
 		}
 	}
 	if o.Password != was.Password {
-		all = append(all, "another smtp_password")
+		all = append(all, "smtp_password changed")
 	}
 	if o.CACert != was.CACert {
-		all = append(all, "another smtp_ca_cert")
+		all = append(all, "smtp_ca_cert changed")
 	}
 	if o.Token != was.Token || o.Webhook != was.Webhook && o.hook() == was.hook() {
-		all = append(all, "another webhook")
+		all = append(all, "webhook changed")
 	}
 	return strings.Join(all, "; ")
 }

@@ -80,7 +80,7 @@ func ByWebhook(c Cluster) control.Task { return (&Teller{Cluster: c, way: byWebh
 
 // Task is what the leading manager does by it.
 func (t *Teller) Task() control.Task {
-	return control.Task{Name: "tell people by " + t.way.name + " what is wrong", Due: func(s *state.State, _ int) bool { return t.due(s, time.Now()) }, Step: t.step}
+	return control.Task{Name: "send alerts by " + t.way.name, Due: func(s *state.State, _ int) bool { return t.due(s, time.Now()) }, Step: t.step}
 }
 
 // waiting returns what people don't know yet, if it can wait no longer.
@@ -195,11 +195,11 @@ func (t *Teller) end(s *state.State, id string, refused []string, failed error, 
 		return nil, nil // another manager has taken this one for dead
 	}
 	if refused != nil {
-		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("alerts can't be sent by %s to %d: %.*s", t.way.name, len(refused), mostProblem,
+		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("cannot send alerts by %s to %d recipient(s): %.*s", t.way.name, len(refused), mostProblem,
 			strings.Join(refused[:min(len(refused), mostRefusions)], "; "))})
 	}
 	m.To = slices.DeleteFunc(m.To, func(to int) bool { return t.done[to] })
-	problem := "it wasn't done in time"
+	problem := "timed out"
 	if failed != nil {
 		problem = fmt.Sprintf("%.*s", mostProblem, events.Line(failed.Error()))
 	}
@@ -207,7 +207,7 @@ func (t *Teller) end(s *state.State, id string, refused []string, failed error, 
 	case len(m.To) == 0:
 		return happened, s.SetOther(name, nil)
 	case now.Sub(m.Began) > givenUpAfter:
-		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("a message with %d alerts was given up, as it can't be sent by %s: %s", len(m.Lines), t.way.name, problem)})
+		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("dropped a message with %d alerts because it could not be sent by %s: %s", len(m.Lines), t.way.name, problem)})
 		return happened, s.SetOther(name, nil)
 	}
 	m.Sending, m.Next, m.Problem = time.Time{}, now.Add(min(firstPause<<min(m.Tries, 10), longestPause)).UTC(), problem
@@ -234,7 +234,7 @@ func undelivered(s *state.State) (all []string) {
 	for _, w := range []way{byMail, byWebhook} {
 		m := message{}
 		if s.Other(messageField+w.name, &m) && m.Tries > 0 {
-			all = append(all, fmt.Sprintf("Alerts can't be sent by %s since %s UTC: %s.", w.name, m.Began.UTC().Format("15:04"), strings.TrimSuffix(m.Problem, ".")))
+			all = append(all, fmt.Sprintf("Sending alerts by %s has been failing since %s UTC: %s.", w.name, m.Began.UTC().Format("15:04"), strings.TrimSuffix(m.Problem, ".")))
 		}
 	}
 	return all

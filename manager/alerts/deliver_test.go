@@ -100,7 +100,7 @@ func TestOneMessage(t *testing.T) {
 		run(t, c, 10*time.Minute, m)
 		raise(t, c, false, 1, 2)
 		run(t, c, 10*time.Minute, m)
-		want := []string{"1 [cluster.local] db-1 is nearly full. And 119 more.", "2 [cluster.local] db-1 is nearly full.", "1 [cluster.local] Over: db-1 is nearly full. And 1 more.", "2 [cluster.local] Over: db-1 is nearly full."}
+		want := []string{"1 [cluster.local] db-1 is nearly full. And 119 more.", "2 [cluster.local] db-1 is nearly full.", "1 [cluster.local] Resolved: db-1 is nearly full. And 1 more.", "2 [cluster.local] Resolved: db-1 is nearly full."}
 		if !slices.Equal(o.got, want) {
 			t.Errorf("%q", o.got)
 		}
@@ -153,7 +153,7 @@ func TestServerHangs(t *testing.T) {
 		raise(t, c, true, 3)
 		raise(t, c, true, 4)
 		run(t, c, 10*time.Minute, m)
-		if text := undelivered(c.State()); len(text) != 1 || !strings.HasPrefix(text[0], "Alerts can't be sent by mail since ") {
+		if text := undelivered(c.State()); len(text) != 1 || !strings.HasPrefix(text[0], "Sending alerts by mail has been failing since ") {
 			t.Errorf("status says %q", text)
 		}
 		o.hang = false

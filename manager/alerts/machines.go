@@ -39,10 +39,10 @@ func noteMachines(s *state.State, now time.Time) (bool, error) {
 		}
 		return nil
 	}
-	if err := note(events.MachineJoined, is, was, "Machine %d has joined the cluster."); err != nil {
+	if err := note(events.MachineJoined, is, was, "Machine %d joined the cluster."); err != nil {
 		return false, err
 	}
-	if err := note(events.MachineRemoved, was, is, "Machine %d has left the cluster."); err != nil {
+	if err := note(events.MachineRemoved, was, is, "Machine %d left the cluster."); err != nil {
 		return false, err
 	}
 	return true, s.SetOther(machinesField, is)

@@ -130,7 +130,7 @@ type bounded struct {
 
 func (b *bounded) Read(to []byte) (int, error) {
 	if b.left <= 0 {
-		return 0, errors.New("it says too much")
+		return 0, errors.New("the server's replies exceed the size limit")
 	}
 	n, err := b.Conn.Read(to[:min(len(to), b.left)])
 	b.left -= n
@@ -148,9 +148,9 @@ func (p *post) Errorf(l log.Log) { p.Debugf(l) }
 
 // failed says which step fails.
 func (p *post) failed(err error) error {
-	where := fmt.Sprintf("mail server %s, to %s", net.JoinHostPort(p.sender.Host, fmt.Sprint(p.sender.port())), p.steps[len(p.steps)-1])
+	where := fmt.Sprintf("mail server %s: cannot %s", net.JoinHostPort(p.sender.Host, fmt.Sprint(p.sender.port())), p.steps[len(p.steps)-1])
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) { // it was closed as it was late
-		return errors.New(where + ": it doesn't answer in time")
+		return errors.New(where + ": timed out")
 	}
 	if untrusted := new(tls.CertificateVerificationError); errors.As(err, &untrusted) {
 		return fmt.Errorf("%s: %.120v. Set smtp_ca_cert to its certificate or CA, or smtp_tls_mode to none", where, untrusted.Err)

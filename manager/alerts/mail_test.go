@@ -101,7 +101,7 @@ func TestMail(t *testing.T) {
 	if m.Header.Get("To") != "<a@b.c>" || m.Header.Get("From") != "<quorate@cluster.local>" || m.Header.Get("Message-ID") != "<id@cluster.local>" || !strings.Contains(m.Header.Get("Content-Type"), "text/plain") {
 		t.Errorf("%v", m.Header)
 	}
-	if text := string(body); strings.Contains(text, "\x1b") || strings.Contains(text, "\r\nforged") || !strings.Contains(text, "Over: Machine 3 has been down.") {
+	if text := string(body); strings.Contains(text, "\x1b") || strings.Contains(text, "\r\nforged") || !strings.Contains(text, "Resolved: Machine 3 has been down.") {
 		t.Errorf("%q", text)
 	}
 }
@@ -116,7 +116,7 @@ func TestTry(t *testing.T) {
 		"no mail":      {map[string]string{"": "554 no service"}, "get its greeting", "554"},
 		"not the user": {map[string]string{"RCPT": "550 no such user"}, "name the recipient", "550"},
 		"no sender":    {map[string]string{"MAIL": "553 not you"}, "name the sender", "553"},
-		"too much":     {map[string]string{"": strings.Repeat("220-x\r\n", mostAnswers/5)}, "get its greeting", "it says too much"},
+		"too much":     {map[string]string{"": strings.Repeat("220-x\r\n", mostAnswers/5)}, "get its greeting", "replies exceed the size limit"},
 	} {
 		o, _ := mailServer(t, one.answers)
 		steps := testMail(t.Context(), o, "cluster.local", "a@b.c", []Line{{On: true, Text: "test"}})
@@ -145,7 +145,7 @@ func TestSilentServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	at := time.Now()
-	if _, err := dial(ctx, &Sender{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port, TLS: plain}); err == nil || time.Since(at) > 10*time.Second || !strings.HasSuffix(err.Error(), "to get its greeting: it doesn't answer in time") {
+	if _, err := dial(ctx, &Sender{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port, TLS: plain}); err == nil || time.Since(at) > 10*time.Second || !strings.HasSuffix(err.Error(), "cannot get its greeting: timed out") {
 		t.Errorf("after %s: %v", time.Since(at), err)
 	}
 }
@@ -202,9 +202,9 @@ func TestRoutes(t *testing.T) {
 	})
 	for request, want := range map[string]string{
 		"GET /v1/bdbs/alerts/1/bdb_size": `{"change_time":"2030-01-02T03:00:00Z","change_value":{"memory_util":81.2,"state":true,"threshold":"80"},"description":"orders is nearly full.","enabled":true,"severity":"WARNING","state":true,"threshold":"80"}`,
-		"GET /v1/bdbs/alerts/2":          "there is no database 2",
-		"GET /v1/bdbs/alerts/1/other":    `there is no alert "other" here`,
-		"GET /v1/nodes/alerts/9":         "there is no node 9",
+		"GET /v1/bdbs/alerts/2":          "database 2 does not exist",
+		"GET /v1/bdbs/alerts/1/other":    `unknown alert "other"`,
+		"GET /v1/nodes/alerts/9":         "node 9 does not exist",
 	} {
 		if got := ask(t, c, access.DBViewer, request, ""); got != want {
 			t.Errorf("%s: %s", request, got)
@@ -220,12 +220,12 @@ func TestRoutes(t *testing.T) {
 		t.Errorf("%v %+v", err, nodes)
 	}
 	for body, want := range map[string]string{
-		`{"bdb_size":{"enabled":true,"threshold":"101"}}`:  "bdb_size: threshold: 101 % is more than all",
-		`{"bdb_size":{"enabled":true,"threshold":"many"}}`: `bdb_size: threshold: "many" isn't a number above 0`,
-		`{"bdb_high_latency":true}`:                        "bdb_high_latency: threshold is missing, in µs",
-		`{"bdb_ram_values":{"enabled":true}}`:              "bdb_ram_values can't be had: there is no flash memory",
-		`{"node_memory":true}`:                             `"node_memory" isn't an alert here, but [`,
-		`[]`:                                               "alert settings are an object such as",
+		`{"bdb_size":{"enabled":true,"threshold":"101"}}`:  "bdb_size: threshold: 101% exceeds 100%",
+		`{"bdb_size":{"enabled":true,"threshold":"many"}}`: `bdb_size: threshold: "many" must be a number greater than 0`,
+		`{"bdb_high_latency":true}`:                        "bdb_high_latency: a threshold is required, in µs",
+		`{"bdb_ram_values":{"enabled":true}}`:              "bdb_ram_values is not supported: Quorate does not use flash storage",
+		`{"node_memory":true}`:                             `unknown alert "node_memory": expected one of [`,
+		`[]`:                                               "alert settings must be an object such as",
 	} {
 		if got := ask(t, c, access.DBMember, "POST /v1/bdbs/alerts/1", body); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s", body, got)

@@ -36,7 +36,7 @@ func compose(cluster string, lines []Line) (subject, text string) {
 		for _, l := range lines {
 			sentence := events.Line(l.Text)
 			if !l.On {
-				sentence = "Over: " + sentence
+				sentence = "Resolved: " + sentence
 			}
 			if l.On != began || said[sentence] {
 				continue
@@ -53,7 +53,7 @@ func compose(cluster string, lines []Line) (subject, text string) {
 			}
 			word := "since"
 			if !l.On {
-				word = "ended"
+				word = "resolved at"
 			}
 			fmt.Fprintf(&b, "  %s %s UTC\n\n", word, l.Since.UTC().Format(time.DateTime))
 		}
@@ -64,6 +64,6 @@ func compose(cluster string, lines []Line) (subject, text string) {
 	if more := len(said) - 1; more > 0 {
 		subject += fmt.Sprintf(" And %d more.", more)
 	}
-	fmt.Fprintf(&b, "Cluster %s. How it is now: quorate manager status\n", events.Line(cluster))
+	fmt.Fprintf(&b, "Cluster: %s. For its current state, run: quorate manager status\n", events.Line(cluster))
 	return fmt.Sprintf("[%s] %s", events.Line(cluster), subject), b.String()
 }

@@ -163,7 +163,7 @@ func quorumAlert(m Member, c *health.Cluster, began time.Time) *Alert {
 		a.Action = "Check the manager's log and the free disk space on each machine."
 		return a
 	}
-	a.Text = fmt.Sprintf("The majority is lost since %s UTC: machine %d cannot reach %s.", since, m.Machine(), strings.Join(away, ", "))
+	a.Text = fmt.Sprintf("The cluster has had no majority since %s UTC: machine %d cannot reach %s.", since, m.Machine(), strings.Join(away, ", "))
 	a.Action = "Start the other machines or repair the network. If they are permanently lost, run: quorate manager recover"
 	return a
 }

@@ -116,7 +116,7 @@ func (v *survivor) wantLogged(kind string, want int) {
 	}
 }
 
-const majorityLost = "The majority is lost"
+const majorityLost = "The cluster has had no majority"
 
 // TestOutage checks the alert, the log and the recovery notice, with and without restarts.
 func TestOutage(t *testing.T) {
@@ -132,7 +132,7 @@ func TestOutage(t *testing.T) {
 				run(time.Minute)
 				v.set(true, 2, 3)
 				run(70 * time.Second)
-				if !slices.Contains(v.mail.got, "2 [cluster.local] db-1 isn't served.") {
+				if !slices.Contains(v.mail.got, "2 [cluster.local] db-1 is unavailable.") {
 					t.Errorf("the subscriber of db-1 got no mail: %q", v.mail.got)
 				}
 				v.wantMails("outage", majorityLost)
@@ -141,7 +141,7 @@ func TestOutage(t *testing.T) {
 				v.wantActive("outage", "cluster_quorum_lost bdb_not_served cluster_multiple_nodes_down node_failed node_failed")
 				v.set(false, 3)
 				run(5 * time.Minute)
-				v.wantMails("recovery", "Over: "+majorityLost, "Over: db-1 isn't served.")
+				v.wantMails("recovery", "Resolved: "+majorityLost, "Resolved: db-1 is unavailable.")
 				v.wantActive("one machine is still down", "node_failed")
 				for _, kind := range []string{events.QuorumLost, events.DatabaseUnserved, events.SeveralDown} {
 					v.wantLogged(kind, 2)
@@ -201,7 +201,7 @@ func TestOutageUndelivered(t *testing.T) {
 		v.mail.fail = nil
 		v.set(false)
 		v.run(5 * time.Minute)
-		if got := strings.Join(v.mail.got, "\n"); strings.Count(got, "] "+majorityLost) != 1 || strings.Count(got, "Over: "+majorityLost) != 1 {
+		if got := strings.Join(v.mail.got, "\n"); strings.Count(got, "] "+majorityLost) != 1 || strings.Count(got, "Resolved: "+majorityLost) != 1 {
 			t.Errorf("mails:\n%s", got)
 		}
 		v.wantActive("recovery", "")

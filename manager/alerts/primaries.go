@@ -83,7 +83,7 @@ func (p *primaries) compare(led map[string]int, now time.Time) (is *primaries, t
 		before, known := p.Led[slots]
 		divided = divided || !known
 		if known && before != led[slots] {
-			moved = append(moved, fmt.Sprintf("node %d leads slots %.60s, before it node %d", led[slots], slots, before))
+			moved = append(moved, fmt.Sprintf("the primary of slots %.60s moved from node %d to node %d", slots, before, led[slots]))
 		}
 	}
 	switch {

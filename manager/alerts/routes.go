@@ -73,7 +73,7 @@ func (a *answers) of(scope health.Scope) func(*route.Request) (any, error) {
 			id = d.ID
 		case health.OfMachine:
 			if id, err = r.Number("uid"); err == nil && r.State.Machines[id] == nil {
-				err = &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", id), Missing: true}
+				err = &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", id), Missing: true}
 			}
 		}
 		if err != nil {
@@ -86,7 +86,7 @@ func (a *answers) of(scope health.Scope) func(*route.Request) (any, error) {
 			return all, nil
 		}
 		if all[name] == nil {
-			return nil, &state.Problem{Code: "alert_not_found", Text: fmt.Sprintf("there is no alert %.60q here", name), Missing: true}
+			return nil, &state.Problem{Code: "alert_not_found", Text: fmt.Sprintf("unknown alert %.60q", name), Missing: true}
 		}
 		return all[name], nil
 	}
@@ -163,7 +163,7 @@ func (a *answers) set(r *route.Request) (any, error) {
 	if _, err = choose(s, d.ID, r.Body); err == nil && !r.Try {
 		s, err = a.cluster.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
 			if s.Databases[d.ID] == nil {
-				return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", d.ID), Missing: true}
+				return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", d.ID), Missing: true}
 			}
 			text, err := choose(s, d.ID, r.Body)
 			if err != nil || text == "" {
@@ -220,13 +220,13 @@ func ways(s *state.State) []string {
 				n++
 			}
 		}
-		all = append(all, fmt.Sprintf("Mails go to %d users through %s.", n, o.Host))
+		all = append(all, fmt.Sprintf("Alerts are mailed to %d users through %s.", n, o.Host))
 	}
 	if o.Webhook != "" {
-		all = append(all, "Messages go to the webhook "+o.hook()+".")
+		all = append(all, "Alerts are posted to the webhook "+o.hook()+".")
 	}
 	if len(all) == 0 {
-		all = append(all, "Nobody is told: there is neither a mail server nor a webhook.")
+		all = append(all, "Alerts are not sent: no mail server or webhook is configured.")
 	}
 	return all
 }

@@ -66,7 +66,7 @@ func (o *Sender) from(cluster string) string { return cmp.Or(o.From, "quorate@"+
 func (o *Sender) check() *state.Problem {
 	for name, text := range map[string]string{"smtp_host": o.Host, "smtp_username": o.Username, "smtp_password": o.Password, "alert_webhook_url": o.Webhook, "alert_webhook_token": o.Token} {
 		if len(text) > 2000 || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return state.Invalid("invalid_param", "%s: it has characters that can't be there, or more than 2000", name)
+			return state.Invalid("invalid_param", "%s: the value contains control characters or is longer than 2000 bytes", name)
 		}
 	}
 	if _, err := o.tlsConfig(); err != nil {
@@ -74,22 +74,22 @@ func (o *Sender) check() *state.Problem {
 	}
 	if o.From != "" {
 		if a, err := mail.ParseAddress(o.From); err != nil || len(o.From) > 300 || a.Address != o.From {
-			return state.Invalid("invalid_param", "email_from: %.80q isn't an e-mail address such as quorate@example.com", o.From)
+			return state.Invalid("invalid_param", "email_from: %.80q is not a valid email address, such as quorate@example.com", o.From)
 		}
 	}
 	switch {
 	case o.Host != "" && (strings.ContainsAny(o.Host, " /@[]") || strings.Contains(o.Host, ":") && net.ParseIP(o.Host) == nil):
-		return state.Invalid("invalid_param", "smtp_host: %.80q isn't a host: the port is smtp_port", o.Host)
+		return state.Invalid("invalid_param", "smtp_host: %.80q is not a valid host; set the port with smtp_port", o.Host)
 	case o.Port < 0 || o.Port > 65535:
-		return state.Invalid("invalid_param", "smtp_port: %d isn't from 1 to 65535", o.Port)
+		return state.Invalid("invalid_param", "smtp_port: %d must be between 1 and 65535", o.Port)
 	case o.TLS != "" && o.TLS != plain && o.TLS != startTLS && o.TLS != onlyTLS:
-		return state.Invalid("invalid_param", "smtp_tls_mode: %.40q isn't one of none, starttls and tls", o.TLS)
+		return state.Invalid("invalid_param", "smtp_tls_mode: %.40q must be none, starttls or tls", o.TLS)
 	case o.mode() == plain && o.Password != "":
-		return state.Invalid("invalid_param", "smtp_tls_mode: without TLS everybody on the way would read the password")
+		return state.Invalid("invalid_param", "smtp_tls_mode: a password requires starttls or tls, because it would otherwise be sent in clear text")
 	}
 	if o.Webhook != "" {
 		if u, err := url.Parse(o.Webhook); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" {
-			return state.Invalid("invalid_param", "alert_webhook_url: it isn't an address such as https://chat.example.com/hooks/...")
+			return state.Invalid("invalid_param", "alert_webhook_url: expected a URL such as https://chat.example.com/hooks/...")
 		}
 	}
 	return nil

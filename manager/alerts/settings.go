@@ -71,7 +71,7 @@ func (w *wish) UnmarshalJSON(b []byte) error {
 		State, Severity, Time, Value, Units json.RawMessage
 	}
 	if json.Unmarshal(b, &in) != nil {
-		return fmt.Errorf(`%.80s isn't true, false or {"enabled":true,"threshold":"80"}`, b)
+		return fmt.Errorf("invalid value %.80s: expected true, false or {\"enabled\":true,\"threshold\":\"80\"}", b)
 	}
 	w.Enabled = in.Enabled
 	text := string(bytes.Trim(in.Threshold, `"`))
@@ -80,7 +80,7 @@ func (w *wish) UnmarshalJSON(b []byte) error {
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || n < 0 || math.IsNaN(n) || n > 1e15 {
-		return fmt.Errorf("threshold: %.40q isn't a number above 0", text)
+		return fmt.Errorf("threshold: %.40q must be a number greater than 0", text)
 	}
 	if n > 0 { // 0 is how one is shown that nobody has chosen
 		w.Threshold = &n
@@ -92,7 +92,7 @@ func (w *wish) UnmarshalJSON(b []byte) error {
 func choose(s *state.State, database int, body []byte) (changed string, err error) {
 	wishes := map[string]json.RawMessage{}
 	if json.Unmarshal(body, &wishes) != nil || wishes == nil {
-		return "", state.Invalid("invalid_param", `alert settings are an object such as {"%s":{"enabled":true,"threshold":"80"}}`, namesOf(database)[0])
+		return "", state.Invalid("invalid_param", "alert settings must be an object such as {\"%s\":{\"enabled\":true,\"threshold\":\"80\"}}", namesOf(database)[0])
 	}
 	all := chosen(s, database)
 	for _, name := range sortedKeys(wishes) {
@@ -101,12 +101,12 @@ func choose(s *state.State, database int, body []byte) (changed string, err erro
 			if known := absent[name]; known != "" && isOff(wishes[name]) {
 				continue
 			} else if known != "" {
-				return "", state.Invalid("invalid_param", "%s can't be had: %s", name, known)
+				return "", state.Invalid("invalid_param", "%s is not supported: %s", name, known)
 			}
 			if a != nil && database == 0 {
-				return "", state.Invalid("invalid_param", "%s: each database has its own: POST /v1/bdbs/alerts/{uid}, or --database", name)
+				return "", state.Invalid("invalid_param", "%s is set per database: use POST /v1/bdbs/alerts/{uid} or --database", name)
 			}
-			return "", state.Invalid("invalid_param", "%.60q isn't an alert here, but %v", name, namesOf(database))
+			return "", state.Invalid("invalid_param", "unknown alert %.60q: expected one of %v", name, namesOf(database))
 		}
 		w := wish{}
 		if string(wishes[name]) == "null" {
@@ -127,9 +127,9 @@ func choose(s *state.State, database int, body []byte) (changed string, err erro
 		case w.Threshold != nil && a.Units == "":
 			now.Threshold = 0 // clients send one for each
 		case a.Units == "%" && now.Threshold > 100:
-			return "", state.Invalid("invalid_param", "%s: threshold: %v %% is more than all", name, now.Threshold)
+			return "", state.Invalid("invalid_param", "%s: threshold: %v%% exceeds 100%%", name, now.Threshold)
 		case a.Units != "" && now.Enabled && now.Threshold == 0 && a.Threshold == 0:
-			return "", state.Invalid("invalid_param", "%s: threshold is missing, in %s", name, a.Units)
+			return "", state.Invalid("invalid_param", "%s: a threshold is required, in %s", name, a.Units)
 		}
 		before := Setting{Enabled: on, Threshold: threshold}
 		all[name] = now
@@ -153,7 +153,7 @@ func (o Setting) text(a *health.Alert) string {
 	case a.Units == "":
 		return "on"
 	}
-	return fmt.Sprintf("from %s %s on", number(o.Threshold), a.Units)
+	return fmt.Sprintf("threshold %s %s", number(o.Threshold), a.Units)
 }
 
 // number writes a threshold as the API does.
@@ -166,13 +166,13 @@ func isOff(text json.RawMessage) bool {
 
 // absent are alerts of Redis Enterprise that have no meaning here, and why. To switch them off is no mistake.
 var absent = map[string]string{
-	"node_free_flash": "there is no flash memory", "cluster_flash_overcommit": "there is no flash memory", "cluster_license_about_to_expire": "there is no licence",
-	"cluster_users_count_approaches_limit": "users have no limit", "cluster_ocsp_query_failed": "there is no OCSP", "cluster_ocsp_status_revoked": "there is no OCSP",
-	"cluster_internal_bdb": "bdb_not_served and status say it", "node_internal_certs_about_to_expire": "managers renew them by themselves",
-	"bdb_crdt_src_high_syncer_lag": "bdb_replica_src_high_syncer_lag is for all regions", "bdb_crdt_src_syncer_general_error": "bdb_replica_src_syncer_general_error is for all regions",
-	"bdb_crdt_src_syncer_connection_error": "bdb_replica_src_syncer_connection_error is for all regions",
-	"bdb_ram_dataset_overhead":             "there is no flash memory", "bdb_ram_values": "there is no flash memory",
-	"bdb_shard_num_ram_values":   "there is no flash memory",
-	"cluster_node_remove_failed": "it is an event, which the log has", "cluster_node_remove_abort_completed": "it is an event, which the log has",
-	"cluster_node_remove_abort_failed": "it is an event, which the log has",
+	"node_free_flash": "Quorate does not use flash storage", "cluster_flash_overcommit": "Quorate does not use flash storage", "cluster_license_about_to_expire": "Quorate has no license key",
+	"cluster_users_count_approaches_limit": "the number of users is not limited", "cluster_ocsp_query_failed": "Quorate does not use OCSP", "cluster_ocsp_status_revoked": "Quorate does not use OCSP",
+	"cluster_internal_bdb": "use bdb_not_served and the cluster status instead", "node_internal_certs_about_to_expire": "managers renew their certificates automatically",
+	"bdb_crdt_src_high_syncer_lag": "use bdb_replica_src_high_syncer_lag, which covers all regions", "bdb_crdt_src_syncer_general_error": "use bdb_replica_src_syncer_general_error, which covers all regions",
+	"bdb_crdt_src_syncer_connection_error": "use bdb_replica_src_syncer_connection_error, which covers all regions",
+	"bdb_ram_dataset_overhead":             "Quorate does not use flash storage", "bdb_ram_values": "Quorate does not use flash storage",
+	"bdb_shard_num_ram_values":   "Quorate does not use flash storage",
+	"cluster_node_remove_failed": "it is recorded as an event in the cluster log", "cluster_node_remove_abort_completed": "it is recorded as an event in the cluster log",
+	"cluster_node_remove_abort_failed": "it is recorded as an event in the cluster log",
 }

@@ -34,14 +34,14 @@ func test(r *route.Request) (any, error) {
 	}
 	o, steps := SenderOf(r.State), []Step{}
 	if in.Way != "" && in.Way != byMail.name && in.Way != byWebhook.name {
-		return nil, state.Invalid("invalid_param", "way: %.40q isn't one of mail and webhook", in.Way)
+		return nil, state.Invalid("invalid_param", "way: %.40q must be mail or webhook", in.Way)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), sendsIn)
 	defer cancel()
-	lines := []Line{{Name: "test", On: true, Since: time.Now(), Level: health.Info, Text: "This is a test: alerts reach you."}}
+	lines := []Line{{Name: "test", On: true, Since: time.Now(), Level: health.Info, Text: "This is a test alert. Alert delivery works."}}
 	if in.Way == byMail.name || in.Way == "" && o.mails() {
 		if !o.mails() {
-			return nil, state.Invalid("config_error", "there is no mail server, or mails are switched off: smtp_host and email_alerts are fields of the cluster")
+			return nil, state.Invalid("config_error", "no mail server is configured, or mail alerts are disabled: set the cluster's smtp_host and email_alerts")
 		}
 		to := in.Email
 		if u := r.State.Cluster.UserByID(r.Who.User); u != nil {
@@ -57,13 +57,13 @@ func test(r *route.Request) (any, error) {
 	}
 	if in.Way == byWebhook.name || in.Way == "" && o.Webhook != "" {
 		if o.Webhook == "" {
-			return nil, state.Invalid("config_error", "there is no webhook: alert_webhook_url is a field of the cluster")
+			return nil, state.Invalid("config_error", "no webhook is configured: set the cluster's alert_webhook_url")
 		}
 		subject, text := compose(r.State.Cluster.Name, lines)
 		steps = append(steps, ended(byWebhook.name, []string{"hand over the message"}, hand(ctx, o, &posted{ID: state.NewActionID(), Cluster: r.State.Cluster.Name, Text: subject + "\n\n" + text, Alerts: lines}))...)
 	}
 	if len(steps) == 0 {
-		return nil, state.Invalid("config_error", "nobody can be told: there is neither a mail server nor a webhook")
+		return nil, state.Invalid("config_error", "cannot send a test alert: no mail server or webhook is configured")
 	}
 	return map[string]any{"steps": steps}, nil
 }

@@ -40,7 +40,7 @@ type Watcher struct {
 
 // Task is what the leading manager does by it.
 func (w *Watcher) Task() control.Task {
-	return control.Task{Name: "look which alerts hold", Due: w.due, Step: func(ctx context.Context, s *state.State, _ int) error {
+	return control.Task{Name: "evaluate alerts", Due: w.due, Step: func(ctx context.Context, s *state.State, _ int) error {
 		now := w.Source.Survey(ctx)
 		if err := w.notePrimaries(ctx, now); err != nil {
 			return err
@@ -223,7 +223,7 @@ func (a *Alert) event(began time.Time) []system.Event {
 		e.Details["threshold"], e.Details[a.Type().Measured] = number(a.Limit), number(round(a.Value))
 	}
 	if !a.On {
-		e.Severity, e.Text = "INFO", fmt.Sprintf("over after %s: %s", a.Since.Sub(began).Round(time.Second), a.Text)
+		e.Severity, e.Text = "INFO", fmt.Sprintf("resolved after %s: %s", a.Since.Sub(began).Round(time.Second), a.Text)
 	}
 	return []system.Event{e}
 }

@@ -83,7 +83,7 @@ func TestBeginAndEnd(t *testing.T) {
 	f.after(3 * time.Minute)
 	f.want("when it has room again", "", "bdb_size", "bdb_size")
 	events, err := f.Events(t.Context(), 10, time.Time{}, time.Now())
-	if err != nil || events[0].Severity != "INFO" || events[0].Details["state"] != "false" || !strings.HasPrefix(events[0].Text, "over after 11m") ||
+	if err != nil || events[0].Severity != "INFO" || events[0].Details["state"] != "false" || !strings.HasPrefix(events[0].Text, "resolved after 11m") ||
 		events[1].Severity != "WARNING" || events[1].Details["memory_util"] != "90" || events[1].Details["threshold"] != "80" {
 		t.Errorf("%+v %v", events, err)
 	}
@@ -185,10 +185,10 @@ func TestCompare(t *testing.T) {
 		}
 	}
 	step(0, map[string]int{"0-16383": 1}, "")
-	step(time.Minute, map[string]int{"0-16383": 2}, "node 2 leads slots 0-16383, before it node 1")
+	step(time.Minute, map[string]int{"0-16383": 2}, "the primary of slots 0-16383 moved from node 1 to node 2")
 	step(2*time.Minute, map[string]int{"0-16383": 3}, "")
 	step(3*time.Minute, nil, "")
-	step(12*time.Minute, map[string]int{"0-16383": 3}, "node 3 leads slots 0-16383, before it node 2")
+	step(12*time.Minute, map[string]int{"0-16383": 3}, "the primary of slots 0-16383 moved from node 2 to node 3")
 	step(30*time.Minute, map[string]int{"0-8191": 1, "8192-16383": 2}, "")
 	many, moved := map[string]int{}, map[string]int{}
 	for i := range 20 {

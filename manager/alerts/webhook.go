@@ -56,7 +56,7 @@ func hand(ctx context.Context, o *Sender, p *posted) error {
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, o.Webhook, bytes.NewReader(body))
 	if err != nil {
-		return &final{errors.New("alert_webhook_url can't be used")}
+		return &final{errors.New("alert_webhook_url is not a valid URL")}
 	}
 	r.Header.Set("Content-Type", "application/json")
 	if o.Token != "" {
@@ -74,7 +74,7 @@ func hand(ctx context.Context, o *Sender, p *posted) error {
 		return nil
 	}
 	said, _ := io.ReadAll(io.LimitReader(answer.Body, 200)) // what it says helps, if it says anything
-	err = fmt.Errorf("webhook at %s answers %s: %s", r.URL.Host, answer.Status, events.Line(strings.TrimSpace(string(said))))
+	err = fmt.Errorf("webhook at %s returned %s: %s", r.URL.Host, answer.Status, events.Line(strings.TrimSpace(string(said))))
 	if answer.StatusCode == http.StatusNotFound || answer.StatusCode == http.StatusGone || answer.StatusCode == http.StatusBadRequest {
 		return &final{err}
 	}

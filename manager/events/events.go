@@ -93,6 +93,9 @@ func (t Type) Sentence(noted string) string {
 	if strings.HasPrefix(noted, t.Text) {
 		return noted
 	}
+	if former := formerTexts[t.Name]; former != "" && strings.HasPrefix(noted, former) {
+		return t.Text + noted[len(former):]
+	}
 	return t.Say(noted)
 }
 

@@ -9,7 +9,7 @@ func TestOf(t *testing.T) {
 		known    bool
 		said     string // of "db-1"
 	}{
-		"bdb_creation_failed": {Error, true, "the database can't be created: db-1"},
+		"bdb_creation_failed": {Error, true, "database creation failed: db-1"},
 		"node_failed":         {Warning, true, "db-1"},
 		"backup_started":      {Info, true, "db-1"},
 		"backup_failed":       {Error, true, "db-1"},
@@ -22,8 +22,8 @@ func TestOf(t *testing.T) {
 		}
 	}
 	ready, _ := Of("bdb_ready")
-	for _, noted := range []string{"db-1", ready.Say("db-1")} { // by earlier releases, and by this one
-		if got := ready.Sentence(noted); got != "the database is as it is wanted: db-1" {
+	for _, noted := range []string{"db-1", "the database is as it is wanted: db-1", ready.Say("db-1")} { // by earlier releases, and by this one
+		if got := ready.Sentence(noted); got != "the database is ready: db-1" {
 			t.Errorf("%q is read as %q", noted, got)
 		}
 	}

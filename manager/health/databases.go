@@ -131,11 +131,11 @@ func (c *Cluster) databases() (all []Finding) {
 	}
 	all = append(all, c.atRisk()...)
 	if len(open) > 0 {
-		all = append(all, Finding{Level: Info, Type: "open_to_all", Text: fmt.Sprintf("Everybody who reaches %s can use it.", list(open, "or")),
+		all = append(all, Finding{Level: Info, Type: "open_to_all", Text: fmt.Sprintf("No password is required to use %s.", list(open, "or")),
 			Action: fmt.Sprintf("quorate manager database change %s --client-password", open[0])})
 	}
 	if len(unlimited) > 0 {
-		all = append(all, Finding{Level: Info, Type: "no_memory_limit", Text: fmt.Sprintf("Without a memory limit %s can take all that machines have.", list(unlimited, "or")),
+		all = append(all, Finding{Level: Info, Type: "no_memory_limit", Text: fmt.Sprintf("No memory limit is set for %s, so a machine can run out of memory.", list(unlimited, "or")),
 			Action: fmt.Sprintf("quorate manager database change %s --memory 1gb", unlimited[0])})
 	}
 	return all
@@ -150,27 +150,27 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 	if d.Unserved {
 		action := ""
 		if away := c.awayWith(d); len(away) > 0 {
-			action = "Start " + machinesNamed(away, "or") + " again."
+			action = "Restart " + machinesNamed(away, "or") + "."
 		}
-		f := add(Error, "not_served", action, "isn't served.")
+		f := add(Error, "not_served", action, "is unavailable.")
 		if !c.plannedWith(d) {
 			f.Alerts = c.raises(events.DatabaseUnserved, d.ID, 0)
 		}
 	}
 	used := percent(d.Used, d.Limit)
 	if nearly := c.raises(events.DatabaseNearlyFull, d.ID, used); !d.Cache && (nearly != nil || used >= nearlyFull || d.Full) {
-		level, when := Warning, fmt.Sprintf("refuses writes from %s on", bytesize.Text(d.Limit))
+		level, when := Warning, fmt.Sprintf("will reject writes at %s", bytesize.Text(d.Limit))
 		if d.Used >= d.Limit || d.Full {
-			level, when = Error, "refuses writes: its limit is "+bytesize.Text(d.Limit)
+			level, when = Error, "is rejecting writes: its memory limit is "+bytesize.Text(d.Limit)
 			nearly = append(nearly, c.raises(events.DatabaseFull, d.ID, 0)...)
 		}
-		f := add(level, "full", "quorate manager database change "+d.Name+" --memory", "has %s of data, and %s.", bytesize.Text(d.Used), when)
+		f := add(level, "full", "quorate manager database change "+d.Name+" --memory", "holds %s of data and %s.", bytesize.Text(d.Used), when)
 		f.Alerts = nearly
 	}
 	if d.Reason != "" && !d.Unserved {
 		far := ""
 		if d.Progress > 0 && d.Progress < 100 {
-			far = fmt.Sprintf(", %d %% done", d.Progress)
+			far = fmt.Sprintf(", %d%% done", d.Progress)
 		}
 		add(Info, "changing", "", "is %s%s: %s", d.Status, far, strings.TrimSuffix(d.Reason, "."))
 		all[len(all)-1].Text += "."
@@ -179,11 +179,11 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 		add(Info, "recovered", "", "%s.", strings.TrimSuffix(d.Loss, "."))
 	}
 	if ends := d.CertificateEnds; !ends.IsZero() && (ends.Sub(c.Now) < endsSoon || c.raises(events.DatabaseCertificate, d.ID, ends.Sub(c.Now).Hours()/24) != nil) {
-		level, verb := Warning, "ends"
+		level, verb := Warning, "expires"
 		if ends.Before(c.Now) {
-			level, verb = Error, "has ended"
+			level, verb = Error, "expired"
 		}
-		all = append(all, Finding{Level: level, Type: "certificate_ends", Database: d.ID, Alerts: c.raises(events.DatabaseCertificate, d.ID, ends.Sub(c.Now).Hours()/24), Text: fmt.Sprintf("The certificate that clients of %s see %s at %s.", d.Name, verb,
+		all = append(all, Finding{Level: level, Type: "certificate_ends", Database: d.ID, Alerts: c.raises(events.DatabaseCertificate, d.ID, ends.Sub(c.Now).Hours()/24), Text: fmt.Sprintf("The TLS certificate of %s %s on %s.", d.Name, verb,
 			ends.UTC().Format(time.DateOnly)), Action: fmt.Sprintf("quorate manager database change %s --tls-cert-file FILE --tls-key-file FILE", d.Name)})
 	}
 	return all
@@ -236,11 +236,11 @@ func (c *Cluster) atRisk() (all []Finding) {
 		machines[text] = append(machines[text], m.ID)
 	}
 	for _, text := range names {
-		verb := "stops"
+		verb := "becomes"
 		if strings.Contains(text, " ") {
-			verb = "stop"
+			verb = "become"
 		}
-		f := Finding{Level: Warning, Type: "one_loss_stops", Text: fmt.Sprintf("If %s fails, %s %s.", machinesNamed(machines[text], "or"), text, verb)}
+		f := Finding{Level: Warning, Type: "one_loss_stops", Text: fmt.Sprintf("If %s fails, %s %s unavailable.", machinesNamed(machines[text], "or"), text, verb)}
 		var gone []int
 		for _, m := range c.Machines {
 			if m.gone() {
@@ -249,11 +249,11 @@ func (c *Cluster) atRisk() (all []Finding) {
 		}
 		switch {
 		case len(gone) > 0:
-			f.Action = "Start " + machinesNamed(gone, "and") + " again."
+			f.Action = "Restart " + machinesNamed(gone, "and") + "."
 		case len(c.Machines) < 3:
-			f.Action = "On a third machine type: quorate manager join ADDRESS"
+			f.Action = "On a third machine, run: quorate manager join ADDRESS"
 		case c.copying():
-			f.Action = "Wait: a copy is getting its data."
+			f.Action = "Wait for the replica to finish syncing."
 		}
 		all = append(all, f)
 	}

@@ -95,7 +95,8 @@ func Worst(all []Finding) Level {
 	return all[0].Level
 }
 
-// Headline answers "is everything well?" in one sentence.
+// Headline summarizes the findings of Report. If machines that are down explain the most urgent
+// finding, it names them first.
 func (c *Cluster) Headline(all []Finding) string {
 	urgent := 0
 	for _, f := range all {
@@ -104,14 +105,51 @@ func (c *Cluster) Headline(all []Finding) string {
 		}
 	}
 	switch {
-	case urgent > 1:
-		return fmt.Sprintf("%s And %s.", all[0].Text, counted(urgent-1, "more thing", "more things"))
-	case urgent == 1:
-		return all[0].Text
-	case len(c.Databases) == 0:
-		return "All is well. There is no database yet."
+	case urgent == 0 && len(c.Databases) == 0:
+		return "The cluster is healthy. It has no databases yet."
+	case urgent == 0:
+		return fmt.Sprintf("The cluster is healthy: %s available.", counted(len(c.Databases), "database is", "databases are"))
 	}
-	return fmt.Sprintf("All is well: %s served.", counted(len(c.Databases), "database is", "databases are"))
+	text, covered := c.causeFirst(all)
+	if more := urgent - covered; more > 0 {
+		text += fmt.Sprintf(" And %s.", counted(more, "more issue", "more issues"))
+	}
+	return text
+}
+
+// causeFirst returns the most urgent finding, preceded by the failed machines that cause it, and
+// the number of findings at its level that the text covers.
+func (c *Cluster) causeFirst(all []Finding) (text string, covered int) {
+	first := all[0]
+	var down []int
+	var unavailable []string
+	for i := range c.Databases {
+		d := &c.Databases[i]
+		away := c.awayWith(d)
+		switch {
+		case len(away) == 0:
+		case first.Type == "not_served" && d.Unserved:
+			down, unavailable = append(down, away...), append(unavailable, d.Name)
+		case first.Type == "one_loss_stops" && d.Replicated:
+			down = append(down, away...)
+		}
+	}
+	if len(down) == 0 {
+		return first.Text, 1
+	}
+	slices.Sort(down)
+	down = slices.Compact(down)
+	cause := "M" + machinesNamed(down, "and")[1:] + " is down: "
+	if len(down) > 1 {
+		cause = strings.Replace(cause, " is ", " are ", 1)
+	}
+	switch len(unavailable) {
+	case 0: // the failed machines are warnings too
+		return cause + strings.Replace(first.Text, "If ", "if ", 1), 1 + len(down)
+	case 1:
+		return cause + unavailable[0] + " is unavailable.", 1
+	}
+	return fmt.Sprintf("%s%d databases are unavailable.", cause, len(unavailable)), len(unavailable)
 }
 
 func counted(n int, one, more string) string {

@@ -22,10 +22,10 @@ func (c *Cluster) machines() (all []Finding) {
 		}
 		if since := c.Now.Add(-m.Away).UTC().Truncate(time.Second); m.Away > 0 {
 			if m.Serving {
-				add(Warning, "manager_down", fmt.Sprintf("Start the manager of machine %d again.", m.ID),
-					"The manager of machine %d hasn't answered since %s UTC. Its databases go on.", m.ID, since.Format("15:04"))
+				add(Warning, "manager_down", fmt.Sprintf("Restart the manager on machine %d.", m.ID),
+					"The manager on machine %d has not responded since %s UTC. Its databases are still running.", m.ID, since.Format("15:04"))
 			} else {
-				add(Warning, "node_failed", fmt.Sprintf("Start machine %d again.", m.ID), "Machine %d has been down since %s UTC.", m.ID, since.Format("15:04"))
+				add(Warning, "node_failed", fmt.Sprintf("Restart machine %d.", m.ID), "Machine %d has been down since %s UTC.", m.ID, since.Format("15:04"))
 			}
 			if !m.Planned {
 				all[len(all)-1].Alerts = c.raises(events.MachineDown, 0, 0)
@@ -33,24 +33,24 @@ func (c *Cluster) machines() (all []Finding) {
 			all[len(all)-1].Since = since
 		}
 		if len(m.Problems) > 0 {
-			add(Warning, "server_failed", "", "On machine %d a server doesn't run: %s.", m.ID, strings.TrimSuffix(strings.Join(m.Problems, "; "), "."))
+			add(Warning, "server_failed", "", "A server on machine %d is not running: %s.", m.ID, strings.TrimSuffix(strings.Join(m.Problems, "; "), "."))
 			all[len(all)-1].Alerts = c.raises(events.MachineServerFailed, 0, 0)
 		}
 		if m.Leaving {
-			add(Info, "leaving", "", "Machine %d is leaving: its data move to others.", m.ID)
+			add(Info, "leaving", "", "Machine %d is being removed: its data is moving to other machines.", m.ID)
 		}
 	}
 	if len(c.Machines) == 2 && len(c.atRisk()) == 0 {
-		all = append(all, Finding{Level: Info, Type: "two_machines", Text: "With two machines nobody takes over by itself when one is lost.",
-			Action: "On a third one type: quorate manager join ADDRESS"})
+		all = append(all, Finding{Level: Info, Type: "two_machines", Text: "A cluster of two machines cannot fail over automatically.",
+			Action: "On a third machine, run: quorate manager join ADDRESS"})
 	}
 	if len(order) > 1 {
 		text := make([]string, len(order))
 		for i, v := range order {
 			text[i] = fmt.Sprintf("%s (%s)", v, machinesNamed(versions[v], "and"))
 		}
-		all = append(all, Finding{Level: Info, Type: "several_releases", Text: "Managers of several releases run: " + list(text, "and") + ".",
-			Action: "Replace the older ones.", Alerts: c.raises(events.SeveralReleases, 0, 0)})
+		all = append(all, Finding{Level: Info, Type: "several_releases", Text: "The managers run different releases: " + list(text, "and") + ".",
+			Action: "Upgrade the older ones.", Alerts: c.raises(events.SeveralReleases, 0, 0)})
 	}
 	return all
 }

@@ -43,17 +43,17 @@ func (c *Cluster) measuresOf(m *Machine) (all []Finding) {
 		}
 	}
 	memory := percent(now.MemoryBytes-now.MemoryFreeBytes, now.MemoryBytes)
-	add(events.MachineMemory, memory, "", "has used %.0f %% of its memory: %s are left.", memory, bytesize.Text(now.MemoryFreeBytes))
-	add(events.MachineProcessors, 100*now.CPUBusy, "", "uses %.0f %% of its processors.", 100*now.CPUBusy)
+	add(events.MachineMemory, memory, "", "is using %.0f%% of its memory (%s free).", memory, bytesize.Text(now.MemoryFreeBytes))
+	add(events.MachineProcessors, 100*now.CPUBusy, "", "is using %.0f%% of its CPU capacity.", 100*now.CPUBusy)
 	traffic := now.ReceivedPerSec + now.SentPerSec
-	add(events.MachineTraffic, traffic, "", "exchanges %s a second with clients.", bytesize.Text(int64(traffic)))
+	add(events.MachineTraffic, traffic, "", "has %s per second of client traffic.", bytesize.Text(int64(traffic)))
 	disk := percent(now.DiskBytes-now.DiskFreeBytes, now.DiskBytes)
-	add(events.MachineDisk, disk, "", "has a disk that is %.0f %% full: %s are left.", disk, bytesize.Text(now.DiskFreeBytes))
+	add(events.MachineDisk, disk, "", "is using %.0f%% of its disk (%s free).", disk, bytesize.Text(now.DiskFreeBytes))
 	temp := percent(now.TempBytes-now.TempFreeBytes, now.TempBytes)
-	add(events.MachineTempDisk, temp, "", "has a disk for temporary files that is %.0f %% full: %s are left.", temp, bytesize.Text(now.TempFreeBytes))
-	add(events.MachineSlowDisk, 100*now.WaitingForDisk, "", "waits for its disk %.0f %% of the time.", 100*now.WaitingForDisk)
+	add(events.MachineTempDisk, temp, "", "is using %.0f%% of its disk for temporary files (%s free).", temp, bytesize.Text(now.TempFreeBytes))
+	add(events.MachineSlowDisk, 100*now.WaitingForDisk, "", "is waiting for disk I/O %.0f%% of the time.", 100*now.WaitingForDisk)
 	if d := c.largestOn(m.ID); d != nil && now.DiskBytes > 0 && now.DiskFreeBytes < d.Used {
-		add(events.MachineNoRewrite, 0, "", "has %s of disk left, and %s needs %s to write its files anew.", bytesize.Text(now.DiskFreeBytes), d.Name, bytesize.Text(d.Used))
+		add(events.MachineNoRewrite, 0, "", "has %s of free disk space, but %s needs %s to rewrite its files.", bytesize.Text(now.DiskFreeBytes), d.Name, bytesize.Text(d.Used))
 	}
 	return all
 }
@@ -76,22 +76,22 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 		}
 	}
 	if now := d.Now; now != nil && c.Now.Sub(now.Measured) <= fresh {
-		add(events.DatabaseBusy, now.CommandsPerSec, "gets %.0f commands a second.", now.CommandsPerSec)
-		add(events.DatabaseIdle, now.CommandsPerSec, "gets only %.0f commands a second.", now.CommandsPerSec)
+		add(events.DatabaseBusy, now.CommandsPerSec, "is receiving %.0f commands per second.", now.CommandsPerSec)
+		add(events.DatabaseIdle, now.CommandsPerSec, "is receiving only %.0f commands per second.", now.CommandsPerSec)
 		if now.Latency > 0 {
-			add(events.DatabaseSlow, float64(now.Latency)/float64(time.Microsecond), "takes %s for a command.", now.Latency.Round(time.Microsecond))
+			add(events.DatabaseSlow, float64(now.Latency)/float64(time.Microsecond), "has a command latency of %s.", now.Latency.Round(time.Microsecond))
 		}
 	}
 	if !d.BusySince.IsZero() {
 		long := c.Now.Sub(d.BusySince)
-		add(events.DatabaseLongAction, long.Hours(), "has been busy with %s for %s.", d.BusyWith, long.Round(time.Minute))
+		add(events.DatabaseLongAction, long.Hours(), "has been running the action %s for %s.", d.BusyWith, long.Round(time.Minute))
 	}
 	if d.Backup.Late > 0 {
 		why := ""
 		if d.Backup.Reason != "" {
 			why = ": " + strings.TrimSuffix(d.Backup.Reason, ".")
 		}
-		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no good backup for %s%s.", lasting(d.Backup.Age), why)
+		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no successful backup for %s%s.", lasting(d.Backup.Age), why)
 	}
 	if d.ArchiveError != "" {
 		add(events.ArchiveFailing, 0, "has a failing log archive: %s. Point-in-time restores may fail.", strings.TrimSuffix(d.ArchiveError, "."))
@@ -142,27 +142,27 @@ func (c *Cluster) whole() (all []Finding) {
 			down = append(down, m.ID)
 		}
 		if m.Overcommitted > 0 {
-			add(Warning, events.MemoryPromised, 0, "", "Databases were promised %s more memory than machine %d has.", bytesize.Text(m.Overcommitted), m.ID)
+			add(Warning, events.MemoryPromised, 0, "", "Databases have reserved %s more memory than machine %d has.", bytesize.Text(m.Overcommitted), m.ID)
 		}
 	}
 	for _, d := range c.Databases {
 		copied = copied || d.Replicated
 	}
 	if len(down) > 1 {
-		add(Warning, events.SeveralDown, 0, "Start them again.", "%d machines are down at the same time: %s.", len(down), machinesNamed(down, "and"))
+		add(Warning, events.SeveralDown, 0, "Restart them.", "%d machines are down at the same time: %s.", len(down), machinesNamed(down, "and"))
 	}
 	if n := len(c.Machines); n > 2 && n%2 == 0 {
-		add(Info, events.EvenMachines, 0, "", "Of %d machines no more may fail at the same time than of %d.", n, n-1)
+		add(Info, events.EvenMachines, 0, "", "A cluster of %d machines tolerates no more simultaneous failures than one of %d.", n, n-1)
 	}
 	if len(c.Machines) == 1 && copied {
-		add(Warning, events.TooFewMachines, 0, "On another machine type: quorate manager join ADDRESS", "There is one machine, and databases are meant to have copies on others.")
+		add(Warning, events.TooFewMachines, 0, "On another machine, run: quorate manager join ADDRESS", "The cluster has only one machine, but replicated databases need more.")
 	}
 	for _, text := range c.Troubles {
 		all = append(all, Finding{Level: Warning, Type: "alerts_undelivered", Text: text, Action: "quorate manager alerts test"})
 	}
 	if ends := c.AuthorityEnds; !ends.IsZero() {
 		left := ends.Sub(c.Now).Hours() / 24
-		add(Warning, events.AuthorityEnds, left, "quorate manager authority replace", "The certificate of the cluster's authority ends at %s.", ends.UTC().Format(time.DateOnly))
+		add(Warning, events.AuthorityEnds, left, "quorate manager authority replace", "The cluster's CA certificate expires on %s.", ends.UTC().Format(time.DateOnly))
 	}
 	return all
 }

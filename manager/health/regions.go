@@ -40,14 +40,14 @@ func onlyHere(now *roster.Status) string {
 	if now.Role == "given-up" {
 		before = " "
 	}
-	return before + counted(int(now.OnlyHere), "write is", "writes are") + " only here."
+	return before + counted(int(now.OnlyHere), "write exists", "writes exist") + " only in this region."
 }
 
 func (c *Cluster) givenUp(d *Database) *Finding {
 	if d.Regions.Role != "given-up" {
 		return nil
 	}
-	return c.ofRegions(d, Error, events.RegionStuck, 0, "join HOST:PORT", "was given up by the other regions, and refuses writes."+onlyHere(d.Regions))
+	return c.ofRegions(d, Error, events.RegionStuck, 0, "join HOST:PORT", "was removed by the other regions and is rejecting writes."+onlyHere(d.Regions))
 }
 
 func (c *Cluster) cutOff(d *Database) *Finding {
@@ -65,11 +65,11 @@ func (c *Cluster) cutOff(d *Database) *Finding {
 			waiting = append(waiting, h.Pattern)
 		}
 	}
-	level, text := Warning, "doesn't reach region "+list(away, "or")
+	level, text := Warning, "cannot reach region "+list(away, "or")
 	if slices.Contains(waiting, "*") {
-		level, text = Error, text+", and refuses writes without its home"
+		level, text = Error, text+" and is rejecting writes because its primary region is unreachable"
 	} else if len(waiting) > 0 {
-		level, text = Error, text+", and refuses commands for "+list(waiting, "and")
+		level, text = Error, text+" and is rejecting commands for "+list(waiting, "and")
 	}
 	return c.ofRegions(d, level, events.RegionAway, 0, "", text+"."+onlyHere(d.Regions))
 }
@@ -79,7 +79,7 @@ func (c *Cluster) stuck(d *Database) *Finding {
 	if why == "" {
 		return nil
 	}
-	return c.ofRegions(d, Warning, events.RegionStuck, 0, "", "doesn't get what other regions write: "+strings.TrimSuffix(events.Line(why), ".")+".")
+	return c.ofRegions(d, Warning, events.RegionStuck, 0, "", "is not receiving writes from other regions: "+strings.TrimSuffix(events.Line(why), ".")+".")
 }
 
 func (c *Cluster) late(d *Database) *Finding {
@@ -91,7 +91,7 @@ func (c *Cluster) late(d *Database) *Finding {
 	}
 	by := time.Duration(latest.Late) * time.Millisecond
 	f := c.ofRegions(d, Warning, events.RegionLate, by.Seconds(), "",
-		fmt.Sprintf("is %s late in region %s, which lacks %s.", by.Round(time.Second), latest.Name, counted(int(latest.Lacks), "write", "writes")))
+		fmt.Sprintf("has a replication lag of %s in region %s, which is missing %s.", by.Round(time.Second), latest.Name, counted(int(latest.Lacks), "write", "writes")))
 	if f.Alerts == nil {
 		return nil
 	}

@@ -18,16 +18,16 @@ func inRegions(c *Cluster) *roster.Status {
 func TestRegions(t *testing.T) {
 	for want, change := range map[string]func(*roster.Status){
 		"[]": func(*roster.Status) {},
-		"[warning: orders doesn't reach region us. Up to 7 writes are only here.]": func(s *roster.Status) {
+		"[warning: orders cannot reach region us. Up to 7 writes exist only in this region.]": func(s *roster.Status) {
 			s.Regions[1].Reached, s.Regions[1].Late, s.OnlyHere = false, 1e6, 7
 		},
-		"[error: orders doesn't reach region us, and refuses writes without its home.]": func(s *roster.Status) {
+		"[error: orders cannot reach region us and is rejecting writes because its primary region is unreachable.]": func(s *roster.Status) {
 			s.Regions[1].Reached, s.Regions[0].Problem, s.Homes[0].Region = false, "no route", "us"
 		},
-		"[error: orders doesn't reach region us, and refuses commands for lock:*.]": func(s *roster.Status) {
+		"[error: orders cannot reach region us and is rejecting commands for lock:*.]": func(s *roster.Status) {
 			s.Regions[1].Reached, s.Homes = false, []roster.HomeRow{{Pattern: "lock:*", Region: "us"}, {Pattern: "*", Region: roster.All}}
 		},
-		"[error: orders was given up by the other regions, and refuses writes. 1 write is only here.]": func(s *roster.Status) {
+		"[error: orders was removed by the other regions and is rejecting writes. 1 write exists only in this region.]": func(s *roster.Status) {
 			s.Role, s.OnlyHere = "given-up", 1
 		},
 	} {
