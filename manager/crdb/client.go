@@ -63,12 +63,12 @@ func (v *Service) authorities(ctx context.Context, p *peer, o *order) (string, e
 		return "", err
 	}
 	if !hmac.Equal(answer.Signature, sign(o.CRDB.Key, o.To, asked.Nonce, answer.Authorities)) {
-		return "", state.Invalid("access_denied", "%s can't prove that it has instance %d", p.address, o.To)
+		return "", state.Invalid("access_denied", "%s could not prove that it has instance %d", p.address, o.To)
 	}
 	return answer.Authorities, nil
 }
 
-var errStranger = errors.New("its certificate is of no authority that is trusted")
+var errStranger = errors.New("its certificate is not signed by a trusted CA")
 
 // verify takes the certificate of a cluster. Its own authority signs only its machines, so any name will do then: the URL may have one that they don't know.
 func (p *peer) verify(c tls.ConnectionState) error {
@@ -95,7 +95,7 @@ func (p *peer) post(ctx context.Context, verify func(tls.ConnectionState) error,
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+p.address+path, bytes.NewReader(body))
 	if err != nil {
-		return invalid("%s is no address", p.address)
+		return invalid("invalid address %s", p.address)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if p.login != nil && verify != nil {
@@ -113,11 +113,11 @@ func (p *peer) post(ctx context.Context, verify func(tls.ConnectionState) error,
 		if u := (*url.Error)(nil); errors.As(err, &u) {
 			err = u.Err // the rest repeats the address
 		}
-		return fmt.Errorf("%s doesn't answer: %w", p.address, err)
+		return fmt.Errorf("%s is not responding: %w", p.address, err)
 	}
 	defer resp.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
-		return fmt.Errorf("%s doesn't answer: %w", p.address, err)
+		return fmt.Errorf("%s is not responding: %w", p.address, err)
 	}
 	if resp.StatusCode == http.StatusOK && json.Unmarshal(body, out) == nil {
 		return nil
@@ -133,7 +133,7 @@ func (p *peer) refusal(status int, body []byte) error {
 	}
 	later := status == http.StatusConflict || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
 	if json.Unmarshal(body, &said) != nil || said.Code == "" || said.Code == "not_found" {
-		return &state.Problem{Code: "connect_error", Text: fmt.Sprintf("%s is no manager that knows Active-Active databases: it answers %d", p.address, status), Busy: later}
+		return &state.Problem{Code: "connect_error", Text: fmt.Sprintf("%s is not a manager that supports Active-Active databases: it returned status %d", p.address, status), Busy: later}
 	}
 	return &state.Problem{Code: cut(said.Code, 40), Text: cut(said.Text, 500), Busy: later}
 }

@@ -57,14 +57,14 @@ func TestFailedCreation(t *testing.T) {
 	everywhere := creation(eu.asInstance(), us.asInstance(), ap.asInstance())
 	_, err := eu.ask("POST /v1/crdbs?dry_run", everywhere)
 	must(t, err)
-	eu.does("POST /v1/crdbs", creation(us.asInstance(), ap.asInstance()), "ask one that takes part")
+	eu.does("POST /v1/crdbs", creation(us.asInstance(), ap.asInstance()), "send it to a participating cluster")
 	eu.does("POST /v1/crdbs", creation(eu.asInstance(), strings.Replace(us.asInstance(), adminPassword, "wrong", 1)), "us: the password is wrong")
 	ap.born = state.Failed
 	eu.does("POST /v1/crdbs", everywhere, "ap: there is no disk")
 	sizes(t, all, "[[] [] []]")
 
 	us.before = func(o *order) bool { return o.Do != doDelete }
-	eu.does("POST /v1/crdbs", everywhere, "ap: there is no disk", `"crdb purge-instance --crdb-guid `+guid+` --instance-id 2" there`)
+	eu.does("POST /v1/crdbs", everywhere, "ap: there is no disk", `"crdb purge-instance --crdb-guid `+guid+` --instance-id 2" in that cluster`)
 	sizes(t, all, "[[] [10] []]")
 	us.does("PUT /v1/crdbs/GUID/purge", `{"instances":[2]}`)
 	eu.does("POST /v1/crdbs", creation(eu.asInstance(), us.asInstance()))
@@ -76,11 +76,11 @@ func TestFailedCreation(t *testing.T) {
 func TestClusterAway(t *testing.T) {
 	all, eu, us, _ := created(t)
 	eu.before = func(*order) bool { return false }
-	const hint = `Nothing was changed. If it is gone for good: "crdb remove-instance --instance-id 1 --force"`
+	const hint = `Nothing was changed. If the instance is permanently lost, run "crdb remove-instance --instance-id 1 --force"`
 	us.does("PATCH /v1/crdbs/GUID", `{"default_db_config":{"memory_size":20000000}}`, hint)
 	us.does("DELETE /v1/crdbs/GUID", "", hint)
 	us.does("POST /v1/crdbs/GUID/updates", `{"remove_instances":[1]}`, hint)
-	if report, err := us.ask("GET /v1/crdbs/GUID/health_report", ""); strings.Count(report, "doesn't answer") != 1 || strings.Count(report, `"connection_error":null`) != 1 {
+	if report, err := us.ask("GET /v1/crdbs/GUID/health_report", ""); strings.Count(report, "is not responding") != 1 || strings.Count(report, `"connection_error":null`) != 1 {
 		t.Errorf("%s, %v", report, err)
 	}
 	us.does("POST /v1/crdbs/GUID/updates", `{"remove_instances":[1],"force_remove":true}`)
@@ -128,12 +128,12 @@ func TestTwoChanges(t *testing.T) {
 	all, eu, us, _ := created(t)
 	_, err := us.ask("PATCH /v1/crdbs/GUID", `{"default_db_config":{"memory_size":30000000}}`)
 	must(t, err)
-	if _, err := us.ask("PUT /v1/crdbs/GUID/flush", ""); err == nil || !strings.Contains(err.Error(), "is at work") {
+	if _, err := us.ask("PUT /v1/crdbs/GUID/flush", ""); err == nil || !strings.Contains(err.Error(), "is running on this database") {
 		t.Errorf("a second task: %v", err)
 	}
 	us.before = func(o *order) bool { return o.Do != doStore }
-	eu.does("PATCH /v1/crdbs/GUID", `{"default_db_config":{"memory_size":20000000}}`, "may still have the settings")
-	us.ends("eu: another change has brought version 2")
+	eu.does("PATCH /v1/crdbs/GUID", `{"default_db_config":{"memory_size":20000000}}`, "may still have the previous configuration")
+	us.ends("eu: another change has already applied configuration version 2")
 	sizes(t, all, "[[20] [10] []]")
 	us.before = nil
 	eu.does("PATCH /v1/crdbs/GUID", `{}`)
@@ -194,10 +194,10 @@ func TestWrongServer(t *testing.T) {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
-	eu.does("PATCH /v1/crdbs/GUID", `{"instances":[{"id":2,"cluster":{"url":"`+server.URL+`"}}]}`, "can't prove that it has instance 2")
+	eu.does("PATCH /v1/crdbs/GUID", `{"instances":[{"id":2,"cluster":{"url":"`+server.URL+`"}}]}`, "could not prove that it has instance 2")
 	eu.does("POST /v1/crdbs/GUID/updates", `{"add_instances":[{"cluster":{"name":"ap","url":"`+server.URL+`","credentials":{"username":"a","password":"b"}}}]}`, "ap: the password")
 	err := (&peer{address: server.Listener.Addr().String()}).post(t.Context(), nil, "/moved", nil, nil)
-	if err == nil || !strings.Contains(err.Error(), "answers 307") || orders.Load() > 0 {
+	if err == nil || !strings.Contains(err.Error(), "returned status 307") || orders.Load() > 0 {
 		t.Errorf("%d orders have come, and after a redirection: %v", orders.Load(), err)
 	}
 }
@@ -208,7 +208,7 @@ func TestKey(t *testing.T) {
 	d := recordOf(eu.State(), guid).description
 	wrong := d
 	wrong.Key = ""
-	for want, o := range map[string]order{"has no instance": {Do: doDelete, CRDB: &wrong}, "needs a user": {Do: doCreate, CRDB: &d}, "no order": {Do: doDelete}, "doesn't know": {Do: "x", CRDB: &d}} {
+	for want, o := range map[string]order{"has no instance": {Do: doDelete, CRDB: &wrong}, "requires the credentials of a user": {Do: doCreate, CRDB: &d}, "is not for the database": {Do: doDelete}, "does not support the operation": {Do: "x", CRDB: &d}} {
 		o.From, o.To = 1, 2
 		body, _ := json.Marshal(o)
 		if _, _, err := us.service.Obey(t.Context(), guid, body); err == nil || !strings.Contains(err.Error(), want) {
@@ -243,20 +243,20 @@ func TestBadRequests(t *testing.T) {
 	}
 	const post, patch, updates = "POST /v1/crdbs", "PATCH /v1/crdbs/GUID", "POST /v1/crdbs/GUID/updates"
 	for _, c := range [][3]string{
-		{post, ``, "empty"}, {post, `{"nonsense":1}`, "nonsense"}, {post, `{"name":"a","instances":[` + eu.asInstance() + `]}`, "two or more"},
-		{post, creation(eu.asInstance(), us.asInstance()), "already"}, {post, `{"instances":[` + eu.asInstance() + `,` + us.asInstance() + `]}`, "name: it is missing"},
+		{post, ``, "empty"}, {post, `{"nonsense":1}`, "nonsense"}, {post, `{"name":"a","instances":[` + eu.asInstance() + `]}`, "at least two instances"},
+		{post, creation(eu.asInstance(), us.asInstance()), "already"}, {post, `{"instances":[` + eu.asInstance() + `,` + us.asInstance() + `]}`, "name: a name is required"},
 		{post, strings.Replace(creation(eu.asInstance(), us.asInstance()), guid, "../x", 1), "UUID"},
-		{patch, `{"causal_consistency":true}`, "can only be false"}, {patch, `{"modules":[{}]}`, "no modules"}, {patch, `{"guid":"x"}`, "that stays"},
-		{patch, `{"default_db_config":{"memory_size":1}}`, "too few"}, {patch, `{"default_db_config":{"region":"x"}}`, "region can't be set"},
-		{patch, `{"default_db_config":{"tls_key":"x"}}`, "tls_key can't be set"}, {patch, `{"instances":[{"id":3}]}`, "none with the id 3"},
-		{patch, `{"instances":[{"id":1,"db_config":{"tls_mode":"enabled"}}]}`, "or none"}, {patch, `{"instances":[{"id":1,"compression":7}]}`, "0 to 6"},
-		{patch, `{"default_db_config":{"name":"` + strings.Repeat("a", mostBytes) + `"}}`, "more than"},
-		{updates, `{"remove_instances":[1,2]}`, "last one stays"}, {updates, `{"remove_instances":[2,2]}`, "no instance"},
-		{updates, `{"remove_instances":[2],"add_instances":[` + ap.asInstance() + `]}`, "a request each"}, {updates, `{"add_instances":[{}]}`, "needs name"},
+		{patch, `{"causal_consistency":true}`, "causal_consistency is not supported"}, {patch, `{"modules":[{}]}`, "modules are not supported"}, {patch, `{"guid":"x"}`, "guid: cannot be changed"},
+		{patch, `{"default_db_config":{"memory_size":1}}`, "too small"}, {patch, `{"default_db_config":{"region":"x"}}`, "region cannot be set"},
+		{patch, `{"default_db_config":{"tls_key":"x"}}`, "tls_key cannot be set"}, {patch, `{"instances":[{"id":3}]}`, "no instance has the id 3"},
+		{patch, `{"instances":[{"id":1,"db_config":{"tls_mode":"enabled"}}]}`, "or none"}, {patch, `{"instances":[{"id":1,"compression":7}]}`, "between 0 and 6"},
+		{patch, `{"default_db_config":{"name":"` + strings.Repeat("a", mostBytes) + `"}}`, "configuration exceeds"},
+		{updates, `{"remove_instances":[1,2]}`, "cannot remove the last instance"}, {updates, `{"remove_instances":[2,2]}`, "no instance"},
+		{updates, `{"remove_instances":[2],"add_instances":[` + ap.asInstance() + `]}`, "separate requests"}, {updates, `{"add_instances":[{}]}`, "requires name"},
 		{updates, other(`"ap"`, `"us"`), "only one"}, {updates, other(`"ap"`, `"a\nb"`), "letters"}, {updates, other("https://", "ftp://"), "form https"},
-		{updates, other("https://", "https://a:"+adminPassword+"@"), "form https"}, {updates, other(`"admin"`, `""`), "have a username"},
-		{updates, other(`"name"`, `"certificate_auth":{},"name"`), "give credentials"}, {updates, other(`"name"`, `"replication_endpoint":"a:1","name"`), "no replication_endpoint"},
-		{"PUT /v1/crdbs/GUID/purge", `{"instances":[2]}`, "only its own"}, {"GET /v1/crdbs/x", "", "no instance"}, {"GET /v1/crdb_tasks/x", "", "no task"},
+		{updates, other("https://", "https://a:"+adminPassword+"@"), "form https"}, {updates, other(`"admin"`, `""`), "require a username"},
+		{updates, other(`"name"`, `"certificate_auth":{},"name"`), "use credentials"}, {updates, other(`"name"`, `"replication_endpoint":"a:1","name"`), "replication_endpoint and replication_tls_sni are not supported"},
+		{"PUT /v1/crdbs/GUID/purge", `{"instances":[2]}`, "only its own"}, {"GET /v1/crdbs/x", "", "no instance"}, {"GET /v1/crdb_tasks/x", "", `task "x" does not exist`},
 	} {
 		if _, err := eu.ask(c[0], c[1]); err == nil || !strings.Contains(err.Error(), c[2]) || strings.Contains(err.Error(), adminPassword) {
 			t.Errorf("%s %.200s: %v, want %q", c[0], c[1], err, c[2])

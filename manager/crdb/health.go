@@ -82,11 +82,11 @@ func (now *report) connection(region string) string {
 	i := slices.IndexFunc(now.Regions.Regions, func(r roster.Row) bool { return r.Name == region })
 	switch {
 	case now.Regions.Role == "given-up":
-		return "the other instances have given this one up"
+		return "the other instances have removed this one"
 	case i < 0:
-		return "it is no region of the database"
+		return "it is not a region of the database"
 	case !now.Regions.Regions[i].Reached:
-		return cmp.Or(now.Regions.Regions[i].Problem, "it isn't reached")
+		return cmp.Or(now.Regions.Regions[i].Problem, "it is unreachable")
 	}
 	return "ok"
 }

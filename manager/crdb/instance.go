@@ -106,7 +106,7 @@ func readOrder(guid string, body []byte) (*order, error) {
 		return nil, err
 	}
 	if o.CRDB == nil || o.CRDB.GUID != guid {
-		return nil, invalid("this is no order for %.40q", guid)
+		return nil, invalid("the request is not for the database %.40q", guid)
 	}
 	return o, nil
 }
@@ -124,7 +124,7 @@ func (v *Service) Obey(ctx context.Context, guid string, body []byte) (answer an
 	}
 	who = fmt.Sprintf("crdb:%s:%d", guid, o.From)
 	if o.Do == doAdmit || o.Do == doCreate { // else the key would bring back what somebody has deleted here
-		return nil, who, invalid("a new instance needs a user of its cluster")
+		return nil, who, invalid("creating an instance requires the credentials of a user of its cluster")
 	}
 	answer, err = v.follow(ctx, who, o)
 	return answer, who, err
@@ -154,7 +154,7 @@ func (v *Service) follow(ctx context.Context, who string, o *order) (*report, er
 		err = v.create(ctx, who, o)
 	case r == nil || s.Databases[r.Database] == nil:
 	case !r.hasKey(o) || r.Own != o.To:
-		err = invalid("this cluster has another instance of %s than number %d", r.GUID, o.To)
+		err = invalid("this cluster's instance of %s is not instance %d", r.GUID, o.To)
 	case r.instance(o.From) == nil && o.From <= r.LastID && r.Task != o.CRDB.Task: // a higher one was added without this cluster
 		err = state.Invalid("instance_removed", "instance %d was removed from the database: purge it", o.From)
 	default:
@@ -194,7 +194,7 @@ func (v *Service) change(ctx context.Context, who string, o *order, r *record, d
 			_, err = v.Cluster.DeleteDatabase(ctx, who, d.ID)
 		}
 	default:
-		err = unsupported("this cluster doesn't know the order %.40q: upgrade its managers", o.Do)
+		err = unsupported("this cluster does not support the operation %.40q: upgrade its managers", o.Do)
 	}
 	return err
 }
@@ -215,7 +215,7 @@ func (v *Service) create(ctx context.Context, who string, o *order) error {
 	}
 	vacant := func(s *state.State, but int) error {
 		if r, err := find(s, o.CRDB.GUID); err == nil && r.Database != but {
-			return state.Invalid(codeExists, "this cluster has instance %d of the database already: if that was removed by force, purge it first", r.Own)
+			return state.Invalid(codeExists, "this cluster already has instance %d of the database: if that instance was removed by force, purge it first", r.Own)
 		}
 		return nil
 	}
@@ -239,7 +239,7 @@ func (v *Service) create(ctx context.Context, who string, o *order) error {
 // keep writes the description of an order into the state.
 func keep(s *state.State, o *order, in *instance, database int) ([]system.Event, error) {
 	d := o.CRDB
-	text := fmt.Sprintf("instance %d of %s (%s) has version %d of its settings", in.ID, d.Name, d.GUID, d.Version)
+	text := fmt.Sprintf("instance %d of %s (%s) now has configuration version %d", in.ID, d.Name, d.GUID, d.Version)
 	return []system.Event{{Type: events.InstanceUpdated, Database: database, Text: text}},
 		s.SetOther(recordField+d.GUID, &record{description: *d, Own: in.ID, Database: database, Applied: d.configOf(in)})
 }
@@ -247,7 +247,7 @@ func keep(s *state.State, o *order, in *instance, database int) ([]system.Event,
 // outdates returns an error if a record has what the sender of an order didn't know.
 func (r *record) outdates(o *order) error {
 	if r.Version > o.CRDB.Version || r.Version == o.CRDB.Version && r.Task != o.CRDB.Task {
-		return state.Invalid("crdb_outdated", "another change has brought version %d of the settings here: ask this cluster, where \"crdb update --force\" gives them to all", r.Version)
+		return state.Invalid("crdb_outdated", "another change has already applied configuration version %d in this cluster: run \"crdb update --force\" here to apply it to all instances", r.Version)
 	}
 	return nil
 }
@@ -312,7 +312,7 @@ func (v *Service) command(ctx context.Context, d *state.Database, commands ...[]
 	}
 	at := v.Cluster.Reachable(d)
 	if len(at) == 0 {
-		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}
+		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " is responding", Busy: true}
 	}
 	texts, err := v.Cluster.Command(ctx, v.Cluster.State(), d, at[0], commands...)
 	if err != nil {
@@ -327,7 +327,7 @@ func (v *Service) regions(ctx context.Context, d *state.Database) (now *roster.S
 		return nil, err
 	}
 	if json.Unmarshal([]byte(text), &now) != nil || now == nil {
-		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + " is no region", Busy: true}
+		return nil, &state.Problem{Code: "regions_refused", Text: d.Wanted.Name + " is not a region", Busy: true}
 	}
 	return now, nil
 }

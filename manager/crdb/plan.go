@@ -62,7 +62,7 @@ func (v *Service) planCreate(in *crdbObject) (*task, error) {
 		return nil, err
 	}
 	if len(ids) < 2 {
-		return nil, invalid("instances: an Active-Active database begins with two or more, each in a cluster of its own")
+		return nil, invalid("instances: an Active-Active database needs at least two instances, each in a different cluster")
 	}
 	t.each(doAdmit, ids...)
 	for _, id := range ids {
@@ -84,7 +84,7 @@ func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 	for _, in := range m.CRDB.Instances {
 		one := d.instance(in.ID)
 		if one == nil {
-			return nil, invalid("instances: there is none with the id %d: add_instances of /updates makes new ones", in.ID)
+			return nil, invalid("instances: no instance has the id %d; to add one, use add_instances with /updates", in.ID)
 		}
 		if err := v.editInstance(t, one, &in); err != nil {
 			return nil, err
@@ -103,9 +103,9 @@ func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 	case err != nil:
 		return nil, err
 	case len(staying) == 0:
-		return nil, invalid("remove_instances: the last one stays: delete the database")
+		return nil, invalid("remove_instances: cannot remove the last instance; delete the database instead")
 	case len(added) > 0 && len(t.Leaving) > 0:
-		return nil, invalid("add_instances and remove_instances need a request each")
+		return nil, invalid("add_instances and remove_instances must be sent in separate requests")
 	case len(t.Leaving) > 0:
 		t.planRemoval(staying, m.ForceRemove || m.Dotted)
 	default:

@@ -89,13 +89,13 @@ func (v *Service) edit(t *task, in *crdbObject) error {
 	d := t.Wanted
 	switch {
 	case in.GUID != "" && in.GUID != d.GUID:
-		return invalid("guid: this is %s, and that stays", d.GUID)
+		return invalid("guid: cannot be changed from %s", d.GUID)
 	case in.Causal:
-		return unsupported("causal_consistency can only be false here: REGIONS TOKEN and REGIONS AWAIT have a client wait for what it has seen elsewhere")
+		return unsupported("causal_consistency is not supported: use REGIONS TOKEN and REGIONS AWAIT to make a client wait for what it has seen in another region")
 	case len(in.Modules) > 0:
-		return unsupported("there are no modules")
+		return unsupported("modules are not supported")
 	case len(in.Volatile) > 0:
-		return unsupported("there are no volatile_config_fields: force_update sets all fields again")
+		return unsupported("volatile_config_fields is not supported: force_update sets all fields again")
 	}
 	fields, err := v.readConfig(in.Config)
 	if err != nil {
@@ -127,12 +127,12 @@ func (v *Service) readConfig(in config) (config, error) {
 func (v *Service) add(t *task, all []instanceObject) (ids []int, err error) {
 	for _, in := range all {
 		if in.Cluster.Name == "" || in.Cluster.URL == "" || in.Cluster.Credentials == nil && in.Cluster.Certificate == nil {
-			return nil, invalid("the cluster of a new instance needs name, url and credentials")
+			return nil, invalid("the cluster of a new instance requires name, url and credentials")
 		}
 		d := t.Wanted
 		d.LastID++
 		if in.ID != 0 && in.ID != d.LastID {
-			return nil, invalid("id: this instance gets %d: leave it out", d.LastID)
+			return nil, invalid("id: this instance will get the id %d; omit the field", d.LastID)
 		}
 		one := instance{ID: d.LastID, Name: in.Cluster.Name, Region: in.Cluster.Name}
 		if roster.CheckName(one.Region) != nil {
@@ -151,17 +151,17 @@ func (v *Service) editInstance(t *task, one *instance, in *instanceObject) (err 
 	c := &in.Cluster
 	switch {
 	case c.Certificate != nil:
-		return unsupported("certificate_auth: managers know users by their passwords: give credentials")
+		return unsupported("certificate_auth: not supported; use credentials with a password")
 	case c.Endpoint != "" || c.SNI != "":
-		return unsupported("there is no replication_endpoint and no replication_tls_sni: instances reach each other at the addresses of their machines")
+		return unsupported("replication_endpoint and replication_tls_sni are not supported: instances connect to each other at their machines' addresses")
 	case c.Name != "" && c.Name != one.Name:
-		return invalid("the cluster of instance %d keeps the name %s", one.ID, one.Name)
+		return invalid("the cluster name of instance %d cannot be changed from %s", one.ID, one.Name)
 	case in.Compression != nil && (*in.Compression < 0 || *in.Compression > 6):
-		return invalid("compression is from 0 to 6")
+		return invalid("compression must be between 0 and 6")
 	}
 	if l := c.Credentials; l != nil {
 		if l.User == "" || l.Password == "" || len(l.User) > 255 || len(l.Password) > 255 {
-			return invalid("credentials have a username and a password, of up to 255 bytes each")
+			return invalid("credentials require a username and a password of at most 255 bytes each")
 		}
 		t.Logins[one.ID] = l
 	}
@@ -190,7 +190,7 @@ func addressOf(text string) (string, error) {
 			return net.JoinHostPort(u.Hostname(), port), nil
 		}
 	}
-	return "", invalid("the url of a cluster has the form https://HOST:9443") // it isn't shown: there may be a password in it
+	return "", invalid("a cluster's url must have the form https://HOST:9443") // it isn't shown: there may be a password in it
 }
 
 // check returns what is wrong with a description, be it from people or from another cluster. Whether a cluster has room, only that one knows.
@@ -198,13 +198,13 @@ func (v *Service) check(d *description) error {
 	text, err := json.Marshal(d)
 	switch {
 	case err != nil || len(text) > mostBytes:
-		return invalid("all settings together have more than %d bytes", mostBytes)
+		return invalid("the configuration exceeds %d bytes", mostBytes)
 	case !guidForm.MatchString(d.GUID):
-		return invalid("guid: %.40q isn't a UUID in lower case: leave it out", d.GUID)
+		return invalid("guid: %.40q is not a lowercase UUID; omit it to generate one", d.GUID)
 	case !nameForm.MatchString(d.Name):
-		return invalid("name: it is missing, or has other characters than letters, digits, '.', '_', ':' and '-'")
+		return invalid("name: a name is required, and it may contain only letters, digits, '.', '_', ':' and '-'")
 	case len(d.Instances) == 0 || len(d.Instances) > mostInstances:
-		return invalid("a database has 1 to %d instances", mostInstances)
+		return invalid("a database must have 1 to %d instances", mostInstances)
 	case len(d.Key) < 16:
 		return invalid("the database has no key")
 	}
@@ -214,11 +214,11 @@ func (v *Service) check(d *description) error {
 		}
 		switch {
 		case in.ID < 1 || !nameForm.MatchString(in.Name) || !addressForm.MatchString(in.Address):
-			return invalid("instance %d: the name of a cluster and its host have letters, digits, '.', '_', ':' and '-'", in.ID)
+			return invalid("instance %d: the cluster's name and host may contain only letters, digits, '.', '_', ':' and '-'", in.ID)
 		case slices.ContainsFunc(d.Instances[:i], same):
-			return invalid("%s: another instance has this name or url: a cluster has only one", in.Name)
+			return invalid("%s: another instance has the same name or url, but a cluster can hold only one instance", in.Name)
 		case in.Config["tls_mode"] != nil:
-			return invalid("tls_mode belongs into default_db_config: all instances have TLS, or none")
+			return invalid("tls_mode must be set in default_db_config: either all instances use TLS or none does")
 		}
 		w, err := v.wanted(d, &in, "")
 		if err != nil {
@@ -245,14 +245,14 @@ func (v *Service) wanted(d *description, in *instance, of string) (state.Wanted,
 func (v *Service) apply(fields config, w *state.Wanted) error {
 	for _, name := range ownFields {
 		if fields[name] != nil {
-			return invalid("%s can't be set for an Active-Active database", name)
+			return invalid("%s cannot be set for an Active-Active database", name)
 		}
 	}
 	fields = maps.Clone(fields)
 	if text, given := fields[passwordField]; given {
 		var hash string
 		if json.Unmarshal(text, &hash) != nil || !hashForm.MatchString(hash) {
-			return invalid("%s isn't as managers keep it", passwordField)
+			return invalid("%s is not a valid password hash", passwordField)
 		}
 		if w.Passwords, w.Region.Open = nil, hash == ""; hash != "" {
 			w.Passwords = []string{hash}

@@ -24,10 +24,10 @@ func (v *Service) Routes() []*route.Route {
 		{Pattern: "PUT /v1/crdbs/{guid}/purge", Right: access.DeleteDatabase, Run: v.purge},
 		{Pattern: "GET /v1/crdbs/{guid}/health_report", Right: access.ViewDatabases, Run: v.health},
 		{Pattern: "POST /v1/crdbs/{guid}/instance", Right: access.CreateDatabase, Run: v.obeyUser},
-		{Pattern: "POST /v1/crdbs/{guid}/upgrade", Right: access.UpgradeDatabase, Run: refuse("each cluster upgrades its instance by itself: POST /v1/bdbs/{uid}/upgrade")},
+		{Pattern: "POST /v1/crdbs/{guid}/upgrade", Right: access.UpgradeDatabase, Run: refuse("upgrade each instance in its own cluster with POST /v1/bdbs/{uid}/upgrade")},
 		{Pattern: "GET /v1/crdb_tasks", Right: access.ViewDatabases, Run: listTasks},
 		{Pattern: "GET /v1/crdb_tasks/{id}", Right: access.ViewDatabases, Run: getTask},
-		{Pattern: "POST /v1/crdb_tasks/{id}/actions/cancel", Right: access.UpdateDatabase, Run: refuse("tasks can't be cancelled: one that gets no further fails by itself")},
+		{Pattern: "POST /v1/crdb_tasks/{id}/actions/cancel", Right: access.UpdateDatabase, Run: refuse("tasks cannot be canceled: a task that makes no progress fails automatically")},
 	}
 }
 
@@ -51,7 +51,7 @@ func get(q *route.Request) (any, error) {
 		return nil, err
 	}
 	if id := q.URL.Query().Get("instance_id"); id != "" && id != strconv.Itoa(r.Own) {
-		return nil, unsupported("instance_id: this is instance %d: ask the cluster of another one itself", r.Own)
+		return nil, unsupported("instance_id: this cluster has instance %d; for another instance, send the request to its cluster", r.Own)
 	}
 	return r.shown(), nil
 }
@@ -78,7 +78,7 @@ func getTask(q *route.Request) (any, error) {
 			return t.shown(), nil
 		}
 	}
-	return nil, &state.Problem{Code: "task_not_found", Text: fmt.Sprintf("there is no task %.40q: the cluster that was asked keeps one for a day", q.PathValue("id")), Missing: true}
+	return nil, &state.Problem{Code: "task_not_found", Text: fmt.Sprintf("task %.40q does not exist: tasks are kept for one day, in the cluster that received the request", q.PathValue("id")), Missing: true}
 }
 
 func (v *Service) post(q *route.Request) (any, error) {
@@ -88,7 +88,7 @@ func (v *Service) post(q *route.Request) (any, error) {
 	}
 	return v.accept(q, func(s *state.State) (*task, error) {
 		if _, err := find(s, in.GUID); err == nil {
-			return nil, invalid("guid: there is such a database already")
+			return nil, invalid("guid: a database with this GUID already exists")
 		}
 		return v.planCreate(&in)
 	})
@@ -127,7 +127,7 @@ func (v *Service) purge(q *route.Request) (any, error) {
 	}
 	return v.acceptFor(q, func(r *record) (*task, error) {
 		if !slices.Equal(in.Instances, []int{r.Own}) {
-			return nil, invalid("instances: a cluster purges only its own, and this one has %d", r.Own)
+			return nil, invalid("instances: a cluster can purge only its own instance, which is %d", r.Own)
 		}
 		return planOwn(r, opPurge, doDelete), nil
 	})

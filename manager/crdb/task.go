@@ -93,7 +93,7 @@ func begin(s *state.State, t *task) ([]system.Event, error) {
 		t.Number = other.Number + 1
 		switch {
 		case !other.over() && other.GUID == t.GUID:
-			return nil, &state.Problem{Code: "crdb_busy", Text: "task " + other.ID + " is at work on this database: try again when it has ended", Busy: true}
+			return nil, &state.Problem{Code: "crdb_busy", Text: "task " + other.ID + " is running on this database: try again when it has finished", Busy: true}
 		case !other.over():
 			running++
 		case len(all)-i >= mostTasks:
@@ -103,7 +103,7 @@ func begin(s *state.State, t *task) ([]system.Event, error) {
 		}
 	}
 	if running >= mostRunning {
-		return nil, &state.Problem{Code: "busy", Text: "too many tasks are at work: try again in a moment", Busy: true}
+		return nil, &state.Problem{Code: "busy", Text: "too many tasks are running: try again shortly", Busy: true}
 	}
 	return []system.Event{{Type: events.TaskRequested, Text: t.title()}}, s.SetOther(taskField+t.ID, t)
 }
@@ -136,7 +136,7 @@ func (v *Service) Tasks() []control.Task {
 	w := &worker{Service: v, failsFor: 30 * time.Second, stallsFor: 3 * time.Minute}
 	return []control.Task{
 		{Name: "change an Active-Active database", Of: running, Due: func(*state.State, int) bool { return true }, Step: w.step, Explain: w.explain},
-		{Name: "forget Active-Active databases and their tasks", Due: func(s *state.State, _ int) bool { return len(outlived(s, time.Now())) > 0 }, Step: v.forget},
+		{Name: "clean up Active-Active databases and tasks", Due: func(s *state.State, _ int) bool { return len(outlived(s, time.Now())) > 0 }, Step: v.forget},
 	}
 }
 
@@ -254,7 +254,7 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 		waits = now.Regions == nil || now.Regions.Role != "active" && (now.Regions.Role != "copy" || t.Operation == opCreate)
 	}
 	if waits {
-		return now, control.Later(cut(fmt.Sprintf("its database is %s: %s", now.Status, cmp.Or(now.Reason, "that takes a moment")), 500))
+		return now, control.Later(cut(fmt.Sprintf("its database is %s: %s", now.Status, cmp.Or(now.Reason, "this may take a moment")), 500))
 	}
 	return now, nil
 }
@@ -264,13 +264,13 @@ func (t *task) succeed(now *report, here string) error {
 	next := t.Steps[t.Done]
 	if next.Do == doAdmit {
 		if slices.Contains(t.Clusters, now.Cluster) {
-			return invalid("it is the cluster of another instance, too: each needs its own")
+			return invalid("another instance is in the same cluster: each instance needs its own")
 		}
 		if t.Clusters = append(t.Clusters, now.Cluster); now.Cluster == here {
 			t.Own = next.At
 		}
 		if t.Own == 0 && len(t.Clusters) == len(t.Wanted.Instances) {
-			return invalid("neither this instance nor another one is in the cluster that was asked: ask one that takes part")
+			return invalid("no instance is in the cluster that received the request: send it to a participating cluster")
 		}
 	}
 	if next.NotesShared && now.Regions != nil {
@@ -320,21 +320,21 @@ func (t *task) fail(why error) {
 func (t *task) left(at step, code string) string {
 	switch {
 	case t.Operation == opDelete && at.Do == doDelete:
-		return "This instance is left, with those that the task hasn't come to: delete the database again"
+		return "This instance and those that the task did not reach still exist: delete the database again"
 	case !t.Decided && at.At != t.Own && (at.Do == doTry || at.Do == doLook && len(t.Leaving) > 0) && slices.Contains([]string{"connect_error", "db_not_found", codeNotFound}, code):
-		return fmt.Sprintf(`Nothing was changed. If it is gone for good: "crdb remove-instance --instance-id %d --force"`, at.At)
+		return fmt.Sprintf("Nothing was changed. If the instance is permanently lost, run \"crdb remove-instance --instance-id %d --force\"", at.At)
 	case !t.Decided:
 		return ""
 	case at.Do == doDelete:
-		return fmt.Sprintf(`Its database may be left: "crdb purge-instance --crdb-guid %s --instance-id %d" there deletes it`, t.GUID, at.At)
+		return fmt.Sprintf("Its database may still exist: to delete it, run \"crdb purge-instance --crdb-guid %s --instance-id %d\" in that cluster", t.GUID, at.At)
 	case at.Do == doRemove:
-		return `The new instance may be left as a region: "quorate manager database regions" shows it there, and removes it`
+		return "The new instance may still be listed as a region: check and remove it there with \"quorate manager database regions\""
 	case at.Do == doClose:
-		return `The new instance may still be allowed to join: "crdb update --force" ends that`
+		return "The new instance may still be allowed to join: run \"crdb update --force\" to revoke that"
 	case at.Do == doOpen:
-		return fmt.Sprintf(`One region may still execute all writes of %.300q: "quorate manager database regions DATABASE home ALL --keys PATTERN" ends that`, strings.Join(t.Shared, " "))
+		return fmt.Sprintf("One region may still execute all writes for %.300q: run \"quorate manager database regions DATABASE home ALL --keys PATTERN\" to undo that", strings.Join(t.Shared, " "))
 	}
-	return `It may still have the settings and instances from before: "crdb update --force" brings them there`
+	return "It may still have the previous configuration and instance list: run \"crdb update --force\" to update it"
 }
 
 // update changes a task, if no other manager has got further with it.

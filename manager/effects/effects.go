@@ -25,16 +25,16 @@ type Effect struct {
 func OfNew(d *state.Database) []Effect {
 	on, beside := machines(inMemory(d)), ""
 	if w := d.Witness(); w != nil {
-		beside = fmt.Sprintf(" Machine %d is their witness, and has them on its disk.", w.Machine)
+		beside = fmt.Sprintf(" Machine %d is the witness and stores the data on disk.", w.Machine)
 	}
 	if d.Wanted.Size == 0 {
-		return []Effect{{Field: "memory_size", Text: fmt.Sprintf("Its data are on %s, without a limit: they can take all that is there.", on) + beside}}
+		return []Effect{{Field: "memory_size", Text: fmt.Sprintf("The data is stored on %s with no memory limit, so it can use all available memory.", on) + beside}}
 	}
-	text := fmt.Sprintf("Room for %s of data on %s.", bytesize.Text(d.Wanted.Memory()), on)
+	text := fmt.Sprintf("Holds up to %s of data on %s.", bytesize.Text(d.Wanted.Memory()), on)
 	if need := bytesize.Text(place.Need(&d.Wanted)); len(d.Members) > 1 {
-		text += fmt.Sprintf(" Each reserves %s, for buffers and snapshots, too.", need)
+		text += fmt.Sprintf(" Each machine reserves %s, including buffers and snapshots.", need)
 	} else {
-		text += fmt.Sprintf(" It reserves %s, for buffers and snapshots, too.", need)
+		text += fmt.Sprintf(" The machine reserves %s, including buffers and snapshots.", need)
 	}
 	return []Effect{{Field: "memory_size", Text: text + beside}}
 }
@@ -52,54 +52,54 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 			all = append(all, Effect{Field: field, Text: text, Destructive: true})
 		}
 	}
-	unnoticed := " Clients notice nothing."
+	unnoticed := " Clients are not affected."
 	if field := evictsAtOnce(was, is, used); field != "" {
 		unnoticed = ""
-		warn(true, field, fmt.Sprintf("Keys are deleted at once: the database has %s of data, and may keep %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
+		warn(true, field, fmt.Sprintf("Keys are evicted immediately: the database holds %s of data, and the new limit is %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
 	}
-	add(was.Name != is.Name, "name", "Clients notice nothing: they connect by address and port.")
+	add(was.Name != is.Name, "name", "Clients are not affected: they connect by address and port.")
 	more := place.Need(is) - place.Need(was)
-	add(was.Size != is.Size && is.Size == 0, "memory_size", "It can take all memory that its machines have.")
-	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "%s reserved in addition.%s", each(d, more), unnoticed)
-	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "%s free for other databases then.%s", each(d, -more), unnoticed)
-	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Room for %s of data.%s", bytesize.Text(is.Memory()), unnoticed)
+	add(was.Size != is.Size && is.Size == 0, "memory_size", "The database can use all the memory of its machines.")
+	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "Reserves another %s.%s", each(d, more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "Frees %s for other databases.%s", each(d, -more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Holds up to %s of data.%s", bytesize.Text(is.Memory()), unnoticed)
 	add(!was.Replicated && is.Replicated, "replication", "%s", copies(s, d, is, used, up))
-	warn(was.Replicated && !is.Replicated, "replication", "Deletes the copies on other machines. The database stops when its machine does.")
+	warn(was.Replicated && !is.Replicated, "replication", "Deletes the replicas on other machines. If its machine fails, the database becomes unavailable.")
 	then := *d
 	then.Wanted = *is
 	if w := d.Witness(); w != nil && is.Replicated && !then.Witnessed() {
 		field := map[bool]string{true: "shards_count", false: "witness"}[is.Witness]
-		add(true, field, "The witness on machine %d becomes a third copy, and reserves %s.", w.Machine, bytesize.Text(place.Need(is)))
+		add(true, field, "The witness on machine %d becomes a third replica and reserves %s.", w.Machine, bytesize.Text(place.Need(is)))
 	}
-	add(was.Replicated && !d.Witnessed() && then.Witnessed(), "witness", "One of three copies becomes a witness: it keeps the data on its disk, and its memory is free for others.")
+	add(was.Replicated && !d.Witnessed() && then.Witnessed(), "witness", "One of the three replicas becomes a witness: it keeps the data on disk only, which frees its memory.")
 	if was.Shards != is.Shards {
-		text := "Moves keys while clients go on."
+		text := "Moves keys while the database stays available."
 		if was.Shards == 1 {
-			text += " Commands and scripts with keys of several shards take longer."
+			text += " Commands and scripts that use keys in several shards become slower."
 		}
 		add(true, "shards_count", "%s", text)
 	}
-	add(was.Dense != is.Dense, "shards_placement", "%s", map[bool]string{true: "One machine executes all writes.", false: "All its machines execute writes."}[is.Dense])
-	add(was.Zones != is.Zones && is.Zones, "rack_aware", "Copies move until each is in a zone of its own.")
-	add(was.Zones != is.Zones && !is.Zones, "rack_aware", "Copies may be in one zone from now on. Those that there are stay.")
+	add(was.Dense != is.Dense, "shards_placement", "%s", map[bool]string{true: "One machine executes all writes.", false: "All of the database's machines execute writes."}[is.Dense])
+	add(was.Zones != is.Zones && is.Zones, "rack_aware", "Replicas move until each is in a different zone.")
+	add(was.Zones != is.Zones && !is.Zones, "rack_aware", "New replicas may share a zone. Existing replicas do not move.")
 	add(was.Sync != is.Sync || !slices.Equal(was.Save, is.Save), "data_persistence", "%s", map[string]string{
-		"always":   "A write is on disk before it is acknowledged: writes take longer, and none is lost.",
-		"everysec": "Writes are faster. If the machines of most copies lose power together the last second is lost.",
-		"no":       "Writes are faster. If the machines of most copies lose power together the last ones are lost, as many as the system hadn't written yet.",
+		"always":   "Each write is on disk before it is acknowledged: writes are slower, but none is lost.",
+		"everysec": "Writes are faster. If a majority of the replicas lose power at the same time, the last second of writes is lost.",
+		"no":       "Writes are faster. If a majority of the replicas lose power at the same time, the writes that the operating system has not flushed are lost.",
 	}[is.Sync])
 	add(was.Eviction != is.Eviction, "eviction_policy", "%s", eviction(is, used))
-	warn(was.TLS != is.TLS && is.TLS, "tls_mode", "New connections need TLS, and clients ca.pem. Those that are open go on.")
-	warn(was.TLS != is.TLS && !is.TLS, "tls_mode", "Clients that use TLS can't connect any more.")
-	warn(!slices.Equal(was.Certificates, is.Certificates), "enforce_client_authentication", "Clients without a certificate that is named here can't connect any more.")
-	add(was.Region != is.Region, "region", "Other clusters can have copies of it, with its secret. Until then nothing is copied, and writes take a little longer.")
-	warn(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions don't reach each other until all have the same tls_mode.")
-	add(was.Clients != is.Clients, "max_connections", "Holds for new connections. Those that are open stay.")
-	warn(!was.Closed && is.Closed, "default_user", "Clients that connect without a user's name can't any more.")
-	add(was.Closed && !is.Closed && len(is.Passwords) > 0, "default_user", "Clients can connect without a user's name.")
+	warn(was.TLS != is.TLS && is.TLS, "tls_mode", "New connections must use TLS, and clients need ca.pem. Existing connections stay open.")
+	warn(was.TLS != is.TLS && !is.TLS, "tls_mode", "Clients that use TLS can no longer connect.")
+	warn(!slices.Equal(was.Certificates, is.Certificates), "enforce_client_authentication", "Clients without one of these certificates can no longer connect.")
+	add(was.Region != is.Region, "region", "Other clusters can use its secret to add secondary regions. Nothing is replicated until then, but writes become slightly slower.")
+	warn(was.Region.Name != "" && was.TLS != is.TLS, "tls_mode", "Its regions cannot connect to each other until all have the same tls_mode.")
+	add(was.Clients != is.Clients, "max_connections", "Applies to new connections. Existing connections stay open.")
+	warn(!was.Closed && is.Closed, "default_user", "Clients can no longer connect without a user name.")
+	add(was.Closed && !is.Closed && len(is.Passwords) > 0, "default_user", "Clients can connect without a user name.")
 	warn(was.Closed && !is.Closed && len(is.Passwords) == 0, "default_user", "The database has no password, so anyone who reaches the port can use it.")
-	warn(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) == 0, "authentication_redis_pass", "Everybody who reaches the port can use it.")
-	warn(len(was.Passwords) == 0 && len(is.Passwords) > 0, "authentication_redis_pass", "All clients are disconnected, and get NOAUTH until they send the new password.")
-	warn(!slices.Equal(was.Passwords, is.Passwords) && len(was.Passwords) > 0 && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Those that are open go on.")
+	warn(!slices.Equal(was.Passwords, is.Passwords) && len(is.Passwords) == 0, "authentication_redis_pass", "Anyone who can reach the port can use the database.")
+	warn(len(was.Passwords) == 0 && len(is.Passwords) > 0, "authentication_redis_pass", "All clients are disconnected and get NOAUTH until they send the new password.")
+	warn(!slices.Equal(was.Passwords, is.Passwords) && len(was.Passwords) > 0 && len(is.Passwords) > 0, "authentication_redis_pass", "New connections need the new password. Existing connections stay open.")
 	return all
 }
 
@@ -123,15 +123,15 @@ func copies(s *state.State, d *state.Database, is *state.Wanted, used int64, up 
 	then.Wanted = *is
 	ids, problem := place.Members(s, &then, up)
 	if problem != nil || len(ids) == 0 {
-		return "Its data get copies on other machines."
+		return "Replicates the data to other machines."
 	}
 	on := make([]*state.Member, len(ids))
 	for i, id := range ids {
 		on[i] = &state.Member{Machine: id}
 	}
-	text := fmt.Sprintf("Copies its data (%s) to %s, while clients go on.", bytesize.Text(used), machines(on))
+	text := fmt.Sprintf("Replicates the data (%s) to %s while the database stays available.", bytesize.Text(used), machines(on))
 	if len(ids)+len(d.Members) >= place.Copies {
-		text += " Then any one of its machines may fail."
+		text += " It then tolerates the failure of any one machine."
 	}
 	return text
 }
@@ -139,23 +139,23 @@ func copies(s *state.State, d *state.Database, is *state.Wanted, used int64, up 
 func eviction(is *state.Wanted, used int64) string {
 	soon := ""
 	if is.Size != 0 && 10*used > 9*is.Memory() {
-		soon = " Soon, as it is nearly full."
+		soon = " The database is nearly full, so this will happen soon."
 	}
 	switch {
 	case is.Eviction == "noeviction":
-		return "When it is full writes are refused." + soon
+		return "When the database is full, writes are rejected." + soon
 	case strings.HasPrefix(is.Eviction, "volatile-"):
-		return "When it is full keys go that would expire anyway. If there are none writes are refused." + soon
+		return "When the database is full, keys with an expiry are evicted. If there are none, writes are rejected." + soon
 	}
-	return "When it is full any key can go: only for data that can be made again." + soon
+	return "When the database is full, any key can be evicted. Use this only for data that you can recreate." + soon
 }
 
 // each writes how much every machine of a database has.
 func each(d *state.Database, bytes int64) string {
 	if len(d.Members) == 1 {
-		return fmt.Sprintf("%s on %s are", bytesize.Text(bytes), machines(d.Members))
+		return fmt.Sprintf("%s on %s", bytesize.Text(bytes), machines(d.Members))
 	}
-	return fmt.Sprintf("%s on each of %s are", bytesize.Text(bytes), machines(inMemory(d)))
+	return fmt.Sprintf("%s on each of %s", bytesize.Text(bytes), machines(inMemory(d)))
 }
 
 // inMemory returns the members that are no witness.

@@ -22,10 +22,10 @@ func TestOf(t *testing.T) {
 		field, want string
 	}{
 		{func(*state.Wanted) {}, "", ""},
-		{func(w *state.Wanted) { w.Name = "db-2" }, "name", "notice nothing"},
-		{func(w *state.Wanted) { w.Size = 2 << 30 }, "memory_size", "2GB on machine 2 are reserved in addition"},
-		{func(w *state.Wanted) { w.Size = 1 << 29 }, "memory_size", "1GB on machine 2 are free"},
-		{func(w *state.Wanted) { w.Size = 0 }, "memory_size", "all memory"},
+		{func(w *state.Wanted) { w.Name = "db-2" }, "name", "are not affected"},
+		{func(w *state.Wanted) { w.Size = 2 << 30 }, "memory_size", "Reserves another 2GB on machine 2"},
+		{func(w *state.Wanted) { w.Size = 1 << 29 }, "memory_size", "Frees 1GB on machine 2"},
+		{func(w *state.Wanted) { w.Size = 0 }, "memory_size", "all the memory"},
 		{func(w *state.Wanted) { w.Replicated = true }, "replication", "(1MB) to machines 1 and 3"},
 		{func(w *state.Wanted) { w.Shards = 4 }, "shards_count", "several shards"},
 		{func(w *state.Wanted) { w.Sync = "everysec" }, "data_persistence", "last second"},
@@ -44,7 +44,7 @@ func TestOf(t *testing.T) {
 		}
 	}
 	d.Members = append(d.Members, &state.Member{ID: 2, Machine: 1}, &state.Member{ID: 3, Machine: 3})
-	if all := OfNew(d); len(all) != 1 || !strings.HasPrefix(all[0].Text, "Room for 1GB of data on machines 1, 2 and 3. Each reserves 2GB") {
+	if all := OfNew(d); len(all) != 1 || !strings.HasPrefix(all[0].Text, "Holds up to 1GB of data on machines 1, 2 and 3. Each machine reserves 2GB") {
 		t.Errorf("a new one: %+v", all)
 	}
 }
@@ -71,7 +71,7 @@ func TestDestructive(t *testing.T) {
 				marked += e.Field
 			}
 		}
-		if marked != test.want || strings.Contains(text, "notice nothing") != (marked == "") {
+		if marked != test.want || strings.Contains(text, "are not affected") != (marked == "") {
 			t.Errorf("marked %q, want %q: %s", marked, test.want, text)
 		}
 	}

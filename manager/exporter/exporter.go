@@ -36,7 +36,7 @@ func Handler(c Cluster, log hclog.Logger) http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			s := c.State()
 			if s == nil {
-				http.Error(w, "this machine isn't in a cluster", http.StatusServiceUnavailable)
+				http.Error(w, "this machine is not in a cluster", http.StatusServiceUnavailable)
 				return
 			}
 			registry := prometheus.NewRegistry()
@@ -67,7 +67,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) { c(out) }
 type logger struct{ hclog.Logger }
 
 // Println implements promhttp.Logger.
-func (l logger) Println(all ...any) { l.Warn("metrics can't all be shown", "reason", all) }
+func (l logger) Println(all ...any) { l.Warn("cannot export all metrics", "reason", all) }
 
 // scrape is one request.
 type scrape struct {

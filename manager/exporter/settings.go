@@ -27,6 +27,6 @@ func Set(ctx context.Context, c Changer, who string, edit func(*state.Metrics)) 
 			return nil, nil
 		}
 		s.Metrics = &now
-		return []system.Event{{Type: events.ClusterUpdated, Text: fmt.Sprintf("metrics at port %d need a login: %t, have names of databases: %t", Port, now.Login, now.Names)}}, nil
+		return []system.Event{{Type: events.ClusterUpdated, Text: fmt.Sprintf("metrics on port %d: login required: %t, database names included: %t", Port, now.Login, now.Names)}}, nil
 	})
 }

@@ -267,7 +267,7 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 		}
 		t := &table{}
 		if err := k.Ask(ctx, id, q.path(), t); err != nil {
-			k.Log.Warn("another machine doesn't say what it has measured, so there may be a gap", "machine", id, "reason", err)
+			k.Log.Warn("cannot fetch metrics from another machine; the history may have a gap", "machine", id, "reason", err)
 			continue
 		}
 		for _, name := range names {

@@ -46,10 +46,10 @@ func (h *head) offset(ring int) int64 {
 // leaveFree is how many bytes a disk has to have for a new file: the last ones are for databases.
 const leaveFree = 100 << 20
 
-var errNoRoom = errors.New("the disk has less than 100 MB left, which are for databases")
+var errNoRoom = errors.New("the disk has less than 100 MB free, which is reserved for databases")
 
 // errForeign is returned for a file that isn't one of these.
-var errForeign = errors.New("it isn't a file with figures, or is damaged")
+var errForeign = errors.New("not a metrics file, or damaged")
 
 // file keeps the rings of an object. It isn't open between two calls: there may be thousands.
 type file struct {

@@ -270,14 +270,14 @@ func TestQuestions(t *testing.T) {
 	keepers, _, c := machinesOf(t)
 	routes := Routes(func() *Keeper { return keepers[1] }, func(context.Context) map[int]Shard { return nil })
 	for path, want := range map[string]string{
-		"/v1/bdbs/stats?interval=2sec":    "isn't one of 1sec, 10sec",
-		"/v1/bdbs/stats?stime=yesterday":  "isn't a time such as",
-		"/v1/shards/stats?parent_uid=x":   "isn't the number of a database",
-		"/v1/bdbs/stats/x":                "isn't the number of anything",
-		"/v1/bdbs/stats/2":                "there is no database 2",
-		"/v1/nodes/stats/last/9":          "there is no node 9",
-		"/v1/shards/stats/9":              "there is no shard 9",
-		"/v1/cluster/stats/last?metrics=": "nothing was measured yet",
+		"/v1/bdbs/stats?interval=2sec":    "must be one of 1sec, 10sec",
+		"/v1/bdbs/stats?stime=yesterday":  "is not a valid time, such as",
+		"/v1/shards/stats?parent_uid=x":   "is not a valid database ID",
+		"/v1/bdbs/stats/x":                "is not a valid ID",
+		"/v1/bdbs/stats/2":                "database 2 does not exist",
+		"/v1/nodes/stats/last/9":          "node 9 does not exist",
+		"/v1/shards/stats/9":              "shard 9 does not exist",
+		"/v1/cluster/stats/last?metrics=": "no metrics have been collected yet",
 	} {
 		if _, err := routetest.Ask(t, routes, c.State(), access.Admin, "GET "+path, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", path, err, want)
@@ -313,7 +313,7 @@ func TestNoRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	add()
-	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "Databases go on") || !strings.Contains(text, "kept again") {
+	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "databases are not affected") || !strings.Contains(text, "storing metrics again") {
 		t.Errorf("the log says\n%s", text)
 	}
 }

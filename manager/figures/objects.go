@@ -66,7 +66,7 @@ func (k *Keeper) sweep(s *state.State) {
 			continue
 		}
 		if err := os.Remove(filepath.Join(k.dir, f.Name())); err != nil {
-			k.Log.Warn("figures of a database that is gone can't be deleted", "reason", err)
+			k.Log.Warn("cannot delete the metrics of a deleted database", "reason", err)
 		}
 	}
 	clusters, _ := os.ReadDir(filepath.Dir(k.dir))
@@ -81,7 +81,7 @@ func (k *Keeper) sweep(s *state.State) {
 func (k *Keeper) note(f *file, err error) {
 	if errors.Is(err, errForeign) {
 		to, failed := f.setAside()
-		k.Log.Warn("a file with figures can't be read: another one begins in its place", "file", f.path, "moved_to", to, "reason", err)
+		k.Log.Warn("cannot read a metrics file; starting a new one", "file", f.path, "moved_to", to, "reason", err)
 		if err = failed; err == nil {
 			return
 		}
@@ -96,8 +96,8 @@ func (k *Keeper) note(f *file, err error) {
 	}
 	switch {
 	case had == 0 && err != nil:
-		k.Log.Warn("figures can't be kept, so there will be a gap. Databases go on", "file", f.path, "reason", err)
+		k.Log.Warn("cannot store metrics, so the history will have a gap; databases are not affected", "file", f.path, "reason", err)
 	case had > 0 && len(k.failing) == 0:
-		k.Log.Info("figures are kept again")
+		k.Log.Info("storing metrics again")
 	}
 }

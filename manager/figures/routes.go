@@ -101,7 +101,7 @@ func read(k *Keeper, r *route.Request, last bool) (*query, error) {
 		if text := v.Get(name); text != "" {
 			t, err := time.Parse(time.RFC3339, text)
 			if err != nil {
-				return nil, route.Bad(fmt.Errorf("%s: %.40q isn't a time such as 2006-01-02T15:04:05Z", name, text))
+				return nil, route.Bad(fmt.Errorf("%s: %.40q is not a valid time, such as 2006-01-02T15:04:05Z", name, text))
 			}
 			*to = max(1, t.Unix())
 		}
@@ -109,7 +109,7 @@ func read(k *Keeper, r *route.Request, last bool) (*query, error) {
 	if text := v.Get("parent_uid"); text != "" {
 		id, err := strconv.Atoi(text)
 		if err != nil || id < 1 {
-			return nil, route.Bad(fmt.Errorf("parent_uid: %.40q isn't the number of a database", text))
+			return nil, route.Bad(fmt.Errorf("parent_uid: %.40q is not a valid database ID", text))
 		}
 		q.parent = id
 	}
@@ -127,7 +127,7 @@ func read(k *Keeper, r *route.Request, last bool) (*query, error) {
 		}
 	}
 	if len(q.rings) == 0 {
-		return nil, route.Bad(fmt.Errorf("interval: %.40q isn't one of %s", v.Get("interval"), strings.Join(names, ", ")))
+		return nil, route.Bad(fmt.Errorf("interval: %.40q must be one of %s", v.Get("interval"), strings.Join(names, ", ")))
 	}
 	return q, nil
 }
@@ -141,7 +141,7 @@ func (q *query) write(all []*object, one bool) (any, error) {
 		}
 	}
 	if count > mostValues {
-		return nil, state.Invalid("too_many_values", "these are %d values of %d objects: name an interval, or one object", count, len(all))
+		return nil, state.Invalid("too_many_values", "the result is too large (%d values for %d objects): specify an interval or a single object", count, len(all))
 	}
 	// The text is written here: encoding/json would read all of it again, which takes longer than all the rest.
 	var b []byte
@@ -150,7 +150,7 @@ func (q *query) write(all []*object, one bool) (any, error) {
 		for _, o := range all {
 			value := o.newest(q.metrics)
 			if value == nil && one {
-				return nil, &state.Problem{Code: "no_stats", Text: "nothing was measured yet: ask again in a second", Busy: true}
+				return nil, &state.Problem{Code: "no_stats", Text: "no metrics have been collected yet: try again in a second", Busy: true}
 			}
 			if one {
 				return text(value), nil
@@ -211,7 +211,7 @@ func (q *query) cluster() ([]*object, error) {
 
 func (q *query) machines() ([]*object, error) {
 	if q.uid != 0 && q.State.Machines[q.uid] == nil {
-		return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", q.uid), Missing: true}
+		return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", q.uid), Missing: true}
 	}
 	known, all := q.k.machinesAndShards(q.Context(), []string{machineName}, &q.span), []*object{}
 	for _, id := range q.State.MachineIDs() {
@@ -230,7 +230,7 @@ func (q *query) wanted() ([]*state.Database, error) {
 	}
 	ids := q.State.DatabaseIDs()
 	if len(ids) == 0 && q.last { // agents know by that that there is none
-		return nil, &state.Problem{Code: "db_not_found", Text: "there is no database", Missing: true}
+		return nil, &state.Problem{Code: "db_not_found", Text: "the cluster has no databases", Missing: true}
 	}
 	var all []*state.Database
 	for _, id := range ids {
@@ -286,7 +286,7 @@ func (q *query) shards(placed map[int]Shard) ([]*object, error) {
 		}
 	}
 	if q.uid != 0 && len(all) == 0 {
-		return nil, &state.Problem{Code: "shard_not_exist", Text: fmt.Sprintf("there is no shard %d", q.uid), Missing: true}
+		return nil, &state.Problem{Code: "shard_not_exist", Text: fmt.Sprintf("shard %d does not exist", q.uid), Missing: true}
 	}
 	return all, nil
 }

@@ -50,7 +50,7 @@ func number(r *route.Request, name string, least, usual, most int) (int, error) 
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < least {
-		return 0, route.Bad(fmt.Errorf("%s: %.40q isn't a number from %d on", name, text, least))
+		return 0, route.Bad(fmt.Errorf("%s: %.40q must be a number, at least %d", name, text, least))
 	}
 	return min(n, most), nil
 }
@@ -67,7 +67,7 @@ func (a answers) events(r *route.Request) (any, error) {
 	}
 	found, err := a.Events(r.Context(), wanted, p.since, p.until)
 	if err != nil {
-		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("the log can't be read now: %v", err), Busy: true}
+		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("cannot read the log: %v", err), Busy: true}
 	}
 	all, skip := []any{}, p.offset
 	for i := range found {

@@ -32,7 +32,7 @@ func members(r *route.Request) (*state.Database, []*state.Member, error) {
 	}
 	at := d.MemberOn(node)
 	if at == nil {
-		return nil, nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("%s has no copy on node %d", d.Wanted.Name, node), Missing: true}
+		return nil, nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("%s has no replica on node %d", d.Wanted.Name, node), Missing: true}
 	}
 	return d, []*state.Member{at}, nil
 }

@@ -64,7 +64,7 @@ func (a answers) forget(r *route.Request) (any, error) {
 		return nil, err
 	}
 	for machine, why := range each(r.Context(), asked, func(ctx context.Context, _ int, at *state.Member) error { return a.ForgetSlow(ctx, d, at) }) {
-		return nil, &state.Problem{Code: "node_away", Text: fmt.Sprintf("node %s still has its slow commands: %s", machine, why), Busy: true}
+		return nil, &state.Problem{Code: "node_away", Text: fmt.Sprintf("cannot reset the slow log on node %s: %s", machine, why), Busy: true}
 	}
 	_, err = a.Change(r.Context(), r.Who.Name, func(*state.State) ([]system.Event, error) {
 		return []system.Event{{Type: events.SlowLogReset, Database: d.ID, Text: d.Wanted.Name}}, nil

@@ -48,7 +48,7 @@ type Stream func(http.ResponseWriter, *http.Request)
 // Open returns the answer for one more reader, or why he can't have any.
 func (s *Streams) Open(from Source) (Stream, error) {
 	if s.open.Load() >= most {
-		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("%d others get events already: ask again and again instead, or another machine", most), Busy: true}
+		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("too many event streams are open (%d): poll instead, or connect to another machine", most), Busy: true}
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.open.Add(1)

@@ -99,13 +99,13 @@ func (r *request) copies() (int, *state.Problem) {
 		}
 	}
 	if machines < 2 {
-		return 0, state.Invalid("replication_node_violation", "replication needs a second machine, and the cluster has %d: \"quorate manager join\" on another one", machines)
+		return 0, state.Invalid("replication_node_violation", "replication requires at least 2 machines, but the cluster has %d: run \"quorate manager join\" on another machine", machines)
 	}
 	if machines == 2 && r.d.Wanted.Shards > 1 {
-		return 0, state.Invalid("invalid_sharding", "several shards with replication need 3 machines, and the cluster has 2")
+		return 0, state.Invalid("invalid_sharding", "replication with several shards requires 3 machines, but the cluster has 2")
 	}
 	if r.d.Wanted.Zones && len(zones) < min(Copies, machines) {
-		return 0, state.Invalid("rack_awareness_violation", "rack_aware needs machines in %d zones, and there are %s", min(Copies, machines), named(zones))
+		return 0, state.Invalid("rack_awareness_violation", "rack_aware requires machines in %d zones, but the cluster has %s", min(Copies, machines), named(zones))
 	}
 	return min(Copies, machines), nil
 }
@@ -113,7 +113,7 @@ func (r *request) copies() (int, *state.Problem) {
 func named(zones map[string]bool) string {
 	names := slices.Sorted(maps.Keys(zones))
 	if len(names) == 1 && names[0] == "" {
-		return "none: a machine's zone is named when it joins"
+		return "none: set a machine's zone when it joins"
 	}
 	return fmt.Sprintf("%d (%s)", len(names), strings.Join(names, ", "))
 }
@@ -142,7 +142,7 @@ func (r *request) next(need int64) (int, *state.Problem) {
 		which = "another machine"
 	}
 	if len(full) == 0 {
-		return 0, state.Invalid("insufficient_resources", "the database needs %s on %s: no other one is up and takes databases", bytesize.Text(need), which)
+		return 0, state.Invalid("insufficient_resources", "the database needs %s on %s, but no other machine is up and accepting databases", bytesize.Text(need), which)
 	}
 	return 0, state.Invalid("insufficient_resources", "the database needs %s on %s: %s%s", bytesize.Text(need), which, strings.Join(full, ", "), why(&r.d.Wanted))
 }
@@ -152,7 +152,7 @@ func why(w *state.Wanted) string {
 	if Need(w) == w.Size { // with copies half of it is for data
 		return ""
 	}
-	return fmt.Sprintf(". A server gets twice the memory of its data, for buffers and snapshots, and %s at least", bytesize.Text(leastNeed))
+	return fmt.Sprintf(". A server reserves twice the size of its data, for buffers and snapshots, and at least %s", bytesize.Text(leastNeed))
 }
 
 func (r *request) better(a, b int) bool {
@@ -181,7 +181,7 @@ func Port(s *state.State, wanted int, occupied map[int]bool) (int, *state.Proble
 	taken := s.Ports()
 	if wanted != 0 {
 		if taken[wanted] {
-			return 0, state.Invalid("port_unavailable", "port %d belongs to another database or a manager", wanted)
+			return 0, state.Invalid("port_unavailable", "port %d is in use by another database or a manager", wanted)
 		}
 		return wanted, nil
 	}
@@ -190,5 +190,5 @@ func Port(s *state.State, wanted int, occupied map[int]bool) (int, *state.Proble
 			return port, nil
 		}
 	}
-	return 0, state.Invalid("port_unavailable", "all ports from %d to %d are taken", state.FirstPort, state.LastPort)
+	return 0, state.Invalid("port_unavailable", "all ports from %d to %d are in use", state.FirstPort, state.LastPort)
 }

@@ -78,11 +78,11 @@ func TestRefused(t *testing.T) {
 		w    state.Wanted
 		want string
 	}{
-		{small, state.Wanted{Size: 2 << 30, Shards: 1}, "needs 4GB on a machine: node 1 has 921.6MB free, node 2 has 1.8GB free, node 3 has 921.6MB free. A server gets twice the memory of its data"},
+		{small, state.Wanted{Size: 2 << 30, Shards: 1}, "needs 4GB on a machine: node 1 has 921.6MB free, node 2 has 1.8GB free, node 3 has 921.6MB free. A server reserves twice the size of its data"},
 		{small, state.Wanted{Size: 1600 << 20, Replicated: true, Shards: 1}, "needs 1.56GB on another machine: node 1 has 921.6MB free"},
-		{cluster(1, 1<<30), state.Wanted{Replicated: true, Shards: 1}, "needs a second machine"},
-		{two, state.Wanted{Replicated: true, Shards: 4}, "need 3 machines"},
-		{cluster(3, 8<<30, "a", "b"), state.Wanted{Replicated: true, Zones: true, Shards: 1}, "3 zones, and there are 2 (a, b)"},
+		{cluster(1, 1<<30), state.Wanted{Replicated: true, Shards: 1}, "requires at least 2 machines"},
+		{two, state.Wanted{Replicated: true, Shards: 4}, "requires 3 machines"},
+		{cluster(3, 8<<30, "a", "b"), state.Wanted{Replicated: true, Zones: true, Shards: 1}, "3 zones, but the cluster has 2 (a, b)"},
 	} {
 		_, problem := Members(c.s, &state.Database{ID: 1, Wanted: c.w}, all)
 		if problem == nil || !strings.Contains(problem.Text, c.want) {

@@ -49,7 +49,7 @@ type answers struct{ Cluster }
 func database(r *route.Request) (*state.Database, error) {
 	d, err := r.Database()
 	if err == nil && d.Wanted.Region.Name == "" {
-		return nil, &state.Problem{Code: "no_regions", Text: d.Wanted.Name + " has no regions: a change with the field region, or --region NAME, makes it the first", Missing: true}
+		return nil, &state.Problem{Code: "no_regions", Text: d.Wanted.Name + " has no regions: set the field region, or pass --region NAME, to make it the first region", Missing: true}
 	}
 	return d, err
 }
@@ -62,7 +62,7 @@ func (a answers) run(r *route.Request, d *state.Database, commands ...[]any) (st
 func run(ctx context.Context, servers Servers, s *state.State, d *state.Database, commands ...[]any) (string, error) {
 	at := servers.Reachable(d)
 	if len(at) == 0 {
-		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " answers", Busy: true}
+		return "", &state.Problem{Code: "node_away", Text: "no machine of " + d.Wanted.Name + " is responding", Busy: true}
 	}
 	texts, err := servers.Command(ctx, s, d, at[0], commands...)
 	if err != nil {
@@ -95,7 +95,7 @@ func notRegion(d *state.Database) string {
 	if d.Status == state.Active {
 		return " has no regions: " + unfinishedLeave(d)
 	}
-	return " is no region yet"
+	return " is not a region yet"
 }
 
 // unfinishedLeave describes an active database whose servers have left the regions, which the
@@ -128,30 +128,30 @@ func order(r *route.Request, own string) (commands [][]any, said string, err err
 	case action == "promote":
 		return [][]any{{"REGIONS", "PROMOTE"}}, "", nil
 	case action == "leave":
-		return [][]any{{"REGIONS", "LEAVE"}, {"CONFIG", "SET", "quorate-region-secret", ""}}, "It has no regions any more.", nil
+		return [][]any{{"REGIONS", "LEAVE"}, {"CONFIG", "SET", "quorate-region-secret", ""}}, "The database no longer has regions.", nil
 	case action == "home" && in.Region != "":
 		pattern := cmp.Or(in.Pattern, "*")
 		return [][]any{{"REGIONS", "HOME", pattern, in.Region}}, homeMoved(pattern, in.Region), nil
 	case action == "unhome" && in.Pattern != "":
-		return [][]any{{"REGIONS", "UNHOME", in.Pattern}}, "The pattern " + in.Pattern + " is removed. Nothing was lost.", nil
+		return [][]any{{"REGIONS", "UNHOME", in.Pattern}}, "The pattern " + in.Pattern + " was removed. No data was lost.", nil
 	case action == "remove" && in.Region != "":
-		return [][]any{{"REGIONS", "REMOVE", in.Region}}, in.Region + " is given up.", nil
+		return [][]any{{"REGIONS", "REMOVE", in.Region}}, "Region " + in.Region + " was removed.", nil
 	case action == "join" && in.Address != "":
-		return [][]any{{"REGIONS", "JOIN", own, in.Address}}, fmt.Sprintf("%s gets the data of %s, and is a copy then.", own, in.Address), nil
+		return [][]any{{"REGIONS", "JOIN", own, in.Address}}, fmt.Sprintf("%s is syncing the data from %s and will become a secondary region.", own, in.Address), nil
 	}
-	return nil, "", state.Invalid("invalid_param", "the actions are promote and leave, home and remove with the field region, unhome with the field pattern, and join with the field address")
+	return nil, "", state.Invalid("invalid_param", "invalid action: expected promote, leave, home or remove (with the field region), unhome (with pattern), or join (with address)")
 }
 
 func homeMoved(pattern, region string) string {
 	switch {
 	case region == roster.All && pattern == "*":
-		return "All regions write."
+		return "All regions now execute writes."
 	case region == roster.All:
-		return "All regions write " + pattern + "."
+		return "All regions now execute writes for " + pattern + "."
 	case pattern == "*":
-		return region + " is the home. Nothing was lost."
+		return region + " is now the primary region. No data was lost."
 	}
-	return region + " is the home of " + pattern + ". Nothing was lost."
+	return region + " is now the primary region for " + pattern + ". No data was lost."
 }
 
 // otherWriters returns a sentence about the patterns that the primary region does not write alone,
@@ -208,7 +208,7 @@ func (a answers) act(r *route.Request) (any, error) {
 		return []system.Event{{Type: events.RegionsChanged, Database: d.ID, Text: d.Wanted.Name + ": " + said}}, nil
 	})
 	if err != nil { // what may be lost is said only once
-		return nil, fmt.Errorf("%s But the cluster can't write that down: %w", said, err)
+		return nil, fmt.Errorf("%s However, the cluster could not record the change: %w", said, err)
 	}
 	return map[string]string{"description": said}, nil
 }

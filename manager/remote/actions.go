@@ -89,7 +89,7 @@ func (c *Client) awaitAction(ctx context.Context, a *Action, tell Notify) error 
 	case a.Status == "failed":
 		return errors.New(Clean(a.About.Text))
 	case a.Status != "completed":
-		return fmt.Errorf("it was %s", Clean(a.Status))
+		return fmt.Errorf("the action ended with status %s", Clean(a.Status))
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (c *Client) RetireAuthority(ctx context.Context, wait bool, tell Notify) (*
 		}
 		now = a.Text
 		if a.Reason != "" {
-			now += " It waits " + a.Reason + "."
+			now += " Waiting " + a.Reason + "."
 		}
 		return a.Status == "stays", now, nil
 	})

@@ -61,22 +61,22 @@ func (c *Client) Backups(ctx context.Context, database int) (*Backups, json.RawM
 // Describe says in sentences how backups are.
 func (b *Backups) Describe(name string) string {
 	if b.Place == "" {
-		return fmt.Sprintf("%s has no place for backups: quorate manager database change %s --backup-to PLACE", name, name)
+		return fmt.Sprintf("%s has no backup location. To set one, run: quorate manager database change %s --backup-to PLACE", name, name)
 	}
 	var all []string
 	add := func(format string, args ...any) { all = append(all, Clean(fmt.Sprintf(format, args...))) }
-	if kept := "for ever"; b.Settings.On {
+	if kept := "indefinitely"; b.Settings.On {
 		if b.Settings.History > 0 {
 			kept = fmt.Sprintf("for %d days", b.Settings.History)
 		}
-		add("%s is saved at %s every %s, and backups are kept %s.", name, b.Place, span(b.Settings.Interval), kept)
+		add("%s is backed up to %s every %s, and backups are kept %s.", name, b.Place, span(b.Settings.Interval), kept)
 	} else {
-		add("%s has the place %s for backups, and isn't saved by itself.", name, b.Place)
+		add("%s has the backup location %s, but no backup schedule.", name, b.Place)
 	}
 	if b.Last != nil {
-		add("The last good backup has all writes up to %s: %s", shownTime(b.Last.Began), b.Last.Text)
+		add("The last successful backup includes all writes up to %s: %s", shownTime(b.Last.Began), b.Last.Text)
 	} else {
-		add("There is no good backup yet.")
+		add("No backup has succeeded yet.")
 	}
 	switch a := b.Archive; {
 	case a == nil:
@@ -85,18 +85,18 @@ func (b *Backups) Describe(name string) string {
 	case a.Problem != "":
 		add("The log archive has a problem: %s", a.Problem)
 	case a.Status == "ok":
-		add("The servers have checked the log archive: it can be restored up to %s. It goes back to %s at most.", shownTime(a.To), shownTime(a.From))
+		add("The servers have verified the log archive: it can be restored up to %s. It goes back to %s at most.", shownTime(a.To), shownTime(a.From))
 	default:
 		add("The log archive is written up to %s, but this release of the servers does not check that it can be restored.", shownTime(a.To))
 	}
 	if b.Running != nil {
-		add("One is being taken, %d %% done. %s", b.Running.Progress, b.Running.Text)
+		add("A backup is running, %d%% done. %s", b.Running.Progress, b.Running.Text)
 	}
 	if b.Failed != nil {
-		add("The last attempt has failed at %s: %s", shownTime(b.Failed.Time), b.Failed.Reason)
+		add("The last attempt failed at %s: %s", shownTime(b.Failed.Time), b.Failed.Reason)
 	}
 	if b.Next != nil && b.Running == nil {
-		add("The next one begins at %s.", shownTime(*b.Next))
+		add("The next backup starts at %s.", shownTime(*b.Next))
 	}
 	if b.RestoreTest != nil {
 		b.RestoreTest.describe(add)
@@ -130,7 +130,7 @@ func (t *restoreTest) describe(add func(format string, args ...any)) {
 	if !t.Enabled {
 		add("The weekly restore test is turned off.")
 	} else if t.Next != nil {
-		add("The next restore test begins at %s.", shownTime(*t.Next))
+		add("The next restore test starts at %s.", shownTime(*t.Next))
 	}
 }
 
@@ -263,7 +263,7 @@ func (c *Client) Restore(ctx context.Context, database int, wanted map[string]an
 			return false, "", err
 		}
 		if now.Status == "failed" || now.Ready == "creation-failed" {
-			return false, "", &Refusal{Code: "restore_failed", Text: fmt.Sprintf("%s couldn't get the data: %s", d.Name, now.Text)}
+			return false, "", &Refusal{Code: "restore_failed", Text: fmt.Sprintf("cannot restore the data into %s: %s", d.Name, now.Text)}
 		}
 		return now.Status == "succeeded", now.Status, nil
 	})

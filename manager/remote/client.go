@@ -83,7 +83,7 @@ func server(text string) (string, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.User != nil {
-		return "", errors.New("--server takes https://HOST:9443")
+		return "", errors.New("--server must have the form https://HOST:9443")
 	}
 	return "https://" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), Port)), nil
 }
@@ -99,7 +99,7 @@ func authorities(a Access) (*x509.CertPool, error) {
 	case err != nil && a.CAFile != "":
 		return nil, fmt.Errorf("--cacert: %w", err)
 	case err == nil && !pool.AppendCertsFromPEM(text) && a.CAFile != "":
-		return nil, fmt.Errorf("--cacert: there is no certificate in %s", a.CAFile)
+		return nil, fmt.Errorf("--cacert: no certificate found in %s", a.CAFile)
 	}
 	return pool, nil
 }
@@ -178,7 +178,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, header http.
 		return resp.Header.Get("ETag"), nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {
-		return "", fmt.Errorf("%s answers something that isn't from a manager: %w", c.where, err)
+		return "", fmt.Errorf("%s sent a response that is not from a manager: %w", c.where, err)
 	}
 	return resp.Header.Get("ETag"), nil
 }

@@ -30,7 +30,7 @@ func TestTrust(t *testing.T) {
 		asked int
 		want  string
 	}{
-		{Access{Dir: t.TempDir()}, 0, "can't prove who it is"},
+		{Access{Dir: t.TempDir()}, 0, "cannot verify the certificate"},
 		{Access{Dir: t.TempDir(), CAFile: ca}, 1, ""},
 		{Access{Dir: filepath.Dir(ca)}, 1, ""},
 		{Access{Dir: t.TempDir(), Insecure: true}, 1, ""},

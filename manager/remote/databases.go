@@ -54,16 +54,16 @@ func slips(fields map[string]any) error {
 		switch v := fields[name].(type) {
 		case json.RawMessage:
 			if string(v) == "null" {
-				return fmt.Errorf("%s: null changes nothing: what is it to be?", Clean(name))
+				return fmt.Errorf("%s: null is not allowed; specify a value", Clean(name))
 			}
 		case string:
 			if !utf8.ValidString(v) { // other bytes would be replaced
-				return fmt.Errorf("%s: the text isn't in UTF-8", Clean(name))
+				return fmt.Errorf("%s: the value is not valid UTF-8", Clean(name))
 			}
 		}
 	}
 	if fields[ClientPassword] == "" {
-		return errors.New("the password is empty: \"quorate manager database change DATABASE --no-client-password\" has everybody who reaches the port use the database")
+		return errors.New("the password is empty; to let anyone who can reach the port use the database, run \"quorate manager database change DATABASE --no-client-password\"")
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (c *Client) ready(ctx context.Context, id int, tell Notify) (*Database, err
 			return false, "", err
 		}
 		if d.Status == "creation-failed" {
-			return false, "", &Refusal{Code: "creation_failed", Text: fmt.Sprintf("%s couldn't be created: %s", d.Name, d.Reason)}
+			return false, "", &Refusal{Code: "creation_failed", Text: fmt.Sprintf("cannot create %s: %s", d.Name, d.Reason)}
 		}
 		if d.Status == "active" && d.Reason == "" {
 			return true, "", nil
@@ -143,7 +143,7 @@ func (c *Client) progress(ctx context.Context, d *Database) string {
 	if err != nil || percent < 10 {
 		return ""
 	}
-	return fmt.Sprintf(", %d %% done", percent/10*10)
+	return fmt.Sprintf(", %d%% done", percent/10*10)
 }
 
 // DeleteDatabase deletes a database with its data, and returns when its port is free.

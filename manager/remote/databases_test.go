@@ -15,7 +15,7 @@ func TestSlips(t *testing.T) {
 		value any
 		want  string
 	}{
-		{ClientPassword, "", "--no-client-password"}, {ClientPassword, json.RawMessage("null"), "null changes nothing"}, {"replication", json.RawMessage("null"), "null changes nothing"},
+		{ClientPassword, "", "--no-client-password"}, {ClientPassword, json.RawMessage("null"), "null is not allowed"}, {"replication", json.RawMessage("null"), "null is not allowed"},
 		{ClientPassword, NoPassword, ""}, {ClientPassword, "secret", ""}, {ClientPassword, "p\xe4ss", "UTF-8"}, {"tls_certificate", "", ""}, {"port", 0, ""},
 	} {
 		err := slips(map[string]any{one.field: one.value})

@@ -44,7 +44,7 @@ func (c *Client) Join(ctx context.Context, m Membership, tell Notify) error {
 
 func (c *Client) enter(ctx context.Context, action string, m Membership, tell Notify) error {
 	if !utf8.ValidString(m.User + m.Password) { // other bytes would be replaced, and nobody could log in
-		return errors.New("the user's name or password isn't in UTF-8")
+		return errors.New("the user name or password is not valid UTF-8")
 	}
 	identity := map[string]any{}
 	for name, v := range map[string]string{"addr": m.Address, "rack_id": m.Zone} {

@@ -31,7 +31,7 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 		for _, d := range v.Databases {
 			if v.has(node, d.ID) {
 				moving = moving || d.Reason == ""
-				why = append(why, fmt.Sprintf("%s stays: %s", d.Name, d.Reason))
+				why = append(why, fmt.Sprintf("%s has not moved yet: %s", d.Name, d.Reason))
 			}
 		}
 		stays = Clean(strings.Join(why, "; "))

@@ -66,7 +66,7 @@ func (c *Client) Recover(ctx context.Context, wait bool, tell Notify) error {
 		}
 		for _, d := range all {
 			if d.Status == "recovery" {
-				return false, strings.TrimSuffix(d.Name+" is recovered: "+d.Reason, ": "), nil
+				return false, strings.TrimSuffix("recovering "+d.Name+": "+d.Reason, ": "), nil
 			}
 		}
 		return true, "", nil
@@ -81,23 +81,23 @@ func (r *Recovery) Describe() string {
 		for _, id := range r.Away {
 			away = append(away, fmt.Sprint("machine ", id))
 		}
-		fmt.Fprintf(&text, "Most machines don't answer. The cluster goes on without %s, with what machine %d knows of it.\n", strings.Join(away, " and "), r.From)
+		fmt.Fprintf(&text, "A majority of the machines is unreachable. The cluster will continue without %s, using the state stored on machine %d.\n", strings.Join(away, " and "), r.From)
 	}
 	for _, d := range r.Databases {
 		switch d.Outcome {
 		case "served":
-			fmt.Fprintf(&text, "%s: goes on, nothing is lost.\n", Clean(d.Name))
+			fmt.Fprintf(&text, "%s: stays available; no data is lost.\n", Clean(d.Name))
 		case "recovered":
-			fmt.Fprintf(&text, "%s: goes on from the copy of machine %d. Writes that only the others had are lost, also acknowledged ones.\n", Clean(d.Name), d.Node)
+			fmt.Fprintf(&text, "%s: will be recovered from the replica on machine %d. Writes that only the other replicas had will be lost, even acknowledged ones.\n", Clean(d.Name), d.Node)
 		case "undecided":
-			fmt.Fprintf(&text, "%s: isn't touched, as %s.\n", Clean(d.Name), Clean(d.Reason))
+			fmt.Fprintf(&text, "%s: left unchanged because %s.\n", Clean(d.Name), Clean(d.Reason))
 		default:
-			fmt.Fprintf(&text, "%s: nobody who is left has its data. It waits for its machines; or delete it.\n", Clean(d.Name))
+			fmt.Fprintf(&text, "%s: no remaining machine has its data. It stays unavailable until its machines return or you delete it.\n", Clean(d.Name))
 		}
 	}
 	if !r.Needed {
 		return strings.TrimSpace(text.String())
 	}
-	text.WriteString("If the others can come back with their disks, start those instead: then nothing is lost. Old data of machines that come back later is kept, and not served.")
+	text.WriteString("If the other machines can return with their disks, start them instead, and no data is lost. If a machine returns after the recovery, its old data is kept but not served.")
 	return text.String()
 }

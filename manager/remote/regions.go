@@ -52,7 +52,7 @@ func RegionsTable(now *roster.Status) *Table {
 func HomesTable(now *roster.Status) *Table {
 	t := &Table{Columns: []string{"KEYS", "HOME", "STATE"}}
 	for _, h := range now.Homes {
-		t.Rows = append(t.Rows, []string{h.Pattern, h.Region, map[bool]string{true: "writes", false: "waits for the others"}[h.Ready]})
+		t.Rows = append(t.Rows, []string{h.Pattern, h.Region, map[bool]string{true: "writes", false: "waiting for other regions"}[h.Ready]})
 	}
 	return t
 }

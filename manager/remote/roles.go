@@ -91,7 +91,7 @@ func named[T any](all []T, what, name string, is func(T) (id int, names []string
 		}
 	}
 	var none T
-	return none, &Refusal{Status: http.StatusNotFound, Code: "invalid_param", Text: fmt.Sprintf("there is no %s %.80s", what, name)}
+	return none, &Refusal{Status: http.StatusNotFound, Code: "invalid_param", Text: fmt.Sprintf("%s %.80s does not exist", what, name)}
 }
 
 // FindUser returns a user by his name, e-mail address or number.

@@ -64,7 +64,7 @@ func (s *Settings) Read(words []string, secret string) (map[string]any, error) {
 		name, value, given := strings.Cut(word, "=")
 		i := slices.IndexFunc(s.fields, func(f field) bool { return f.name == name })
 		if i < 0 || !given || name == s.Secret {
-			return nil, fmt.Errorf("%s isn't a field with a value, NAME=VALUE. The names are %s", Clean(word), strings.Join(s.Names(), ", "))
+			return nil, fmt.Errorf("invalid setting %s: expected NAME=VALUE, where NAME is one of %s", Clean(word), strings.Join(s.Names(), ", "))
 		}
 		v, err := s.fields[i].kind.read(value)
 		if err != nil {
@@ -113,7 +113,7 @@ func (k kind) read(value string) (any, error) {
 		base, filter, is := strings.Cut(value, " (")
 		end := strings.LastIndexByte(filter, ')')
 		if !is || end < 0 {
-			return nil, fmt.Errorf("it is a place and what is looked for there, such as \"ou=users,dc=example (uid=%%u)\"")
+			return nil, fmt.Errorf("expected a base DN followed by a filter, such as \"ou=users,dc=example (uid=%%u)\"")
 		}
 		return map[string]any{"base": base, "filter": "(" + filter[:end+1], "scope": strings.TrimSpace(filter[end+1:])}, nil
 	}

@@ -22,10 +22,10 @@ func TestSettings(t *testing.T) {
 	}{
 		{SSO, []string{"issuer=https://a.test/x=y", "ca_cert=" + pem, "scopes=groups,offline", "control_plane=false"}, "s", `{"control_plane":false,"issuer":{"ca_cert":"PEM","id":"https://a.test/x=y"},"oidc":{"client_secret":"s","scopes":["groups","offline"]}}`, "groups,offline"},
 		{LDAP, []string{"uris=ldap://a,ldap://b", "user_dn_query=ou=a b,dc=x (&(a=b)(uid=%u)) subtree", "cache_ttl=5"}, "", `{"cache_ttl":5,"uris":["ldap://a","ldap://b"],"user_dn_query":{"base":"ou=a b,dc=x","filter":"(&(a=b)(uid=%u))","scope":"subtree"}}`, "ou=a b,dc=x (&(a=b)(uid=%u)) subtree"},
-		{LDAP, []string{"dn_group_query=ou=a"}, "", "dn_group_query: it is a place", ""},
+		{LDAP, []string{"dn_group_query=ou=a"}, "", "dn_group_query: expected a base DN", ""},
 		{LDAP, []string{"starttls=perhaps"}, "", "starttls: ", ""},
-		{SSO, []string{"client_secret=s"}, "", "isn't a field", ""},
-		{SSO, []string{"issuer"}, "", "isn't a field", ""},
+		{SSO, []string{"client_secret=s"}, "", "invalid setting", ""},
+		{SSO, []string{"issuer"}, "", "invalid setting", ""},
 	} {
 		all, err := test.of.Read(test.words, test.secret)
 		text, _ := json.Marshal(all)

@@ -31,7 +31,7 @@ func await(ctx context.Context, tell Notify, look func() (done bool, now string,
 		case err == nil:
 			heard = time.Now()
 		case ctx.Err() != nil:
-			return fmt.Errorf("it goes on in the cluster: %w", ctx.Err())
+			return fmt.Errorf("stopped waiting, but the operation continues in the cluster: %w", ctx.Err())
 		case !quiet || time.Since(heard) > silentUntil:
 			return err
 		}
@@ -44,7 +44,7 @@ func await(ctx context.Context, tell Notify, look func() (done bool, now string,
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("it goes on in the cluster: %w", ctx.Err())
+			return fmt.Errorf("stopped waiting, but the operation continues in the cluster: %w", ctx.Err())
 		case <-time.After(pause):
 		}
 	}

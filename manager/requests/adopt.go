@@ -39,7 +39,7 @@ func (q *Requests) Adopt(ctx context.Context, who, name string, from adopt.Sourc
 		return nil, err
 	}
 	if highest := q.highestLevel(ctx); highest > 0 && adopt.Number(f.Info["feature_level"]) > highest {
-		return nil, adopt.Refuse("%s is of a later release than the managers: install that on all machines, and restart the managers", f.Address)
+		return nil, adopt.Refuse("%s runs a newer release than the managers: install that release on all machines and restart the managers", f.Address)
 	}
 	var made *state.Database
 	plan := func(s *state.State) ([]system.Event, error) {
@@ -51,7 +51,7 @@ func (q *Requests) Adopt(ctx context.Context, who, name string, from adopt.Sourc
 	}
 	// Without a majority of the managers the server is to stay as it is.
 	if err := q.Cluster.Load().Refresh(ctx); err != nil {
-		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("nothing can be changed now: %v", err), Busy: true}
+		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("cannot apply changes at the moment: %v", err), Busy: true}
 	}
 	if _, err := plan(q.Cluster.Load().Stored().Clone()); err != nil || try {
 		return made, err
@@ -80,7 +80,7 @@ func (q *Requests) highestLevel(ctx context.Context) int {
 // planAdoption adds the database to a state, or returns what is in the way.
 func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string, f *adopt.Server, copies *bool) (*state.Database, error) {
 	if s.Ports()[f.Port] {
-		return nil, adopt.Refuse("port %d, or that of the members' links, belongs to another database or a manager, and clients of the server are to go on with it. Give the server another port first, or delete that database", f.Port)
+		return nil, adopt.Refuse("port %d, which the server's clients will keep using, or its replication port is in use by another database or a manager. Move the server to another port first, or delete that database", f.Port)
 	}
 	w := state.Wanted{Name: name, Port: f.Port, Adopted: true, Cluster: f.Cluster, Replicated: len(f.Nodes) > 1, Shards: f.Shards, Eviction: f.Config["maxmemory-policy"], Sync: f.Config["appendfsync"],
 		Passwords: f.Passwords, Closed: f.Closed, Clients: adopt.Number(f.Config["maxclients"]), Size: int64(adopt.Number(f.Config["maxmemory"]))}
@@ -111,7 +111,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 		return nil, problem
 	}
 	if w.Shards > 1 && len(machines) < place.Copies {
-		return nil, state.Invalid("invalid_sharding", "the server has %d shards, which only move to three machines: ask for replication, or make it one with \"quorate cluster shards 1\"", w.Shards)
+		return nil, state.Invalid("invalid_sharding", "the server has %d shards, which requires three machines: enable replication, or merge the shards with \"quorate cluster shards 1\"", w.Shards)
 	}
 	for _, id := range machines {
 		member := s.AddMember(d, id)
@@ -124,7 +124,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 			}
 		}
 		if free, needs := q.free(id), f.Used+f.Used*3/5; free > 0 && free < needs { // what a gigabyte took, at the most
-			return nil, state.Invalid("insufficient_resources", "the server has %s of data, for which a member needs %s at first, and node %d has %s of free memory", bytesize.Text(f.Used), bytesize.Text(needs), id, bytesize.Text(free))
+			return nil, state.Invalid("insufficient_resources", "the server holds %s of data, so a replica initially needs %s, but node %d has %s of free memory", bytesize.Text(f.Used), bytesize.Text(needs), id, bytesize.Text(free))
 		}
 	}
 	s.Databases[d.ID] = d

@@ -49,15 +49,15 @@ func changed(was, is *state.Wanted) string {
 	}
 	switch {
 	case len(is.Passwords) == 0 && len(was.Passwords) > 0:
-		all = append(all, "no password is needed any more")
+		all = append(all, "password removed")
 	case !slices.Equal(was.Passwords, is.Passwords):
-		all = append(all, "other passwords")
+		all = append(all, "passwords changed")
 	}
 	if !slices.Equal(was.Certificates, is.Certificates) {
-		all = append(all, "other certificates of clients")
+		all = append(all, "client certificates changed")
 	}
 	if (was.Shown == nil) != (is.Shown == nil) || was.Shown != nil && *was.Shown != *is.Shown {
-		all = append(all, "another certificate that clients see")
+		all = append(all, "server certificate changed")
 	}
 	return strings.Join(all, "; ")
 }

@@ -28,7 +28,7 @@ func TestChanged(t *testing.T) {
 			t.Errorf("a change of %s is %q in the log", f.Name, text)
 		}
 	}
-	const want = "memory_size 2GB, was 1GB; no password is needed any more"
+	const want = "memory_size 2GB, was 1GB; password removed"
 	if got := changed(&state.Wanted{Size: 1 << 30, Passwords: []string{"a"}}, &state.Wanted{Size: 2 << 30}); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -100,7 +100,7 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 }
 
 // errOccupied says that a port can't be used, and that another one will do.
-var errOccupied = errors.New("another program has the port")
+var errOccupied = errors.New("the port is in use by another program")
 
 // checkWanted returns what speaks against something that is wanted of a database, but for room.
 func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
@@ -115,7 +115,7 @@ func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
 	}
 	for _, d := range s.Databases {
 		if d.ID != id && d.Wanted.Name == w.Name {
-			return state.Invalid("name_already_exists", "database %d has the name %s already", d.ID, w.Name)
+			return state.Invalid("name_already_exists", "database %d is already named %s", d.ID, w.Name)
 		}
 	}
 	return nil
@@ -135,10 +135,10 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 			return nil, err
 		}
 		if w.Port != d.Wanted.Port {
-			return nil, state.Invalid("port_unavailable", "the port of a database can't be changed")
+			return nil, state.Invalid("port_unavailable", "the port of a database cannot be changed")
 		}
 		if w.Cluster != d.Wanted.Cluster {
-			return nil, state.Invalid("invalid_oss_cluster_configuration", "oss_cluster is decided when a database is created")
+			return nil, state.Invalid("invalid_oss_cluster_configuration", "oss_cluster can only be set when a database is created")
 		}
 		if problem := s.TakesRegion(d.Release, &d.Wanted.Region, w.Region); problem != nil {
 			return nil, problem
@@ -182,7 +182,7 @@ func (q *Requests) DeleteDatabase(ctx context.Context, who string, id int) (*sta
 			return nil, err
 		}
 		if d.Status == state.Deleting {
-			return nil, &state.Problem{Code: "db_busy", Text: "the database is being deleted already", Busy: true}
+			return nil, &state.Problem{Code: "db_busy", Text: "the database is already being deleted", Busy: true}
 		}
 		if control.GivesBack(d) {
 			return control.CallOff(d)
@@ -201,14 +201,14 @@ func Find(s *state.State, id int) (*state.Database, error) {
 	if d := s.Databases[id]; d != nil && id != state.System {
 		return d, nil
 	}
-	return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", id), Missing: true}
+	return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", id), Missing: true}
 }
 
 // FindActive returns one that can be changed: nothing else is being done to it.
 func FindActive(s *state.State, id int) (*state.Database, error) {
 	d, err := Find(s, id)
 	if err == nil && d.Status != state.Active {
-		err = &state.Problem{Code: "db_busy", Text: fmt.Sprintf("database %d is %s: try again in a moment", id, d.Status), Busy: true}
+		err = &state.Problem{Code: "db_busy", Text: fmt.Sprintf("database %d is %s: try again shortly", id, d.Status), Busy: true}
 	}
 	return d, err
 }

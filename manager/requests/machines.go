@@ -18,7 +18,7 @@ func (q *Requests) on(ctx context.Context, who string, id int, what string, edit
 	_, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		at := s.Machines[id]
 		if at == nil {
-			return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", id), Missing: true}
+			return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", id), Missing: true}
 		}
 		if changed, err := edit(s, at); err != nil || !changed {
 			return nil, err
@@ -82,7 +82,7 @@ func (q *Requests) Remove(ctx context.Context, who string, id int) error {
 			return false, nil
 		}
 		if len(s.Machines) == 1 {
-			return false, state.Invalid("last_node", "it is the only machine of the cluster")
+			return false, state.Invalid("last_node", "cannot remove the only machine of the cluster")
 		}
 		at.Leaving = true
 		for _, n := range s.DatabaseIDs() {
@@ -92,12 +92,12 @@ func (q *Requests) Remove(ctx context.Context, who string, id int) error {
 				continue
 			}
 			if q.strands(d, id) {
-				return false, state.Invalid("node_away", "nobody else has the data of database %d (%s), and node %d is away: start it, or delete the database", n, d.Wanted.Name, id)
+				return false, state.Invalid("node_away", "the only replica of database %d (%s) is on node %d, which is unreachable: start the machine, or delete the database", n, d.Wanted.Name, id)
 			}
 			member.Leaving = true
 			machines, problem := place.Members(s, d, q.Machines.Up)
 			if problem != nil {
-				return false, state.Invalid(problem.Code, "database %d (%s) can't leave node %d: %s", n, d.Wanted.Name, id, problem.Text)
+				return false, state.Invalid(problem.Code, "cannot move database %d (%s) off node %d: %s", n, d.Wanted.Name, id, problem.Text)
 			}
 			for _, other := range machines {
 				s.AddMember(d, other)
@@ -117,7 +117,7 @@ func (q *Requests) strands(d *state.Database, id int) bool {
 // ReplaceAfter sets for how many seconds a machine may be away before others get its members.
 func (q *Requests) ReplaceAfter(ctx context.Context, who string, seconds int) error {
 	if seconds < 0 || seconds > 30*86400 {
-		return state.Invalid("invalid_param", "replace_after: %d isn't from 0 to %d", seconds, 30*86400)
+		return state.Invalid("invalid_param", "replace_after: %d must be between 0 and %d", seconds, 30*86400)
 	}
 	_, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		if s.Cluster.ReplaceAfter == seconds {

@@ -31,21 +31,21 @@ type replica struct {
 // findShards returns the shards with these numbers, if somebody may move all of them.
 func (q *Requests) findShards(now *survey.Survey, who *access.Principal, ids []int) ([]replica, error) {
 	if len(ids) == 0 {
-		return nil, state.Invalid("missing_field", "shard_uids: which shards?")
+		return nil, state.Invalid("missing_field", "shard_uids: at least one shard is required")
 	}
 	s := q.state()
 	var all []replica
 	for _, id := range ids {
 		i := slices.IndexFunc(now.Shards, func(one survey.Shard) bool { return one.ID == id })
 		if i < 0 || s.Databases[now.Shards[i].Database] == nil || !who.Sees(now.Shards[i].Database) {
-			return nil, &state.Problem{Code: "shard_not_exist", Text: fmt.Sprintf("there is no shard %d", id), Missing: true}
+			return nil, &state.Problem{Code: "shard_not_exist", Text: fmt.Sprintf("shard %d does not exist", id), Missing: true}
 		}
 		if d := s.Databases[now.Shards[i].Database]; !who.MayWith(access.MoveShard, d.ID) {
-			return nil, &state.Problem{Code: "unauthorized_action", Text: fmt.Sprintf("shard %d is of %s: that needs the right %s there, which %s doesn't have", id, d.Wanted.Name, access.MoveShard, who.Name)}
+			return nil, &state.Problem{Code: "unauthorized_action", Text: fmt.Sprintf("shard %d belongs to %s and requires the permission %s on that database, which %s does not have", id, d.Wanted.Name, access.MoveShard, who.Name)}
 		}
 		member := s.Databases[now.Shards[i].Database].MemberOn(now.Shards[i].Machine)
 		if member == nil {
-			return nil, &state.Problem{Code: "db_busy", Text: fmt.Sprintf("shard %d is moving", id), Busy: true}
+			return nil, &state.Problem{Code: "db_busy", Text: fmt.Sprintf("shard %d is being migrated", id), Busy: true}
 		}
 		all = append(all, replica{now.Shards[i], member})
 	}
@@ -62,9 +62,9 @@ func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []in
 	for _, one := range all {
 		switch {
 		case one.Database != all[0].Database:
-			return nil, state.Invalid("failover_shards_different_bdb", "shards %d and %d are of different databases: name those of one", all[0].ID, one.ID)
+			return nil, state.Invalid("failover_shards_different_bdb", "shards %d and %d belong to different databases: specify shards of one database", all[0].ID, one.ID)
 		case !one.Leads:
-			return nil, state.Invalid("shard_is_slave", "shard %d isn't a master: name the one that leads", one.ID)
+			return nil, state.Invalid("shard_is_slave", "shard %d is not a primary: specify the primary", one.ID)
 		}
 	}
 	if problem := movesAlone(q.state(), all); problem != nil {
@@ -78,7 +78,7 @@ func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []in
 			}
 		}
 		if len(others) == 0 {
-			return state.Invalid("failover_not_possible", "database %d (%s) has no other copy on a machine that is up", d.ID, d.Wanted.Name)
+			return state.Invalid("failover_not_possible", "database %d (%s) has no other replica on a machine that is up", d.ID, d.Wanted.Name)
 		}
 		d.Lead = slices.MinFunc(others, func(a, b int) int { return led(now, a) - led(now, b) })
 		return nil
@@ -90,9 +90,9 @@ func movesAlone(s *state.State, all []replica) *state.Problem {
 	d := s.Databases[all[0].Database]
 	switch {
 	case d.Wanted.Cluster:
-		return state.Invalid("failover_not_possible", "in cluster mode each machine of %s leads its own shard. To take one away for a while type: node <id> maintenance_mode on", d.Wanted.Name)
+		return state.Invalid("failover_not_possible", "cannot fail over %s: in cluster mode, each machine is the primary of its own shard. To take a machine out of service temporarily, run: node <id> maintenance_mode on", d.Wanted.Name)
 	case d.Wanted.Shards > 1:
-		return state.Invalid("failover_not_possible", "%s has %d shards, which are led by as many machines as there are: nobody chooses which. To take one away for a while type: node <id> maintenance_mode on", d.Wanted.Name, d.Wanted.Shards)
+		return state.Invalid("failover_not_possible", "cannot fail over %s: the primaries of its %d shards are spread over its machines automatically. To take a machine out of service temporarily, run: node <id> maintenance_mode on", d.Wanted.Name, d.Wanted.Shards)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (q *Requests) Migrate(ctx context.Context, who *access.Principal, ids []int
 		return nil, err
 	}
 	if s := q.state(); target != 0 && s.Machines[target] == nil {
-		return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", target), Missing: true}
+		return nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", target), Missing: true}
 	}
 	var databases []int
 	for _, one := range all {
@@ -148,12 +148,12 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 	from := shards[0].Machine
 	for _, one := range shards {
 		if one.Machine != from {
-			return false, state.Invalid("migrate_not_possible", "shards %d and %d of %s are on different machines: move one machine's after the other's", shards[0].ID, one.ID, d.Wanted.Name)
+			return false, state.Invalid("migrate_not_possible", "shards %d and %d of %s are on different machines: migrate the shards of one machine at a time", shards[0].ID, one.ID, d.Wanted.Name)
 		}
 	}
 	member := d.MemberOn(from)
 	if member == nil {
-		return false, &state.Problem{Code: "db_busy", Text: d.Wanted.Name + " is moving", Busy: true}
+		return false, &state.Problem{Code: "db_busy", Text: d.Wanted.Name + " is being migrated", Busy: true}
 	}
 	leads := slices.ContainsFunc(shards, func(one replica) bool { return one.Leads })
 	switch there := d.MemberOn(target); {
@@ -171,10 +171,10 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 		d.Lead = target
 		return true, nil
 	case there != nil:
-		return false, state.Invalid("migrate_not_possible", "%s has a copy on node %d already, and two on one machine would be lost together", d.Wanted.Name, target)
+		return false, state.Invalid("migrate_not_possible", "%s already has a replica on node %d, and two replicas on one machine would fail together", d.Wanted.Name, target)
 	}
 	if missing := others(now, shards); missing != "" {
-		return false, state.Invalid("migrate_not_possible", "the shards of %s on node %d are one process and move together: name %s, too", d.Wanted.Name, from, missing)
+		return false, state.Invalid("migrate_not_possible", "the shards of %s on node %d run in one process and must migrate together: also specify %s", d.Wanted.Name, from, missing)
 	}
 	member.Leaving = true
 	machines, problem := place.Members(s, d, func(id int) bool { return (target == 0 || id == target) && q.Machines.Up(id) })

@@ -18,11 +18,11 @@ import (
 func (q *Requests) locate(ctx context.Context, s *state.State, address string) (string, *state.Problem) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" {
-		return "", adopt.Refuse("%.100q isn't the address of a server: HOST:PORT", address)
+		return "", adopt.Refuse("invalid server address %.100q: expected HOST:PORT", address)
 	}
 	ips, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
-		return "", adopt.Refuse("%s isn't known here: %v", host, err)
+		return "", adopt.Refuse("cannot resolve %s: %v", host, err)
 	}
 	if i := slices.IndexFunc(ips, func(ip string) bool { return Reach(ctx, net.JoinHostPort(ip, port)) == "" }); i > 0 {
 		ips = ips[i:]
@@ -30,7 +30,7 @@ func (q *Requests) locate(ctx context.Context, s *state.State, address string) (
 	host = ips[0]
 	if own := s.Machines[q.Cluster.Load().Machine()].Address; net.ParseIP(host).IsLoopback() && !net.ParseIP(own).IsLoopback() {
 		if why := Reach(ctx, net.JoinHostPort(own, port)); why != "" {
-			return "", adopt.Refuse("the server is only reached at %s, and not at this machine's address: %s. Let it listen there, too (bind)", host, why)
+			return "", adopt.Refuse("the server is reachable only at %s, not at this machine's address: %s. Add that address to the server's bind directive", host, why)
 		}
 		host = own
 	}
@@ -39,7 +39,7 @@ func (q *Requests) locate(ctx context.Context, s *state.State, address string) (
 		if slices.ContainsFunc(d.Members, func(member *state.Member) bool {
 			return s.Machines[member.Machine].Host(d.PortOf(member)) == net.JoinHostPort(host, port)
 		}) {
-			return "", adopt.Refuse("%s is database %d (%s) already", address, id, d.Wanted.Name)
+			return "", adopt.Refuse("%s is already database %d (%s)", address, id, d.Wanted.Name)
 		}
 	}
 	return net.JoinHostPort(host, port), nil
@@ -64,12 +64,12 @@ func (q *Requests) unreached(ctx context.Context, s *state.State, f *adopt.Serve
 			all = append(all, net.JoinHostPort(host, strconv.Itoa(f.Port+state.LinkPorts)))
 		}
 		if machine != q.Cluster.Load().Machine() && net.ParseIP(host).IsLoopback() && !net.ParseIP(s.Machines[machine].Address).IsLoopback() {
-			return fmt.Sprintf("node %d is to have the data, and other machines can't connect to %s: name an address that all reach, and have the server listen there (bind)", machine, host)
+			return fmt.Sprintf("node %d will hold the data, but other machines cannot connect to %s: specify an address that all machines can reach, and add it to the server's bind directive", machine, host)
 		}
 	}
 	for _, address := range all {
 		if text := q.Machines.Reach(ctx, machine, address); text != "" {
-			return fmt.Sprintf("node %d, which is to have the data, doesn't reach %s: %s. Does the server listen there (bind), and is the port open?", machine, address, text)
+			return fmt.Sprintf("node %d, which will hold the data, cannot reach %s: %s. Check the server's bind directive and that the port is open", machine, address, text)
 		}
 	}
 	return ""

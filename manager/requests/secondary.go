@@ -26,9 +26,7 @@ func checkOpenSecondary(ctx context.Context, w *state.Wanted) error {
 	if w.Region.Of == "" || !open || w.Region.Open || !requiresPassword(ctx, w.Region.Of, w.TLS) {
 		return nil
 	}
-	return state.Invalid("missing_password", "the database at %s requires a password, and its new secondary region has none: "+
-		"add --client-password (authentication_redis_pass), or --no-client-password (an empty authentication_redis_pass) "+
-		"to let everybody read and write the data through it", w.Region.Of)
+	return state.Invalid("missing_password", "the database at %s requires a password, but its new secondary region has none: add --client-password (authentication_redis_pass), or --no-client-password (an empty authentication_redis_pass) to let anyone read and write the data through it", w.Region.Of)
 }
 
 // requiresPassword reports whether the server at an address answers PING with NOAUTH.

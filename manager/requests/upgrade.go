@@ -24,7 +24,7 @@ func (q *Requests) UpgradeDatabase(ctx context.Context, who string, id int) (*st
 		}
 		for _, member := range d.Members {
 			if !q.knows(member.Machine, release) {
-				return nil, state.Invalid("invalid_version", "node %d doesn't have release %s: install it there, and restart its manager", member.Machine, release)
+				return nil, state.Invalid("invalid_version", "node %d does not have release %s: install it there and restart its manager", member.Machine, release)
 			}
 		}
 		if d.Release == release {

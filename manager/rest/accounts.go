@@ -69,12 +69,12 @@ func (a *api) accounts() {
 		name := r.PathValue("name")
 		if d.Client(name) == nil {
 			if in.ACL != 0 {
-				return nil, state.Invalid("invalid_param", "redis_acl_uid: an adopted server has brought %.80q, who keeps his own rules", name)
+				return nil, state.Invalid("invalid_param", "redis_acl_uid: user %.80q came from an adopted server and keeps its own ACL rules", name)
 			}
 			return map[string]any{}, m.SetPassword(r.Context(), r.who.Name, d.ID, name, in.Password)
 		}
 		if in.ACL == 0 && in.Password == "" {
-			return nil, state.Invalid("missing_password", "password or redis_acl_uid is missing")
+			return nil, state.Invalid("missing_password", "password or redis_acl_uid is required")
 		}
 		if in.ACL != 0 {
 			err = a.editor(r).SetClientACL(r.Context(), d.ID, name, in.ACL)

@@ -78,7 +78,7 @@ func (a *api) beginJob(r *request) (any, error) {
 		return nil, err
 	}
 	if in.Database != 0 && r.s.Databases[in.Database] == nil {
-		return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", in.Database), Missing: true}
+		return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", in.Database), Missing: true}
 	}
 	wanted := actions.Request{Kind: state.ActionKind(in.Kind), Database: in.Database, Machine: in.Machine, Settings: in.Settings, Who: r.who.Name}
 	if r.who.How == access.Machine {
@@ -101,7 +101,7 @@ func (a *api) sees(r *request, one *state.Action) bool {
 func (a *api) named(r *request) (*state.Action, error) {
 	one := r.s.Actions[r.PathValue("uid")]
 	if one == nil || !a.sees(r, one) {
-		return nil, &state.Problem{Code: "action_not_found", Text: "this action isn't known, or was long ago", Missing: true}
+		return nil, &state.Problem{Code: "action_not_found", Text: "the action does not exist or has expired", Missing: true}
 	}
 	return one, nil
 }
@@ -168,7 +168,7 @@ func far(s *state.State, now *survey.Survey, one *state.Action) (progress int, s
 	case one.Job != nil:
 		r := now.Machines[one.Machine]
 		if r == nil {
-			return 0, status, fmt.Sprintf("node %d, which does it, doesn't answer", one.Machine)
+			return 0, status, fmt.Sprintf("node %d, which runs the action, is not responding", one.Machine)
 		}
 		job := r.Jobs[one.ID]
 		if !job.Begun && !job.Running {
@@ -182,7 +182,7 @@ func far(s *state.State, now *survey.Survey, one *state.Action) (progress int, s
 				left++
 			}
 		}
-		return 100 * max(0, one.Members-left) / (one.Members + 1), status, fmt.Sprintf("databases that have yet to leave it: %d", left)
+		return 100 * max(0, one.Members-left) / (one.Members + 1), status, fmt.Sprintf("databases left to move off the machine: %d", left)
 	}
 	progress = 100
 	for _, id := range one.Databases { // the one that is least far

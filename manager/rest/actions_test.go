@@ -28,9 +28,9 @@ func TestShownAction(t *testing.T) {
 	}{
 		{&state.Action{ID: "runs", Kind: "backup", Machine: 1, Job: &state.Job{}}, 40, "running", "copying: 40%"},
 		{&state.Action{ID: "waits", Kind: "backup", Machine: 1, Job: &state.Job{}}, 0, "queued", ""},
-		{&state.Action{ID: "away", Kind: "backup", Machine: 2, Job: &state.Job{}}, 0, "running", "node 2, which does it, doesn't answer"},
+		{&state.Action{ID: "away", Kind: "backup", Machine: 2, Job: &state.Job{}}, 0, "running", "node 2, which runs the action, is not responding"},
 		{&state.Action{ID: "change", Kind: state.ChangeDatabase, Databases: []int{7}}, 33, "running", "it copies data"},
-		{&state.Action{ID: "node-2-remove", Kind: state.RemoveMachine, Machine: 2, Members: 3}, 50, "running", "databases that have yet to leave it: 1"},
+		{&state.Action{ID: "node-2-remove", Kind: state.RemoveMachine, Machine: 2, Members: 3}, 50, "running", "databases left to move off the machine: 1"},
 		{ended, 0, "failed", "no room"},
 	} {
 		if one.a.Ended.IsZero() {

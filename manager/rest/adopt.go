@@ -26,7 +26,7 @@ func (a *api) adopt(r *request) (any, error) {
 		return nil, err
 	}
 	if in.Address == "" {
-		return nil, state.Invalid("invalid_source", "address is missing: that of the server which is to become a database")
+		return nil, state.Invalid("invalid_source", "address is required: specify the server to adopt")
 	}
 	from := adopt.Source{Address: in.Address, User: cmp.Or(in.User, "default"), Password: in.Password, Authorities: in.Authorities, NewCertificate: in.NewCertificate}
 	if in.Certificate != "" || in.Key != "" {

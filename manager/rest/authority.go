@@ -19,7 +19,7 @@ func (a *api) authority() {
 		case "retire":
 			err = a.m.Authority().Retire(r.Context(), r.who.Name)
 		default:
-			err = &state.Problem{Code: "not_found", Text: "the actions are replace and retire", Missing: true}
+			err = &state.Problem{Code: "not_found", Text: "unknown action: expected replace or retire", Missing: true}
 		}
 		return a.describeAuthority(a.m.State()), err
 	})
@@ -28,14 +28,14 @@ func (a *api) authority() {
 // describeAuthority says which authorities there are, and how far their replacement is.
 func (a *api) describeAuthority(s *state.State) map[string]any {
 	c := &s.Cluster
-	stage, text := "stays", fmt.Sprintf("It signs the certificates of all machines until %s, and is replaced by itself in time.", stamp(state.Ends(c.Authority.Certificate)))
+	stage, text := "stays", fmt.Sprintf("The CA signs the certificates of all machines until %s. It is replaced automatically before it expires.", stamp(state.Ends(c.Authority.Certificate)))
 	switch {
 	case c.FormerAuthority != "":
-		stage, text = "retiring", "The new authority signs. The old one is trusted until all machines have new certificates."
+		stage, text = "retiring", "The new CA now signs certificates. The old one stays trusted until all machines have new certificates."
 	case c.NextAuthority != nil && c.NextSigns:
-		stage, text = "retiring", "The new authority signs as soon as all machines trust it."
+		stage, text = "retiring", "The new CA will sign certificates as soon as all machines trust it."
 	case c.NextAuthority != nil:
-		stage, text = "replacing", "There is a new authority, which is trusted beside the old one. Give ca.pem to clients that verify certificates; then retire the old one."
+		stage, text = "replacing", "A new CA is trusted alongside the old one. Distribute ca.pem to clients that verify certificates, then retire the old CA."
 	}
 	return map[string]any{"expiration_date": stamp(state.Ends(c.Authority.Certificate)), "status": stage, "description": text, "status_reason": a.m.Authority().Waiting(s), "trusted_certificates": trust.Trusted(c)}
 }

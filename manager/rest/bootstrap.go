@@ -78,7 +78,7 @@ func (a *api) bootstrap() {
 		case "join_cluster":
 			problem = a.m.Join(o.Cluster.Nodes, o.Credentials.Username, o.Credentials.Password, place)
 		default:
-			problem = &state.Problem{Code: "not_found", Text: "the actions are create_cluster and join_cluster", Missing: true}
+			problem = &state.Problem{Code: "not_found", Text: "unknown action: expected create_cluster or join_cluster", Missing: true}
 		}
 		if problem != nil {
 			fail(w, problem)

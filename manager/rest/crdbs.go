@@ -30,7 +30,7 @@ func (a *api) otherClusters() {
 			switch {
 			case err != nil:
 			case a.m.State() == nil:
-				err = &state.Problem{Code: "node_not_in_cluster", Text: "this machine isn't in a cluster"}
+				err = &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster"}
 			default:
 				v, err = run(r.WithContext(audit.With(r.Context(), entry)), body, entry)
 			}

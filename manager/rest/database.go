@@ -69,7 +69,7 @@ var writable = map[string]field{
 		if err := unmarshal(text, &w.Shards); err != nil || w.Shards > 0 {
 			return err
 		}
-		return fmt.Errorf("%d isn't from 1 to %d", w.Shards, state.MaxShards)
+		return fmt.Errorf("%d must be between 1 and %d", w.Shards, state.MaxShards)
 	},
 	"shards_placement": func(w *draft, text json.RawMessage) error {
 		return oneOf(text, func(v string) { w.Dense = v == "dense" }, "dense", "sparse")
@@ -114,7 +114,7 @@ var writable = map[string]field{
 		if len(rules) == 0 || len(rules) == 2 && rules[0].Regex == `.*\{(?<tag>.*)\}.*` && rules[1].Regex == `(?<tag>.*)` {
 			return nil
 		}
-		return state.Invalid("invalid_sharding", "shard_key_regex: keys are divided by their hash slots only, with {tags}; leave it out")
+		return state.Invalid("invalid_sharding", "shard_key_regex: not supported, because keys are sharded only by hash slot and {tags}; omit this field")
 	},
 }
 
@@ -152,19 +152,19 @@ func readWanted(body []byte, w *state.Wanted) error {
 				return state.Invalid(problemOf(name), "%s: %v", name, err)
 			}
 		case only && compact(all[name]) != value:
-			return state.Invalid("invalid_param", "%s can only be %s here", name, value)
+			return state.Invalid("invalid_param", "%s supports only the value %s", name, value)
 		case !only && !slices.Contains(onlyRead, name):
-			return state.Invalid("invalid_param", "%.80q isn't a field that databases have here", name)
+			return state.Invalid("invalid_param", "unsupported database field %.80q", name)
 		}
 	}
 	if d.sharded != nil && !*d.sharded && d.Shards > 1 {
-		return state.Invalid("invalid_sharding", "shards_count is %d, and sharding false", d.Shards)
+		return state.Invalid("invalid_sharding", "shards_count is %d, but sharding is false", d.Shards)
 	}
 	switch {
 	case d.enforced == "disabled":
 		d.Certificates = nil
 	case d.enforced == "enabled" && len(d.Certificates) == 0:
-		return state.Invalid("invalid_certificate", "enforce_client_authentication needs authentication_ssl_client_certs: which certificates clients can show")
+		return state.Invalid("invalid_certificate", "enforce_client_authentication requires authentication_ssl_client_certs, the certificates that clients may present")
 	}
 	if err := d.shown(); err != nil {
 		return err
@@ -323,12 +323,12 @@ func durability(s *state.State, d *state.Database) string {
 	switch len(d.Members) {
 	case 0, 1:
 	case 2:
-		where = "on the disk of the primary's machine; the copy on the other one lags a little, and takes over by hand"
+		where = "on the disk of the primary's machine; the replica on the other machine lags slightly, and failover is manual"
 	default:
-		where = "on the disks of two machines at least"
+		where = "on the disks of at least two machines"
 	}
 	if d.Wanted.Sync != "always" {
-		return "An acknowledged write is on disks within a second, and a power failure before that can lose it. With aof_policy appendfsync-always it is " + where + "."
+		return "An acknowledged write reaches the disks within a second, and a power failure before then can lose it. With aof_policy appendfsync-always, it is " + where + "."
 	}
 	return "An acknowledged write is " + where + "."
 }

@@ -59,7 +59,7 @@ func (a *api) databases() {
 			return nil, err
 		}
 		if is, err := r.number("uid"); err == nil && id != 0 && id != is {
-			return nil, state.Invalid("invalid_param", "uid: this is database %d, and its number stays", is)
+			return nil, state.Invalid("invalid_param", "uid: the ID of database %d cannot be changed", is)
 		}
 		if grants, only := onlyGrants(r.body); only { // also while something else is being changed
 			id, err := r.number("uid")
@@ -107,15 +107,15 @@ func (a *api) databases() {
 				return nil, err
 			}
 			if in.Password == "" {
-				return nil, state.Invalid("missing_password", "password is missing")
+				return nil, state.Invalid("missing_password", "password is required")
 			}
 			return a.edit(r, func(w *state.Wanted) error {
 				all := change(w.Passwords, machine.HashPassword(in.Password))
 				if method == http.MethodDelete && len(all) == len(w.Passwords) {
-					return &state.Problem{Code: "password_not_found", Text: "the database doesn't have this password", Missing: true}
+					return &state.Problem{Code: "password_not_found", Text: "the database does not have this password", Missing: true}
 				}
 				if method == http.MethodDelete && len(all) == 0 {
-					return state.Invalid("cannot_delete_last_password", "without it everybody could connect: say \"authentication_redis_pass\": \"\" if that is wanted")
+					return state.Invalid("cannot_delete_last_password", "removing the last password would let anyone connect: to allow that, set \"authentication_redis_pass\": \"\"")
 				}
 				w.Passwords = all
 				return nil

@@ -15,7 +15,7 @@ func (a *api) door() http.Handler {
 	// A browser that remembers an administrator's password sends it with whatever a page has it send, also one of another site.
 	sameSite := http.NewCrossOriginProtection()
 	sameSite.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		write(w, http.StatusForbidden, refusal("cross_origin", "a page of another site has sent this request: only pages of this one may change anything"))
+		write(w, http.StatusForbidden, refusal("cross_origin", "cross-origin request refused: only pages served by this manager may make changes"))
 	}))
 	a.mux.HandleFunc("/", a.unknown)
 	a.all.HandleFunc("/", a.unknown)
@@ -43,9 +43,9 @@ func (a *api) unknown(w http.ResponseWriter, r *http.Request) {
 			allowed = append(allowed, method)
 		}
 	}
-	text := "there is no " + r.Method + " " + r.URL.Path
+	text := "no route for " + r.Method + " " + r.URL.Path
 	if r.URL.Path == "/" {
-		text = "this is the API, such as GET /v1/bdbs: browsers get the console"
+		text = "this is the REST API (try GET /v1/bdbs); open this address in a browser for the console"
 	}
 	switch {
 	case allowed == nil:
@@ -55,7 +55,7 @@ func (a *api) unknown(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	default:
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
-		write(w, http.StatusMethodNotAllowed, refusal("method_not_allowed", text+", but "+strings.Join(allowed, ", ")))
+		write(w, http.StatusMethodNotAllowed, refusal("method_not_allowed", text+"; allowed methods: "+strings.Join(allowed, ", ")))
 	}
 }
 

@@ -36,12 +36,12 @@ func unmarshal(text json.RawMessage, v any) error {
 	var form string
 	switch v.(type) {
 	case *int, *int64:
-		text, form = whole(text), "a whole number"
+		text, form = whole(text), "an integer"
 	case *bool:
 		form = "true or false"
 	case *string:
 		if json.Unmarshal(text, v) != nil { // it may be a password: it isn't shown
-			return errors.New("it isn't a text in quotes")
+			return errors.New("expected a JSON string")
 		}
 		return nil
 	case *[]state.Tag:
@@ -49,10 +49,10 @@ func unmarshal(text json.RawMessage, v any) error {
 	case *[]state.Save:
 		form = `a list such as [{"secs":3600,"writes":1}]`
 	default:
-		form = "a list of objects as GET /v1/bdbs shows it"
+		form = "a list of objects as returned by GET /v1/bdbs"
 	}
 	if json.Unmarshal(text, v) != nil {
-		return fmt.Errorf("%.80s isn't %s", text, form)
+		return fmt.Errorf("%.80s is not %s", text, form)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func readID(body []byte) (id int, err error) {
 		return 0, err
 	}
 	if err := unmarshal(in.ID, &id); err != nil || id < 1 {
-		return 0, state.Invalid("invalid_param", "uid: %.80s isn't the number of a database, from 1 on", in.ID)
+		return 0, state.Invalid("invalid_param", "uid: %.80s must be a positive integer", in.ID)
 	}
 	return id, nil
 }
@@ -95,7 +95,7 @@ func oneOf(text json.RawMessage, set func(string), allowed ...string) error {
 		return err
 	}
 	if !slices.Contains(allowed, v) {
-		return fmt.Errorf("%.40q isn't one of %v", v, allowed)
+		return fmt.Errorf("%.40q must be one of %v", v, allowed)
 	}
 	set(v)
 	return nil
@@ -110,7 +110,7 @@ func servesVersion(_ *draft, text json.RawMessage) error {
 	number, _, _ := strings.Cut(asked, "-")
 	later, err := laterThan(number, version.Redis)
 	if err != nil || later {
-		return state.Invalid("invalid_version", "databases have the commands of Redis %s here, and %.40q can't be had", version.Redis, asked)
+		return state.Invalid("invalid_version", "databases implement the commands of Redis %s; version %.40q is not supported", version.Redis, asked)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func laterThan(a, b string) (bool, error) {
 	for i, part := range strings.Split(a, ".") {
 		n, err := strconv.Atoi(part)
 		if err != nil || i >= len(of) {
-			return false, errors.New("it isn't a version")
+			return false, errors.New("invalid version")
 		}
 		if m, _ := strconv.Atoi(of[i]); n != m { // it is ours, of numbers
 			return n > m, nil
@@ -151,7 +151,7 @@ func checkFollowing(all map[string]json.RawMessage, was, is *state.Wanted) error
 		if err != nil {
 			return err
 		}
-		return state.Invalid("invalid_param", "%s follows from %s, and would be %s: leave it out", name, f.from, b)
+		return state.Invalid("invalid_param", "%s is derived from %s and would be %s: omit this field", name, f.from, b)
 	}
 	return nil
 }

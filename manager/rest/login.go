@@ -24,13 +24,13 @@ import (
 )
 
 // errStranger is how a request is answered that no user has sent.
-var errStranger = errors.New("the user or the password is wrong, or the name is locked after wrong ones")
+var errStranger = errors.New("wrong user name or password, or the account is locked after failed logins")
 
 // login returns who has sent a request. What he may do is looked up each time, so that a change holds for the next request.
 func (a *api) login(s *state.State, r *http.Request) (*access.Principal, error) {
 	who, err := a.identify(s, r)
 	if err == nil && who.How == access.Password && sso.Enforced(s) && !who.MayEverywhere(access.UpdateCluster) {
-		return nil, &state.Problem{Code: "unauthorized_action", Text: "only administrators log in with a password here, and others by single sign-on: in a browser at " + sso.LoginPath}
+		return nil, &state.Problem{Code: "unauthorized_action", Text: "only administrators may log in with a password; other users must use single sign-on in a browser at " + sso.LoginPath}
 	}
 	return who, err
 }
@@ -128,7 +128,7 @@ func (a *api) note(entry *audit.Request) {
 		return
 	}
 	if err := a.audit.Write(entry); err != nil {
-		a.m.Operator().Complain("a request can't be written into audit.log", err)
+		a.m.Operator().Complain("cannot write a request to audit.log", err)
 	}
 	if entry.Status != http.StatusForbidden || !a.told.first(entry.Who+" "+entry.Method+" "+entry.Path, entry.Time) {
 		return

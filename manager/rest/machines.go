@@ -54,7 +54,7 @@ func (a *api) machines() {
 			return nil, err
 		}
 		if in.Masked != nil && !*in.Masked {
-			return nil, state.Invalid("invalid_param", "mask_bdb_credentials can only be true here")
+			return nil, state.Invalid("invalid_param", "mask_bdb_credentials supports only the value true")
 		}
 		rules := r.s.Cluster.Lockout()
 		in.lockout.edit(&rules)
@@ -122,7 +122,7 @@ func (a *api) machines() {
 		case "remove":
 			err = a.m.Remove(r.Context(), r.who.Name, id)
 		default:
-			err = &state.Problem{Code: "not_found", Text: "the actions are maintenance_on, maintenance_off and remove", Missing: true}
+			err = &state.Problem{Code: "not_found", Text: "unknown action: expected maintenance_on, maintenance_off or remove", Missing: true}
 		}
 		return map[string]any{"action_uid": fmt.Sprintf("node-%d-%s", id, r.PathValue("action"))}, err
 	})
@@ -157,7 +157,7 @@ func (a *api) machines() {
 func (r *request) machine() (int, error) {
 	id, err := r.number("uid")
 	if err == nil && r.s.Machines[id] == nil {
-		err = &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", id), Missing: true}
+		err = &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", id), Missing: true}
 	}
 	return id, err
 }

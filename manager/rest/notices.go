@@ -18,16 +18,16 @@ func notices(was, is *state.Wanted, used int64) []string {
 		was = &state.Wanted{Size: 1, Closed: true}
 	}
 	if is.Size == 0 && was.Size != 0 {
-		all = append(all, "It has no memory limit, and can take all that its machines have: memory_size sets one.")
+		all = append(all, "The database has no memory limit and can use all the memory of its machines. Set one with memory_size.")
 	}
 	if open(is) && !open(was) {
-		all = append(all, "Everybody who reaches its port can use it, as it has no password.")
+		all = append(all, "The database has no password, so anyone who can reach its port can use it.")
 	}
 	if is.TLS && !was.TLS && was.Name != "" {
-		all = append(all, "Clients that are connected go on without TLS until they connect again.")
+		all = append(all, "Connected clients continue without TLS until they reconnect.")
 	}
 	if is.Size != 0 && used > is.Memory() {
-		all = append(all, fmt.Sprintf("It has %s of data, and deletes keys until that is less than %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
+		all = append(all, fmt.Sprintf("The database holds %s of data and will evict keys until it is below %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
 	}
 	return all
 }
@@ -44,9 +44,9 @@ func fits(was, is *state.Wanted, used int64) error {
 	}
 	half := ""
 	if is.Replicated && !was.Replicated {
-		half = " (half of memory_size, as there are copies)"
+		half = " (half of memory_size, because it is replicated)"
 	}
-	return state.Invalid("missing_memory_size", "memory_size: the database has %s of data, more than the %s%s that it could have: it would refuse writes. Give it more, delete keys, or have it do that, with eviction_policy allkeys-lru",
+	return state.Invalid("missing_memory_size", "memory_size: the database holds %s of data, more than the new limit of %s%s, so it would reject writes. Raise the limit, delete keys, or set eviction_policy to allkeys-lru",
 		bytesize.Text(used), bytesize.Text(is.Memory()), half)
 }
 

@@ -18,9 +18,9 @@ func TestFits(t *testing.T) {
 		want    string
 	}{
 		{"there is room", was, state.Wanted{Size: 60 * mb, Eviction: "volatile-lru"}, 50 * mb, ""},
-		{"there is none", was, state.Wanted{Size: 40 * mb, Eviction: "volatile-lru"}, 50 * mb, "has 50MB of data, more than the 40MB that"},
-		{"half is for a copy", was, state.Wanted{Size: 80 * mb, Replicated: true, Eviction: "noeviction"}, 50 * mb, "40MB (half of memory_size, as there are copies)"},
-		{"a first limit", state.Wanted{Eviction: "noeviction"}, state.Wanted{Size: 40 * mb, Eviction: "noeviction"}, 50 * mb, "more than the 40MB"},
+		{"there is none", was, state.Wanted{Size: 40 * mb, Eviction: "volatile-lru"}, 50 * mb, "holds 50MB of data, more than the new limit of 40MB, so"},
+		{"half is for a copy", was, state.Wanted{Size: 80 * mb, Replicated: true, Eviction: "noeviction"}, 50 * mb, "40MB (half of memory_size, because it is replicated)"},
+		{"a first limit", state.Wanted{Eviction: "noeviction"}, state.Wanted{Size: 40 * mb, Eviction: "noeviction"}, 50 * mb, "more than the new limit of 40MB"},
 		{"a cache", was, state.Wanted{Size: 40 * mb, Eviction: "allkeys-lfu"}, 50 * mb, ""},
 		{"it is full, and gets more", was, state.Wanted{Size: 110 * mb, Eviction: "noeviction"}, 120 * mb, ""},
 		{"it is full, and something else changes", was, was, 120 * mb, ""},
@@ -44,11 +44,11 @@ func TestNotices(t *testing.T) {
 		want    []string
 	}{
 		{"a safe one", nil, &safe, 0, nil},
-		{"a new one", nil, &free, 0, []string{"no memory limit", "Everybody"}},
+		{"a new one", nil, &free, 0, []string{"no memory limit", "anyone who can reach"}},
 		{"the same one", &free, &free, 1 << 40, nil},
-		{"it is opened", &safe, &free, 0, []string{"no memory limit", "Everybody", "without TLS until"}},
+		{"it is opened", &safe, &free, 0, []string{"no memory limit", "anyone who can reach", "without TLS until"}},
 		{"it was open", &free, &safe, 0, nil},
-		{"a smaller cache", &safe, &state.Wanted{Size: 1 << 20, Closed: true}, 2 << 20, []string{"has 2MB of data, and deletes keys until that is less than 1MB"}},
+		{"a smaller cache", &safe, &state.Wanted{Size: 1 << 20, Closed: true}, 2 << 20, []string{"holds 2MB of data and will evict keys until it is below 1MB"}},
 	} {
 		got := notices(one.was, one.is, one.used)
 		if len(got) != len(one.want) {

@@ -28,7 +28,7 @@ func (a *api) password() {
 			}
 			u := r.s.Cluster.User(in.Username)
 			if u == nil && r.who.MayEverywhere(access.UpdateUser) {
-				return nil, &state.Problem{Code: "user_not_exist", Text: "there is no user of this name", Missing: true}
+				return nil, &state.Problem{Code: "user_not_exist", Text: "no user has this name", Missing: true}
 			}
 			own := u != nil && u.ID == r.who.User
 			if !own && !r.who.MayEverywhere(access.UpdateUser) {
@@ -37,7 +37,7 @@ func (a *api) password() {
 			all := map[string]any{}
 			if method != http.MethodDelete && in.New == "" {
 				if own {
-					return nil, state.Invalid("missing_field", "new_password is missing")
+					return nil, state.Invalid("missing_field", "new_password is required")
 				}
 				drawn, err := users.Draw()
 				if err != nil {
@@ -51,10 +51,10 @@ func (a *api) password() {
 					return nil, err
 				}
 				if !right {
-					return nil, state.Invalid("password_incorrect", "old_password isn't the password of %s. Without it: \"rladmin cluster reset_password\" on a machine of the cluster, as the user who runs its manager", u.Key())
+					return nil, state.Invalid("password_incorrect", "old_password is not the password of %s. To reset a forgotten password, run \"rladmin cluster reset_password\" on a machine of the cluster as the user who runs its manager", u.Key())
 				}
 				if in.Old == in.New {
-					return nil, state.Invalid("new_password_same_as_current", "the new password is the old one")
+					return nil, state.Invalid("new_password_same_as_current", "the new password must differ from the old one")
 				}
 			}
 			what, edit := events.PasswordChanged, users.Replace

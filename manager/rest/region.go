@@ -22,7 +22,7 @@ const unnamedRegion = "replica"
 func readSources(w *draft, text json.RawMessage) error {
 	var all []source
 	if err := json.Unmarshal(text, &all); err != nil {
-		return errors.New(`it is a list like [{"uri": "redis://admin:SECRET@HOST:PORT"}]`)
+		return errors.New("expected a list such as [{\"uri\": \"redis://admin:SECRET@HOST:PORT\"}]")
 	}
 	if len(all) == 0 {
 		w.Region.Of = ""
@@ -31,9 +31,9 @@ func readSources(w *draft, text json.RawMessage) error {
 	u, err := url.Parse(all[0].URI)
 	switch {
 	case len(all) > 1:
-		return errors.New("a database is a copy of one other, and learns of its other regions by itself")
+		return errors.New("specify only one source: the database discovers the other regions automatically")
 	case err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Port() == "": // err has the secret in it
-		return errors.New("the URI has the form redis://admin:SECRET@HOST:PORT")
+		return errors.New("the URI must have the form redis://admin:SECRET@HOST:PORT")
 	}
 	w.Region.Of, w.sourceTLS = u.Host, u.Scheme == "rediss"
 	if secret, has := u.User.Password(); has {
@@ -46,7 +46,7 @@ func readSources(w *draft, text json.RawMessage) error {
 func (w *draft) region() error {
 	switch r := &w.Region; {
 	case w.sourceTLS && !w.TLS:
-		return state.Invalid("invalid_param", "replica_sources: rediss:// needs tls_mode enabled: all regions of a database have TLS, or none")
+		return state.Invalid("invalid_param", "replica_sources: rediss:// requires tls_mode enabled, because either all regions of a database use TLS or none does")
 	case r.Name == "" && r.Of != "":
 		r.Name = unnamedRegion
 	case r.Name != "" && r.Of == "" && r.Secret == "":

@@ -205,7 +205,7 @@ func (a *api) answer(r *http.Request, entry *audit.Request, t *route.Route) (any
 	}
 	s := a.m.State()
 	if s == nil {
-		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine isn't in a cluster: create or join one first", Busy: true}
+		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster: create or join one first", Busy: true}
 	}
 	who, err := a.login(s, r)
 	if err != nil {

@@ -49,7 +49,7 @@ func (a *api) session() {
 		ctx, cancel := context.WithTimeout(r.Context(), endsIn)
 		defer cancel()
 		if err := a.sessions.End(r.writer(), r.WithContext(ctx)); err != nil { // the browser has forgotten it all the same
-			a.m.Operator().Complain("a copy of a session's cookie is good for some more minutes", err)
+			a.m.Operator().Complain("cannot record a logout; a copy of the session cookie stays valid for a few more minutes", err)
 		}
 		return map[string]any{}, nil
 	})

@@ -54,7 +54,7 @@ func (a *api) moving() {
 				return map[string]any{"action_uid": d.Action, "description": "Failover was triggered"}, nil
 			case "migrate":
 				if in.Zones {
-					return nil, state.Invalid("invalid_param", "override_rack_policy can only be false here: set rack_aware of the database to false, if its copies may share a zone")
+					return nil, state.Invalid("invalid_param", "override_rack_policy supports only the value false: to let replicas share a zone, set the database's rack_aware to false")
 				}
 				all, err := a.m.Migrate(r.Context(), r.who, ids, target[0], in.Roles, try)
 				if err != nil {
@@ -62,7 +62,7 @@ func (a *api) moving() {
 				}
 				return map[string]any{"action_uid": all[0].Action, "description": "Migrate was triggered"}, nil
 			}
-			return nil, &state.Problem{Code: "not_found", Text: "the actions are failover and migrate", Missing: true}
+			return nil, &state.Problem{Code: "not_found", Text: "unknown action: expected failover or migrate", Missing: true}
 		})
 	}
 }
@@ -73,7 +73,7 @@ func numbers(all []json.Number) ([]int, error) {
 	for _, one := range all {
 		n, err := one.Int64()
 		if err != nil || n < 0 || n > 1<<31 {
-			return nil, route.Bad(fmt.Errorf("%.40q isn't a number of anything", one.String()))
+			return nil, route.Bad(fmt.Errorf("%.40q is not a valid ID", one.String()))
 		}
 		read = append(read, int(n))
 	}

@@ -18,7 +18,7 @@ func (w *draft) shown() error {
 	}
 	switch {
 	case w.certificate == nil && w.key != "":
-		return state.Invalid("invalid_certificate", "tls_key belongs to tls_certificate, which is missing")
+		return state.Invalid("invalid_certificate", "tls_key requires tls_certificate")
 	case w.certificate == nil || *w.certificate == is && w.key == "":
 		return nil
 	case *w.certificate == "" && w.key == "":

@@ -51,11 +51,11 @@ func (a *api) admit(w http.ResponseWriter, person sso.Person) error {
 		return a.sessions.Begin(w, who)
 	}
 	if s.Cluster.User(person.Name) != nil {
-		return state.Invalid("unauthorized_action", "%.100s is a user of the cluster, who logs in with his password. Without that user, the groups at the provider would say who he is", person.Name)
+		return state.Invalid("unauthorized_action", "%.100s is a local user and must log in with a password. To use single sign-on and the provider's groups instead, delete the local user", person.Name)
 	}
-	groups := "no group"
+	groups := "no groups"
 	if len(person.Groups) > 0 {
 		groups = fmt.Sprintf("these groups: %.500s", strings.Join(person.Groups, ", "))
 	}
-	return state.Invalid("unauthorized_action", "none of the groups of %.100s stands for a role here. The provider names %s", person.Name, groups)
+	return state.Invalid("unauthorized_action", "no group of %.100s is mapped to a role. The provider reported %s", person.Name, groups)
 }

@@ -53,7 +53,7 @@ func TestSignOn(t *testing.T) {
 	if err != nil || who.Name != "alice@example.com" || !who.May(access.UpdateDatabase) || who.May(access.UpdateCluster) {
 		t.Errorf("%+v, %v", who, err)
 	}
-	for name, want := range map[string]string{"alice@example.com": "these groups: others", "bob@example.com": "a user of the cluster"} {
+	for name, want := range map[string]string{"alice@example.com": "these groups: others", "bob@example.com": "is a local user"} {
 		c.Set(t, func(s *state.State) {
 			if s.Cluster.User("bob@example.com") == nil {
 				s.AddUser(&state.User{Email: "bob@example.com", Roles: []int{1}})

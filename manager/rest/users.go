@@ -43,7 +43,7 @@ func readUser(body []byte) (*userFields, error) {
 		return nil, err
 	}
 	if in.Method != "" && in.Method != "regular" {
-		return nil, state.Invalid("invalid_param", "auth_method: %.40q isn't known here: users have passwords (regular)", in.Method)
+		return nil, state.Invalid("invalid_param", "auth_method: %.40q is not supported; use regular (password authentication)", in.Method)
 	}
 	return in, nil
 }
@@ -66,7 +66,7 @@ func (in *userFields) edit(s *state.State, u *state.User) error {
 			}
 		}
 		if u.Roles == nil {
-			return state.Invalid("invalid_param", "role: there is no role with the management %.40q", in.Role)
+			return state.Invalid("invalid_param", "role: no role has the management level %.40q", in.Role)
 		}
 	}
 	if in.Alerts != nil {
@@ -201,7 +201,7 @@ func (a *api) users() {
 	a.handle("GET /v1/users/permissions/{role}", access.OwnAccount, func(r *request) (any, error) {
 		m := access.Management(r.PathValue("role"))
 		if !slices.Contains(access.Managements, m) {
-			return nil, &state.Problem{Code: "not_found", Text: fmt.Sprintf("roles are of these kinds: %v", access.Managements), Missing: true}
+			return nil, &state.Problem{Code: "not_found", Text: fmt.Sprintf("unknown management level: expected one of %v", access.Managements), Missing: true}
 		}
 		return map[string]any{string(m): map[string]any{"api_permissions": m.Rights()}}, nil
 	})
@@ -211,7 +211,7 @@ func (a *api) users() {
 }
 
 func notOwn() error {
-	return &state.Problem{Code: "unauthorized_action", Text: "that is another user: only who has the right update_user may change him"}
+	return &state.Problem{Code: "unauthorized_action", Text: "changing another user requires the permission update_user"}
 }
 
 // strongest returns the kind of role by which somebody may do most.
@@ -232,7 +232,7 @@ func (r *request) user() (*state.User, error) {
 	if u := r.s.Cluster.UserByID(id); u != nil {
 		return u, nil
 	}
-	return nil, &state.Problem{Code: "user_not_exist", Text: "there is no user " + r.PathValue("uid"), Missing: true}
+	return nil, &state.Problem{Code: "user_not_exist", Text: "user " + r.PathValue("uid") + " does not exist", Missing: true}
 }
 
 // authorize answers a token that stands for the password for a while.
@@ -247,13 +247,13 @@ func (a *api) authorize(r *request) (any, error) {
 	}
 	switch {
 	case r.who.How == access.Machine:
-		return nil, state.Invalid("unauthorized_action", "a token stands for a password, and %s needs none", r.who.Name)
+		return nil, state.Invalid("unauthorized_action", "%s is authenticated without a password and cannot request a token", r.who.Name)
 	case r.who.By != "" && r.who.How == access.Token:
-		return nil, state.Invalid("unauthorized_action", "nobody knows whether %s is still who he was: log in again for another token", r.who.Name)
+		return nil, state.Invalid("unauthorized_action", "the identity of %s must be verified again: log in again to get a new token", r.who.Name)
 	case r.who.Expired:
-		return nil, &state.Problem{Code: "password_expired", Text: "the password has to be replaced first: PUT /v1/users/password"}
+		return nil, &state.Problem{Code: "password_expired", Text: "the password has expired: change it with PUT /v1/users/password"}
 	case in.Seconds < 1 || in.Seconds > int(session.LongestLife.Seconds()):
-		return nil, state.Invalid("invalid_param", "ttl: %d isn't from 1 to %.0f seconds", in.Seconds, session.LongestLife.Seconds())
+		return nil, state.Invalid("invalid_param", "ttl: %d must be between 1 and %.0f seconds", in.Seconds, session.LongestLife.Seconds())
 	}
 	token, err := session.NewToken(r.s, r.who, time.Duration(in.Seconds)*time.Second, time.Now())
 	return map[string]any{"access_token": token}, err

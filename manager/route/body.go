@@ -19,7 +19,7 @@ const maxBody = 1 << 20
 const maxDiscard = 64 << 20
 
 // ErrTooLarge is returned for a body that nobody reads.
-var ErrTooLarge = fmt.Errorf("the request has more than %d bytes", maxBody)
+var ErrTooLarge = fmt.Errorf("the request body exceeds %d bytes", maxBody)
 
 // Read returns a request's body.
 func Read(r *http.Request) ([]byte, error) {
@@ -32,7 +32,7 @@ func Read(r *http.Request) ([]byte, error) {
 		return nil, ErrTooLarge
 	}
 	if err != nil {
-		return nil, Bad(fmt.Errorf("the request can't be read: %w", err))
+		return nil, Bad(fmt.Errorf("cannot read the request: %w", err))
 	}
 	return b, nil
 }
@@ -54,7 +54,7 @@ func DecodeAll(body []byte, v any) error {
 	d.DisallowUnknownFields()
 	err := d.Decode(v)
 	if err == nil && d.More() {
-		err = errors.New("there is more behind its end")
+		err = errors.New("unexpected data after the JSON value")
 	}
 	return understood(body, err)
 }
@@ -62,19 +62,19 @@ func DecodeAll(body []byte, v any) error {
 // understood returns what is wrong with a request that was read with err. Bytes that aren't UTF-8 would be replaced without an error: a password
 // would be another one than the client believes.
 func understood(body []byte, err error) error {
-	const text = "the request isn't the JSON that belongs here"
+	const text = "invalid JSON in the request"
 	var kind *json.UnmarshalTypeError
 	switch {
 	case !utf8.Valid(body):
-		return Bad(errors.New("the request isn't in UTF-8, as JSON has to be"))
+		return Bad(errors.New("the request body is not valid UTF-8"))
 	case err == nil:
 		return nil
 	case len(bytes.TrimSpace(body)) == 0:
-		return Bad(errors.New(text + ": it is empty"))
+		return Bad(errors.New(text + ": the body is empty"))
 	case errors.As(err, &kind) && kind.Field != "":
-		return Bad(fmt.Errorf("%s: %s can't be a JSON %s", text, written(body, kind.Field), kind.Value))
+		return Bad(fmt.Errorf("%s: %s must not be a JSON %s", text, written(body, kind.Field), kind.Value))
 	case errors.As(err, &kind):
-		return Bad(fmt.Errorf("%s: an object in braces, and not a JSON %s", text, kind.Value))
+		return Bad(fmt.Errorf("%s: expected an object, got a JSON %s", text, kind.Value))
 	}
 	return Bad(fmt.Errorf("%s: %s", text, strings.TrimPrefix(err.Error(), "json: ")))
 }

@@ -17,9 +17,9 @@ func TestDecodeNamesFields(t *testing.T) {
 		} `json:"mail"`
 	}
 	for body, want := range map[string]string{
-		`{"letters":"many"}`:       ": letters can't be a JSON string",
-		`{"mail":{"port":"smtp"}}`: ": mail.port can't be a JSON string",
-		`[]`:                       "an object in braces, and not a JSON array",
+		`{"letters":"many"}`:       ": letters must not be a JSON string",
+		`{"mail":{"port":"smtp"}}`: ": mail.port must not be a JSON string",
+		`[]`:                       "expected an object, got a JSON array",
 	} {
 		if err := Decode([]byte(body), &v); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", body, err, want)

@@ -54,7 +54,7 @@ func (t *Route) Answer(r *http.Request, who *access.Principal, s *state.State) (
 	}
 	try := tries(r)
 	if r.Method != http.MethodGet && try && !t.Tries {
-		return nil, state.Invalid("invalid_param", "dry_run isn't known for %s %s, which would do it", r.Method, r.URL.Path)
+		return nil, state.Invalid("invalid_param", "dry_run is not supported for %s %s; nothing was changed", r.Method, r.URL.Path)
 	}
 	return t.Run(&Request{Request: r, Who: who, Body: body, State: s, Try: try})
 }
@@ -72,7 +72,7 @@ func (r *Request) Database() (*state.Database, error) {
 }
 
 func noDatabase(id int) error {
-	return &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", id), Missing: true}
+	return &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", id), Missing: true}
 }
 
 // Decode reads the request's JSON object, which has no other fields.
@@ -83,7 +83,7 @@ func (r *Request) Decode(v any) error { return DecodeAll(r.Body, v) }
 func (t *Route) Permitted(who *access.Principal, uid string) error {
 	right := t.Right
 	if who.Expired && right != access.OwnAccount {
-		return &state.Problem{Code: "password_expired", Text: "the password has to be replaced first: PUT /v1/users/password"}
+		return &state.Problem{Code: "password_expired", Text: "the password has expired: change it with PUT /v1/users/password"}
 	}
 	id, err := strconv.Atoi(uid)
 	named := strings.Contains(t.Pattern, "/v1/bdbs/") && strings.Contains(t.Pattern, "{uid}") && err == nil // also /v1/bdbs/alerts/{uid}
@@ -100,12 +100,12 @@ func (t *Route) Permitted(who *access.Principal, uid string) error {
 	if may {
 		return nil
 	}
-	text := fmt.Sprintf("that needs the right %s, which %s doesn't have", right, who.Name)
+	text := fmt.Sprintf("this request requires the permission %s, which %s does not have", right, who.Name)
 	switch {
 	case who.May(right):
 		text += " for the whole cluster"
 	case !who.May(access.OwnAccount):
-		text = fmt.Sprintf("no role of %s is about the cluster, only about data: an administrator can give another one", who.Name)
+		text = fmt.Sprintf("the roles of %s grant only data access, not cluster management: ask an administrator for another role", who.Name)
 	}
 	return &state.Problem{Code: "unauthorized_action", Text: text}
 }
@@ -114,7 +114,7 @@ func (t *Route) Permitted(who *access.Principal, uid string) error {
 func (r *Request) Number(name string) (int, error) {
 	n, err := strconv.Atoi(r.PathValue(name))
 	if err != nil || n < 1 {
-		return 0, &state.Problem{Code: "not_found", Text: fmt.Sprintf("%.40q isn't the number of anything", r.PathValue(name)), Missing: true}
+		return 0, &state.Problem{Code: "not_found", Text: fmt.Sprintf("%.40q is not a valid ID", r.PathValue(name)), Missing: true}
 	}
 	return n, nil
 }

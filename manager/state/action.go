@@ -198,7 +198,7 @@ func (s *State) noteEnd(a *Action, now time.Time) {
 	switch {
 	case a.Job != nil:
 		if s.Machines[a.Machine] == nil {
-			a.End(ActionFailed, fmt.Sprintf("node %d has left the cluster", a.Machine), now)
+			a.End(ActionFailed, fmt.Sprintf("node %d left the cluster", a.Machine), now)
 		}
 	case a.Kind == RemoveMachine:
 		if at := s.Machines[a.Machine]; at == nil {
@@ -215,7 +215,7 @@ func (s *State) noteEnd(a *Action, now time.Time) {
 				status, text = ActionCancelled, "the database was deleted"
 			case d == nil:
 			case d.Action != a.ID:
-				status, text = ActionCancelled, "something else was wanted meanwhile"
+				status, text = ActionCancelled, "superseded by a later request"
 			case d.Status == Failed:
 				status, text = ActionFailed, d.Reason
 			case d.Status != Active:

@@ -114,7 +114,7 @@ func TestNoteActions(t *testing.T) {
 	})
 	c.is("backup", ActionRunning, "bob", "")
 	c.change("", func(s *State) { delete(s.Machines, 2) })
-	c.is("backup", ActionFailed, "bob", "node 2 has left the cluster")
+	c.is("backup", ActionFailed, "bob", "node 2 left the cluster")
 	if a := c.s.Actions["node-2-remove"]; a.Status != ActionCompleted {
 		t.Errorf("%+v", a)
 	}

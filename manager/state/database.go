@@ -202,38 +202,38 @@ func (w *Wanted) Check() *Problem {
 	keys := map[string]bool{}
 	for _, t := range w.Tags {
 		if t.Key == "" || len(t.Key) > 63 || len(t.Value) > 255 || keys[t.Key] {
-			return Invalid("invalid_bdb_tags", "tags: each key has 1 to 63 bytes and stands there once, a value has 255 at the most")
+			return Invalid("invalid_bdb_tags", "tags: keys must be unique and 1 to 63 bytes long, and values at most 255 bytes")
 		}
 		keys[t.Key] = true
 	}
 	for _, p := range w.Save {
 		if p.Seconds < 1 || p.Writes < 1 || len(w.Save) > 10 {
-			return Invalid("invalid_data_persistence", "snapshot_policy: up to ten of so many writes in so many seconds, both from 1 on")
+			return Invalid("invalid_data_persistence", "snapshot_policy: at most 10 entries are allowed, each with secs and writes of at least 1")
 		}
 	}
 	switch {
 	case w.Name == "":
-		return Invalid("missing_db_name", "name is missing")
+		return Invalid("missing_db_name", "name is required")
 	case !databaseName.MatchString(w.Name):
-		return Invalid("invalid_db_name", "name: %.80q has to be 1 to 63 letters, digits and hyphens, and to begin and end with a letter or digit", w.Name)
+		return Invalid("invalid_db_name", "name: %.80q must consist of 1 to 63 letters, digits and hyphens, and begin and end with a letter or digit", w.Name)
 	case w.Size < 0 || w.Size > 0 && w.Memory() < leastMemory:
 		least := "1MB"
 		if w.Replicated {
-			least = "2MB, as half of it is for data where there are copies"
+			least = "2MB, because only half of it holds data when replication is on"
 		}
-		return Invalid("missing_memory_size", "memory_size: %d bytes are too few: a database needs %s. 0 is no limit", w.Size, least)
+		return Invalid("missing_memory_size", "memory_size: %d bytes is too small: a database needs at least %s. Use 0 for no limit", w.Size, least)
 	case w.Shards < 0 || w.Shards > MaxShards:
-		return Invalid("invalid_sharding", "shards_count: %d isn't from 1 to %d", w.Shards, MaxShards)
+		return Invalid("invalid_sharding", "shards_count: %d must be between 1 and %d", w.Shards, MaxShards)
 	case w.Zones && !w.Replicated:
-		return Invalid("not_rack_aware", "rack_aware: without replication there is one copy, which is in one zone")
+		return Invalid("not_rack_aware", "rack_aware: requires replication, because a single replica cannot span zones")
 	case !slices.Contains(Evictions, w.Eviction):
-		return Invalid("eviction_policy_violation", "eviction_policy: %.40q isn't one of %v", w.Eviction, Evictions)
+		return Invalid("eviction_policy_violation", "eviction_policy: %.40q must be one of %v", w.Eviction, Evictions)
 	case !slices.Contains([]string{"always", "everysec", "no"}, w.Sync):
-		return Invalid("invalid_data_persistence", "%.40q isn't a way to sync", w.Sync)
+		return Invalid("invalid_data_persistence", "invalid fsync policy %.40q: expected always, everysec or no", w.Sync)
 	case w.Clients < 0 || w.Clients > 1_000_000:
-		return Invalid("invalid_max_connections", "max_connections: %d isn't from 0 to 1000000", w.Clients)
+		return Invalid("invalid_max_connections", "max_connections: %d must be between 0 and 1000000", w.Clients)
 	case len(w.Passwords) > 2:
-		return Invalid("too_many_passwords", "there are two passwords already, so that clients can change from one to the other: remove one first")
+		return Invalid("too_many_passwords", "at most two passwords are allowed, so that clients can rotate from one to the other: remove one first")
 	}
 	return nil
 }
@@ -243,22 +243,22 @@ const maxCertificates = 100
 
 func (w *Wanted) checkTLS() *Problem {
 	if len(w.Certificates) > 0 && !w.TLS {
-		return Invalid("invalid_certificate", "clients can only show certificates with tls_mode \"enabled\"")
+		return Invalid("invalid_certificate", "client certificates require tls_mode \"enabled\"")
 	}
 	if len(w.Certificates) > maxCertificates {
-		return Invalid("invalid_certificate", "there are %d certificates for clients, and %d are allowed", len(w.Certificates), maxCertificates)
+		return Invalid("invalid_certificate", "too many client certificates: %d given, at most %d allowed", len(w.Certificates), maxCertificates)
 	}
 	for i, text := range w.Certificates {
 		block, _ := pem.Decode([]byte(text))
 		if block == nil || block.Type != "CERTIFICATE" {
-			return Invalid("invalid_certificate", "certificate %d for clients isn't one in PEM", i+1)
+			return Invalid("invalid_certificate", "client certificate %d is not a PEM certificate", i+1)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return Invalid("invalid_certificate", "certificate %d for clients: %v", i+1, err)
+			return Invalid("invalid_certificate", "client certificate %d: %v", i+1, err)
 		}
 		if time.Now().After(c.NotAfter) {
-			return Invalid("certificate_expired", "certificate %d for clients has ended at %s", i+1, c.NotAfter.UTC().Format(time.DateOnly))
+			return Invalid("certificate_expired", "client certificate %d expired on %s", i+1, c.NotAfter.UTC().Format(time.DateOnly))
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ func Load(path string) (*State, error) {
 	}
 	at := bytes.IndexByte(b, '\n') + 1
 	if !bytes.Equal(b[:at], head(b[at:])) {
-		return nil, fmt.Errorf("%s is damaged: its checksum is wrong", path)
+		return nil, fmt.Errorf("%s is damaged: checksum mismatch", path)
 	}
 	return Parse(b[at:])
 }

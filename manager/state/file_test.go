@@ -36,7 +36,7 @@ func TestFile(t *testing.T) {
 	if err := later.Save(path); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Load(path); err == nil || !strings.Contains(err.Error(), "install the release of the other managers") {
+	if _, err := Load(path); err == nil || !strings.Contains(err.Error(), "install the release that the other managers run") {
 		t.Errorf("a later format: %v", err)
 	}
 	for _, bad := range [][]byte{nil, []byte("x"), whole[:len(whole)-9], append([]byte("0"), whole[1:]...), []byte(strings.Replace(string(whole), "cluster.local", "cluster.lokal", 1))} {

@@ -20,24 +20,24 @@ type Identity struct {
 func (i *Identity) Leaf(now time.Time) (*x509.Certificate, *Problem) {
 	block, _ := pem.Decode([]byte(i.Key))
 	if block != nil && (block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "") {
-		return nil, Invalid("invalid_certificate", "the key has a passphrase: give it without one, as \"openssl pkey -in KEY\" writes it")
+		return nil, Invalid("invalid_certificate", "the private key is encrypted: remove the passphrase with \"openssl pkey -in KEY\"")
 	}
 	if i.Key == "" {
-		return nil, Invalid("invalid_certificate", "the certificate and its key: the private key is missing")
+		return nil, Invalid("invalid_certificate", "invalid certificate or key: the private key is missing")
 	}
 	pair, err := tls.X509KeyPair([]byte(i.Certificate), []byte(i.Key))
 	if err == nil && len(pair.Certificate) == 0 {
-		err = errors.New("there is none")
+		err = errors.New("no certificate found")
 	}
 	if err != nil {
-		return nil, Invalid("invalid_certificate", "the certificate and its key: %v", err)
+		return nil, Invalid("invalid_certificate", "invalid certificate or key: %v", err)
 	}
 	c, err := x509.ParseCertificate(pair.Certificate[0])
 	if err != nil {
-		return nil, Invalid("invalid_certificate", "the certificate: %v", err)
+		return nil, Invalid("invalid_certificate", "invalid certificate: %v", err)
 	}
 	if now.After(c.NotAfter) {
-		return nil, Invalid("certificate_expired", "the certificate has ended at %s", c.NotAfter.UTC().Format(time.DateOnly))
+		return nil, Invalid("certificate_expired", "the certificate expired on %s", c.NotAfter.UTC().Format(time.DateOnly))
 	}
 	return c, nil
 }
@@ -69,12 +69,12 @@ func Certificates(text string) (all []string, problem *Problem) {
 			continue
 		}
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return nil, Invalid("invalid_certificate", "a certificate of an authority: %v", err)
+			return nil, Invalid("invalid_certificate", "invalid CA certificate: %v", err)
 		}
 		all = append(all, string(pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})))
 	}
 	if len(all) == 0 {
-		return nil, Invalid("invalid_certificate", "there is no certificate of an authority in PEM")
+		return nil, Invalid("invalid_certificate", "no CA certificate found: expected PEM")
 	}
 	return all, nil
 }

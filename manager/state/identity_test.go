@@ -21,8 +21,8 @@ func TestIdentity(t *testing.T) {
 		i    *Identity
 		want string
 	}{
-		"good": {good, ""}, "another key": {&Identity{good.Certificate, other.Key}, "private key does not match"}, "no key": {&Identity{Certificate: good.Certificate}, "the certificate and its key"},
-		"old": {issue(certtest.Leaf{Until: now.Add(-time.Minute)}), "has ended"}, "nothing": {&Identity{}, "the certificate and its key"},
+		"good": {good, ""}, "another key": {&Identity{good.Certificate, other.Key}, "private key does not match"}, "no key": {&Identity{Certificate: good.Certificate}, "invalid certificate or key"},
+		"old": {issue(certtest.Leaf{Until: now.Add(-time.Minute)}), "expired on"}, "nothing": {&Identity{}, "invalid certificate or key"},
 		"a passphrase": {&Identity{good.Certificate, strings.ReplaceAll(good.Key, "PRIVATE", "ENCRYPTED PRIVATE")}, "passphrase"},
 	} {
 		_, problem := c.i.Leaf(now)

@@ -30,7 +30,7 @@ const Format = Witnesses
 
 // tooNew says that a state has a level that this manager doesn't know.
 func tooNew(level int) error {
-	return fmt.Errorf("the state has format %d, and this manager knows those up to %d: install the release of the other managers", level, Format)
+	return fmt.Errorf("the state has format %d, but this manager supports formats up to %d: install the release that the other managers run", level, Format)
 }
 
 // Rise returns the level that a state can have when each machine's manager knows what known says: 0 is a machine that hasn't said it.
@@ -47,5 +47,5 @@ func (s *State) Admit(known int) *Problem {
 	if max(known, FirstFormat) >= s.Format {
 		return nil
 	}
-	return Invalid("config_error", "the release of that machine is too old for this cluster: install the one that the others have")
+	return Invalid("config_error", "the machine's release is too old for this cluster: install the release that the other machines run")
 }

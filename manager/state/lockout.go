@@ -27,11 +27,11 @@ const mostSeconds = 30 * 86400
 func (l *Lockout) Check() *Problem {
 	switch {
 	case l.Threshold < 0 || l.Threshold > 1000:
-		return Invalid("invalid_param", "login_lockout_threshold: %d isn't from 0 to 1000", l.Threshold)
+		return Invalid("invalid_param", "login_lockout_threshold: %d must be between 0 and 1000", l.Threshold)
 	case l.ResetAfter < 1 || l.ResetAfter > mostSeconds:
-		return Invalid("invalid_param", "login_lockout_counter_reset_after: %d isn't from 1 to %d", l.ResetAfter, mostSeconds)
+		return Invalid("invalid_param", "login_lockout_counter_reset_after: %d must be between 1 and %d", l.ResetAfter, mostSeconds)
 	case l.Duration < 0 || l.Duration > mostSeconds:
-		return Invalid("invalid_param", "login_lockout_duration: %d isn't from 0 to %d", l.Duration, mostSeconds)
+		return Invalid("invalid_param", "login_lockout_duration: %d must be between 0 and %d", l.Duration, mostSeconds)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *State) distances() map[int]bool {
 // CheckMachine returns why a new machine can't have its ports, nil if it can: others at its address may need them.
 func (s *State) CheckMachine(m *Machine) *Problem {
 	if m.PortOffset < 0 || m.PortOffset > MaxPortOffset {
-		return Invalid("config_error", "the port offset %d isn't from 0 to %d", m.PortOffset, MaxPortOffset)
+		return Invalid("config_error", "the port offset %d must be between 0 and %d", m.PortOffset, MaxPortOffset)
 	}
 	var needed []int
 	for port := firstManagerPort; port <= lastManagerPort; port++ {
@@ -103,10 +103,10 @@ func (s *State) CheckMachine(m *Machine) *Problem {
 	}
 	for _, port := range needed {
 		if id := taken[m.Port(port)]; id != 0 {
-			return Invalid("config_error", "with the port offset %d it would need port %d, which node %d has at the same address: start its manager with another --port-offset", m.PortOffset, m.Port(port), id)
+			return Invalid("config_error", "with port offset %d, the machine needs port %d, which node %d uses at the same address: start its manager with another --port-offset", m.PortOffset, m.Port(port), id)
 		}
 		if m.Port(port) > 65535 {
-			return Invalid("config_error", "a database has port %d, which a machine with the port offset %d can't have", port-LinkPorts, m.PortOffset)
+			return Invalid("config_error", "a database uses port %d, which is out of range on a machine with port offset %d", port-LinkPorts, m.PortOffset)
 		}
 	}
 	return nil
@@ -115,10 +115,10 @@ func (s *State) CheckMachine(m *Machine) *Problem {
 // CheckPort returns why a database can't have a port that somebody has named, nil if it can. An adopted server brings its own.
 func CheckPort(port int, adopted bool) *Problem {
 	if !adopted && (port < FirstPort || port > LastPort) {
-		return Invalid("port_unavailable", "port: %d isn't from %d to %d", port, FirstPort, LastPort)
+		return Invalid("port_unavailable", "port: %d must be between %d and %d", port, FirstPort, LastPort)
 	}
 	if port < 1 || port+LinkPorts > 65535 || port >= firstManagerPort && port <= lastManagerPort || port+LinkPorts >= firstManagerPort && port+LinkPorts <= lastManagerPort {
-		return Invalid("port_unavailable", "port %d can't be that of a database: the managers have %d to %d, and the members' links need the port that is %d higher", port, firstManagerPort, lastManagerPort, LinkPorts)
+		return Invalid("port_unavailable", "a database cannot use port %d: the managers reserve ports %d to %d, and replication also needs the database's port plus %d", port, firstManagerPort, lastManagerPort, LinkPorts)
 	}
 	return nil
 }

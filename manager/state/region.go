@@ -44,11 +44,11 @@ func (w *Wanted) checkRegion() *Problem {
 	}
 	switch {
 	case w.Cluster:
-		return Invalid("invalid_param", "region: a database with oss_cluster has none. One without it can have as many shards")
+		return Invalid("invalid_param", "region: not supported with oss_cluster. A database without oss_cluster can have just as many shards")
 	case r.Of != "" && (roster.CheckAddr(r.Of) != nil || !regionAddress.MatchString(r.Of)):
-		return Invalid("invalid_param", "replica_sources: %.80q is no address of the form HOST:PORT", r.Of)
+		return Invalid("invalid_param", "replica_sources: invalid address %.80q: expected HOST:PORT", r.Of)
 	case !regionSecret.MatchString(r.Secret):
-		return Invalid("invalid_param", "replica_sources: the password is the secret of the other region: POST /v1/bdbs/{uid}/regions/secret shows it there")
+		return Invalid("invalid_param", "replica_sources: the password must be the other region's secret; get it there with POST /v1/bdbs/{uid}/regions/secret")
 	}
 	return nil
 }
@@ -59,13 +59,13 @@ func (s *State) TakesRegion(release string, was *Region, is Region) *Problem {
 	case was == nil && is == Region{}, was != nil && was.sameAs(is):
 		return nil
 	case was != nil && was.Name != "":
-		return Invalid("invalid_param", "region and replica_sources stay as they are: the action promote of its regions has this one take over, and leave ends them")
+		return Invalid("invalid_param", "region and replica_sources cannot be changed: use the region action promote to make this region the primary, or leave to end replication")
 	case was != nil && is.Of != "":
-		return Invalid("invalid_param", "replica_sources: a copy of another region begins empty: create a database with it")
+		return Invalid("invalid_param", "replica_sources: can only be set when a database is created, because a secondary region must start empty")
 	case s.Format < Witnesses:
-		return Invalid("invalid_param", "region: not all machines have a manager that knows regions yet")
+		return Invalid("invalid_param", "region: some machines run a manager that does not support regions; upgrade them first")
 	case !ReleaseFrom06(release):
-		return Invalid("invalid_param", "region: the database runs a release that has none: upgrade it first")
+		return Invalid("invalid_param", "region: the database's release does not support regions; upgrade it first")
 	}
 	return nil
 }

@@ -137,11 +137,11 @@ func (s *State) CheckGrants(all []Grant) *Problem {
 	for _, g := range all {
 		switch {
 		case s.Roles[g.Role] == nil:
-			return Invalid("invalid_param", "roles_permissions: there is no role %d", g.Role)
+			return Invalid("invalid_param", "roles_permissions: role %d does not exist", g.Role)
 		case s.ACLs[g.ACL] == nil:
-			return Invalid("invalid_param", "roles_permissions: there is no ACL %d", g.ACL)
+			return Invalid("invalid_param", "roles_permissions: ACL %d does not exist", g.ACL)
 		case seen[g.Role]:
-			return Invalid("invalid_param", "roles_permissions: the role %s stands there twice", s.Roles[g.Role].Name)
+			return Invalid("invalid_param", "roles_permissions: the role %s is listed twice", s.Roles[g.Role].Name)
 		}
 		seen[g.Role] = true
 	}
@@ -151,20 +151,20 @@ func (s *State) CheckGrants(all []Grant) *Problem {
 // CheckRole returns what speaks against a role, nil if nothing does.
 func (s *State) CheckRole(r *Role) *Problem {
 	if r.Name == "" {
-		return Invalid("missing_field", "name is missing")
+		return Invalid("missing_field", "name is required")
 	}
 	if problem := CheckName(r.Name); problem != nil {
 		return problem
 	}
 	if !slices.Contains(access.Managements, r.Management) {
-		return Invalid("invalid_param", "management: %.40q isn't one of %v", string(r.Management), access.Managements)
+		return Invalid("invalid_param", "management: %.40q must be one of %v", string(r.Management), access.Managements)
 	}
 	if r.Databases != nil && !r.Management.Limitable() {
-		return Invalid("invalid_param", "resources: only roles with management db_member or db_viewer can be about some databases, and %s is about the cluster", r.Management)
+		return Invalid("invalid_param", "resources: only roles with management db_member or db_viewer can be limited to specific databases; %s applies to the whole cluster", r.Management)
 	}
 	for _, other := range s.Roles {
 		if other.ID != r.ID && other.Name == r.Name {
-			return &Problem{Code: "name_already_exists", Text: fmt.Sprintf("role %d has this name", other.ID), Busy: true}
+			return &Problem{Code: "name_already_exists", Text: fmt.Sprintf("role %d already has this name", other.ID), Busy: true}
 		}
 	}
 	return nil
@@ -173,22 +173,22 @@ func (s *State) CheckRole(r *Role) *Problem {
 // CheckACL returns what speaks against an ACL, nil if nothing does. Only a server can say whether its rule is one.
 func (s *State) CheckACL(a *ACL) *Problem {
 	if a.Name == "" || strings.TrimSpace(a.Rule) == "" {
-		return Invalid("missing_field", "name and acl are needed")
+		return Invalid("missing_field", "name and acl are required")
 	}
 	if problem := CheckName(a.Name); problem != nil {
 		return problem
 	}
 	if len(a.Rule) > 8192 || strings.ContainsFunc(a.Rule, unicode.IsControl) {
-		return Invalid("invalid_param", "acl: a rule has up to 8192 bytes, and no line breaks or other characters that can't be seen")
+		return Invalid("invalid_param", "acl: a rule must be at most 8192 bytes long, with no line breaks or other control characters")
 	}
 	for word := range strings.FieldsSeq(a.Rule) {
 		if slices.Contains(aboutLogins, strings.ToLower(word)) || strings.ContainsRune("><#!", rune(word[0])) {
-			return Invalid("invalid_param", "acl: %.80q is about how somebody logs in. A rule says what he may do, such as +@read ~public:*", word)
+			return Invalid("invalid_param", "acl: %.80q configures authentication, which is not allowed here. Specify only permissions, such as +@read ~public:*", word)
 		}
 	}
 	for _, other := range s.ACLs {
 		if other.ID != a.ID && other.Name == a.Name {
-			return &Problem{Code: "name_already_exists", Text: fmt.Sprintf("ACL %d has this name", other.ID), Busy: true}
+			return &Problem{Code: "name_already_exists", Text: fmt.Sprintf("ACL %d already has this name", other.ID), Busy: true}
 		}
 	}
 	return nil

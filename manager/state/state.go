@@ -147,7 +147,7 @@ func Parse(b []byte) (*State, error) {
 		return nil, tooNew(s.Format)
 	}
 	if s.Machines == nil || s.Databases == nil || s.Cluster.Users == nil {
-		return nil, fmt.Errorf("read the state: it isn't whole")
+		return nil, fmt.Errorf("read the state: it is incomplete")
 	}
 	s.completeRoles()
 	return s, nil
@@ -179,9 +179,9 @@ func (s *State) NumberDatabase(id int) *Problem {
 	case id == 0:
 		id = last + 1
 	case s.Databases[id] != nil:
-		return &Problem{Code: "uid_exists", Text: fmt.Sprintf("uid: there is a database %d already (%s): leave uid out, and it gets the next number", id, s.Databases[id].Wanted.Name), Busy: true}
+		return &Problem{Code: "uid_exists", Text: fmt.Sprintf("uid: database %d already exists (%s); omit uid to get the next free ID", id, s.Databases[id].Wanted.Name), Busy: true}
 	case id <= last || id > maxDatabase:
-		return Invalid("invalid_param", "uid: %d can't be had: leave uid out, or take a number from %d to %d", id, last+1, maxDatabase)
+		return Invalid("invalid_param", "uid: %d is not available; omit uid, or choose an ID from %d to %d", id, last+1, maxDatabase)
 	}
 	s.Cluster.LastDatabase = id
 	return nil

@@ -103,7 +103,7 @@ const mostName = 256
 func CheckName(name string) *Problem {
 	if name == "" || len(name) > mostName || strings.TrimSpace(name) != name || !utf8.ValidString(name) ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`&<>"`, r) }) {
-		return Invalid("invalid_param", `name: %.80q can't be one: it has 1 to %d characters, and none of & < > " or those that can't be seen`, name, mostName)
+		return Invalid("invalid_param", "name: %.80q must have 1 to %d characters, with no control characters and none of & < > \"", name, mostName)
 	}
 	return nil
 }
@@ -114,25 +114,25 @@ var reserved = []string{"default", "quorate-manager"}
 // CheckUser returns what speaks against a user's names, nil if nothing does.
 func (s *State) CheckUser(u *User) *Problem {
 	if u.Email == "" && u.Name == "" {
-		return Invalid("missing_field", "name and email are missing: one of them is needed to log in")
+		return Invalid("missing_field", "name or email is required to log in")
 	}
 	if u.Email != "" && !emailAddress.MatchString(u.Email) {
-		return Invalid("invalid_param", "email: %.80q can't be one: it is an address, or a word such as admin", u.Email)
+		return Invalid("invalid_param", "email: %.80q must be an email address or a single word such as admin", u.Email)
 	}
 	if u.Name != "" {
 		if problem := CheckName(u.Name); problem != nil {
 			return problem
 		}
 		if strings.Contains(u.Name, ":") {
-			return Invalid("invalid_param", "name: %.80q can't be one: nobody could log in with a colon in it", u.Name)
+			return Invalid("invalid_param", "name: %.80q must not contain a colon", u.Name)
 		}
 	}
 	if u.Account() == "" {
-		return Invalid("invalid_param", "name: without an e-mail address %.80q can't have spaces, as it is the name in databases, too", u.Name)
+		return Invalid("invalid_param", "name: %.80q must not contain spaces if the user has no email address, because it is also the user name in databases", u.Name)
 	}
 	for _, name := range []string{u.Email, u.Name} {
 		if slices.Contains(reserved, strings.ToLower(name)) {
-			return Invalid("invalid_param", "%q can't be a user's name: databases have a user of that name", name)
+			return Invalid("invalid_param", "the user name %q is reserved for a built-in database user", name)
 		}
 	}
 	for _, other := range s.Cluster.Users {
@@ -140,15 +140,15 @@ func (s *State) CheckUser(u *User) *Problem {
 			continue
 		}
 		if u.Email != "" && (u.Email == other.Email || u.Email == other.Name) {
-			return &Problem{Code: "email_already_exists", Text: "user " + other.Key() + " has this e-mail address", Busy: true}
+			return &Problem{Code: "email_already_exists", Text: "user " + other.Key() + " already has this email address", Busy: true}
 		}
 		if u.Name != "" && (u.Name == other.Name || u.Name == other.Email) {
-			return &Problem{Code: "name_already_exists", Text: "user " + other.Key() + " has this name", Busy: true}
+			return &Problem{Code: "name_already_exists", Text: "user " + other.Key() + " already has this name", Busy: true}
 		}
 	}
 	for _, d := range s.Databases {
 		if d.Client(u.Account()) != nil {
-			return &Problem{Code: "name_already_exists", Text: d.Wanted.Name + " has a user of its own with the name " + u.Account(), Busy: true}
+			return &Problem{Code: "name_already_exists", Text: d.Wanted.Name + " already has a database user named " + u.Account(), Busy: true}
 		}
 	}
 	return nil
@@ -183,9 +183,9 @@ func (c *Cluster) Passwords() PasswordRules {
 func (r *PasswordRules) Check() *Problem {
 	switch {
 	case r.Least < leastPassword || r.Least > 64:
-		return Invalid("invalid_param", "password_min_length: %d isn't from %d to 64", r.Least, leastPassword)
+		return Invalid("invalid_param", "password_min_length: %d must be between %d and 64", r.Least, leastPassword)
 	case r.Days < 0 || r.Days > 3650:
-		return Invalid("invalid_param", "password_expiration_duration: %d isn't from 0 to 3650 days", r.Days)
+		return Invalid("invalid_param", "password_expiration_duration: %d must be between 0 and 3650 days", r.Days)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ const (
 func (r *PasswordRules) Allow(password string) *Problem {
 	long := utf8.RuneCountInString(password)
 	if long < leastPassword || len(password) > mostPassword {
-		return Invalid("password_not_complex", "the password has to have %d to %d characters", leastPassword, mostPassword)
+		return Invalid("password_not_complex", "the password must have %d to %d characters", leastPassword, mostPassword)
 	}
 	if !r.Complex {
 		return nil
@@ -208,7 +208,7 @@ func (r *PasswordRules) Allow(password string) *Problem {
 	has := func(kind func(rune) bool) bool { return strings.ContainsFunc(password, kind) }
 	other := func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) }
 	if long < r.Least || !has(unicode.IsUpper) || !has(unicode.IsLower) || !has(unicode.IsDigit) || !has(other) {
-		return Invalid("password_not_complex", "the password has to have %d characters, and among them an upper and a lower case letter, a digit and another character", r.Least)
+		return Invalid("password_not_complex", "the password must have at least %d characters, including an uppercase letter, a lowercase letter, a digit and a special character", r.Least)
 	}
 	return nil
 }

@@ -48,9 +48,9 @@ func releaseFrom(release string, first int) bool {
 func (s *State) TakesWitness(release string) *Problem {
 	switch {
 	case s.Format < Witnesses:
-		return Invalid("invalid_param", "witness: not all machines have a manager that knows witnesses yet")
+		return Invalid("invalid_param", "witness: some machines run a manager that does not support witnesses; upgrade them first")
 	case !ReleaseFrom06(release):
-		return Invalid("invalid_param", "witness: the database runs a release that has none: upgrade it first")
+		return Invalid("invalid_param", "witness: the database's release does not support witnesses; upgrade it first")
 	}
 	return nil
 }
