@@ -17,12 +17,12 @@ const awayAfter = 5 * time.Minute
 // Away has jobs fail whose machines stay away: people would wait for them.
 func Away(c Cluster) control.Task {
 	return control.Task{
-		Name: "give up jobs of a machine that is away", Of: (*state.State).MachineIDs,
+		Name: "fail the jobs of an unreachable machine", Of: (*state.State).MachineIDs,
 		Due: func(s *state.State, id int) bool { return len(givenUp(s, id)) > 0 },
 		Step: func(ctx context.Context, _ *state.State, id int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) (events []system.Event, err error) {
 				for _, a := range givenUp(s, id) {
-					a.End(state.ActionFailed, fmt.Sprintf("node %d, which did it, has been away since %s", id, s.Machines[id].Absent.Format(time.DateTime)), time.Now())
+					a.End(state.ActionFailed, fmt.Sprintf("node %d, which ran the job, has been unreachable since %s", id, s.Machines[id].Absent.Format(time.DateTime)), time.Now())
 					events = append(events, event(a, "failed", "ERROR"))
 				}
 				return events, nil

@@ -61,18 +61,18 @@ func Add(s *state.State, r Request, own int, up func(machine int) bool) (*state.
 		for _, one := range kinds {
 			names = append(names, string(one.Name))
 		}
-		return nil, nil, state.Invalid("invalid_action", "there is no job %.40q, but %s", r.Kind, strings.Join(names, ", "))
+		return nil, nil, state.Invalid("invalid_action", "unknown job %.40q: expected one of %s", r.Kind, strings.Join(names, ", "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Settings)) {
 		if _, known := k.Settings[name]; !known || len(r.Settings[name]) > maxSetting || strings.ContainsRune(r.Settings[name], 0) {
-			return nil, nil, state.Invalid("invalid_param", "%s: %.40q can't be set, or not to that; there is %s", k.Name, name, strings.Join(slices.Sorted(maps.Keys(k.Settings)), ", "))
+			return nil, nil, state.Invalid("invalid_param", "%s: unknown setting %.40q, or invalid value; the settings are %s", k.Name, name, strings.Join(slices.Sorted(maps.Keys(k.Settings)), ", "))
 		}
 	}
 	a := state.Action{Kind: k.Name, Machine: r.Machine, Who: r.Who, Job: &state.Job{Settings: maps.Clone(r.Settings)}}
 	if r.Database != 0 {
 		d := s.Databases[r.Database]
 		if d == nil || r.Database == state.System {
-			return nil, nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", r.Database), Missing: true}
+			return nil, nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", r.Database), Missing: true}
 		}
 		a.Databases = []int{d.ID}
 		load := func(int) int { return 0 }
@@ -80,17 +80,17 @@ func Add(s *state.State, r Request, own int, up func(machine int) bool) (*state.
 			own, load = 0, func(machine int) int { return running(s, machine) }
 		}
 		if a.Machine = choose(d, r.Machine, own, up, load); a.Machine == 0 {
-			return nil, nil, &state.Problem{Code: "node_away", Text: fmt.Sprintf("no machine that answers has all data of %s, of those that may do it", d.Wanted.Name), Busy: true}
+			return nil, nil, &state.Problem{Code: "node_away", Text: fmt.Sprintf("no eligible machine is reachable and has all the data of %s", d.Wanted.Name), Busy: true}
 		}
 	}
 	if a.Machine == 0 {
 		a.Machine = own
 	}
 	if s.Machines[a.Machine] == nil {
-		return nil, nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("there is no node %d", a.Machine), Missing: true}
+		return nil, nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", a.Machine), Missing: true}
 	}
 	if other := inTheWay(s, &a); other != nil {
-		return nil, nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("there is a %s already: %s", other.Kind, other.ID), Busy: true}
+		return nil, nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("another %s is already running: %s", other.Kind, other.ID), Busy: true}
 	}
 	if k.Check != nil {
 		if err := k.Check(s, &r, &a); err != nil {
@@ -152,11 +152,11 @@ func Cancel(ctx context.Context, c Cluster, who, id string) (*state.Action, erro
 		a := s.Actions[id]
 		switch {
 		case a == nil:
-			return nil, &state.Problem{Code: "action_not_found", Text: "this action isn't known, or was long ago", Missing: true}
+			return nil, &state.Problem{Code: "action_not_found", Text: "the action does not exist or has expired", Missing: true}
 		case a.Status != state.ActionRunning:
-			return nil, state.Invalid("action_ended", "it has ended already: %s", a.Status)
+			return nil, state.Invalid("action_ended", "the action has already ended: %s", a.Status)
 		case a.Job == nil:
-			return nil, state.Invalid("action_not_cancelable", "only jobs can be called off, and this is what the cluster wants: change it back, or delete the database")
+			return nil, state.Invalid("action_not_cancelable", "only jobs can be canceled, and this action is a configuration change: revert the change, or delete the database")
 		case a.Job.Cancelled:
 			return nil, nil
 		}

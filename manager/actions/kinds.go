@@ -44,7 +44,7 @@ type Kind struct {
 var kinds = []*Kind{
 	{
 		Name:     "backup",
-		Settings: map[string]string{"to": "path on the machine: one file if it ends in .rdb, else a directory", "force": "true replaces a backup that is there"},
+		Settings: map[string]string{"to": "path on the machine: a single file if it ends in .rdb, otherwise a directory", "force": "true overwrites an existing backup"},
 		Check:    checkBackup, Args: backupArgs, Result: backupResult,
 		Silent: silent,
 	},
@@ -54,14 +54,14 @@ var kinds = []*Kind{
 	},
 	{
 		Name:     Export,
-		Settings: map[string]string{"to": "place: a URL, a path, or an object as export_location of the API"},
+		Settings: map[string]string{"to": "destination: a URL, a path, or an object like the API's export_location"},
 		Check:    checkExport, Args: exportArgs, Env: placesEnv, Result: backupResult, Silent: silent,
 	},
 	{
 		Name: Import,
-		Settings: map[string]string{"from": "list of places of RDB files or backups, as dataset_import_sources of the API. What the database has is deleted first",
-			"of": "in place of from: number of a database whose backups are taken", "backup": "name of one of them; without it the newest good one", "time": "a moment of its archive",
-			"location": "in place of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location"},
+		Settings: map[string]string{"from": "list of RDB files or backups, like the API's dataset_import_sources. The database's current data is deleted first",
+			"of": "instead of from: ID of the database whose backups to use", "backup": "name of one of its backups; defaults to the newest good one", "time": "restore point in its log archive",
+			"location": "instead of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location"},
 		Check: checkImport, Args: importArgs, Env: placesEnv, Result: importResult, Silent: silent,
 	},
 	{
@@ -84,19 +84,19 @@ func checkBackup(s *state.State, r *Request, a *state.Action) error {
 	_, unclear := strconv.ParseBool(cmp.Or(a.Job.Settings["force"], "false"))
 	switch {
 	case unclear != nil:
-		return state.Invalid("invalid_param", "force: %.40q is neither true nor false", a.Job.Settings["force"])
+		return state.Invalid("invalid_param", "force: %.40q must be true or false", a.Job.Settings["force"])
 	case d == nil:
-		return state.Invalid("missing_bdb_uid", "which database? A backup is of one")
+		return state.Invalid("missing_bdb_uid", "a backup requires a database")
 	case to == "":
-		return state.Invalid("missing_backup_location", "to is missing: where is the backup to be?")
+		return state.Invalid("missing_backup_location", "to is required: specify where to write the backup")
 	case filepath.IsLocal(to):
 		return nil
 	case r.Owner == 0:
-		return state.Invalid("invalid_backup_location", "to: %.80q isn't a path below %s in the manager's directory. Only who runs the manager of the machine can name others, there", to, backupsDir)
+		return state.Invalid("invalid_backup_location", "to: %.80q must be a path below %s in the manager's directory. Only the system user running the manager may choose another path, on that machine", to, backupsDir)
 	case !filepath.IsAbs(to):
-		return state.Invalid("invalid_backup_location", "to: %.80q is neither a whole path nor one below %s in the manager's directory", to, backupsDir)
+		return state.Invalid("invalid_backup_location", "to: %.80q must be an absolute path, or a path below %s in the manager's directory", to, backupsDir)
 	case a.Machine != r.Owner:
-		return state.Invalid("invalid_backup_location", "to: %.80q would be on node %d, as this one has no copy of %s: say it there, or give a path below %s in the manager's directory",
+		return state.Invalid("invalid_backup_location", "to: %.80q would be written on node %d, because this machine has no replica of %s: run the command there, or use a path below %s in the manager's directory",
 			to, a.Machine, d.Wanted.Name, backupsDir)
 	}
 	return nil
@@ -106,7 +106,7 @@ func backupArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	force, _ := strconv.ParseBool(a.Job.Settings["force"]) // it was checked
 	socket := h.Socket(a.Databases[0])
 	if socket == "" {
-		return nil, errors.New("the machine has no copy of the database any more")
+		return nil, errors.New("the machine no longer has a replica of the database")
 	}
 	to := a.Job.Settings["to"]
 	if !filepath.IsAbs(to) {

@@ -24,7 +24,7 @@ func checkSelection(r *Request, a *state.Action) error {
 		return err
 	}
 	if settings["from"]+settings["of"] != "" {
-		return state.Invalid("invalid_param", "location, from and of exclude each other")
+		return state.Invalid("invalid_param", "location, from and of are mutually exclusive")
 	}
 	if (settings["backup"] == "") == (settings["archive"]+settings["time"] == "") {
 		return state.Invalid("invalid_param", "choose either a backup, or an archive with an optional time")

@@ -34,7 +34,7 @@ func (h *Host) socketOf(a *state.Action) (string, error) {
 	if socket := h.Socket(a.Databases[0]); socket != "" {
 		return socket, nil
 	}
-	return "", errors.New("the machine has no copy of the database any more")
+	return "", errors.New("the machine no longer has a replica of the database")
 }
 
 // hand writes a place into a file, and returns the argument that stands for it. name is that of the file.
@@ -44,7 +44,7 @@ func (h *Host) hand(a *state.Action, name string, l *plan.Location, below string
 
 func checkScheduled(s *state.State, r *Request, _ *state.Action) error {
 	if r.Database == 0 {
-		return state.Invalid("missing_bdb_uid", "which database? A backup is of one")
+		return state.Invalid("missing_bdb_uid", "a backup requires a database")
 	}
 	if plan.Of(s, r.Database).Location == nil {
 		return state.Invalid("missing_backup_location", "the database has no backup_location")
@@ -56,7 +56,7 @@ func scheduledArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	o := plan.Of(s, a.Databases[0])
 	socket, err := h.socketOf(a)
 	if o.Location == nil {
-		err = errors.New("the database has no place for backups any more")
+		err = errors.New("the database no longer has a backup location")
 	}
 	if err != nil {
 		return nil, err
@@ -82,11 +82,11 @@ func scheduledEnv(h *Host, s *state.State, a *state.Action) []string {
 // checkPlaces replaces a setting by the places that it names, so that it is known who has named them.
 func checkPlaces(r *Request, a *state.Action, setting string) error {
 	if r.Database == 0 {
-		return state.Invalid("missing_bdb_uid", "which database? It is about one")
+		return state.Invalid("missing_bdb_uid", "this job requires a database")
 	}
 	text := a.Job.Settings[setting]
 	if text == "" {
-		return state.Invalid("missing_field", "%s is missing: a URL, a path, or an object as in the API", setting)
+		return state.Invalid("missing_field", "%s is required: a URL, a path, or an object as in the API", setting)
 	}
 	if !json.Valid([]byte(text)) {
 		quoted, err := json.Marshal(text)
@@ -100,7 +100,7 @@ func checkPlaces(r *Request, a *state.Action, setting string) error {
 		all = []json.RawMessage{json.RawMessage(text)}
 	}
 	if len(all) == 0 || len(all) > maxSources {
-		return state.Invalid("invalid_param", "%s: there are %d places, and it can be 1 to %d", setting, len(all), maxSources)
+		return state.Invalid("invalid_param", "%s: %d locations given, but 1 to %d are allowed", setting, len(all), maxSources)
 	}
 	places := []*plan.Location{}
 	for _, one := range all {
@@ -112,7 +112,7 @@ func checkPlaces(r *Request, a *state.Action, setting string) error {
 	}
 	stored, err := json.Marshal(places)
 	if err == nil && len(stored) > maxSetting {
-		err = state.Invalid("invalid_param", "%s has more than %d bytes", setting, maxSetting)
+		err = state.Invalid("invalid_param", "%s exceeds %d bytes", setting, maxSetting)
 	}
 	a.Job.Settings[setting] = string(stored)
 	return err
@@ -132,11 +132,11 @@ func placesOf(s *state.State, a *state.Action) (all []*plan.Location, err error)
 		if l := plan.Of(s, of).Location; l != nil {
 			return []*plan.Location{l}, nil
 		}
-		return nil, fmt.Errorf("database %d has no place for backups any more", of)
+		return nil, fmt.Errorf("database %d no longer has a backup location", of)
 	}
 	err = json.Unmarshal([]byte(settings["from"]+settings["to"]), &all) // there is one of them
 	if err == nil && len(all) == 0 {
-		err = errors.New("no place is known any more")
+		err = errors.New("the job's location is no longer known")
 	}
 	return all, err
 }
@@ -173,7 +173,7 @@ func checkImport(s *state.State, r *Request, a *state.Action) error {
 		check = func() error { return checkSelection(r, a) }
 	case r.Database == 0:
 	case settings["archive"] != "" || settings["of"] == "" && settings["backup"]+settings["time"] != "":
-		return state.Invalid("invalid_param", "archive needs location, and backup and time need location or of")
+		return state.Invalid("invalid_param", "archive requires location, and backup and time require location or of")
 	case settings["of"] != "":
 		check = func() error { return CheckStored(s, settings) }
 	}
@@ -181,7 +181,7 @@ func checkImport(s *state.State, r *Request, a *state.Action) error {
 		return err
 	}
 	if d := s.Databases[r.Database]; d.Status != state.Active {
-		return &state.Problem{Code: "db_busy", Text: fmt.Sprintf("database %d is %s: try again in a moment", d.ID, d.Status), Busy: true}
+		return &state.Problem{Code: "db_busy", Text: fmt.Sprintf("database %d is %s: try again shortly", d.ID, d.Status), Busy: true}
 	}
 	return nil
 }
@@ -196,23 +196,23 @@ func CheckStored(s *state.State, settings map[string]string) error {
 	moment, unclear := time.Parse(time.RFC3339, cmp.Or(settings["time"], time.Now().Format(time.RFC3339)))
 	switch {
 	case err != nil || s.Databases[of] == nil || of == state.System:
-		return state.Invalid("invalid_param", "of: %.40q isn't the number of a database", settings["of"])
+		return state.Invalid("invalid_param", "of: %.40q is not the ID of a database", settings["of"])
 	case settings["from"] != "" || settings["backup"] != "" && settings["time"] != "":
-		return state.Invalid("invalid_param", "from, backup and time exclude each other")
+		return state.Invalid("invalid_param", "from, backup and time are mutually exclusive")
 	case o.Location == nil:
-		return state.Invalid("missing_backup_location", "%s has no place for backups", s.Databases[of].Wanted.Name)
+		return state.Invalid("missing_backup_location", "%s has no backup location", s.Databases[of].Wanted.Name)
 	case unclear != nil:
-		return state.Invalid("invalid_param", "time: %.40q isn't one such as 2026-12-21T14:03:20Z", settings["time"])
+		return state.Invalid("invalid_param", "time: %.40q is not a valid time, such as 2026-12-21T14:03:20Z", settings["time"])
 	case o.Recipient != "" && settings["time"] == "":
 		return Encrypted(o.Location, "", "--series", cmp.Or(settings["backup"], o.Series))
 	case settings["time"] != "" && !o.Continuous:
-		return state.Invalid("invalid_param", "%s has no archive (backup_continuous), so only its backups can be restored", s.Databases[of].Wanted.Name)
+		return state.Invalid("invalid_param", "%s has no log archive (backup_continuous), so only its backups can be restored", s.Databases[of].Wanted.Name)
 	case o.Recipient != "":
 		return Encrypted(o.Location, o.Archive(s.Databases[of]), "--at", settings["time"])
 	case settings["time"] != "" && (moment.Before(o.ContinuousSince) || moment.After(time.Now())):
 		return state.Invalid("invalid_param", "the archive was enabled at %s, and cannot restore %s: choose a time between then and now", o.ContinuousSince.Format(time.RFC3339), settings["time"])
 	case settings["backup"] != "" && !isOf(o.Series, settings["backup"]):
-		return state.Invalid("invalid_param", "backup: %.80q isn't one of %s: their names begin with %s", settings["backup"], s.Databases[of].Wanted.Name, o.Series)
+		return state.Invalid("invalid_param", "backup: %.80q is not a backup of %s, whose backup names begin with %s", settings["backup"], s.Databases[of].Wanted.Name, o.Series)
 	}
 	return nil
 }

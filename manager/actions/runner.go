@@ -128,7 +128,7 @@ func (r *Runner) complain(id string, err error) {
 	defer r.mu.Unlock()
 	if r.said[id] != err.Error() {
 		r.said[id] = err.Error()
-		r.Log.Error("a job can't be worked at", "job", id, "reason", err)
+		r.Log.Error("cannot process a job", "job", id, "reason", err)
 	}
 }
 
@@ -167,7 +167,7 @@ func (r *Runner) step(ctx context.Context, id string) error {
 	case now.Running:
 		return nil
 	case k == nil:
-		return r.end(ctx, a, state.ActionFailed, fmt.Sprintf("node %d has an earlier release, which doesn't know it", a.Machine))
+		return r.end(ctx, a, state.ActionFailed, fmt.Sprintf("node %d runs an earlier release that does not support this job", a.Machine))
 	case now.Begun && !k.Again:
 		return r.end(ctx, a, state.ActionFailed, "its process was killed, or its machine went down")
 	default:
@@ -247,7 +247,7 @@ func (r *Runner) Status() map[string]jobs.Status {
 // ReadLog returns the end of what a job here has said.
 func (r *Runner) ReadLog(id string, most int64) ([]byte, error) {
 	if a := r.Cluster.State().Actions[id]; a == nil { // the ID comes from a request, and becomes a path
-		return nil, &state.Problem{Code: "action_not_found", Text: "this action isn't known, or was long ago", Missing: true}
+		return nil, &state.Problem{Code: "action_not_found", Text: "the action does not exist or has expired", Missing: true}
 	}
 	return jobs.ReadLog(r.dir(id), most)
 }

@@ -103,17 +103,17 @@ func Examine(ctx context.Context, from Source) (*Server, error) {
 	}
 	switch mode := f.Info["redis_mode"]; {
 	case f.Info["quorate_version"] == "" && f.Info["redis_version"] != "":
-		return nil, Refuse("%s is Redis %s or something like it, and not Quorate. Create a database, and move the data into it: docs/install.md#moving-in", f.Address, f.Info["redis_version"])
+		return nil, Refuse("%s is Redis %s or a compatible server, not Quorate. Create a database and migrate the data into it: docs/install.md#moving-in", f.Address, f.Info["redis_version"])
 	case f.Info["quorate_version"] == "":
-		return nil, Refuse("%s isn't a server of Quorate", f.Address)
+		return nil, Refuse("%s is not a Quorate server", f.Address)
 	case mode != "standalone" && mode != "cluster":
-		return nil, Refuse("%s is a %s, and has no data", f.Address, mode)
+		return nil, Refuse("%s is a %s and holds no data", f.Address, mode)
 	case f.Info["loading"] == "1":
 		return nil, &state.Problem{Code: "db_busy", Text: f.Address + " is still loading its data", Busy: true}
 	case f.Info["role"] == "slave":
-		return nil, Refuse("%s follows another server: name that one, or send it REPLICAOF NO ONE", f.Address)
+		return nil, Refuse("%s replicates from another server: specify that server, or send this one REPLICAOF NO ONE", f.Address)
 	case Number(f.Info["feature_level"]) < leastLevel:
-		return nil, Refuse("%s has feature level %s, and %d is needed: install the present release on all its nodes, and let quorate-feature-level not hold it", f.Address, f.Info["feature_level"], leastLevel)
+		return nil, Refuse("%s has feature level %s, but %d is required: install the current release on all its nodes, and make sure that quorate-feature-level does not hold it back", f.Address, f.Info["feature_level"], leastLevel)
 	}
 	f.Cluster, f.Shards, f.Used = f.Info["redis_mode"] == "cluster", max(1, Number(f.Info["shards"])), int64(Number(f.Info["used_memory"]))
 	if f.Config, err = readPairs(ctx, c, "CONFIG", "GET", "port", "tls-port", "tls-cluster", "tls-replication", "tls-auth-clients", "quorate-client-tls", "quorate-peer-tls-cert-file", "masterauth", "maxmemory", "maxmemory-policy",
@@ -126,13 +126,13 @@ func Examine(ctx context.Context, from Source) (*Server, error) {
 	}
 	switch {
 	case strconv.Itoa(f.Port) != port:
-		return nil, Refuse("%s has port %d: name the port that its clients use, and that machines have behind no other one", f.Address, f.Port)
+		return nil, Refuse("%s listens on port %d: specify that port, because adoption does not work through port forwarding", f.Address, f.Port)
 	case f.Cluster && f.Config["cluster-databases"] != "1" && f.Config["cluster-databases"] != "":
-		return nil, Refuse("%s has cluster-databases %s: in cluster mode databases have 1 here", f.Address, f.Config["cluster-databases"])
+		return nil, Refuse("%s has cluster-databases %s, but managed databases in cluster mode support only 1", f.Address, f.Config["cluster-databases"])
 	case f.Cluster && f.Config["quorate-cross-slot"] != "no":
-		return nil, Refuse("%s takes commands with keys in several slots (quorate-cross-slot %s), and databases in cluster mode don't", f.Address, f.Config["quorate-cross-slot"])
+		return nil, Refuse("%s accepts commands with keys in several slots (quorate-cross-slot %s), which managed databases in cluster mode do not", f.Address, f.Config["quorate-cross-slot"])
 	case f.Config["databases"] != "16":
-		return nil, Refuse("%s has databases %s: databases have 16 here", f.Address, f.Config["databases"])
+		return nil, Refuse("%s has databases %s, but managed databases always have 16", f.Address, f.Config["databases"])
 	}
 	if err := f.readUser(ctx, c); err != nil {
 		return nil, err
@@ -159,9 +159,9 @@ func (f *Server) readUser(ctx context.Context, c *redis.Client) error {
 	case !f.Closed && len(f.Passwords) == 0 && !slices.Contains(flags, "nopass"):
 		f.Closed = true // nobody can log in
 	case !f.Closed && len(f.Passwords) == 0 && f.Config["protected-mode"] == "yes":
-		return Refuse("%s has no password, and so lets in only clients of its own machine; a database answers everybody then. Set requirepass, or protected-mode no if that is wanted", f.Address)
+		return Refuse("%s has no password and accepts only local clients, but as a managed database it would accept anyone. Set requirepass, or set protected-mode no if you want that", f.Address)
 	case !f.Closed && (user["keys"] != "~*" || user["channels"] != "&*" || user["commands"] != "+@all"):
-		return Refuse("the user default of %s may not do everything (%s %s %s), and in a database it may do all with data. Give clients a user of their own, and turn default off",
+		return Refuse("the default user of %s is restricted (%s %s %s), but in a managed database it has full access to the data. Give clients their own user, and turn default off",
 			f.Address, user["keys"], user["channels"], user["commands"])
 	}
 	return nil
@@ -183,20 +183,20 @@ func (f *Server) readNodes(ctx context.Context, c *redis.Client) error {
 		return nil
 	}
 	if now.Complete != "yes" {
-		return &state.Problem{Code: "db_busy", Text: "the server isn't whole now: " + now.Reason, Busy: true}
+		return &state.Problem{Code: "db_busy", Text: "the server is not fully healthy: " + now.Reason, Busy: true}
 	}
 	if left, _ := now.Moving(); left > 0 {
-		return &state.Problem{Code: "db_busy", Text: "the server's keys are being divided", Busy: true}
+		return &state.Problem{Code: "db_busy", Text: "the server is resharding", Busy: true}
 	}
 	for _, n := range now.Nodes {
 		host, port, _ := net.SplitHostPort(n.Address) // the server has written it
 		switch {
 		case !n.Up:
-			return Refuse("its node %s is away: start it, or remove it with \"quorate cluster remove\"", n.Address)
+			return Refuse("its node %s is down: start it, or remove it with \"quorate cluster remove\"", n.Address)
 		case n.State != "member" || n.Role == "witness":
-			return Refuse("its node %s is a %s, %s: a server whose nodes all have data can be adopted", n.Address, n.Role, n.State)
+			return Refuse("its node %s has role %s and state %s: a server can be adopted only if all its nodes hold data", n.Address, n.Role, n.State)
 		case Number(port) != f.Port || n.PeerPort != f.Port+state.LinkPorts:
-			return Refuse("its node %s has port %s for clients and %d for other nodes, and all of a database have %d and %d", n.Address, port, n.PeerPort, f.Port, f.Port+state.LinkPorts)
+			return Refuse("its node %s uses port %s for clients and %d for other nodes, but all nodes of the database must use %d and %d", n.Address, port, n.PeerPort, f.Port, f.Port+state.LinkPorts)
 		case len(now.Nodes) == 1:
 			host = f.host // it may know itself by a name that only it has
 		}
@@ -285,17 +285,17 @@ func (f *Server) unanswered(address string, err error) *state.Problem {
 	text := strings.TrimSuffix(err.Error(), ".")
 	switch word, _, _ := strings.Cut(text, " "); {
 	case !errors.As(err, &said) && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
-		return Refuse("%s ends the connection. Without a password it only lets in clients of its own machine (protected-mode): set requirepass", address)
+		return Refuse("%s closed the connection. Without a password it accepts only local clients (protected-mode): set requirepass", address)
 	case !errors.As(err, &said):
-		return Refuse("%s doesn't answer: %v", address, err)
+		return Refuse("%s is not responding: %v", address, err)
 	case strings.HasPrefix(text, "WRONGPASS"), strings.HasPrefix(text, "NOAUTH"), strings.Contains(text, "without any password configured"):
-		return state.Invalid("invalid_source_password", "%s refuses the user or the password: %s", address, text)
+		return state.Invalid("invalid_source_password", "%s rejected the user name or password: %s", address, text)
 	case strings.HasPrefix(text, "NOPERM"):
-		return state.Invalid("invalid_source_password", "the user has to be one that may do everything at %s: %s", address, text)
+		return state.Invalid("invalid_source_password", "the user must have all permissions on %s: %s", address, text)
 	case slices.Contains([]string{"TRYAGAIN", "UNCERTAIN", "CLUSTERDOWN", "LOADING"}, word):
-		return &state.Problem{Code: "db_busy", Text: fmt.Sprintf("%s answers: %s", address, text), Busy: true}
+		return &state.Problem{Code: "db_busy", Text: fmt.Sprintf("%s replied: %s", address, text), Busy: true}
 	default:
-		return Refuse("%s answers: %s", address, text)
+		return Refuse("%s replied: %s", address, text)
 	}
 }
 

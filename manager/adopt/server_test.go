@@ -19,22 +19,22 @@ func TestExamineRefuses(t *testing.T) {
 	const plain = "quorate_version:0.4.0\r\nredis_mode:standalone\r\nrole:master\r\nfeature_level:4\r\n"
 	for name, c := range map[string]struct{ info, config, user, want string }{
 		"redis":         {info: "redis_version:7.0.15\r\nredis_mode:standalone\r\n", want: "is Redis 7.0.15"},
-		"stranger":      {info: "hello\r\n", want: "isn't a server of Quorate"},
+		"stranger":      {info: "hello\r\n", want: "is not a Quorate server"},
 		"cluster":       {info: strings.Replace(plain, "standalone", "cluster", 1), want: "cluster mode"},
 		"sentinel":      {info: strings.Replace(plain, "standalone", "sentinel", 1), want: "is a sentinel"},
-		"old":           {info: strings.Replace(plain, "level:4", "level:3", 1), want: "feature level 3, and 4 is needed"},
+		"old":           {info: strings.Replace(plain, "level:4", "level:3", 1), want: "feature level 3, but 4 is required"},
 		"loading":       {info: plain + "loading:1\r\n", want: "still loading"},
-		"replica":       {info: strings.Replace(plain, "master", "slave", 1), want: "follows another server"},
-		"TLS of links":  {info: plain, config: "tls-cluster yes", want: "give --tls-cert-file, --tls-key-file and --tls-ca-cert-file"},
-		"TLS of others": {info: plain, config: "tls-replication yes", want: "give --tls-cert-file, --tls-key-file and --tls-ca-cert-file"},
-		"TLS":           {info: plain, config: "tls-port 7000", want: "port 7000 with it"},
+		"replica":       {info: strings.Replace(plain, "master", "slave", 1), want: "replicates from another server"},
+		"TLS of links":  {info: plain, config: "tls-cluster yes", want: "pass --tls-cert-file, --tls-key-file and --tls-ca-cert-file"},
+		"TLS of others": {info: plain, config: "tls-replication yes", want: "pass --tls-cert-file, --tls-key-file and --tls-ca-cert-file"},
+		"TLS":           {info: plain, config: "tls-port 7000", want: "port 7000 with TLS"},
 		"TLS or not":    {info: plain, config: "quorate-client-tls optional", want: "set it to required or no"},
 		"databases":     {info: plain, config: "databases 32", want: "databases 32"},
-		"narrow user":   {info: plain, user: "~app:*", want: "may not do everything"},
+		"narrow user":   {info: plain, user: "~app:*", want: "is restricted (~app:*"},
 		"open":          {info: plain, user: "nopass", want: "has no password"},
-		"wrong":         {want: "refuses the user or the password"},
+		"wrong":         {want: "rejected the user name or password"},
 		"not ready":     {info: "-TRYAGAIN this server belongs to no cluster yet", want: "belongs to no cluster yet"},
-		"may not do it": {info: "-NOPERM this user has no permissions", want: "may do everything"},
+		"may not do it": {info: "-NOPERM this user has no permissions", want: "must have all permissions"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newFake(t, c.info, c.config, c.user)

@@ -39,7 +39,7 @@ func shownBy(ctx context.Context, address string) (*x509.Certificate, error) {
 	defer cancel()
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, Refuse("%s speaks neither the protocol of Redis nor TLS: %v", address, err)
+		return nil, Refuse("%s speaks neither the Redis protocol nor TLS: %v", address, err)
 	}
 	defer conn.Close()
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil // a server always has one
@@ -49,7 +49,7 @@ func shownBy(ctx context.Context, address string) (*x509.Certificate, error) {
 func speaksPlain(ctx context.Context, address string) (bool, error) {
 	conn, err := (&net.Dialer{Timeout: probed}).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return false, Refuse("%s doesn't answer: %v", address, err)
+		return false, Refuse("%s is not responding: %v", address, err)
 	}
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(probed)); err != nil {
@@ -83,7 +83,7 @@ func trusting(own *state.Identity, authorities string) (*tls.Config, error) {
 			return nil
 		}
 		if authorities == "" {
-			return errors.New("its certificate isn't the one that was given, and so the authority that has signed it is needed: --tls-ca-cert-file")
+			return errors.New("its certificate differs from the one you gave: pass the CA that signed it with --tls-ca-cert-file")
 		}
 		between := x509.NewCertPool()
 		for _, one := range s.PeerCertificates[1:] {
@@ -116,10 +116,10 @@ func (f *Server) meet(ctx context.Context) error {
 	}
 	f.TLS.Clients = true
 	if f.Own == nil && !f.NewCertificate {
-		return Refuse("clients of %s speak TLS, and see a certificate whose key the manager doesn't have. So that they see one again that they take, give --tls-cert-file and --tls-key-file: the server's own, or others that are good for the same names. With --new-certificate they see those of the cluster from then on, which ca.pem has signed: they need that before", f.Address)
+		return Refuse("clients of %s use TLS, and the manager does not have the key of the certificate that they see. To keep a certificate that they trust, pass --tls-cert-file and --tls-key-file: the server's own, or another pair that is valid for the same names. To switch to the cluster's certificates, give clients ca.pem first and pass --new-certificate", f.Address)
 	}
 	if f.Own == nil && f.Authorities == "" {
-		return Refuse("the certificate of %s has to be checked before it gets a password: give --tls-ca-cert-file, the authority that has signed it", f.Address)
+		return Refuse("the certificate of %s must be verified before a password is sent: pass the CA that signed it with --tls-ca-cert-file", f.Address)
 	}
 	return nil
 }
@@ -130,15 +130,15 @@ func (f *Server) readTLS() error {
 	port, secure := Number(f.Config["port"]), Number(f.Config["tls-port"])
 	switch {
 	case port != 0 && secure != 0:
-		return Refuse("%s has port %d without TLS and port %d with it, and a database has one. Bring all clients to port %[2]d first: CONFIG SET quorate-client-tls optional lets both kinds in there; then set tls-port 0, and quorate-client-tls to required or no", f.Address, port, secure)
+		return Refuse("%s listens on port %d without TLS and on port %d with TLS, but a managed database has only one port. Move all clients to port %[2]d first (CONFIG SET quorate-client-tls optional accepts both kinds there), then set tls-port to 0 and quorate-client-tls to required or no", f.Address, port, secure)
 	case port != 0 && f.Config["quorate-client-tls"] == "optional":
-		return Refuse("clients of %s may speak TLS or not (quorate-client-tls optional), and all of a database do the same: set it to required or no", f.Address)
+		return Refuse("%s accepts clients with and without TLS (quorate-client-tls optional), which a managed database does not: set it to required or no", f.Address)
 	case f.TLS.Clients && f.Config["tls-auth-clients"] == "yes" && f.Authorities == "":
-		return Refuse("clients of %s have to show certificates: give --tls-ca-cert-file, the authorities that have signed those, or set tls-auth-clients no", f.Address)
+		return Refuse("clients of %s must present certificates: pass the CAs that signed them with --tls-ca-cert-file, or set tls-auth-clients no", f.Address)
 	case f.TLS.Links && f.Config["quorate-peer-tls-cert-file"] != "":
-		return Refuse("nodes of %s show each other other certificates than their clients (quorate-peer-tls-cert-file), and one can be given. Turn TLS between nodes off first: CONFIG SET tls-cluster no", f.Address)
+		return Refuse("the nodes of %s use separate certificates for each other and for clients (quorate-peer-tls-cert-file), but adoption accepts only one. Turn off TLS between nodes first: CONFIG SET tls-cluster no", f.Address)
 	case f.TLS.Links && (f.Own == nil || f.Authorities == ""):
-		return Refuse("nodes of %s speak TLS with each other, and members have to show them a certificate of the same authority until they have left: give --tls-cert-file, --tls-key-file and --tls-ca-cert-file, as one of the nodes has them, or turn it off (tls-cluster no, tls-replication no)", f.Address)
+		return Refuse("the nodes of %s use TLS between them, so the new replicas need a certificate from the same CA during the adoption: pass --tls-cert-file, --tls-key-file and --tls-ca-cert-file as configured on one of the nodes, or turn TLS off (tls-cluster no, tls-replication no)", f.Address)
 	}
 	f.Port = max(port, secure) // one of them is 0
 	return nil
@@ -179,10 +179,10 @@ func (f *Server) checkShown(ctx context.Context) error {
 			return err
 		}
 		if was == nil {
-			return Refuse("clients of %s speak TLS, and those of its node %s don't: let all of them do the same (quorate-client-tls)", f.Address, n.Address)
+			return Refuse("%s uses TLS for clients, but its node %s does not: set quorate-client-tls to the same value on all nodes", f.Address, n.Address)
 		}
 		if name := state.Missing(was, is); name != "" {
-			return Refuse("the certificate in --tls-cert-file isn't good for %s, as that of %s is (%s): clients that connect there would refuse it. All nodes' clients will see the same one", name, n.Address, strings.Join(namesIn(is), ", "))
+			return Refuse("the certificate in --tls-cert-file is not valid for %s, unlike that of %s (it covers %s), so clients that connect there would reject it. All nodes will present the same certificate", name, n.Address, strings.Join(namesIn(is), ", "))
 		}
 	}
 	return nil

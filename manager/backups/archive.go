@@ -53,7 +53,7 @@ type Archiver struct {
 
 // Task is what the leading manager does by it.
 func (t *Archiver) Task() control.Task {
-	return control.Task{Name: "tell a database where its archive is", Of: (*state.State).DatabaseIDs, Due: t.due, Step: t.step}
+	return control.Task{Name: "configure a database's log archive", Of: (*state.State).DatabaseIDs, Due: t.due, Step: t.step}
 }
 
 // text identifies what a database is to know, and who says so.
@@ -77,11 +77,11 @@ func (t *Archiver) step(ctx context.Context, s *state.State, id int) error {
 	d := s.Databases[id]
 	members := t.Servers.Reachable(d)
 	if len(members) == 0 {
-		return errors.New("none of its machines answers")
+		return errors.New("none of its machines is responding")
 	}
 	all := directives(s, d)
 	if at := t.behind(s, d, members); at != 0 && all[1] != "" {
-		return control.Later(fmt.Sprintf("machine %d to know how one gets into the place", at))
+		return control.Later(fmt.Sprintf("waiting for machine %d to receive the credentials of the backup location", at))
 	}
 	has, err := t.Servers.Command(ctx, s, d, members[0], []any{"CONFIG", "GET", archiveDirective})
 	if err != nil {
@@ -90,7 +90,7 @@ func (t *Archiver) step(ctx context.Context, s *state.State, id int) error {
 	switch knows, on := strings.Contains(has[0], archiveDirective), strings.Contains(has[0], plan.ArchiveFiles); {
 	case all[1] == "" && !on: // an adopted server may have an archive of its own, and goes on with it
 	case !knows:
-		return errors.New("its release writes no archives: upgrade the database")
+		return errors.New("its release does not support log archives: upgrade the database")
 	default:
 		command := []any{"CONFIG", "SET"}
 		for _, word := range all {

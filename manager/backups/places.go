@@ -74,7 +74,7 @@ func (l *Looker) Look(ctx context.Context, q *Question) (string, error) {
 	why := command.ReplaceAllString(jobs.Clean(strings.TrimSpace(lines[len(lines)-1])), "")
 	switch {
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("no answer within %s. %s", LooksIn, why)
+		return "", fmt.Errorf("no response within %s. %s", LooksIn, why)
 	case why == "":
 		return "", err
 	}

@@ -45,7 +45,7 @@ type Changer interface {
 // SetMost changes how many backups may run at the same time. Those that run go on.
 func SetMost(ctx context.Context, c Changer, who string, n int) (*state.State, error) {
 	if n < 1 || n > mostOfAll {
-		return nil, state.Invalid("invalid_param", "max_simultaneous_backups: %d isn't from 1 to %d", n, mostOfAll)
+		return nil, state.Invalid("invalid_param", "max_simultaneous_backups: %d must be between 1 and %d", n, mostOfAll)
 	}
 	return c.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		was := most(s)

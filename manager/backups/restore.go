@@ -46,7 +46,7 @@ func (a *answers) restore(r *route.Request) (any, error) {
 	}
 	switch {
 	case in.Replace && in.Name != "":
-		return nil, state.Invalid("invalid_param", "replace has the database itself get the data, and name a new one: only one of them can be")
+		return nil, state.Invalid("invalid_param", "replace and name are mutually exclusive: replace restores into this database, and name into a new one")
 	case in.Replace:
 		one, err := actions.Begin(r.Context(), a, request(a.State(), wanted, d.ID, a.Up), a.Up)
 		if err != nil {
@@ -54,7 +54,7 @@ func (a *answers) restore(r *route.Request) (any, error) {
 		}
 		return map[string]any{"uid": d.ID, "name": d.Wanted.Name, "action_uid": one.ID}, nil
 	case !r.Who.MayEverywhere(access.CreateDatabase):
-		return nil, &state.Problem{Code: "unauthorized_action", Text: fmt.Sprintf("that makes a new database, which needs the right %s for the whole cluster", access.CreateDatabase)}
+		return nil, &state.Problem{Code: "unauthorized_action", Text: fmt.Sprintf("restoring into a new database requires the permission %s for the whole cluster", access.CreateDatabase)}
 	}
 	if err := a.refuse(r.Context(), d.ID, wanted); err != nil {
 		return nil, err
@@ -103,9 +103,9 @@ func (a *answers) refuse(ctx context.Context, id int, wanted *plan.Restore) erro
 	case found < 0 && wanted.Backup == "":
 		return state.Invalid("backup_not_found", "there is no good backup at %s", all.Place)
 	case found < 0:
-		return state.Invalid("backup_not_found", "backup: %s isn't there, at %s", wanted.Backup, all.Place)
+		return state.Invalid("backup_not_found", "backup: %s does not exist at %s", wanted.Backup, all.Place)
 	case all.Backups[found].State == "missing":
-		return state.Invalid("backup_not_found", "backup: %s is missing: somebody has deleted it at %s", wanted.Backup, all.Place)
+		return state.Invalid("backup_not_found", "backup: %s is missing: it was deleted from %s", wanted.Backup, all.Place)
 	case all.Backups[found].State == "damaged", all.Backups[found].State == "unreadable":
 		b := all.Backups[found]
 		return state.Invalid("backup_not_found", "backup: %s at %s is %s (%s): choose another backup", b.ID, all.Place, b.State, b.Problem)

@@ -76,7 +76,7 @@ func TestRoutes(t *testing.T) {
 	if got := ask(t, m, "POST /v1/bdbs/1/backups", ""); !strings.Contains(got, "action_uid") {
 		t.Error(got)
 	}
-	if got := ask(t, m, "POST /v1/bdbs/1/backups", ""); !strings.Contains(got, "there is a scheduled-backup already") {
+	if got := ask(t, m, "POST /v1/bdbs/1/backups", ""); !strings.Contains(got, "another scheduled-backup is already running") {
 		t.Error(got)
 	}
 	if text := look(); v.Running == nil || v.Running.Progress != 40 {
@@ -97,10 +97,10 @@ func TestRoutes(t *testing.T) {
 	}
 	for _, one := range []struct{ request, body, want string }{
 		{"PUT /v1/bdbs/1/actions/backup_reset_status", "", "{}"},
-		{"POST /v1/bdbs/1/actions/export", `{}`, "to is missing"},
-		{"POST /v1/bdbs/1/actions/export", `{"export_location":{"type":"mount_point","path":"/mnt/x"}}`, "Only who runs a manager"},
-		{"POST /v1/bdbs/1/actions/import", `{"dataset_import_sources":[]}`, "it can be 1 to"},
-		{"POST /v1/bdbs/9/actions/import", `{"dataset_import_sources":["x"]}`, "there is no database 9"},
+		{"POST /v1/bdbs/1/actions/export", `{}`, "to is required"},
+		{"POST /v1/bdbs/1/actions/export", `{"export_location":{"type":"mount_point","path":"/mnt/x"}}`, "Only the system user running a manager"},
+		{"POST /v1/bdbs/1/actions/import", `{"dataset_import_sources":[]}`, "0 locations given, but 1 to"},
+		{"POST /v1/bdbs/9/actions/import", `{"dataset_import_sources":["x"]}`, "database 9 does not exist"},
 		{"POST /v1/bdbs/1/actions/import", `{"dataset_import_sources":[{"type":"url","url":"https://ann:hush@h/a.rdb"},"b.rdb"],"email_notification":true}`, "Import was triggered"},
 	} {
 		if got := ask(t, m, one.request, one.body); !strings.Contains(got, one.want) || strings.Contains(got, "hush") {
@@ -132,7 +132,7 @@ func TestWish(t *testing.T) {
 		t.Fatalf("%s %v %v", rest, w, err)
 	}
 	m.refuse = errors.New("530 login incorrect")
-	if err := w.Try(t.Context(), m.State(), 1, m); err == nil || err.Error() != "backup_location: ftp://h/x can't have backups: 530 login incorrect" {
+	if err := w.Try(t.Context(), m.State(), 1, m); err == nil || err.Error() != "backup_location: cannot store backups at ftp://h/x: 530 login incorrect" {
 		t.Errorf("%v", err)
 	}
 	m.refuse = nil
@@ -186,7 +186,7 @@ func TestRestore(t *testing.T) {
 	m.Set(t, func(s *state.State) {
 		s.Databases[2] = &state.Database{ID: 2, Status: state.Active, Wanted: state.Wanted{Name: "bare"}}
 	})
-	if got := ask(t, m, "POST /v1/bdbs/2/actions/restore", `{}`); !strings.Contains(got, "no place for backups") {
+	if got := ask(t, m, "POST /v1/bdbs/2/actions/restore", `{}`); !strings.Contains(got, "has no backup location") {
 		t.Errorf("without a place: %s", got)
 	}
 	m.refuse = errors.New("connection refused")
@@ -208,12 +208,12 @@ func TestRestore(t *testing.T) {
 	}
 	m.stored = `{"backups":[{"id":"orders-1-id-20261221","series":"orders-1-id","state":"good"},{"id":"orders-1-id-20261220","series":"orders-1-id","state":"missing"}]}`
 	for _, one := range []struct{ body, want string }{
-		{`{"time":"2026-12-21T14:03:20Z"}`, "has no archive"},
-		{`{"backup":"orders-1-id-20261219"}`, "orders-1-id-20261219 isn't there"},
+		{`{"time":"2026-12-21T14:03:20Z"}`, "has no log archive"},
+		{`{"backup":"orders-1-id-20261219"}`, "orders-1-id-20261219 does not exist"},
 		{`{"backup":"orders-1-id-20261220"}`, "orders-1-id-20261220 is missing"},
-		{`{"backup":"../x"}`, "their names begin with orders-1-id"},
-		{`{"backup":"orders-1-id-/../x"}`, "their names begin with orders-1-id"},
-		{`{"replace":true,"name":"x"}`, "only one of them"},
+		{`{"backup":"../x"}`, "whose backup names begin with orders-1-id"},
+		{`{"backup":"orders-1-id-/../x"}`, "whose backup names begin with orders-1-id"},
+		{`{"replace":true,"name":"x"}`, "replace and name are mutually exclusive"},
 		{`{"backup":"orders-1-id-20261221"}`, `"name":"orders-restored"`},
 	} {
 		if m.State().Databases[7] != nil {

@@ -93,7 +93,7 @@ func how(s *state.State, database int, kind state.ActionKind, r *plan.Record, fa
 	case a.Status == state.ActionCompleted:
 		return "succeeded", 100, "", stamp(a.Ended)
 	case a.Status == state.ActionCancelled:
-		return "failed", 0, "somebody has called it off", nil
+		return "failed", 0, "it was canceled", nil
 	}
 	return "failed", 0, a.Text, nil
 }

@@ -48,7 +48,7 @@ func later(err error) error {
 // Forget deletes what was wanted for databases that are gone.
 func Forget(c Cluster) control.Task {
 	return control.Task{
-		Name: "forget the backups' settings of databases that are gone",
+		Name: "remove the backup settings of deleted databases",
 		Due:  func(s *state.State, _ int) bool { return len(plan.Forgotten(s)) > 0 },
 		Step: func(ctx context.Context, _ *state.State, _ int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {

@@ -130,7 +130,7 @@ func TestWaits(t *testing.T) {
 	}
 	c = saved(t, 1)
 	var waits control.Later
-	if _, err := step(t, c, 1, func(int) bool { return false }); !errors.As(err, &waits) || !strings.Contains(waits.Error(), "no machine") {
+	if _, err := step(t, c, 1, func(int) bool { return false }); !errors.As(err, &waits) || !strings.Contains(waits.Error(), "no eligible machine") {
 		t.Errorf("%v", err)
 	}
 	c.Set(t, func(s *state.State) {

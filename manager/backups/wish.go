@@ -80,7 +80,7 @@ func (w *Wish) Try(ctx context.Context, s *state.State, database int, p Places) 
 		return err
 	}
 	if _, err := p.Look(ctx, &Question{Database: database, Location: is.Location, Test: true}); err != nil {
-		return state.Invalid("invalid_backup_location", "backup_location: %s can't have backups: %v", is.Location.Shown(), err)
+		return state.Invalid("invalid_backup_location", "backup_location: cannot store backups at %s: %v", is.Location.Shown(), err)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (w *Wish) Store(ctx context.Context, c Cluster, who string, database int) (
 }
 
 func noDatabase(id int) error {
-	return &state.Problem{Code: "db_not_found", Text: "there is no database " + strconv.Itoa(id), Missing: true}
+	return &state.Problem{Code: "db_not_found", Text: "database " + strconv.Itoa(id) + " does not exist", Missing: true}
 }
 
 // onlyRead returns the fields that answers have and that nobody can set.

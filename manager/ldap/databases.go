@@ -92,7 +92,7 @@ type Teller struct {
 
 // Task is what the leading manager does.
 func (t *Teller) Task() control.Task {
-	return control.Task{Name: "tell a database of the directory of users", Of: (*state.State).DatabaseIDs, Due: t.Due, Step: t.Step}
+	return control.Task{Name: "apply the LDAP settings to a database", Of: (*state.State).DatabaseIDs, Due: t.Due, Step: t.Step}
 }
 
 // text identifies what a database is to know, and who says so.
@@ -119,7 +119,7 @@ func (t *Teller) Step(ctx context.Context, s *state.State, id int) error {
 	d := s.Databases[id]
 	members := t.Reachable(d)
 	if len(members) == 0 {
-		return errors.New("none of its machines answers")
+		return errors.New("none of its machines is responding")
 	}
 	all := directives(s)
 	command := []any{"CONFIG", "SET"}
@@ -134,7 +134,7 @@ func (t *Teller) Step(ctx context.Context, s *state.State, id int) error {
 	switch {
 	case all[1] == "" && !on:
 	case !knows:
-		return errors.New("its release knows no directories of users: upgrade the database")
+		return errors.New("its release does not support LDAP: upgrade the database")
 	default:
 		if _, err := t.Operate(ctx, s, d, members[0], command); err != nil {
 			return err

@@ -41,7 +41,7 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 	var tried *state.State
 	s, err := e.Change(ctx, e.By.Name, func(s *state.State) ([]system.Event, error) {
 		if s.Format < state.RoleObjects {
-			return nil, &state.Problem{Code: "busy", Text: "not all machines have a release that knows roles: upgrade their managers first", Busy: true}
+			return nil, &state.Problem{Code: "busy", Text: "some machines run a release that does not support roles: upgrade their managers first", Busy: true}
 		}
 		before := administrated(s)
 		what, text, err := edit(s)
@@ -50,7 +50,7 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 		}
 		if (before || administrated(s)) && !e.By.MayEverywhere(access.UpdateCluster) {
 			return nil, &state.Problem{Code: "unauthorized_action",
-				Text: "only administrators can change this while a group of the directory stands for administrators, or make one stand for them"}
+				Text: "only administrators can map a group to an administrator role, or change these settings while such a mapping exists"}
 		}
 		if tried = s; e.Try || what == "" {
 			return nil, nil
@@ -119,7 +119,7 @@ func described(was, is *Settings) string {
 		switch old, new := string(before[name]), string(now[name]); {
 		case old == new:
 		case name == "bind_pass" || name == "ca_cert":
-			all = append(all, "another "+name)
+			all = append(all, name+" changed")
 		case old == "":
 			all = append(all, name+" "+new)
 		default:
@@ -157,7 +157,7 @@ func (e Editor) Remove(ctx context.Context) error {
 
 // missing says that there is no such mapping.
 func missing(id int) error {
-	return &state.Problem{Code: "ldap_mapping_not_exist", Text: fmt.Sprintf("there is no mapping %d", id), Missing: true}
+	return &state.Problem{Code: "ldap_mapping_not_exist", Text: fmt.Sprintf("mapping %d does not exist", id), Missing: true}
 }
 
 // Map changes a mapping, or with the number 0 adds one, by the fields that a JSON object has.

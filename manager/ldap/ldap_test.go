@@ -114,7 +114,7 @@ func TestEditor(t *testing.T) {
 	for _, e := range events {
 		text += e.Text + "\n"
 	}
-	if strings.Contains(text, `s \"1\"`) || strings.Contains(text, `s "1"`) || !strings.Contains(text, "another bind_pass") || !strings.Contains(text, `user_dn_template "uid=%u,dc=x", was ""`) {
+	if strings.Contains(text, `s \"1\"`) || strings.Contains(text, `s "1"`) || !strings.Contains(text, "bind_pass changed") || !strings.Contains(text, `user_dn_template "uid=%u,dc=x", was ""`) {
 		t.Errorf("the log has %s", text)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNone is returned where nobody of a directory can log in to the managers.
-var ErrNone = errors.New("the managers ask no directory")
+var ErrNone = errors.New("LDAP is not enabled for the managers")
 
 // People are those whom the directory knows. It implements access.Directory. Safe for concurrent use.
 type People struct {
@@ -35,7 +35,7 @@ func (p *People) Authenticate(ctx context.Context, name, password string) (group
 	case errors.Is(err, directory.ErrWrong):
 		return nil, err
 	case err != nil:
-		return nil, &state.Problem{Code: "directory_unavailable", Text: "nobody of the directory can log in now: " + err.Error(), Busy: true}
+		return nil, &state.Problem{Code: "directory_unavailable", Text: "LDAP logins are unavailable: " + err.Error(), Busy: true}
 	}
 	return groups, nil
 }
@@ -73,7 +73,7 @@ type Result struct {
 func Test(ctx context.Context, s *state.State, name, password string) ([]Result, error) {
 	c := Of(s)
 	if c == nil {
-		return nil, &state.Problem{Code: "ldap_not_configured", Text: "no directory is configured: \"quorate manager ldap set\", or PUT /v1/cluster/ldap, does that", Missing: true}
+		return nil, &state.Problem{Code: "ldap_not_configured", Text: "LDAP is not configured: use \"quorate manager ldap set\" or PUT /v1/cluster/ldap", Missing: true}
 	}
 	conf, err := c.config()
 	if err != nil {

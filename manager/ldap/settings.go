@@ -115,7 +115,7 @@ func (c *Settings) config() (directory.Config, error) {
 	}
 	cas := x509.NewCertPool()
 	if !cas.AppendCertsFromPEM([]byte(c.CACert)) {
-		return d, fmt.Errorf("ca_cert has no certificate in PEM form")
+		return d, fmt.Errorf("ca_cert contains no PEM certificate")
 	}
 	d.TLS = &tls.Config{RootCAs: cas, MinVersion: tls.VersionTLS12}
 	return d, nil
@@ -125,13 +125,13 @@ func (c *Settings) config() (directory.Config, error) {
 func (c *Settings) check() *state.Problem {
 	switch {
 	case c.UserDNTemplate != "" && c.UserDNQuery != nil, c.DNGroupAttr != "" && c.DNGroupQuery != nil:
-		return state.Invalid("illegal_fields_combination", "user_dn_template and user_dn_query exclude each other, as do dn_group_attr and dn_group_query")
+		return state.Invalid("illegal_fields_combination", "user_dn_template and user_dn_query are mutually exclusive, as are dn_group_attr and dn_group_query")
 	case c.DNGroupAttr == "" && c.DNGroupQuery == nil:
-		return state.Invalid("illegal_fields_combination", "nothing says how a user's groups are found: dn_group_attr or dn_group_query")
+		return state.Invalid("illegal_fields_combination", "dn_group_attr or dn_group_query is required to find a user's groups")
 	case c.Timeout < 5 || c.Timeout > 60:
-		return state.Invalid("illegal_fields_combination", "directory_timeout_s is from 5 to 60")
+		return state.Invalid("illegal_fields_combination", "directory_timeout_s must be between 5 and 60")
 	case c.CacheTTL < 0 || c.CacheTTL > 24*3600:
-		return state.Invalid("illegal_fields_combination", "cache_ttl is from 0 to 86400 seconds")
+		return state.Invalid("illegal_fields_combination", "cache_ttl must be between 0 and 86400 seconds")
 	}
 	d, err := c.config()
 	if err == nil {
@@ -149,28 +149,28 @@ const maxGroup = 256
 // check returns what is wrong with a mapping, nil if nothing is.
 func (m *Mapping) check(s *state.State) *state.Problem {
 	if m.Name == "" || m.DN+m.Group == "" || len(m.Roles) == 0 {
-		return state.Invalid("missing_field", "name, dn and role_uids are needed, or for single sign-on group in place of dn")
+		return state.Invalid("missing_field", "name, dn and role_uids are required; for single sign-on, use group instead of dn")
 	}
 	if m.DN != "" && m.Group != "" {
-		return state.Invalid("illegal_fields_combination", "dn is a group of a directory, and group one of single sign-on: make a mapping for each")
+		return state.Invalid("illegal_fields_combination", "dn (LDAP) and group (single sign-on) are mutually exclusive: create a mapping for each")
 	}
 	if problem := state.CheckName(m.Name); problem != nil {
 		return state.Invalid("invalid_name_param", "%s", problem.Text)
 	}
 	if len(m.Group) > maxGroup || strings.ContainsFunc(m.Group, unicode.IsControl) {
-		return state.Invalid("invalid_param", "group: %.80q isn't the name of a group", m.Group)
+		return state.Invalid("invalid_param", "group: %.80q is not a valid group name", m.Group)
 	}
 	if m.Group == "" && (len(m.DN) > 4096 || !directory.IsDN(m.DN)) {
-		return state.Invalid("invalid_dn_param", "%.200q isn't the DN of a group, such as cn=admins,ou=groups,dc=example", m.DN)
+		return state.Invalid("invalid_dn_param", "%.200q is not a valid group DN, such as cn=admins,ou=groups,dc=example", m.DN)
 	}
 	for i, id := range m.Roles {
 		if s.Roles[id] == nil || slices.Contains(m.Roles[:i], id) {
-			return state.Invalid("invalid_role_uids_param", "role_uids: there is no role %d, or it stands there twice", id)
+			return state.Invalid("invalid_role_uids_param", "role_uids: role %d does not exist or is listed twice", id)
 		}
 	}
 	for _, other := range Mappings(s) {
 		if other.ID != m.ID && other.Name == m.Name {
-			return &state.Problem{Code: "name_already_exists", Text: "mapping " + strconv.Itoa(other.ID) + " has this name", Busy: true}
+			return &state.Problem{Code: "name_already_exists", Text: "mapping " + strconv.Itoa(other.ID) + " already has this name", Busy: true}
 		}
 	}
 	return nil

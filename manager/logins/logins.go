@@ -60,7 +60,7 @@ func Routes(c Cluster) []*route.Route {
 		limit := usual
 		if text := r.URL.Query().Get("limit"); text != "" {
 			if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > most {
-				return nil, state.Invalid("invalid_param", "limit is a number from 1 to %d", most)
+				return nil, state.Invalid("invalid_param", "limit must be a number between 1 and %d", most)
 			}
 		}
 		return Refused(r.Context(), c, r.State, d, limit)
@@ -70,7 +70,7 @@ func Routes(c Cluster) []*route.Route {
 // Refused returns what a database has refused lately, the newest first.
 func Refused(ctx context.Context, c Cluster, s *state.State, d *state.Database, limit int) ([]Refusal, error) {
 	var logs [][]security.Entry
-	failed := errors.New("none of its machines answers")
+	failed := errors.New("none of its machines is responding")
 	for _, at := range c.Reachable(d) {
 		texts, err := c.Command(ctx, s, d, at, command("refused"))
 		var entries []security.Entry
@@ -85,9 +85,9 @@ func Refused(ctx context.Context, c Cluster, s *state.State, d *state.Database, 
 	}
 	if logs == nil {
 		if strings.Contains(failed.Error(), "unknown subcommand") {
-			return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("the servers of %s have a release that doesn't tell: quorate manager database upgrade %[1]s", d.Wanted.Name), Busy: true}
+			return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("the release of %s does not support this log. To upgrade it, run: quorate manager database upgrade %[1]s", d.Wanted.Name), Busy: true}
 		}
-		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("the log of %s can't be read: %v", d.Wanted.Name, failed), Busy: true}
+		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("cannot read the log of %s: %v", d.Wanted.Name, failed), Busy: true}
 	}
 	all := []Refusal{}
 	for _, e := range security.Merge(limit, logs...) {

@@ -29,7 +29,7 @@ func IdleFor(s *state.State) time.Duration {
 // CheckIdle returns what is wrong with a number of minutes, nil if nothing is.
 func CheckIdle(minutes int) *state.Problem {
 	if most := int(Longest.Minutes()); minutes < 1 || minutes > most {
-		return state.Invalid("invalid_param", "cm_session_timeout_minutes: %d isn't from 1 to %d", minutes, most)
+		return state.Invalid("invalid_param", "cm_session_timeout_minutes: %d must be between 1 and %d", minutes, most)
 	}
 	return nil
 }

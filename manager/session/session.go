@@ -44,11 +44,11 @@ const Background = "Quorate-Background"
 
 var (
 	// ErrNone is returned for a request without a cookie.
-	ErrNone = errors.New("nobody is logged in")
+	ErrNone = errors.New("not logged in")
 	// ErrEnded is returned for what isn't good, or not any more.
-	ErrEnded = errors.New("the login has ended: log in again")
+	ErrEnded = errors.New("the session has ended: log in again")
 	// ErrElsewhere is returned for a request that wants to change something, and doesn't come from a page of this server.
-	ErrElsewhere = errors.New("a page of another site has sent this request, or none: with a cookie only pages of this one may change anything")
+	ErrElsewhere = errors.New("cross-origin request refused: with a session cookie, only pages served by this manager may make changes")
 )
 
 // Cluster is what this package needs of a manager.
@@ -76,11 +76,11 @@ func (a *Sessions) now() time.Time {
 func (a *Sessions) Begin(w http.ResponseWriter, who *access.Principal) error {
 	switch {
 	case who.How != access.Password: // else one could follow the other for ever
-		return state.Invalid("unauthorized_action", "a session begins with a password")
+		return state.Invalid("unauthorized_action", "starting a session requires a password")
 	case who.Expired:
-		return &state.Problem{Code: "password_expired", Text: "the password has to be replaced first: PUT /v1/users/password"}
+		return &state.Problem{Code: "password_expired", Text: "the password has expired: change it with PUT /v1/users/password"}
 	case !who.May(access.OwnAccount):
-		return &state.Problem{Code: "unauthorized_action", Text: who.Name + " has no role that may use the managers"}
+		return &state.Problem{Code: "unauthorized_action", Text: who.Name + " has no role that allows cluster management"}
 	}
 	s := a.Cluster.State()
 	t := ticketOf(s, who)
@@ -102,7 +102,7 @@ func (a *Sessions) give(w http.ResponseWriter, s *state.State, t *ticket) error 
 		return err
 	}
 	if len(text) > mostCookie {
-		return state.Invalid("invalid_param", "%.80q belongs to too many groups that stand for roles", t.Name)
+		return state.Invalid("invalid_param", "%.80q belongs to too many groups that are mapped to roles", t.Name)
 	}
 	http.SetCookie(w, cookie(text, 0)) // it also ends with the browser
 	return nil

@@ -18,7 +18,7 @@ func bounded(c *http.Client) *http.Client {
 	}
 	next.Transport = brief{next.Transport}
 	next.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
-		return errors.New("it redirects to " + r.URL.Redacted() + ": name the address where it answers itself")
+		return errors.New("the provider redirects to " + r.URL.Redacted() + ": configure its final URL")
 	}
 	return &next
 }

@@ -23,7 +23,7 @@ type Logins struct {
 func (l *Logins) provider() (*Provider, *Settings, error) {
 	s := l.State()
 	if s == nil {
-		return nil, nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine isn't in a cluster", Busy: true}
+		return nil, nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
 	}
 	c := Of(s)
 	if c == nil || !c.ControlPlane {
@@ -45,7 +45,7 @@ func (l *Logins) provider() (*Provider, *Settings, error) {
 }
 
 func absent() error {
-	return &state.Problem{Code: "sso_not_configured", Text: "nobody logs in by single sign-on here: \"quorate manager sso set\", or PUT /v1/cluster/sso, begins that", Missing: true}
+	return &state.Problem{Code: "sso_not_configured", Text: "single sign-on is not configured: use \"quorate manager sso set\" or PUT /v1/cluster/sso", Missing: true}
 }
 
 // Start sends a browser to the provider. The parameter back is the page of this server to go on with.

@@ -20,12 +20,8 @@ const (
 `
 	goesOn = `<meta http-equiv="refresh" content="0; url=%s">
 `
-	loggedIn = `<p>You are logged in: <a href="%s">go on</a></p>
-`
-	failed = `<h1>You aren’t logged in</h1>
-<p>%s</p>
-<p><a href="%s">Try again</a>, or <a href="/">log in with a password</a></p>
-`
+	loggedIn = "<p>You are logged in. <a href=\"%s\">Continue</a></p>\n"
+	failed   = "<h1>Login failed</h1>\n<p>%s</p>\n<p><a href=\"%s\">Try again</a>, or <a href=\"/\">log in with a password</a></p>\n"
 )
 
 // Show answers a browser that comes from the provider: with the page to go on with, a path of this server, or, if it isn't "", what is wrong.

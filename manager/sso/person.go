@@ -34,14 +34,14 @@ func (p *Provider) person(claims map[string]any) (who Person, err error) {
 	who.Name, _ = claims[p.conf.NameClaim].(string)
 	switch {
 	case who.Name == "":
-		return Person{}, fmt.Errorf("the provider's ID token has no %q, which was to be the name", p.conf.NameClaim)
+		return Person{}, fmt.Errorf("the provider's ID token has no claim %q, which is configured as the user name", p.conf.NameClaim)
 	case p.conf.NameClaim == emailClaim && unverified(claims): // anybody could have entered it
-		return Person{}, fmt.Errorf("the provider doesn't know whether %q is this user's address", cut(who.Name))
+		return Person{}, fmt.Errorf("the provider has not verified the email address %q", cut(who.Name))
 	}
 	switch groups := claims[p.conf.GroupsClaim].(type) {
 	case nil:
 		if p.tooManyGroups(claims) {
-			return Person{}, errors.New("this user has more groups than the provider puts into a token: have it send only those that are assigned to this program")
+			return Person{}, errors.New("the user has more groups than the provider includes in a token: configure it to send only the groups assigned to this application")
 		}
 	case string:
 		who.Groups = []string{groups}
@@ -49,12 +49,12 @@ func (p *Provider) person(claims map[string]any) (who Person, err error) {
 		for _, g := range groups {
 			name, ok := g.(string)
 			if !ok {
-				return Person{}, fmt.Errorf("the provider's ID token has something in %q that is no text", p.conf.GroupsClaim)
+				return Person{}, fmt.Errorf("the claim %q in the provider's ID token contains a value that is not a string", p.conf.GroupsClaim)
 			}
 			who.Groups = append(who.Groups, name)
 		}
 	default:
-		return Person{}, fmt.Errorf("%q in the provider's ID token is no list of names", p.conf.GroupsClaim)
+		return Person{}, fmt.Errorf("the claim %q in the provider's ID token is not a list of names", p.conf.GroupsClaim)
 	}
 	return who, nil
 }

@@ -89,7 +89,7 @@ func TestSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if log := fmt.Sprint(events); strings.Contains(log, ssotest.Secret) || !strings.Contains(log, "scopes groups, was -") || !strings.Contains(log, "another client_secret") {
+	if log := fmt.Sprint(events); strings.Contains(log, ssotest.Secret) || !strings.Contains(log, "scopes groups, was -") || !strings.Contains(log, "client_secret changed") {
 		t.Errorf("the log has %s", log)
 	}
 }

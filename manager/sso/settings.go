@@ -104,7 +104,7 @@ func (c *Settings) config(cluster *state.Cluster) (Config, error) {
 	}
 	cas := x509.NewCertPool()
 	if !cas.AppendCertsFromPEM([]byte(c.Issuer.CACert)) {
-		return conf, fmt.Errorf("issuer.ca_cert has no certificate in PEM form")
+		return conf, fmt.Errorf("issuer.ca_cert contains no PEM certificate")
 	}
 	way := http.DefaultTransport.(*http.Transport).Clone()
 	way.TLSClientConfig = &tls.Config{RootCAs: cas, MinVersion: tls.VersionTLS12}
@@ -120,13 +120,13 @@ func (c *Settings) check(cluster *state.Cluster) *state.Problem {
 	at, err := url.Parse(c.Service.Address)
 	switch {
 	case c.Protocol != protocol:
-		return state.Invalid("invalid_param", "protocol: %.40q isn't known here, but oidc (OpenID Connect)", c.Protocol)
+		return state.Invalid("invalid_param", "protocol: %.40q is not supported; use oidc (OpenID Connect)", c.Protocol)
 	case c.Issuer.ID == "" || c.OIDC.ClientID == "":
-		return state.Invalid("missing_field", "issuer.id, the URL of the provider, and oidc.client_id, his name for this cluster, are needed")
+		return state.Invalid("missing_field", "issuer.id (the provider's URL) and oidc.client_id (this cluster's client ID at the provider) are required")
 	case err != nil || at.Path != "" || at.RawQuery != "":
-		return state.Invalid("invalid_param", "service.address: %.200q isn't an address without a path, such as https://console.example.com:8443", c.Service.Address)
+		return state.Invalid("invalid_param", "service.address: %.200q must be a URL without a path, such as https://console.example.com:8443", c.Service.Address)
 	case len(c.OIDC.Scopes) > mostScopes || slices.ContainsFunc(c.OIDC.Scopes, func(one string) bool { return one == "" || strings.ContainsAny(one, " \"\\") }):
-		return state.Invalid("invalid_param", "oidc.scopes: up to %d words", mostScopes)
+		return state.Invalid("invalid_param", "oidc.scopes: expected at most %d scopes, each a single word", mostScopes)
 	}
 	conf, err := c.config(cluster)
 	if err == nil {
@@ -170,10 +170,10 @@ func described(was, is *Settings) string {
 		}
 	}
 	if was.OIDC.ClientSecret != is.OIDC.ClientSecret {
-		all = append(all, "another client_secret")
+		all = append(all, "client_secret changed")
 	}
 	if was.Issuer.CACert != is.Issuer.CACert {
-		all = append(all, "another ca_cert")
+		all = append(all, "ca_cert changed")
 	}
 	return strings.Join(all, "; ")
 }

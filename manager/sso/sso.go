@@ -85,7 +85,7 @@ func Open(conf Config) (*Provider, error) {
 		}
 	}
 	if conf.ClientID == "" {
-		return nil, errors.New("the provider's name for this cluster, the client ID, is missing")
+		return nil, errors.New("the client ID is missing")
 	}
 	block, err := aes.NewCipher(conf.Key)
 	if err != nil || len(conf.Key) != 32 {
@@ -111,11 +111,11 @@ func Open(conf Config) (*Provider, error) {
 func checkURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {
-		return fmt.Errorf("%.200q isn't a URL such as https://login.example.com", text)
+		return fmt.Errorf("%.200q is not a valid URL, such as https://login.example.com", text)
 	}
 	ip := net.ParseIP(u.Hostname())
 	if here := u.Hostname() == "localhost" || ip != nil && ip.IsLoopback(); u.Scheme != "https" && (u.Scheme != "http" || !here) {
-		return fmt.Errorf("%.200q has no TLS: whoever is on the way could log in as anybody", text)
+		return fmt.Errorf("%.200q must use https, or an attacker on the network could log in as any user", text)
 	}
 	return nil
 }
@@ -151,10 +151,10 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 	http.SetCookie(w, p.cookie("", -time.Second)) // it was for this once
 	q := r.URL.Query()
 	if subtle.ConstantTimeCompare([]byte(q.Get("state")), []byte(v.State)) != 1 {
-		return who, "", Stray{"this isn't the answer to the login that this browser has begun: begin again"}
+		return who, "", Stray{"the response does not match the login that this browser started: log in again"}
 	}
 	if refusal := q.Get("error"); refusal != "" {
-		return who, "", fmt.Errorf("the provider lets nobody in: %q %q", cut(refusal), cut(q.Get("error_description")))
+		return who, "", fmt.Errorf("the provider refused the login: %q %q", cut(refusal), cut(q.Get("error_description")))
 	}
 	found, err := p.discover()
 	if err != nil {
@@ -164,11 +164,11 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 	defer cancel()
 	answer, err := p.oauth(found).Exchange(ctx, q.Get("code"), oauth2.VerifierOption(v.Verifier))
 	if err != nil {
-		return who, "", fmt.Errorf("the provider doesn't take the code: %w", shortened(err))
+		return who, "", fmt.Errorf("the provider rejected the authorization code: %w", shortened(err))
 	}
 	raw, ok := answer.Extra("id_token").(string)
 	if !ok {
-		return who, "", errors.New("the provider sends no ID token: it doesn't take this for a login by OpenID Connect")
+		return who, "", errors.New("the provider sent no ID token: it did not treat the request as an OpenID Connect login")
 	}
 	token, err := found.Verifier(&oidc.Config{ClientID: p.conf.ClientID, Now: p.conf.Now}).Verify(ctx, raw)
 	if err != nil {
@@ -182,7 +182,7 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 		return who, "", fmt.Errorf("the provider's ID token: %w", shortened(err))
 	}
 	if azp, ok := claims["azp"].(string); ok && azp != p.conf.ClientID { // OpenID Connect Core, 3.1.3.7
-		return who, "", errors.New("the provider's ID token was made for another program")
+		return who, "", errors.New("the provider's ID token was issued for another client")
 	}
 	if err := p.addUserInfo(ctx, found, answer, claims); err != nil {
 		return who, "", err
@@ -201,7 +201,7 @@ type visit struct {
 }
 
 func (p *Provider) visitOf(r *http.Request) (v visit, err error) {
-	lost := Stray{"this browser has begun no login here, or too long ago: begin again"}
+	lost := Stray{"this browser has not started a login, or the login has expired: log in again"}
 	c, err := r.Cookie(cookieName)
 	if err != nil {
 		return v, lost
@@ -270,7 +270,7 @@ func (p *Provider) discover() (*oidc.Provider, error) {
 		return p.found, nil
 	}
 	if err != nil {
-		p.problem = fmt.Errorf("the provider %s doesn't say how people log in there: %w", p.conf.Issuer, shortened(err))
+		p.problem = fmt.Errorf("OpenID Connect discovery failed for the provider %s: %w", p.conf.Issuer, shortened(err))
 		return nil, p.problem
 	}
 	p.found = found

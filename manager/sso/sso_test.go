@@ -103,21 +103,21 @@ func TestTokens(t *testing.T) {
 		change           func(map[string]any, *ssotest.Header)
 	}{
 		{"another program's", login, "error: the provider's ID token: oidc: expected audience", set("aud", "other")},
-		{"made for another program", login, "error: the provider's ID token was made for another program", set("aud", []string{"quorate", "other"}, "azp", "other")},
+		{"made for another program", login, "error: the provider's ID token was issued for another client", set("aud", []string{"quorate", "other"}, "azp", "other")},
 		{"another provider's", login, "error: the provider's ID token: oidc: id token issued by a different provider", set("iss", "https://other.test")},
 		{"an old one", login, "error: the provider's ID token: oidc: token is expired", set("exp", time.Now().Add(-time.Hour).Unix())},
 		{"of another login", login, "error: the provider's ID token is for another login", set("nonce", "x")},
 		{"without a nonce", login, "error: the provider's ID token is for another login", set("nonce", nil)},
 		{"another key", login, "error: the provider's ID token: failed to verify signature", func(_ map[string]any, h *ssotest.Header) { h.Key = p.Other }},
 		{"no signature", login, "error: the provider's ID token: ", func(_ map[string]any, h *ssotest.Header) { h.Alg = "none" }},
-		{"an address that anybody can enter", login, "error: the provider doesn't know whether", set("email_verified", false)},
-		{"nobody", login, `error: the provider's ID token has no "email"`, set("email", nil)},
+		{"an address that anybody can enter", login, "error: the provider has not verified the email address", set("email_verified", false)},
+		{"nobody", login, `error: the provider's ID token has no claim "email"`, set("email", nil)},
 		{"one group", login, `alice@example.com ["staff"] to /`, set("groups", "staff")},
 		{"no group", login, `alice@example.com [] to /`, set("groups", nil)},
-		{"too many groups", login, "error: this user has more groups", set("groups", nil, "_claim_names", map[string]string{"groups": "src1"},
+		{"too many groups", login, "error: the user has more groups", set("groups", nil, "_claim_names", map[string]string{"groups": "src1"},
 			"_claim_sources", map[string]any{"src1": map[string]string{"endpoint": "https://other.test"}})},
-		{"numbers for groups", login, `error: the provider's ID token has something in "groups"`, set("groups", []int{1})},
-		{"an object for groups", login, `error: "groups" in the provider's ID token is no list`, set("groups", map[string]string{"a": "b"})},
+		{"numbers for groups", login, `error: the claim "groups" in the provider's ID token contains a value`, set("groups", []int{1})},
+		{"an object for groups", login, `error: the claim "groups" in the provider's ID token is not a list`, set("groups", map[string]string{"a": "b"})},
 		{"other claims", byName, `alice ["x"] to /`, set("preferred_username", "alice", "roles", []string{"x"}, "email_verified", false)},
 	} {
 		p.Change(c.change)
@@ -152,12 +152,12 @@ func TestStrangeVisits(t *testing.T) {
 		name, query, want string
 		cookies           []*http.Cookie
 	}{
-		{"no cookie", "?code=x&state=" + state, "error: this browser has begun no login", nil},
-		{"damaged cookie", "?code=x&state=" + state, "error: this browser has begun no login", []*http.Cookie{{Name: cookie.Name, Value: "A" + cookie.Value[1:]}}},
-		{"another login", "?code=x&state=y", "error: this isn't the answer", []*http.Cookie{cookie}},
-		{"nothing", "", "error: this isn't the answer", []*http.Cookie{cookie}},
-		{"refused", "?error=access_denied&error_description=%3Cscript%3E%0A%22" + strings.Repeat("x", 1000) + "&state=" + state, `error: the provider lets nobody in: "access_denied" "<script>\n\"xxx`, []*http.Cookie{cookie}},
-		{"invented code", "?code=x&state=" + state, "error: the provider doesn't take the code: oauth2:", []*http.Cookie{cookie}},
+		{"no cookie", "?code=x&state=" + state, "error: this browser has not started a login", nil},
+		{"damaged cookie", "?code=x&state=" + state, "error: this browser has not started a login", []*http.Cookie{{Name: cookie.Name, Value: "A" + cookie.Value[1:]}}},
+		{"another login", "?code=x&state=y", "error: the response does not match", []*http.Cookie{cookie}},
+		{"nothing", "", "error: the response does not match", []*http.Cookie{cookie}},
+		{"refused", "?error=access_denied&error_description=%3Cscript%3E%0A%22" + strings.Repeat("x", 1000) + "&state=" + state, `error: the provider refused the login: "access_denied" "<script>\n\"xxx`, []*http.Cookie{cookie}},
+		{"invented code", "?code=x&state=" + state, "error: the provider rejected the authorization code: oauth2:", []*http.Cookie{cookie}},
 	} {
 		r, err := http.NewRequest("GET", callback+c.query, nil)
 		if err != nil {
@@ -191,7 +191,7 @@ func TestLateReturn(t *testing.T) {
 			return now
 		}
 	})
-	if got := visited(t, browser(), login); !strings.HasPrefix(got, "error: this browser has begun no login here, or too long ago") {
+	if got := visited(t, browser(), login); !strings.HasPrefix(got, "error: this browser has not started a login, or the login has expired") {
 		t.Error(got)
 	}
 }
@@ -199,8 +199,8 @@ func TestLateReturn(t *testing.T) {
 // TestBadProviders: what is wrong with a provider is said, and he is asked again later.
 func TestBadProviders(t *testing.T) {
 	pages := map[string]http.HandlerFunc{
-		"404 Not Found": http.NotFound,
-		"it redirects":  func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) },
+		"404 Not Found":          http.NotFound,
+		"the provider redirects": func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) },
 		"did not match": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			fmt.Fprint(w, `{"issuer":"https://other.test"}`)
@@ -218,7 +218,7 @@ func TestBadProviders(t *testing.T) {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { asked++; pages[want](w, r) }))
 		login := cluster(t, s.URL, nil)
 		for range 3 {
-			if got := visited(t, browser(), login); !strings.HasPrefix(got, "error: the provider "+s.URL+" doesn't say") || !strings.Contains(got, want) || len(got) > 1000 {
+			if got := visited(t, browser(), login); !strings.HasPrefix(got, "error: OpenID Connect discovery failed for the provider "+s.URL) || !strings.Contains(got, want) || len(got) > 1000 {
 				t.Errorf("%s: %s", want, got)
 			}
 		}
@@ -236,7 +236,7 @@ func TestOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, change := range map[string]func(*Config){
-		"has no TLS": func(c *Config) { c.Issuer = "http://a.test" }, "callback": func(c *Config) { c.Callback = "/c" },
+		"must use https": func(c *Config) { c.Issuer = "http://a.test" }, "callback": func(c *Config) { c.Callback = "/c" },
 		"client ID": func(c *Config) { c.ClientID = "" }, "32 bytes": func(c *Config) { c.Key = c.Key[:16] },
 	} {
 		c := good

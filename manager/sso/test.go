@@ -57,7 +57,7 @@ func Test(ctx context.Context, s *state.State) ([]ldap.Result, error) {
 		all = append(all, ldap.Result{Step: "groups requested", Skipped: true,
 			Text: `the provider offers the scope "groups", which is not requested: if logins have no groups, as with Okta, set scopes=groups`})
 	}
-	return append(all, ldap.Result{Step: "address known there", Skipped: true, Text: "only a login shows whether the provider sends people back to " + conf.Callback}), nil
+	return append(all, ldap.Result{Step: "address known there", Skipped: true, Text: "only a real login can verify that the provider redirects back to " + conf.Callback}), nil
 }
 
 // omitsGroupsScope reports whether the provider offers the scope "groups" and it is not requested.
@@ -88,7 +88,7 @@ func (p *Provider) keys(ctx context.Context) (string, error) {
 	defer answer.Body.Close()
 	set := jose.JSONWebKeySet{}
 	if err := json.NewDecoder(answer.Body).Decode(&set); err != nil || len(set.Keys) == 0 {
-		return "", fmt.Errorf("%s has no keys, with which the provider would sign (%s)", cut(says.Keys), answer.Status)
+		return "", fmt.Errorf("no signing keys found at %s (%s)", cut(says.Keys), answer.Status)
 	}
 	return says.Keys, nil
 }
@@ -99,12 +99,12 @@ func (p *Provider) known(ctx context.Context) error {
 	var refused *oauth2.RetrieveError
 	if !errors.As(err, &refused) {
 		if err == nil {
-			return errors.New("the provider takes any code, and so lets in anybody")
+			return errors.New("the provider accepted an invalid authorization code, so anyone could log in")
 		}
 		return shortened(err)
 	}
 	if refused.Response.StatusCode == http.StatusUnauthorized || slices.Contains([]string{"invalid_client", "unauthorized_client"}, refused.ErrorCode) {
-		return fmt.Errorf("the provider doesn't know this client ID, or the secret is another one: %q %q", cut(refused.ErrorCode), cut(refused.ErrorDescription))
+		return fmt.Errorf("the provider rejected the client ID or secret: %q %q", cut(refused.ErrorCode), cut(refused.ErrorDescription))
 	}
 	if refused.Response.StatusCode >= http.StatusInternalServerError || refused.ErrorCode == "" {
 		return shortened(err)
@@ -119,7 +119,7 @@ func mapped(s *state.State) (string, error) {
 		all = append(all, m.Group+m.DN)
 	}
 	if len(all) == 0 {
-		return "", errors.New("no group stands for a role, so nobody gets in: \"quorate manager group create\", or POST /v1/ldap_mappings")
+		return "", errors.New("no group is mapped to a role, so nobody can log in: use \"quorate manager group create\" or POST /v1/ldap_mappings")
 	}
 	return cut(strings.Join(all, ", ")), nil
 }

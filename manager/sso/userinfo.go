@@ -30,7 +30,7 @@ func (p *Provider) addUserInfo(ctx context.Context, found *oidc.Provider, access
 		return fmt.Errorf("the ID token lacks %q or %q, and the provider's UserInfo request failed: %w", name, groups, shortened(err))
 	}
 	if info.Subject == "" || info.Subject != claims["sub"] { // OpenID Connect Core, 5.3.2
-		return errors.New("the provider's UserInfo response describes another user than the ID token")
+		return errors.New("the provider's UserInfo response describes a different user than the ID token")
 	}
 	// email_verified describes the address beside it, and no other.
 	address, _ := claims[emailClaim].(string)

@@ -29,7 +29,7 @@ func TestGroupsScope(t *testing.T) {
 // TestUserInfo completes thin ID tokens, and reads email_verified in either form.
 func TestUserInfo(t *testing.T) {
 	type claims = map[string]any
-	const alice, unverified = "alice@example.com", "error: the provider doesn't know whether"
+	const alice, unverified = "alice@example.com", "error: the provider has not verified the email address"
 	p := ssotest.Start(t)
 	login := cluster(t, p.URL, nil)
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestUserInfo(t *testing.T) {
 		{"name", claims{"email": nil}, claims{"sub": "17", "email": alice, "groups": []string{"ops"}}, alice + ` ["admins"`},
 		{"unverified name", claims{"email": nil}, claims{"sub": "17", "email": alice, "email_verified": "false"}, unverified},
 		{"unverified in UserInfo", claims{"groups": nil, "email_verified": nil}, claims{"sub": "17", "email": alice, "email_verified": false}, unverified},
-		{"another user", claims{"groups": nil}, claims{"sub": "18", "groups": []string{"ops"}}, "error: the provider's UserInfo response describes another user"},
+		{"another user", claims{"groups": nil}, claims{"sub": "18", "groups": []string{"ops"}}, "error: the provider's UserInfo response describes a different user"},
 		{"failure", claims{"groups": nil}, nil, "error: the ID token lacks"},
 		{"false as a string", claims{"email_verified": "false"}, nil, unverified},
 		{"true as a string", claims{"email_verified": "True"}, nil, alice},

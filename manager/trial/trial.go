@@ -27,7 +27,7 @@ func Routes(c users.Cluster) []*route.Route {
 		}
 		words, err := config.Split(in.Command)
 		if err != nil || len(words) == 0 {
-			return nil, state.Invalid("invalid_param", "command: it has to be one as in redis-cli, such as GET cart:17")
+			return nil, state.Invalid("invalid_param", "command: expected a command in redis-cli syntax, such as GET cart:17")
 		}
 		if problem := r.State.CheckACL(&state.ACL{Name: "trial", Rule: in.Rule}); problem != nil && problem.Code != "name_already_exists" {
 			return nil, problem
@@ -71,5 +71,5 @@ func Try(ctx context.Context, c users.Cluster, rule string, command []string) (s
 			return "", state.Invalid("invalid_param", "%s: %s", field, text)
 		}
 	}
-	return "", &state.Problem{Code: "no_quorum", Text: "no server can try the rule now", Busy: true}
+	return "", &state.Problem{Code: "no_quorum", Text: "no server is available to test the rule", Busy: true}
 }

@@ -55,7 +55,7 @@ func TestTry(t *testing.T) {
 		{"+@write ~*", `SET a \"b c\"`, `"allowed":true`},
 		{"+@nonsense", "GET a", "acl: Error in ACL SETUSER"},
 		{"+@read ~*", "GTT a", "command: Command 'GTT' not found"},
-		{"+@read ~*", "", "command: it has to be one"},
+		{"+@read ~*", "", "command: expected a command"},
 		{"+@read\\n~*", "GET a", "acl"},
 	} {
 		got, err := routetest.Ask(t, Routes(f), f.State(), access.Admin, "POST /v1/redis_acls/test", fmt.Sprintf(`{"acl":"%s","command":"%s"}`, one.rule, one.command))

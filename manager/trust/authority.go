@@ -70,7 +70,7 @@ func keyText(key *ecdsa.PrivateKey) (string, error) {
 func Machine(a state.Authority, cluster *state.Cluster, m *state.Machine, now time.Time) (certificate, key string, err error) {
 	pair, err := tls.X509KeyPair([]byte(a.Certificate), []byte(a.Key))
 	if err != nil {
-		return "", "", fmt.Errorf("the cluster's authority: %w", err)
+		return "", "", fmt.Errorf("the cluster's CA: %w", err)
 	}
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -126,7 +126,7 @@ func Due(certificate string, a state.Authority, m *state.Machine, now time.Time)
 func Between(trusted, cluster string, own func() (*tls.Certificate, error)) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(trusted)) {
-		return nil, errors.New("the cluster's authority has no certificate")
+		return nil, errors.New("the cluster's CA has no certificate")
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, ServerName: machineName(cluster),

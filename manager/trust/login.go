@@ -52,7 +52,7 @@ type Passwords struct {
 const mostWaiting = 100
 
 // ErrBusy is returned while so many others are to be checked that nobody knows whether a password is right.
-var ErrBusy = errors.New("too many passwords are being checked: try again in a moment")
+var ErrBusy = errors.New("too many concurrent password checks: try again shortly")
 
 // NewPasswords returns a checker.
 func NewPasswords() *Passwords {

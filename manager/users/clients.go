@@ -41,21 +41,21 @@ func (e Editor) CreateClient(ctx context.Context, database int, name string, acl
 // checkClientPassword returns what is wrong with a password of an application, nil if nothing is.
 func checkClientPassword(password string) error {
 	if password == "" || len(password) > 1024 {
-		return state.Invalid("missing_password", "password: it has 1 to 1024 characters")
+		return state.Invalid("missing_password", "password: must have 1 to 1024 characters")
 	}
 	return nil
 }
 
 func nameTaken(s *state.State, d *state.Database, name string) error {
 	if name == "" || len(name) > 256 || strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }) || slices.Contains([]string{"default", "quorate-manager"}, name) {
-		return state.Invalid("invalid_param", "name: %.80q can't be one: it has 1 to 256 characters that can be seen, no spaces, and isn't default", name)
+		return state.Invalid("invalid_param", "name: %.80q must have 1 to 256 printable characters without spaces, and must not be default or quorate-manager", name)
 	}
 	taken := d.Client(name) != nil
 	for _, u := range s.Cluster.Users {
 		taken = taken || u.Account() == name
 	}
 	if taken {
-		return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("there is a user %s already", name), Busy: true}
+		return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("user %s already exists", name), Busy: true}
 	}
 	return nil
 }
@@ -76,11 +76,11 @@ func (e Editor) free(ctx context.Context, database int, name string) error {
 			continue
 		}
 		if slices.Contains(strings.Fields(strings.Trim(texts[0], "[]")), name) && !slices.Contains(d.Gone, name) {
-			return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("the adopted server has brought a user %s: remove him first, or give him another password", name), Busy: true}
+			return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("user %s already exists on the adopted server: remove that user first, or change its password instead", name), Busy: true}
 		}
 		return nil
 	}
-	return &state.Problem{Code: "db_unavailable", Text: d.Wanted.Name + " doesn't answer, and only it knows which users an adopted server has brought", Busy: true}
+	return &state.Problem{Code: "db_unavailable", Text: "cannot check the users that came from the adopted server because " + d.Wanted.Name + " is not responding", Busy: true}
 }
 
 // onDatabase changes a database.
@@ -88,7 +88,7 @@ func (e Editor) onDatabase(ctx context.Context, database int, edit func(*state.S
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		d := s.Databases[database]
 		if d == nil || database == state.System {
-			return "", "", &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", database), Missing: true}
+			return "", "", &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", database), Missing: true}
 		}
 		what, text, err := edit(s, d)
 		return what, d.Wanted.Name + ": " + text, err
@@ -101,7 +101,7 @@ func (e Editor) onClient(ctx context.Context, database int, name string, edit fu
 	return e.onDatabase(ctx, database, func(s *state.State, d *state.Database) (string, string, error) {
 		c := d.Client(name)
 		if c == nil {
-			return "", "", missing("%.80q that only %s has", name, d.Wanted.Name)
+			return "", "", missing("%.80q of the database %s", name, d.Wanted.Name)
 		}
 		return edit(s, d, c)
 	})
@@ -136,7 +136,7 @@ func (e Editor) SetClientPassword(ctx context.Context, database int, name, passw
 func (e Editor) AddClientPassword(ctx context.Context, database int, name, password string) error {
 	return e.clientPasswords(ctx, database, name, password, func(all []string, one string) ([]string, error) {
 		if all = slices.DeleteFunc(all, func(p string) bool { return p == one }); len(all) >= mostClientPasswords {
-			return nil, state.Invalid("too_many_passwords", "%s has two passwords already, so that the application can change from one to the other: remove one first", name)
+			return nil, state.Invalid("too_many_passwords", "%s already has two passwords, the maximum for password rotation: remove one first", name)
 		}
 		return all, nil
 	})
@@ -161,9 +161,9 @@ func (e Editor) RemoveClientPassword(ctx context.Context, database int, name, pa
 		i := slices.Index(c.Passwords, Hash(password))
 		switch {
 		case i < 0:
-			return "", "", &state.Problem{Code: "password_not_found", Text: name + " doesn't have this password", Missing: true}
+			return "", "", &state.Problem{Code: "password_not_found", Text: name + " does not have this password", Missing: true}
 		case len(c.Passwords) == 1:
-			return "", "", state.Invalid("cannot_delete_last_password", "it is the only password of %s: remove the user, if he isn't needed", name)
+			return "", "", state.Invalid("cannot_delete_last_password", "cannot remove the only password of %s: remove the user instead if it is no longer needed", name)
 		}
 		c.Passwords = slices.Delete(slices.Clone(c.Passwords), i, i+1)
 		return events.AccountPassword, name + ": one password is valid", nil

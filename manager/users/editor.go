@@ -33,7 +33,7 @@ type Editor struct {
 
 // TooEarly says that some machines have a manager that takes every user for an administrator.
 func TooEarly() *state.Problem {
-	return &state.Problem{Code: "busy", Text: "not all machines have a release that knows roles: upgrade their managers first", Busy: true}
+	return &state.Problem{Code: "busy", Text: "some machines run a release that does not support roles: upgrade their managers first", Busy: true}
 }
 
 // change edits the state as soon as all managers know roles. What edit returns is written into the log.
@@ -56,7 +56,7 @@ func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what,
 			return nil, err
 		}
 		if administrated && !s.Administrated() {
-			return nil, state.Invalid("change_last_admin_role_not_allowed", "nobody would be left who may do everything: give another user the role %s first", s.Roles[state.Administrators].Name)
+			return nil, state.Invalid("change_last_admin_role_not_allowed", "the cluster would have no administrator left: first give another user the role %s", s.Roles[state.Administrators].Name)
 		}
 		if tried = s; e.Try || what == "" {
 			return nil, nil
@@ -74,7 +74,7 @@ func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what,
 // one by the next request.
 func (e Editor) mayTouch(administrator bool) error {
 	if administrator && !e.By.MayEverywhere(access.UpdateCluster) {
-		return &state.Problem{Code: "unauthorized_action", Text: "only administrators can change administrators, or make somebody one"}
+		return &state.Problem{Code: "unauthorized_action", Text: "only administrators can change an administrator or grant an administrator role"}
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ type Keeper struct {
 
 // Task is what the leading manager does by it.
 func (k *Keeper) Task() control.Task {
-	return control.Task{Name: "tell a database its users", Of: (*state.State).DatabaseIDs, Due: k.Due, Step: k.Step}
+	return control.Task{Name: "apply users to a database", Of: (*state.State).DatabaseIDs, Due: k.Due, Step: k.Step}
 }
 
 // Due reports whether a database doesn't know yet what a state says of its users.
@@ -137,7 +137,7 @@ func (k *Keeper) callBack(ctx context.Context, s *state.State, d *state.Database
 			return nil
 		}
 	}
-	return control.Later("none of its machines answers")
+	return control.Later("none of its machines is responding")
 }
 
 // tell sends a database commands about its users. Who has a rule that it refuses is to have none, rather than the one from before.
@@ -153,7 +153,7 @@ func (k *Keeper) tell(ctx context.Context, s *state.State, d *state.Database, co
 	for _, command := range commands {
 		_, err := k.Operate(ctx, s, d, members[0], command)
 		if err != nil && strings.Contains(err.Error(), refusedRule) {
-			k.Log.Error("a database refuses the rules of a user, who can't connect: is its release older than that of the managers?", "database", d.Wanted.Name, "user", command[2], "reason", err)
+			k.Log.Error("a database rejected a user's ACL rules, so the user cannot connect; check whether its release is older than the managers'", "database", d.Wanted.Name, "user", command[2], "reason", err)
 			_, err = k.Operate(ctx, s, d, members[0], []any{"ACL", "DELUSER", command[2]})
 		}
 		if err != nil {

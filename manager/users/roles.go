@@ -13,7 +13,7 @@ import (
 
 // absent says that there is no such object.
 func absent(kind string, id int) error {
-	return &state.Problem{Code: kind + "_not_exist", Text: fmt.Sprintf("there is no %s %d", map[string]string{"role": "role", "redis_acl": "ACL"}[kind], id), Missing: true}
+	return &state.Problem{Code: kind + "_not_exist", Text: fmt.Sprintf("%s %d does not exist", map[string]string{"role": "role", "redis_acl": "ACL"}[kind], id), Missing: true}
 }
 
 // CreateRole adds a role, and returns it.
@@ -40,7 +40,7 @@ func (e Editor) CreateRole(ctx context.Context, r state.Role) (*state.Role, *sta
 func checkRole(s *state.State, r *state.Role) *state.Problem {
 	for _, id := range r.Databases {
 		if id == state.System || id > s.Cluster.LastDatabase {
-			return state.Invalid("invalid_param", "resources: there is no database %d", id)
+			return state.Invalid("invalid_param", "resources: database %d does not exist", id)
 		}
 	}
 	return s.CheckRole(r)
@@ -69,7 +69,7 @@ func (e Editor) ChangeRole(ctx context.Context, id int, edit func(*state.Role) e
 			return "", "", problem
 		}
 		if id == state.Administrators && r.Management != access.Admin {
-			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s stays a role of administrators: make another one, and give users that", was.Name)
+			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s must remain an administrator role: create another role and assign that instead", was.Name)
 		}
 		if err := e.mayTouch((was.Management == access.Admin) != (r.Management == access.Admin)); err != nil {
 			return "", "", err
@@ -90,7 +90,7 @@ func (e Editor) DeleteRole(ctx context.Context, id int) error {
 			return "", "", absent("role", id)
 		}
 		if id == state.Administrators {
-			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s can't be deleted: a cluster needs a role of administrators", r.Name)
+			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s cannot be deleted: the cluster needs an administrator role", r.Name)
 		}
 		if users := UsersOf(s, id); len(users) > 0 {
 			return "", "", &state.Problem{Code: "role_in_use", Text: fmt.Sprintf("%s is used by %d users: %.300s. Give them another role first", r.Name, len(users), strings.Join(users, ", ")), Busy: true}
@@ -107,7 +107,7 @@ func (e Editor) DeleteRole(ctx context.Context, id int) error {
 		text := r.Name + ": " + managed(r)
 		if left != nil {
 			slices.Sort(left)
-			text += fmt.Sprintf("; its rights in %.300s, too", strings.Join(left, ", "))
+			text += fmt.Sprintf("; its permissions in %.300s were also removed", strings.Join(left, ", "))
 		}
 		return events.RoleDeleted, text, nil
 	})
@@ -139,7 +139,7 @@ func (e Editor) judge(ctx context.Context, rule string) error {
 	for _, at := range e.Reachable(d) {
 		_, last = e.Command(ctx, s, d, at, append(command, end))
 		if last == nil {
-			return fmt.Errorf("a server takes %q for a rule", end)
+			return fmt.Errorf("cannot validate the rule: a server accepted the invalid rule %q", end)
 		}
 		_, text, refused := strings.Cut(last.Error(), "ERR ")
 		switch {
@@ -150,7 +150,7 @@ func (e Editor) judge(ctx context.Context, rule string) error {
 		}
 		return state.Invalid("invalid_param", "acl: %s", text)
 	}
-	return &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("no server can check the rule now: %v", last), Busy: true}
+	return &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("no server is available to validate the rule: %v", last), Busy: true}
 }
 
 // CreateACL adds an ACL, and returns it.
@@ -179,7 +179,7 @@ func (e Editor) CreateACL(ctx context.Context, a state.ACL) (*state.ACL, *state.
 
 // fixed says that an ACL can't be changed.
 func fixed(a *state.ACL) error {
-	return &state.Problem{Code: "read_only", Text: a.Name + " can't be changed or deleted: create another ACL", Busy: true}
+	return &state.Problem{Code: "read_only", Text: a.Name + " cannot be changed or deleted: create another ACL", Busy: true}
 }
 
 // ChangeACL changes an ACL wherever it is used.
@@ -206,7 +206,7 @@ func (e Editor) ChangeACL(ctx context.Context, id int, edit func(*state.ACL)) (*
 		}
 		was := *a
 		if edit(a); a.Rule != then.Rule {
-			return "", "", &state.Problem{Code: "busy", Text: "somebody else is changing it: try again", Busy: true}
+			return "", "", &state.Problem{Code: "busy", Text: "the ACL was changed concurrently: try again", Busy: true}
 		}
 		if problem := s.CheckACL(a); problem != nil {
 			return "", "", problem
@@ -234,7 +234,7 @@ func (e Editor) DeleteACL(ctx context.Context, id int) error {
 			for _, u := range by {
 				all = append(all, u.String())
 			}
-			return "", "", &state.Problem{Code: "redis_acl_in_use", Text: fmt.Sprintf("%s is used: %.300s. Give them another ACL first", a.Name, strings.Join(all, ", ")), Busy: true}
+			return "", "", &state.Problem{Code: "redis_acl_in_use", Text: fmt.Sprintf("%s is in use by %.300s. Give them another ACL first", a.Name, strings.Join(all, ", ")), Busy: true}
 		}
 		delete(s.ACLs, id)
 		return events.ACLDeleted, fmt.Sprintf("%s: %s", a.Name, a.Rule), nil
@@ -282,7 +282,7 @@ func (e Editor) Grant(ctx context.Context, database int, all []state.Grant) (*st
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		d := s.Databases[database]
 		if d == nil || database == state.System {
-			return "", "", &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("there is no database %d", database), Missing: true}
+			return "", "", &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", database), Missing: true}
 		}
 		if problem := s.CheckGrants(all); problem != nil {
 			return "", "", problem

@@ -70,13 +70,13 @@ func readRole(r *route.Request) (func(*state.Role) error, error) {
 	if in.Resources != nil {
 		for _, one := range *in.Resources {
 			if one.Type != "db" {
-				return nil, state.Invalid("invalid_param", `resources: %.40q isn't known: they are of the type "db"`, one.Type)
+				return nil, state.Invalid("invalid_param", "resources: unknown type %.40q; expected \"db\"", one.Type)
 			}
 			databases = append([]int{}, databases...) // with an empty list it is about none, and without one about all
 			for _, text := range one.IDs {
 				id, err := strconv.Atoi(text.String())
 				if err != nil {
-					return nil, route.Bad(fmt.Errorf("resources: %.40q isn't the number of a database", text.String()))
+					return nil, route.Bad(fmt.Errorf("resources: %.40q is not a valid database ID", text.String()))
 				}
 				databases = append(databases, id)
 			}

@@ -36,7 +36,7 @@ func newLogin(s *state.State, password string) (state.Login, error) {
 
 // missing says that there is no such user.
 func missing(format string, args ...any) error {
-	return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("there is no user "+format, args...), Missing: true}
+	return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("user "+format+" does not exist", args...), Missing: true}
 }
 
 // roleNames returns the names of roles, for the log.
@@ -57,7 +57,7 @@ func roleNames(s *state.State, ids []int) string {
 func (e Editor) check(s *state.State, u *state.User) error {
 	for i, id := range u.Roles {
 		if s.Roles[id] == nil || slices.Contains(u.Roles[:i], id) {
-			return state.Invalid("invalid_param", "role_uids: there is no role %d, or it stands there twice", id)
+			return state.Invalid("invalid_param", "role_uids: role %d does not exist or is listed twice", id)
 		}
 	}
 	if problem := s.CheckUser(u); problem != nil {
@@ -110,7 +110,7 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 			return "", "", err
 		}
 		if !slices.Equal(u.Roles, was.Roles) && !e.By.MayEverywhere(access.UpdateUser) {
-			return "", "", &state.Problem{Code: "unauthorized_action", Text: "nobody can give himself other roles"}
+			return "", "", &state.Problem{Code: "unauthorized_action", Text: "you cannot change your own roles"}
 		}
 		if slices.Equal(u.Roles, was.Roles) && u.Key() == was.Key() && u.Name == was.Name {
 			if problem := s.CheckUser(u); problem != nil {
@@ -141,7 +141,7 @@ func described(s *state.State, was, is *state.User, password bool) string {
 		}
 	}
 	if password {
-		text += "; another password"
+		text += "; password changed"
 	}
 	return text
 }
@@ -162,7 +162,7 @@ func (e Editor) DeleteUser(ctx context.Context, id int) error {
 			return "", "", missing("%d", id)
 		}
 		if id == e.By.User {
-			return "", "", state.Invalid("cannot_delete_self", "nobody can remove himself: ask another administrator, or type \"quorate manager user delete\" as who runs a machine's manager")
+			return "", "", state.Invalid("cannot_delete_self", "you cannot delete your own user: ask another administrator, or run \"quorate manager user delete\" as the system user running a manager")
 		}
 		if err := e.mayTouch(s.IsAdministrator(u)); err != nil {
 			return "", "", err
@@ -198,7 +198,7 @@ func (e Editor) Passwords(ctx context.Context, name, fresh, what string, edit fu
 			return "", "", TooEarly()
 		}
 		if len(all) > state.MostPasswords {
-			return "", "", state.Invalid("too_many_passwords", "%s has %d passwords already: remove one first", u.Key(), state.MostPasswords)
+			return "", "", state.Invalid("too_many_passwords", "%s already has %d passwords: remove one first", u.Key(), state.MostPasswords)
 		}
 		if len(all) == 1 && fresh != "" {
 			replacePasswords(u, all[0])
@@ -227,11 +227,11 @@ func Without(password string) func(all []state.Login, _ state.Login) ([]state.Lo
 				continue
 			}
 			if len(all) == 1 {
-				return nil, state.Invalid("cannot_delete_last_password", "it is the only password: nobody could log in without one")
+				return nil, state.Invalid("cannot_delete_last_password", "cannot remove the user's only password")
 			}
 			return slices.Delete(all, i, i+1), nil
 		}
-		return nil, &state.Problem{Code: "password_not_found", Text: "the user doesn't have this password", Missing: true}
+		return nil, &state.Problem{Code: "password_not_found", Text: "the user does not have this password", Missing: true}
 	}
 }
 

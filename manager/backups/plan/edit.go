@@ -29,7 +29,7 @@ func (o *Settings) Edit(fields map[string]json.RawMessage, owner bool, draw func
 	is, tested := *o, !o.NoRestoreTest
 	for name, into := range map[string]any{"backup": &is.On, "backup_interval": &is.Interval, "backup_interval_offset": &is.Offset, "backup_history": &is.History, "backup_continuous": &is.Continuous, "backup_recipient": &is.Recipient, "backup_restore_test": &tested} {
 		if text := fields[name]; text != nil && json.Unmarshal(text, into) != nil {
-			return nil, state.Invalid("invalid_param", "%s: %.80s can't be there", name, text)
+			return nil, state.Invalid("invalid_param", "%s: invalid value %.80s", name, text)
 		}
 	}
 	is.NoRestoreTest = !tested
@@ -76,17 +76,17 @@ var recipient = regexp.MustCompile(`^age1[0-9a-z]+$`)
 func (o *Settings) check() *state.Problem {
 	switch {
 	case o.On && o.Location == nil:
-		return state.Invalid("missing_backup_location", "backup_location is missing: where are backups to be?")
+		return state.Invalid("missing_backup_location", "backup_location is required to enable backups")
 	case o.Continuous && o.Location != nil && !o.Location.archivable():
-		return state.Invalid("invalid_backup_location", "backup_continuous: all machines of the database write there. So a path has to be a whole one, such as that of a directory that all have mounted; and that or a machine with SFTP only who runs a manager can name, there")
+		return state.Invalid("invalid_backup_location", "backup_continuous: all machines of the database write to the location, so a path must be absolute, such as a directory that all have mounted. Only the system user running a manager may choose such a path or an SFTP location, on that machine")
 	case o.Interval != 0 && (o.Interval < leastInterval || o.Interval > mostInterval):
-		return state.Invalid("missing_backup_interval", "backup_interval: %d isn't from %d to %d seconds", o.Interval, leastInterval, mostInterval)
+		return state.Invalid("missing_backup_interval", "backup_interval: %d must be between %d and %d seconds", o.Interval, leastInterval, mostInterval)
 	case o.Offset != 0 && (o.Offset < 0 || o.Offset >= o.Interval):
-		return state.Invalid("invalid_param", "backup_interval_offset: %d isn't from 0 to less than backup_interval, %d seconds", o.Offset, o.Interval)
+		return state.Invalid("invalid_param", "backup_interval_offset: %d must be at least 0 and less than backup_interval (%d seconds)", o.Offset, o.Interval)
 	case o.History < 0 || o.History > mostHistory:
-		return state.Invalid("invalid_param", "backup_history: %d isn't a number of days from 0 to %d", o.History, mostHistory)
+		return state.Invalid("invalid_param", "backup_history: %d must be between 0 and %d days", o.History, mostHistory)
 	case o.Recipient != "" && !recipient.MatchString(o.Recipient):
-		return state.Invalid("invalid_param", "backup_recipient: it isn't a public key of age, which begins with age1") // it isn't shown, as it may be the other one
+		return state.Invalid("invalid_param", "backup_recipient: expected an age public key, which begins with age1") // it isn't shown, as it may be the other one
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (o *Settings) Differs(was *Settings) string {
 	add("backup_recipient", none(was.Recipient), none(o.Recipient))
 	before, now := none(was.Location.Shown()), none(o.Location.Shown())
 	if add("backup_location", before, now); before == now && o.Location != nil && *o.Location != *was.Location {
-		all = append(all, "another way to get into backup_location")
+		all = append(all, "backup_location credentials changed")
 	}
 	return strings.Join(all, "; ")
 }

@@ -74,7 +74,7 @@ func ReadLocation(text json.RawMessage, was *Location, owner bool) (*Location, *
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte(`"`)) {
 		place := ""
 		if err := json.Unmarshal(text, &place); err != nil {
-			return nil, invalid("it isn't a text")
+			return nil, invalid("expected a string")
 		}
 		if l.Type, l.URL = "url", place; !strings.Contains(place, "://") {
 			l.Type, l.URL, l.Path = "mount_point", "", place
@@ -83,7 +83,7 @@ func ReadLocation(text json.RawMessage, was *Location, owner bool) (*Location, *
 		d := json.NewDecoder(bytes.NewReader(text))
 		d.DisallowUnknownFields()
 		if err := d.Decode(l); err != nil {
-			return nil, invalid("it is a URL, a path, or an object such as {\"type\":\"s3\",\"bucket_name\":\"b\",\"subdir\":\"orders\",\"access_key_id\":\"...\",\"secret_access_key\":\"...\"}")
+			return nil, invalid("expected a URL, a path, or an object such as {\"type\":\"s3\",\"bucket_name\":\"b\",\"subdir\":\"orders\",\"access_key_id\":\"...\",\"secret_access_key\":\"...\"}")
 		}
 	}
 	l.Owner = false
@@ -104,11 +104,11 @@ func (l *Location) check() *state.Problem {
 		return problem
 	}
 	if l.Filename != "" && !filepath.IsLocal(l.Filename) {
-		return invalid("filename: %.80q isn't one in the place", l.Filename)
+		return invalid("filename: %.80q must be a relative path inside the location", l.Filename)
 	}
 	// The program takes a URL that such steps lead out of for a path, and not only who runs a manager could have named it.
 	if l.Type != "mount_point" && slices.Contains(strings.Split(l.Place("/", "/").Text, "/"), "..") {
-		return invalid("the place has .. in it: name it by its whole path")
+		return invalid("the location must not contain \"..\": use its full path")
 	}
 	return nil
 }
@@ -117,23 +117,23 @@ func (l *Location) check() *state.Problem {
 func (l *Location) checkFields() *state.Problem {
 	fields, known := typesOf[l.Type]
 	if !known {
-		return invalid("type: %.40q isn't one of url, sftp, s3, gs, abs and mount_point", l.Type)
+		return invalid("type: %.40q must be url, sftp, s3, gs, abs or mount_point", l.Type)
 	}
 	given := l.given()
 	for name := range given {
 		if !slices.Contains(fields, name) && name != "filename" {
-			return invalid("%s doesn't belong to the type %s, but %s", name, l.Type, strings.Join(fields, ", "))
+			return invalid("%s is not valid for the type %s, whose fields are %s", name, l.Type, strings.Join(fields, ", "))
 		}
 	}
 	if given[fields[0]] == "" {
-		return invalid("%s is missing", fields[0])
+		return invalid("%s is required", fields[0])
 	}
 	for name, value := range given {
 		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f }) && name != "key" && name != "private_key" {
-			return invalid("%s has a character that can't be there", name)
+			return invalid("%s contains a control character", name)
 		}
 		if strings.Contains(value, hidden) {
-			return invalid("the password or key is missing: *** stands for the one that is stored, as long as the rest is as it was")
+			return invalid("the password or key is missing: *** refers to the stored one only if the rest of the location is unchanged")
 		}
 	}
 	switch l.Type {
@@ -141,22 +141,22 @@ func (l *Location) checkFields() *state.Problem {
 		return l.checkURL(l.URL)
 	case "sftp":
 		if !strings.HasPrefix(l.SFTP, "sftp://") {
-			return invalid("sftp_url: it has to begin with sftp://")
+			return invalid("sftp_url: must begin with sftp://")
 		}
 		return l.checkURL(l.SFTP)
 	case "mount_point":
 		return l.checkPath()
 	case "s3":
 		if (l.AccessKey == "" || l.SecretKey == "") && !l.Owner {
-			return invalid("access_key_id and secret_access_key are missing")
+			return invalid("access_key_id and secret_access_key are required")
 		}
 	case "gs":
 		if (l.ClientEmail == "" || l.PrivateKey == "") && !l.Owner {
-			return invalid("client_email and private_key are missing")
+			return invalid("client_email and private_key are required")
 		}
 	case "abs":
 		if l.Account == "" || l.AccountKey == "" && l.SAS == "" {
-			return invalid("account_name and account_key or sas_token are missing")
+			return invalid("account_name and either account_key or sas_token are required")
 		}
 	}
 	return nil
@@ -192,9 +192,9 @@ func (l *Location) checkPath() *state.Problem {
 	case filepath.IsLocal(l.Path) || filepath.IsAbs(l.Path) && l.Owner:
 		return nil
 	case filepath.IsAbs(l.Path):
-		return invalid("%.80q isn't a path below \"backups\" in the managers' directories. Only who runs a manager can name others, on its machine", l.Path)
+		return invalid("%.80q must be a path below \"backups\" in the managers' directories. Only the system user running a manager may choose another path, on that machine", l.Path)
 	}
-	return invalid("%.80q is neither a whole path nor one below \"backups\" in the managers' directories", l.Path)
+	return invalid("%.80q must be an absolute path, or a path below \"backups\" in the managers' directories", l.Path)
 }
 
 // plainOptions are what a URL of anybody can have behind the question mark. Others name files of the machine, or are secrets.
@@ -204,19 +204,19 @@ var plainOptions = []string{"endpoint", "region"}
 func (l *Location) checkURL(text string) *state.Problem {
 	u, err := parse(text)
 	if err != nil {
-		return invalid("it isn't a URL that can be read: SCHEME://USER:PASSWORD@HOST/PATH, with %%2F for / in a password, %%3F for ?, %%23 for # and %%25 for %%")
+		return invalid("invalid URL: expected SCHEME://USER:PASSWORD@HOST/PATH; in a password, write %%2F for /, %%3F for ?, %%23 for # and %%25 for %%")
 	}
 	if l.Owner {
 		return nil
 	}
 	for name := range u.Query() {
 		if !slices.Contains(plainOptions, name) && u.Scheme != "https" && u.Scheme != "http" {
-			return invalid("%.40q names a file of the machine or a key: only who runs a manager can say that, on its machine", name)
+			return invalid("the option %.40q refers to a local file or a key: only the system user running a manager may set it, on that machine", name)
 		}
 	}
 	_, password := u.User.Password()
 	if !password && l.Key == "" && slices.Contains([]string{"s3", "gs", "az", "sftp"}, u.Scheme) {
-		return invalid("the user and the password or key are missing: %s://USER:PASSWORD@... Only who runs a manager can leave them to its machine", u.Scheme)
+		return invalid("the user and the password or key are missing: %s://USER:PASSWORD@... Only the system user running a manager may rely on that machine's credentials", u.Scheme)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (r *Record) Store(s *state.State, database int) error {
 }
 
 // lost is what is said of a job that nobody knows any more.
-const lost = "nobody knows any more what has come of it"
+const lost = "the outcome is no longer known"
 
 // Ended reports whether the job has ended, or is forgotten, and that isn't noted yet.
 func (r *Record) Ended(s *state.State) bool {
@@ -79,6 +79,6 @@ func (r *Record) Note(s *state.State, place string, now time.Time) {
 		return
 	}
 	if r.Reason = a.Text; a.Status == state.ActionCancelled {
-		r.Reason = "somebody has called it off"
+		r.Reason = "it was canceled"
 	}
 }
