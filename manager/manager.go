@@ -63,7 +63,7 @@ func (q quiet) Printf(_ context.Context, format string, args ...any) {
 func run(ctx context.Context, o Options) (again bool, err error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort(o.Address, strconv.Itoa(machine.APIPort+o.PortOffset)))
 	if err != nil {
-		return false, fmt.Errorf("listen for requests: %w. Does another manager run here? Each needs an --address or a --port-offset of its own", err)
+		return false, fmt.Errorf("listen for requests: %w. If another manager runs on this machine, give each its own --address or --port-offset", err)
 	}
 	m, err := machine.Open(machine.Options{Dir: o.Dir, Address: o.Address, PortOffset: o.PortOffset, Peers: o.Peers, Program: o.Program, Memory: o.Memory, Version: o.Version, Log: o.Log,
 		Tasks: rest.Tasks})
@@ -77,7 +77,7 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 	}
 	socket, err := local.Listen(o.Dir)
 	if err != nil {
-		return false, errors.Join(fmt.Errorf("listen for requests of this machine: %w", err), listener.Close())
+		return false, errors.Join(fmt.Errorf("listen on the local socket: %w", err), listener.Close())
 	}
 	api := rest.Handler(m)
 	page, port := listenForPage(o, m)
@@ -105,7 +105,7 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 		go func() { // ends with ctx
 			dns := &names.Server{Domain: m.Domain, Lookup: m.Names, Log: o.Log}
 			if err := dns.Serve(ctx, o.DNS); err != nil {
-				o.Log.Error("names of databases aren't answered", "reason", err)
+				o.Log.Error("the DNS server for database names failed", "reason", err)
 			}
 		}()
 	}
@@ -115,7 +115,7 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 	go func() { // ends with ctx
 		defer close(ended)
 		if err := rest.Serve(ctx, inside, func() error { return inside.Serve(socket) }); err != nil {
-			o.Log.Error("commands on this machine aren't answered any more", "reason", err)
+			o.Log.Error("the listener for local commands failed", "reason", err)
 		}
 	}()
 	measured := make(chan struct{})

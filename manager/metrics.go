@@ -30,7 +30,7 @@ func serveMetrics(ctx context.Context, o Options, m *machine.Manager, api *rest.
 			}
 		}
 		if !said {
-			o.Log.Warn("Prometheus isn't answered. The manager tries again each minute", "reason", err)
+			o.Log.Warn("cannot serve Prometheus metrics; retrying every minute", "reason", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -20,20 +20,20 @@ func listenForPage(o Options, m *machine.Manager) (net.Listener, int) {
 	port := console.Port + o.PortOffset
 	instead := fmt.Sprintf("https://%s/", net.JoinHostPort(o.Address, strconv.Itoa(machine.APIPort+o.PortOffset)))
 	if port+10 > machine.APIPort { // others at this address may have their API there
-		o.Log.Info("the console is at the port of the API, as the port offset is large", "console", instead)
+		o.Log.Info("serving the console on the API port because the port offset is large", "console", instead)
 		return nil, 0
 	}
 	if s := m.State(); s != nil { // one that isn't up yet would find its port taken
 		for _, id := range s.DatabaseIDs() {
 			if d := s.Databases[id]; d.Wanted.Port+o.PortOffset == port {
-				o.Log.Warn("a database has the port of the console, which is at that of the API instead", "database", d.Wanted.Name, "console", instead)
+				o.Log.Warn("a database uses the console's port; serving the console on the API port instead", "database", d.Wanted.Name, "console", instead)
 				return nil, 0
 			}
 		}
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort(o.Address, strconv.Itoa(port)))
 	if err != nil {
-		o.Log.Warn("the port of the console is taken: it is at that of the API instead", "reason", err, "console", instead)
+		o.Log.Warn("the console's port is in use; serving the console on the API port instead", "reason", err, "console", instead)
 		return nil, 0
 	}
 	return l, port
@@ -61,6 +61,6 @@ func servePage(ctx context.Context, o Options, l net.Listener, page http.Handler
 	server := &http.Server{Handler: page, ReadHeaderTimeout: like.ReadHeaderTimeout, ReadTimeout: like.ReadTimeout, IdleTimeout: like.IdleTimeout, MaxHeaderBytes: like.MaxHeaderBytes,
 		ErrorLog: like.ErrorLog, TLSConfig: like.TLSConfig.Clone()}
 	if err := rest.Serve(ctx, server, func() error { return server.ServeTLS(console.Listener(l), "", "") }); err != nil {
-		o.Log.Error("the console isn't served any more", "reason", err)
+		o.Log.Error("the console's listener failed", "reason", err)
 	}
 }

@@ -32,7 +32,7 @@ func (t turns) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-late.C:
-		return &state.Problem{Code: "busy", Text: "too many changes are being made, and this one wasn't: try again in a moment", Busy: true}
+		return &state.Problem{Code: "busy", Text: "too many concurrent changes; this one was not applied: try again shortly", Busy: true}
 	}
 }
 
@@ -74,13 +74,13 @@ func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State
 			return to, nil
 		}
 		if errors.Is(err, system.ErrUncertain) {
-			return nil, noQuorum("most machines don't answer, so it isn't known whether this will be done: look at the status when they do")
+			return nil, noQuorum("a majority of the machines is unreachable, so the outcome of this change is unknown: check the status when they are back")
 		}
 		if !errors.Is(err, system.ErrChanged) {
-			return nil, noQuorum("nothing can be changed now, as most machines don't answer: %v", err)
+			return nil, noQuorum("cannot apply changes because a majority of the machines is unreachable: %v", err)
 		}
 		if err := c.Refresh(ctx); err != nil {
-			return nil, noQuorum("nothing can be changed now: %v", err)
+			return nil, noQuorum("cannot apply changes at the moment: %v", err)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func TestManyChange(t *testing.T) {
 // TestNoQuorum: what can't be stored isn't done, and says that it may be repeated; what may have been stored says that.
 func TestNoQuorum(t *testing.T) {
 	c := clustertest.New(t, 1)
-	for down, want := range map[error]string{errors.New("CLUSTERDOWN"): "nothing can be changed now", system.ErrUncertain: "it isn't known whether"} {
+	for down, want := range map[error]string{errors.New("CLUSTERDOWN"): "cannot apply changes", system.ErrUncertain: "the outcome of this change is unknown"} {
 		c.Database.Fail(down)
 		_, err := c.Change(t.Context(), "", zone(1, "east"))
 		var problem *state.Problem

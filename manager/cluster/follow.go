@@ -33,7 +33,7 @@ func (c *Cluster) Follow(ctx context.Context) {
 		c.newest.unknown.Store(true)
 		if !failed { // once, and not three times a second
 			failed = true
-			c.Log.Warn("the system database doesn't answer: what runs goes on", "reason", err)
+			c.Log.Warn("the system database is not responding; running databases are not affected", "reason", err)
 		}
 		c.Unanswered()
 		select {
@@ -70,7 +70,7 @@ func (c *Cluster) restore(ctx context.Context) error {
 	if err := c.Newer(ctx, s); err != nil {
 		return fmt.Errorf("the system database is empty, and %w", err)
 	}
-	c.Log.Warn("the system database is empty: it gets the state that the machines have kept", "revision", s.Revision)
+	c.Log.Warn("the system database is empty; restoring it from the state saved on the machines", "revision", s.Revision)
 	return c.Database.Restore(ctx, s)
 }
 
@@ -81,7 +81,7 @@ func (c *Cluster) renew(ctx context.Context, was *state.State) error {
 	if err := c.Database.Renew(ctx, was, s); err != nil {
 		return err
 	}
-	c.Log.Info("the system database has the state of the new generation", "revision", s.Revision)
+	c.Log.Info("the system database now holds the state of the new generation", "revision", s.Revision)
 	c.accept(s)
 	return nil
 }
@@ -99,11 +99,11 @@ func (c *Cluster) accept(s *state.State) {
 		return
 	}
 	if err := s.Save(c.File); err != nil {
-		c.Log.Error("the state can't be kept as a file: after a restart this machine begins with an older one", "reason", err) // a full disk
+		c.Log.Error("cannot save the state file; after a restart this machine will start from an older state", "reason", err) // a full disk
 	}
 	c.apply(s)
 	if err := c.Host.Sweep(s); err != nil {
-		c.Log.Error("not everything that the cluster has no use for can be removed", "reason", err)
+		c.Log.Error("cannot remove all unused servers and files", "reason", err)
 	}
 }
 
@@ -135,14 +135,14 @@ func (c *Cluster) Learn(all map[int]MachineAddress) bool {
 	delete(all, c.Machine())
 	news, err := c.Addresses.Note(all)
 	if err != nil {
-		c.Log.Error("present addresses can't be written down", "reason", err)
+		c.Log.Error("cannot save the current machine addresses", "reason", err)
 	}
 	if !news {
 		return false
 	}
 	c.accepting.Lock()
 	defer c.accepting.Unlock()
-	c.Log.Info("other machines have other addresses", "now", text(all))
+	c.Log.Info("the addresses of other machines changed", "now", text(all))
 	c.apply(c.Stored())
 	return true
 }

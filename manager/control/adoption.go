@@ -33,7 +33,7 @@ func (b *Databases) beginStep(ctx context.Context, s *state.State, d *state.Data
 func (b *Databases) takeOver(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
 	if slices.ContainsFunc(d.Members, func(member *state.Member) bool { return !member.Joined && b.Machines.Up(member.Machine) }) {
 		// From here on the relay may send clients to them.
-		return b.editAdoption(ctx, d, events.AdoptionJoined, "the members have the data", func(then *state.Database) {
+		return b.editAdoption(ctx, d, events.AdoptionJoined, "the new replicas have synced the data", func(then *state.Database) {
 			for _, member := range then.Members {
 				member.Joined = member.Joined || now.Has(now.Node(s.HostOf(d, member)))
 			}
@@ -48,7 +48,7 @@ func (b *Databases) takeOver(ctx context.Context, s *state.State, d *state.Datab
 	for _, member := range d.Members {
 		if member.Port != 0 {
 			if known, err := b.clientsKnow(ctx, s, d); !known {
-				return errors.Join(Later("clients learn where the other members are"), err)
+				return errors.Join(Later("waiting for clients to discover the other replicas"), err)
 			}
 			return b.editAdoption(ctx, d, events.AdoptionPort, fmt.Sprintf("node %d takes over port %d", member.Machine, d.Wanted.Port), func(then *state.Database) {
 				if same := then.MemberOn(member.Machine); same != nil {
@@ -92,7 +92,7 @@ func (b *Databases) secureLinks(ctx context.Context, s *state.State, d *state.Da
 	for _, member := range d.Members {
 		r := b.Machines.Last(member.Machine)
 		if r == nil || !b.Machines.Up(member.Machine) {
-			return false, Later(fmt.Sprintf("node %d is away: its links are to be encrypted, too", member.Machine))
+			return false, Later(fmt.Sprintf("node %d is unreachable; waiting to encrypt its links too", member.Machine))
 		}
 		files := host.MachineFiles(r.Dir)
 		set := []any{"CONFIG", "SET", "quorate-peer-tls-cert-file", files.Certificate, "quorate-peer-tls-key-file", files.Key}
@@ -106,7 +106,7 @@ func (b *Databases) secureLinks(ctx context.Context, s *state.State, d *state.Da
 	if !d.Adoption.LinksByTheirs() {
 		return true, nil
 	}
-	return false, b.editAdoption(ctx, d, events.AdoptionCertificates, "the members have certificates of the cluster", func(then *state.Database) {
+	return false, b.editAdoption(ctx, d, events.AdoptionCertificates, "the replicas now use the cluster's certificates", func(then *state.Database) {
 		if then.Adoption.TLS != nil {
 			then.Adoption.TLS.Left = true
 		}
@@ -118,22 +118,22 @@ func (b *Databases) dismissFormer(ctx context.Context, s *state.State, d *state.
 	stage := now.State(node.ID)
 	switch {
 	case stage == "":
-		return b.editAdoption(ctx, d, events.AdoptionLeft, node.Address+" has left", func(then *state.Database) {
+		return b.editAdoption(ctx, d, events.AdoptionLeft, node.Address+" was removed", func(then *state.Database) {
 			then.Adoption.Nodes = slices.DeleteFunc(then.Adoption.Nodes, func(n *state.Former) bool { return n.ID == node.ID })
 		})
 	case stage == "drained" && !node.Drained:
-		return b.editAdoption(ctx, d, events.AdoptionDrained, "others have taken over from "+node.Address, func(then *state.Database) {
+		return b.editAdoption(ctx, d, events.AdoptionDrained, node.Address+" was drained", func(then *state.Database) {
 			for _, n := range then.Adoption.Nodes {
 				n.Drained = n.Drained || n.ID == node.ID
 			}
 		})
 	case stage == "drained" && !d.Wanted.Cluster && now.Up(node.ID) && adopt.End(ctx, d.Adoption, node): // in cluster mode it votes until it is removed, and then ends by itself
-		return Later(node.Address + " ends")
+		return Later("waiting for " + node.Address + " to shut down")
 	case stage == "drained", !now.Up(node.ID): // a dead one can't give anything up; it is refused if nobody else has that
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "DRAIN", node.ID, "REMOVE"}); err != nil {
 			return err
 		}
-		return Later("the others go on without " + node.Address)
+		return Later("removing " + node.Address)
 	case stage == "member" && now.Complete != "yes":
 		return Later(now.Reason)
 	case stage == "member":
@@ -141,7 +141,7 @@ func (b *Databases) dismissFormer(ctx context.Context, s *state.State, d *state.
 			return err
 		}
 	}
-	return Later("others take over from " + node.Address)
+	return Later("draining " + node.Address)
 }
 
 // editAdoption changes a database that is still taking a server's place.
@@ -167,7 +167,7 @@ func (b *Databases) movePorts(ctx context.Context, s *state.State, d *state.Data
 		// A reply is the text of a list: [port 19999].
 		is, err := b.command(ctx, s, d, member, []any{"CONFIG", "GET", "port"})
 		if err != nil {
-			return errors.Join(Later(fmt.Sprintf("the member on node %d begins", member.Machine)), err)
+			return errors.Join(Later(fmt.Sprintf("starting the replica on node %d", member.Machine)), err)
 		}
 		if is[0] == "[port "+strconv.Itoa(s.Machines[member.Machine].Port(d.Wanted.Port))+"]" {
 			continue
@@ -180,7 +180,7 @@ func (b *Databases) movePorts(ctx context.Context, s *state.State, d *state.Data
 		if err := b.Machines.Restart(ctx, member.Machine, state.ServerName(d.ID, member)); err != nil {
 			return err
 		}
-		return Later(fmt.Sprintf("the member on node %d begins at port %d", member.Machine, d.Wanted.Port))
+		return Later(fmt.Sprintf("starting the replica on node %d at port %d", member.Machine, d.Wanted.Port))
 	}
 	return nil
 }

@@ -77,10 +77,10 @@ func takeStep(s *state.State, step trust.Step, now time.Time) ([]system.Event, e
 			return nil, err
 		}
 		c.NextAuthority = &next
-		return []system.Event{{Type: events.AuthorityCreated, Text: "clients that verify certificates need the new ca.pem"}}, nil
+		return []system.Event{{Type: events.AuthorityCreated, Text: "a new CA was created: clients that verify certificates need the new ca.pem"}}, nil
 	case trust.Sign:
 		c.FormerAuthority, c.Authority, c.NextAuthority, c.NextSigns = c.Authority.Certificate, *c.NextAuthority, nil, false
-		return []system.Event{{Type: events.AuthoritySigns, Text: "machines get certificates of the new authority"}}, nil
+		return []system.Event{{Type: events.AuthoritySigns, Text: "the new CA now issues the machines' certificates"}}, nil
 	case trust.Extend:
 		extended, err := trust.AsOf(*c, now)
 		if err != nil {
@@ -90,7 +90,7 @@ func takeStep(s *state.State, step trust.Step, now time.Time) ([]system.Event, e
 		return []system.Event{{Type: events.AuthorityCreated, Text: "the CA had expired and was extended: clients that verify certificates need the new ca.pem"}}, nil
 	case trust.Forget:
 		c.FormerAuthority = ""
-		return []system.Event{{Type: events.AuthorityReplaced, Text: "the old authority isn't trusted any more"}}, nil
+		return []system.Event{{Type: events.AuthorityReplaced, Text: "the old CA is no longer trusted"}}, nil
 	}
 	return nil, nil
 }
@@ -99,7 +99,7 @@ func takeStep(s *state.State, step trust.Step, now time.Time) ([]system.Event, e
 func (a *Authority) Replace(ctx context.Context, who string) error {
 	_, err := a.Cluster.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		if s.Cluster.NextAuthority != nil || s.Cluster.FormerAuthority != "" {
-			return nil, &state.Problem{Code: "authority_busy", Text: "the authority is being replaced already", Busy: true}
+			return nil, &state.Problem{Code: "authority_busy", Text: "a CA replacement is already in progress", Busy: true}
 		}
 		return takeStep(s, trust.Introduce, time.Now())
 	})
@@ -111,18 +111,18 @@ func (a *Authority) Retire(ctx context.Context, who string) error {
 	reports := a.Machines.Look(ctx, false)
 	_, err := a.Cluster.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		if s.Cluster.NextAuthority == nil && s.Cluster.FormerAuthority == "" {
-			return nil, state.Invalid("no_new_authority", "there is no new authority that could take over: make one first")
+			return nil, state.Invalid("no_new_authority", "there is no new CA to switch to: create one first")
 		}
 		if s.Cluster.NextAuthority == nil || s.Cluster.NextSigns {
 			return nil, nil // it is under way
 		}
 		for _, id := range s.MachineIDs() {
 			if reports[id] == nil {
-				return nil, state.Invalid("node_away", "node %d is away, and would trust nobody when it comes back: start it, or remove it from the cluster", id)
+				return nil, state.Invalid("node_away", "node %d is unreachable and would not trust the new CA when it returns: start it, or remove it from the cluster", id)
 			}
 		}
 		s.Cluster.NextSigns = true
-		return []system.Event{{Type: events.AuthorityRetires, Text: "the new authority takes over"}}, nil
+		return []system.Event{{Type: events.AuthorityRetires, Text: "switching to the new CA"}}, nil
 	})
 	return err
 }

@@ -44,7 +44,7 @@ type Users interface {
 
 // Task works at all databases, the system database, too.
 func (b *Databases) Task() Task {
-	return Task{Name: "bring a database to what is wanted", Of: everyDatabase, Due: b.due, Step: b.settle, Explain: b.explain}
+	return Task{Name: "reconcile a database", Of: everyDatabase, Due: b.due, Step: b.settle, Explain: b.explain}
 }
 
 func everyDatabase(s *state.State) []int { return slices.Collect(maps.Keys(s.Databases)) }
@@ -107,7 +107,7 @@ func (b *Databases) explain(ctx context.Context, s *state.State, id int, why err
 		return []system.Event{{Type: events.DatabaseDelayed, Severity: severity, Database: d.ID, Text: why.Error()}}, nil
 	})
 	if err != nil {
-		b.Log.Warn("can't write down why a database isn't ready", "database", d.Wanted.Name, "reason", err)
+		b.Log.Warn("cannot record why a database is not ready", "database", d.Wanted.Name, "reason", err)
 	}
 }
 
@@ -208,7 +208,7 @@ func Look(ctx context.Context, s *state.State, d *state.Database, m Machines) (n
 		if now.Node(s.HostOf(d, member)) != "" {
 			return now, member, nil
 		}
-		err = Later("its members haven't met yet")
+		err = Later("its replicas have not connected to each other yet")
 	}
 	if err == nil {
 		err = errors.New("none of its machines is up")
@@ -266,7 +266,7 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 		if b.Machines.Up(member.Machine) { // others read their files when they come back
 			r := b.Machines.Last(member.Machine)
 			if r == nil {
-				return Later(fmt.Sprintf("node %d hasn't said where its files are", member.Machine))
+				return Later(fmt.Sprintf("node %d has not reported its data directory yet", member.Machine))
 			}
 			set := []any{"CONFIG", "SET"}
 			for _, one := range host.OwnSettings(d, member, r.Dir) {

@@ -19,7 +19,7 @@ const gathersFor = 30 * time.Second
 // divide has a database's keys be divided among as many shards as are wanted, and led where they are.
 func (b *Databases) divide(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
 	if left, total := now.Moving(); left > 0 {
-		return Later(fmt.Sprintf("its keys are being divided: %d of %d slots are left", left, total))
+		return Later(fmt.Sprintf("resharding: %d of %d slots left to move", left, total))
 	}
 	placement := "sparse"
 	if d.Wanted.Dense {
@@ -30,16 +30,16 @@ func (b *Databases) divide(ctx context.Context, s *state.State, d *state.Databas
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "MIGRATION", "PLACEMENT", placement}); err != nil {
 			return err
 		}
-		return Later("its shards get other leaders")
+		return Later("moving the primaries of its shards")
 	}
 	if now.Count() != d.Wanted.Shards {
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "MIGRATION", "SHARDS", d.Wanted.Shards}); err != nil {
 			return err
 		}
-		return Later("its keys are being divided")
+		return Later("resharding")
 	}
 	if !now.Placed(d.Wanted.Dense) && time.Since(d.Changed) < gathersFor {
-		return Later("its shards get other leaders")
+		return Later("moving the primaries of its shards")
 	}
 	return nil
 }
@@ -50,10 +50,10 @@ func (b *Databases) unite(ctx context.Context, s *state.State, d *state.Database
 		return nil
 	}
 	if left, total := now.Moving(); left > 0 {
-		return Later(fmt.Sprintf("its shards become one, until the copies are gone: %d of %d slots are left", left, total))
+		return Later(fmt.Sprintf("merging its shards before removing replicas: %d of %d slots left to move", left, total))
 	}
 	if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "MIGRATION", "SHARDS", 1}); err != nil {
 		return err
 	}
-	return Later("its shards become one, until the copies are gone")
+	return Later("merging its shards before removing replicas")
 }

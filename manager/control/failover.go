@@ -16,7 +16,7 @@ import (
 func (b *Databases) leadFrom(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	member := d.MemberOn(d.Lead)
 	if member == nil || member.Leaving || !b.Machines.Up(member.Machine) {
-		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d can't lead %s any more", d.Lead, d.Wanted.Name))
+		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d can no longer become the primary of %s", d.Lead, d.Wanted.Name))
 	}
 	if d.LeadUntil.IsZero() {
 		return b.editLead(ctx, d, system.Event{Type: events.FailoverBegins}, func(then *state.Database) { then.LeadUntil = time.Now().UTC().Add(leadsWithin) })
@@ -33,18 +33,18 @@ func (b *Databases) leadFrom(ctx context.Context, s *state.State, d *state.Datab
 	wanted := own.Node(s.HostOf(d, member))
 	for _, g := range own.Groups {
 		if g.ID == firstShard && g.Leader == wanted && wanted != "" {
-			return b.leadsFrom(ctx, d, events.FailoverDone, "INFO", fmt.Sprintf("node %d leads %s", d.Lead, d.Wanted.Name))
+			return b.leadsFrom(ctx, d, events.FailoverDone, "INFO", fmt.Sprintf("node %d is now the primary of %s", d.Lead, d.Wanted.Name))
 		}
 	}
 	if time.Now().After(d.LeadUntil) {
-		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d hasn't taken the lead of %s within %s", d.Lead, d.Wanted.Name, leadsWithin))
+		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d did not become the primary of %s within %s", d.Lead, d.Wanted.Name, leadsWithin))
 	}
 	to := s.Machines[member.Machine]
 	_, err = b.operate(ctx, s, d, at, []any{"FAILOVER", "TO", to.Address, to.Port(d.PortOf(member)), "TIMEOUT", triesFor.Milliseconds()})
 	if err != nil && !strings.Contains(err.Error(), "already in progress") {
 		return err
 	}
-	return Later(fmt.Sprintf("node %d takes the lead", d.Lead))
+	return Later(fmt.Sprintf("failing over to node %d", d.Lead))
 }
 
 const (

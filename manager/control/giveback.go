@@ -28,12 +28,12 @@ func GivesBack(d *state.Database) bool {
 // CallOff stores that an adoption isn't wanted any more, unless the server's nodes are leaving already.
 func CallOff(d *state.Database) ([]system.Event, error) {
 	if d.Adoption.Off {
-		return nil, &state.Problem{Code: "db_busy", Text: "the server is being given back already", Busy: true}
+		return nil, &state.Problem{Code: "db_busy", Text: "the adoption is already being canceled", Busy: true}
 	}
 	if len(d.Adoption.Nodes) == 0 || slices.ContainsFunc(d.Members, func(m *state.Member) bool { return m.Joined }) {
-		return nil, &state.Problem{Code: "db_busy", Text: "the server's own nodes are leaving already: the database can be deleted when it is active", Busy: true}
+		return nil, &state.Problem{Code: "db_busy", Text: "cannot cancel the adoption because the server's original nodes are already being removed: delete the database once it is active", Busy: true}
 	}
-	d.Adoption.Off, d.Changed, d.Reason = true, time.Now().UTC().Truncate(time.Second), "the server goes on by itself"
+	d.Adoption.Off, d.Changed, d.Reason = true, time.Now().UTC().Truncate(time.Second), "returning the server to unmanaged operation"
 	return []system.Event{{Type: events.AdoptionCalledOff, Database: d.ID, Text: d.Wanted.Name}}, nil
 }
 
@@ -46,7 +46,7 @@ func (b *Databases) giveBack(ctx context.Context, d *state.Database) error {
 	defer c.Close()
 	now, err := shards.Ask(ctx, c)
 	if err != nil {
-		return Later(fmt.Sprintf("%s has to remove the members first, and doesn't answer: %v. If it is gone for good delete the database again after a minute", node.Address, err))
+		return Later(fmt.Sprintf("%s must remove the managed replicas first, but is not responding: %v. If it is permanently lost, delete the database again after a minute", node.Address, err))
 	}
 	for _, n := range now.Nodes {
 		if slices.ContainsFunc(d.Adoption.Nodes, func(own *state.Former) bool { return own.ID == n.ID }) {
@@ -55,24 +55,24 @@ func (b *Databases) giveBack(ctx context.Context, d *state.Database) error {
 		if err := c.Do(ctx, "CLUSTER", "DRAIN", n.ID, "REMOVE").Err(); err != nil {
 			return err
 		}
-		return Later(node.Address + " goes on without " + n.Address)
+		return Later(node.Address + " is removing " + n.Address)
 	}
 	for _, member := range d.Members {
 		switch {
 		case !member.Empty:
 			return b.edit(ctx, d, member, events.MemberEmpty, func(_ *state.Database, then *state.Member) { then.Empty = true })
 		case b.mayRun(ctx, d, member):
-			return Later(fmt.Sprintf("node %d stops its member", member.Machine))
+			return Later(fmt.Sprintf("stopping the replica on node %d", member.Machine))
 		}
 	}
 	if now, err = shards.Ask(ctx, c); err != nil || len(now.Nodes) > len(d.Adoption.Nodes) { // one may have joined until it was stopped
-		return Later(node.Address + " still has to remove a member")
+		return Later("waiting for " + node.Address + " to remove a replica")
 	}
 	if err := b.editAdoption(ctx, d, events.AdoptionGivenBack, d.Wanted.Name, func(then *state.Database) { then.Status = state.Deleting }); err != nil {
 		return err
 	}
 	if err := c.Do(ctx, "ACL", "DELUSER", adopt.User).Err(); err != nil {
-		b.Log.Info("a server that was to become a database may still have our user", "server", node.Address, "user", adopt.User, "reason", err)
+		b.Log.Info("cannot delete the adoption user from a server whose adoption was canceled", "server", node.Address, "user", adopt.User, "reason", err)
 	}
 	return nil
 }

@@ -166,8 +166,8 @@ func (o object) step(ctx context.Context, s *state.State) error {
 // say writes into the log why a task isn't done.
 func (l *Leader) say(o object, why error) {
 	if errors.As(why, new(Later)) {
-		l.Log.Info("a task waits", "task", o.task.Name, "of", o.id, "reason", why)
+		l.Log.Info("a task is waiting", "task", o.task.Name, "of", o.id, "reason", why)
 		return
 	}
-	l.Log.Warn("a task can't be done yet", "task", o.task.Name, "of", o.id, "reason", why)
+	l.Log.Warn("a task failed and will be retried", "task", o.task.Name, "of", o.id, "reason", why)
 }

@@ -37,7 +37,7 @@ type Machines interface {
 // begins to lead doesn't write it again.
 func NoteAbsent(c Cluster, m Machines) Task {
 	return Task{
-		Name: "write down that a machine is away or back",
+		Name: "record machine failures and returns",
 		Of:   (*state.State).MachineIDs,
 		Due: func(s *state.State, id int) bool {
 			noted := !s.Machines[id].Absent.IsZero()
@@ -52,11 +52,11 @@ func NoteAbsent(c Cluster, m Machines) Task {
 				}
 				if away {
 					now.Absent = since
-					return []system.Event{{Type: events.MachineFailed, Machine: id, Text: "it is away: it hasn't answered since " + since.Format(time.DateTime)}}, nil
+					return []system.Event{{Type: events.MachineFailed, Machine: id, Text: "the machine is unreachable: it has not responded since " + since.Format(time.DateTime)}}, nil
 				}
 				long := time.Since(now.Absent).Round(time.Second)
 				now.Absent = time.Time{}
-				return []system.Event{{Type: events.MachineReturned, Machine: id, Text: fmt.Sprintf("it answers again, after %s", long)}}, nil
+				return []system.Event{{Type: events.MachineReturned, Machine: id, Text: fmt.Sprintf("the machine is reachable again after %s", long)}}, nil
 			})
 			return err
 		},
@@ -72,7 +72,7 @@ func RaiseFormat(c Cluster, m Machines) Task {
 		return max(m.Last(id).Format, state.FirstFormat)
 	}
 	return Task{
-		Name: "bring the state to a newer format",
+		Name: "upgrade the state format",
 		Due:  func(s *state.State, _ int) bool { return s.Rise(known) != s.Format },
 		Step: func(ctx context.Context, _ *state.State, _ int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
@@ -81,7 +81,7 @@ func RaiseFormat(c Cluster, m Machines) Task {
 					return nil, nil
 				}
 				s.Format = level
-				return []system.Event{{Type: events.ClusterUpdated, Text: fmt.Sprintf("all machines have a manager that knows format %d of the state: earlier releases can't come back", level)}}, nil
+				return []system.Event{{Type: events.ClusterUpdated, Text: fmt.Sprintf("the cluster state was upgraded to format %d, which all managers support: earlier releases can no longer rejoin", level)}}, nil
 			})
 			return err
 		},
@@ -91,7 +91,7 @@ func RaiseFormat(c Cluster, m Machines) Task {
 // StoreAddresses writes into the state where machines are that have other addresses now. moved returns those.
 func StoreAddresses(c Cluster, moved func() map[int]string) Task {
 	return Task{
-		Name: "write down where machines are",
+		Name: "record machine addresses",
 		Due:  func(*state.State, int) bool { return len(moved()) > 0 },
 		Step: func(ctx context.Context, _ *state.State, _ int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) (happened []system.Event, err error) {
@@ -118,7 +118,7 @@ func StoreSizes(c Cluster, m Machines) Task {
 		return r
 	}
 	return Task{
-		Name: "write down what a machine has",
+		Name: "record machine resources",
 		Of:   (*state.State).MachineIDs,
 		Due:  func(s *state.State, id int) bool { return differs(s, id) != nil },
 		Step: func(ctx context.Context, _ *state.State, id int) error {
@@ -153,7 +153,7 @@ func ForgetMachines(c Cluster) Task {
 		return member == nil || !member.Leaving
 	}
 	return Task{
-		Name: "forget a machine that leaves",
+		Name: "remove a machine",
 		Of:   (*state.State).MachineIDs,
 		Due:  due,
 		Step: func(ctx context.Context, _ *state.State, id int) error {

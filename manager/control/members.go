@@ -108,14 +108,14 @@ func (b *Databases) complete(ctx context.Context, s *state.State, d *state.Datab
 		if node != "" && !member.Joined && !d.Wanted.Cluster && !member.Witness {
 			text, err := b.command(ctx, s, d, member, []any{"INFO", "memory"})
 			if err != nil {
-				return errors.Join(Later(fmt.Sprintf("node %d gets the data", member.Machine)), err)
+				return errors.Join(Later(fmt.Sprintf("syncing data to node %d", member.Machine)), err)
 			}
 			if percent := now.Filled(node, shards.UsedMemory(text[0])); percent < 100 { // in tens, as each change is an event
-				return Later(fmt.Sprintf("node %d has %d %% of the data", member.Machine, percent/10*10))
+				return Later(fmt.Sprintf("node %d has %d%% of the data", member.Machine, percent/10*10))
 			}
 		}
 		if !now.Has(node) {
-			return Later(fmt.Sprintf("node %d gets the data", member.Machine))
+			return Later(fmt.Sprintf("syncing data to node %d", member.Machine))
 		}
 	}
 	return nil
@@ -136,14 +136,14 @@ func (b *Databases) release(ctx context.Context, s *state.State, d *state.Databa
 	}
 	switch {
 	case at.ID == member.ID:
-		return Later(fmt.Sprintf("node %d has the only copy", member.Machine))
+		return Later(fmt.Sprintf("node %d has the only replica", member.Machine))
 	case member.Empty && d.ID != state.System && b.runs(ctx, d, member): // by the system's own its manager learns that it is forgotten
-		return Later(fmt.Sprintf("node %d stops its member", member.Machine))
+		return Later(fmt.Sprintf("stopping the replica on node %d", member.Machine))
 	case !member.Empty && b.Machines.Up(member.Machine) && now.State(id) != "drained":
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "DRAIN", id}); err != nil {
 			return err
 		}
-		return Later(fmt.Sprintf("others take over from node %d", member.Machine))
+		return Later(fmt.Sprintf("draining node %d", member.Machine))
 	case !member.Empty && b.Machines.Up(member.Machine) && now.Mode == "cluster" && len(now.Nodes) == 2:
 		// Each of two nodes has a vote that the other needs: it goes while both run, and not after one has stopped.
 	case !member.Empty && b.Machines.Up(member.Machine):
@@ -152,7 +152,7 @@ func (b *Databases) release(ctx context.Context, s *state.State, d *state.Databa
 	if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "DRAIN", id, "REMOVE"}); err != nil {
 		return err
 	}
-	return Later(fmt.Sprintf("others go on without node %d", member.Machine))
+	return Later(fmt.Sprintf("removing the replica on node %d", member.Machine))
 }
 
 // runs reports whether a machine still has a member's server.

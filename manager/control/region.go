@@ -30,9 +30,9 @@ func (b *Databases) beRegion(ctx context.Context, s *state.State, d *state.Datab
 				}
 			}
 		}
-		return Later("it asks " + r.Of + " to be admitted")
+		return Later("waiting for " + r.Of + " to admit this region")
 	case d.Status == state.Pending && now.Role == "joining" && len(now.Regions) > 0:
-		return Later(fmt.Sprintf("it has %d %% of the data of %s", 10*now.Regions[0].Slots/hashslot.Count*10, now.Home))
+		return Later(fmt.Sprintf("synced %d%% of the data from %s", 10*now.Regions[0].Slots/hashslot.Count*10, now.Home))
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 const settlesAgain = 5 * time.Millisecond
 
 // ErrNotLeading is returned by a manager that doesn't lead.
-var ErrNotLeading = errors.New("another manager leads")
+var ErrNotLeading = errors.New("this manager is not the leader")
 
 // Settle has a database know who may do what there, and returns when it does. The state has to be one that was read after the call came.
 func (l *Leader) Settle(ctx context.Context, database int) error {
@@ -98,7 +98,7 @@ func (f *defaults) note(database int, text string) {
 // DefaultTask has a database know at once what clients may do without a name, if that has changed. Else it comes with all the rest that has changed, some
 // of which can take long.
 func (b *Databases) DefaultTask() Task {
-	return Task{Name: "tell a database the password of its clients", Rights: true, Of: (*state.State).DatabaseIDs,
+	return Task{Name: "apply a database's client password", Rights: true, Of: (*state.State).DatabaseIDs,
 		Due: func(s *state.State, id int) bool {
 			d := s.Databases[id]
 			return d != nil && d.Status == state.Changing && d.Adoption == nil && b.Users.Limited(d) && !b.defaults.knows(id, b.defaultText(s, d))

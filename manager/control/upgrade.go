@@ -65,12 +65,12 @@ func (b *Databases) renew(ctx context.Context, s *state.State, d *state.Database
 			continue
 		}
 		if len(d.Members) > 2 && now.Complete != "yes" {
-			return Later("one member after the other is upgraded: " + now.Reason)
+			return Later("rolling upgrade in progress: " + now.Reason)
 		}
 		if err := b.Machines.Restart(ctx, member.Machine, state.ServerName(d.ID, member)); err != nil {
 			return err
 		}
-		return Later(fmt.Sprintf("the member on node %d is upgraded", member.Machine))
+		return Later(fmt.Sprintf("upgrading the replica on node %d", member.Machine))
 	}
 	return nil
 }

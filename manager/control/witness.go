@@ -76,7 +76,7 @@ func (b *Databases) demote(ctx context.Context, s *state.State, d *state.Databas
 	}
 	if spare := b.spareCopy(s, d, leads); spare != nil {
 		if now.Complete != "yes" {
-			return Later("one copy becomes a witness when all are there")
+			return Later("waiting for all replicas before demoting one to a witness")
 		}
 		return b.setWitness(ctx, d, spare, true)
 	}
@@ -122,7 +122,7 @@ func (b *Databases) tellRoles(ctx context.Context, s *state.State, d *state.Data
 
 func becoming(machine int, witness bool) Later {
 	if witness {
-		return Later(fmt.Sprintf("node %d becomes its witness", machine))
+		return Later(fmt.Sprintf("node %d is becoming the witness", machine))
 	}
-	return Later(fmt.Sprintf("the witness on node %d loads the data", machine))
+	return Later(fmt.Sprintf("the witness on node %d is loading the data", machine))
 }

@@ -66,7 +66,7 @@ func (h *Host) Admit(ctx context.Context, name string) {
 			return
 		}
 		if !sleep(ctx, asksAgain) {
-			h.Log.Warn("a server serves clients by the users that it knows: some may have lost their rights while this machine was away", "server", name, "reason", err)
+			h.Log.Warn("a server is accepting clients with its last known users, some of whom may have lost permissions while this machine was offline", "server", name, "reason", err)
 			return
 		}
 	}

@@ -92,32 +92,32 @@ func (h *Host) Apply(s *state.State, id int) {
 			continue
 		}
 		if err := h.writeClients(d); err != nil {
-			h.Log.Error("the certificates of clients can't be written", "database", d.Wanted.Name, "reason", err)
+			h.Log.Error("cannot write the client certificates", "database", d.Wanted.Name, "reason", err)
 			continue
 		}
 		name := state.ServerName(d.ID, member)
 		if member.Joined && len(d.Members) == 1 && !h.Servers.Has(name) {
-			h.Servers.Refuse(name, "its directory is gone, with the only copy of the data. Delete the database, or put the directory back and restart the manager")
+			h.Servers.Refuse(name, "its data directory, which held the only replica, is missing. Delete the database, or restore the directory and restart the manager")
 			continue
 		}
 		if relays && !h.Servers.Has(name) {
 			h.awaitPort(s, id, d.PortOf(member))
 		}
 		if err := h.writeCertificates(s, d, member); err != nil {
-			h.Log.Error("the certificates of a database can't be written", "database", d.Wanted.Name, "reason", err)
+			h.Log.Error("cannot write a database's certificates", "database", d.Wanted.Name, "reason", err)
 			continue
 		}
 		if err := h.writeArchive(s, d, member); err != nil { // it says itself that it can't write an archive
-			h.Log.Error("a database can't be told how to get into the place of its archive", "database", d.Wanted.Name, "reason", err)
+			h.Log.Error("cannot write the credentials for a database's log archive", "database", d.Wanted.Name, "reason", err)
 		}
 		if member.Recover != 0 && (s.Recovery == nil || d.ID == state.System) { // nothing is given up before the cluster goes on
 			if err := h.Servers.Recover(name, member.Recover); err != nil {
-				h.Log.Error("a server can't be told to go on alone", "database", d.Wanted.Name, "reason", err)
+				h.Log.Error("cannot request the recovery of a server", "database", d.Wanted.Name, "reason", err)
 				continue
 			}
 		}
 		if err := h.Servers.Run(name, d.Release, h.Config(s, d, id)+h.archiveConfig(s, d, member)); err != nil {
-			h.Log.Error("a server can't be started", "database", d.Wanted.Name, "reason", err)
+			h.Log.Error("cannot start a server", "database", d.Wanted.Name, "reason", err)
 		}
 	}
 	used := map[string]bool{}
@@ -150,12 +150,12 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 		case strings.HasPrefix(name, "system-") && s.Machines[id] != nil && s.Databases[state.System].RunsOn(id) == nil:
 			// It is how we know; it goes when the machine leaves.
 		case given[name]:
-			h.Log.Warn("a server was given up while this machine was away: its data is kept until you delete it", "server", name)
+			h.Log.Warn("a server was removed by a recovery while this machine was offline; its data is kept until you delete it", "server", name)
 			err = errors.Join(err, h.Servers.SetAside(ctx, name))
 		case h.lastWritesPending(s, name):
 			h.Servers.Retire(name)
 		default:
-			h.Log.Info("deleting a server that the cluster has no use for", "server", name)
+			h.Log.Info("deleting a server that the cluster no longer uses", "server", name)
 			err = errors.Join(err, h.Servers.Delete(ctx, name))
 		}
 	}

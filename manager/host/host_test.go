@@ -115,7 +115,7 @@ func TestApply(t *testing.T) {
 func TestOnlyCopyIsGone(t *testing.T) {
 	h, f, s := machine(t)
 	h.Apply(s, 3)
-	if f.Has("database-2-7") || !strings.Contains(f.refused["database-2-7"], "the only copy") || !f.Has("database-1-6") {
+	if f.Has("database-2-7") || !strings.Contains(f.refused["database-2-7"], "the only replica") || !f.Has("database-1-6") {
 		t.Errorf("it runs %v, and refuses %v", f.config, f.refused)
 	}
 }

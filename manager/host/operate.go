@@ -26,7 +26,7 @@ type Outcome struct {
 func (h *Host) Operate(ctx context.Context, o *Operation) ([]Outcome, error) {
 	c := h.Servers.Operator(o.Server)
 	if c == nil {
-		return nil, fmt.Errorf("there is no server %s", o.Server)
+		return nil, fmt.Errorf("server %s does not exist", o.Server)
 	}
 	conn := c.Conn()
 	defer conn.Close()
@@ -56,7 +56,7 @@ func PortTaken(at *state.Machine, port int) string {
 	for _, one := range []int{port, port + state.LinkPorts} {
 		l, err := net.Listen("tcp", at.Host(one))
 		if err != nil {
-			return fmt.Sprintf("port %d is taken on node %d, and a database at port %d needs it: %v", at.Port(one), at.ID, at.Port(port), err)
+			return fmt.Sprintf("port %d is in use on node %d, but a database on port %d needs it: %v", at.Port(one), at.ID, at.Port(port), err)
 		}
 		_ = l.Close() // it was only to see whether that works
 	}
@@ -75,7 +75,7 @@ func (h *Host) Wake(ctx context.Context, s *state.State, id int) {
 			continue
 		}
 		if err := h.Servers.Restart(state.ServerName(d.ID, member)); err != nil {
-			h.Log.Error("a server can't be started again", "database", d.Wanted.Name, "reason", err)
+			h.Log.Error("cannot restart a server", "database", d.Wanted.Name, "reason", err)
 		}
 	}
 }

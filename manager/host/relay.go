@@ -41,7 +41,7 @@ func (h *Host) passOn(s *state.State, id int) bool {
 	}
 	h.relays = true
 	if err := h.Servers.Relay(c); err != nil {
-		h.Log.Error("clients can't be passed on to other machines", "reason", err)
+		h.Log.Error("cannot relay clients to other machines", "reason", err)
 	}
 	return true
 }

@@ -163,7 +163,7 @@ func TestStop(t *testing.T) {
 // TestHangs: a program that says nothing is ended; one that says something isn't.
 func TestHangs(t *testing.T) {
 	dir := begin(t, "echo waits >&2; exec sleep 1000", 300*time.Millisecond)
-	if o := until(t, dir, "it is ended", ended).Outcome; !strings.Contains(o.Problem, "it has said nothing for 300ms") {
+	if o := until(t, dir, "it is ended", ended).Outcome; !strings.Contains(o.Problem, "produced no output for 300ms") {
 		t.Errorf("%+v", o)
 	}
 }
@@ -190,7 +190,7 @@ func TestWithoutEnd(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	dir = begin(t, "yes", 0)
-	if o := until(t, dir, "it is cut off", ended).Outcome; !strings.Contains(o.Problem, "its result has more than") {
+	if o := until(t, dir, "it is cut off", ended).Outcome; !strings.Contains(o.Problem, "the job's result exceeds") {
 		t.Errorf("%+v", o)
 	}
 }
@@ -232,7 +232,7 @@ func TestNotByHand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command(program, "manager", Word, dir).CombinedOutput(); err == nil || !strings.Contains(string(out), "only a manager starts jobs") {
+	if out, err := exec.Command(program, "manager", Word, dir).CombinedOutput(); err == nil || !strings.Contains(string(out), "only a manager can start jobs") {
 		t.Errorf("%v: %s", err, out)
 	}
 }

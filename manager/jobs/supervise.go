@@ -36,7 +36,7 @@ func Supervise(ctx context.Context, dir string) error {
 		return err
 	}
 	if given, err := lock.Stat(); err != nil || !os.SameFile(given, there) {
-		return errors.New("only a manager starts jobs")
+		return errors.New("only a manager can start jobs")
 	}
 	if _, err := lock.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0); err != nil { // a full disk: nobody could end it
 		return err
@@ -129,9 +129,9 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	said, _ := log.last()
 	switch {
 	case hangs.Load():
-		o.Problem = fmt.Sprintf("it has said nothing for %s, and was ended", s.Silent)
+		o.Problem = fmt.Sprintf("the job was stopped because it produced no output for %s", s.Silent)
 	case out.full:
-		o.Problem = fmt.Sprintf("its result has more than %d bytes", maxOutput)
+		o.Problem = fmt.Sprintf("the job's result exceeds %d bytes", maxOutput)
 	case err != nil && said != "":
 		o.Problem = said
 	case err != nil:
@@ -150,7 +150,7 @@ type output struct {
 	written atomic.Int64
 }
 
-var errFull = errors.New("that is too much")
+var errFull = errors.New("output limit exceeded")
 
 func (o *output) Write(b []byte) (int, error) {
 	if len(o.text)+len(b) > maxOutput {

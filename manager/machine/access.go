@@ -66,7 +66,7 @@ func (o Operator) Record(ctx context.Context, who string, e system.Event) {
 	}
 	o.m.spawn(func() {
 		if _, err := o.m.change(ctx, who, func(*state.State) ([]system.Event, error) { return []system.Event{e}, nil }); err != nil {
-			o.Complain("an event can't be written into the log of the cluster", err)
+			o.Complain("cannot write an event to the cluster log", err)
 		}
 	})
 }

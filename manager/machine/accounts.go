@@ -48,7 +48,7 @@ func (m Accounts) read(ctx context.Context, id int) (s *state.State, d *state.Da
 			return s, d, at, all, nil
 		}
 	}
-	return nil, nil, nil, nil, &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("%s doesn't answer, and only it knows its users: %v", d.Wanted.Name, err), Busy: true}
+	return nil, nil, nil, nil, &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("cannot read the users of %s because it is not responding: %v", d.Wanted.Name, err), Busy: true}
 }
 
 // List returns the users of a database besides default.
@@ -68,7 +68,7 @@ func (m Accounts) List(ctx context.Context, id int) ([]Account, error) {
 // SetPassword gives a user a password instead of all that he has. His open connections go on, as at Redis.
 func (m Accounts) SetPassword(ctx context.Context, who string, id int, name, password string) error {
 	if password == "" {
-		return state.Invalid("missing_password", "password is missing")
+		return state.Invalid("missing_password", "password is required")
 	}
 	return m.edit(ctx, who, id, name, events.AccountPassword, "ACL", "SETUSER", name, "resetpass", "#"+HashPassword(password))
 }
@@ -84,10 +84,10 @@ func (m Accounts) edit(ctx context.Context, who string, id int, name, what strin
 		return err
 	}
 	if !slices.ContainsFunc(all, func(a *account) bool { return a.name == name }) {
-		return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("%s has no user %.80q besides default, whose password is one of the database's own settings", d.Wanted.Name, name), Missing: true}
+		return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("%s has no user %.80q (the password of the default user is a database setting)", d.Wanted.Name, name), Missing: true}
 	}
 	if _, err := m.operate(ctx, s, d, at, command); err != nil {
-		return &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("%s refuses that: %v", d.Wanted.Name, err), Busy: true}
+		return &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("%s rejected the change: %v", d.Wanted.Name, err), Busy: true}
 	}
 	_, err = m.change(ctx, who, func(*state.State) ([]system.Event, error) {
 		return []system.Event{{Type: what, Database: id, Text: name}}, nil

@@ -26,7 +26,7 @@ func (m *Manager) ownAddress(s *state.State, id int) error {
 	if at == was {
 		return nil
 	}
-	m.opt.Log.Warn("this machine has another address", "before", was, "now", at)
+	m.opt.Log.Warn("this machine's address changed", "before", was, "now", at)
 	_, err := m.addresses.Note(map[int]cluster.MachineAddress{id: {Address: at, Since: time.Now().UnixMilli()}})
 	return err
 }
@@ -73,7 +73,7 @@ func (m *Manager) watch() {
 			return
 		}
 		if m.peers.overtaken.Load() {
-			m.opt.Log.Warn("the cluster was recovered without this machine: its manager begins anew, and works by the new state")
+			m.opt.Log.Warn("the cluster was recovered without this machine; restarting the manager with the new state")
 			m.beginAnew()
 			return
 		}

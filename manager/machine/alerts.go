@@ -47,6 +47,6 @@ func (m *Manager) SayStop() {
 	ctx, cancel := context.WithTimeout(context.Background(), saysSoIn)
 	defer cancel()
 	if err := alerts.NoteStop(ctx, c, c.Machine()); err != nil {
-		m.opt.Log.Info("the other machines don't know that this manager ends", "reason", err)
+		m.opt.Log.Info("cannot notify the other machines that this manager is shutting down", "reason", err)
 	}
 }

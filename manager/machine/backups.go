@@ -79,7 +79,7 @@ func (o Operator) Look(ctx context.Context, q *backups.Question) (string, error)
 	if len(members) == 0 && !q.Test && q.Location.Type != "mount_point" {
 		return o.m.looker().Look(ctx, q) // a URL leads to the same place from here, and who has lost the machines needs the backups
 	}
-	text, err := "", errors.New("no machine with a copy of the database answers")
+	text, err := "", errors.New("no machine with a replica of the database is responding")
 	for _, at := range members {
 		if home != 0 && at.Machine != home {
 			continue
@@ -88,7 +88,7 @@ func (o Operator) Look(ctx context.Context, q *backups.Question) (string, error)
 			break
 		}
 		if strings.Contains(err.Error(), "404 page not found") {
-			err = fmt.Errorf("node %d has an earlier release, which knows no places for backups: upgrade its manager first", at.Machine)
+			err = fmt.Errorf("node %d runs an earlier release that does not support backup locations: upgrade its manager first", at.Machine)
 		}
 	}
 	return text, err
@@ -103,7 +103,7 @@ func (d door) servePlace(w http.ResponseWriter, r *http.Request) {
 	q := &backups.Question{}
 	err := json.NewDecoder(io.LimitReader(r.Body, maxMessage)).Decode(q)
 	if err != nil || q.Location == nil {
-		http.Error(w, "there is no place in the request", http.StatusBadRequest)
+		http.Error(w, "the request has no backup location", http.StatusBadRequest)
 		return
 	}
 	text, err := d.looker().Look(r.Context(), q)

@@ -37,7 +37,7 @@ func TestLookWithoutMachines(t *testing.T) {
 	if text, err := look(&plan.Location{Type: "url", URL: "s3://key:hush@backups/x"}); err != nil || text != "listed\n" {
 		t.Errorf("%q, %v", text, err)
 	}
-	if text, err := look(&plan.Location{Type: "mount_point", Path: "x"}); err == nil || !strings.Contains(err.Error(), "no machine with a copy") {
+	if text, err := look(&plan.Location{Type: "mount_point", Path: "x"}); err == nil || !strings.Contains(err.Error(), "no machine with a replica") {
 		t.Errorf("%q, %v", text, err)
 	}
 }

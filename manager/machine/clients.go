@@ -131,9 +131,9 @@ func (l *leader) limitUsers(ctx context.Context, s *state.State, d *state.Databa
 	if _, err := l.operate(ctx, s, d, at, user); err != nil {
 		return err
 	}
-	text := "clients can't change the server"
+	text := "database users can no longer reconfigure the server"
 	if len(others) > 0 {
-		text += fmt.Sprintf(". Besides default there are %d users: %.500s", len(others), strings.Join(others, ", "))
+		text += fmt.Sprintf(". There are %d users besides default: %.500s", len(others), strings.Join(others, ", "))
 	}
 	_, err = l.change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]

@@ -74,7 +74,7 @@ func (m *Manager) start(kind string, run func(context.Context) error) *state.Pro
 	m.bootstrap.mu.Lock()
 	defer m.bootstrap.mu.Unlock()
 	if now := m.bootstrap.now.State; m.State() != nil || now == Creating || now == Joining {
-		return &state.Problem{Code: "already_bootstrapped", Text: "this machine is in a cluster already, or on its way into one", Busy: true}
+		return &state.Problem{Code: "already_bootstrapped", Text: "this machine is already in a cluster, or is creating or joining one", Busy: true}
 	}
 	m.bootstrap.now = Progress{State: kind, Began: time.Now()}
 	m.spawn(func() {
@@ -91,7 +91,7 @@ func (m *Manager) start(kind string, run func(context.Context) error) *state.Pro
 			m.bootstrap.now.State = Completed
 			return
 		}
-		m.opt.Log.Error("the machine isn't in a cluster", "reason", err)
+		m.opt.Log.Error("cannot create or join the cluster", "reason", err)
 		p := &state.Problem{Code: "internal_error"}
 		errors.As(err, &p)
 		m.bootstrap.now.State, m.bootstrap.now.Code, m.bootstrap.now.Text = Erroneous, p.Code, err.Error()
@@ -117,9 +117,9 @@ var (
 func (m *Manager) Create(name, user, password string, p Place) *state.Problem {
 	switch {
 	case !clusterName.MatchString(name) || strings.Contains(name, ".."):
-		return state.Invalid("config_error", "%.80q can't be a cluster's name: it is a domain name of at most 64 characters, such as cluster.local", name)
+		return state.Invalid("config_error", "invalid cluster name %.80q: expected a domain name of at most 64 characters, such as cluster.local", name)
 	case !userName.MatchString(user):
-		return state.Invalid("config_error", "%.80q can't be a user's name: it is an e-mail address, or a word such as admin", user)
+		return state.Invalid("config_error", "invalid user name %.80q: expected an email address or a single word such as admin", user)
 	case checkPassword(password) != nil:
 		return checkPassword(password)
 	}
@@ -201,12 +201,12 @@ func (m *Manager) answers(ctx context.Context, db *system.DB, name string, empty
 		}
 		for _, one := range m.servers.Status() {
 			if one.Name == name && one.Problem != "" {
-				return errors.New("the system database doesn't start: " + one.Problem)
+				return errors.New("cannot start the system database: " + one.Problem)
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(errors.New("the system database doesn't answer"), err)
+			return errors.Join(errors.New("the system database is not responding"), err)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -217,19 +217,19 @@ func (m *Manager) here(p Place) (*state.Machine, *state.Problem) {
 	p.Address = cmp.Or(p.Address, m.opt.Address, firstAddress())
 	ip := net.ParseIP(p.Address)
 	if ip == nil || ip.IsUnspecified() || ip.IsMulticast() {
-		return nil, state.Invalid("config_error", "%.80q isn't an address of this machine", p.Address)
+		return nil, state.Invalid("config_error", "%.80q is not an address of this machine", p.Address)
 	}
 	if l, err := net.Listen("tcp", net.JoinHostPort(p.Address, "0")); err != nil {
-		return nil, state.Invalid("config_error", "%s isn't an address of this machine: %v", p.Address, err)
+		return nil, state.Invalid("config_error", "%s is not an address of this machine: %v", p.Address, err)
 	} else {
 		_ = l.Close() // it was only to see whether that works
 	}
 	if !zoneName.MatchString(p.Zone) {
-		return nil, state.Invalid("rack_id_required", "%.80q can't be a zone's name: it has letters, digits, dots and hyphens", p.Zone)
+		return nil, state.Invalid("rack_id_required", "invalid zone name %.80q: use letters, digits, dots and hyphens", p.Zone)
 	}
 	for _, e := range p.External {
 		if net.ParseIP(e) == nil {
-			return nil, state.Invalid("config_error", "%.80q isn't an address", e)
+			return nil, state.Invalid("config_error", "%.80q is not an IP address", e)
 		}
 	}
 	return &state.Machine{Name: hostname(), Address: p.Address, External: p.External, Zone: p.Zone, Cores: runtime.NumCPU(), Memory: m.memory(),

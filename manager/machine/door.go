@@ -45,7 +45,7 @@ func (d door) serve() error {
 	context.AfterFunc(d.ctx, func() { _ = server.Close() }) // what is under way is repeated
 	d.spawn(func() {
 		if err := server.ServeTLS(l, "", ""); !errors.Is(err, http.ErrServerClosed) {
-			d.opt.Log.Error("other managers aren't answered any more", "reason", err)
+			d.opt.Log.Error("the listener for other managers failed", "reason", err)
 		}
 	})
 	return nil

@@ -25,7 +25,7 @@ func (h here) Removed() { h.peers.dismissed.Store(true) }
 // Apply has the machine trust whom a state says, and run what it says.
 func (h here) Apply(s *state.State) {
 	if err := h.host.FollowAuthority(s, h.id, h.peers.connect); err != nil {
-		h.log.Error("the machine's certificate can't be made", "reason", err)
+		h.log.Error("cannot issue the machine's certificate", "reason", err)
 	}
 	h.host.Apply(s, h.id)
 }
@@ -43,7 +43,7 @@ func (m *Manager) newer(ctx context.Context, s *state.State) error {
 	}
 	for id := range s.Machines {
 		if !m.peers.Up(id) {
-			return fmt.Errorf("node %d, which may have a newer state, doesn't answer", id)
+			return fmt.Errorf("node %d, which may have a newer state, is not responding", id)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (m *Manager) catchUp(own *identity, s *state.State) (*state.State, error) {
 	case newer == nil || newer.Machines[own.Machine] == nil:
 		return s, m.freeSystem(s, own.Machine)
 	}
-	m.opt.Log.Info("the cluster has changed while this machine was away", "revision", newer.Revision, "before", s.Revision)
+	m.opt.Log.Info("the cluster state changed while this machine was offline", "revision", newer.Revision, "before", s.Revision)
 	if err := newer.Save(m.path("state.json")); err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (d door) ofGeneration(run http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		theirs, _ := strconv.ParseInt(r.Header.Get(generationHeader), 10, 64) // earlier releases know none
 		if theirs != generation(d.cluster.Load()) {
-			http.Error(w, "the cluster was recovered, and only one of these machines knows it yet", http.StatusConflict)
+			http.Error(w, "the cluster was recovered, and one of the two machines has not learned of it yet", http.StatusConflict)
 			return
 		}
 		run(w, r)

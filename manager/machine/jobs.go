@@ -52,16 +52,16 @@ func (m Jobs) ReadLog(ctx context.Context, id string) (string, error) {
 	a := s.Actions[id]
 	switch {
 	case a == nil:
-		return "", &state.Problem{Code: "action_not_found", Text: "this action isn't known, or was long ago", Missing: true}
+		return "", &state.Problem{Code: "action_not_found", Text: "the action does not exist or has expired", Missing: true}
 	case a.Job == nil && a.Kind != state.RecoverDatabase:
-		return "", &state.Problem{Code: "no_log", Text: "no process does this, so there is no log of it: see that of the cluster", Missing: true}
+		return "", &state.Problem{Code: "no_log", Text: "this action is not a job and has no log of its own: see the cluster log", Missing: true}
 	case a.Machine == m.Machine():
 		return m.readLogHere(a)
 	}
 	text := ""
 	err := m.peers.ask(ctx, s.Machines[a.Machine], http.MethodGet, "/joblog?id="+url.QueryEscape(id), nil, &text)
 	if err != nil {
-		err = &state.Problem{Code: "node_away", Text: fmt.Sprintf("the log is on node %d: %v", a.Machine, err), Busy: true}
+		err = &state.Problem{Code: "node_away", Text: fmt.Sprintf("cannot read the log from node %d: %v", a.Machine, err), Busy: true}
 	}
 	return text, err
 }
@@ -83,7 +83,7 @@ func (m *Manager) readLogHere(a *state.Action) (string, error) {
 func (d door) serveJobLog(w http.ResponseWriter, r *http.Request) {
 	a := d.State().Actions[r.URL.Query().Get("id")]
 	if a == nil {
-		http.Error(w, "this machine doesn't know the action yet", http.StatusServiceUnavailable)
+		http.Error(w, "this machine does not know the action yet", http.StatusServiceUnavailable)
 		return
 	}
 	text, err := d.readLogHere(a)

@@ -58,7 +58,7 @@ func (m *joinMessage) messages() []string { return append([]string{m.Proof}, m.P
 // Join makes this machine one of a cluster, of which one of the given machines answers. It returns when that has begun; see Progress.
 func (m *Manager) Join(nodes []string, user, password string, p Place) *state.Problem {
 	if len(nodes) == 0 {
-		return state.Invalid("config_error", "the address of a machine of the cluster is missing")
+		return state.Invalid("config_error", "the address of a machine in the cluster is required")
 	}
 	at, problem := m.here(p)
 	if problem != nil {
@@ -92,7 +92,7 @@ func (m *Manager) introduce(ctx context.Context, node, user, password string, at
 	return answer.ID, answer.State, nil
 }
 
-var impostor = &state.Problem{Code: "access_denied", Text: "it doesn't know the password itself: is it a machine of your cluster?"}
+var impostor = &state.Problem{Code: "access_denied", Text: "the remote manager could not prove that it knows the password: check that the address belongs to your cluster"}
 
 // prove has this machine and another one prove a password to each other. It sends last with its last message, and returns the answer to that.
 func prove(ctx context.Context, node, path, user, password string, last joinMessage) (*joinMessage, error) {
@@ -112,7 +112,7 @@ func prove(ctx context.Context, node, path, user, password string, last joinMess
 	used := false
 	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialTLSContext: func(context.Context, string, string) (net.Conn, error) {
 		if used {
-			return nil, errors.New("the connection has ended")
+			return nil, errors.New("the connection was closed")
 		}
 		used = true
 		return conn, nil
@@ -132,7 +132,7 @@ func prove(ctx context.Context, node, path, user, password string, last joinMess
 	return answer, nil
 }
 
-var denied = &state.Problem{Code: "access_denied", Text: "the user or the password is wrong, or the name is locked after wrong ones"}
+var denied = &state.Problem{Code: "access_denied", Text: "wrong user name or password, or the account is locked after failed logins"}
 
 // say sends a message and returns the answer.
 func say(ctx context.Context, client *http.Client, node, path string, msg *joinMessage) (*joinMessage, error) {
@@ -164,13 +164,13 @@ func say(ctx context.Context, client *http.Client, node, path string, msg *joinM
 			Text string `json:"description"`
 		}
 		if json.Unmarshal(b, &said) != nil || said.Text == "" {
-			said.Code, said.Text = "connect_error", "there is no manager: it answers "+resp.Status
+			said.Code, said.Text = "connect_error", "the address is not a manager: it returned "+resp.Status
 		}
 		return nil, &state.Problem{Code: said.Code, Text: said.Text}
 	}
 	answer := &joinMessage{}
 	if err := json.Unmarshal(b, answer); err != nil {
-		return nil, fmt.Errorf("read its answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	return answer, nil
 }
@@ -195,7 +195,7 @@ func (t *talks) begin(one *trust.Trial) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.all) >= maxTalks {
-		return "", &state.Problem{Code: "busy", Text: "too many machines are joining", Busy: true}
+		return "", &state.Problem{Code: "busy", Text: "too many machines are joining at once", Busy: true}
 	}
 	if t.all == nil {
 		t.all = map[string]*trust.Trial{}
@@ -231,11 +231,11 @@ func (m *Manager) Admit(ctx context.Context, remote string, secure *tls.Connecti
 func (m *Manager) judge(remote string, secure *tls.ConnectionState, body []byte, proved func(*state.State, *state.User, *state.Login, *joinMessage) (joinMessage, error)) (any, error) {
 	s := m.State()
 	if s == nil {
-		return nil, &state.Problem{Code: "config_error", Text: "this machine isn't in a cluster itself", Busy: true}
+		return nil, &state.Problem{Code: "config_error", Text: "the machine at that address is not in a cluster", Busy: true}
 	}
 	in := &joinMessage{}
 	if err := json.Unmarshal(body, in); err != nil {
-		return nil, state.Invalid("config_error", "the request isn't what a joining machine sends: %v", err)
+		return nil, state.Invalid("config_error", "invalid join request: %v", err)
 	}
 	if in.Talk == "" {
 		trial, err := trust.Verify(secure, func(user string) []state.Login {
@@ -281,9 +281,9 @@ func mayAdmit(s *state.State, u *state.User, with *state.Login) *state.Problem {
 	rules := s.Cluster.Passwords()
 	switch {
 	case !s.IsAdministrator(u):
-		return &state.Problem{Code: "access_denied", Text: "only administrators add machines, and " + u.Key() + " is none"}
+		return &state.Problem{Code: "access_denied", Text: "only administrators can add machines, and " + u.Key() + " is not an administrator"}
 	case rules.Expired(with, time.Now()):
-		return &state.Problem{Code: "password_expired", Text: "this password has expired: \"quorate manager user password " + u.Key() + "\" on a machine of the cluster gives another one"}
+		return &state.Problem{Code: "password_expired", Text: "the password has expired: change it with \"quorate manager user password " + u.Key() + "\" on a machine of the cluster"}
 	}
 	return nil
 }
@@ -294,14 +294,14 @@ func unknown(s *state.State) *state.Problem {
 	if ldap.Of(s) == nil && sso.Of(s) == nil {
 		return denied
 	}
-	return &state.Problem{Code: denied.Code, Text: denied.Text + `. People of a directory or of single sign-on can't add machines or instances, but users of the cluster: "quorate manager user create NAME --role Admin" makes one`}
+	return &state.Problem{Code: denied.Code, Text: denied.Text + ". Only local users can add machines or instances, not LDAP or single sign-on users: create one with \"quorate manager user create NAME --role Admin\""}
 }
 
 // admit gives a machine its number, and the system database a member there. One that joins again, as it has lost its disk, gets its number
 // back: the servers that it had get their data from the others.
 func (m *Manager) admit(ctx context.Context, who string, at *state.Machine) (id int, now *state.State, err error) {
 	if net.ParseIP(at.Address) == nil || !zoneName.MatchString(at.Zone) || len(at.Name) > 255 || at.Memory < 0 {
-		return 0, nil, state.Invalid("config_error", "what it says of itself is wrong")
+		return 0, nil, state.Invalid("config_error", "the joining machine sent an invalid description of itself")
 	}
 	now, err = m.change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		for _, other := range s.Machines {

@@ -34,7 +34,7 @@ func (m *Manager) depart() {
 		return
 	default:
 	}
-	m.opt.Log.Warn("this machine was removed from its cluster: its servers are deleted, and it can join another one")
+	m.opt.Log.Warn("this machine was removed from its cluster; deleting its servers so that it can join another one")
 	err := os.Remove(m.path("machine.json")) // from here on it is in none, whatever happens
 	names, failed := m.servers.Names()
 	failed = errors.Join(failed, m.host.StopRelay())
@@ -47,7 +47,7 @@ func (m *Manager) depart() {
 		}
 	}
 	if err = errors.Join(err, failed); err != nil {
-		m.opt.Log.Error("not everything could be deleted", "reason", err)
+		m.opt.Log.Error("cannot delete all of the cluster's data from this machine", "reason", err)
 	}
 	m.beginAnew()
 }

@@ -64,7 +64,7 @@ func (m *Manager) runsHere(server string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("there is no server %.80q here", server)
+	return fmt.Errorf("server %.80q does not exist on this machine", server)
 }
 
 func (m *Manager) serverLog(server string, most int) (string, error) {
@@ -81,7 +81,7 @@ func (m *Manager) slowCommands(ctx context.Context, server string, most int) (al
 	}
 	c := m.servers.Operator(server)
 	if c == nil {
-		return nil, errors.New("its server doesn't run")
+		return nil, errors.New("its server is not running")
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsIn)
 	defer cancel()
@@ -98,7 +98,7 @@ func (d door) serveLog(w http.ResponseWriter, r *http.Request) {
 	var v any
 	switch {
 	case err != nil || most < 1 || most > maxMessage:
-		err = errors.New("most: it isn't a number that can be had")
+		err = errors.New("most: invalid or out of range")
 	case r.URL.Path == "/slowlog":
 		v, err = d.slowCommands(r.Context(), q.Get("server"), most)
 	default:

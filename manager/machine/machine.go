@@ -112,7 +112,7 @@ func Open(o Options) (*Manager, error) {
 	// One that was just told to end needs a moment.
 	for began := time.Now(); syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(50 * time.Millisecond) {
 		if time.Since(began) > endsWithin {
-			return nil, errors.Join(fmt.Errorf("another manager works in %s", o.Dir), lock.Close())
+			return nil, errors.Join(fmt.Errorf("another manager is already using %s", o.Dir), lock.Close())
 		}
 	}
 	m := &Manager{opt: o, lock: lock, passwords: trust.NewPasswords(), audit: audit.Open(filepath.Join(o.Dir, "audit.log"), audit.Limit), restart: make(chan struct{})}
@@ -153,13 +153,13 @@ func (m *Manager) resume() error {
 	}
 	s, err := state.Load(m.path("state.json"))
 	if err != nil {
-		return fmt.Errorf("%w. Other machines have the same file: copy theirs here", err)
+		return fmt.Errorf("%w. Copy this file from another machine of the cluster", err)
 	}
 	if s.Cluster.ID != own.Cluster || s.Machines[own.Machine] == nil {
-		return fmt.Errorf("%s isn't the state of the cluster that %s names", m.path("state.json"), m.path("machine.json"))
+		return fmt.Errorf("%s belongs to a different cluster or machine than %s", m.path("state.json"), m.path("machine.json"))
 	}
 	if was := s.Machines[own.Machine].PortOffset; was != m.opt.PortOffset {
-		return fmt.Errorf("this machine is in a cluster with the port offset %d, and not %d: start its manager with --port-offset %[1]d", was, m.opt.PortOffset)
+		return fmt.Errorf("this machine joined its cluster with port offset %d, not %d: start its manager with --port-offset %[1]d", was, m.opt.PortOffset)
 	}
 	if err := m.ownAddress(s, own.Machine); err != nil {
 		return err
@@ -224,7 +224,7 @@ func (m *Manager) keepCertified() {
 		checked = time.Now().Round(0)
 		s, id := m.State(), m.Machine()
 		if err := errors.Join(m.host.FollowAuthority(s, id, m.peers.connect), m.host.Certify(s, id)); err != nil {
-			m.opt.Log.Error("the machine's certificate can't be renewed", "reason", err)
+			m.opt.Log.Error("cannot renew the machine's certificate", "reason", err)
 		}
 	}
 }
@@ -268,7 +268,7 @@ func (m *Manager) stored() *state.State {
 func (m *Manager) change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
 	c := m.cluster.Load()
 	if c == nil {
-		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine isn't in a cluster", Busy: true}
+		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
 	}
 	return c.Change(ctx, who, edit)
 }

@@ -85,7 +85,7 @@ func (p *peers) ask(ctx context.Context, at *state.Machine, method, path string,
 	client := p.client
 	p.mu.Unlock()
 	if client == nil || at == nil {
-		return errors.New("that machine isn't in the cluster")
+		return errors.New("that machine is not in the cluster")
 	}
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -98,7 +98,7 @@ func (p *peers) ask(ctx context.Context, at *state.Machine, method, path string,
 	req.Header.Set(generationHeader, strconv.FormatInt(generation(p.cluster.Load()), 10))
 	resp, err := client.Do(req)
 	if err != nil {
-		return fmt.Errorf("node %d doesn't answer: %w", at.ID, err)
+		return fmt.Errorf("node %d is not responding: %w", at.ID, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusGone {

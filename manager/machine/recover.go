@@ -68,7 +68,7 @@ const decidedWithin = 25 * time.Second
 // Plan returns what a recovery would do now. It changes nothing.
 func (m Recoverer) Plan(ctx context.Context) (*RecoveryPlan, error) {
 	if s := m.stored(); s != nil && s.Recovery != nil {
-		return nil, &state.Problem{Code: "already_recovering", Text: "the cluster is being recovered already", Busy: true}
+		return nil, &state.Problem{Code: "already_recovering", Text: "a cluster recovery is already in progress", Busy: true}
 	}
 	for began := time.Now(); ; m.pause(looksAgain) {
 		last := time.Since(began) > decidedWithin
@@ -89,7 +89,7 @@ func (m Recoverer) Plan(ctx context.Context) (*RecoveryPlan, error) {
 func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 	s := m.stored()
 	if s == nil {
-		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine isn't in a cluster", Busy: true}
+		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
 	}
 	o := &RecoveryPlan{From: m.Machine(), newest: s}
 	reports := m.peers.Look(ctx, false)
@@ -111,7 +111,7 @@ func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 		}
 		if newer != nil {
 			if newer.Cluster.Generation > s.Cluster.Generation {
-				return nil, &state.Problem{Code: "already_recovered", Text: "another machine has recovered the cluster, and this one joins it in a moment", Busy: true}
+				return nil, &state.Problem{Code: "already_recovered", Text: "another machine has already recovered the cluster; this machine will rejoin it shortly", Busy: true}
 			}
 			o.newest = newer
 			for id, r := range reports {
@@ -161,11 +161,11 @@ func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[in
 		}
 		switch {
 		case err != nil:
-			f.Undecided = fmt.Sprintf("its member on node %d doesn't answer: %v", member.Machine, err)
+			f.Undecided = fmt.Sprintf("its replica on node %d is not responding: %v", member.Machine, err)
 		case now.Led():
 			return DatabaseLoss{Database: d, Served: true}
 		case !now.Lost():
-			f.Undecided = "its members are choosing a leader"
+			f.Undecided = "its replicas are electing a primary"
 		case member.Joined: // others may never have had all data
 			if entries := countEntries(texts[1]); f.Survivor == nil || entries > f.entries {
 				f.Survivor, f.entries = member, entries
@@ -204,7 +204,7 @@ func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, erro
 		return nil, err
 	}
 	if !o.Needed() {
-		return nil, state.Invalid("nothing_to_recover", "there is nothing to recover: the cluster has a majority of its machines, and no database has lost that of its copies but those whose machines are all away")
+		return nil, state.Invalid("nothing_to_recover", "there is nothing to recover: the cluster has a majority of its machines, and each database either has a majority of its replicas or no reachable replica to recover from")
 	}
 	now := time.Now()
 	if !o.Renews {
@@ -220,7 +220,7 @@ func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, erro
 	if err := m.beginGeneration(s); err != nil {
 		return nil, err
 	}
-	m.opt.Log.Warn("the cluster goes on without most of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
+	m.opt.Log.Warn("recovering the cluster without a majority of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
 	return o, nil
 }
 
@@ -242,7 +242,7 @@ func (o *RecoveryPlan) abandon(s *state.State, now time.Time) (happened []system
 		}
 		if member := d.MemberOn(f.Survivor.Machine); member != nil && member.ID == f.Survivor.ID {
 			d.GoOnFrom(member, now)
-			happened = append(happened, system.Event{Type: events.RecoveryStarted, Database: d.ID, Machine: member.Machine, Text: fmt.Sprintf("%s goes on from the copy of node %d", d.Wanted.Name, member.Machine)})
+			happened = append(happened, system.Event{Type: events.RecoveryStarted, Database: d.ID, Machine: member.Machine, Text: fmt.Sprintf("recovering %s from the replica on node %d", d.Wanted.Name, member.Machine)})
 		}
 	}
 	return happened
@@ -258,9 +258,9 @@ func (o *RecoveryPlan) text(machine int) string {
 			lost = append(lost, f.Database.Wanted.Name)
 		}
 	}
-	text := fmt.Sprintf("node %d has made the cluster anew, without %s, from the state with revision %d of node %d", machine, strings.Join(away, " and "), o.Revision, o.From)
+	text := fmt.Sprintf("node %d recovered the cluster without %s, using state revision %d from node %d", machine, strings.Join(away, " and "), o.Revision, o.From)
 	if len(lost) > 0 {
-		text += "; nobody who is left has the data of " + strings.Join(lost, ", ")
+		text += "; no remaining machine has the data of " + strings.Join(lost, ", ")
 	}
 	return text
 }
@@ -281,10 +281,10 @@ func (m Recoverer) beginEmpty() {
 	}
 	s = s.Clone()
 	how := *s.Recovery
-	how.Text += "; its log begins here, as that of before is lost"
+	how.Text += "; the earlier cluster log was lost"
 	s.Renew(m.Machine(), false, how, time.Now())
 	if err := m.beginGeneration(s); err != nil {
-		m.opt.Log.Error("the system database can't begin anew", "reason", err)
+		m.opt.Log.Error("cannot reinitialize the system database", "reason", err)
 	}
 }
 
@@ -297,13 +297,13 @@ func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) 
 	member := d.Members[i]
 	r := l.peers.Look(ctx, false)[member.Machine]
 	if r == nil {
-		return true, control.Later(fmt.Sprintf("it is to go on from the copy of node %d, which is away", member.Machine))
+		return true, control.Later(fmt.Sprintf("waiting to recover from the replica on node %d, which is unreachable", member.Machine))
 	}
 	at := slices.IndexFunc(r.Servers, func(one servers.Status) bool {
 		return one.Name == serverName(d.ID, member) && one.Recovery != nil && one.Recovery.Order >= member.Recover
 	})
 	if at < 0 {
-		return true, control.Later(fmt.Sprintf("node %d makes its copy ready to go on alone", member.Machine))
+		return true, control.Later(fmt.Sprintf("node %d is preparing its replica for recovery", member.Machine))
 	}
 	text, severity := saved(r.Servers[at].Recovery, member.Machine)
 	_, err := l.change(ctx, "", func(s *state.State) ([]system.Event, error) {
@@ -328,18 +328,18 @@ func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) 
 func saved(r *servers.Recovery, machine int) (text, severity string) {
 	switch {
 	case r.Problem != "":
-		return fmt.Sprintf("can't go on from the copy of node %d: %s", machine, r.Problem), "ERROR"
+		return fmt.Sprintf("cannot be recovered from the replica on node %d: %s", machine, r.Problem), "ERROR"
 	case r.Whole:
-		return fmt.Sprintf("goes on from the copy of node %d, which has all data", machine), "INFO"
+		return fmt.Sprintf("was recovered from the replica on node %d with no data loss", machine), "INFO"
 	}
-	text = fmt.Sprintf("goes on from the copy of node %d", machine)
+	text = fmt.Sprintf("was recovered from the replica on node %d", machine)
 	if !r.Written.IsZero() {
-		text += fmt.Sprintf(", with %d keys. Later writes than that of %s are lost", r.Keys, r.Written.UTC().Format("2006-01-02 15:04:05 UTC"))
+		text += fmt.Sprintf(" with %d keys. Writes after %s were lost", r.Keys, r.Written.UTC().Format("2006-01-02 15:04:05 UTC"))
 	} else {
-		text += ". What only the lost machines had is lost"
+		text += ". Writes that only the lost machines had were lost"
 	}
 	for _, slots := range r.Lost {
-		text += fmt.Sprintf(", and all keys of slots %d-%d", slots.First, slots.Last)
+		text += fmt.Sprintf(", as were all keys in slots %d-%d", slots.First, slots.Last)
 	}
 	return text, "WARNING"
 }

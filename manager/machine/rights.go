@@ -34,7 +34,7 @@ type settleRequest struct {
 func (m rightsOf) settle(ctx context.Context, database int) error {
 	s, own := m.State(), m.Machine()
 	if s == nil {
-		return errors.New("this machine isn't in a cluster yet")
+		return errors.New("this machine is not in a cluster yet")
 	}
 	q := &settleRequest{Database: database, Machine: own}
 	if s.Leader == own {
@@ -85,7 +85,7 @@ func (m *Manager) watchLogins() *logins.Watcher {
 		},
 		Write: func(l *logins.Line) {
 			if err := m.audit.Note(l); err != nil {
-				m.Operator().Complain("what a database has refused can't be written into audit.log", err)
+				m.Operator().Complain("cannot write a database's ACL denials to audit.log", err)
 			}
 		}}
 }

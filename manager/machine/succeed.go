@@ -37,13 +37,13 @@ func (m *Manager) succeed() {
 	if at == nil || at.Leaving {
 		return
 	}
-	m.opt.Log.Warn("the manager that leads doesn't answer: this one takes over", "machine", s.Leader)
+	m.opt.Log.Warn("the leading manager is not responding; this manager is taking over", "machine", s.Leader)
 	all, err := m.host.Operate(ctx, &host.Operation{Server: serverName(state.System, at),
 		Commands: [][]any{{"FAILOVER", "TO", own.Address, own.Port(host.SystemPort), "TIMEOUT", succeedsIn.Milliseconds()}}})
 	if err == nil && all[0].Error != "" {
-		m.opt.Log.Warn("this manager can't take over yet", "reason", all[0].Error)
+		m.opt.Log.Warn("this manager cannot take over yet", "reason", all[0].Error)
 	} else if err != nil {
-		m.opt.Log.Warn("this manager can't take over yet", "reason", err)
+		m.opt.Log.Warn("this manager cannot take over yet", "reason", err)
 	}
 }
 

@@ -88,17 +88,17 @@ func (m Users) welcome(user, from, password, data string) {
 				for i := range all {
 					if m.passwords.Known(user, password, all[i]) {
 						all[i].Data = data
-						what, text = events.UserUpdated, user+": his password opens databases from now on"
+						what, text = events.UserUpdated, user+": the password now also works for databases"
 					}
 				}
 				u.SetLogins(all)
 			}
 			if from != "" && u.CameFrom(from) {
-				what, text = events.UserOrigin, fmt.Sprintf("%s has logged in from %s for the first time", user, from)
+				what, text = events.UserOrigin, fmt.Sprintf("%s logged in from %s for the first time", user, from)
 			}
 			return what, text
 		}); err != nil {
-			m.opt.Log.Debug("an address of a user can't be written down", "reason", err)
+			m.opt.Log.Debug("cannot record a user's login address", "reason", err)
 			m.pause(welcomesAgain)
 		}
 	})
@@ -106,14 +106,14 @@ func (m Users) welcome(user, from, password, data string) {
 
 // LockedOut writes into the log of the cluster that a name is locked. It doesn't wait for that.
 func (m Users) LockedOut(a trust.Attempt, until time.Time) {
-	where, long := "where it hasn't logged in before", "until somebody ends it"
+	where, long := "from new addresses", "until an administrator unlocks the account"
 	if a.From != "" {
-		where = "at " + a.From
+		where = "from " + a.From
 	}
 	if !until.IsZero() {
 		long = "until " + until.UTC().Format(time.DateTime)
 	}
-	text := fmt.Sprintf("after wrong passwords %s can't log in %s, %s, on node %d", a.User, where, long, m.Machine())
+	text := fmt.Sprintf("too many failed logins: %s cannot log in %s %s (on node %d)", a.User, where, long, m.Machine())
 	m.opt.Log.Warn(text)
 	if m.ctx.Err() != nil {
 		return
@@ -122,7 +122,7 @@ func (m Users) LockedOut(a trust.Attempt, until time.Time) {
 		if _, err := m.change(m.ctx, "", func(s *state.State) ([]system.Event, error) {
 			return []system.Event{{Type: events.UserLocked, Machine: m.Machine(), Text: text}}, s.NoteLock(a.User, a.Round, until, time.Now())
 		}); err != nil {
-			m.opt.Log.Warn("that can't be written into the log of the cluster", "reason", err)
+			m.opt.Log.Warn("cannot write the lockout to the cluster log", "reason", err)
 		}
 	})
 }
@@ -144,7 +144,7 @@ func (m Users) Unlock(ctx context.Context, who, user string) error {
 // checkPassword returns what is wrong with the password of a cluster's first administrator, nil if nothing is.
 func checkPassword(password string) *state.Problem {
 	if len(password) < 8 || len(password) > 128 {
-		return state.Invalid("config_error", "the password has to have 8 to 128 characters")
+		return state.Invalid("config_error", "the password must have 8 to 128 characters")
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (m Users) onUser(ctx context.Context, who, user string, edit func(*state.Us
 	_, err := m.change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		u := s.Cluster.User(user)
 		if u == nil {
-			return nil, &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("there is no user %.80q", user), Missing: true}
+			return nil, &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("user %.80q does not exist", user), Missing: true}
 		}
 		what, text := edit(u)
 		if what == "" {

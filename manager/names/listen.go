@@ -29,7 +29,7 @@ func (s *Server) Serve(ctx context.Context, address string) error {
 	}
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return fmt.Errorf("%.40q isn't the number of a port", text)
+		return fmt.Errorf("invalid port %.40q", text)
 	}
 	open, problems := map[string]*listener{}, map[string]string{}
 	defer func() {
@@ -56,10 +56,10 @@ func (s *Server) Serve(ctx context.Context, address string) error {
 			if err == nil {
 				open[at] = l
 				delete(problems, at)
-				s.Log.Info("names of databases are answered", "at", at)
+				s.Log.Info("serving DNS for database names", "at", at)
 			} else if problems[at] != err.Error() {
 				problems[at] = err.Error()
-				s.Log.Warn("names of databases aren't answered at one address", "at", at, "reason", err)
+				s.Log.Warn("cannot serve DNS for database names at one address", "at", at, "reason", err)
 			}
 		}
 		select {

@@ -48,7 +48,7 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
 	}
 	answer.Truncate(size) // with the bit that has clients ask by TCP
 	if err := w.WriteMsg(answer); err != nil {
-		s.Log.Debug("an answer can't be sent", "to", w.RemoteAddr(), "reason", err)
+		s.Log.Debug("cannot send a DNS response", "to", w.RemoteAddr(), "reason", err)
 	}
 }
 

@@ -77,13 +77,13 @@ func Run(ctx context.Context, path string, log hclog.Logger) error {
 		if err == nil {
 			there = time.Now()
 		} else if time.Since(there) > goneAfter {
-			return fmt.Errorf("the manager's directory is gone: %w", err)
+			return fmt.Errorf("the manager's directory is missing: %w", err)
 		}
 		if err != nil || at.ModTime().Equal(changed) && len(r.open) == len(c.Ports) {
 			continue // a manager replaces the file in one step, so it is there in a moment
 		}
 		if next, then, err := read(path); err != nil {
-			log.Error("the configuration can't be read, and stays as it is", "reason", err)
+			log.Error("cannot read the configuration; keeping the current one", "reason", err)
 			changed = at.ModTime()
 		} else {
 			c, changed = next, then
@@ -139,7 +139,7 @@ func (r *relay) accept(port int, l net.Listener) {
 		}
 		if err != nil {
 			if time.Since(said) > sayAgain {
-				r.log.Warn("clients can't be let in", "port", port, "reason", err)
+				r.log.Warn("cannot accept clients", "port", port, "reason", err)
 				said = time.Now()
 			}
 			time.Sleep(10 * time.Millisecond) // no descriptors, most likely

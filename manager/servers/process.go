@@ -131,10 +131,10 @@ func (p *process) run() {
 		}
 		pause := time.After(firstPause << len(ends))
 		if len(ends) >= crashes {
-			why = fmt.Sprintf("it ended %d times in a minute and is left as it is: %s", len(ends), why)
+			why = fmt.Sprintf("it exited %d times within a minute and will not be restarted: %s", len(ends), why)
 			pause = nil // until the configuration changes
 		}
-		p.log.Error("a server has ended", "reason", why)
+		p.log.Error("a server exited", "reason", why)
 		p.set(0, why)
 		select {
 		case <-pause:
@@ -174,7 +174,7 @@ func (p *process) once() string {
 			case <-time.After(lookEvery):
 			}
 		}
-		return p.reason("its process has ended")
+		return p.reason("its process exited")
 	}
 	// What it writes before it opens its own log, or when it crashes, goes to the same file.
 	out, err := os.OpenFile(filepath.Join(p.dir, logFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -190,7 +190,7 @@ func (p *process) once() string {
 	}
 	// The server writes the same, but a manager that comes before that must find it, too.
 	if err := state.WriteFile(filepath.Join(p.dir, pidFile), []byte(strconv.Itoa(c.Process.Pid)+"\n")); err != nil {
-		p.log.Warn("the process ID of a server can't be written down", "reason", err)
+		p.log.Warn("cannot write a server's PID file", "reason", err)
 	}
 	p.set(c.Process.Pid, "")
 	p.started()
@@ -253,7 +253,7 @@ func (p *process) turnLog() {
 	path := filepath.Join(p.dir, logFile)
 	if at, err := os.Stat(path); err == nil && at.Size() > largestLog {
 		if err := os.Rename(path, path+".1"); err != nil {
-			p.log.Warn("the log can't be moved", "reason", err)
+			p.log.Warn("cannot rotate the log", "reason", err)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func keep(dir, program, version string) (string, error) {
 	}
 	aside := path + ".new"
 	if err := errors.Join(ignore(os.Remove(aside)), copyProgram(from, aside), os.Rename(aside, path)); err != nil {
-		return "", fmt.Errorf("keep the program: %w", err)
+		return "", fmt.Errorf("save a copy of the executable: %w", err)
 	}
 	return id, nil
 }
@@ -100,7 +100,7 @@ func (s *Set) Prune(used map[string]bool) {
 	for _, id := range s.Releases() {
 		if id != s.newest && !used[id] {
 			if err := os.RemoveAll(filepath.Join(s.programs, id)); err != nil {
-				s.log.Warn("an old release can't be deleted", "release", id, "reason", err)
+				s.log.Warn("cannot delete an old release", "release", id, "reason", err)
 			}
 		}
 	}

@@ -94,7 +94,7 @@ func (p *process) recover(order int64) {
 		case <-ctx.Done():
 		}
 	}()
-	p.set(0, "most of its members are gone for good: what is here is made ready to go on alone")
+	p.set(0, "a majority of its replicas is permanently lost: recovering from the local replica")
 	done := outcome(p.dir)
 	if done == nil || done.Order != order {
 		job := filepath.Join(p.dir, jobPrefix+strconv.FormatInt(order, 10))
@@ -105,18 +105,18 @@ func (p *process) recover(order int64) {
 			return
 		}
 		done.Order = order
-		p.log.Warn("a server goes on without the others that it has known", "keys", done.Keys, "last write", done.Written, "problem", done.Problem)
+		p.log.Warn("a server was recovered without its other replicas", "keys", done.Keys, "last write", done.Written, "problem", done.Problem)
 		text, err := json.Marshal(done)
 		if err == nil {
 			err = state.WriteFile(filepath.Join(p.dir, outcomeFile), text)
 		}
 		if err != nil {
-			p.log.Error("the outcome of a recovery can't be written down", "reason", err) // a full disk: the server is started, and it is tried again later
+			p.log.Error("cannot record the outcome of a recovery", "reason", err) // a full disk: the server is started, and it is tried again later
 			return
 		}
 	}
 	if err := os.Remove(filepath.Join(p.dir, orderFile)); err != nil {
-		p.log.Error("the order of a recovery can't be removed", "reason", err)
+		p.log.Error("cannot remove the recovery request file", "reason", err)
 	}
 }
 
@@ -184,13 +184,13 @@ func (p *process) runTool(ctx context.Context, job string) *Recovery {
 			err := jobs.Start(job, p.supervisor, jobs.Spec{Program: p.uses(), Args: []string{"recover", "--json", "--yes", "--dir", p.dir}})
 			if err != nil && err.Error() != failed { // a full disk
 				failed = err.Error()
-				p.log.Error("a server can't be made ready to go on alone yet", "reason", err)
+				p.log.Error("cannot recover a server yet; retrying", "reason", err)
 			}
 		}
 		if now.PID != known {
 			known = now.PID
 			if err := state.WriteFile(filepath.Join(p.dir, toolFile), []byte(strconv.Itoa(known))); err != nil {
-				p.log.Warn("the process ID of a recovery can't be written down", "reason", err)
+				p.log.Warn("cannot write the PID file of a recovery", "reason", err)
 			}
 		}
 		select {
@@ -217,7 +217,7 @@ func read(o *jobs.Outcome) *Recovery {
 		return r
 	}
 	if err := json.Unmarshal([]byte(o.Output), r); err != nil {
-		return &Recovery{Problem: fmt.Sprintf("read what \"quorate recover\" says: %v", err)}
+		return &Recovery{Problem: fmt.Sprintf("parse the output of \"quorate recover\": %v", err)}
 	}
 	return r
 }

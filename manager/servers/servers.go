@@ -70,7 +70,7 @@ func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 	programs := filepath.Join(dir, "programs")
 	dir = filepath.Join(dir, "servers")
 	if longest := filepath.Join(dir, "database-100000-1000000", socketFile); len(longest) > maxSocket {
-		return nil, fmt.Errorf("%s is too long by %d characters: sockets in it must have short paths", dir, len(longest)-maxSocket)
+		return nil, fmt.Errorf("the path %s is %d characters too long for the Unix sockets in it: use a shorter one", dir, len(longest)-maxSocket)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -203,7 +203,7 @@ func (s *Set) Restart(name string) error {
 	defer s.mu.Unlock()
 	p := s.all[name]
 	if p == nil {
-		return fmt.Errorf("there is no server %s", name)
+		return fmt.Errorf("server %s does not exist", name)
 	}
 	if s.restarting[name] {
 		return nil
@@ -211,7 +211,7 @@ func (s *Set) Restart(name string) error {
 	s.restarting[name] = true
 	go func() { // ends with the server, which is killed if that takes too long
 		if err := s.end(context.Background(), name, syscall.SIGTERM); err != nil {
-			s.log.Error("a server doesn't end", "server", name, "reason", err)
+			s.log.Error("cannot stop a server", "server", name, "reason", err)
 		}
 		s.mu.Lock()
 		delete(s.restarting, name)
@@ -248,7 +248,7 @@ func (s *Set) end(ctx context.Context, name string, signal syscall.Signal) error
 // Delete ends a server for good, and deletes its data. Nothing of it is of use any more, so it isn't waited for.
 func (s *Set) Delete(ctx context.Context, name string) error {
 	if name == "" || strings.ContainsAny(name, "/\\") || name[0] == '.' {
-		return fmt.Errorf("%q is no server's name", name)
+		return fmt.Errorf("invalid server name %q", name)
 	}
 	if err := s.end(ctx, name, syscall.SIGKILL); err != nil {
 		return err

@@ -125,7 +125,7 @@ func TestCrashing(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, s, "it is left", func(one Status) bool {
-		return strings.Contains(one.Problem, "left as it is") && strings.Contains(one.Problem, "it is broken")
+		return strings.Contains(one.Problem, "will not be restarted") && strings.Contains(one.Problem, "it is broken")
 	})
 	if err := s.Run("database-1-1", "", "mended"); err != nil {
 		t.Fatal(err)

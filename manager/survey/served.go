@@ -73,5 +73,5 @@ func (now *Survey) unserved(d *state.Database) string {
 	if all || 2*len(gone) < len(d.Members) { // who leads may be where only the manager is away
 		return ""
 	}
-	return "clients aren't served as long as " + strings.Join(gone, " and ") + " is away"
+	return "the database is unavailable until it can reach " + strings.Join(gone, " and ")
 }

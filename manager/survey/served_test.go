@@ -15,14 +15,14 @@ func TestUnserved(t *testing.T) {
 		members, lead int
 		want          string
 	}{
-		{"its machine is gone", []int{2}, nil, 1, 0, "clients aren't served as long as node 1 is away"},
+		{"its machine is gone", []int{2}, nil, 1, 0, "the database is unavailable until it can reach node 1"},
 		{"its manager is gone", []int{2}, []int{1}, 1, 0, ""},
 		{"one of three is gone", []int{2, 3}, nil, 3, 2, ""},
 		{"one of three is gone, and nobody was asked yet", []int{2, 3}, nil, 3, 0, ""},
-		{"two of three are gone", []int{3}, nil, 3, 0, "clients aren't served as long as node 1 and node 2 is away"},
+		{"two of three are gone", []int{3}, nil, 3, 0, "the database is unavailable until it can reach node 1 and node 2"},
 		{"two managers of three are gone", []int{3}, []int{1, 2}, 3, 0, ""},
 		{"of two the copy is gone", []int{1}, nil, 2, 1, ""},
-		{"of two the primary is gone", []int{2}, nil, 2, 0, "clients aren't served as long as node 1 is away"},
+		{"of two the primary is gone", []int{2}, nil, 2, 0, "the database is unavailable until it can reach node 1"},
 	} {
 		now, d := &Survey{Machines: map[int]*host.Report{}, Serving: map[int]bool{}}, &state.Database{ID: 1}
 		for _, id := range one.up {

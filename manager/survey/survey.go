@@ -172,7 +172,7 @@ func (o *Surveyor) Unavailable(ctx context.Context, d *state.Database) string {
 	}
 	for _, g := range now.Groups {
 		if g.Leader == "" {
-			return fmt.Sprintf("nobody leads shard %d", g.ID)
+			return fmt.Sprintf("shard %d has no primary", g.ID)
 		}
 	}
 	return ""

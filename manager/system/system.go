@@ -23,10 +23,10 @@ import (
 )
 
 // ErrChanged is returned if somebody else has changed the state meanwhile.
-var ErrChanged = errors.New("the state has changed meanwhile")
+var ErrChanged = errors.New("the state was changed concurrently")
 
 // ErrUncertain is returned if nobody has said in time whether a change was stored.
-var ErrUncertain = errors.New("it isn't known whether the change was stored")
+var ErrUncertain = errors.New("it is unknown whether the change was stored")
 
 // ErrEmpty is returned if the database has no state yet.
 var ErrEmpty = errors.New("the system database is empty")
@@ -137,7 +137,7 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 			if sent {
 				return fmt.Errorf("%w: %w", ErrUncertain, err)
 			}
-			return fmt.Errorf("the system database doesn't answer: %w", err)
+			return fmt.Errorf("the system database is not responding: %w", err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -147,7 +147,7 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 func (d *DB) Restore(ctx context.Context, s *state.State) error {
 	to := s.Clone()
 	return d.Commit(ctx, fmt.Sprintf("restore-%d", s.Revision), &state.State{Revision: s.Revision}, to,
-		[]Event{{Time: time.Now().UTC(), Type: events.ClusterRecovered, Severity: "WARNING", Text: "the system database was empty, and has the state that the machines have kept"}})
+		[]Event{{Time: time.Now().UTC(), Type: events.ClusterRecovered, Severity: "WARNING", Text: "the system database was empty and was restored from the state saved on the machines"}})
 }
 
 // Renew replaces a state of an earlier generation, or none, by the first one of a new generation.

@@ -50,14 +50,14 @@ func (b *browser) ofRegions(all []*machine) {
 	b.press("Regions")
 	b.press("Make us the home")
 	b.confirm("Change primary region")
-	b.says("us is the home. Nothing was lost.")
+	b.says("us is now the primary region. No data was lost.")
 	b.press("Let all regions write")
 	b.confirm("Change primary region")
 	b.says("Each region writes at once.")
 	b.fill("Keys", "lock:*", "Their home", "us")
 	b.press("Give them a home")
 	b.confirm("Change primary region")
-	b.says("us is the home of lock:*.", "All others")
+	b.says("us is now the primary region for lock:*.", "All others")
 	b.fill("Pattern to remove", "lock:*")
 	b.press("Remove the pattern")
 	b.confirm("Remove pattern")
@@ -67,7 +67,7 @@ func (b *browser) ofRegions(all []*machine) {
 	}
 	b.fill("To take over, type eu", "eu")
 	b.press("Promote this region")
-	b.says("us is given up", "There is no other region yet")
+	b.says("us was removed", "There is no other region yet")
 }
 
 func (b *browser) ofDatabase(all []*machine, secret string) {
@@ -121,7 +121,7 @@ func (b *browser) ofBackups(all []*machine) {
 	b.says("Nobody saves this database.")
 	b.fill("Where", "/etc/backups")
 	b.press("Try and save")
-	b.says("Only who runs a manager can name others")
+	b.says("Only the system user running a manager may choose another path")
 	b.fill("Where", "daily", "How often", "twice a day", "Kept for, days", "30")
 	b.press("Try and save")
 	b.says("It works, and is saved.", "The last good backup is")

@@ -19,7 +19,7 @@ func TestClusters(t *testing.T) {
 	b.fill("Name", "both", "Memory limit", "100 MB", "Name of cluster 1", "eu", "User of cluster 1", user, "Password of cluster 1", password)
 	us("cluster 2", "not the password")
 	b.press("Another cluster", "One fewer", "Activate")
-	b.says("At us: the user or the password is wrong")
+	b.says("At us: wrong user name or password")
 	us("cluster 2", password)
 	b.press("Activate")
 	b.says("both is served by 2 clusters.")

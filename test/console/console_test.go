@@ -89,9 +89,9 @@ func (b *browser) create(all []*machine) (port, secret string) {
 	b.press("Create database", "Next")
 	b.press("Port, and as a command")
 	b.fill("Name", "db-1", "Memory limit", "200 MB", "Port", "12000")
-	b.says("Each reserves")
+	b.says("Each machine reserves")
 	b.fill("Port", "9443")
-	b.says("isn't from 10000 to 19999")
+	b.says("must be between 10000 and 19999")
 	b.fill("Port", "12000")
 	b.press("Activate")
 	b.says("db-1 is served.")
@@ -133,7 +133,7 @@ func (b *browser) grow(all []*machine, port, secret string) {
 	b.says("Where it is")
 	b.press("Settings")
 	b.fill("Shards", "4")
-	b.says("Moves keys while clients go on.")
+	b.says("Moves keys while the database stays available.")
 	b.fill("Memory limit", "20 GB")
 	b.says("Not possible.", "1.")
 	b.fill("Memory limit", "300 MB")
@@ -205,7 +205,7 @@ func (b *browser) begin(m *machine, who, secret string) {
 	b.fill("E-mail", who, "Password", secret)
 	b.press("Log in")
 	// Chromium ends its connections when another test's machines come or go: people press again.
-	b.until("there is an answer", `quorate.says("doesn’t answer") ? (quorate.press("Log in"), false) : !document.querySelector("input[type=password]") || quorate.says("o role of")`)
+	b.until("there is an answer", `quorate.says("doesn’t answer") ? (quorate.press("Log in"), false) : !document.querySelector("input[type=password]") || quorate.says("he roles of")`)
 }
 
 // login is begin for who may see the first page.
@@ -234,7 +234,7 @@ func (b *browser) look(t *testing.T, all []*machine) {
 			b := b.another(t)
 			if one.pages == "" {
 				b.begin(m, name, password)
-				b.says("o role of " + name + " is about the cluster")
+				b.says("he roles of " + name + " grant only data access")
 				b.clean("403")
 				return
 			}
@@ -282,7 +282,7 @@ func (b *browser) forget(all []*machine) {
 	b.says("Log in again")
 	b.fill("Password", "wrong")
 	b.press("Log in")
-	b.says("wrong, or the name is locked")
+	b.says("or the account is locked")
 	b.fill("Password", password)
 	b.press("Log in")
 	b.until("the dialogue has gone", "document.querySelector('dialog[open]') === null")
@@ -331,7 +331,7 @@ func (b *browser) lose(all []*machine) {
 	b.says("The machine is up.")
 	b.press("Cluster")
 	b.agree("Replace the authority")
-	b.says("There is a new authority")
+	b.says("A new CA is trusted")
 	b.agree("End the old authority") // sessions end with it
 	b.answers(all[2], "/v1/cluster/authority", `"status":"retiring"`)
 }

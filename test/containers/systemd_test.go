@@ -79,7 +79,7 @@ func TestSystemd(t *testing.T) {
 		t.Helper()
 		for _, m := range machines {
 			e.waitFor("1", "docker", "exec", m, "sh", "-c", "redis-cli info quorate | grep -c cluster_complete:yes")
-			e.waitFor("All is well: 1 database is served.", "docker", "exec", m, "sh", "-c", "quorate manager status | head -n 1")
+			e.waitFor("The cluster is healthy: 1 database is available.", "docker", "exec", m, "sh", "-c", "quorate manager status | head -n 1")
 		}
 	}
 	for i, m := range machines {

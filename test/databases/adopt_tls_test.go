@@ -58,8 +58,8 @@ func TestAdoptTLS(t *testing.T) {
 		mine := map[string]any{"tls_certificate": text("redis.crt"), "tls_key": text("redis.key")}
 		other, otherKey := ca.Issue("other.test", certtest.Leaf{Hosts: []string{"other.test"}})
 		for want, more := range map[string]map[string]any{
-			"whose key the manager doesn't have": nil, "--tls-ca-cert-file": mine, "private key": {"tls_certificate": text("redis.crt"), "tls_key": string(otherKey)},
-			"isn't good for redis.test": {"tls_certificate": string(other), "tls_key": string(otherKey), "tls_authorities": text("ca.crt")},
+			"the manager does not have the key": nil, "--tls-ca-cert-file": mine, "private key": {"tls_certificate": text("redis.crt"), "tls_key": string(otherKey)},
+			"is not valid for redis.test": {"tls_certificate": string(other), "tls_key": string(otherKey), "tls_authorities": text("ca.crt")},
 		} {
 			w.until("the server is whole", func() error {
 				var r *refusal

@@ -112,12 +112,12 @@ func TestAlerts(t *testing.T) {
 	w.must(w.machines[0].killManager()) // which leads
 	address = w.machines[1].address
 	w.until("somebody is told", func() error {
-		if full, joined := h.count("refuses writes: its limit is 10MB. true"), h.count("Machine 3 has joined the cluster. true"); full < 1 || joined != 1 {
+		if full, joined := h.count("is rejecting writes: its memory limit is 10MB. true"), h.count("Machine 3 joined the cluster. true"); full < 1 || joined != 1 {
 			return fmt.Errorf("%d %d: %q", full, joined, h.got)
 		}
 		return nil
 	})
-	if n := h.count("refuses writes: its limit is 10MB. true"); n > 2 { // bdb_full, and bdb_size if that had no time to begin before
+	if n := h.count("is rejecting writes: its memory limit is 10MB. true"); n > 2 { // bdb_full, and bdb_size if that had no time to begin before
 		t.Errorf("it was told %d times: %q", n, h.got)
 	}
 	w.must(w.machines[0].start())

@@ -79,7 +79,7 @@ func TestAnswers(t *testing.T) {
 		}
 		return err
 	})
-	expect("POST", "/v1/bdbs", `{"name":"c","port":12500}`, 406, "port 22500 is taken on node 1, and a database at port 12500 needs it")
+	expect("POST", "/v1/bdbs", `{"name":"c","port":12500}`, 406, "port 22500 is in use on node 1, but a database on port 12500 needs it")
 
 	// A page of another site has a browser send a request with the password that it remembers.
 	expect("POST", "/v1/bdbs", `{"name":"c"}`, 403, "cross_origin", "Origin", "https://other.example", "Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain")
@@ -89,7 +89,7 @@ func TestAnswers(t *testing.T) {
 	if status, header, _ := send("OPTIONS", "/v1/bdbs", ""); status != 204 || header.Get("Allow") != "GET, POST" {
 		t.Errorf("OPTIONS: %d %s", status, header.Get("Allow"))
 	}
-	expect("POST", "/v1/nothing", "", 404, "there is no POST /v1/nothing")
+	expect("POST", "/v1/nothing", "", 404, "no route for POST /v1/nothing")
 	expect("POST", "/v1/bdbs", `{"name":"`+strings.Repeat("c", 2<<20)+`"}`, 413, "request_too_large")
 	expect("PUT", "/v1/cluster", `{"replace_after":60,"login_lockout_threshold":-1}`, 406, "login_lockout_threshold")
 	expect("PUT", "/v1/cluster", `{"replace_after":null,"login_lockout_threshold":null}`, 200, `"replace_after":300`)
@@ -106,10 +106,10 @@ func TestAnswers(t *testing.T) {
 		}
 		return nil
 	})
-	expect("PUT", "/v1/bdbs/7", `{"memory_size":10485760}`, 406, "it would refuse writes")
-	expect("PUT", "/v1/bdbs/7", `{"memory_size":10485760,"eviction_policy":"allkeys-lru"}`, 200, "deletes keys until that is less than 10MB")
+	expect("PUT", "/v1/bdbs/7", `{"memory_size":10485760}`, 406, "it would reject writes")
+	expect("PUT", "/v1/bdbs/7", `{"memory_size":10485760,"eviction_policy":"allkeys-lru"}`, 200, "evict keys until it is below 10MB")
 	ready()
-	expect("PUT", "/v1/bdbs/7", `{"tls_mode":"enabled"}`, 200, "until they connect again")
+	expect("PUT", "/v1/bdbs/7", `{"tls_mode":"enabled"}`, 200, "until they reconnect")
 	ready()
 	expect("PUT", "/v1/bdbs/7", `{"authentication_redis_pass":null,"tls_mode":"disabled"}`, 200, `"open_to_all":false`)
 	ready()
@@ -118,14 +118,14 @@ func TestAnswers(t *testing.T) {
 	if err := stranger.Ping(w.ctx).Err(); err == nil || !strings.HasPrefix(err.Error(), "NOAUTH") {
 		t.Errorf("without a password it says %v", err)
 	}
-	expect("PUT", "/v1/bdbs/7", `{"authentication_redis_pass":""}`, 200, "Everybody who reaches its port")
+	expect("PUT", "/v1/bdbs/7", `{"authentication_redis_pass":""}`, 200, "anyone who can reach its port")
 
 	// An active database whose machine is gone says so.
 	ready()
 	w.must(w.machines[1].off())
 	w.until("its clients are said to be unserved", func() error {
 		_, _, text := send(http.MethodGet, "/v1/bdbs?fields=uid,status_reason", "")
-		if strings.Count(text, "clients aren't served as long as node 2 is away") != 1 {
+		if strings.Count(text, "the database is unavailable until it can reach node 2") != 1 {
 			return errors.New(text)
 		}
 		return nil

@@ -148,7 +148,7 @@ func TestPassword(t *testing.T) {
 	}
 	program, args = m.command("manager", "log", "--dir", m.dir)
 	out, err := exec.Command(program, args...).CombinedOutput()
-	if text := strings.Join(strings.Fields(string(out)), " "); err != nil || !strings.Contains(text, "machine:1 user_password_changed - a user has another password: "+user) {
+	if text := strings.Join(strings.Fields(string(out)), " "); err != nil || !strings.Contains(text, "machine:1 user_password_changed - a user's password was changed: "+user) {
 		t.Errorf("the log doesn't say where the password was changed (%v):\n%s", err, out)
 	}
 }

@@ -92,7 +92,7 @@ func (w *world) byCRDBCLI(t *testing.T, eu, us *machine) {
 	}
 	inEU, inUS := fmt.Sprintf(" --instance fqdn=%s,username=%s,password=%s", eu.address, user, password), instance("us.local", us, password)
 	const create = "crdb create --name database1 --memory-size 100MB --port 12001 --password for-clients"
-	w.crdbCLI(eu, create+inEU+instance("us.local", us, "not-the-password"), "Error: us.local: the user or the password is wrong")
+	w.crdbCLI(eu, create+inEU+instance("us.local", us, "not-the-password"), "Error: us.local: wrong user name or password")
 	said := w.crdbCLI(eu, create+inEU+inUS, taskFinished)
 	guid := regexp.MustCompile(`CRDB GUID Assigned: crdb:(\S+)`).FindStringSubmatch(said)[1]
 	of := " --crdb-guid " + guid

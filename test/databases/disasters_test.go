@@ -160,7 +160,7 @@ func deskWith(t *testing.T, machines int) *desk {
 const (
 	createOrders = `quorate manager database create orders --memory 100mb --port 12000 --client-password --backup-to "$LOCATION" --backup-continuous`
 	showBackups  = "quorate manager database backups orders"
-	archiveOK    = `(?s)The last good backup.*it can be restored up to`
+	archiveOK    = `(?s)The last successful backup.*it can be restored up to`
 )
 
 // TestDisastersWithManager follows the manager's procedures in docs/disaster-recovery.md.

@@ -331,7 +331,7 @@ func TestRoleCommands(t *testing.T) {
 	// The only administrator has forgotten his password.
 	run("", "user", "password", user)
 	p.refused(user, password, "GET", "/v1/cluster", nil, 401, "unauthorized")
-	if text := strings.Join(strings.Fields(run("", "log")), " "); !strings.Contains(text, "machine:1 user_password_changed - a user has another password: "+user) {
+	if text := strings.Join(strings.Fields(run("", "log")), " "); !strings.Contains(text, "machine:1 user_password_changed - a user's password was changed: "+user) {
 		t.Errorf("the log doesn't say who that was:\n%s", text)
 	}
 }
