@@ -184,7 +184,7 @@ func (b *browser) watch(all []*machine) {
 	b.press("Databases")
 	b.ask(all[0], http.MethodPost, "/v1/bdbs", `{"name":"db-2","memory_size":52428800,"sharding":false,"shards_count":1,"type":"redis","proxy_policy":"single","shards_placement":"dense","port":12001}`)
 	b.says("db-2")
-	b.until("it is served", `quorate.text("main h1")[0].includes("2 databases are served")`)
+	b.until("it is served", `quorate.text("main h1")[0].includes("2 databases are available")`)
 	c := redis.NewClient(&redis.Options{Addr: all[0].address + ":12001"})
 	defer c.Close()
 	b.press("db-2", "10 s")
