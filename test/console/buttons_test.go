@@ -61,7 +61,7 @@ func (b *browser) ofRegions(all []*machine) {
 	b.fill("Pattern to remove", "lock:*")
 	b.press("Remove the pattern")
 	b.confirm("Remove pattern")
-	b.says("The pattern lock:* is removed.", "Each region writes at once.")
+	b.says("The pattern lock:* was removed.", "Each region writes at once.")
 	if err := other.Kill(); err != nil {
 		b.t.Fatal(err)
 	}

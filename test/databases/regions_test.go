@@ -121,7 +121,7 @@ func TestRegions(t *testing.T) {
 	w.must(inEU.SetNX(w.ctx, "lock:1", "eu", 0).Err())
 	w.must(inUS.Do(w.ctx, "REGIONS", "CONFIRM", 1, 2000).Err())
 	shows(us, "", "regions db home eu", "eu is now the primary region. No data was lost. Other regions still write these patterns: lock:* (us).")
-	shows(us, "", "regions db unhome lock:*", "lock:* is removed")
+	shows(us, "", "regions db unhome lock:*", "lock:* was removed")
 	shows(us, "", "regions db home us --keys lock:*", "us is now the primary region for lock:*.")
 
 	says := func(m *machine, sentence string, want bool) {

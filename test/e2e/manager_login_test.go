@@ -54,7 +54,7 @@ func (m *managed) locksOut(t *testing.T) {
 	}
 	is("the right password, from where the guesses came", login(stranger, "redis123"), http.StatusUnauthorized)
 	is("the administrator while strangers are locked out", login(owner, "redis123"), http.StatusOK)
-	eventually(t, "the log shows it", func() error { return logged("after wrong passwords admin@redis.com can't log in") })
+	eventually(t, "the log shows it", func() error { return logged("too many failed logins: admin@redis.com cannot log in") })
 	if out := manager("unlock", "admin@redis.com"); !strings.Contains(out, "can log in again") {
 		t.Errorf("unlock: %s", out)
 	}

@@ -183,9 +183,9 @@ func learn(t *testing.T, hosts ...string) {
 	eventually(t, "clients are served again", func() error {
 		return m.has(2, "12000")
 	})
-	eventually(t, "the status begins with what may fail next", func() error {
+	eventually(t, "the status names the cause and what may fail next", func() error {
 		out, err := runTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "--dir", m.dir+"/2")
-		if err != nil || !strings.HasPrefix(out, "If machine 2 or 3 fails, db-1 and db-2 stop.") || !strings.Contains(out, "Start machine 1 again.") {
+		if err != nil || !strings.HasPrefix(out, "Machine 1 is down: if machine 2 or 3 fails, db-1 and db-2 become unavailable.") || !strings.Contains(out, "Restart machine 1.") {
 			return fmt.Errorf("%s, %v", out, err)
 		}
 		return nil
@@ -218,7 +218,7 @@ func learn(t *testing.T, hosts ...string) {
 			return fmt.Errorf("%v %v", left, err)
 		}
 		// Its manager has begun anew, and can be told to join.
-		if out, err := runTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "--dir", m.dir+"/3"); err == nil || !strings.Contains(out, "isn't in a cluster") {
+		if out, err := runTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "--dir", m.dir+"/3"); err == nil || !strings.Contains(out, "is not in a cluster") {
 			return errors.New(out)
 		}
 		return nil
