@@ -3,13 +3,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"fmt"
+	"errors"
+	"io/fs"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,7 +18,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/journal"
 	"github.com/quorate/quorate/internal/process"
-	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/sentinel"
 	"github.com/quorate/quorate/server"
 	"github.com/quorate/quorate/tool"
@@ -41,14 +41,17 @@ func run(ctx context.Context, args []string) error {
 	if t, ok := theTool(words); ok {
 		return t.Run(ctx, words[2:], os.Stdout, os.Stderr)
 	}
+	if err := mistyped(words); err != nil {
+		return err
+	}
 	options, watches := config.SentinelArgs(words)
 	in, err := config.ParseArgs(options)
 	switch {
 	case err != nil:
 		return err
 	case in.Version:
-		fmt.Printf("Quorate server v=%s redis=%s commit=%s\n", version.Number, version.Redis, cmp.Or(version.Commit(), "unknown"))
-		return nil
+		t, _ := tool.Find("version")
+		return t.Run(ctx, nil, os.Stdout, os.Stderr)
 	case in.Help:
 		tool.Usage(os.Stdout)
 		return nil
@@ -58,7 +61,7 @@ func run(ctx context.Context, args []string) error {
 	return server.Run(ctx, stop, in, os.Stdin)
 }
 
-// inWords translates "quorate version", "quorate help" and "quorate help TOOL" to the options that say the same. Under the name redis-cli,
+// inWords translates "quorate version" and "quorate help" to the options that say the same. Under the name redis-cli,
 // valkey-cli, rladmin or crdb-cli the program is the tool that does its work. A container image starts "quorate redis-server ...", with Redis's or
 // Valkey's name for what is wanted, and some add the script that begins their images.
 func inWords(args []string) []string {
@@ -77,8 +80,6 @@ func inWords(args []string) []string {
 		return inWords(args[1:])
 	case len(args) == 2 && (args[1] == "help" || args[1] == "version"):
 		return []string{args[0], "--" + args[1]}
-	case len(args) == 3 && args[1] == "help":
-		return []string{args[0], args[2], "--help"}
 	}
 	return args
 }
@@ -96,11 +97,31 @@ func names(word string) bool {
 	return isProgram(word, "redis-server", "redis-sentinel", "redis-cli", "valkey-server", "valkey-sentinel", "valkey-cli", "docker-entrypoint.sh")
 }
 
-// theTool returns the tool that the first argument names: such a word isn't taken
-// for the path of a configuration file.
+// yielding are the tools whose names were valid names of configuration files in earlier releases.
+var yielding = []string{"completion", "demo", "help", "version"}
+
+// theTool returns the tool that the first argument names. Such a word is not taken for the path of
+// a configuration file, unless it is in yielding, the file exists and no subcommand follows.
 func theTool(args []string) (tool.Command, bool) {
-	if len(args) < 2 {
+	if len(args) < 2 || strings.HasPrefix(args[1], "-") {
 		return tool.Command{}, false
 	}
+	if slices.Contains(yielding, args[1]) && (len(args) == 2 || strings.HasPrefix(args[2], "-")) {
+		if info, err := os.Stat(args[1]); err == nil && !info.IsDir() {
+			return tool.Command{}, false
+		}
+	}
 	return tool.Find(args[1])
+}
+
+// mistyped returns an error with a suggestion if the first argument is not an existing file, but
+// resembles the name of a tool.
+func mistyped(args []string) error {
+	if len(args) < 2 || strings.HasPrefix(args[1], "-") {
+		return nil
+	}
+	if _, err := os.Lstat(args[1]); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return tool.Mistyped(args[1])
 }

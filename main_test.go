@@ -1,13 +1,14 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
 
 func TestInWords(t *testing.T) {
 	for words, want := range map[string]string{
-		"quorate": "quorate", "quorate version": "quorate --version", "quorate help": "quorate --help", "quorate help backup": "quorate backup --help",
+		"quorate": "quorate", "quorate version": "quorate --version", "quorate help": "quorate --help", "quorate help backup": "quorate help backup",
 		"quorate help.conf": "quorate help.conf", "quorate version --port 1": "quorate version --port 1",
 		"quorate redis-server --port 1": "redis-server --port 1", "quorate redis-server": "redis-server", "quorate redis-sentinel s.conf": "redis-sentinel s.conf",
 		"quorate valkey-server --port 1": "valkey-server --port 1", "quorate valkey-sentinel s.conf": "valkey-sentinel s.conf", "quorate valkey-cli ping": "valkey-cli cli ping",
@@ -20,6 +21,32 @@ func TestInWords(t *testing.T) {
 	} {
 		if got := strings.Join(inWords(strings.Fields(words)), " "); got != want {
 			t.Errorf("%s: %s, want %s", words, got, want)
+		}
+	}
+}
+
+// TestFirstWord checks whether the first argument is a tool, a mistyped tool or a file.
+func TestFirstWord(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"backups", "backup", "completion"} {
+		if err := os.WriteFile(name, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for line, want := range map[string]string{
+		"backup": "tool", "help backup": "tool", "completion bash": "tool", "__complete b": "tool",
+		"bakcup --to x": `did you mean "backup"?`, "clustre status": `did you mean "cluster"?`, "man": `did you mean "manager"?`,
+		"": "server", "--port 1": "server", "-": "server", "backups": "server", "completion --port 1": "server",
+		"missing.conf": "server", "log.conf": "server", "foo": "server",
+	} {
+		args, got := strings.Fields("quorate "+line), "server"
+		if _, ok := theTool(args); ok {
+			got = "tool"
+		} else if err := mistyped(args); err != nil {
+			got = err.Error()
+		}
+		if got != want && (!strings.HasSuffix(want, "?") || !strings.Contains(got, want)) {
+			t.Errorf("%s: %s, want %s", line, got, want)
 		}
 	}
 }

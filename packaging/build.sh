@@ -44,8 +44,9 @@ tarball() {
 	ln -s quorate "$stage/$name/rladmin"
 	ln -s quorate "$stage/$name/crdb-cli"
 	packaging/documents.sh "$stage/$name"
-	install -m 644 LICENSE packaging/{quorate,quorate-manager,quorate-databases}.service "$DIST"/share/{quorate.1,licenses.txt} "$stage/$name"
-	install -D -m 644 -t "$stage/$name/completion" "$DIST"/share/{quorate.bash,_quorate}
+	install -m 644 LICENSE packaging/{quorate,quorate-manager,quorate-databases}.service "$DIST"/share/{man1/quorate.1,licenses.txt} "$stage/$name"
+	install -D -m 644 -t "$stage/$name/completion" "$DIST"/share/{quorate.bash,_quorate,quorate.fish}
+	install -D -m 644 -t "$stage/$name/man/man1" "$DIST"/share/man1/*.1
 	# Its server has its data where it is started, as without a file.
 	sed '/^dir /d; /^pidfile /d' packaging/redis.conf >"$stage/$name/redis.conf"
 	tar -C "$stage" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --format=gnu -cf - "$name" |
@@ -55,7 +56,7 @@ tarball() {
 
 say "Quorate $VERSION for ${platforms[*]}. The first time each platform takes minutes to compile"
 mkdir "$DIST/share"
-say "the manual page and the completions, which the program itself knows"
+say "generating the manual pages and the completion scripts"
 go run -v ./packaging/pages "$DIST/share" 2>&1 | progress
 packaging/licenses.sh >"$DIST/share/licenses.txt"
 for platform in "${platforms[@]}"; do

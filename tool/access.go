@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -29,14 +28,12 @@ import (
 // soon as it was read (args_linux.go), and there is a warning all the same: for a moment it was to be seen,
 // and the shell may keep it. REDISCLI_AUTH and --askpass have no such moment.
 
-const accessUsage = "[-h HOST -p PORT | -u URL | -s SOCKET] [--user NAME] [--askpass | -a PASSWORD] [--tls --cacert FILE --cert FILE --key FILE] [--timeout SECONDS]"
-
 const passwordWarning = "Warning: others on this machine may see a password on the command line, and the shell may keep it. " +
 	"REDISCLI_AUTH in the environment or --askpass (--askpass < FILE reads it from a file) avoid that."
 
 // accessFlags are the flags about the server.
 type accessFlags struct {
-	set                             *flag.FlagSet
+	set                             *call
 	name                            string // of the flag that takes host and port together
 	addr, url, host, user, password string
 	socket                          string // its path
@@ -45,35 +42,41 @@ type accessFlags struct {
 	ask, quiet                      bool
 	tls, insecure                   bool
 	cert, key, caFile, caDir, sni   string
-	progress                        io.Writer
 }
 
-// access adds the flags to f; name is the one that takes host and port together.
-func access(f *flag.FlagSet, name string, progress io.Writer) *accessFlags {
-	a := &accessFlags{set: f, name: name, progress: progress}
-	f.StringVar(&a.addr, name, "", "`host:port` of the server or of one node of the cluster, or a URL as for -u")
-	f.StringVar(&a.socket, "s", "", "`path` of a server's socket, instead of host and port: that of quorate-operator-socket needs no password, and leads to the whole cluster")
-	f.StringVar(&a.url, "u", "", "`url` of the server: redis://user:password@host:port, with TLS rediss://")
-	f.StringVar(&a.host, "h", "127.0.0.1", "`host`")
-	f.IntVar(&a.port, "p", 6379, "`port`")
-	f.StringVar(&a.password, "a", os.Getenv("REDISCLI_AUTH"), "`password`, which others on this machine may see: better REDISCLI_AUTH in the environment, or --askpass")
-	f.StringVar(&a.password, "pass", a.password, "`password`: the same as -a")
-	f.BoolVar(&a.ask, "askpass", false, "reads the password from the terminal or, with < FILE, from a file")
-	f.BoolVar(&a.quiet, "no-auth-warning", false, "doesn't warn of a password on the command line")
-	f.StringVar(&a.user, "user", "", "`name` of the user")
-	f.BoolVar(&a.tls, "tls", false, "connects with TLS")
-	f.StringVar(&a.caFile, "cacert", "", "`file` with the certificates of the CAs that the server's must come from; without it and --cacertdir those of the system")
-	f.StringVar(&a.caDir, "cacertdir", "", "`directory` of such files")
-	f.StringVar(&a.cert, "cert", "", "`file` with the certificate to show to the server")
-	f.StringVar(&a.key, "key", "", "`file` with its private key")
-	f.StringVar(&a.sni, "sni", "", "`name` that the server's certificate must have; without it names aren't compared")
-	f.BoolVar(&a.insecure, "insecure", false, "takes any certificate: whoever is on the way can read and change everything")
-	f.Float64Var(&a.timeout, "timeout", 120, "`seconds` for which nothing may move on a connection")
+// access adds the connection options to f; name is the option that takes host and port together.
+// Unless that is --server, it says what the command works on, so help lists it first.
+func access(f *call, name string) *accessFlags {
+	a := &accessFlags{set: f, name: name}
+	f.StringVar(&a.addr, name, "", "The server or any node of the cluster, as `HOST:PORT` or as a URL like that of --url")
+	f.StringVarP(&a.host, "host", "h", "127.0.0.1", "Server `host` (default 127.0.0.1)")
+	f.IntVarP(&a.port, "port", "p", 6379, "Server `port`")
+	f.StringVarP(&a.socket, "socket", "s", "", "Connect to the Unix socket at `PATH`. A quorate-operator-socket needs no password and reaches the whole cluster")
+	f.StringVarP(&a.url, "url", "u", "", "Server `URL`: redis://user:password@host:port, or rediss:// for TLS")
+	f.StringVar(&a.user, "user", "", "Log in as the ACL user `NAME`")
+	f.BoolVar(&a.ask, "askpass", false, askpassUsage)
+	f.StringVarP(&a.password, "pass", "a", os.Getenv("REDISCLI_AUTH"), "Log in with this `password`. Other users of this machine may see it, so prefer --askpass or the environment variable REDISCLI_AUTH")
+	f.BoolVar(&a.quiet, "no-auth-warning", false, "Do not warn about a password on the command line")
+	f.BoolVar(&a.tls, "tls", false, "Connect with TLS")
+	f.StringVar(&a.caFile, "cacert", "", "Verify the server with the CA certificates in `FILE` instead of the system's")
+	f.StringVar(&a.caDir, "cacertdir", "", "Verify the server with the CA certificates in `DIR` instead of the system's")
+	f.StringVar(&a.cert, "cert", "", "Present the client certificate in `FILE`")
+	f.StringVar(&a.key, "key", "", "Read the private key of --cert from `FILE`")
+	f.StringVar(&a.sni, "sni", "", "Require this `name` in the server's certificate. By default, names are not checked")
+	f.BoolVar(&a.insecure, "insecure", false, "Do not verify the server's certificate. An attacker on the network can then read and change all traffic")
+	f.Float64Var(&a.timeout, "timeout", 120, "Fail if a connection makes no progress for this many `seconds`")
+	f.markConnection("host", "port", "socket", "url", "user", "askpass", "pass", "no-auth-warning",
+		"tls", "cacert", "cacertdir", "cert", "key", "sni", "insecure", "timeout")
+	if name == "server" {
+		f.markConnection(name)
+	}
 	return a
 }
 
+const askpassUsage = "Prompt for the password, or read it from standard input if that is not a terminal"
+
 // named reports whether a flag says which server is meant.
-func (a *accessFlags) named() bool { return given(a.set, a.name, "u", "h", "p", "s") }
+func (a *accessFlags) named() bool { return given(a.set, a.name, "url", "host", "port", "socket") }
 
 // access returns what the flags say, and asks for the password if they say so.
 func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) {
@@ -83,7 +86,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		typed = append(typed, a.addr)
 	}
 	a.password, a.url, a.addr = strings.Clone(a.password), strings.Clone(a.url), strings.Clone(a.addr)
-	seen := given(a.set, "a", "pass")
+	seen := given(a.set, "pass")
 	to = backup.Access{Addr: cmp.Or(a.addr, net.JoinHostPort(a.host, strconv.Itoa(a.port))), Timeout: time.Duration(a.timeout * float64(time.Second))}
 	if a.url != "" && a.addr != "" {
 		return to, fmt.Errorf("-u and --%s both name a server", a.name)
@@ -101,11 +104,11 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 	if seen {
 		hide(typed)
 		if !a.quiet {
-			fmt.Fprintln(a.progress, passwordWarning)
+			fmt.Fprintln(a.set.progress, passwordWarning)
 		}
 	}
 	if a.socket != "" {
-		if given(a.set, a.name, "u", "h", "p") || a.tls {
+		if given(a.set, a.name, "url", "host", "port") || a.tls {
 			return to, errors.New("-s names a server by its socket: leave out what else says where it is, and --tls")
 		}
 		if to.Addr, err = filepath.Abs(a.socket); err != nil {
@@ -121,7 +124,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		return to, err
 	}
 	if a.ask {
-		if a.password, err = askPassword(ctx, a.progress); err != nil {
+		if a.password, err = askPassword(ctx, a.set.progress); err != nil {
 			return to, fmt.Errorf("read the password: %w", err)
 		}
 	}

@@ -2,7 +2,6 @@ package tool
 
 import (
 	"context"
-	"flag"
 	"io"
 	"os"
 	"strings"
@@ -65,8 +64,9 @@ func TestAccess(t *testing.T) {
 		{"-u redis://me:url@h:1 --tls --insecure", "me", "url", true, true},
 		{"-u redis://h:1 --user me --askpass", "me", "file", false, false},
 	} {
-		f, said := flag.NewFlagSet("backup", flag.ContinueOnError), &strings.Builder{}
-		a := access(f, "from", said)
+		said := &strings.Builder{}
+		f := newTestCall(said)
+		a := access(f, "from")
 		if err := parse(f, strings.Fields(x.args)); err != nil {
 			t.Fatal(err)
 		}
@@ -87,8 +87,8 @@ func TestAccess(t *testing.T) {
 		"--from h:1 --tls --cacert /missing": "/missing",
 		"--from h":                           "missing port",
 	} {
-		f := flag.NewFlagSet("backup", flag.ContinueOnError)
-		a := access(f, "from", io.Discard)
+		f := newTestCall(io.Discard)
+		a := access(f, "from")
 		if err := parse(f, strings.Fields(args)); err != nil {
 			t.Fatal(err)
 		}
@@ -98,8 +98,8 @@ func TestAccess(t *testing.T) {
 	}
 	// What may be a password isn't repeated.
 	for _, args := range []string{"--askpass=secret", "--askpass secret", "-a my secret"} {
-		f := flag.NewFlagSet("backup", flag.ContinueOnError)
-		access(f, "from", io.Discard)
+		f := newTestCall(io.Discard)
+		access(f, "from")
 		if err := parse(f, strings.Fields(args)); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", args, err)
 		}

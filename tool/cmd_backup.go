@@ -3,13 +3,14 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/agekeys"
 	"github.com/quorate/quorate/tool/backup"
@@ -18,30 +19,23 @@ import (
 
 // backup, restore, verify: docs/backup.md.
 
-func backupCommands() []Command {
-	return []Command{
-		{Name: "backup", Usage: "--from HOST:PORT --to FILE.rdb|DIR|URL [--force | --series NAME [--keep 7d]] [--users] [--recipient age1...|FILE] [--test] " + accessUsage, Run: withReason(takeBackup, backup.ReasonOfBackup),
-			Summary: "Takes a backup of a running server or cluster.\nA server writes the file of a shard to its disk before it sends the first byte: with a slow disk and much data --timeout has to be longer.\n" +
-				places},
-		{Name: "restore", Usage: "--from FILE.rdb|DIR|URL ... [--series NAME] --to HOST:PORT " + momentUsage + " [--replace] [--flush] [--db N] [--users] [--verify] [--identity FILE] " + accessUsage, Run: withReason(restoreBackup, backup.ReasonOfRestore),
-			Summary: "Puts a backup, a moment of an archive or an RDB file into a running server or cluster.\n" + places},
-		{Name: "verify", Usage: "--from FILE.rdb|DIR|URL ... [--series NAME | --json] [--against HOST:PORT | --files-only] [--db N] [--identity FILE] " + accessUsage, Run: verifyBackup,
-			Summary: "Checks a backup, an archive or an RDB file, and compares it with a running server or cluster.\nFor a backup location, it lists the backups and log archives there.\n" + places},
-	}
-}
-
-// withReason has a command that fails say why in a word for programs, in the last line of what it prints.
-func withReason(run func(context.Context, []string, io.Writer, io.Writer) error, reason func(error) string) func(context.Context, []string, io.Writer, io.Writer) error {
-	return func(ctx context.Context, args []string, out, progress io.Writer) error {
-		err := run(ctx, args, out, progress)
-		if err != nil && !errors.As(err, new(help)) {
-			fmt.Fprintln(out, "reason: "+reason(err))
+// withReason makes cmd end its output with a machine-readable reason when it fails, also for a
+// wrong command line. The manager reads that line.
+func withReason(reason func(error) string, cmd *cobra.Command) *cobra.Command {
+	report := func(err error) error {
+		if err != nil {
+			fmt.Fprintln(cmd.OutOrStdout(), "reason: "+reason(err))
 		}
 		return err
 	}
+	check, run := cmd.Args, cmd.RunE
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return report(flagError(cmd, err)) })
+	cmd.Args = func(_ *cobra.Command, words []string) error { return report(check(cmd, words)) }
+	cmd.RunE = func(_ *cobra.Command, words []string) error { return report(run(cmd, words)) }
+	return cmd
 }
 
-const identityUsage = "`file` with the key to an encrypted backup, as for age -i; may be repeated"
+const identityUsage = "Decrypt with the age identity in `FILE`, as with age -i. Can be repeated"
 
 // add is for a flag that may be repeated.
 func add(all *[]string) func(string) error {
@@ -52,7 +46,7 @@ func add(all *[]string) func(string) error {
 }
 
 // need returns an error for a flag that must be there.
-func need(f *flag.FlagSet, names ...string) error {
+func need(f *call, names ...string) error {
 	for _, name := range names {
 		if f.Lookup(name).Value.String() == "" {
 			return misused(f, "--%s is missing", name)
@@ -62,70 +56,65 @@ func need(f *flag.FlagSet, names ...string) error {
 }
 
 // given reports whether one of the flags is among the arguments.
-func given(f *flag.FlagSet, names ...string) (found bool) {
-	f.Visit(func(g *flag.Flag) { found = found || slices.Contains(names, g.Name) })
-	return found
-}
+func given(f *call, names ...string) bool { return slices.ContainsFunc(names, f.Changed) }
 
-func takeBackup(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := flag.NewFlagSet("backup", flag.ContinueOnError)
-	from := access(f, "from", progress)
-	to := f.String("to", "", "`path` or URL: one file if it ends in .rdb, else a directory. @FILE: the first line of the file has it")
-	force := f.Bool("force", false, "replaces a backup of the same form that is there, and nothing else")
+func takeBackup(f *call) action {
+	from := access(f, "from")
+	to := f.String("to", "", "Write the backup to `LOCATION`: a path, a URL or @FILE. A name that ends in .rdb gives a single file, any other a directory")
+	force := f.Bool("force", false, "Overwrite an existing backup of the same form (file or directory). Nothing else is ever overwritten")
 	var series backup.Series
-	f.StringVar(&series.Name, "series", "", "`name` of a series: the backup gets a directory of its own in the place, NAME-TIME, and is read back")
+	f.StringVar(&series.Name, "series", "", "Add the backup to the series `NAME`: write it to a new directory NAME-TIME in the location, and read it back")
 	var keep retention
-	f.Var(&keep, "keep", "`time` such as 36h, 7d, 4w, 6mo or 1y, after which others of the series are deleted, once there is a newer good one")
-	users := f.Bool("users", false, "takes the users of ACL too, with the hashes of their passwords")
+	f.Var(&keep, "keep", "Delete backups of the series that are older than `AGE`, such as 36h, 7d, 4w, 6mo or 1y, once a newer good one exists")
+	users := f.Bool("users", false, "Include the ACL users and their password hashes")
 	var recipients []string
-	f.Func("recipient", "`age1...` or a file of recipients, for whom the backup is encrypted, as by age -r and -R; may be repeated", add(&recipients))
-	test := f.Bool("test", false, "takes no backup: writes, reads and deletes a small file where --to says, and tells which step fails")
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	if err := need(f, "to"); err != nil {
-		return err
-	}
-	if series.Name == "" && given(f, "series", "keep") {
-		return misused(f, "--keep is about a series, and --series names it")
-	}
-	if series.Name != "" && *force {
-		return misused(f, "--series replaces nothing: leave out --force")
-	}
-	series.Keep = keep.keep
-	defer keep.warn(progress) // last, where the end of a log shows it
-	var err error
-	if *to, err = placeOf(*to, progress, from.quiet); err != nil {
-		return fmt.Errorf("quorate backup: %w", err)
-	}
-	if *test {
-		return tryPlace(ctx, *to, from.timeout, out, progress)
-	}
-	sealed, err := agekeys.Recipients(recipients...)
-	if err != nil {
-		return fmt.Errorf("quorate backup: %w", err)
-	}
-	a, err := from.access(ctx)
-	if err != nil {
-		return fmt.Errorf("quorate backup: %w", err)
-	}
-	o := backup.TakeOptions{From: a, To: *to, Force: *force, Users: *users, Recipients: sealed, Progress: progress}
-	if series.Name != "" {
-		m, saved, err := backup.TakeSeries(ctx, o, series)
-		if m != nil {
-			printBackup(out, place.Join(*to, saved.ID), m)
+	f.Func("recipient", "Encrypt for this age `recipient` (age1...) or file of recipients, as with age -r and -R. Can be repeated", add(&recipients))
+	test := f.Bool("test", false, "Test the location instead of taking a backup: write, read and delete a small file there")
+	return func(ctx context.Context, _ []string, out, progress io.Writer) error {
+		if err := need(f, "to"); err != nil {
+			return err
 		}
+		if series.Name == "" && given(f, "series", "keep") {
+			return misused(f, "--keep is about a series, and --series names it")
+		}
+		if series.Name != "" && *force {
+			return misused(f, "--series replaces nothing: leave out --force")
+		}
+		series.Keep = keep.keep
+		defer keep.warn(progress) // last, where the end of a log shows it
+		var err error
+		if *to, err = placeOf(*to, progress, from.quiet); err != nil {
+			return fmt.Errorf("quorate backup: %w", err)
+		}
+		if *test {
+			return tryPlace(ctx, *to, from.timeout, out, progress)
+		}
+		sealed, err := agekeys.Recipients(recipients...)
 		if err != nil {
 			return fmt.Errorf("quorate backup: %w", err)
 		}
+		a, err := from.access(ctx)
+		if err != nil {
+			return fmt.Errorf("quorate backup: %w", err)
+		}
+		o := backup.TakeOptions{From: a, To: *to, Force: *force, Users: *users, Recipients: sealed, Progress: progress}
+		if series.Name != "" {
+			m, saved, err := backup.TakeSeries(ctx, o, series)
+			if m != nil {
+				printBackup(out, place.Join(*to, saved.ID), m)
+			}
+			if err != nil {
+				return fmt.Errorf("quorate backup: %w", err)
+			}
+			return nil
+		}
+		m, err := backup.Take(ctx, o)
+		if err != nil {
+			return fmt.Errorf("quorate backup: %w", err)
+		}
+		printBackup(out, *to, m)
 		return nil
 	}
-	m, err := backup.Take(ctx, o)
-	if err != nil {
-		return fmt.Errorf("quorate backup: %w", err)
-	}
-	printBackup(out, *to, m)
-	return nil
 }
 
 func printBackup(out io.Writer, to string, m *backup.Manifest) {
@@ -147,74 +136,72 @@ func printGroups(out io.Writer, m *backup.Manifest) {
 	}
 }
 
-func restoreBackup(ctx context.Context, args []string, out, progress io.Writer) (err error) {
-	f := flag.NewFlagSet("restore", flag.ContinueOnError)
-	to := access(f, "to", progress)
+func restoreBackup(f *call) action {
 	from := sourcesOf(f)
+	to := access(f, "to")
 	series := f.String("series", "", seriesUsage)
-	replace := f.Bool("replace", false, "replaces keys, function libraries and users that are there")
-	flush := f.Bool("flush", false, "deletes all keys and function libraries first")
-	db := f.Int("db", -1, "`number` of the only database whose keys are taken")
-	users := f.Bool("users", false, "restores the users of ACL, too")
-	verify := f.Bool("verify", false, "compares all keys afterwards")
+	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries and users")
+	flush := f.Bool("flush", false, "Delete all keys and function libraries before restoring")
+	db := f.Int("db", -1, "Restore only the keys of database `NUMBER`")
+	users := f.Bool("users", false, "Also restore the ACL users")
+	verify := f.Bool("verify", false, "Compare all keys with the backup afterwards")
 	at := momentOf(f)
 	var keys []string
 	f.Func("identity", identityUsage, add(&keys))
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	if !to.named() {
-		return misused(f, "where to? Neither --to nor -u, -h or -p is there")
-	}
-	if err := from.complete(*series, progress, to.quiet); err != nil {
-		return err
-	}
-	identities, err := agekeys.Identities(keys...)
-	if err != nil {
-		return fmt.Errorf("quorate restore: %w", err)
-	}
-	a, err := to.access(ctx)
-	if err != nil {
-		return fmt.Errorf("quorate restore: %w", err)
-	}
-	chosen, err := chooseBackup(ctx, from, *series, to.timeout, progress)
-	if err != nil {
-		return fmt.Errorf("quorate restore: %w", err)
-	}
-	source, done, err := at.bring(ctx, chosen.path, backup.ArchiveOptions{Identities: identities, Timeout: a.Timeout, Progress: progress}, a, out)
-	if err != nil {
-		return fmt.Errorf("quorate restore: %w", err)
-	}
-	defer func() { err = errors.Join(err, done()) }()
-	r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
-		Identities: identities, Progress: progress})
-	if err != nil {
-		if r != nil && r.Written > 0 {
-			err = fmt.Errorf("%w (%d keys were restored before: --replace restores them again)", err, r.Written)
+	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
+		if !to.named() {
+			return misused(f, "where to? Neither --to nor -u, -h or -p is there")
 		}
-		return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
-	}
-	fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Written, r.Keys, a.Addr)
-	if r.Pieces > 0 {
-		fmt.Fprintf(out, "in pieces, as they are large: %d\n", r.Pieces)
-	}
-	printBackupTook(out, r.Manifest)
-	fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
-	failed := busy(r)
-	if *verify {
-		v, err := backup.Verify(ctx, backup.VerifyOptions{From: source, More: from.more, Against: &a, DB: *db, Identities: identities, Timeout: a.Timeout, Progress: progress})
+		if err := from.complete(*series, progress, to.quiet); err != nil {
+			return err
+		}
+		identities, err := agekeys.Identities(keys...)
 		if err != nil {
-			return errors.Join(failed, fmt.Errorf("quorate restore: %w", err))
+			return fmt.Errorf("quorate restore: %w", err)
 		}
-		failed = errors.Join(failed, printComparison(out, "restore", v.Compared))
+		a, err := to.access(ctx)
+		if err != nil {
+			return fmt.Errorf("quorate restore: %w", err)
+		}
+		chosen, err := chooseBackup(ctx, from, *series, to.timeout, progress)
+		if err != nil {
+			return fmt.Errorf("quorate restore: %w", err)
+		}
+		source, done, err := at.bring(ctx, chosen.path, backup.ArchiveOptions{Identities: identities, Timeout: a.Timeout, Progress: progress}, a, out)
+		if err != nil {
+			return fmt.Errorf("quorate restore: %w", err)
+		}
+		defer func() { err = errors.Join(err, done()) }()
+		r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
+			Identities: identities, Progress: progress})
+		if err != nil {
+			if r != nil && r.Written > 0 {
+				err = fmt.Errorf("%w (%d keys were restored before: --replace restores them again)", err, r.Written)
+			}
+			return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
+		}
+		fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Written, r.Keys, a.Addr)
+		if r.Pieces > 0 {
+			fmt.Fprintf(out, "in pieces, as they are large: %d\n", r.Pieces)
+		}
+		printBackupTook(out, r.Manifest)
+		fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
+		failed := busy(r)
+		if *verify {
+			v, err := backup.Verify(ctx, backup.VerifyOptions{From: source, More: from.more, Against: &a, DB: *db, Identities: identities, Timeout: a.Timeout, Progress: progress})
+			if err != nil {
+				return errors.Join(failed, fmt.Errorf("quorate restore: %w", err))
+			}
+			failed = errors.Join(failed, printComparison(out, "restore", v.Compared))
+		}
+		switch {
+		case !*users:
+			return failed
+		case failed != nil:
+			return errors.Join(failed, errors.New("quorate restore: users are restored only when all else is in order: they stay as they are"))
+		}
+		return restoreUsers(ctx, out, r)
 	}
-	switch {
-	case !*users:
-		return failed
-	case failed != nil:
-		return errors.Join(failed, errors.New("quorate restore: users are restored only when all else is in order: they stay as they are"))
-	}
-	return restoreUsers(ctx, out, r)
 }
 
 // restoreUsers is the last step: with it the access may end.
@@ -244,67 +231,65 @@ func busy(r *backup.Restored) error {
 	return fmt.Errorf("quorate restore: not restored, as they are there already: %d keys, %d function libraries; --replace replaces them", r.Busy, r.BusyLibs)
 }
 
-func verifyBackup(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := flag.NewFlagSet("verify", flag.ContinueOnError)
-	against := access(f, "against", progress)
+func verifyBackup(f *call) action {
 	from := sourcesOf(f)
+	against := access(f, "against")
 	series := f.String("series", "", seriesUsage)
-	asJSON := f.Bool("json", false, "lists the backups and log archives in the location as JSON")
-	filesOnly := f.Bool("files-only", false, "checks only that all files are present and match their recorded sizes and checksums; needs no key and little memory")
-	db := f.Int("db", -1, "`number` of the only database whose keys are compared")
+	asJSON := f.Bool("json", false, "List the backups and log archives in the location as JSON")
+	filesOnly := f.Bool("files-only", false, "Check only that all files are present and match their recorded sizes and checksums. Needs no key and little memory")
+	db := f.Int("db", -1, "Compare only the keys of database `NUMBER`")
 	var keys []string
 	f.Func("identity", identityUsage, add(&keys))
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	err := from.complete(*series, progress, against.quiet)
-	if err != nil {
-		return err
-	}
-	if *filesOnly && (*asJSON || against.named()) {
-		return misused(f, "--files-only cannot be combined with --json or --against")
-	}
-	timeout := time.Duration(against.timeout * float64(time.Second))
-	if *asJSON {
-		return listLocation(ctx, from.first, timeout, true, out, progress)
-	}
-	chosen, err := chooseBackup(ctx, from, *series, against.timeout, progress)
-	if err != nil {
-		return fmt.Errorf("quorate verify: %w", err)
-	}
-	from.first = chosen.path
-	identities, err := agekeys.Identities(keys...)
-	if err != nil {
-		return fmt.Errorf("quorate verify: %w", err)
-	}
-	o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, FilesOnly: *filesOnly, Timeout: timeout, Progress: progress}
-	if against.named() {
-		a, err := against.access(ctx)
+	return func(ctx context.Context, _ []string, out, progress io.Writer) error {
+		err := from.complete(*series, progress, against.quiet)
+		if err != nil {
+			return err
+		}
+		if *filesOnly && (*asJSON || against.named()) {
+			return misused(f, "--files-only cannot be combined with --json or --against")
+		}
+		timeout := time.Duration(against.timeout * float64(time.Second))
+		if *asJSON {
+			return listLocation(ctx, from.first, timeout, true, out, progress)
+		}
+		chosen, err := chooseBackup(ctx, from, *series, against.timeout, progress)
 		if err != nil {
 			return fmt.Errorf("quorate verify: %w", err)
 		}
-		o.Against = &a
-	}
-	if archive, err := openArchive(ctx, from.first, backup.ArchiveOptions{Identities: identities, Timeout: o.Timeout, Progress: progress}); !errors.Is(err, backup.ErrNoArchive) {
-		return verifyArchive(ctx, archive, o, out, err)
-	}
-	v, err := backup.Verify(ctx, o)
-	if (errors.Is(err, backup.ErrSeries) || errors.Is(err, backup.ErrArchives)) && o.Against == nil && !o.FilesOnly && len(o.More) == 0 {
-		return listLocation(ctx, from.first, timeout, false, out, progress)
-	}
-	if err != nil {
-		if o.FilesOnly { // restore tests tell damage from an outage by this line
-			fmt.Fprintln(out, "reason: "+backup.ReasonOfRestore(err))
+		from.first = chosen.path
+		identities, err := agekeys.Identities(keys...)
+		if err != nil {
+			return fmt.Errorf("quorate verify: %w", err)
 		}
-		return fmt.Errorf("quorate verify: %w", chosen.explain(ctx, err))
+		o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, FilesOnly: *filesOnly, Timeout: timeout, Progress: progress}
+		if against.named() {
+			a, err := against.access(ctx)
+			if err != nil {
+				return fmt.Errorf("quorate verify: %w", err)
+			}
+			o.Against = &a
+		}
+		if archive, err := openArchive(ctx, from.first, backup.ArchiveOptions{Identities: identities, Timeout: o.Timeout, Progress: progress}); !errors.Is(err, backup.ErrNoArchive) {
+			return verifyArchive(ctx, archive, o, out, err)
+		}
+		v, err := backup.Verify(ctx, o)
+		if (errors.Is(err, backup.ErrSeries) || errors.Is(err, backup.ErrArchives)) && o.Against == nil && !o.FilesOnly && len(o.More) == 0 {
+			return listLocation(ctx, from.first, timeout, false, out, progress)
+		}
+		if err != nil {
+			if o.FilesOnly { // restore tests tell damage from an outage by this line
+				fmt.Fprintln(out, "reason: "+backup.ReasonOfRestore(err))
+			}
+			return fmt.Errorf("quorate verify: %w", chosen.explain(ctx, err))
+		}
+		if o.FilesOnly {
+			fmt.Fprintf(out, "%s: all files are present and match the sizes and SHA-256 checksums in the manifest\n"+
+				"only the files were checked: nothing was decrypted or decoded\nsize: %s\nverify took: %s\n",
+				from.shown(), bytesText(v.Bytes), millis(v.Took.Milliseconds()))
+			return nil
+		}
+		return printVerified(out, from.shown(), v)
 	}
-	if o.FilesOnly {
-		fmt.Fprintf(out, "%s: all files are present and match the sizes and SHA-256 checksums in the manifest\n"+
-			"only the files were checked: nothing was decrypted or decoded\nsize: %s\nverify took: %s\n",
-			from.shown(), bytesText(v.Bytes), millis(v.Took.Milliseconds()))
-		return nil
-	}
-	return printVerified(out, from.shown(), v)
 }
 
 // printVerified prints the result of a full verification. A difference from the server is an error.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/quorate/quorate/certs"
@@ -20,11 +21,6 @@ import (
 	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/tool/cli"
 )
-
-// client is what the program does under the name redis-cli. Its options are read as redis-cli reads them, which the library can't: the
-// first word that is none begins the command, and what is behind it is the server's.
-var client = Command{Name: "cli", Usage: "[OPTIONS] [COMMAND [ARGUMENT ...]]", Run: runClient,
-	Summary: "Sends a command to a server, or those that standard input has, a line each, as redis-cli does."}
 
 // cliOption is an option of redis-cli.
 type cliOption struct {
@@ -54,56 +50,56 @@ type cliCall struct {
 }
 
 var cliOptions = []cliOption{
-	{[]string{"-h"}, "HOST", "the server's name or address (127.0.0.1)", func(c *cliCall, v string) error { c.Host = v; return nil }},
-	{[]string{"-p"}, "PORT", "its port (6379)", func(c *cliCall, v string) (err error) {
+	{[]string{"-h"}, "HOST", "Server host (default 127.0.0.1)", func(c *cliCall, v string) error { c.Host = v; return nil }},
+	{[]string{"-p"}, "PORT", "Server port (default 6379)", func(c *cliCall, v string) (err error) {
 		if c.Port, err = strconv.Atoi(v); err != nil || c.Port < 0 || c.Port > math.MaxUint16 {
 			err = errors.New("Invalid server port.")
 		}
 		return err
 	}},
-	{[]string{"-s"}, "SOCKET", "its socket", func(c *cliCall, v string) error { c.Socket = v; return nil }},
-	{[]string{"-u"}, "URL", "redis://user:password@host:port/db, with TLS rediss://", (*cliCall).url},
-	{[]string{"-a", "--pass"}, "PASSWORD", "better REDISCLI_AUTH in the environment: others may see the command line", func(c *cliCall, v string) error {
+	{[]string{"-s"}, "SOCKET", "Connect to this Unix socket", func(c *cliCall, v string) error { c.Socket = v; return nil }},
+	{[]string{"-u"}, "URL", "Server URL: redis://user:password@host:port/db, or rediss:// for TLS", (*cliCall).url},
+	{[]string{"-a", "--pass"}, "PASSWORD", "Log in with this password. Other users of this machine may see it, so prefer the environment variable REDISCLI_AUTH", func(c *cliCall, v string) error {
 		c.secrets, c.Login, c.Password = append(c.secrets, v), true, strings.Clone(v)
 		return nil
 	}},
-	{[]string{"--user"}, "NAME", "the user whose password it is", func(c *cliCall, v string) error { c.User = v; return nil }},
-	{[]string{"--askpass"}, "", "asks for the password", func(c *cliCall, _ string) error { c.ask = true; return nil }},
-	{[]string{"--no-auth-warning"}, "", "doesn't warn of a password on the command line", func(c *cliCall, _ string) error { c.quiet = true; return nil }},
-	{[]string{"-n"}, "DB", "number of the database", func(c *cliCall, v string) (err error) { c.DB, err = strconv.Atoi(v); return err }},
-	{[]string{"-r"}, "N", "sends the command N times, -1: for ever", func(c *cliCall, v string) (err error) {
+	{[]string{"--user"}, "NAME", "Log in as this ACL user", func(c *cliCall, v string) error { c.User = v; return nil }},
+	{[]string{"--askpass"}, "", "Prompt for the password", func(c *cliCall, _ string) error { c.ask = true; return nil }},
+	{[]string{"--no-auth-warning"}, "", "Do not warn about a password on the command line", func(c *cliCall, _ string) error { c.quiet = true; return nil }},
+	{[]string{"-n"}, "DB", "Select this database", func(c *cliCall, v string) (err error) { c.DB, err = strconv.Atoi(v); return err }},
+	{[]string{"-r"}, "N", "Send the command N times; -1 repeats it forever", func(c *cliCall, v string) (err error) {
 		c.Repeat, err = strconv.ParseInt(v, 10, 64)
 		return err
 	}},
-	{[]string{"-i"}, "SECONDS", "waits so long behind each command", func(c *cliCall, v string) error {
+	{[]string{"-i"}, "SECONDS", "Wait this long after each command", func(c *cliCall, v string) error {
 		seconds, err := strconv.ParseFloat(v, 64)
 		c.Interval = time.Duration(seconds * float64(time.Second))
 		return err
 	}},
-	{[]string{"-x"}, "", "the last argument is standard input", func(c *cliCall, _ string) error { c.lastFromInput = true; return nil }},
-	{[]string{"-X"}, "TAG", "the argument TAG is standard input", func(c *cliCall, v string) error { c.tag = v; return nil }},
-	{[]string{"--eval"}, "FILE", "runs the script with the keys and, behind a comma, the arguments that follow", func(c *cliCall, v string) error { c.script = v; return nil }},
-	{[]string{"--scan"}, "", "prints the names of all keys of the server", func(c *cliCall, _ string) error { c.scan = true; return nil }},
-	{[]string{"--pattern"}, "PATTERN", "of the keys for --scan", func(c *cliCall, v string) error { c.pattern = v; return nil }},
-	{[]string{"--quoted-input"}, "", `arguments are written as in a file of commands: "\x00"`, func(c *cliCall, _ string) error { c.quoted = true; return nil }},
-	{[]string{"-c"}, "", "goes to the node of a cluster that has the keys", func(c *cliCall, _ string) error { c.Redirect = true; return nil }},
-	{[]string{"-e"}, "", "ends with status 1 after an error reply", func(c *cliCall, _ string) error { c.Strict = true; return nil }},
-	{[]string{"-2"}, "", "speaks RESP2, which it does anyway", func(c *cliCall, _ string) error { c.resp2 = true; return nil }},
-	{[]string{"-3"}, "", "speaks RESP3", func(c *cliCall, _ string) error { c.RESP3 = true; return nil }},
-	{[]string{"--raw"}, "", "prints replies without types, as it does unless standard output is a terminal", func(c *cliCall, _ string) error { c.Format = cli.Raw; return nil }},
-	{[]string{"--no-raw"}, "", "prints them with types", func(c *cliCall, _ string) error { c.Format = cli.Typed; return nil }},
-	{[]string{"--csv"}, "", "prints them as CSV", func(c *cliCall, _ string) error { c.Format = cli.CSV; return nil }},
-	{[]string{"-d"}, "TEXT", "what stands between elements of a raw reply (an end of line)", func(c *cliCall, v string) error { c.BetweenElements = v; return nil }},
-	{[]string{"-D"}, "TEXT", "what stands behind a raw reply (an end of line)", func(c *cliCall, v string) error { c.BetweenReplies = v; return nil }},
-	{[]string{"--tls"}, "", "connects with TLS", func(c *cliCall, _ string) error { c.tls = true; return nil }},
-	{[]string{"--sni"}, "NAME", "name that the server is asked for", func(c *cliCall, v string) error { c.sni = v; return nil }},
-	{[]string{"--cacert"}, "FILE", "certificates of the CAs that the server's must come from", func(c *cliCall, v string) error { c.trust.File = v; return nil }},
-	{[]string{"--cacertdir"}, "DIR", "directory of such files", func(c *cliCall, v string) error { c.trust.Dir = v; return nil }},
-	{[]string{"--cert"}, "FILE", "certificate to show to the server", func(c *cliCall, v string) error { c.identity.CertFile = v; return nil }},
-	{[]string{"--key"}, "FILE", "its private key", func(c *cliCall, v string) error { c.identity.KeyFile = v; return nil }},
-	{[]string{"--insecure"}, "", "takes any certificate", func(c *cliCall, _ string) error { c.insecure = true; return nil }},
-	{[]string{"--version", "-v"}, "", "prints the version", func(c *cliCall, _ string) error { c.version = true; return nil }},
-	{[]string{"--help"}, "", "prints this", func(c *cliCall, _ string) error { c.wantHelp = true; return nil }},
+	{[]string{"-x"}, "", "Read the last argument from standard input", func(c *cliCall, _ string) error { c.lastFromInput = true; return nil }},
+	{[]string{"-X"}, "TAG", "Replace the argument TAG with standard input", func(c *cliCall, v string) error { c.tag = v; return nil }},
+	{[]string{"--eval"}, "FILE", "Run the Lua script in FILE. The keys follow, then a comma, then the arguments", func(c *cliCall, v string) error { c.script = v; return nil }},
+	{[]string{"--scan"}, "", "List all keys of the server", func(c *cliCall, _ string) error { c.scan = true; return nil }},
+	{[]string{"--pattern"}, "PATTERN", "With --scan, list only keys that match PATTERN", func(c *cliCall, v string) error { c.pattern = v; return nil }},
+	{[]string{"--quoted-input"}, "", `Treat arguments as quoted strings, with escapes such as "\x00"`, func(c *cliCall, _ string) error { c.quoted = true; return nil }},
+	{[]string{"-c"}, "", "Follow cluster redirections", func(c *cliCall, _ string) error { c.Redirect = true; return nil }},
+	{[]string{"-e"}, "", "Exit with status 1 after an error reply", func(c *cliCall, _ string) error { c.Strict = true; return nil }},
+	{[]string{"-2"}, "", "Use RESP2 (the default)", func(c *cliCall, _ string) error { c.resp2 = true; return nil }},
+	{[]string{"-3"}, "", "Use RESP3", func(c *cliCall, _ string) error { c.RESP3 = true; return nil }},
+	{[]string{"--raw"}, "", "Print replies without their types (the default unless standard output is a terminal)", func(c *cliCall, _ string) error { c.Format = cli.Raw; return nil }},
+	{[]string{"--no-raw"}, "", "Print replies with their types", func(c *cliCall, _ string) error { c.Format = cli.Typed; return nil }},
+	{[]string{"--csv"}, "", "Print replies as CSV", func(c *cliCall, _ string) error { c.Format = cli.CSV; return nil }},
+	{[]string{"-d"}, "TEXT", "Separate the elements of a raw reply with TEXT (default newline)", func(c *cliCall, v string) error { c.BetweenElements = v; return nil }},
+	{[]string{"-D"}, "TEXT", "End each raw reply with TEXT (default newline)", func(c *cliCall, v string) error { c.BetweenReplies = v; return nil }},
+	{[]string{"--tls"}, "", "Connect with TLS", func(c *cliCall, _ string) error { c.tls = true; return nil }},
+	{[]string{"--sni"}, "NAME", "Server name for TLS (SNI)", func(c *cliCall, v string) error { c.sni = v; return nil }},
+	{[]string{"--cacert"}, "FILE", "Verify the server with the CA certificates in FILE", func(c *cliCall, v string) error { c.trust.File = v; return nil }},
+	{[]string{"--cacertdir"}, "DIR", "Verify the server with the CA certificates in DIR", func(c *cliCall, v string) error { c.trust.Dir = v; return nil }},
+	{[]string{"--cert"}, "FILE", "Present the client certificate in FILE", func(c *cliCall, v string) error { c.identity.CertFile = v; return nil }},
+	{[]string{"--key"}, "FILE", "Read the private key of --cert from FILE", func(c *cliCall, v string) error { c.identity.KeyFile = v; return nil }},
+	{[]string{"--insecure"}, "", "Do not verify the server's certificate", func(c *cliCall, _ string) error { c.insecure = true; return nil }},
+	{[]string{"-v", "--version"}, "", "Print the version", func(c *cliCall, _ string) error { c.version = true; return nil }},
+	{[]string{"--help"}, "", "Show this help", func(c *cliCall, _ string) error { c.wantHelp = true; return nil }},
 }
 
 // cliElsewhere are options of redis-cli 7.0 that are left to it.
@@ -177,13 +173,27 @@ func (c *cliCall) check() error {
 	return nil
 }
 
+// clientOptions describes the options for help and completion.
+func clientOptions() (all []Option) {
+	for _, o := range cliOptions {
+		described := Option{Name: o.names[len(o.names)-1], Value: o.value, Summary: o.usage}
+		if len(o.names) > 1 {
+			described.Short = o.names[0]
+		}
+		all = append(all, described)
+	}
+	return all
+}
+
+// runClient is what the program does under the name redis-cli. It reads the options as redis-cli
+// does: the first argument that is not an option starts the command, and the rest is the server's.
 func runClient(ctx context.Context, args []string, out, progress io.Writer) error {
 	c, command, err := parseCLI(args)
 	switch {
 	case err != nil:
 		return err
 	case c.wantHelp:
-		return cliHelp()
+		return pflag.ErrHelp
 	case c.version:
 		_, err := fmt.Fprintf(out, "redis-cli %s (Quorate %s)\n", version.Redis, version.Number)
 		return err
@@ -294,17 +304,4 @@ func cliLines() func(prompt string) (string, error) {
 		t.SetPrompt(prompt)
 		return t.ReadLine()
 	}
-}
-
-// cliHelp lists the options.
-func cliHelp() help {
-	var text strings.Builder
-	var options []Option
-	for _, o := range cliOptions {
-		fmt.Fprintf(&text, "  %-20s %s\n", strings.TrimSpace(strings.Join(o.names, ", ")+" "+o.value), o.usage)
-		for _, name := range o.names {
-			options = append(options, Option{Name: name, Value: o.value, Summary: o.usage})
-		}
-	}
-	return help{text: text.String(), options: options}
 }

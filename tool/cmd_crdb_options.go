@@ -71,18 +71,18 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	}
 	refused := func(why string, names ...string) {
 		for _, name := range names {
-			c.option(name, "is refused: "+why, func(string) error { return errors.New(why) })
+			c.option(name, "Not supported, whatever the `value`: "+why, func(string) error { return errors.New("not supported: " + why) })
 		}
 	}
-	field(w.config, "memory-size", "`bytes` that each instance may have, such as 1gb", asBytes)
-	field(w.config, "eviction-policy", "`policy` for a full instance, which evicts for all; at first noeviction", asText)
-	field(w.config, "oss-cluster", "can only be `false`", asTruth)
-	field(w.top, "causal-consistency", "can only be `false`", asTruth)
-	field(w.top, "encryption", "`true`: instances speak TLS with each other, and so do clients", asTruth)
+	field(w.config, "memory-size", "Limit each instance's memory to `SIZE`, such as 1gb", asBytes)
+	field(w.config, "eviction-policy", "Eviction `policy`, initially noeviction. A key that one instance evicts is deleted from all", asText)
+	field(w.config, "oss-cluster", "Accepted for compatibility; the `value` must be false", asTruth)
+	field(w.top, "causal-consistency", "Accepted for compatibility; the `value` must be false", asTruth)
+	field(w.top, "encryption", "Use TLS between instances and for clients (`boolean`)", asTruth)
 	refused("all data is in memory", "bigstore-ram-size")
 	c.compression(w)
-	c.option("default-db-config", "`json` with fields of /v1/bdbs, for all instances", func(text string) error { return w.read([]byte(text)) })
-	c.option("default-db-config-file", "`file` with the same", func(path string) error {
+	c.option("default-db-config", "Set fields of /v1/bdbs for all instances, as a `JSON` object", func(text string) error { return w.read([]byte(text)) })
+	c.option("default-db-config-file", "Read --default-db-config from `FILE`", func(path string) error {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
@@ -94,16 +94,16 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 		refused("instances agree on their features by themselves", "featureset-version")
 		return w
 	}
-	field(w.config, "port", "`port` of the database in all clusters; without it each chooses one", asNumber)
-	field(w.config, "replication", "`true`: each instance is on three machines", asTruth)
-	field(w.config, "sharding", "`false` refuses more than one shard", asTruth)
-	field(w.config, "shards-count", "`number` of shards in each instance", asNumber)
-	field(w.config, "oss-sharding", "`true` or false changes nothing: keys are divided by their hash slots", asTruth)
-	field(w.config, "proxy-policy", "`policy`, which changes nothing: every machine answers", asText)
-	field(w.config, "bigstore", "can only be `false`", asTruth)
+	field(w.config, "port", "The database's `port` in all clusters. By default, each cluster chooses one", asNumber)
+	field(w.config, "replication", "Run each instance on three machines (`boolean`)", asTruth)
+	field(w.config, "sharding", "Allow more than one shard (`boolean`)", asTruth)
+	field(w.config, "shards-count", "The `number` of shards in each instance", asNumber)
+	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asTruth)
+	field(w.config, "proxy-policy", "Accepted for compatibility; with any `policy`, every machine accepts clients", asText)
+	field(w.config, "bigstore", "Accepted for compatibility; the `value` must be false", asTruth)
 	refused("there are no modules", "with-module")
 	refused("keys are divided by their hash slots, with {tags}", "shard-key-regex")
-	c.option("password", "`password` of clients", func(text string) error {
+	c.option("password", "The `password` that clients must use", func(text string) error {
 		w.config["authentication_redis_pass"] = text
 		return nil
 	})
@@ -122,7 +122,7 @@ func (w *crdbWish) read(text []byte) error {
 }
 
 func (c *crdbCall) compression(w *crdbWish) {
-	c.option("compression", "`level` from 0 to 6, which is shown and changes nothing", func(text string) error {
+	c.option("compression", "Compression `level` from 0 to 6. It is displayed, but has no effect", func(text string) error {
 		n, err := strconv.Atoi(text)
 		w.compression = &n
 		return err
@@ -131,7 +131,7 @@ func (c *crdbCall) compression(w *crdbWish) {
 
 // instances adds the option that names a cluster.
 func (c *crdbCall) instances(w *crdbWish) {
-	c.option("instance", "`fqdn=HOST,username=E-MAIL,password=PASSWORD` of a cluster, with url=https://HOST:PORT if that isn't its name and 9443; can be repeated", func(text string) error {
+	c.option("instance", "A participating cluster, as a `list` of the form fqdn=HOST,username=EMAIL,password=PASSWORD. Add url=https://HOST:PORT if its API is not at that name and port 9443. Can be repeated", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil || parts["fqdn"] == "" {
 			return cmp.Or(err, errors.New("fqdn= is missing"))
@@ -144,7 +144,7 @@ func (c *crdbCall) instances(w *crdbWish) {
 
 // credentials adds the option that names a user of an instance's cluster.
 func (c *crdbCall) credentials(w *crdbWish) {
-	c.option("credentials", "`id=NUMBER,username=E-MAIL,password=PASSWORD` for this update; none is needed, as no password is kept", func(text string) error {
+	c.option("credentials", "Credentials for this update, as a `list` of the form id=NUMBER,username=EMAIL,password=PASSWORD. They are optional, and are not stored", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil {
 			return err

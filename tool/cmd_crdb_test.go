@@ -22,7 +22,7 @@ func TestCRDBMisuse(t *testing.T) {
 	c, _ := Find("crdb-cli")
 	for words, want := range map[string]string{
 		"crdb":                                  "create, list",
-		"task cancel":                           `there is no "cancel"`,
+		"task cancel":                           `unknown command "cancel"`,
 		"crdb delete":                           "--crdb-guid is missing",
 		"crdb create --name a":                  "--memory-size is missing",
 		create + "password=hidden":              "fqdn= is missing",

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -17,73 +16,39 @@ import (
 	"github.com/quorate/quorate/internal/journal"
 	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/manager"
-	"github.com/quorate/quorate/manager/jobs"
-	"github.com/quorate/quorate/manager/relay"
-	"github.com/quorate/quorate/manager/restoretest"
 	"github.com/quorate/quorate/manager/state"
 )
 
-// managing is the command "manager": with a word behind it a client of managers (cmd_manager_ask.go), else the manager itself.
-func managing() Command {
-	asks := family("manager", "Runs the manager of this machine, which is one of a cluster with many databases. With a word it asks the managers.", managerWords)
-	ask := asks.Run
-	asks.Usage = "[--dir DIR] [--address ADDRESS] [--port-offset 100] [--memory 4gb] [--dns HOST:PORT] [--peer ADDRESS] | " + asks.Usage
-	asks.Run = func(ctx context.Context, args []string, out, progress io.Writer) error {
-		if len(args) == 2 && args[0] == "relay" { // which a manager starts
-			return relay.Run(ctx, args[1], loggerOf("relay", progress))
-		}
-		if len(args) == 2 && args[0] == jobs.Word { // likewise
-			return jobs.Supervise(ctx, args[1])
-		}
-		if len(args) == 2 && args[0] == restoretest.Word { // likewise
-			return restoretest.Main(ctx, args[1], out, progress)
-		}
-		if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-			return ask(ctx, args, out, progress)
-		}
-		err := runManager(ctx, args, progress)
-		var own, words help
-		if errors.As(err, &own) && errors.As(ask(ctx, []string{"help"}, out, progress), &words) {
-			own.text = "The manager itself takes\n" + own.text + "\nIts clients are\n" + words.text
-			return own
-		}
-		return err
-	}
-	return asks
-}
-
-func runManager(ctx context.Context, args []string, progress io.Writer) error {
-	f := flag.NewFlagSet("manager", flag.ContinueOnError)
+func runManager(f *call) action {
 	dir := managerDirFlag(f)
-	address := f.String("address", "", "`address` of this machine, if it has several; nobody can connect to the others then")
-	offset := f.Int("port-offset", 0, "`number` that is added to all ports of this machine, if another manager has the same address; the same whenever it starts. With 100 others join it by HOST:9543, and the database at port 12000 is at 12100 there")
-	memory := f.String("memory", "0", "`bytes` that databases here may be promised, such as 4gb; 0: what the machine has")
-	dns := f.String("dns", "", "`host:port`, such as :53, at which names like redis-12000.cluster.local are answered with the machines that are up, at each address of this machine where it is free: also beside systemd-resolved")
-	peer := f.String("peer", "", "`address` of another machine of the cluster, if all have got new ones and no host's name leads to another one")
-	if err := parse(f, args); err != nil {
-		return err
+	address := f.String("address", "", "Listen only on this `address`, if the machine has several")
+	offset := f.Int("port-offset", 0, "Add `NUMBER` to all ports, so that several managers can share an address. Use the same value at every start. With 100, other machines join HOST:9543, and a database with port 12000 listens on 12100 here")
+	memory := f.String("memory", "0", "Limit the memory that databases can reserve on this machine to `SIZE`, such as 4gb. The default, 0, means all of its memory")
+	dns := f.String("dns", "", "Run a DNS server at `HOST:PORT`, such as :53, that resolves names like redis-12000.cluster.local to the machines that are up. It listens on each local address where the port is free, so it can run beside systemd-resolved")
+	peer := f.String("peer", "", "Contact the cluster at this `address` of another machine. Needed only if all addresses have changed and no host name resolves to another machine")
+	return func(ctx context.Context, _ []string, _, progress io.Writer) error {
+		if *offset < 0 || *offset > state.MaxPortOffset {
+			return misused(f, "--port-offset: %d isn't from 0 to %d", *offset, state.MaxPortOffset)
+		}
+		var peers []string
+		if *peer != "" {
+			peers = strings.Split(*peer, ",")
+		}
+		bytes, err := parseMemory(*memory)
+		if err != nil {
+			return misused(f, "--memory: %w", err)
+		}
+		program, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		err = manager.Run(ctx, manager.Options{Dir: *dir, Address: *address, PortOffset: *offset, DNS: *dns, Peers: peers, Memory: bytes, Program: program, Version: version.Number,
+			Log: loggerOf("manager", progress)})
+		if err != nil {
+			return fmt.Errorf("quorate manager: %w", err)
+		}
+		return nil
 	}
-	if *offset < 0 || *offset > state.MaxPortOffset {
-		return misused(f, "--port-offset: %d isn't from 0 to %d", *offset, state.MaxPortOffset)
-	}
-	var peers []string
-	if *peer != "" {
-		peers = strings.Split(*peer, ",")
-	}
-	bytes, err := parseMemory(*memory)
-	if err != nil {
-		return misused(f, "--memory: %w", err)
-	}
-	program, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	err = manager.Run(ctx, manager.Options{Dir: *dir, Address: *address, PortOffset: *offset, DNS: *dns, Peers: peers, Memory: bytes, Program: program, Version: version.Number,
-		Log: loggerOf("manager", progress)})
-	if err != nil {
-		return fmt.Errorf("quorate manager: %w", err)
-	}
-	return nil
 }
 
 // parseMemory reads a number of bytes. Redis takes "" and "gb" for 0, which is no limit here: they come from a variable that isn't set.
@@ -99,8 +64,8 @@ func loggerOf(name string, to io.Writer) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: name, Output: journal.Writer(to), TimeFormat: "2006-01-02T15:04:05.000Z07:00"})
 }
 
-func managerDirFlag(f *flag.FlagSet) *string {
-	return f.String("dir", managerDir(), "`directory` of this machine's databases and of what its manager knows; also QUORATE_MANAGER_DIR in the environment")
+func managerDirFlag(f *call) *string {
+	return f.String("dir", managerDir(), "The local manager's `directory`, which holds its state and databases. The default is QUORATE_MANAGER_DIR, or /var/lib/quorate-manager for root and ~/.local/share/quorate-manager for other users")
 }
 
 // managerDir is where a manager works if nobody says it: as a service in /var/lib, else in the user's own directory.

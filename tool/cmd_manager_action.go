@@ -13,20 +13,13 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// actionWord is the command about what takes a while.
-func actionWord() Command {
-	return Command{Name: "action", Usage: "[list] | log ACTION | cancel ACTION | run JOB [--database DATABASE] [--machine MACHINE] [--set NAME=VALUE]... " + askUsage, Run: managerAction,
-		Summary: "Lists what the cluster is doing and has done lately: databases that are changed, machines that leave, jobs.\n" +
-			"A job is a process that runs once, such as a backup: log shows what it says, cancel ends it. ACTION is the number that the list shows."}
-}
-
-func managerAction(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("action", out, progress)
+func managerAction(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
 	job := remote.JobRequest{Settings: map[string]string{}}
-	database := f.String("database", "", "`database` that a job is about: its name or number")
-	f.IntVar(&job.Machine, "machine", 0, "`number` of the machine that is to run a job; 0: any that will do")
-	f.Func("set", "`name=value` of a setting of a job; can be repeated", func(v string) error {
+	database := f.String("database", "", "Run the job for this `database` (name or number)")
+	f.IntVar(&job.Machine, "machine", 0, "Run the job on the machine with this `number`. By default, the manager chooses")
+	f.Func("set", "Pass the setting `NAME=VALUE` to the job. Can be repeated", func(v string) error {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
 			return errors.New("it has no =")
@@ -34,39 +27,37 @@ func managerAction(ctx context.Context, args []string, out, progress io.Writer) 
 		job.Settings[name] = value
 		return nil
 	})
-	words, err := parseWords(f.FlagSet, args, 0, 2, "list, log, cancel or run")
-	if err != nil {
-		return err
-	}
-	words = append(words, "", "")
-	action, which := words[0], words[1]
-	if action != "run" && (*database != "" || job.Machine != 0 || len(job.Settings) > 0) {
-		return misused(f.FlagSet, "--database, --machine and --set belong to \"run\"")
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	switch {
-	case (action == "" || action == "list") && which == "":
-		return f.failed(f.listActions(ctx, c))
-	case action == "log" && which != "":
-		text, err := c.ActionLog(ctx, which)
+	return func(ctx context.Context, words []string, out, _ io.Writer) error {
+		words = append(words, "", "")
+		action, which := words[0], words[1]
+		if action != "run" && (*database != "" || job.Machine != 0 || len(job.Settings) > 0) {
+			return misused(f.call, "--database, --machine and --set belong to \"run\"")
+		}
+		c, err := f.client(ctx, false)
 		if err != nil {
 			return f.failed(err)
 		}
-		for line := range strings.Lines(text) {
-			fmt.Fprintln(out, remote.Clean(strings.TrimRight(line, "\r\n")))
+		switch {
+		case action == "" || action == "list":
+			return f.failed(f.listActions(ctx, c))
+		case action == "log" && which != "":
+			text, err := c.ActionLog(ctx, which)
+			if err != nil {
+				return f.failed(err)
+			}
+			for line := range strings.Lines(text) {
+				fmt.Fprintln(out, remote.Clean(strings.TrimRight(line, "\r\n")))
+			}
+			return nil
+		case action == "cancel" && which != "":
+			a, err := c.CancelAction(ctx, which, f.wait, f.tell)
+			return f.failed(f.ended(a, err))
+		case action == "run" && which != "":
+			job.Kind = which
+			return f.failed(f.run(ctx, c, *database, job))
 		}
-		return nil
-	case action == "cancel" && which != "":
-		a, err := c.CancelAction(ctx, which, f.wait, f.tell)
-		return f.failed(f.ended(a, err))
-	case action == "run" && which != "":
-		job.Kind = which
-		return f.failed(f.run(ctx, c, *database, job))
+		return misused(f.call, "the argument is empty (is a shell variable unset?)")
 	}
-	return misused(f.FlagSet, "type list, log ACTION, cancel ACTION or run JOB")
 }
 
 func (f *askFlags) listActions(ctx context.Context, c *remote.Client) error {

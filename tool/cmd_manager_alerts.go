@@ -6,76 +6,62 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// alertsWord is the command about what is wrong, and who hears of it.
-func alertsWord() Command {
-	return Command{Name: "alerts", Usage: "[list] | settings | set NAME=VALUE... | mail USER [cluster] [all|DATABASE...] | test " + askUsage, Run: managerAlerts,
-		Summary: "Lists what is wrong, and says who is told when it begins and ends.\n" +
-			"settings shows from which values on, and set changes that: bdb_size=90, node_memory=off. --database DATABASE is for one alone.\n" +
-			"set also says how people are reached: smtp_host=mail.example.com, smtp_username=..., email_from=..., alert_webhook_url=https://...\n" +
-			"smtp_ca_cert=FILE trusts a mail server's own CA or self-signed certificate; smtp_tls_mode=none sends without TLS.\n" +
-			"mail has a user get mails about the cluster with its machines, about all databases or some; without them he gets none.\n" +
-			"test sends a message, and says which step fails."}
-}
-
-func managerAlerts(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("alerts", out, progress)
-	database := f.String("database", "", "`database` whose settings are meant: its name or number")
-	secret := f.Bool("smtp-password", false, "asks for the password that the mail server wants")
-	way, email := f.String("way", "", "`way` that is tested: mail or webhook; without it all that there are"), f.String("email", "", "`address` that gets the test mail; without it that of --user, or of the first user who subscribes to the cluster's alerts")
-	words, err := parseWords(f.FlagSet, args, 0, 100, "list, settings, set, mail or test")
-	if err != nil {
-		return err
-	}
-	action, rest := "list", []string(nil)
-	if len(words) > 0 {
-		action, rest = words[0], words[1:]
-	}
-	switch {
-	case !slices.Contains([]string{"list", "settings", "set", "mail", "test"}, action),
-		action != "set" && action != "mail" && len(rest) > 0, action == "mail" && len(rest) == 0, action == "set" && len(rest) == 0 && !*secret:
-		return misused(f.FlagSet, "type list, settings, set NAME=VALUE, mail USER or test")
-	case *secret && (action != "set" || *database != ""):
-		return misused(f.FlagSet, "--smtp-password belongs to \"set\", and no database has one")
-	case *database != "" && action != "settings" && action != "set":
-		return misused(f.FlagSet, "--database belongs to \"settings\" and \"set\"")
-	case *secret && f.ask:
-		return misused(f.FlagSet, "the mail server's password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
-	}
-	password := ""
-	if *secret {
-		if password, err = readPassword(ctx, progress, "the mail server", false); err != nil {
-			return f.failed(err)
+func managerAlerts(c *call) action {
+	f := newAskFlags(c)
+	database := f.String("database", "", "Use the settings of this `database` (name or number) instead of the cluster's")
+	secret := f.Bool("smtp-password", false, "Prompt for the mail server's password")
+	way, email := f.String("way", "", "Test only this `channel`: mail or webhook. By default, all configured channels are tested"), f.String("email", "", "Send the test mail to `ADDRESS`. The default is that of --user, or of the first user who subscribes to the cluster's alerts")
+	return func(ctx context.Context, words []string, _, progress io.Writer) error {
+		action, rest := "list", []string(nil)
+		if len(words) > 0 {
+			action, rest = words[0], words[1:]
 		}
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	id := 0
-	if *database != "" {
-		d, err := c.Find(ctx, *database)
+		switch {
+		case action == "set" && len(rest) == 0 && !*secret:
+			return misused(f.call, "missing argument NAME=VALUE")
+		case *secret && (action != "set" || *database != ""):
+			return misused(f.call, "--smtp-password belongs to \"set\", and no database has one")
+		case *database != "" && action != "settings" && action != "set":
+			return misused(f.call, "--database belongs to \"settings\" and \"set\"")
+		case *secret && f.ask:
+			return misused(f.call, "the mail server's password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
+		}
+		var password string
+		var err error
+		if *secret {
+			if password, err = readPassword(ctx, progress, "the mail server", false); err != nil {
+				return f.failed(err)
+			}
+		}
+		c, err := f.client(ctx, false)
 		if err != nil {
 			return f.failed(err)
 		}
-		id = d.ID
+		id := 0
+		if *database != "" {
+			d, err := c.Find(ctx, *database)
+			if err != nil {
+				return f.failed(err)
+			}
+			id = d.ID
+		}
+		switch action {
+		case "list":
+			return f.failed(f.listAlerts(ctx, c))
+		case "settings":
+			return f.failed(f.alertSettings(ctx, c, id))
+		case "set":
+			return f.failed(f.setAlerts(ctx, c, id, rest, password))
+		case "mail":
+			return f.failed(f.subscribe(ctx, c, rest[0], rest[1:]))
+		}
+		return f.failed(f.testAlerts(ctx, c, *way, *email))
 	}
-	switch action {
-	case "list":
-		return f.failed(f.listAlerts(ctx, c))
-	case "settings":
-		return f.failed(f.alertSettings(ctx, c, id))
-	case "set":
-		return f.failed(f.setAlerts(ctx, c, id, rest, password))
-	case "mail":
-		return f.failed(f.subscribe(ctx, c, rest[0], rest[1:]))
-	}
-	return f.failed(f.testAlerts(ctx, c, *way, *email))
 }
 
 func (f *askFlags) listAlerts(ctx context.Context, c *remote.Client) error {

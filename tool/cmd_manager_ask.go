@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,70 +16,33 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-const askUsage = "[--json] [--server URL --user E-MAIL --askpass --cacert FILE]"
-
-// managerWords are the commands that ask managers.
-func managerWords() []Command {
-	return []Command{
-		{Name: "status", Usage: "[machines|databases|endpoints|copies] " + askUsage, Run: managerStatus,
-			Summary: "Shows machines, databases and where they are, and what isn't as it should be."},
-		{Name: "create", Usage: "--user E-MAIL --askpass [--name cluster.local] [--address ADDRESS] [--zone ZONE] " + askUsage, Run: managerCreate,
-			Summary: "Makes a cluster of this machine, with its first administrator."},
-		{Name: "join", Usage: "ADDRESS... --user E-MAIL --askpass [--address ADDRESS] [--zone ZONE] " + askUsage, Run: managerJoin,
-			Summary: "Adds this machine to the cluster of another one, as one of its administrators.\nADDRESS is that of the other machine, as its status shows it: HOST:PORT if that has a port offset."},
-		{Name: "database", Usage: "list | create NAME [--memory 1gb] [--replication] ... | change DATABASE ... | add-password DATABASE | remove-password DATABASE | upgrade DATABASE | backup DATABASE [--to PATH] | backups DATABASE | backups --from LOCATION | test-restore DATABASE | export DATABASE --to PLACE | import DATABASE --from PLACE [--backup NAME|--archive NAME [--at TIME]] --yes | restore DATABASE [--at TIME|--backup NAME] [--as NAME] | slow DATABASE [--search TEXT|--reset] | log DATABASE [--machine 2] | acl-log DATABASE | regions DATABASE [secret|home REGION|promote --yes|remove REGION|join HOST:PORT|leave] | delete DATABASE --yes [--backup|--no-backup] " + askUsage, Run: managerDatabase,
-			Summary: "Lists, creates, changes, saves and deletes databases.\nDATABASE is a name or number.\n" +
-				"add-password asks for a second password, which clients can have beside the first one. When all have it remove-password ends the first one.\n" +
-				"slow shows its slow commands, and log what its servers have written. acl-log shows whom it has refused: wrong passwords, and what users may not do.\n" +
-				"change --region NAME makes it the first region, and create --region NAME --of HOST:PORT a copy in another cluster. regions shows them, and moves the home, or with \"home ALL\" has all write.\n" +
-				"backups shows when the database was saved by itself (--backup-to), and when it will be; backup does it now. export writes a file somewhere else, and import replaces all data by those of a file. restore makes a new database of a backup, or of a moment if --backup-continuous is set.\n" +
-				"test-restore checks now that the backups can be restored. backups --from lists any backup location, also that of a deleted database or a lost cluster, and import restores from it.\n" +
-				"With --to a backup is one file, if PATH ends in .rdb, or a directory. Who runs this machine's manager can name any path here; else it is below \"backups\" in the manager's directory."},
-		adoptWord(),
-		userWord(),
-		{Name: "machine", Usage: "list | remove MACHINE | maintenance MACHINE on|off " + askUsage, Run: managerMachine,
-			Summary: "Lists the machines, has one leave the cluster, or keeps databases away from it for a while.\nMACHINE is its number."},
-		{Name: "node", Usage: "...", Run: managerMachine, instead: "machine", Summary: "The same as \"quorate manager machine\"."},
-		copyWord(),
-		{Name: "unlock", Usage: "E-MAIL " + askUsage, Run: managerUnlock,
-			Summary: "Lets an administrator log in again whose name is locked after wrong passwords.\nOn a machine of the cluster that needs no password from the user who runs its manager."},
-		rolesWords()[0], rolesWords()[1], rolesWords()[2],
-		ldapWord(), ssoWord(), groupWord(),
-		recoverWord(),
-		actionWord(),
-		authorityWord(),
-		alertsWord(),
-		logWord(),
-	}
-}
-
 // askFlags are those that all of them have.
 type askFlags struct {
-	*flag.FlagSet
+	*call
 	remote.Access
 	dir             *string
 	ask, json, wait bool
 	fresh           bool // the administrator's password is a new one
 	typed           string
-	out, progress   io.Writer
 }
 
-func newAskFlags(name string, out, progress io.Writer) *askFlags {
-	f := &askFlags{FlagSet: flag.NewFlagSet("manager "+name, flag.ContinueOnError), out: out, progress: progress}
-	f.dir = managerDirFlag(f.FlagSet)
-	f.StringVar(&f.Server, "server", os.Getenv("QUORATE_MANAGER_SERVER"), "`url` of another machine's manager: https://HOST:9443; also QUORATE_MANAGER_SERVER in the environment. Without it that of this machine is asked, which needs no password of who runs it")
-	f.StringVar(&f.User, "user", os.Getenv("QUORATE_MANAGER_USER"), "`e-mail` address of an administrator; also QUORATE_MANAGER_USER in the environment")
-	f.StringVar(&f.typed, "password", "", "`password`, which others on this machine may see: better QUORATE_MANAGER_PASSWORD in the environment, or --askpass")
-	f.BoolVar(&f.ask, "askpass", false, "reads the password from the terminal or, with < FILE, from a file")
-	f.StringVar(&f.CAFile, "cacert", os.Getenv("QUORATE_MANAGER_CACERT"), "`file` with the certificate of the cluster's authority: ca.pem from the directory of one of its managers; also QUORATE_MANAGER_CACERT in the environment")
-	f.BoolVar(&f.Insecure, "insecure", false, "takes any certificate: whoever is on the way gets the password")
-	f.BoolVar(&f.json, "json", false, "writes what the manager's API answers")
+func newAskFlags(c *call) *askFlags {
+	f := &askFlags{call: c}
+	f.dir = managerDirFlag(f.call)
+	f.StringVar(&f.Server, "server", os.Getenv("QUORATE_MANAGER_SERVER"), "Connect to the manager at `URL` (https://HOST:9443), or set QUORATE_MANAGER_SERVER. The default is the local manager, which needs no password from the system user that runs it")
+	f.StringVar(&f.User, "user", os.Getenv("QUORATE_MANAGER_USER"), "Log in as the user with this `email` address or name, or set QUORATE_MANAGER_USER")
+	f.StringVar(&f.typed, "password", "", "Log in with this `password`. Other users of this machine may see it, so prefer --askpass or QUORATE_MANAGER_PASSWORD")
+	f.BoolVar(&f.ask, "askpass", false, askpassUsage)
+	f.StringVar(&f.CAFile, "cacert", os.Getenv("QUORATE_MANAGER_CACERT"), "Verify the manager with the CA certificate in `FILE` (ca.pem in a manager's directory), or set QUORATE_MANAGER_CACERT")
+	f.BoolVar(&f.Insecure, "insecure", false, "Do not verify the manager's certificate. An attacker on the network can then read the password")
+	f.BoolVar(&f.json, "json", false, "Print the API's response as JSON")
+	f.markConnection("dir", "server", "user", "password", "askpass", "cacert", "insecure")
 	return f
 }
 
 // waits adds the flag of commands that take time.
 func (f *askFlags) waits() {
-	f.BoolVar(&f.wait, "wait", true, "returns when it is done; --wait=false: when it was accepted")
+	f.BoolVar(&f.wait, "wait", true, "Wait until the operation has finished (the default). With --wait=false, return once it is accepted")
 }
 
 // client returns how the manager that the flags name is asked. With login a user is needed in any case.
@@ -140,23 +102,24 @@ func (f *askFlags) print(v any) error {
 	return e.Encode(v)
 }
 
-func managerStatus(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("status", out, progress)
-	words, err := parseWords(f.FlagSet, args, 0, 1, "")
-	if err != nil {
-		return err
+// statusSections are the arguments of "manager status".
+var statusSections = []string{"machines", "databases", "endpoints", "copies"}
+
+func managerStatus(c *call) action {
+	f := newAskFlags(c)
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		section := strings.Join(words, "")
+		switch section { // the API's words, which are taken, too
+		case "machines":
+			section = "nodes"
+		case "copies":
+			section = "shards"
+		}
+		if section != "" && !slices.Contains(remote.Sections, section) {
+			return misused(f.call, "unknown section: expected %s", oneOf(statusSections)) // it may be a password
+		}
+		return f.failed(f.show(ctx, section))
 	}
-	section := strings.Join(words, "")
-	switch section { // the API's words, which are taken, too
-	case "machines":
-		section = "nodes"
-	case "copies":
-		section = "shards"
-	}
-	if section != "" && !slices.Contains(remote.Sections, section) {
-		return misused(f.FlagSet, "there is no %q, but machines, databases, endpoints and copies", section)
-	}
-	return f.failed(f.show(ctx, section))
 }
 
 // show shows the cluster or a section of it.
@@ -206,34 +169,32 @@ func (unwell) ExitStatus() int { return 2 }
 
 // membership adds the flags about a machine that comes to a cluster.
 func (f *askFlags) membership(m *remote.Membership) {
-	f.StringVar(&m.Address, "address", "", "`address` where the other machines reach this one, if it has several")
-	f.StringVar(&m.Zone, "zone", "", "`zone` of this machine, such as a rack or a building: copies of a database are spread over zones")
-	f.Func("external", "`address` at which clients from outside reach it; can be repeated", func(text string) error {
+	f.StringVar(&m.Address, "address", "", "The `address` at which other machines reach this one, if it has several")
+	f.StringVar(&m.Zone, "zone", "", "This machine's availability `zone`, such as a rack or a building. The replicas of a database are spread across zones")
+	f.Func("external", "An `address` at which external clients reach this machine. Can be repeated", func(text string) error {
 		m.External = append(m.External, text)
 		return nil
 	})
 }
 
-func managerCreate(ctx context.Context, args []string, out, progress io.Writer) error {
-	f, m := newAskFlags("create", out, progress), remote.Membership{}
+func managerCreate(c *call) action {
+	f, m := newAskFlags(c), remote.Membership{}
 	f.fresh = true
 	f.membership(&m)
-	f.StringVar(&m.Name, "name", "cluster.local", "`name` of the cluster, a domain name")
-	if err := parse(f.FlagSet, args); err != nil {
-		return err
+	f.StringVar(&m.Name, "name", "cluster.local", "The cluster's domain `name` (default cluster.local)")
+	return func(ctx context.Context, _ []string, _, _ io.Writer) error {
+		return f.failed(f.enter(ctx, &m, (*remote.Client).Create, "The cluster "+m.Name+" has this machine. On others type: quorate manager join ADDRESS --user "+f.User+
+			" --askpass\nA database: quorate manager database create db-1 --memory 1gb --client-password"))
 	}
-	return f.failed(f.enter(ctx, &m, (*remote.Client).Create, "The cluster "+m.Name+" has this machine. On others type: quorate manager join ADDRESS --user "+f.User+
-		" --askpass\nA database: quorate manager database create db-1 --memory 1gb --client-password"))
 }
 
-func managerJoin(ctx context.Context, args []string, out, progress io.Writer) error {
-	f, m := newAskFlags("join", out, progress), remote.Membership{}
+func managerJoin(c *call) action {
+	f, m := newAskFlags(c), remote.Membership{}
 	f.membership(&m)
-	var err error
-	if m.Nodes, err = parseWords(f.FlagSet, args, 1, 100, "the ADDRESS of a machine of the cluster"); err != nil {
-		return err
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		m.Nodes = words
+		return f.failed(f.enter(ctx, &m, (*remote.Client).Join, "This machine is in the cluster: quorate manager status"))
 	}
-	return f.failed(f.enter(ctx, &m, (*remote.Client).Join, "This machine is in the cluster: quorate manager status"))
 }
 
 func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*remote.Client, context.Context, remote.Membership, remote.Notify) error, done string) error {
@@ -251,41 +212,39 @@ func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*re
 	return f.answer(ctx, c, "/v1/bootstrap", done)
 }
 
-func managerMachine(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("machine", out, progress)
+func managerMachine(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
-	words, err := parseWords(f.FlagSet, args, 1, 3, "list, remove or maintenance")
-	if err != nil {
-		return err
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		if words[0] == "list" {
+			return f.failed(f.show(ctx, "nodes"))
+		}
+		id, _ := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(words[1], "machine:"), "node:")) // 0 is none
+		if id < 1 {
+			return misused(f.call, "MACHINE must be a number from \"quorate manager machine list\"")
+		}
+		way := strings.Join(append(words[:1:1], words[2:]...), " ")
+		if !slices.Contains([]string{"remove", "maintenance on", "maintenance off"}, way) {
+			return misused(f.call, "the last argument must be on or off")
+		}
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.failed(err)
+		}
+		percent := func(n int, why string) { f.tell(cmp.Or(why, fmt.Sprintf("%d%% of its copies have moved", n))) }
+		text := fmt.Sprintf("Machine %d takes databases again.", id)
+		switch way {
+		case "remove":
+			err, text = c.Remove(ctx, id, f.wait, percent), fmt.Sprintf("Machine %d has left the cluster.", id)
+		case "maintenance off":
+			_, err = c.Maintain(ctx, id, false, f.wait, percent)
+		default:
+			text, err = c.Maintain(ctx, id, true, f.wait, percent)
+			text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and gets no databases until \"quorate manager machine maintenance %[1]d off\".", id))
+		}
+		if err != nil {
+			return f.failed(err)
+		}
+		return f.failed(f.answer(ctx, c, "", text))
 	}
-	if len(words) == 1 && words[0] == "list" {
-		return f.failed(f.show(ctx, "nodes"))
-	}
-	id := 0
-	if len(words) > 1 {
-		id, _ = strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(words[1], "machine:"), "node:")) // 0 is none
-	}
-	way := strings.Join(append(words[:1:1], words[min(2, len(words)):]...), " ")
-	if id < 1 || !slices.Contains([]string{"remove", "maintenance on", "maintenance off"}, way) {
-		return misused(f.FlagSet, "type list, remove MACHINE or maintenance MACHINE on|off, where MACHINE is a number")
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	percent := func(n int, why string) { f.tell(cmp.Or(why, fmt.Sprintf("%d%% of its copies have moved", n))) }
-	text := fmt.Sprintf("Machine %d takes databases again.", id)
-	switch way {
-	case "remove":
-		err, text = c.Remove(ctx, id, f.wait, percent), fmt.Sprintf("Machine %d has left the cluster.", id)
-	case "maintenance off":
-		_, err = c.Maintain(ctx, id, false, f.wait, percent)
-	default:
-		text, err = c.Maintain(ctx, id, true, f.wait, percent)
-		text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and gets no databases until \"quorate manager machine maintenance %[1]d off\".", id))
-	}
-	if err != nil {
-		return f.failed(err)
-	}
-	return f.failed(f.answer(ctx, c, "", text))
 }

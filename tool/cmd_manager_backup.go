@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,25 +11,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"github.com/quorate/quorate/manager/remote"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
 // Backups of databases that the manager runs: docs/manager.md.
 
-// databaseCopies are the words of "quorate manager database" about copies of a database's data elsewhere. They have options of their own.
-var databaseCopies = map[string]command{"backups": databaseBackups, "export": databaseExport, "import": databaseImport, "restore": databaseRestore,
-	"test-restore": databaseTestRestore}
-
 // backupFlags are what can be said of a database's backups. The place is read when all flags are known: a path is one of this machine or of another one.
-func backupFlags(f *flag.FlagSet, fields map[string]any) (to *string) {
-	f.Func("backup-every", "`time` between two backups, such as 12h; without it a day", func(v string) error {
+func backupFlags(f *call, fields map[string]any) (to *string) {
+	f.Func("backup-every", "Take a backup at this `interval`, such as 12h. The default is one day", func(v string) error {
 		every := age(0)
 		err := every.Set(v)
 		fields["backup_interval"] = int(time.Duration(every).Seconds())
 		return err
 	})
-	f.Func("backup-keep", "`time` for which backups are kept, such as 30d; 0, or without it: for ever", func(v string) error {
+	f.Func("backup-keep", "Keep backups for this `duration`, such as 30d. The default, 0, keeps them forever", func(v string) error {
 		keep := age(0)
 		if v != "0" {
 			if err := keep.Set(v); err != nil {
@@ -43,15 +40,15 @@ func backupFlags(f *flag.FlagSet, fields map[string]any) (to *string) {
 		fields["backup_history"] = int(time.Duration(keep) / day)
 		return nil
 	})
-	f.BoolFunc("backup-continuous", "has the servers write all changes to the place, too, so that the data of any second can be restored", func(v string) (err error) {
+	f.BoolFunc("backup-continuous", "Also write a log archive to the backup location, so that you can restore to any second", func(v string) (err error) {
 		fields["backup_continuous"], err = strconv.ParseBool(v)
 		return err
 	})
-	f.BoolFunc("backup-restore-test", "tests once a week that the backups can be restored, which is the default; --backup-restore-test=false turns that off", func(v string) (err error) {
+	f.BoolFunc("backup-restore-test", "Test once a week that the backups can be restored (the default). Turn this off with --backup-restore-test=false", func(v string) (err error) {
 		fields["backup_restore_test"], err = strconv.ParseBool(v)
 		return err
 	})
-	return f.String("backup-to", "", "`place` where the database is saved by itself from then on: a path or a URL, as for \"quorate backup\". @FILE: the first line of the file has it. off: nowhere any more")
+	return f.String("backup-to", "", "Take scheduled backups to `LOCATION`: a path, a URL or @FILE, as for \"quorate backup\". The value \"off\" stops them")
 }
 
 const day = 24 * time.Hour
@@ -79,15 +76,6 @@ func (f *askFlags) savedAt(to string, fields map[string]any) (err error) {
 	return err
 }
 
-// about finds the database that a command is about.
-func (f *askFlags) about(ctx context.Context, args []string) (*remote.Client, *remote.Database, error) {
-	words, err := parseWords(f.FlagSet, args, 1, 1, "the DATABASE")
-	if err != nil {
-		return nil, nil, err
-	}
-	return f.find(ctx, words[0])
-}
-
 // find connects to the manager and looks a database up.
 func (f *askFlags) find(ctx context.Context, name string) (*remote.Client, *remote.Database, error) {
 	c, err := f.client(ctx, false)
@@ -105,18 +93,18 @@ func (f *askFlags) find(ctx context.Context, name string) (*remote.Client, *remo
 // from an unset variable, is an error: ignoring it would restore other data.
 func (f *askFlags) selection() (fields map[string]any, err error) {
 	fields = map[string]any{}
-	f.Visit(func(set *flag.Flag) {
+	f.Visit(func(set *pflag.Flag) {
 		field := map[string]string{"at": "time", "backup": "backup", "series": "backup", "archive": "archive"}[set.Name]
 		switch value := set.Value.String(); {
 		case field == "" || err != nil:
 		case strings.TrimSpace(value) == "":
-			err = misused(f.FlagSet, "--%s is empty: give a value, or omit the option", set.Name)
+			err = misused(f.call, "--%s is empty: give a value, or omit the option", set.Name)
 		case fields[field] != nil:
-			err = misused(f.FlagSet, "--backup and --series exclude each other")
+			err = misused(f.call, "--backup and --series exclude each other")
 		case field == "time":
 			at, bad := parseTimestamp(value)
 			if fields[field] = at.UTC(); bad != nil {
-				err = misused(f.FlagSet, "--at: %v", bad)
+				err = misused(f.call, "--at: %v", bad)
 			}
 		default:
 			fields[field] = value
@@ -154,137 +142,144 @@ func (f *askFlags) listLocation(ctx context.Context, from string) error {
 	return err
 }
 
-func databaseTestRestore(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("database test-restore", out, progress)
+func databaseTestRestore(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
-	c, d, err := f.about(ctx, args)
-	if err != nil {
-		return err
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, d, err := f.find(ctx, words[0])
+		if err != nil {
+			return err
+		}
+		a, err := c.TestRestore(ctx, d.ID, f.wait, f.tell)
+		return f.failed(f.ended(a, err))
 	}
-	a, err := c.TestRestore(ctx, d.ID, f.wait, f.tell)
-	return f.failed(f.ended(a, err))
 }
 
-func databaseBackups(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("database backups", out, progress)
-	from := f.String("from", "", "backup `location` to list instead of a database's: a path, a URL or @FILE. It shows all backups and log archives there, also those of deleted databases and other clusters")
-	words, err := parseWords(f.FlagSet, args, 0, 1, "")
-	switch {
-	case err != nil:
-		return err
-	case (*from == "") == (len(words) == 0):
-		return misused(f.FlagSet, "give either a DATABASE or --from LOCATION")
-	case *from != "":
-		return f.failed(f.listLocation(ctx, *from))
+func databaseBackups(c *call) action {
+	f := newAskFlags(c)
+	from := f.String("from", "", "List all backups and log archives in `LOCATION` (a path, a URL or @FILE), including those of deleted databases and other clusters")
+	return func(ctx context.Context, words []string, out, _ io.Writer) error {
+		switch {
+		case (*from == "") == (len(words) == 0):
+			return misused(f.call, "give either a DATABASE or --from LOCATION")
+		case *from != "":
+			return f.failed(f.listLocation(ctx, *from))
+		}
+		c, d, err := f.find(ctx, words[0])
+		if err != nil {
+			return err
+		}
+		b, raw, err := c.Backups(ctx, d.ID)
+		switch {
+		case err != nil:
+			return f.failed(err)
+		case f.json:
+			return f.print(raw)
+		}
+		if _, err := fmt.Fprintln(out, b.Describe(remote.Clean(d.Name))); err != nil || b.Place == "" {
+			return err
+		}
+		t, err := c.Stored(ctx, d.ID)
+		if err != nil || len(t.Rows) == 0 {
+			return f.failed(err)
+		}
+		fmt.Fprintln(out)
+		return t.Write(out)
 	}
-	c, d, err := f.find(ctx, words[0])
-	if err != nil {
-		return err
-	}
-	b, raw, err := c.Backups(ctx, d.ID)
-	switch {
-	case err != nil:
-		return f.failed(err)
-	case f.json:
-		return f.print(raw)
-	}
-	if _, err := fmt.Fprintln(out, b.Describe(remote.Clean(d.Name))); err != nil || b.Place == "" {
-		return err
-	}
-	t, err := c.Stored(ctx, d.ID)
-	if err != nil || len(t.Rows) == 0 {
-		return f.failed(err)
-	}
-	fmt.Fprintln(out)
-	return t.Write(out)
 }
 
-func databaseExport(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("database export", out, progress)
+func databaseExport(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
-	to := f.String("to", "", "`place` for the file: a path or a URL, as for \"quorate backup\". @FILE: the first line of the file has it")
-	c, d, err := f.about(ctx, args)
-	if err != nil {
-		return err
+	to := f.String("to", "", "Write the file to `LOCATION`: a path, a URL or @FILE, as for \"quorate backup\"")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, d, err := f.find(ctx, words[0])
+		if err != nil {
+			return err
+		}
+		if err := need(f.call, "to"); err != nil {
+			return err
+		}
+		if *to, err = f.place(*to); err != nil {
+			return f.failed(err)
+		}
+		a, err := c.Export(ctx, d.ID, *to, f.wait, f.tell)
+		return f.failed(f.ended(a, err))
 	}
-	if err := need(f.FlagSet, "to"); err != nil {
-		return err
-	}
-	if *to, err = f.place(*to); err != nil {
-		return f.failed(err)
-	}
-	a, err := c.Export(ctx, d.ID, *to, f.wait, f.tell)
-	return f.failed(f.ended(a, err))
 }
 
-func databaseImport(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("database import", out, progress)
+func databaseImport(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
 	var from []string
-	f.Func("from", "`place` of an RDB file or a backup: a path or a URL, as for \"quorate restore\"; can be repeated, as other servers have a file for each shard", func(v string) error {
+	f.Func("from", "Read the RDB file or backup at `LOCATION`, as for \"quorate restore\". Repeat the option if the source has a file for each shard", func(v string) error {
 		from = append(from, v)
 		return nil
 	})
-	f.String("backup", "", "`name` of a backup in the location that --from names, as \"backups --from\" lists it")
-	f.String("series", "", "`name` of a series of backups in that location: its newest good backup is imported")
-	f.String("archive", "", "`name` of a log archive in that location: its newest restore point is imported, or the one that --at names")
-	f.String("at", "", "`time` to restore from the log archive, such as '2026-12-21 14:03:20 UTC'")
-	yes := f.Bool("yes", false, "deletes what the database has now")
-	c, d, err := f.about(ctx, args)
-	switch {
-	case err != nil:
-		return err
-	case len(from) == 0:
-		return misused(f.FlagSet, "--from is missing")
-	case !*yes:
-		return misused(f.FlagSet, "this deletes all that %q has now, and then imports the files: add --yes", remote.Clean(d.Name))
-	}
-	selection, err := f.selection()
-	if err != nil {
-		return err
-	}
-	for i := range from {
-		if from[i], err = f.place(from[i]); err != nil {
-			return f.failed(err)
+	f.String("backup", "", "Import the backup with this `name` in the location, as listed by \"backups --from\"")
+	f.String("series", "", "Import the newest good backup of the series `NAME` in the location")
+	f.String("archive", "", "Import the log archive `NAME` in the location, at its latest restore point or at --at")
+	f.String("at", "", "Import the log archive as of this `time`, such as '2026-12-21 14:03:20 UTC'")
+	yes := f.Bool("yes", false, "Confirm that the database's current data will be deleted")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, d, err := f.find(ctx, words[0])
+		switch {
+		case err != nil:
+			return err
+		case len(from) == 0:
+			return misused(f.call, "--from is missing")
+		case !*yes:
+			return misused(f.call, "this deletes all that %q has now, and then imports the files: add --yes", remote.Clean(d.Name))
 		}
+		selection, err := f.selection()
+		if err != nil {
+			return err
+		}
+		for i := range from {
+			if from[i], err = f.place(from[i]); err != nil {
+				return f.failed(err)
+			}
+		}
+		a, err := c.ImportSelected(ctx, d.ID, from, selection, f.wait, f.tell)
+		return f.failed(f.ended(a, err))
 	}
-	a, err := c.ImportSelected(ctx, d.ID, from, selection, f.wait, f.tell)
-	return f.failed(f.ended(a, err))
 }
 
-func databaseRestore(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("database restore", out, progress)
+func databaseRestore(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
-	at := f.String("at", "", "`time` to which the data come back, such as '2026-12-21 14:03:20' here or with UTC behind it, if there is an archive (--backup-continuous)")
-	which := f.String("backup", "", "`name` of a backup, as \"backups\" shows it; without it the newest good one")
-	f.StringVar(which, "series", "", "`name` of a backup: the same as --backup")
-	as := f.String("as", "", "`name` of the new database; without it that of the old one with -restored")
-	replace := f.Bool("replace", false, "makes no new database: the old one gets the data, and loses what it has")
-	yes := f.Bool("yes", false, "deletes what the database has now, with --replace")
-	c, d, err := f.about(ctx, args)
-	switch {
-	case err != nil:
-		return err
-	case *at != "" && *which != "", *replace && *as != "":
-		return misused(f.FlagSet, "--at and --backup exclude each other, as do --as and --replace")
-	case *replace && !*yes:
-		return misused(f.FlagSet, "this deletes all that %q has now: add --yes, or leave out --replace for a new database beside it", remote.Clean(d.Name))
+	at := f.String("at", "", "Restore to this `time`, such as '2026-12-21 14:03:20' (local) or '2026-12-21 14:03:20 UTC'. Requires a log archive (--backup-continuous)")
+	which := f.String("backup", "", "Restore the backup with this `name`, as listed by \"backups\". The default is the newest good backup")
+	f.StringVar(which, "series", "", "The same as --backup `name`")
+	as := f.String("as", "", "The `name` of the new database. The default is the old name with the suffix -restored")
+	replace := f.Bool("replace", false, "Replace the data of the existing database instead of creating a new one")
+	yes := f.Bool("yes", false, "Confirm that --replace will delete the database's current data")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, d, err := f.find(ctx, words[0])
+		switch {
+		case err != nil:
+			return err
+		case *at != "" && *which != "", *replace && *as != "":
+			return misused(f.call, "--at and --backup exclude each other, as do --as and --replace")
+		case *replace && !*yes:
+			return misused(f.call, "this deletes all that %q has now: add --yes, or leave out --replace for a new database beside it", remote.Clean(d.Name))
+		}
+		wanted, err := f.selection()
+		if err != nil {
+			return err
+		}
+		if *as != "" {
+			wanted["name"] = *as
+		}
+		if *replace {
+			wanted["replace"] = true
+		}
+		made, err := c.Restore(ctx, d.ID, wanted, f.wait, f.tell)
+		if err != nil {
+			return f.failed(err)
+		}
+		return f.failed(f.made(ctx, c, made, ""))
 	}
-	wanted, err := f.selection()
-	if err != nil {
-		return err
-	}
-	if *as != "" {
-		wanted["name"] = *as
-	}
-	if *replace {
-		wanted["replace"] = true
-	}
-	made, err := c.Restore(ctx, d.ID, wanted, f.wait, f.tell)
-	if err != nil {
-		return f.failed(err)
-	}
-	return f.failed(f.made(ctx, c, made, ""))
 }
 
 // lastBackup takes one before a database is deleted, if it has a place for it. Without wait nothing is deleted before that is done, either.

@@ -3,11 +3,9 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -15,7 +13,7 @@ import (
 )
 
 // databaseFlags are what can be said of a database, by the fields of the API.
-func databaseFlags(f *flag.FlagSet) map[string]any {
+func databaseFlags(f *call) map[string]any {
 	fields := map[string]any{}
 	text := func(name, field, usage string) {
 		f.Func(name, usage, func(v string) error { fields[field] = v; return nil })
@@ -30,24 +28,24 @@ func databaseFlags(f *flag.FlagSet) map[string]any {
 			return nil
 		})
 	}
-	f.Func("memory", "`bytes` that it may have, such as 1gb, of which half is for data if it is replicated; 0, or none at create: no limit", func(v string) error {
+	f.Func("memory", "Limit the database's memory to `SIZE`, such as 1gb. A replicated database can use half of it for data. 0 means no limit, the default for a new database", func(v string) error {
 		bytes, err := parseMemory(v)
 		fields["memory_size"] = bytes
 		return err
 	})
-	f.BoolFunc("replication", "has copies on other machines, which take over; --replication=false: none", func(v string) (err error) {
+	f.BoolFunc("replication", "Replicate the database to other machines for failover. Turn this off with --replication=false", func(v string) (err error) {
 		fields["replication"], err = strconv.ParseBool(v)
 		return err
 	})
-	number("port", "port", "`port` from 10000 to 19999; 0: any")
-	number("shards", "shards_count", "`number` of shards, parts of the keys with a primary each")
-	text("placement", "shards_placement", "`way` in which primaries are placed: sparse, on all machines of the database; dense, on one")
-	text("eviction", "eviction_policy", "`policy` when it is full, such as allkeys-lru")
-	text("persistence", "data_persistence", "`way` in which writes are kept: aof, snapshot or disabled")
-	text("region", "region", "`name` with which it is one of several regions, such as eu")
-	readInto(f, "tls-cert-file", "`file` with the certificate that clients see, where they speak TLS; an empty one: that of each machine", func(v string) { fields["tls_certificate"] = v })
-	readInto(f, "tls-key-file", "`file` with its private key, without a passphrase", func(v string) { fields["tls_key"] = v })
-	f.Func("set", "any other `field=value` of the API, such as aof_policy=appendfsync-every-sec; can be repeated", func(v string) error {
+	number("port", "port", "Accept clients on this `port`, from 10000 to 19999. With 0, the manager chooses")
+	number("shards", "shards_count", "Divide the keys among this `number` of shards, each with its own primary")
+	text("placement", "shards_placement", "Placement `policy` for primaries: sparse (on all of the database's machines) or dense (on one)")
+	text("eviction", "eviction_policy", "Eviction `policy` at the memory limit, such as allkeys-lru")
+	text("persistence", "data_persistence", "Persistence `mode`: aof, snapshot or disabled")
+	text("region", "region", "Make the database a region with this `name`, such as eu")
+	readInto(f, "tls-cert-file", "Present the certificate in `FILE` to TLS clients. An empty file selects each machine's own certificate", func(v string) { fields["tls_certificate"] = v })
+	readInto(f, "tls-key-file", "Read the certificate's unencrypted private key from `FILE`", func(v string) { fields["tls_key"] = v })
+	f.Func("set", "Set any other API field, as `FIELD=VALUE`, such as aof_policy=appendfsync-every-sec. Can be repeated", func(v string) error {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
 			return errors.New("it has no =")
@@ -59,7 +57,7 @@ func databaseFlags(f *flag.FlagSet) map[string]any {
 }
 
 // readInto adds a flag that names a file.
-func readInto(f *flag.FlagSet, name, usage string, set func(text string)) {
+func readInto(f *call, name, usage string, set func(text string)) {
 	f.Func(name, usage, func(path string) error {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -70,90 +68,77 @@ func readInto(f *flag.FlagSet, name, usage string, set func(text string)) {
 	})
 }
 
-// databaseActions are those with a database behind them.
-var databaseActions = []string{"create", "change", "add-password", "remove-password", "upgrade", "backup", "delete"}
-
-// command runs with the words behind its name.
-type command = func(ctx context.Context, args []string, out, progress io.Writer) error
-
-func managerDatabase(ctx context.Context, args []string, out, progress io.Writer) error {
-	for _, own := range []map[string]command{databaseLogs, databaseCopies, databaseRegions} {
-		if len(args) > 0 && own[args[0]] != nil {
-			return own[args[0]](ctx, args[1:], out, progress)
-		}
-	}
-	f := newAskFlags("database", out, progress)
+func managerDatabase(c *call) action {
+	f := newAskFlags(c)
 	f.waits()
-	fields := databaseFlags(f.FlagSet)
-	saved := backupFlags(f.FlagSet, fields)
-	protect := f.Bool("client-password", false, "asks for the password that clients need from then on. Where they have another one see add-password")
-	open := f.Bool("no-client-password", false, "has everybody who reaches the port use the database")
-	yes := f.Bool("yes", false, "deletes the data, too")
-	force := f.Bool("force", false, "replaces a backup that is there")
-	to := f.String("to", "", "`path` of a backup, on the machine that takes it; without it the backup is where the database is saved by itself")
-	last := f.Bool("backup", false, "deletes the database when there is a last backup, where it is saved by itself")
-	unsaved := f.Bool("no-backup", false, "deletes it without one")
-	of := f.String("of", "", "`HOST:PORT` of a database in another region, whose copy the new one is; asks for their secret, before the clients' password")
-	words, err := parseWords(f.FlagSet, args, 1, 2, "list, create, change, add-password, remove-password, upgrade, backup or delete")
-	if err != nil {
-		return err
-	}
-	action, which := words[0], strings.Join(words[1:], "")
-	about := strings.HasSuffix(action, "-password") // which asks for one in any case
-	switch {
-	case action == "list" && which == "":
-		return f.failed(f.show(ctx, "databases"))
-	case !slices.Contains(databaseActions, action) || which == "":
-		return misused(f.FlagSet, "type list, create NAME, or change, add-password, remove-password, upgrade, backup or delete DATABASE")
-	case action == "delete" && !*yes:
-		return misused(f.FlagSet, "this deletes %q with its data for good: add --yes", which)
-	case action != "backup" && *to != "" || *force && *to == "":
-		return misused(f.FlagSet, "--to is for a backup, and --force for one with --to")
-	case action != "delete" && (*last || *unsaved) || *last && *unsaved:
-		return misused(f.FlagSet, "--backup or --no-backup belongs to \"delete\"")
-	case *protect && *open:
-		return misused(f.FlagSet, "--client-password and --no-client-password exclude each other")
-	case action != "create" && action != "change" && (len(fields) > 0 || *saved != "" || *open || *protect && !about):
-		return misused(f.FlagSet, "%s changes nothing else: what else is to change belongs to \"change\"", action)
-	case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
-		return misused(f.FlagSet, "what is to change? For example --memory 2gb")
-	case *of != "" && (action != "create" || fields["region"] == nil || f.ask):
-		return misused(f.FlagSet, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass")
-	case (*protect || about) && f.ask:
-		return misused(f.FlagSet, "the clients' password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
-	}
-	if action == "backup" {
-		return f.failed(f.backup(ctx, which, *to, *force))
-	}
-	if *of != "" {
-		if err := copyOf(ctx, progress, *of, fields); err != nil {
+	fields := databaseFlags(f.call)
+	saved := backupFlags(f.call, fields)
+	protect := f.Bool("client-password", false, "Prompt for the password that clients must use. To rotate a password without downtime, use add-password")
+	open := f.Bool("no-client-password", false, "Let anyone who can reach the port use the database without a password")
+	yes := f.Bool("yes", false, "Confirm that the database and its data will be deleted permanently")
+	force := f.Bool("force", false, "Overwrite an existing backup at --to")
+	to := f.String("to", "", "Write the backup to `PATH` on the machine that takes it, instead of the database's backup location")
+	last := f.Bool("backup", false, "Take a final backup to the database's backup location first")
+	unsaved := f.Bool("no-backup", false, "Do not take a final backup")
+	of := f.String("of", "", "Create a secondary region of the database at `HOST:PORT`. Requires --region. Prompts for the region secret before the client password")
+	return func(ctx context.Context, words []string, _, progress io.Writer) error {
+		action, which := words[0], strings.Join(words[1:], "")
+		about := strings.HasSuffix(action, "-password") // which asks for one in any case
+		switch {
+		case action == "list":
+			return f.failed(f.show(ctx, "databases"))
+		case which == "":
+			return misused(f.call, "the database name is empty (is a shell variable unset?)")
+		case action == "delete" && !*yes:
+			return misused(f.call, "this deletes %q with its data for good: add --yes", which)
+		case action != "backup" && *to != "" || *force && *to == "":
+			return misused(f.call, "--to is for a backup, and --force for one with --to")
+		case action != "delete" && (*last || *unsaved) || *last && *unsaved:
+			return misused(f.call, "--backup or --no-backup belongs to \"delete\"")
+		case *protect && *open:
+			return misused(f.call, "--client-password and --no-client-password exclude each other")
+		case action != "create" && action != "change" && (len(fields) > 0 || *saved != "" || *open || *protect && !about):
+			return misused(f.call, "%s changes nothing else: what else is to change belongs to \"change\"", action)
+		case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
+			return misused(f.call, "what is to change? For example --memory 2gb")
+		case *of != "" && (action != "create" || fields["region"] == nil || f.ask):
+			return misused(f.call, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass")
+		case (*protect || about) && f.ask:
+			return misused(f.call, "the clients' password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
+		}
+		if action == "backup" {
+			return f.failed(f.backup(ctx, which, *to, *force))
+		}
+		if *of != "" {
+			if err := copyOf(ctx, progress, *of, fields); err != nil {
+				return f.failed(err)
+			}
+		}
+		if *open {
+			fields[remote.ClientPassword] = remote.NoPassword
+		}
+		if *protect || about {
+			password, err := readPassword(ctx, progress, "clients of "+which, action != "remove-password")
+			if errors.Is(err, errNoPassword) && !about {
+				err = fmt.Errorf("%w: --no-client-password has everybody who reaches the port use the database", err)
+			}
+			if err != nil {
+				return f.failed(err)
+			}
+			fields[remote.ClientPassword] = password
+		}
+		if err := f.savedAt(*saved, fields); err != nil {
 			return f.failed(err)
 		}
-	}
-	if *open {
-		fields[remote.ClientPassword] = remote.NoPassword
-	}
-	if *protect || about {
-		password, err := readPassword(ctx, progress, "clients of "+which, action != "remove-password")
-		if errors.Is(err, errNoPassword) && !about {
-			err = fmt.Errorf("%w: --no-client-password has everybody who reaches the port use the database", err)
-		}
+		c, err := f.client(ctx, false)
 		if err != nil {
 			return f.failed(err)
 		}
-		fields[remote.ClientPassword] = password
+		if action == "delete" {
+			return f.failed(f.delete(ctx, c, which, *last, *unsaved))
+		}
+		return f.failed(f.database(ctx, c, action, which, fields))
 	}
-	if err := f.savedAt(*saved, fields); err != nil {
-		return f.failed(err)
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	if action == "delete" {
-		return f.failed(f.delete(ctx, c, which, *last, *unsaved))
-	}
-	return f.failed(f.database(ctx, c, action, which, fields))
 }
 
 func (f *askFlags) database(ctx context.Context, c *remote.Client, action, which string, fields map[string]any) error {

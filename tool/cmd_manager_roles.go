@@ -11,19 +11,6 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// rolesWords are the commands about who may do what.
-func rolesWords() []Command {
-	return []Command{
-		{Name: "user", Usage: "list | create NAME --role ROLE [--email E-MAIL] | change USER [--role ROLE] [--email E-MAIL] [--name NAME] | password USER | add-password USER | remove-password USER | delete USER " + askUsage,
-			Run: managerPeople, Summary: "Shows and changes who may log in to the managers, and to databases where his role has an ACL.\n" +
-				"create, password and add-password draw a password and show it once; --choose reads one from the terminal or, with < FILE, from a file.\nAll roles that a user is to have are given: --role can be repeated."},
-		{Name: "role", Usage: "list | create NAME --management db_viewer [--database DATABASE] | change ROLE ... | grant ROLE DATABASE ACL | revoke ROLE DATABASE | delete ROLE " + askUsage,
-			Run: managerRole, Summary: "Shows and changes roles: what their users may do with the cluster (--management) and, by an ACL, with the data of each database (grant)."},
-		{Name: "acl", Usage: "list | create NAME \"RULE\" | change ACL \"RULE\" | delete ACL " + askUsage,
-			Run: managerACL, Summary: "Shows and changes rules for clients of databases, which many roles can share.\nRULE is in Redis's words, such as +@read ~public:*. A change holds for open connections, too."},
-	}
-}
-
 // refused is how the commands about roles end. What else can be typed belongs to databases.
 func (f *askFlags) refused(err error) error {
 	var r *remote.Refusal
@@ -42,14 +29,6 @@ func (f *askFlags) texts(name, usage string) *[]string {
 		return nil
 	})
 	return &all
-}
-
-// verb checks that an action has as many words as it needs.
-func (f *askFlags) verb(words []string, needs map[string]int, usage string) error {
-	if n, known := needs[words[0]]; !known || len(words)-1 != n && (n >= 0 || len(words)-1 < -n) { // a negative number: so many at least
-		return misused(f.FlagSet, "type %s", usage)
-	}
-	return nil
 }
 
 // chosen reads a password that somebody has chosen, or returns "" for one that is to be drawn.
@@ -75,48 +54,43 @@ func (f *askFlags) says(ctx context.Context, c *remote.Client, text, drawn strin
 	return err
 }
 
-func managerPeople(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("user", out, progress)
-	roles := f.texts("role", "`role` that he is to have, by its name; can be repeated")
-	email, name := f.String("email", "", "`address`, by which he can log in, too"), f.String("name", "", "another `name`")
-	choose := f.Bool("choose", false, "reads the new password; else one is drawn")
-	words, err := parseWords(f.FlagSet, args, 1, 2, "list, create, change, password, add-password, remove-password or delete")
-	if err != nil {
-		return err
-	}
-	needs := map[string]int{"list": 0, "create": 1, "change": 1, "password": 1, "add-password": 1, "remove-password": 1, "delete": 1}
-	if err := f.verb(words, needs, "list, create NAME, or change, password, add-password, remove-password or delete USER"); err != nil {
-		return err
-	}
-	password := ""
-	if strings.HasSuffix(words[0], "password") || words[0] == "create" {
-		if password, err = f.chosen(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
-			return f.refused(err)
-		}
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	fields := map[string]any{}
-	if *email != "" {
-		fields["email"] = *email
-	}
-	if *name != "" {
-		fields["name"] = *name
-	}
-	if len(*roles) > 0 {
-		ids := []int{}
-		for _, one := range *roles {
-			r, err := c.FindRole(ctx, one)
-			if err != nil {
+func managerPeople(c *call) action {
+	f := newAskFlags(c)
+	roles := f.texts("role", "Give the user this `role`. Repeat the option to list all of the user's roles")
+	email, name := f.String("email", "", "The user's email `address`, which also works as a login name"), f.String("name", "", "Rename it to `NAME`")
+	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		var password string
+		var err error
+		if strings.HasSuffix(words[0], "password") || words[0] == "create" {
+			if password, err = f.chosen(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
 				return f.refused(err)
 			}
-			ids = append(ids, r.ID)
 		}
-		fields["role_uids"] = ids
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
+		}
+		fields := map[string]any{}
+		if *email != "" {
+			fields["email"] = *email
+		}
+		if *name != "" {
+			fields["name"] = *name
+		}
+		if len(*roles) > 0 {
+			ids := []int{}
+			for _, one := range *roles {
+				r, err := c.FindRole(ctx, one)
+				if err != nil {
+					return f.refused(err)
+				}
+				ids = append(ids, r.ID)
+			}
+			fields["role_uids"] = ids
+		}
+		return f.refused(f.people(ctx, c, words, fields, password))
 	}
-	return f.refused(f.people(ctx, c, words, fields, password))
 }
 
 // people does what a command about users says.
@@ -151,7 +125,7 @@ func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string,
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.FlagSet, "what is to change? For example --role \"DB Viewer\"")
+			return misused(f.call, "what is to change? For example --role \"DB Viewer\"")
 		}
 		err = c.Keep(ctx, "user", u.ID, fields)
 		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" is changed."))
@@ -182,42 +156,36 @@ func (f *askFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, text
 	return f.answer(ctx, c, "", text)
 }
 
-func managerRole(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("role", out, progress)
-	management := f.String("management", "", "`kind`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
-	databases := f.texts("database", "`database` that it is about, instead of all; can be repeated")
-	name := f.String("name", "", "another `name`")
-	words, err := parseWords(f.FlagSet, args, 1, 4, "list, create, change, grant, revoke or delete")
-	if err != nil {
-		return err
-	}
-	needs := map[string]int{"list": 0, "create": 1, "change": 1, "grant": 3, "revoke": 2, "delete": 1}
-	if err := f.verb(words, needs, "list, create NAME, change or delete ROLE, grant ROLE DATABASE ACL, or revoke ROLE DATABASE"); err != nil {
-		return err
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	fields := map[string]any{}
-	if *management != "" {
-		fields["management"] = *management
-	}
-	if *name != "" {
-		fields["name"] = *name
-	}
-	if len(*databases) > 0 {
-		var ids []string
-		for _, one := range *databases {
-			d, err := c.Find(ctx, one)
-			if err != nil {
-				return f.refused(err)
-			}
-			ids = append(ids, fmt.Sprint(d.ID))
+func managerRole(c *call) action {
+	f := newAskFlags(c)
+	management := f.String("management", "", "Management permission `level`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
+	databases := f.texts("database", "Limit the role to this `database` instead of all. Can be repeated")
+	name := f.String("name", "", "Rename it to `NAME`")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
 		}
-		fields["resources"] = []any{map[string]any{"type": "db", "uids": ids}}
+		fields := map[string]any{}
+		if *management != "" {
+			fields["management"] = *management
+		}
+		if *name != "" {
+			fields["name"] = *name
+		}
+		if len(*databases) > 0 {
+			var ids []string
+			for _, one := range *databases {
+				d, err := c.Find(ctx, one)
+				if err != nil {
+					return f.refused(err)
+				}
+				ids = append(ids, fmt.Sprint(d.ID))
+			}
+			fields["resources"] = []any{map[string]any{"type": "db", "uids": ids}}
+		}
+		return f.refused(f.role(ctx, c, words, fields))
 	}
-	return f.refused(f.role(ctx, c, words, fields))
 }
 
 // role does what a command about roles says.
@@ -242,7 +210,7 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.FlagSet, "what is to change? For example --management db_viewer")
+			return misused(f.call, "what is to change? For example --management db_viewer")
 		}
 		err, text = c.Keep(ctx, "role", r.ID, fields), r.Name+" is changed for all who have it."
 	case "delete":
@@ -264,20 +232,15 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
 }
 
-func managerACL(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("acl", out, progress)
-	words, err := parseWords(f.FlagSet, args, 1, 1000, "list, create, change or delete")
-	if err != nil {
-		return err
+func managerACL(c *call) action {
+	f := newAskFlags(c)
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
+		}
+		return f.refused(f.acl(ctx, c, words))
 	}
-	if err := f.verb(words, map[string]int{"list": 0, "create": -2, "change": -2, "delete": 1}, "list, create NAME RULE, change ACL RULE or delete ACL"); err != nil {
-		return err
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	return f.refused(f.acl(ctx, c, words))
 }
 
 // acl does what a command about rules says.

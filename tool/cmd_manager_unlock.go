@@ -5,18 +5,16 @@ import (
 	"io"
 )
 
-func managerUnlock(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("unlock", out, progress)
-	words, err := parseWords(f.FlagSet, args, 1, 1, "the E-MAIL address of an administrator")
-	if err != nil {
-		return err
+func managerUnlock(c *call) action {
+	f := newAskFlags(c)
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.failed(err)
+		}
+		if err := c.Unlock(ctx, words[0]); err != nil {
+			return f.failed(err)
+		}
+		return f.failed(f.answer(ctx, c, "", words[0]+" can log in again."))
 	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	if err := c.Unlock(ctx, words[0]); err != nil {
-		return f.failed(err)
-	}
-	return f.failed(f.answer(ctx, c, "", words[0]+" can log in again."))
 }

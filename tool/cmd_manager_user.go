@@ -10,56 +10,40 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// userWord is the command about the users that only one database has.
-func userWord() Command {
-	return Command{Name: "client-user", Usage: "list DATABASE | create DATABASE USER [--acl ACL] | acl DATABASE USER ACL | password DATABASE USER | add-password DATABASE USER | remove-password DATABASE USER | remove DATABASE USER " + askUsage, Run: managerUser,
-		Summary: "Gives an application a user of its own in a database, whose password opens nothing else, and shows, changes and removes such users. An adopted server may have brought some.\n" +
-			"create and add-password draw a password and show it once; --choose reads one, as password and remove-password do, from the terminal or, with < FILE, from a file.\n" +
-			"With two passwords an application changes from one to the other without a break: add-password, and later remove-password.\n" +
-			"Connections of a user go on when his password changes: to end them, remove him.\nThe password of clients without a user's name: database change DATABASE --client-password"}
-}
-
-// clientActions are what can be done about them, and how many words each needs.
-var clientActions = map[string]int{"list": 1, "create": 2, "acl": 3, "password": 2, "add-password": 2, "remove-password": 2, "remove": 2}
-
-func managerUser(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("client-user", out, progress)
-	acl := f.String("acl", "", "`ACL` that says what he may do, by its name; else he may do with data what default may")
-	choose := f.Bool("choose", false, "reads the new password; else one is drawn")
-	words, err := parseWords(f.FlagSet, args, 1, 4, "list, create, acl, password, add-password, remove-password or remove")
-	if err != nil {
-		return err
-	}
-	if err := f.verb(words, clientActions, "list DATABASE, create, password, add-password, remove-password or remove DATABASE USER, or acl DATABASE USER ACL"); err != nil {
-		return err
-	}
-	if *acl != "" && words[0] != "create" {
-		return misused(f.FlagSet, "--acl belongs to create; later it is: client-user acl DATABASE USER ACL")
-	}
-	password := ""
-	if slices.Contains([]string{"create", "password", "add-password", "remove-password"}, words[0]) {
-		if password, err = f.chosen(ctx, *choose || words[0] == "password" || words[0] == "remove-password", words[0] != "remove-password", words[2]); err != nil {
+func managerUser(c *call) action {
+	f := newAskFlags(c)
+	acl := f.String("acl", "", "Give the user the ACL with this `name`. By default, the user has the same access to data as the user \"default\"")
+	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		if *acl != "" && words[0] != "create" {
+			return misused(f.call, "--acl belongs to create; later it is: client-user acl DATABASE USER ACL")
+		}
+		var password string
+		var err error
+		if slices.Contains([]string{"create", "password", "add-password", "remove-password"}, words[0]) {
+			if password, err = f.chosen(ctx, *choose || words[0] == "password" || words[0] == "remove-password", words[0] != "remove-password", words[2]); err != nil {
+				return f.failed(err)
+			}
+		}
+		c, err := f.client(ctx, false)
+		if err != nil {
 			return f.failed(err)
 		}
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.failed(err)
-	}
-	d, err := c.Find(ctx, words[1])
-	if err != nil {
-		return f.failed(err)
-	}
-	if words[0] == "list" {
-		return f.failed(f.accounts(ctx, c, d))
-	}
-	rule := remote.ACL{}
-	if name := strings.Join(words[3:], "") + *acl; name != "" {
-		if rule, err = c.FindACL(ctx, name); err != nil {
-			return f.refused(err)
+		d, err := c.Find(ctx, words[1])
+		if err != nil {
+			return f.failed(err)
 		}
+		if words[0] == "list" {
+			return f.failed(f.accounts(ctx, c, d))
+		}
+		rule := remote.ACL{}
+		if name := strings.Join(words[3:], "") + *acl; name != "" {
+			if rule, err = c.FindACL(ctx, name); err != nil {
+				return f.refused(err)
+			}
+		}
+		return f.refused(f.clientUser(ctx, c, d, words, rule.ID, password))
 	}
-	return f.refused(f.clientUser(ctx, c, d, words, rule.ID, password))
 }
 
 // clientUser does what a command about a user of a database says.

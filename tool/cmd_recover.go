@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -18,84 +17,63 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// recovery makes a cluster of a survivor when the majority of the others is gone for good.
-var recovery = Command{
-	Name: "recover", Usage: "--dir D [--add DIR]... [--databases N] [--yes] [--json]",
-	Summary: "Makes a new cluster of a stopped node when the majority of its cluster is gone for good.\n" +
-		"What only the others had is lost. As long as they may come back, wait for them instead.\n" +
-		"It is refused while a majority of the cluster runs: \"quorate cluster recover\" is for single shards that have lost theirs.",
-	Run: recoverNode,
-}
-
-// paths is a flag that can be given several times.
-type paths []string
-
-func (p *paths) String() string { return strings.Join(*p, " ") }
-
-func (p *paths) Set(path string) error {
-	*p = append(*p, path)
-	return nil
-}
-
-func recoverNode(ctx context.Context, args []string, out, progress io.Writer) (err error) {
-	f := flag.NewFlagSet("recover", flag.ContinueOnError)
-	var more paths
-	dir := f.String("dir", "", "the `directory` that the node has as dir, or as quorate-data-dir")
-	f.Var(&more, "add", "`directory` with the data of another survivor, or a copy of it: the newest copy of each shard is taken. It can be given several times")
-	databases := f.Int("databases", 16, "the `number` that the node has as databases")
-	yes := f.Bool("yes", false, "doesn't ask")
-	forPrograms := f.Bool("json", false, "writes what there was as JSON; needs --yes")
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	if *dir == "" {
-		return misused(f, "--dir is needed")
-	}
-	if *forPrograms && !*yes {
-		return misused(f, "--json needs --yes")
-	}
-	if *databases < 1 {
-		return misused(f, "--databases must be 1 or more")
-	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("quorate recover: %w", err)
+func recoverNode(f *call) action {
+	var more []string
+	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
+	f.Func("add", "Also use another surviving node's data `directory`, or a copy of it. The newest replica of each shard is used. Can be repeated", add(&more))
+	databases := f.Int("databases", 16, "The `number` in the node's databases directive")
+	yes := f.Bool("yes", false, "Do not ask for confirmation")
+	forPrograms := f.Bool("json", false, "Print the result as JSON. Requires --yes")
+	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
+		if *dir == "" {
+			return misused(f, "--dir is needed")
 		}
-	}()
-	if kept, err := offline.FinishRecovery(*dir); err != nil {
-		return err
-	} else if kept != "" && *forPrograms {
-		return writeRecovery(out, nil, kept)
-	} else if kept != "" {
-		fmt.Fprintln(out, "A recovery that was broken off is done now.")
-		sayRecovered(out, kept, nil)
-		return nil
-	}
-	r, err := offline.OpenRecovery(ctx, offline.RecoverOptions{Dir: *dir, More: more, Databases: *databases, Commands: allCommands(), Progress: progress})
-	if *forPrograms && errors.Is(err, offline.ErrNoRecovery) {
-		return writeRecovery(out, nil, "")
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	if !*forPrograms {
-		printRecovery(out, r)
-	}
-	if !*yes {
-		if err := confirm(ctx, out); err != nil {
+		if *forPrograms && !*yes {
+			return misused(f, "--json needs --yes")
+		}
+		if *databases < 1 {
+			return misused(f, "--databases must be 1 or more")
+		}
+		defer func() {
+			if err != nil {
+				err = fmt.Errorf("quorate recover: %w", err)
+			}
+		}()
+		if kept, err := offline.FinishRecovery(*dir); err != nil {
+			return err
+		} else if kept != "" && *forPrograms {
+			return writeRecovery(out, nil, kept)
+		} else if kept != "" {
+			fmt.Fprintln(out, "A recovery that was broken off is done now.")
+			sayRecovered(out, kept, nil)
+			return nil
+		}
+		r, err := offline.OpenRecovery(ctx, offline.RecoverOptions{Dir: *dir, More: more, Databases: *databases, Commands: allCommands(), Progress: progress})
+		if *forPrograms && errors.Is(err, offline.ErrNoRecovery) {
+			return writeRecovery(out, nil, "")
+		}
+		if err != nil {
 			return err
 		}
+		defer func() { err = errors.Join(err, r.Close()) }()
+		if !*forPrograms {
+			printRecovery(out, r)
+		}
+		if !*yes {
+			if err := confirm(ctx, out); err != nil {
+				return err
+			}
+		}
+		kept, err := r.Run(ctx)
+		if err != nil {
+			return err
+		}
+		if *forPrograms {
+			return writeRecovery(out, r, kept)
+		}
+		sayRecovered(out, kept, r.Lost)
+		return nil
 	}
-	kept, err := r.Run(ctx)
-	if err != nil {
-		return err
-	}
-	if *forPrograms {
-		return writeRecovery(out, r, kept)
-	}
-	sayRecovered(out, kept, r.Lost)
-	return nil
 }
 
 // writeRecovery writes what a recovery has found for a program: nil if it was done before, or if nothing is lost.

@@ -7,18 +7,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"github.com/quorate/quorate/manager/remote"
 	"github.com/quorate/quorate/manager/rladmin"
 )
 
-// enterprise is what the program does under the name rladmin. It has no options, so the environment says whom it asks, as for "quorate manager":
-// another directory is QUORATE_MANAGER_DIR, and another machine QUORATE_MANAGER_SERVER, with the user and his password.
-var enterprise = Command{Name: "rladmin", Usage: "[WORD ...]", Run: runRLAdmin,
-	Summary: "Asks this machine's manager in the words of Redis Enterprise's rladmin, as \"rladmin status\" does. Without words it has a prompt."}
-
+// runRLAdmin is what the program does under the name rladmin. That tool has no connection options,
+// so the environment says which manager to use.
 func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {
 	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
-		return help{text: rladmin.Help()}
+		return pflag.ErrHelp
 	}
 	words := make([]string, len(args)) // what is hidden below is the memory of the arguments
 	for i, word := range args {

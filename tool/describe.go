@@ -1,68 +1,135 @@
 package tool
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
-	"maps"
 	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
-// A Description is what manual pages and completion say about a command. They are made from
-// what the command itself answers to --help, so they can't go stale.
+// A Description is what help, the manual pages and docs/cli.md say about a command.
 type Description struct {
-	Name    string // "backup", "cluster status"
+	Name    string // "backup", "cluster status"; "" for the program itself
 	Usage   string // of its arguments
-	Summary string // of one or more lines
+	Summary string // one line, without a full stop
 	Words   []Description
 	Options []Option
+
+	Details string   // paragraphs separated by empty lines; indented lines keep their layout
+	Example string   // shell commands and comments
+	Aliases []string // other names for the last word of Name
+	Group   string   // the heading under which the parent command lists it, if any
 }
 
 // An Option is one that a command takes.
 type Option struct {
 	Name    string // with its dashes
-	Value   string // what follows it, such as "path"; "" if nothing does
+	Value   string // what follows it, such as "PATH"; "" if nothing does
 	Summary string
+
+	Short      string // a one-letter name with its dash, if it has one besides Name
+	Connection bool   // whether it is one of the shared options that say how to connect
 }
 
-// Describe returns all commands, in the order of the help text.
-func Describe() ([]Description, error) { return describe("", commands()) }
-
-func describe(before string, commands []Command) (all []Description, err error) {
-	for _, c := range commands {
-		d := Description{Name: before + c.Name, Usage: c.Usage, Summary: c.Summary}
-		if c.words != nil {
-			if d.Words, err = describe(d.Name+" ", c.words()); err != nil {
-				return nil, err
-			}
-		}
-		var h help
-		if got := c.Run(context.Background(), []string{"--help"}, io.Discard, io.Discard); !errors.As(got, &h) {
-			return nil, fmt.Errorf("quorate %s --help is answered by %v", d.Name, got)
-		}
-		d.Options = h.options
-		if d.Name == "manager database" {
-			d.Options = withOptionsOf(d.Options, databaseCopies)
-		}
-		all = append(all, d)
+// Synopsis returns the option as help lists it, such as "-p, --port PORT".
+func (o Option) Synopsis() string {
+	text := strings.TrimSpace(o.Name + " " + o.Value)
+	if o.Short != "" {
+		text = o.Short + ", " + text
 	}
-	return all, nil
+	return text
 }
 
-// withOptionsOf adds the options of words that parse their own flags.
-func withOptionsOf(options []Option, words map[string]command) []Option {
-	for _, word := range slices.Sorted(maps.Keys(words)) {
-		var h help
-		if !errors.As(words[word](context.Background(), []string{"--help"}, io.Discard, io.Discard), &h) {
-			continue
-		}
-		for _, o := range h.options {
-			if !slices.ContainsFunc(options, func(known Option) bool { return known.Name == o.Name }) {
-				o.Summary = "with " + word + ": " + o.Summary
-				options = append(options, o)
-			}
+// Describe returns all tools, in the order of the help text. The error is always nil.
+func Describe() ([]Description, error) { return Program().Words, nil }
+
+// Program describes the program itself. Its Words are the tools.
+func Program() Description { return describe(newRoot()) }
+
+// Synopsis returns the ways to call the command, one per line.
+func (d Description) Synopsis() (lines []string) {
+	for usage := range strings.SplitSeq(d.Usage, "\n") {
+		lines = append(lines, strings.Join(strings.Fields("quorate "+d.Name+" "+usage), " "))
+	}
+	return lines
+}
+
+// OwnOptions returns the options other than the connection options.
+func (d Description) OwnOptions() []Option {
+	return slices.DeleteFunc(slices.Clone(d.Options), func(o Option) bool { return o.Connection })
+}
+
+// ConnectionOptions returns the options that say how to connect.
+func (d Description) ConnectionOptions() []Option {
+	return slices.DeleteFunc(slices.Clone(d.Options), func(o Option) bool { return !o.Connection })
+}
+
+// All returns d and the commands below it, each before its subcommands.
+func (d Description) All() []Description {
+	all := []Description{d}
+	for _, w := range d.Words {
+		all = append(all, w.All()...)
+	}
+	return all
+}
+
+// describe converts cmd and its visible subcommands.
+func describe(cmd *cobra.Command) Description {
+	d := Description{Name: pathOf(cmd), Usage: usageOf(cmd), Summary: cmd.Short, Options: optionsOf(cmd),
+		Details: cmd.Long, Example: cmd.Example, Aliases: cmd.Aliases, Group: cmd.GroupID}
+	for _, sub := range cmd.Commands() {
+		if !sub.Hidden {
+			d.Words = append(d.Words, describe(sub))
 		}
 	}
-	return options
+	return d
+}
+
+// usageOf returns the arguments of cmd, with a line for each way to call it.
+func usageOf(cmd *cobra.Command) string {
+	if !cmd.HasParent() {
+		return programUsage
+	}
+	var forms []string
+	if cmd.Runnable() {
+		_, form, _ := strings.Cut(cmd.Use, " ")
+		if !cmd.DisableFlagParsing && len(optionsOf(cmd)) > 0 {
+			form = strings.TrimSpace(form + " [options]")
+		}
+		forms = append(forms, form)
+	}
+	if cmd.HasAvailableSubCommands() {
+		forms = append(forms, "COMMAND [arguments]")
+	}
+	return strings.Join(forms, "\n")
+}
+
+// optionsOf returns the visible options of cmd, except for --help. Only numeric defaults are added
+// to the text: others may come from the environment, and may be passwords.
+func optionsOf(cmd *cobra.Command) (all []Option) {
+	if pathOf(cmd) == "cli" {
+		return clientOptions()
+	}
+	var common []Option
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || f.Name == "help" {
+			return
+		}
+		o := Option{Name: "--" + f.Name, Connection: isConnection(f)}
+		if f.Shorthand != "" {
+			o.Short = "-" + f.Shorthand
+		}
+		o.Value, o.Summary = pflag.UnquoteUsage(f)
+		o.Value = strings.ToUpper(o.Value)
+		if kind := f.Value.Type(); (kind == "int" || kind == "float64") && f.DefValue != "0" && f.DefValue != "-1" {
+			o.Summary += " (default " + f.DefValue + ")"
+		}
+		if f.Name == "json" || f.Name == "wait" { // most commands have them, so they come last
+			common = append(common, o)
+		} else {
+			all = append(all, o)
+		}
+	})
+	return append(all, common...)
 }

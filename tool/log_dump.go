@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -22,56 +21,48 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// logDump prints the log of a stopped node for people.
-var logDump = Command{
-	Name: "dump", Usage: "--dir D | --archive PLACE [--group G] [--from I] [--to I] [--since TIME] [--until TIME] [--match TEXT] [--identity FILE]",
-	Summary: "Prints the log of a stopped node, or what an archive has: so restore --before finds an entry.", Run: dump,
-}
-
-func dump(ctx context.Context, args []string, out, progress io.Writer) (err error) {
-	f := flag.NewFlagSet("log dump", flag.ContinueOnError)
-	dir := f.String("dir", "", "the `directory` that the node has as dir, or as quorate-data-dir")
-	group := f.Int64("group", -1, "only the log of this `group`")
-	from := f.Uint64("from", 0, "begin with this `index`")
-	to := f.Uint64("to", math.MaxUint64, "end with this `index`")
-	match := f.String("match", "", "only commands that have this `text`, in capitals or not, such as FLUSHALL")
+func dump(f *call) action {
+	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
+	group := f.Int64("group", -1, "Print only the log of the Raft group (shard) with this `number`")
+	from := f.Uint64("from", 0, "Start at this log `index`")
+	to := f.Uint64("to", math.MaxUint64, "Stop after this log `index`")
+	match := f.String("match", "", "Print only commands that contain `TEXT`, such as FLUSHALL, ignoring case")
 	in := archiveOf(f)
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	switch {
-	case *dir == "" && in.place == "":
-		return misused(f, "--dir is needed, or --archive")
-	case *dir != "" && in.place != "":
-		return misused(f, "--dir and --archive both name a log")
-	}
-	defer func() {
+	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
+		switch {
+		case *dir == "" && in.place == "":
+			return misused(f, "--dir is needed, or --archive")
+		case *dir != "" && in.place != "":
+			return misused(f, "--dir and --archive both name a log")
+		}
+		defer func() {
+			if err != nil {
+				err = fmt.Errorf("quorate log dump: %w", err)
+			}
+		}()
+		if in.place != "" {
+			return in.dump(ctx, *group, *from, *to, &dumper{bufio.NewWriterSize(out, 64<<10), *match}, progress)
+		}
+		n, err := offline.OpenStopped(*dir)
 		if err != nil {
-			err = fmt.Errorf("quorate log dump: %w", err)
+			return err
 		}
-	}()
-	if in.place != "" {
-		return in.dump(ctx, *group, *from, *to, &dumper{bufio.NewWriterSize(out, 64<<10), *match}, progress)
-	}
-	n, err := offline.OpenStopped(*dir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, n.Close()) }()
-	groups := n.Groups()
-	if *group >= 0 {
-		if !slices.Contains(groups, uint32(*group)) {
-			return fmt.Errorf("no replica of group %d here: there is %d", *group, groups)
+		defer func() { err = errors.Join(err, n.Close()) }()
+		groups := n.Groups()
+		if *group >= 0 {
+			if !slices.Contains(groups, uint32(*group)) {
+				return fmt.Errorf("no replica of group %d here: there is %d", *group, groups)
+			}
+			groups = []uint32{uint32(*group)}
 		}
-		groups = []uint32{uint32(*group)}
-	}
-	w := &dumper{bufio.NewWriterSize(out, 64<<10), *match}
-	for _, g := range groups {
-		if err := dumpGroup(ctx, n, g, *from, *to, w); err != nil {
-			return errors.Join(err, w.Flush())
+		w := &dumper{bufio.NewWriterSize(out, 64<<10), *match}
+		for _, g := range groups {
+			if err := dumpGroup(ctx, n, g, *from, *to, w); err != nil {
+				return errors.Join(err, w.Flush())
+			}
 		}
+		return w.Flush()
 	}
-	return w.Flush()
 }
 
 func dumpGroup(ctx context.Context, n *offline.Stopped, group uint32, from, to uint64, w *dumper) error {

@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -19,17 +18,17 @@ import (
 
 // archiveFlags say what of an archive "log dump" prints.
 type archiveFlags struct {
-	set                 *flag.FlagSet
+	set                 *call
 	place, since, until string
 	keys                []string
 }
 
-func archiveOf(f *flag.FlagSet) *archiveFlags {
+func archiveOf(f *call) *archiveFlags {
 	a := &archiveFlags{set: f}
-	f.StringVar(&a.place, "archive", "", "`path` or URL of an archive, instead of a node's log")
-	f.StringVar(&a.since, "since", "", "of an archive: only what was committed after this `time`, as for restore --at")
-	f.StringVar(&a.until, "until", "", "of an archive: only what was committed before this `time`")
-	f.Func("identity", "of an archive: "+identityUsage, add(&a.keys))
+	f.StringVar(&a.place, "archive", "", "Read the log archive at `LOCATION` instead of a node's log")
+	f.StringVar(&a.since, "since", "", "With --archive, print only entries committed after `TIME`, written as for \"quorate restore --at\"")
+	f.StringVar(&a.until, "until", "", "With --archive, print only entries committed before `TIME`")
+	f.Func("identity", identityUsage, add(&a.keys))
 	return a
 }
 

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -25,65 +24,56 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// logExport writes what a stopped node has as an append-only directory of Redis 7: the
-// newest snapshots as the base, the effects of the entries behind them as the increment.
-var logExport = Command{
-	Name: "export", Usage: "--dir D --out DIR [--databases N] [--uncertain]",
-	Summary: "Writes the data of a stopped node as append-only files of Redis 7.\nRandom commands and scripts are there by their effects.", Run: exportLog,
-}
-
-func exportLog(ctx context.Context, args []string, out, progress io.Writer) (err error) {
-	f := flag.NewFlagSet("log export", flag.ContinueOnError)
-	dir := f.String("dir", "", "the `directory` that the node has as dir, or as quorate-data-dir")
-	to := f.String("out", "", "the `directory` to write, which must be empty or missing")
-	databases := f.Int("databases", 16, "the `number` that the node has as databases")
-	uncertain := f.Bool("uncertain", false, "also what isn't known to be committed")
-	if err := parse(f, args); err != nil {
-		return err
-	}
-	if *dir == "" || *to == "" {
-		return misused(f, "--dir and --out are needed")
-	}
-	defer func() {
+func exportLog(f *call) action {
+	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
+	to := f.String("out", "", "Write the files to `DIRECTORY`, which must be empty or not exist")
+	databases := f.Int("databases", 16, "The `number` in the node's databases directive")
+	uncertain := f.Bool("uncertain", false, "Include entries that are not known to be committed")
+	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
+		if *dir == "" || *to == "" {
+			return misused(f, "--dir and --out are needed")
+		}
+		defer func() {
+			if err != nil {
+				err = fmt.Errorf("quorate log export: %w", err)
+			}
+		}()
+		n, err := offline.OpenStopped(*dir)
 		if err != nil {
-			err = fmt.Errorf("quorate log export: %w", err)
+			return err
 		}
-	}()
-	n, err := offline.OpenStopped(*dir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, n.Close()) }()
-	undo, err := emptyDir(*to)
-	if err != nil {
-		return err
-	}
-	defer func() {
+		defer func() { err = errors.Join(err, n.Close()) }()
+		undo, err := emptyDir(*to)
 		if err != nil {
-			err = errors.Join(err, undo())
+			return err
 		}
-	}()
-	e := &export{node: n, databases: *databases, uncertain: *uncertain, progress: progress}
-	if n.Cluster {
-		e.databases = 1
-	}
-	defer e.close()
-	for _, g := range n.Groups() {
-		if n.Cluster && g == 0 {
-			continue // the map of slots, no data
+		defer func() {
+			if err != nil {
+				err = errors.Join(err, undo())
+			}
+		}()
+		e := &export{node: n, databases: *databases, uncertain: *uncertain, progress: progress}
+		if n.Cluster {
+			e.databases = 1
 		}
-		if err := e.open(g); err != nil {
-			return fmt.Errorf("group %d: %w", g, err)
+		defer e.close()
+		for _, g := range n.Groups() {
+			if n.Cluster && g == 0 {
+				continue // the map of slots, no data
+			}
+			if err := e.open(g); err != nil {
+				return fmt.Errorf("group %d: %w", g, err)
+			}
 		}
+		if len(e.parts) == 0 {
+			return errors.New("the node has no replica of any group")
+		}
+		if err := e.write(ctx, aof.Dir{Path: *to, Name: "appendonly.aof"}); err != nil {
+			return err
+		}
+		e.report(out, *to)
+		return nil
 	}
-	if len(e.parts) == 0 {
-		return errors.New("the node has no replica of any group")
-	}
-	if err := e.write(ctx, aof.Dir{Path: *to, Name: "appendonly.aof"}); err != nil {
-		return err
-	}
-	e.report(out, *to)
-	return nil
 }
 
 // emptyDir makes a directory, or finds an empty one. undo empties it again.

@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -13,16 +12,11 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// logMigrate moves a node's log from one store to the other.
-var logMigrate = Command{
-	Name: "migrate", Usage: "--dir D --to shared|boltdb", Summary: "Moves the log of a stopped node to the other log store.",
-	Run: func(ctx context.Context, args []string, out, progress io.Writer) error {
-		f := flag.NewFlagSet("log migrate", flag.ContinueOnError)
-		dir := f.String("dir", "", "the `directory` that the node has as dir, or as quorate-data-dir")
-		to := f.String("to", "", "the new `kind`: shared or boltdb")
-		if err := parse(f, args); err != nil {
-			return err
-		}
+// migrateLog moves a node's log from one log store to the other.
+func migrateLog(f *call) action {
+	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
+	to := f.String("to", "", "The new log `store`: shared or boltdb")
+	return func(ctx context.Context, _ []string, out, progress io.Writer) error {
 		if *dir == "" || *to == "" {
 			return misused(f, "--dir and --to are needed")
 		}
@@ -35,5 +29,5 @@ var logMigrate = Command{
 		}
 		_, err := fmt.Fprintf(out, "The log is in %s now. Start the node with quorate-log-store %s.\n", *to, *to)
 		return err
-	},
+	}
 }

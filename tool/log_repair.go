@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -13,16 +12,11 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// logRepair has a node go on whose log is damaged and that has no others to ask.
-var logRepair = Command{
-	Name: "repair", Usage: "--dir D [--vote]", Summary: "Has a stopped node go on without what a damaged part of its log held.",
-	Run: func(_ context.Context, args []string, out, _ io.Writer) error {
-		f := flag.NewFlagSet("log repair", flag.ContinueOnError)
-		dir := f.String("dir", "", "the `directory` that the node has as dir, or as quorate-data-dir")
-		vote := f.Bool("vote", false, "its replicas vote before others have brought them up to date: only where no majority of the others is left")
-		if err := parse(f, args); err != nil {
-			return err
-		}
+// repairLog lets a node with a damaged log start without the damaged part.
+func repairLog(f *call) action {
+	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
+	vote := f.Bool("vote", false, "Let the node's replicas vote before they have caught up. Use this only if the other nodes cannot form a majority")
+	return func(_ context.Context, _ []string, out, _ io.Writer) error {
 		if *dir == "" {
 			return misused(f, "--dir is needed")
 		}
@@ -34,5 +28,5 @@ var logRepair = Command{
 			return fmt.Errorf("quorate log repair: %w", err)
 		}
 		return nil
-	},
+	}
 }

@@ -19,10 +19,10 @@ func TestLog(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "dump, export, migrate or repair?"},
-		{[]string{"shred"}, `there is no "shred"`},
+		{nil, "missing command: expected dump, export, migrate or repair"},
+		{[]string{"shred"}, `unknown command "shred"`},
 		{[]string{"migrate"}, "--dir and --to are needed"},
-		{[]string{"migrate", "--dir", dir, "--to", "boltdb", "more"}, `unexpected "more"`},
+		{[]string{"migrate", "--dir", dir, "--to", "boltdb", "more"}, `unexpected argument "more"`},
 		{[]string{"migrate", "--dir", dir, "--to", "boltdb"}, "no node's data"},
 		{[]string{"repair"}, "--dir is needed"},
 		{[]string{"repair", "--dir", dir}, "no node's data"},
@@ -49,13 +49,13 @@ func TestHelp(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"backup", "--help"}, "Usage: quorate backup --from HOST:PORT "},
-		{[]string{"backup", "-help"}, "\n  -p port "},
+		{[]string{"backup", "--help"}, "Usage:\n  quorate backup --from HOST:PORT "},
+		{[]string{"backup", "-help"}, "\n  -p, --port PORT "},
 		{[]string{"restore", "-h"}, "\n  --replace "},
-		{[]string{"verify", "--help"}, "\n  --against host:port "},
-		{[]string{"log", "--help"}, "\n  quorate log migrate --dir D --to shared|boltdb\n"},
-		{[]string{"log", "dump", "-h"}, "Usage: quorate log dump --dir D "},
-		{[]string{"log", "export", "--help"}, "\n  --out directory "},
+		{[]string{"verify", "--help"}, "\n  --against HOST:PORT "},
+		{[]string{"log", "--help"}, "\n  migrate  Convert a stopped node"},
+		{[]string{"log", "dump", "-h"}, "Usage:\n  quorate log dump (--dir DIRECTORY "},
+		{[]string{"log", "export", "--help"}, "\n  --out DIRECTORY "},
 	} {
 		c, _ := Find(x.args[0])
 		var out strings.Builder
@@ -67,7 +67,7 @@ func TestHelp(t *testing.T) {
 		{"cluster"}, {"cluster", "status", "x"}, {"cluster", "remove"}, {"cluster", "remove", "a", "b"}, {"cluster", "replace", "a"}, {"cluster", "move", "--to", "x"}, {"cluster", "move", "1", "--cancel", "x"}, {"cluster", "rebalance", "--weight", "x"}, {"recover"}} {
 		c, _ := Find(args[0])
 		err := c.Run(context.Background(), args[1:], io.Discard, io.Discard)
-		if err == nil || strings.Contains(err.Error(), "\n") || !strings.HasSuffix(err.Error(), " --help says more)") {
+		if err == nil || strings.Contains(err.Error(), "\n") || !strings.HasSuffix(err.Error(), ` --help")`) {
 			t.Errorf("%v: %v", args, err)
 		}
 	}

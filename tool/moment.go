@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -18,20 +17,18 @@ import (
 
 // The options by which restore takes a moment of an archive: docs/backup.md.
 
-const momentUsage = "[--at TIME | --before SHARD:INDEX] [--original-expiry]"
-
 // momentFlags say which moment.
 type momentFlags struct {
-	set        *flag.FlagSet
+	set        *call
 	at, before string
 	original   bool
 }
 
-func momentOf(f *flag.FlagSet) *momentFlags {
+func momentOf(f *call) *momentFlags {
 	m := &momentFlags{set: f}
-	f.StringVar(&m.at, "at", "", "of an archive: the `time` to which the data come back, such as '2026-12-21 14:03:20' here or with UTC behind it; without it the latest that there is")
-	f.StringVar(&m.before, "before", "", "of an archive: as the data were before an `entry` that quorate log dump shows, such as 2:4711 for group=2 index=4711")
-	f.BoolVar(&m.original, "original-expiry", false, "of an archive: keys expire when they would have. Else each has as long to live as it had at that time")
+	f.StringVar(&m.at, "at", "", "Restore a log archive to this `time`, such as '2026-12-21 14:03:20' (local) or '2026-12-21 14:03:20 UTC'. The default is the latest restore point")
+	f.StringVar(&m.before, "before", "", "Restore a log archive to just before the entry `SHARD:INDEX`. For group=2 index=4711 in \"quorate log dump\", write 2:4711")
+	f.BoolVar(&m.original, "original-expiry", false, "With a log archive, keep the original expiry times. By default, each key gets the time to live that it had at the restore point")
 	return m
 }
 

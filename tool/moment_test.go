@@ -2,7 +2,6 @@ package tool
 
 import (
 	"context"
-	"flag"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -33,9 +32,9 @@ func TestWish(t *testing.T) {
 		"--before|2:-1":                      "isn't a shard and an index",
 		"--before|2:1|--at|2026-12-21 14:03": "both name a moment",
 	} {
-		f := flag.NewFlagSet("restore", flag.ContinueOnError)
+		f := newTestCall(io.Discard)
 		m := momentOf(f)
-		if err := f.Parse(strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {
+		if err := parse(f, strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {
 			t.Fatal(err)
 		}
 		got, err := m.wish()
@@ -51,9 +50,9 @@ func TestBackupWithoutArchive(t *testing.T) {
 	defer s.Close()
 	from := s.URL + "/monday"
 	for args, want := range map[string]string{"": "", "--at=2026-12-21 14:03": "are for archives"} {
-		f := flag.NewFlagSet("restore", flag.ContinueOnError)
+		f := newTestCall(io.Discard)
 		m := momentOf(f)
-		if err := f.Parse(strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {
+		if err := parse(f, strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {
 			t.Fatal(err)
 		}
 		path, done, err := m.bring(context.Background(), from, backup.ArchiveOptions{Timeout: time.Second, Progress: io.Discard}, backup.Access{}, io.Discard)

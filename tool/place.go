@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -16,9 +15,6 @@ import (
 
 // How --to and --from of backups name a place: by a path, a URL, or a file that has one of both in its first line. The
 // file is for URLs with keys in them, as others on the machine may see a command line.
-
-// places is what help says about URLs.
-var places = "A URL names a place elsewhere: " + strings.Join(place.Forms(), ", ") + ". @FILE stands for the first line of a file, where others don't see its keys."
 
 const placeWarning = "Warning: others on this machine may see a password in a URL on the command line, and the shell may keep it. " +
 	"@FILE, a file that has the URL, avoids that, and so does " + place.PasswordVariable + " in the environment."
@@ -41,16 +37,16 @@ func placeOf(text string, progress io.Writer, quiet bool) (string, error) {
 
 // sources are what --from names: a backup, or RDB files that belong together.
 type sources struct {
-	set   *flag.FlagSet
+	set   *call
 	all   []string
 	first string
 	more  []string
 }
 
 // sourcesOf adds the flag.
-func sourcesOf(f *flag.FlagSet) *sources {
+func sourcesOf(f *call) *sources {
 	s := &sources{set: f}
-	f.Func("from", "`path` or URL of a backup or an RDB file, which may be compressed by gzip; may be repeated for files that are one data set. @FILE: the first line of the file has it", add(&s.all))
+	f.Func("from", "Read from `LOCATION`: a path, a URL or @FILE. An RDB file may be compressed with gzip. Repeat the option for RDB files that form one data set", add(&s.all))
 	return s
 }
 

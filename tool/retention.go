@@ -61,7 +61,7 @@ type retention struct {
 	number string        // as typed
 }
 
-// String implements flag.Value.
+// String implements pflag.Value.
 func (r *retention) String() string {
 	if r.keep <= 0 {
 		return ""
@@ -69,7 +69,10 @@ func (r *retention) String() string {
 	return r.keep.String()
 }
 
-// Set implements flag.Value. The unit "m" can mean minutes or months. It is no error, because a
+// Type implements pflag.Value.
+func (*retention) Type() string { return "duration" }
+
+// Set implements pflag.Value. The unit "m" can mean minutes or months. It is no error, because a
 // scheduled backup must still be taken, but it disables all deletion.
 func (r *retention) Set(text string) error {
 	var a age

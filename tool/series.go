@@ -22,7 +22,7 @@ func placeOptions(timeout float64, progress io.Writer) place.Options {
 	return place.Options{Timeout: time.Duration(timeout * float64(time.Second)), Say: func(format string, args ...any) { fmt.Fprintf(progress, format+"\n", args...) }}
 }
 
-const seriesUsage = "`name` of a series of backups in the place, of which the newest good one is taken, or of one backup of it"
+const seriesUsage = "Use the newest good backup of the series `NAME`, or the backup with this name"
 
 // chosenBackup is the source that --from and --series select.
 type chosenBackup struct {

@@ -23,7 +23,7 @@ func TestVerifyLocation(t *testing.T) {
 	verify := func(prints, fails string, args ...string) {
 		t.Helper()
 		var out strings.Builder
-		err := verifyBackup(t.Context(), append([]string{"--from", dir}, args...), &out, &out)
+		err := execute(t.Context(), append([]string{"verify", "--from", dir}, args...), &out, &out)
 		if !strings.Contains(out.String(), prints) || (err == nil) != (fails == "") || err != nil && !strings.Contains(err.Error(), fails) {
 			t.Errorf("%q: %v\n%s", args, err, out.String())
 		}
@@ -46,7 +46,7 @@ func TestVerifyLocation(t *testing.T) {
 	verify("", "cannot be combined", "--files-only", "--json")
 
 	var out strings.Builder
-	err := restoreBackup(t.Context(), []string{"--from", dir, "--series", "", "-s", filepath.Join(dir, "none.sock")}, &out, &out)
+	err := execute(t.Context(), []string{"restore", "--from", dir, "--series", "", "-s", filepath.Join(dir, "none.sock")}, &out, &out)
 	if err == nil || !strings.Contains(err.Error(), "--series is empty") {
 		t.Errorf("restore with an empty --series: %v", err)
 	}

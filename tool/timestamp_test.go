@@ -1,7 +1,6 @@
 package tool
 
 import (
-	"flag"
 	"io"
 	"strings"
 	"testing"
@@ -58,10 +57,9 @@ func TestTimestamp(t *testing.T) {
 // TestDumpEmptyLimit: an empty --since or --until causes a warning, and an absent one does not.
 func TestDumpEmptyLimit(t *testing.T) {
 	for _, name := range []string{"--since", "--until"} {
-		f := flag.NewFlagSet("log dump", flag.ContinueOnError)
-		f.SetOutput(io.Discard)
+		f := newTestCall(io.Discard)
 		a := archiveOf(f)
-		if err := f.Parse([]string{"--archive", t.TempDir(), name, ""}); err != nil {
+		if err := parse(f, []string{"--archive", t.TempDir(), name, ""}); err != nil {
 			t.Fatal(err)
 		}
 		var said strings.Builder

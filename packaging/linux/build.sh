@@ -10,7 +10,7 @@ nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 source packaging/progress.sh
 packaging/documents.sh "$DIST/share/doc"
 find "$DIST/share/doc" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
-gzip -n -9 -c "$DIST/share/quorate.1" >"$DIST/share/quorate.1.gz"
+gzip -n -9 -k -f "$DIST"/share/man1/*.1
 # The units are for a program that was copied by hand.
 for unit in quorate quorate-manager; do sed 's|/usr/local/bin/|/usr/bin/|' "packaging/$unit.service" >"$DIST/share/$unit.service"; done
 for ARCH in amd64 arm64; do

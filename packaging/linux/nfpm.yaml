@@ -27,10 +27,12 @@ contents:
   - {dst: /etc/quorate, type: dir, file_info: {mode: 0750, owner: quorate, group: quorate}}
   - {src: packaging/redis.conf, dst: /etc/quorate/redis.conf, type: config|noreplace, file_info: {mode: 0640, owner: quorate, group: quorate}}
   - {dst: /var/lib/quorate, type: dir, file_info: {mode: 0700, owner: quorate, group: quorate}}
-  - {src: "${DIST}/share/quorate.1.gz", dst: /usr/share/man/man1/quorate.1.gz, expand: true, file_info: *file}
+  - {src: "${DIST}/share/man1/quorate.1.gz", dst: /usr/share/man/man1/quorate.1.gz, expand: true, file_info: *file}
+  - {src: "${DIST}/share/man1/quorate-*.1.gz", dst: /usr/share/man/man1/, expand: true, file_info: *file}
   - {src: "${DIST}/share/quorate.bash", dst: /usr/share/bash-completion/completions/quorate, expand: true, file_info: *file}
   - {src: "${DIST}/share/_quorate", dst: /usr/share/zsh/vendor-completions/_quorate, packager: deb, expand: true, file_info: *file}
   - {src: "${DIST}/share/_quorate", dst: /usr/share/zsh/site-functions/_quorate, packager: rpm, expand: true, file_info: *file}
+  - {src: "${DIST}/share/quorate.fish", dst: /usr/share/fish/vendor_completions.d/quorate.fish, expand: true, file_info: *file}
   - {src: LICENSE, dst: /usr/share/doc/quorate/copyright, file_info: *file}
   - {src: "${DIST}/share/licenses.txt", dst: /usr/share/doc/quorate/licenses.txt, expand: true, file_info: *file}
   - {src: "${DIST}/share/doc", dst: /usr/share/doc/quorate, type: tree, expand: true}

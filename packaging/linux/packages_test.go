@@ -26,7 +26,7 @@ func build(t *testing.T) (dist string) {
 		t.Skip("bash is not installed")
 	}
 	dist = t.TempDir()
-	for _, name := range []string{"bin/linux-amd64/quorate", "share/quorate.1", "share/quorate.bash", "share/_quorate", "share/licenses.txt"} {
+	for _, name := range []string{"bin/linux-amd64/quorate", "share/man1/quorate.1", "share/man1/quorate-manager-database-create.1", "share/quorate.fish", "share/quorate.bash", "share/_quorate", "share/licenses.txt"} {
 		path := filepath.Join(dist, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -122,6 +122,7 @@ func TestPackages(t *testing.T) {
 		"640 quorate /etc/quorate/redis.conf",
 		"700 quorate /var/lib/quorate/", "644 root /usr/share/man/man1/quorate.1.gz", "644 root /usr/share/doc/quorate/copyright",
 		"644 root /usr/share/doc/quorate/docs/install.md", "755 root /usr/share/doc/quorate/scripts/gen-certs.sh", "644 root /usr/share/bash-completion/completions/quorate",
+		"644 root /usr/share/man/man1/quorate-manager-database-create.1.gz", "644 root /usr/share/fish/vendor_completions.d/quorate.fish",
 	} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("no %q in\n%s", want, strings.Join(lines, "\n"))

@@ -1,15 +1,18 @@
-// Pages writes the manual page and the completions of the packages into a directory:
+// Pages writes the manual pages and the completion scripts of the packages into a directory:
 //
 //	go run ./packaging/pages DIR
 //
-// Tools, their options and the directives come from the program's own tables.
+// The pages, one for each command, go into DIR/man1. They are generated from the command tree and
+// the table of directives.
 package main
 
 import (
 	"bytes"
+	"context"
 	"embed"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,13 +26,15 @@ import (
 //go:embed *.tmpl
 var templates embed.FS
 
-// program is what the templates know of it.
-type program struct {
+// manual is the data of one manual page.
+type manual struct {
+	tool.Description
 	Version    string
-	Usage      string // as --help prints it, without the tools
-	Tools      []tool.Description
 	Directives []config.Info // those that have an effect
 }
+
+// completionFiles are the names that each shell expects for its script.
+var completionFiles = map[string]string{"bash": "quorate.bash", "zsh": "_quorate", "fish": "quorate.fish"}
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -46,6 +51,9 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := os.Mkdir(filepath.Join(args[0], "man1"), 0o755); err != nil && !os.IsExist(err) {
+		return err
+	}
 	for name, text := range pages {
 		if err := os.WriteFile(filepath.Join(args[0], name), text, 0o644); err != nil {
 			return err
@@ -54,55 +62,65 @@ func run(args []string) error {
 	return nil
 }
 
-// render returns the files by their names.
+// render returns the files by their paths.
 func render() (map[string][]byte, error) {
-	tools, err := tool.Describe()
+	all, err := template.New("").Funcs(template.FuncMap{
+		"roff": roff, "paragraphs": paragraphs, "page": page, "parent": parent, "upper": strings.ToUpper,
+	}).ParseFS(templates, "*.tmpl")
 	if err != nil {
 		return nil, err
 	}
-	var usage strings.Builder
-	tool.Usage(&usage)
-	calls, _, _ := strings.Cut(usage.String(), "\n\nTools:")
-	p := program{Version: version.Number, Usage: calls + "\n", Tools: tools}
+	m := manual{Version: version.Number}
 	for _, d := range (&config.Options{}).Describe() {
 		if !d.DefaultOnly && !d.Cosmetic && !d.Foreign {
-			p.Directives = append(p.Directives, d)
+			m.Directives = append(m.Directives, d)
 		}
 	}
-	all, err := template.New("").Funcs(template.FuncMap{"roff": roff, "zsh": zsh, "first": first}).ParseFS(templates, "*.tmpl")
-	if err != nil {
-		return nil, err
-	}
-	pages := map[string][]byte{}
-	for _, t := range all.Templates() {
-		name, page := strings.CutSuffix(t.Name(), ".tmpl")
-		if !page {
-			continue // a part of one
+	files := map[string][]byte{}
+	for _, m.Description = range tool.Program().All() {
+		name := "command.tmpl"
+		if m.Name == "" {
+			name = "quorate.1.tmpl"
 		}
 		var b bytes.Buffer
-		if err := t.Execute(&b, p); err != nil {
+		if err := all.ExecuteTemplate(&b, name, m); err != nil {
 			return nil, err
 		}
-		pages[name] = b.Bytes()
+		files["man1/"+page(m.Name)+".1"] = b.Bytes()
 	}
-	return pages, nil
+	completion, _ := tool.Find("completion")
+	for shell, name := range completionFiles {
+		var b bytes.Buffer
+		if err := completion.Run(context.Background(), []string{shell}, &b, io.Discard); err != nil {
+			return nil, err
+		}
+		files[name] = b.Bytes()
+	}
+	return files, nil
 }
 
-// roff returns text as lines of a manual page, where a backslash, a hyphen and the first character of a line may have a meaning.
+// page returns the name of a command's manual page, such as quorate-cluster-add.
+func page(command string) string { return strings.Join(strings.Fields("quorate "+command), "-") }
+
+// parent returns the command above a command, or "" for the program itself.
+func parent(command string) string { return command[:max(0, strings.LastIndexByte(command, ' '))] }
+
+// paragraphs converts the details of a command. Indented paragraphs keep their layout.
+func paragraphs(text string) string {
+	var b strings.Builder
+	for p := range strings.SplitSeq(text, "\n\n") {
+		if strings.HasPrefix(p, " ") {
+			b.WriteString(".PP\n.nf\n" + roff(p) + "\n.fi\n")
+		} else if p != "" {
+			b.WriteString(".PP\n" + roff(p) + "\n")
+		}
+	}
+	return b.String()
+}
+
+// roff escapes text for a manual page, so that commands can be copied from it and no line is taken
+// for a request.
 func roff(text string) string {
-	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n.", "\n\\&.", "\n'", "\n\\&'").Replace("\n" + text)
-	return text[1:]
-}
-
-// first returns the first sentence of a text.
-func first(text string) string {
-	text, _, _ = strings.Cut(text, "\n")
-	text, _, _ = strings.Cut(text, ". ")
-	return strings.TrimSuffix(text, ".")
-}
-
-// zsh returns an entry for _describe, in quotes: a word and what it means.
-func zsh(word, meaning string) string {
-	entry := strings.ReplaceAll(word, ":", `\:`) + ":" + first(meaning)
-	return "'" + strings.ReplaceAll(entry, "'", `'\''`) + "'"
+	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "~", `\(ti`, "\n.", "\n\\&.")
+	return escape.Replace("\n" + text)[1:]
 }

@@ -162,10 +162,10 @@ func (e *engine) deb(to string) {
 	e.t.Helper()
 	dist := e.t.TempDir()
 	arch := strings.TrimSpace(e.run("go", "env", "GOARCH"))
-	if err := os.Mkdir(filepath.Join(dist, "share"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dist, "share", "man1"), 0o755); err != nil {
 		e.t.Fatal(err)
 	}
-	for _, name := range []string{"quorate.1", "quorate.bash", "_quorate", "licenses.txt"} {
+	for _, name := range []string{"man1/quorate.1", "man1/quorate-backup.1", "quorate.fish", "quorate.bash", "_quorate", "licenses.txt"} {
 		if err := os.WriteFile(filepath.Join(dist, "share", name), nil, 0o600); err != nil {
 			e.t.Fatal(err)
 		}

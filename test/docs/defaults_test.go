@@ -22,7 +22,7 @@ func manual(t *testing.T) map[string]string {
 		}
 		for _, name := range names {
 			name, _ = filepath.Rel(root, name)
-			if generated := []string{"docs/commands.md", "docs/configuration.md", "docs/packages.md"}; !slices.Contains(generated, name) {
+			if generated := []string{"docs/cli.md", "docs/commands.md", "docs/configuration.md", "docs/packages.md"}; !slices.Contains(generated, name) {
 				pages[name] = read(t, name)
 			}
 		}

@@ -61,6 +61,9 @@ func repository(t *testing.T) (known names, words map[string]tool.Description) {
 	add = func(all []tool.Description) {
 		for _, d := range all {
 			words[d.Name] = d
+			for _, alias := range d.Aliases {
+				words[d.Name[:strings.LastIndexByte(d.Name, ' ')+1]+alias] = d
+			}
 			for _, o := range d.Options {
 				known[o.Name] = "option"
 			}
@@ -136,7 +139,7 @@ func strangers(code string, known names, words map[string]tool.Description) (non
 func unknownCommand(args []string, known names, words map[string]tool.Description) string {
 	name := ""
 	for len(args) > 0 && words[strings.TrimSpace(name+" "+args[0])].Name != "" {
-		name, args = strings.TrimSpace(name+" "+args[0]), args[1:]
+		name, args = words[strings.TrimSpace(name+" "+args[0])].Name, args[1:]
 	}
 	d := words[name]
 	if len(d.Words) > 0 && len(args) > 0 && regexp.MustCompile(`^[a-z]+$`).MatchString(args[0]) {

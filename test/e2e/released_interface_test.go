@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
+
+// optionNames matches the names at the start of a line of help, as in "  -p, --port PORT".
+var optionNames = regexp.MustCompile(`^ {2,6}(-\w, )?-[-\w]+`)
 
 // offered returns what programs and people may rely on, a line each: commands with arity and flags, directives with
 // their defaults, fields of INFO, metrics, options of the tools.
@@ -64,8 +68,8 @@ func offered(t *testing.T, program string) []string {
 	for _, tool := range []string{"backup", "restore", "verify", "log dump", "log export", "log migrate"} {
 		out, _ := exec.Command(program, append(strings.Fields(tool), "--help")...).CombinedOutput() // some end with an error status
 		for line := range strings.Lines(string(out)) {
-			if f := strings.Fields(line); len(f) > 0 && strings.HasPrefix(line, "  -") {
-				add("option", tool, f[0])
+			for _, name := range strings.Fields(strings.ReplaceAll(optionNames.FindString(line), ",", " ")) {
+				add("option", tool, name)
 			}
 		}
 	}
