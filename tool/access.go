@@ -28,8 +28,8 @@ import (
 // soon as it was read (args_linux.go), and there is a warning all the same: for a moment it was to be seen,
 // and the shell may keep it. REDISCLI_AUTH and --askpass have no such moment.
 
-const passwordWarning = "Warning: others on this machine may see a password on the command line, and the shell may keep it. " +
-	"REDISCLI_AUTH in the environment or --askpass (--askpass < FILE reads it from a file) avoid that."
+const passwordWarning = "Warning: other users of this machine may see a password on the command line, and the shell may save it in its history. " +
+	"Use the environment variable REDISCLI_AUTH or --askpass instead (--askpass < FILE reads it from a file)."
 
 // accessFlags are the flags about the server.
 type accessFlags struct {
@@ -89,7 +89,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 	seen := given(a.set, "pass")
 	to = backup.Access{Addr: cmp.Or(a.addr, net.JoinHostPort(a.host, strconv.Itoa(a.port))), Timeout: time.Duration(a.timeout * float64(time.Second))}
 	if a.url != "" && a.addr != "" {
-		return to, fmt.Errorf("-u and --%s both name a server", a.name)
+		return to, fmt.Errorf("-u and --%s both name a server: use only one", a.name)
 	}
 	if text := cmp.Or(a.url, a.addr); a.url != "" || strings.Contains(text, "://") {
 		u, err := parseServer(text)
@@ -109,7 +109,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 	}
 	if a.socket != "" {
 		if given(a.set, a.name, "url", "host", "port") || a.tls {
-			return to, errors.New("-s names a server by its socket: leave out what else says where it is, and --tls")
+			return to, errors.New("-s cannot be combined with --tls or with another option that names a server")
 		}
 		if to.Addr, err = filepath.Abs(a.socket); err != nil {
 			return to, err
@@ -118,7 +118,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		return to, err
 	}
 	if a.timeout <= 0 {
-		return to, errors.New("--timeout must be above 0")
+		return to, errors.New("--timeout must be greater than 0")
 	}
 	if to.TLS, err = a.tlsConfig(); err != nil {
 		return to, err
@@ -129,7 +129,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		}
 	}
 	if a.user != "" && a.password == "" {
-		return to, errors.New("--user needs a password: REDISCLI_AUTH in the environment, --askpass or -a")
+		return to, errors.New("--user needs a password: set REDISCLI_AUTH, or pass --askpass or -a")
 	}
 	to.User, to.Password = a.user, a.password
 	return to, nil
@@ -140,13 +140,13 @@ func (a *accessFlags) tlsConfig() (*tls.Config, error) {
 	if !a.tls {
 		for _, name := range []string{"cacert", "cacertdir", "cert", "key", "sni", "insecure"} {
 			if given(a.set, name) { // a password would go out in the clear though TLS was meant
-				return nil, fmt.Errorf("--%s is for TLS: --tls is missing", name)
+				return nil, fmt.Errorf("--%s requires --tls", name)
 			}
 		}
 		return nil, nil
 	}
 	if (a.cert == "") != (a.key == "") {
-		return nil, errors.New("--cert and --key belong together")
+		return nil, errors.New("--cert and --key must be given together")
 	}
 	trust := certs.Trust{File: a.caFile, Dir: a.caDir}
 	c, err := certs.Client(certs.Identity{CertFile: a.cert, KeyFile: a.key}, trust, a.sni)
@@ -166,7 +166,7 @@ type server struct {
 func parseServer(text string) (server, error) {
 	s, db, err := parseURL(text)
 	if err == nil && db != "" && db != "0" {
-		err = errors.New("the URL names a database: leave it out, and see --db")
+		err = errors.New("the URL names a database: remove it from the URL (restore and verify have --db)")
 	}
 	return s, err
 }
@@ -176,7 +176,7 @@ func parseServer(text string) (server, error) {
 func parseURL(text string) (s server, db string, err error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	if scheme != "redis" && scheme != "rediss" {
-		return s, "", errors.New("the URL of a server begins with redis:// or, for TLS, rediss://")
+		return s, "", errors.New("invalid server URL: it must start with redis:// or, for TLS, rediss://")
 	}
 	s.tls = scheme == "rediss"
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 { // the library wants more characters encoded than redis-cli
@@ -188,13 +188,13 @@ func parseURL(text string) (s server, db string, err error) {
 		s.user, err = url.PathUnescape(user)
 		s.password, bad = url.PathUnescape(password)
 		if err != nil || bad != nil {
-			return s, "", errors.New("the URL's user or password has a % that isn't followed by two hexadecimal digits: %25 stands for it")
+			return s, "", errors.New("invalid server URL: a % in the user or password must be followed by two hexadecimal digits (write %25 for a literal %)")
 		}
 		rest = rest[at+1:]
 	}
 	u, err := url.Parse(scheme + "://" + rest)
 	if err != nil || u.Hostname() == "" {
-		return s, "", errors.New("the URL of a server has the form redis://user:password@host:port")
+		return s, "", errors.New("invalid server URL: expected redis://user:password@host:port")
 	}
 	s.addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379"))
 	return s, strings.Trim(u.Path, "/"), nil
@@ -221,7 +221,7 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 		case errors.Is(err, io.EOF) && line != "": // a file without an end of line
 			err = nil
 		case errors.Is(err, io.EOF):
-			err = errors.New("there is no terminal to ask at, and standard input is empty")
+			err = errors.New("standard input is empty and is not a terminal")
 		}
 		return answer{strings.TrimRight(line, "\r\n"), err}
 	}

@@ -24,12 +24,12 @@ func TestParseServer(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"http://me:secret@h":       "begins with redis://",
+		"http://me:secret@h":       "must start with redis://",
 		"redis://me:secret%zz@h":   "hexadecimal",
-		"redis://me:secret@":       "has the form",
-		"redis://me:secret@h:port": "has the form",
+		"redis://me:secret@":       "expected redis://user",
+		"redis://me:secret@h:port": "expected redis://user",
 		"redis://me:secret@h/3":    "names a database",
-		"redis://":                 "has the form",
+		"redis://":                 "expected redis://user",
 	} {
 		if _, err := parseServer(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v, want %q", text, err, want)
@@ -82,8 +82,8 @@ func TestAccess(t *testing.T) {
 	for args, want := range map[string]string{
 		"--from h:1 -u redis://h:2":          "both name a server",
 		"--from h:1 --user me":               "--user needs a password",
-		"--from h:1 --cert c":                "--tls is missing",
-		"--from h:1 --tls --key k":           "belong together",
+		"--from h:1 --cert c":                "--cert requires --tls",
+		"--from h:1 --tls --key k":           "must be given together",
 		"--from h:1 --tls --cacert /missing": "/missing",
 		"--from h":                           "missing port",
 	} {

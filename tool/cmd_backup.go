@@ -75,10 +75,10 @@ func takeBackup(f *call) action {
 			return err
 		}
 		if series.Name == "" && given(f, "series", "keep") {
-			return misused(f, "--keep is about a series, and --series names it")
+			return misused(f, "--keep requires --series, and the series name must not be empty")
 		}
 		if series.Name != "" && *force {
-			return misused(f, "--series replaces nothing: leave out --force")
+			return misused(f, "--force cannot be combined with --series, which never overwrites a backup")
 		}
 		series.Keep = keep.keep
 		defer keep.warn(progress) // last, where the end of a log shows it
@@ -150,7 +150,7 @@ func restoreBackup(f *call) action {
 	f.Func("identity", identityUsage, add(&keys))
 	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
 		if !to.named() {
-			return misused(f, "where to? Neither --to nor -u, -h or -p is there")
+			return misused(f, "no target server: pass --to, -u, -h, -p or -s")
 		}
 		if err := from.complete(*series, progress, to.quiet); err != nil {
 			return err
@@ -176,13 +176,13 @@ func restoreBackup(f *call) action {
 			Identities: identities, Progress: progress})
 		if err != nil {
 			if r != nil && r.Written > 0 {
-				err = fmt.Errorf("%w (%d keys were restored before: --replace restores them again)", err, r.Written)
+				err = fmt.Errorf("%w (%d keys were already restored: pass --replace when you retry)", err, r.Written)
 			}
 			return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
 		}
 		fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Written, r.Keys, a.Addr)
 		if r.Pieces > 0 {
-			fmt.Fprintf(out, "in pieces, as they are large: %d\n", r.Pieces)
+			fmt.Fprintf(out, "large keys restored in parts: %d\n", r.Pieces)
 		}
 		printBackupTook(out, r.Manifest)
 		fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
@@ -198,7 +198,7 @@ func restoreBackup(f *call) action {
 		case !*users:
 			return failed
 		case failed != nil:
-			return errors.Join(failed, errors.New("quorate restore: users are restored only when all else is in order: they stay as they are"))
+			return errors.Join(failed, errors.New("quorate restore: the users were not restored, because restoring the data did not fully succeed"))
 		}
 		return restoreUsers(ctx, out, r)
 	}
@@ -207,18 +207,18 @@ func restoreBackup(f *call) action {
 // restoreUsers is the last step: with it the access may end.
 func restoreUsers(ctx context.Context, out io.Writer, r *backup.Restored) error {
 	u, err := r.RestoreUsers(ctx)
-	fmt.Fprintf(out, "users: %d, of whom %d were set and %d were there\n", u.Users, u.Set, u.There)
+	fmt.Fprintf(out, "users: %d, of which %d were restored and %d already existed\n", u.Users, u.Set, u.There)
 	if err != nil {
 		return fmt.Errorf("quorate restore: %w", err)
 	}
 	if u.Set > 0 && u.Forgets {
-		fmt.Fprintln(out, "the server forgets them at its end, unless ACL SAVE (with an aclfile) or CONFIG REWRITE follows")
+		fmt.Fprintln(out, "to keep these users after a restart, run ACL SAVE (with an aclfile) or CONFIG REWRITE")
 	}
 	if len(u.Busy) > 0 {
-		err = fmt.Errorf("quorate restore: users that have come meanwhile, and not as in the backup: %s; --replace replaces them", strings.Join(u.Busy, ", "))
+		err = fmt.Errorf("quorate restore: these users were created during the restore and differ from the backup: %s; pass --replace to overwrite them", strings.Join(u.Busy, ", "))
 	}
 	if len(u.Differ) > 0 {
-		err = errors.Join(err, fmt.Errorf("quorate restore: users that were set, and whom the server shows otherwise than the backup: %s", strings.Join(u.Differ, ", ")))
+		err = errors.Join(err, fmt.Errorf("quorate restore: these users were restored, but the server's definitions differ from the backup: %s", strings.Join(u.Differ, ", ")))
 	}
 	return err
 }
@@ -228,7 +228,7 @@ func busy(r *backup.Restored) error {
 	if r.Busy == 0 && r.BusyLibs == 0 {
 		return nil
 	}
-	return fmt.Errorf("quorate restore: not restored, as they are there already: %d keys, %d function libraries; --replace replaces them", r.Busy, r.BusyLibs)
+	return fmt.Errorf("quorate restore: skipped because they already exist: %d keys, %d function libraries; pass --replace to overwrite them", r.Busy, r.BusyLibs)
 }
 
 func verifyBackup(f *call) action {
@@ -319,7 +319,7 @@ func printVerified(out io.Writer, source string, v *backup.Verified) error {
 
 func printBackupTook(out io.Writer, m *backup.Manifest) {
 	if m == nil {
-		fmt.Fprintln(out, "backup took: not known, the file is no backup of Quorate")
+		fmt.Fprintln(out, "backup took: unknown, because Quorate did not write this file")
 	} else {
 		fmt.Fprintf(out, "backup took: %s\n", millis(m.TookMs))
 	}
@@ -340,7 +340,7 @@ func printComparison(out io.Writer, name string, c *backup.Comparison) error {
 	if c.Same() {
 		return nil
 	}
-	return fmt.Errorf("quorate %s: the server doesn't have everything as it was (where clients write, keys that have changed since are to be expected)", name)
+	return fmt.Errorf("quorate %s: the server's data differs from the backup (this is expected for keys that clients have changed since)", name)
 }
 
 func millis(n int64) string { return (time.Duration(n) * time.Millisecond).String() }

@@ -137,7 +137,7 @@ func parseCLI(args []string) (c *cliCall, command []string, err error) {
 		i := slices.IndexFunc(cliOptions, func(o cliOption) bool { return slices.Contains(o.names, name) })
 		switch {
 		case slices.Contains(cliElsewhere, name):
-			return nil, nil, fmt.Errorf("%s isn't in this program: Redis's own redis-cli has it, and much of --cluster is in \"quorate cluster\"", name)
+			return nil, nil, fmt.Errorf("%s is not supported: use Redis's own redis-cli, or \"quorate cluster\" for most of --cluster", name)
 		case name == "-h" && len(args) == 1:
 			c.wantHelp = true
 			return c, nil, nil
@@ -168,7 +168,7 @@ func (c *cliCall) check() error {
 	case c.lastFromInput && c.tag != "":
 		return errors.New("Options -x and -X are mutually exclusive.")
 	case !c.tls && (c.insecure || c.sni != "" || c.identity != certs.Identity{} || c.trust != certs.Trust{}):
-		return errors.New("an option for TLS is there, and --tls is missing") // else a password goes out in the clear
+		return errors.New("the TLS options require --tls") // else a password goes out in the clear
 	}
 	return nil
 }

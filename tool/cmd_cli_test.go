@@ -29,7 +29,7 @@ func TestParseCLI(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"--bigkeys": "Redis's own", "--foo": "Unrecognized option", "-p": "Unrecognized option", "-p x": "Invalid server port.", "-n x": "-n needs a number", "-p 70000": "Invalid server port",
-		"-u redis://me:secret@h/db": "-u needs a number", "--cacert f ping": "--tls is missing", "-c -s f ping": "exclusive", "-x -X t get": "exclusive",
+		"-u redis://me:secret@h/db": "-u needs a number", "--cacert f ping": "require --tls", "-c -s f ping": "exclusive", "-x -X t get": "exclusive",
 	} {
 		if _, _, err := parseCLI(strings.Fields(line)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v, want %q", line, err, want)

@@ -146,7 +146,7 @@ func clusterMove(c *call) action {
 				continue
 			}
 			if len(words) > 0 || *to != "" {
-				return misused(f.call, "--%s takes a move and nothing else", strings.ToLower(how))
+				return misused(f.call, "--%s cannot be combined with slots or --to", strings.ToLower(how))
 			}
 			return f.on(ctx, func(c *operate.Cluster) error { return c.Steer(ctx, *name, how) })
 		}
@@ -171,11 +171,11 @@ type weights map[string]float64
 func (w weights) set(text string) error {
 	at := strings.LastIndexByte(text, '=')
 	if at < 1 {
-		return errors.New("it has the form NODE=N")
+		return errors.New("expected NODE=N")
 	}
 	n, err := strconv.ParseFloat(text[at+1:], 64)
 	if err != nil || !(n >= 0 && n <= 1e6) {
-		return errors.New("the weight is a number from 0 to 1000000")
+		return errors.New("the weight must be a number from 0 to 1000000")
 	}
 	w[text[:at]] = n
 	return nil
@@ -203,14 +203,14 @@ func clusterShards(c *call) action {
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		count, err := strconv.Atoi(words[0])
 		if err != nil || count < 1 {
-			return fmt.Errorf("quorate cluster shards: %q is no number of shards", words[0])
+			return fmt.Errorf("quorate cluster shards: invalid number of shards %q: expected 1 or more", words[0])
 		}
 		o, err := moveOptions(f, *rate, *detach)
 		if err != nil {
 			return err
 		}
 		if !slices.Contains([]string{"", "dense", "sparse"}, *placement) {
-			return misused(f.call, "--placement is dense or sparse")
+			return misused(f.call, "--placement must be dense or sparse")
 		}
 		return f.on(ctx, func(c *operate.Cluster) error {
 			if *placement != "" {

@@ -14,7 +14,7 @@ func clusterRecover(c *call) action {
 	yes := f.Bool("yes", false, "Do not ask for confirmation")
 	return func(ctx context.Context, words []string, out, _ io.Writer) error {
 		if *all == (len(words) > 0) {
-			return misused(f.call, "name the shards, or say --all")
+			return misused(f.call, "either name the shards or pass --all")
 		}
 		return f.on(ctx, func(c *operate.Cluster) error {
 			return c.Recover(ctx, operate.RecoverOptions{Groups: words, Empty: *empty, Confirm: func() error {

@@ -47,7 +47,7 @@ func asBytes(text string) (any, error) { return parseMemory(strings.ToLower(text
 func asNumber(text string) (any, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, errors.New("it isn't a number")
+		return nil, errors.New("expected a number")
 	}
 	return n, nil
 }
@@ -55,7 +55,7 @@ func asNumber(text string) (any, error) {
 func asTruth(text string) (any, error) {
 	is, known := map[string]bool{"true": true, "yes": true, "false": false, "no": false}[strings.ToLower(text)]
 	if !known {
-		return nil, errors.New("it is true or false")
+		return nil, errors.New("expected true or false")
 	}
 	return is, nil
 }
@@ -91,7 +91,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	})
 	if !create {
 		refused("there are no modules", "update-module", "update-db-config-modules")
-		refused("instances agree on their features by themselves", "featureset-version")
+		refused("instances negotiate their features automatically", "featureset-version")
 		return w
 	}
 	field(w.config, "port", "The database's `port` in all clusters. By default, each cluster chooses one", asNumber)
@@ -113,7 +113,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 func (w *crdbWish) read(text []byte) error {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(text, &fields) != nil {
-		return errors.New(`it isn't an object in JSON, such as {"shards_count": 2}`)
+		return errors.New(`expected a JSON object, such as {"shards_count": 2}`)
 	}
 	for name, value := range fields {
 		w.given[name] = value
@@ -151,7 +151,7 @@ func (c *crdbCall) credentials(w *crdbWish) {
 		}
 		id, err := strconv.Atoi(parts["id"])
 		if err != nil {
-			return errors.New("id= is the number of an instance")
+			return errors.New("id= must be the number of an instance")
 		}
 		w.instances = append(w.instances, map[string]any{"id": id, "cluster": cluster})
 		return nil
@@ -165,7 +165,7 @@ var partName = regexp.MustCompile(`(?:^|,)(id|fqdn|url|username|password|replica
 func clusterOf(text string) (parts map[string]string, cluster map[string]any, err error) {
 	found := partName.FindAllStringSubmatchIndex(text, -1)
 	if len(found) == 0 || found[0][0] != 0 {
-		return nil, nil, errors.New("it has parts such as username=E-MAIL, with commas between them")
+		return nil, nil, errors.New("expected NAME=VALUE pairs separated by commas, such as username=EMAIL")
 	}
 	parts = map[string]string{}
 	for i, at := range found {
@@ -174,12 +174,12 @@ func clusterOf(text string) (parts map[string]string, cluster map[string]any, er
 			end = found[i+1][0]
 		}
 		if _, twice := parts[name]; twice {
-			return nil, nil, fmt.Errorf("%s= stands there twice", name)
+			return nil, nil, fmt.Errorf("%s= is given twice", name)
 		}
 		parts[name] = text[at[1]:end]
 	}
 	if parts["client_cert"]+parts["client_key"]+parts["trusted_ca"] != "" {
-		return nil, nil, errors.New("managers know users by their passwords, not by certificates: give username= and password=")
+		return nil, nil, errors.New("client certificates are not supported: give username= and password=")
 	}
 	return parts, map[string]any{
 		"name": parts["fqdn"], "url": parts["url"], "replication_endpoint": parts["replication_endpoint"], "replication_tls_sni": parts["replication_tls_sni"],

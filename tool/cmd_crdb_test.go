@@ -26,12 +26,12 @@ func TestCRDBMisuse(t *testing.T) {
 		"crdb delete":                           "--crdb-guid is missing",
 		"crdb create --name a":                  "--memory-size is missing",
 		create + "password=hidden":              "fqdn= is missing",
-		create + "host=a,password=hidden":       "with commas",
+		create + "host=a,password=hidden":       "separated by commas",
 		create + "fqdn=a, password=hidden":      "unexpected argument",
-		create + "fqdn=a,client_key=hidden":     "not by certificates",
+		create + "fqdn=a,client_key=hidden":     "certificates are not supported",
 		create + "fqdn=a --encryption perhaps":  "true or false",
 		create + "fqdn=a --with-module name=x":  "no modules",
-		create + "fqdn=a --default-db-config [": "isn't an object",
+		create + "fqdn=a --default-db-config [": "expected a JSON object",
 	} {
 		if err := c.Run(t.Context(), strings.Fields(words), io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v, want %q", words, err, want)

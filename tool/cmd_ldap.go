@@ -16,7 +16,7 @@ func testDirectory(f *call) action {
 	without := f.Bool("no-password", false, "Only look up the user's permissions, without prompting for a password")
 	return func(ctx context.Context, words []string, out, progress io.Writer) error {
 		if *file != "" && from.named() {
-			return misused(f, "-c names a file, and another option a server")
+			return misused(f, "-c cannot be combined with an option that names a server")
 		}
 		source, err := openDirectory(ctx, *file, from)
 		if err != nil {
@@ -25,8 +25,8 @@ func testDirectory(f *call) action {
 		defer source.Close()
 		password := ""
 		if !*without {
-			if password, err = askSecret(ctx, progress, "Password of "+words[0]+": "); err != nil {
-				return fmt.Errorf("quorate ldap test: read the password: %w (--no-password does without)", err)
+			if password, err = askSecret(ctx, progress, "Password for "+words[0]+": "); err != nil {
+				return fmt.Errorf("quorate ldap test: read the password: %w (pass --no-password to test without one)", err)
 			}
 		}
 		if err := source.Test(ctx, words[0], password, out); err != nil {

@@ -28,7 +28,7 @@ func runManager(f *call) action {
 	peer := f.String("peer", "", "Contact the cluster at this `address` of another machine. Needed only if all addresses have changed and no host name resolves to another machine")
 	return func(ctx context.Context, _ []string, _, progress io.Writer) error {
 		if *offset < 0 || *offset > state.MaxPortOffset {
-			return misused(f, "--port-offset: %d isn't from 0 to %d", *offset, state.MaxPortOffset)
+			return misused(f, "invalid --port-offset %d: expected 0 to %d", *offset, state.MaxPortOffset)
 		}
 		var peers []string
 		if *peer != "" {
@@ -55,7 +55,7 @@ func runManager(f *call) action {
 func parseMemory(text string) (int64, error) {
 	bytes, err := config.ParseMemory(text)
 	if err != nil || text == "" || text[0] < '0' || text[0] > '9' {
-		return 0, errors.New("it isn't a number of bytes, such as 1gb")
+		return 0, errors.New("expected a size, such as 1gb")
 	}
 	return bytes, nil
 }

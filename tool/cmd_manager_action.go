@@ -22,7 +22,7 @@ func managerAction(c *call) action {
 	f.Func("set", "Pass the setting `NAME=VALUE` to the job. Can be repeated", func(v string) error {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
-			return errors.New("it has no =")
+			return errors.New("expected NAME=VALUE")
 		}
 		job.Settings[name] = value
 		return nil
@@ -31,7 +31,7 @@ func managerAction(c *call) action {
 		words = append(words, "", "")
 		action, which := words[0], words[1]
 		if action != "run" && (*database != "" || job.Machine != 0 || len(job.Settings) > 0) {
-			return misused(f.call, "--database, --machine and --set belong to \"run\"")
+			return misused(f.call, "--database, --machine and --set apply only to \"run\"")
 		}
 		c, err := f.client(ctx, false)
 		if err != nil {

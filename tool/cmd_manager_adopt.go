@@ -29,12 +29,12 @@ func managerAdopt(c *call) action {
 	f.BoolVar(&a.NewCertificate, "new-certificate", false, "After the adoption, present certificates issued by the cluster's CA (ca.pem in a manager's directory)")
 	return func(ctx context.Context, words []string, _, progress io.Writer) error {
 		if a.Address = words[0]; a.Name == "" {
-			return misused(f.call, "how is the database to be called? --name NAME")
+			return misused(f.call, "--name is missing")
 		}
 		var err error
 		if *protected {
 			if f.ask {
-				return misused(f.call, "--client-password and --askpass both read a password: give the other one as QUORATE_MANAGER_PASSWORD")
+				return misused(f.call, "--client-password cannot be combined with --askpass: put your own password in QUORATE_MANAGER_PASSWORD")
 			}
 			if a.Password, err = readPassword(ctx, progress, cmp.Or(a.User, "default")+" at "+a.Address, false); err != nil {
 				return f.failed(fmt.Errorf("read the password: %w", err))

@@ -25,11 +25,11 @@ func managerAlerts(c *call) action {
 		case action == "set" && len(rest) == 0 && !*secret:
 			return misused(f.call, "missing argument NAME=VALUE")
 		case *secret && (action != "set" || *database != ""):
-			return misused(f.call, "--smtp-password belongs to \"set\", and no database has one")
+			return misused(f.call, "--smtp-password applies only to \"set\" without --database")
 		case *database != "" && action != "settings" && action != "set":
-			return misused(f.call, "--database belongs to \"settings\" and \"set\"")
+			return misused(f.call, "--database applies only to \"settings\" and \"set\"")
 		case *secret && f.ask:
-			return misused(f.call, "the mail server's password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
+			return misused(f.call, "--smtp-password cannot be combined with --askpass: put your own password in QUORATE_MANAGER_PASSWORD")
 		}
 		var password string
 		var err error
@@ -73,7 +73,7 @@ func (f *askFlags) listAlerts(ctx context.Context, c *remote.Client) error {
 		return f.answer(ctx, c, remote.AlertsPath, "")
 	}
 	if len(a.Held) == 0 {
-		fmt.Fprintln(f.out, "There is no alert.")
+		fmt.Fprintln(f.out, "There are no active alerts.")
 	} else if err := a.Table().Write(f.out); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (f *askFlags) setAlerts(ctx context.Context, c *remote.Client, database int
 	for _, word := range words {
 		name, value, ok := strings.Cut(word, "=")
 		if !ok || name == "" {
-			return fmt.Errorf("%q isn't NAME=VALUE, such as bdb_size=90", word)
+			return fmt.Errorf("invalid setting %q: expected NAME=VALUE, such as bdb_size=90", word)
 		}
 		all[name] = value
 	}
@@ -110,7 +110,7 @@ func (f *askFlags) setAlerts(ctx context.Context, c *remote.Client, database int
 	if err := c.SetAlerts(ctx, database, all); err != nil {
 		return err
 	}
-	return f.answer(ctx, c, "", "It is set. Whether people are reached says: quorate manager alerts test")
+	return f.answer(ctx, c, "", "The settings are saved. To test notifications, run: quorate manager alerts test")
 }
 
 // subscribe has somebody get mails about some things, and no others.
@@ -137,9 +137,9 @@ func (f *askFlags) subscribe(ctx context.Context, c *remote.Client, user string,
 	if err := c.Keep(ctx, "user", u.ID, map[string]any{"email_alerts": len(about) > 0, "cluster_email_alerts": cluster, "bdbs_email_alerts": databases}); err != nil {
 		return err
 	}
-	text := " gets no mails."
+	text := " receives no alert mails."
 	if len(about) > 0 {
-		text = " gets mails about: " + strings.Join(about, ", ") + "."
+		text = " receives alert mails about: " + strings.Join(about, ", ") + "."
 	}
 	return f.answer(ctx, c, "", remote.Clean(user+text))
 }
@@ -162,7 +162,7 @@ func (f *askFlags) testAlerts(ctx context.Context, c *remote.Client, way, email 
 			fmt.Fprintf(f.out, "%-8s %-20s %s\n", remote.Clean(s.Way), remote.Clean(s.Step), cmp.Or(remote.Clean(s.Text), "ok"))
 		}
 		if !s.OK {
-			err = errors.Join(err, fmt.Errorf("%s: can't %s", remote.Clean(s.Way), remote.Clean(s.Step)))
+			err = errors.Join(err, fmt.Errorf("%s: cannot %s", remote.Clean(s.Way), remote.Clean(s.Step)))
 		}
 	}
 	return err

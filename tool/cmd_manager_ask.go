@@ -60,7 +60,7 @@ func (f *askFlags) client(ctx context.Context, login bool) (*remote.Client, erro
 		}
 	}
 	if (login || f.Server != "") && (f.User == "" || f.Password == "") {
-		return nil, errors.New("a user of the cluster is needed: --user NAME and --askpass")
+		return nil, errors.New("this command needs a login: pass --user NAME and --askpass")
 	}
 	return remote.Open(f.Access)
 }
@@ -164,7 +164,7 @@ func (f *askFlags) show(ctx context.Context, section string) error {
 // monitoring expects.
 type unwell struct{}
 
-func (unwell) Error() string   { return "clients aren't served" }
+func (unwell) Error() string   { return "at least one database is unavailable" }
 func (unwell) ExitStatus() int { return 2 }
 
 // membership adds the flags about a machine that comes to a cluster.
@@ -183,8 +183,8 @@ func managerCreate(c *call) action {
 	f.membership(&m)
 	f.StringVar(&m.Name, "name", "cluster.local", "The cluster's domain `name` (default cluster.local)")
 	return func(ctx context.Context, _ []string, _, _ io.Writer) error {
-		return f.failed(f.enter(ctx, &m, (*remote.Client).Create, "The cluster "+m.Name+" has this machine. On others type: quorate manager join ADDRESS --user "+f.User+
-			" --askpass\nA database: quorate manager database create db-1 --memory 1gb --client-password"))
+		return f.failed(f.enter(ctx, &m, (*remote.Client).Create, "Created the cluster "+m.Name+". To add another machine, run there: quorate manager join ADDRESS --user "+f.User+
+			" --askpass\nTo create a database, run: quorate manager database create db-1 --memory 1gb --client-password"))
 	}
 }
 
@@ -193,7 +193,7 @@ func managerJoin(c *call) action {
 	f.membership(&m)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		m.Nodes = words
-		return f.failed(f.enter(ctx, &m, (*remote.Client).Join, "This machine is in the cluster: quorate manager status"))
+		return f.failed(f.enter(ctx, &m, (*remote.Client).Join, "This machine has joined the cluster. To check it, run: quorate manager status"))
 	}
 }
 
@@ -231,8 +231,8 @@ func managerMachine(c *call) action {
 		if err != nil {
 			return f.failed(err)
 		}
-		percent := func(n int, why string) { f.tell(cmp.Or(why, fmt.Sprintf("%d%% of its copies have moved", n))) }
-		text := fmt.Sprintf("Machine %d takes databases again.", id)
+		percent := func(n int, why string) { f.tell(cmp.Or(why, fmt.Sprintf("%d%% of its replicas have moved", n))) }
+		text := fmt.Sprintf("Machine %d can host databases again.", id)
 		switch way {
 		case "remove":
 			err, text = c.Remove(ctx, id, f.wait, percent), fmt.Sprintf("Machine %d has left the cluster.", id)
@@ -240,7 +240,7 @@ func managerMachine(c *call) action {
 			_, err = c.Maintain(ctx, id, false, f.wait, percent)
 		default:
 			text, err = c.Maintain(ctx, id, true, f.wait, percent)
-			text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and gets no databases until \"quorate manager machine maintenance %[1]d off\".", id))
+			text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and hosts no databases until you run \"quorate manager machine maintenance %[1]d off\".", id))
 		}
 		if err != nil {
 			return f.failed(err)

@@ -30,7 +30,7 @@ func managerAuthority(c *call) action {
 		}
 		text := a.Text
 		if a.Reason != "" {
-			text += "\nIt waits " + a.Reason + "."
+			text += "\nThe replacement is waiting " + a.Reason + "."
 		}
 		return f.failed(f.answer(ctx, c, remote.AuthorityPath, text))
 	}

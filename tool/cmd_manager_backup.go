@@ -35,7 +35,7 @@ func backupFlags(f *call, fields map[string]any) (to *string) {
 			}
 		}
 		if time.Duration(keep)%day != 0 {
-			return errors.New("it is a number of days or weeks, such as 30d")
+			return errors.New("expected a whole number of days or weeks, such as 30d")
 		}
 		fields["backup_history"] = int(time.Duration(keep) / day)
 		return nil
@@ -100,7 +100,7 @@ func (f *askFlags) selection() (fields map[string]any, err error) {
 		case strings.TrimSpace(value) == "":
 			err = misused(f.call, "--%s is empty: give a value, or omit the option", set.Name)
 		case fields[field] != nil:
-			err = misused(f.call, "--backup and --series exclude each other")
+			err = misused(f.call, "--backup cannot be combined with --series")
 		case field == "time":
 			at, bad := parseTimestamp(value)
 			if fields[field] = at.UTC(); bad != nil {
@@ -229,7 +229,7 @@ func databaseImport(c *call) action {
 		case len(from) == 0:
 			return misused(f.call, "--from is missing")
 		case !*yes:
-			return misused(f.call, "this deletes all that %q has now, and then imports the files: add --yes", remote.Clean(d.Name))
+			return misused(f.call, "importing deletes all current data of %q: add --yes to confirm", remote.Clean(d.Name))
 		}
 		selection, err := f.selection()
 		if err != nil {
@@ -260,9 +260,9 @@ func databaseRestore(c *call) action {
 		case err != nil:
 			return err
 		case *at != "" && *which != "", *replace && *as != "":
-			return misused(f.call, "--at and --backup exclude each other, as do --as and --replace")
+			return misused(f.call, "--at cannot be combined with --backup, nor --as with --replace")
 		case *replace && !*yes:
-			return misused(f.call, "this deletes all that %q has now: add --yes, or leave out --replace for a new database beside it", remote.Clean(d.Name))
+			return misused(f.call, "--replace deletes all current data of %q: add --yes to confirm, or omit --replace to restore into a new database", remote.Clean(d.Name))
 		}
 		wanted, err := f.selection()
 		if err != nil {
@@ -292,15 +292,15 @@ func (f *askFlags) lastBackup(ctx context.Context, c *remote.Client, d *remote.D
 	case err != nil:
 		return err
 	case b.Place == "" && wanted:
-		return fmt.Errorf("%s has no place for backups, and stays as it is. Either: quorate manager database export %s --to PLACE", remote.Clean(d.Name), remote.Clean(d.Name))
+		return fmt.Errorf("%s was not deleted, because it has no backup location for --backup. To save its data first, run: quorate manager database export %s --to LOCATION", remote.Clean(d.Name), remote.Clean(d.Name))
 	case b.Place == "":
 		return nil
 	case !wanted:
-		return fmt.Errorf("%s has a place for backups, and stays as it is: add --backup for a last one there, or --no-backup", remote.Clean(d.Name))
+		return fmt.Errorf("%s was not deleted, because it has a backup location: add --backup to take a final backup, or --no-backup to skip it", remote.Clean(d.Name))
 	}
 	a, err := c.BackUp(ctx, d.ID, true, f.tell)
 	if err != nil {
-		return fmt.Errorf("there is no last backup, and the database stays as it is: %w", err)
+		return fmt.Errorf("the final backup failed, so the database was not deleted: %w", err)
 	}
 	f.tell(remote.Clean(a.About.Text))
 	return nil

@@ -13,7 +13,7 @@ func managerCopy(c *call) action {
 	to := f.Int("to", 0, "Move the replicas to the `machine` with this number")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		if (words[0] == "move") != (*to > 0) {
-			return misused(f.call, "--to names the machine for move, as in: move 101 --to 4")
+			return misused(f.call, "--to MACHINE is required for \"move\" and applies only there, as in: move 101 --to 4")
 		}
 		ids, err := remote.ShardIDs(words[1:])
 		if err != nil {
@@ -27,9 +27,9 @@ func managerCopy(c *call) action {
 		if err != nil {
 			return f.failed(err)
 		}
-		what, text := "failover", "Another copy is the primary."
+		what, text := "failover", "Another replica is now the primary."
 		if words[0] == "move" {
-			what, text = "migrate", "That is on machine "+strconv.Itoa(*to)+" now."
+			what, text = "migrate", "Moved to machine "+strconv.Itoa(*to)+"."
 		}
 		begun := false
 		progressed := func(text string) {

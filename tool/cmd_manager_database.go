@@ -22,7 +22,7 @@ func databaseFlags(f *call) map[string]any {
 		f.Func(name, usage, func(v string) error {
 			n, err := strconv.Atoi(v)
 			if err != nil {
-				return errors.New("it isn't a number")
+				return errors.New("expected a number")
 			}
 			fields[field] = n
 			return nil
@@ -48,7 +48,7 @@ func databaseFlags(f *call) map[string]any {
 	f.Func("set", "Set any other API field, as `FIELD=VALUE`, such as aof_policy=appendfsync-every-sec. Can be repeated", func(v string) error {
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
-			return errors.New("it has no =")
+			return errors.New("expected NAME=VALUE")
 		}
 		fields[name] = remote.Value(name, value)
 		return nil
@@ -90,21 +90,21 @@ func managerDatabase(c *call) action {
 		case which == "":
 			return misused(f.call, "the database name is empty (is a shell variable unset?)")
 		case action == "delete" && !*yes:
-			return misused(f.call, "this deletes %q with its data for good: add --yes", which)
+			return misused(f.call, "this permanently deletes %q and its data: add --yes to confirm", which)
 		case action != "backup" && *to != "" || *force && *to == "":
-			return misused(f.call, "--to is for a backup, and --force for one with --to")
+			return misused(f.call, "--to applies only to \"backup\", and --force requires --to")
 		case action != "delete" && (*last || *unsaved) || *last && *unsaved:
-			return misused(f.call, "--backup or --no-backup belongs to \"delete\"")
+			return misused(f.call, "--backup and --no-backup apply only to \"delete\", and cannot be combined")
 		case *protect && *open:
-			return misused(f.call, "--client-password and --no-client-password exclude each other")
+			return misused(f.call, "--client-password cannot be combined with --no-client-password")
 		case action != "create" && action != "change" && (len(fields) > 0 || *saved != "" || *open || *protect && !about):
-			return misused(f.call, "%s changes nothing else: what else is to change belongs to \"change\"", action)
+			return misused(f.call, "%s does not change settings: use \"quorate manager database change\"", action)
 		case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
-			return misused(f.call, "what is to change? For example --memory 2gb")
+			return misused(f.call, "nothing to change: pass an option such as --memory 2gb")
 		case *of != "" && (action != "create" || fields["region"] == nil || f.ask):
-			return misused(f.call, "--of belongs to \"create\" with --region. It reads a secret from here, so not with --askpass")
+			return misused(f.call, "--of applies only to \"create\" with --region, and cannot be combined with --askpass")
 		case (*protect || about) && f.ask:
-			return misused(f.call, "the clients' password and --askpass are both read from here: give the other one as QUORATE_MANAGER_PASSWORD")
+			return misused(f.call, "--askpass cannot be used when the command reads a client password: put your own password in QUORATE_MANAGER_PASSWORD")
 		}
 		if action == "backup" {
 			return f.failed(f.backup(ctx, which, *to, *force))
@@ -120,7 +120,7 @@ func managerDatabase(c *call) action {
 		if *protect || about {
 			password, err := readPassword(ctx, progress, "clients of "+which, action != "remove-password")
 			if errors.Is(err, errNoPassword) && !about {
-				err = fmt.Errorf("%w: --no-client-password has everybody who reaches the port use the database", err)
+				err = fmt.Errorf("%w: to allow access without a password, pass --no-client-password", err)
 			}
 			if err != nil {
 				return f.failed(err)
@@ -159,9 +159,9 @@ func (f *askFlags) database(ctx context.Context, c *remote.Client, action, which
 	case "upgrade":
 		d, err = c.UpgradeDatabase(ctx, d.ID, f.wait, f.tell)
 	case "add-password":
-		also = "\nClients can have the new password, and go on with the old one. When all have the new one: quorate manager database remove-password " + which
+		also = "\nBoth passwords are now valid. Once all clients use the new one, run: quorate manager database remove-password " + which
 		if d.Open {
-			also = "\nClients need this password now: there was none before."
+			also = "\nClients need this password from now on: the database had none before."
 		}
 		d, err = c.AddPassword(ctx, d.ID, fields[remote.ClientPassword], f.wait, f.tell)
 	case "remove-password":

@@ -55,7 +55,7 @@ func databaseSlow(c *call) action {
 			if err := c.ForgetSlow(ctx, d.ID); err != nil {
 				return f.failed(err)
 			}
-			return f.answer(ctx, c, "", "The slow commands of "+remote.Clean(d.Name)+" are forgotten.")
+			return f.answer(ctx, c, "", "The slow log of "+remote.Clean(d.Name)+" is cleared.")
 		}
 		s, err := c.Slow(ctx, d.ID, *last, *search)
 		switch {
@@ -65,10 +65,10 @@ func databaseSlow(c *call) action {
 			return f.print(s)
 		}
 		for machine, why := range s.Unanswered {
-			f.tell(fmt.Sprintf("machine %s doesn't say its own: %s", remote.Clean(machine), remote.Clean(why)))
+			f.tell(fmt.Sprintf("cannot read the slow log on machine %s: %s", remote.Clean(machine), remote.Clean(why)))
 		}
 		if len(s.Commands) == 0 {
-			_, err := fmt.Fprintln(out, "There is none.")
+			_, err := fmt.Fprintln(out, "There are no entries.")
 			return err
 		}
 		return s.Table().Write(out)
@@ -127,7 +127,7 @@ func databaseRefused(c *call) action {
 		case f.json:
 			return f.print(all)
 		case len(all) == 0:
-			_, err := fmt.Fprintln(out, "There is none.")
+			_, err := fmt.Fprintln(out, "There are no entries.")
 			return err
 		}
 		return remote.RefusedTable(all).Write(out)

@@ -41,12 +41,12 @@ func TestReadPassword(t *testing.T) {
 		typed, want, prompts string
 		fresh                bool
 	}{
-		{"secret\n", "secret", "Password of clients of a: ", false},
-		{"secret\nsecret\n", "secret", "New password of clients of a: \nThe same again: ", true},
-		{"secret\nsecre\n", "two different passwords", "The same again: ", true},
-		{"\n", "empty", "Password of clients of a: ", false},
-		{"\n", "empty", "New password of clients of a: ", true},
-		{"p\xe4ss\n", "UTF-8", "Password of clients of a: ", false},
+		{"secret\n", "secret", "Password for clients of a: ", false},
+		{"secret\nsecret\n", "secret", "New password for clients of a: \nRepeat the password: ", true},
+		{"secret\nsecre\n", "do not match", "Repeat the password: ", true},
+		{"\n", "empty", "Password for clients of a: ", false},
+		{"\n", "empty", "New password for clients of a: ", true},
+		{"p\xe4ss\n", "UTF-8", "Password for clients of a: ", false},
 	} {
 		keys, prompts := terminal(t), &typist{lines: strings.SplitAfter(one.typed, "\n")}
 		prompts.keys = keys

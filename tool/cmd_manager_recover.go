@@ -28,7 +28,7 @@ func managerRecover(c *call) action {
 		case f.json:
 			return f.print(r)
 		case r.Needed:
-			return f.answer(ctx, c, "", r.Describe()+"\nNothing has changed: --yes does it.")
+			return f.answer(ctx, c, "", r.Describe()+"\nNothing was changed. To carry out this plan, add --yes.")
 		}
 		return f.answer(ctx, c, "", strings.TrimSpace(r.Describe()+"\nThere is nothing to recover."))
 	}

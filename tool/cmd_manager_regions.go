@@ -25,20 +25,20 @@ func managerRegions(c *call) action {
 			order = words[1]
 			field, known := regionOrders[order]
 			if !known || (field != "") != (len(words) == 3) {
-				return misused(f.call, "behind the DATABASE type nothing, or secret, home REGION, home ALL, unhome PATTERN, promote, remove REGION, join HOST:PORT or leave")
+				return misused(f.call, "invalid action: expected secret, home REGION, home ALL, unhome PATTERN, promote, remove REGION, join HOST:PORT or leave")
 			}
 			if field != "" {
 				fields[field] = words[2]
 			}
 		}
 		if *keys != "" && order != "home" {
-			return misused(f.call, "--keys belongs to \"home\"")
+			return misused(f.call, "--keys applies only to \"home\"")
 		}
 		if *keys != "" {
 			fields["pattern"] = *keys
 		}
 		if order == "promote" && !*yes {
-			return misused(f.call, "this gives up the regions that don't answer, with the writes that only they have: add --yes. \"home REGION\" loses nothing")
+			return misused(f.call, "promote removes the unreachable regions and loses the writes that only they have: add --yes to confirm, or use \"home REGION\" to switch without loss")
 		}
 		c, err := f.client(ctx, false)
 		if err != nil {
@@ -86,20 +86,20 @@ func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Data
 	}
 	only := strconv.FormatInt(now.OnlyHere, 10)
 	if now.OnlyHere < 0 {
-		only = "they aren't counted yet"
+		only = "not counted yet"
 	}
-	_, err = fmt.Fprintf(out, "Writes that are only here, and would be lost with this region: %s.\n", only)
+	_, err = fmt.Fprintf(out, "Writes that only this region has, which would be lost with it: %s.\n", only)
 	return err
 }
 
 // copyOf adds to the fields of a new database that it is a copy of the region at an address. It asks for the secret, which doesn't belong on a command line.
 func copyOf(ctx context.Context, progress io.Writer, address string, fields map[string]any) error {
-	secret, err := askSecret(ctx, progress, "Secret of the regions: ")
+	secret, err := askSecret(ctx, progress, "Region secret: ")
 	if secret = strings.TrimSpace(secret); err == nil && secret == "" {
-		err = errors.New(`there is none: "quorate manager database regions DATABASE secret" shows it in the other cluster`)
+		err = errors.New(`it is empty: to get it, run "quorate manager database regions DATABASE secret" in the other cluster`)
 	}
 	if err != nil {
-		return fmt.Errorf("read the secret of the regions: %w", err)
+		return fmt.Errorf("read the region secret: %w", err)
 	}
 	uri := url.URL{Scheme: "redis", User: url.UserPassword("admin", secret), Host: address}
 	fields["replica_sources"] = []map[string]string{{"uri": uri.String()}}

@@ -37,7 +37,7 @@ func (f *askFlags) chosen(ctx context.Context, choose, fresh bool, whose string)
 		return "", nil
 	}
 	if f.ask {
-		return "", errors.New("the new password and --askpass are both read from here: give the administrator's as QUORATE_MANAGER_PASSWORD")
+		return "", errors.New("--askpass cannot be used when the command reads another password: put your own password in QUORATE_MANAGER_PASSWORD")
 	}
 	return readPassword(ctx, f.progress, whose, fresh)
 }
@@ -50,7 +50,7 @@ func (f *askFlags) says(ctx context.Context, c *remote.Client, text, drawn strin
 	if f.json {
 		return f.print(map[string]string{"password": drawn})
 	}
-	_, err := fmt.Fprintf(f.out, "%s The password, which isn't shown again: %s\n", text, drawn)
+	_, err := fmt.Fprintf(f.out, "%s The password is shown only once: %s\n", text, drawn)
 	return err
 }
 
@@ -125,19 +125,19 @@ func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string,
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.call, "what is to change? For example --role \"DB Viewer\"")
+			return misused(f.call, "nothing to change: pass an option such as --role \"DB Viewer\"")
 		}
 		err = c.Keep(ctx, "user", u.ID, fields)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" is changed."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" was updated."))
 	case "delete":
 		err = c.Drop(ctx, "user", u.ID)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" is removed, and his connections to databases have ended."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" was deleted, and the user's database connections were closed."))
 	}
 	drawn, err := c.ChangePassword(ctx, words[0], words[1], password)
 	if err != nil {
 		return err
 	}
-	return f.says(ctx, c, map[string]string{"password": who + " has another password.", "add-password": who + " has one more password.", "remove-password": "That password of " + who + " is gone."}[words[0]], drawn)
+	return f.says(ctx, c, map[string]string{"password": who + " has a new password.", "add-password": who + " has an additional password.", "remove-password": "That password of " + who + " was removed."}[words[0]], drawn)
 }
 
 // printIf prints something unless there was an error before.
@@ -200,7 +200,7 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	case "create":
 		fields["name"] = words[1]
 		err := c.Keep(ctx, "role", 0, fields)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "There is a role "+remote.Clean(words[1])+"."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "Created the role "+remote.Clean(words[1])+"."))
 	}
 	r, err := c.FindRole(ctx, words[1])
 	if err != nil {
@@ -210,22 +210,22 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.call, "what is to change? For example --management db_viewer")
+			return misused(f.call, "nothing to change: pass an option such as --management db_viewer")
 		}
-		err, text = c.Keep(ctx, "role", r.ID, fields), r.Name+" is changed for all who have it."
+		err, text = c.Keep(ctx, "role", r.ID, fields), r.Name+" was updated for all its users."
 	case "delete":
-		err, text = c.Drop(ctx, "role", r.ID), r.Name+" is gone."
+		err, text = c.Drop(ctx, "role", r.ID), r.Name+" was removed."
 	default:
 		d, failed := c.Find(ctx, words[2])
 		if failed != nil {
 			return failed
 		}
 		acl := remote.ACL{}
-		if text = fmt.Sprintf("Users with the role %s can't connect to %s any more.", r.Name, d.Name); words[0] == "grant" {
+		if text = fmt.Sprintf("Users with the role %s can no longer connect to %s.", r.Name, d.Name); words[0] == "grant" {
 			if acl, err = c.FindACL(ctx, words[3]); err != nil {
 				return err
 			}
-			text = fmt.Sprintf("Users with the role %s may do in %s what %s says: %s", r.Name, d.Name, acl.Name, acl.Rule)
+			text = fmt.Sprintf("Users with the role %s can access %s with the ACL %s: %s", r.Name, d.Name, acl.Name, acl.Rule)
 		}
 		err = c.Grant(ctx, d.ID, r.ID, acl.ID)
 	}
@@ -255,17 +255,17 @@ func (f *askFlags) acl(ctx context.Context, c *remote.Client, words []string) er
 	rule := strings.Join(words[min(2, len(words)):], " ")
 	if words[0] == "create" {
 		err := c.Keep(ctx, "acl", 0, map[string]any{"name": words[1], "acl": rule})
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "There is an ACL "+remote.Clean(words[1])+"."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "Created the ACL "+remote.Clean(words[1])+"."))
 	}
 	a, err := c.FindACL(ctx, words[1])
 	if err != nil {
 		return err
 	}
-	text := a.Name + " is gone."
+	text := a.Name + " was removed."
 	if words[0] == "delete" {
 		err = c.Drop(ctx, "acl", a.ID)
 	} else {
-		err, text = c.Keep(ctx, "acl", a.ID, map[string]any{"acl": rule}), a.Name+" is changed wherever it is used."
+		err, text = c.Keep(ctx, "acl", a.ID, map[string]any{"acl": rule}), a.Name+" was updated wherever it is used."
 	}
 	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
 }

@@ -26,7 +26,7 @@ func elsewhere(s *remote.Settings) setup {
 		}
 		return func(ctx context.Context, words []string, _, _ io.Writer) error {
 			if words[0] == "set" && len(words) == 1 && !*secret {
-				return misused(f.call, "what is to change? The names are %s", strings.Join(s.Names(), ", "))
+				return misused(f.call, "nothing to change: pass NAME=VALUE, where NAME is one of %s", strings.Join(s.Names(), ", "))
 			}
 			var typed string
 			var err error
@@ -56,7 +56,7 @@ func (f *askFlags) elsewhere(ctx context.Context, c *remote.Client, s *remote.Se
 		if err == nil {
 			err = s.Change(ctx, c, fields)
 		}
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "That is so now. Whether it works: quorate "+f.Name()+" test"))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "The settings are saved. To test them, run: "+f.cmd.Parent().CommandPath()+" test"))
 	case "test":
 		var who map[string]string
 		if len(words) > 1 {
@@ -67,19 +67,19 @@ func (f *askFlags) elsewhere(ctx context.Context, c *remote.Client, s *remote.Se
 			err = f.steps(steps)
 		}
 		if err == nil && !good {
-			err = errors.New("people can't log in like this")
+			err = errors.New("the login test failed")
 		}
 		return err
 	case "delete":
 		err := s.Delete(ctx, c)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "Nobody logs in by that any more."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "The settings are deleted, and this login method is disabled."))
 	}
 	now, err := s.Of(ctx, c)
 	if err != nil || f.json {
 		return errors.Join(err, f.printIf(err == nil, now))
 	}
 	if len(now) == 0 {
-		_, err = fmt.Fprintln(f.out, "Nothing is set.")
+		_, err = fmt.Fprintln(f.out, "Nothing is configured.")
 		return err
 	}
 	return s.Table(now).Write(f.out)
@@ -110,7 +110,7 @@ func managerGroup(c *call) action {
 	dn, group := f.String("dn", "", "The group's `DN` in the LDAP directory"), f.String("group", "", "The group's `name` at the single sign-on provider")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		if slices.Contains([]string{"create", "change"}, words[0]) && len(*roles) == 0 {
-			return misused(f.call, "which role are its people to have? For example --role \"DB Viewer\"")
+			return misused(f.call, "--role is missing: pass the role of the group's members, such as --role \"DB Viewer\"")
 		}
 		c, err := f.client(ctx, false)
 		if err != nil {
@@ -150,9 +150,9 @@ func managerGroup(c *call) action {
 			}
 			id = g.ID
 		}
-		text := remote.Clean(words[1]) + " stands for these roles."
+		text := remote.Clean(words[1]) + " is now mapped to these roles."
 		if words[0] == "delete" {
-			err, text = c.Drop(ctx, "group", id), remote.Clean(words[1])+" stands for no role any more."
+			err, text = c.Drop(ctx, "group", id), remote.Clean(words[1])+" is no longer mapped to any role."
 		} else {
 			err = c.Keep(ctx, "group", id, fields)
 		}

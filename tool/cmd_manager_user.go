@@ -16,7 +16,7 @@ func managerUser(c *call) action {
 	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		if *acl != "" && words[0] != "create" {
-			return misused(f.call, "--acl belongs to create; later it is: client-user acl DATABASE USER ACL")
+			return misused(f.call, "--acl applies only to \"create\": to change a user's ACL, use \"client-user acl DATABASE USER ACL\"")
 		}
 		var password string
 		var err error
@@ -54,16 +54,16 @@ func (f *askFlags) clientUser(ctx context.Context, c *remote.Client, d *remote.D
 		drawn, err = c.CreateAccount(ctx, d.ID, name, acl, password)
 		text = fmt.Sprintf("%s can connect to %s.", name, d.Name)
 	case "acl":
-		err, text = c.SetAccountACL(ctx, d.ID, name, acl), name+" has another ACL."
+		err, text = c.SetAccountACL(ctx, d.ID, name, acl), name+" has a new ACL."
 	case "password":
-		err, text = c.SetAccountPassword(ctx, d.ID, name, password), name+" has another password."
+		err, text = c.SetAccountPassword(ctx, d.ID, name, password), name+" has a new password."
 	case "add-password":
 		drawn, err = c.AddAccountPassword(ctx, d.ID, name, password)
-		text = name + " has a second password. When the application has it: quorate manager client-user remove-password " + d.Name + " " + name + "."
+		text = name + " has a second password. Once the application uses it, run: quorate manager client-user remove-password " + d.Name + " " + name + "."
 	case "remove-password":
-		err, text = c.RemoveAccountPassword(ctx, d.ID, name, password), "That password of "+name+" is gone."
+		err, text = c.RemoveAccountPassword(ctx, d.ID, name, password), "That password of "+name+" was removed."
 	case "remove":
-		err, text = c.RemoveAccount(ctx, d.ID, name), name+" is removed."
+		err, text = c.RemoveAccount(ctx, d.ID, name), name+" was removed."
 	}
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (f *askFlags) accounts(ctx context.Context, c *remote.Client, d *remote.Dat
 	case f.json:
 		return f.print(all)
 	case len(all) == 0:
-		_, err = fmt.Fprintf(f.out, "%s has no users but default.\n", d.Name)
+		_, err = fmt.Fprintf(f.out, "%s has no users other than default.\n", d.Name)
 		return err
 	}
 	return remote.AccountTable(all).Write(f.out)
@@ -92,6 +92,6 @@ func (f *askFlags) warnOfAccounts(ctx context.Context, c *remote.Client, d *remo
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	fmt.Fprintf(f.progress, "The server has brought users, who can connect as before. Remove those that nobody needs: quorate manager client-user remove %s USER\n", d.Name)
+	fmt.Fprintf(f.progress, "The server's users were kept and can connect as before. To remove one that is not needed, run: quorate manager client-user remove %s USER\n", d.Name)
 	return remote.AccountTable(all).Write(f.progress)
 }

@@ -26,10 +26,10 @@ func recoverNode(f *call) action {
 	forPrograms := f.Bool("json", false, "Print the result as JSON. Requires --yes")
 	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
 		if *dir == "" {
-			return misused(f, "--dir is needed")
+			return misused(f, "--dir is required")
 		}
 		if *forPrograms && !*yes {
-			return misused(f, "--json needs --yes")
+			return misused(f, "--json requires --yes")
 		}
 		if *databases < 1 {
 			return misused(f, "--databases must be 1 or more")
@@ -44,7 +44,7 @@ func recoverNode(f *call) action {
 		} else if kept != "" && *forPrograms {
 			return writeRecovery(out, nil, kept)
 		} else if kept != "" {
-			fmt.Fprintln(out, "A recovery that was broken off is done now.")
+			fmt.Fprintln(out, "An interrupted recovery has now been completed.")
 			sayRecovered(out, kept, nil)
 			return nil
 		}
@@ -99,17 +99,17 @@ func writeRecovery(out io.Writer, r *offline.Recovery, kept string) error {
 
 // sayRecovered says how it goes on. lost are slots of which there was no copy.
 func sayRecovered(out io.Writer, kept string, lost []slots.Range) {
-	fmt.Fprintf(out, "This node is a cluster of its own now: start it.\nWhat it had before is kept in %s until you delete it.\n", kept)
+	fmt.Fprintf(out, "This node is now a cluster of its own: start it.\nIts previous data is kept in %s until you delete it.\n", kept)
 	if lost != nil {
-		fmt.Fprintf(out, "Slots %s are missing: if another node still has its disk, keep its data. It may have the only copy.\n", rangesText(lost, 8))
+		fmt.Fprintf(out, "Slots %s are missing: if another node's disk has survived, keep its data, which may be the only copy.\n", rangesText(lost, 8))
 	}
-	fmt.Fprint(out, "All other nodes need an empty data directory to join this one as new nodes, in plain mode if quorate-initial-nodes names it.\n"+
-		"With their old data they serve nobody once they reach this one. Delete that when you have found that nothing is missing here.\n")
+	fmt.Fprint(out, "To join this cluster, every other node needs an empty data directory. In plain mode, its quorate-initial-nodes must also name this node.\n"+
+		"A node that still has its old data stops serving once it reaches this node. Delete the old data only after checking that nothing is missing here.\n")
 }
 
 // confirm asks a person.
 func confirm(ctx context.Context, out io.Writer) error {
-	fmt.Fprint(out, "Type yes to go on: ")
+	fmt.Fprint(out, "Type yes to continue: ")
 	got := make(chan string, 1)
 	// Ends with the line, or with the process: a terminal can't be asked to stop.
 	go func() {
@@ -119,7 +119,7 @@ func confirm(ctx context.Context, out io.Writer) error {
 	select {
 	case line := <-got:
 		if line != "yes" {
-			return errors.New("nothing was changed: without a terminal say --yes")
+			return errors.New("nothing was changed: type yes at the prompt, or pass --yes")
 		}
 		return nil
 	case <-ctx.Done():
@@ -129,9 +129,9 @@ func confirm(ctx context.Context, out io.Writer) error {
 
 // printRecovery says what there is, and what isn't.
 func printRecovery(out io.Writer, r *offline.Recovery) {
-	fmt.Fprintf(out, "Node %.8s at %s would go on alone, as a new cluster, with this:\n\n", r.Node.ID, r.Node.Addr())
+	fmt.Fprintf(out, "Node %.8s at %s would continue alone, as a new cluster, with this data:\n\n", r.Node.ID, r.Node.Addr())
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "shard\tslots\tkeys\tlast write\tcopies of voters\tfrom")
+	fmt.Fprintln(w, "shard\tslots\tkeys\tlast write\tvoters found\tfrom")
 	for _, g := range r.Groups {
 		written := "none"
 		if !g.Written.IsZero() {
@@ -148,21 +148,21 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 	for _, g := range r.Groups {
 		switch {
 		case g.Whole():
-			fmt.Fprintf(out, "Shard %d: nothing is lost, as most of its voters' copies are here.\n", g.Group)
+			fmt.Fprintf(out, "Shard %d: nothing is lost, because a majority of its voting replicas is here.\n", g.Group)
 		case g.Learner:
-			fmt.Fprintf(out, "Shard %d: this copy didn't vote, and may have been on its way to have everything. Writes that it lacks are lost, also acknowledged ones.\n", g.Group)
+			fmt.Fprintf(out, "Shard %d: this replica was not a voter and may not have caught up. Writes that it lacks are lost, even acknowledged ones.\n", g.Group)
 		default:
-			fmt.Fprintf(out, "Shard %d: writes after the last one here are lost, also acknowledged ones: the other voters may have had some.\n", g.Group)
+			fmt.Fprintf(out, "Shard %d: writes after the last one here are lost, even acknowledged ones. The other voters may have had such writes.\n", g.Group)
 		}
 	}
 	if r.Lost != nil {
-		fmt.Fprintf(out, "Slots %s: all keys are lost, as no copy is here. Nobody will serve these slots: CLUSTER ADDSLOTSRANGE has them served again, empty.\n",
+		fmt.Fprintf(out, "Slots %s: all keys are lost, because no replica is here. These slots stay unavailable until you assign them, empty, with CLUSTER ADDSLOTSRANGE.\n",
 			rangesText(r.Lost, 8))
 	}
 	if at := r.Running(); at != nil {
-		fmt.Fprintf(out, "Still running: %s. Stop them first, and name their data with --add: else what only they have is lost.\n", strings.Join(at, ", "))
+		fmt.Fprintf(out, "Still running: %s. Stop them first and pass their data with --add, or writes that only they have will be lost.\n", strings.Join(at, ", "))
 	}
-	fmt.Fprintln(out, "If the other nodes can come back with their disks, start those instead: then nothing is lost.")
+	fmt.Fprintln(out, "If the other nodes can come back with their disks, start them instead, and nothing is lost.")
 	fmt.Fprintln(out)
 }
 

@@ -31,9 +31,9 @@ func dump(f *call) action {
 	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
 		switch {
 		case *dir == "" && in.place == "":
-			return misused(f, "--dir is needed, or --archive")
+			return misused(f, "--dir or --archive is required")
 		case *dir != "" && in.place != "":
-			return misused(f, "--dir and --archive both name a log")
+			return misused(f, "--dir cannot be combined with --archive")
 		}
 		defer func() {
 			if err != nil {
@@ -51,7 +51,7 @@ func dump(f *call) action {
 		groups := n.Groups()
 		if *group >= 0 {
 			if !slices.Contains(groups, uint32(*group)) {
-				return fmt.Errorf("no replica of group %d here: there is %d", *group, groups)
+				return fmt.Errorf("this node has no replica of group %d: its groups are %d", *group, groups)
 			}
 			groups = []uint32{uint32(*group)}
 		}

@@ -70,7 +70,7 @@ func (f *archiveFlags) dump(ctx context.Context, group int64, from, to uint64, w
 	groups := a.Groups()
 	if group >= 0 {
 		if !slices.Contains(groups, uint32(group)) {
-			return fmt.Errorf("the archive has nothing of group %d: there is %d", group, groups)
+			return fmt.Errorf("the log archive has no group %d: its groups are %d", group, groups)
 		}
 		groups = []uint32{uint32(group)}
 	}

@@ -31,7 +31,7 @@ func exportLog(f *call) action {
 	uncertain := f.Bool("uncertain", false, "Include entries that are not known to be committed")
 	return func(ctx context.Context, _ []string, out, progress io.Writer) (err error) {
 		if *dir == "" || *to == "" {
-			return misused(f, "--dir and --out are needed")
+			return misused(f, "--dir and --out are required")
 		}
 		defer func() {
 			if err != nil {
@@ -87,7 +87,7 @@ func emptyDir(path string) (undo func() error, err error) {
 		return nil, err
 	}
 	if len(names) > 0 {
-		return nil, fmt.Errorf("%s isn't empty: nothing was written", path)
+		return nil, fmt.Errorf("%s is not empty, so nothing was written", path)
 	}
 	return func() error {
 		if made {
@@ -184,7 +184,7 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 // writeBase writes the state of all groups.
 func (e *export) writeBase(w io.Writer) error {
 	file := fsm.File{AOFBase: true, Notice: func(key string) error {
-		_, err := fmt.Fprintf(e.progress, "key %.200q has a field that expires: no redis-server can read the base, which has the form of Valkey 9.0\n", key)
+		_, err := fmt.Fprintf(e.progress, "key %.200q has a field that expires, so the base file uses the format of Valkey 9.0, which redis-server cannot read\n", key)
 		return err
 	}}
 	var parts []fsm.SnapshotPart
@@ -240,7 +240,7 @@ func (e *export) report(out io.Writer, to string) {
 		}
 		fmt.Fprintf(out, "group %d: %d keys, up to entry %d\n", p.group, keys, p.last)
 		if p.left > 0 {
-			fmt.Fprintf(out, "group %d: %d entries at the end aren't known to be committed and were left out (--uncertain takes them)\n", p.group, p.left)
+			fmt.Fprintf(out, "group %d: the last %d entries are not known to be committed and were left out (--uncertain includes them)\n", p.group, p.left)
 		}
 	}
 	fmt.Fprintf(out, "written to %s\n", to)

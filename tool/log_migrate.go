@@ -18,7 +18,7 @@ func migrateLog(f *call) action {
 	to := f.String("to", "", "The new log `store`: shared or boltdb")
 	return func(ctx context.Context, _ []string, out, progress io.Writer) error {
 		if *dir == "" || *to == "" {
-			return misused(f, "--dir and --to are needed")
+			return misused(f, "--dir and --to are required")
 		}
 		data := *dir
 		if _, err := os.Stat(filepath.Join(data, "node.json")); errors.Is(err, os.ErrNotExist) {

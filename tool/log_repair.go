@@ -18,7 +18,7 @@ func repairLog(f *call) action {
 	vote := f.Bool("vote", false, "Let the node's replicas vote before they have caught up. Use this only if the other nodes cannot form a majority")
 	return func(_ context.Context, _ []string, out, _ io.Writer) error {
 		if *dir == "" {
-			return misused(f, "--dir is needed")
+			return misused(f, "--dir is required")
 		}
 		data := *dir
 		if _, err := os.Stat(filepath.Join(data, "node.json")); errors.Is(err, os.ErrNotExist) {

@@ -21,15 +21,15 @@ func TestLog(t *testing.T) {
 	}{
 		{nil, "missing command: expected dump, export, migrate or repair"},
 		{[]string{"shred"}, `unknown command "shred"`},
-		{[]string{"migrate"}, "--dir and --to are needed"},
+		{[]string{"migrate"}, "--dir and --to are required"},
 		{[]string{"migrate", "--dir", dir, "--to", "boltdb", "more"}, `unexpected argument "more"`},
 		{[]string{"migrate", "--dir", dir, "--to", "boltdb"}, "no node's data"},
-		{[]string{"repair"}, "--dir is needed"},
+		{[]string{"repair"}, "--dir is required"},
 		{[]string{"repair", "--dir", dir}, "no node's data"},
-		{[]string{"dump"}, "--dir is needed"},
+		{[]string{"dump"}, "--dir or --archive is required"},
 		{[]string{"dump", "--dir", dir}, "no data of a node"},
 		{[]string{"dump", "--dir", "/dev/null"}, "not a directory"}, // it isn't known what is there
-		{[]string{"export", "--dir", dir}, "--dir and --out are needed"},
+		{[]string{"export", "--dir", dir}, "--dir and --out are required"},
 		{[]string{"export", "--dir", dir, "--out", dir}, "no data of a node"},
 	} {
 		err := c.Run(context.Background(), x.args, io.Discard, io.Discard)

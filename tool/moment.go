@@ -35,7 +35,7 @@ func momentOf(f *call) *momentFlags {
 // wish returns what the flags say.
 func (m *momentFlags) wish() (w moment.Wish, err error) {
 	if m.at != "" && m.before != "" {
-		return w, errors.New("--at and --before both name a moment")
+		return w, errors.New("--at cannot be combined with --before")
 	}
 	if given(m.set, "at") {
 		at, err := parseTimestamp(m.at)
@@ -49,7 +49,7 @@ func (m *momentFlags) wish() (w moment.Wish, err error) {
 		id, err1 := strconv.ParseUint(shard, 10, 32)
 		w.Before, err = strconv.ParseUint(index, 10, 63)
 		if w.Group = uint32(id); !found || err1 != nil || err != nil || w.Before == 0 {
-			return w, fmt.Errorf("--before: %.80q isn't a shard and an index, as in 2:4711", m.before)
+			return w, fmt.Errorf("invalid --before %.80q: expected SHARD:INDEX, such as 2:4711", m.before)
 		}
 	}
 	return w, nil
@@ -70,7 +70,7 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	a, err := openArchive(ctx, from, o)
 	if errors.Is(err, backup.ErrNoArchive) && ctx.Err() == nil {
 		if given(m.set, "at", "before", "original-expiry") {
-			return "", nil, fmt.Errorf("--at, --before and --original-expiry are for archives, which quorate-archive has a server write: %w", err)
+			return "", nil, fmt.Errorf("--at, --before and --original-expiry apply only to log archives (see the directive quorate-archive): %w", err)
 		}
 		return from, func() error { return nil }, nil
 	}
@@ -79,7 +79,7 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	}
 	defer func() { err = errors.Join(err, a.Close()) }()
 	if given(m.set, "users") {
-		return "", nil, fmt.Errorf("%s is an archive, which has no users", place.Shown(from))
+		return "", nil, fmt.Errorf("%s is a log archive, which has no users: omit --users", place.Shown(from))
 	}
 	if err := backup.Reach(ctx, to, o.Progress); err != nil { // else that would show after all the work
 		return "", nil, err
@@ -99,7 +99,7 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 	}
 	defer a.Close() // it was only read
 	if o.Against != nil {
-		return errors.New("quorate verify: an archive has many states, so that it can't be compared: restore --verify compares the one that it restores")
+		return errors.New("quorate verify: --against does not work with a log archive: use restore --verify to compare one restore point")
 	}
 	if o.FilesOnly {
 		return verifyArchiveFiles(ctx, a, out)
@@ -126,10 +126,10 @@ func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOption
 		missing = errors.Join(missing, fmt.Errorf("quorate verify: %w", problem))
 	}
 	if len(r.Unsound) > 0 {
-		missing = errors.Join(missing, fmt.Errorf("quorate verify: files that can't be used: %s", strings.Join(r.Unsound, "; ")))
+		missing = errors.Join(missing, fmt.Errorf("quorate verify: unusable files: %s", strings.Join(r.Unsound, "; ")))
 	}
 	if len(r.Spans) == 0 {
-		missing = errors.Join(missing, errors.New("quorate verify: there is no moment to which all shards can be brought back"))
+		missing = errors.Join(missing, errors.New("quorate verify: the log archive has no restore point that covers all shards"))
 	}
 	return missing
 }

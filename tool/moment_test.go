@@ -27,10 +27,10 @@ func TestWish(t *testing.T) {
 		"--before|2:4711":                    moment.Wish{Group: 2, Before: 4711},
 		"--at|yesterday":                     "isn't a time",
 		"--at|2026-13-01 00:00":              "isn't a time",
-		"--before|4711":                      "isn't a shard and an index",
-		"--before|2:0":                       "isn't a shard and an index",
-		"--before|2:-1":                      "isn't a shard and an index",
-		"--before|2:1|--at|2026-12-21 14:03": "both name a moment",
+		"--before|4711":                      "expected SHARD:INDEX",
+		"--before|2:0":                       "expected SHARD:INDEX",
+		"--before|2:-1":                      "expected SHARD:INDEX",
+		"--before|2:1|--at|2026-12-21 14:03": "--at cannot be combined with --before",
 	} {
 		f := newTestCall(io.Discard)
 		m := momentOf(f)
@@ -49,7 +49,7 @@ func TestBackupWithoutArchive(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
 	defer s.Close()
 	from := s.URL + "/monday"
-	for args, want := range map[string]string{"": "", "--at=2026-12-21 14:03": "are for archives"} {
+	for args, want := range map[string]string{"": "", "--at=2026-12-21 14:03": "apply only to log archives"} {
 		f := newTestCall(io.Discard)
 		m := momentOf(f)
 		if err := parse(f, strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {

@@ -16,8 +16,8 @@ import (
 // How --to and --from of backups name a place: by a path, a URL, or a file that has one of both in its first line. The
 // file is for URLs with keys in them, as others on the machine may see a command line.
 
-const placeWarning = "Warning: others on this machine may see a password in a URL on the command line, and the shell may keep it. " +
-	"@FILE, a file that has the URL, avoids that, and so does " + place.PasswordVariable + " in the environment."
+const placeWarning = "Warning: other users of this machine may see a password in a URL on the command line, and the shell may save it in its history. " +
+	"Put the URL in a file and pass @FILE, or set " + place.PasswordVariable + " in the environment."
 
 // placeOf returns the path or URL of a place. One with a password on the command line is hidden from others on the machine.
 func placeOf(text string, progress io.Writer, quiet bool) (string, error) {
@@ -56,7 +56,7 @@ func (s *sources) complete(series string, progress io.Writer, quiet bool) error 
 		return misused(s.set, "--from is missing")
 	}
 	if series != "" && len(s.all) > 1 {
-		return misused(s.set, "--series takes a backup of one place, and --from names several")
+		return misused(s.set, "--series cannot be combined with more than one --from")
 	}
 	for i, text := range s.all {
 		own, err := placeOf(text, progress, quiet)
@@ -87,10 +87,10 @@ func exists(path string) bool {
 func placeIn(file string, progress io.Writer) (string, error) {
 	line, open, err := place.Named(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("@ stands for a file that has the place in its first line, and there is no %s: ./@%[1]s is a path", file)
+		return "", fmt.Errorf("cannot read the location from the file %s, which is missing: for a path that starts with @, write ./@%[1]s", file)
 	}
 	if open {
-		fmt.Fprintf(progress, "Warning: others on this machine may read %s, which may have keys: chmod 600 avoids that.\n", file)
+		fmt.Fprintf(progress, "Warning: other users of this machine can read %s, which may contain credentials: protect it with chmod 600.\n", file)
 	}
 	return line, err
 }
@@ -100,6 +100,6 @@ func tryPlace(ctx context.Context, to string, timeout float64, out, progress io.
 	if err := place.Try(ctx, to, backup.Single(to), placeOptions(timeout, progress), func(step string) { fmt.Fprintln(out, step+": yes") }); err != nil {
 		return fmt.Errorf("quorate backup: %w", err)
 	}
-	fmt.Fprintf(out, "%s can have backups\n", place.Shown(to))
+	fmt.Fprintf(out, "%s can store backups\n", place.Shown(to))
 	return nil
 }

@@ -26,7 +26,7 @@ func TestPlaceOf(t *testing.T) {
 		{text: "@path", want: "@path"},
 		{text: "./@none", want: "./@none"},
 		{text: "@empty", fails: "first line"},
-		{text: "@none", fails: "./@none is a path"},
+		{text: "@none", fails: "write ./@none"},
 		{text: "sftp://ann:hush@vault/x", want: "sftp://ann:hush@vault/x", said: "@FILE"},
 	} {
 		var said strings.Builder

@@ -289,7 +289,7 @@ func TestRoleCommands(t *testing.T) {
 		return string(out)
 	}
 	secretOf := func(text string) string {
-		_, secret, _ := strings.Cut(strings.TrimSpace(text), "isn't shown again: ")
+		_, secret, _ := strings.Cut(strings.TrimSpace(text), "is shown only once: ")
 		return secret
 	}
 	run("", "role", "create", "Analysts", "--management", "db_viewer", "--database", "db")

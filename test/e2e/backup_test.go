@@ -223,7 +223,7 @@ func TestBackup(t *testing.T) {
 	}
 	five := startGroups(t, 5)
 	mustRun(t, []string{"restore", "--from", single, "--to", five.Addr(1), "--verify"}, "all data is there: yes", "extra: 0\n")
-	mustFail(t, "they are there already", "restore", "--from", single, "--to", five.Addr(0))
+	mustFail(t, "because they already exist", "restore", "--from", single, "--to", five.Addr(0))
 	mustRun(t, []string{"restore", "--from", single, "--to", five.Addr(2), "--replace"})
 	text(t, plain.Addr(0), "SET", "more", "x")
 	mustRun(t, []string{"verify", "--from", tree, "--against", plain.Addr(0)}, "extra: 1\n", "string: ", "stream: 3\n", "all data is there: yes")
@@ -251,7 +251,7 @@ func TestBackup(t *testing.T) {
 	// And the other way round: it is a backup's source, too, in plain mode.
 	mustRun(t, []string{"backup", "-h", "127.0.0.1", "-p", port(seeded, 0), "--to", filepath.Join(dir, "plain")}, "shard 1: slots 0-16383 ")
 	mustRun(t, []string{"verify", "--from", filepath.Join(dir, "plain"), "-p", port(plain, 0)}, "all data is there: yes", "extra: 0\n")
-	mustFail(t, "where to?", "restore", "--from", single)
+	mustFail(t, "no target server", "restore", "--from", single)
 	mustFail(t, "no Quorate", "backup", "--from", redis, "--to", filepath.Join(dir, "redis"))
 }
 

@@ -139,7 +139,7 @@ func TestBackupUsers(t *testing.T) {
 	// A cluster of another size, which is left to those users on every node.
 	larger := harness.New(t, harness.Options{Nodes: 5, Args: []string{"--quorate-initial-groups", "2"}})
 	mustRun(t, []string{"restore", "--from", with, "--to", larger.Addr(3), "--users", "--verify"}, "restored 1 of 1", "all data is there: yes",
-		"users: 6, of whom 6 were set and 0 were there\n")
+		"users: 6, of which 6 were restored and 0 already existed\n")
 	for i := range larger.Len() {
 		eventually(t, "every node has the users", func() error {
 			if r, err := askAs(t, larger.Addr(i), []string{"key"}, "ACL", "LIST"); err != nil || strings.Join(r.Strings(), "\n")+"\n" != want {
@@ -149,7 +149,7 @@ func TestBackupUsers(t *testing.T) {
 		})
 		logins(t, larger.Addr(i))
 	}
-	mustRun(t, []string{"restore", "--from", with, "--to", larger.Addr(0), "--users", "--replace", "-a", "key"}, "users: 6, of whom 0 were set and 6 were there\n")
+	mustRun(t, []string{"restore", "--from", with, "--to", larger.Addr(0), "--users", "--replace", "-a", "key"}, "users: 6, of which 0 were restored and 6 already existed\n")
 
 	// A node in plain mode: none, as they weren't asked for; none, as there are none; all.
 	plain := startPlain(t).Addr(0)
@@ -163,11 +163,11 @@ func TestBackupUsers(t *testing.T) {
 	if got := usersOf(t, plain); got != before {
 		t.Errorf("users that weren't asked for: %s", got)
 	}
-	mustFail(t, "users are restored only when all else is in order", "restore", "--from", with, "--to", plain, "--users")
+	mustFail(t, "the users were not restored, because restoring the data", "restore", "--from", with, "--to", plain, "--users")
 	if got := usersOf(t, plain); got != before {
 		t.Errorf("with a key that was there: %s", got)
 	}
-	mustRun(t, []string{"restore", "--from", with, "--to", plain, "--users", "--flush", "--verify"}, "users: 6, of whom 6 were set", "the server forgets them")
+	mustRun(t, []string{"restore", "--from", with, "--to", plain, "--users", "--flush", "--verify"}, "users: 6, of which 6 were restored", "to keep these users after a restart")
 	if got := usersOf(t, plain, "key"); got != want {
 		t.Errorf("restored\n%s\nof\n%s", got, want)
 	}
@@ -179,7 +179,7 @@ func TestBackupUsers(t *testing.T) {
 		t.Errorf("redis-server reads\n%s\nof\n%s", got, want)
 	}
 	redis = startRedis(t)
-	mustRun(t, []string{"restore", "--from", with, "--to", redis, "--users"}, "users: 6, of whom 6 were set and 0 were there\n")
+	mustRun(t, []string{"restore", "--from", with, "--to", redis, "--users"}, "users: 6, of which 6 were restored and 0 already existed\n")
 	if got := usersOf(t, redis, "key"); sortedUsers(got) != sortedUsers(want) {
 		t.Errorf("redis-server has\n%s\nof\n%s", got, want)
 	}
@@ -215,7 +215,7 @@ func TestRestoreUsersOverOthers(t *testing.T) {
 	if got := usersOf(t, addr); got != before || text(t, c.Addr(0), "GET", "old") != "v" {
 		t.Errorf("a restore that was refused has left\n%s\nof\n%s", got, before)
 	}
-	mustRun(t, append(op, "--replace", "--verify"), "all data is there: yes", "users: 7, of whom 7 were set and 0 were there\n")
+	mustRun(t, append(op, "--replace", "--verify"), "all data is there: yes", "users: 7, of which 7 were restored and 0 already existed\n")
 	refuses(t, "NOPERM", addr, []string{"op", "pw"}, "ACL", "LIST")
 	refuses(t, "NOAUTH", addr, nil, "PING")
 	refuses(t, "WRONGPASS", addr, []string{"key"}, "PING")
@@ -277,7 +277,7 @@ func TestRestoreUsersOverFailure(t *testing.T) {
 	if count() > n {
 		t.Error("the restore was over before the node could be killed")
 	}
-	if err := <-restored; err != nil || !strings.Contains(out, fmt.Sprintf("users: %d, of whom %d were set and 1 were there\n", n+1, n)) {
+	if err := <-restored; err != nil || !strings.Contains(out, fmt.Sprintf("users: %d, of which %d were restored and 1 already existed\n", n+1, n)) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	eventually(t, "another node has all users", func() error {

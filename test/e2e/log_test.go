@@ -128,10 +128,10 @@ func TestLogExportCluster(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
-	if !strings.Contains(string(said), "1 entries at the end aren't known to be committed") {
+	if !strings.Contains(string(said), "the last 1 entries are not known to be committed") {
 		t.Errorf("no word about the last entries:\n%s", said)
 	}
-	if said, err := exec.Command(binary, "log", "export", "--dir", dir, "--out", out).CombinedOutput(); err == nil || !strings.Contains(string(said), "isn't empty") {
+	if said, err := exec.Command(binary, "log", "export", "--dir", dir, "--out", out).CombinedOutput(); err == nil || !strings.Contains(string(said), "is not empty") {
 		t.Errorf("into a directory with files: %v\n%s", err, said)
 	}
 	all := filepath.Join(t.TempDir(), "appendonlydir")

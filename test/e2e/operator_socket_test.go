@@ -74,9 +74,9 @@ func TestBackupBySocket(t *testing.T) {
 	answers(t, path, nil, "SET", "k", "1")
 	mustRun(t, []string{"backup", "-s", path, "--to", to}, "keys: 1")
 	answers(t, path, nil, "DEL", "k")
-	mustFail(t, "doesn't have everything", "verify", "--from", to, "-s", path)
+	mustFail(t, "data differs from the backup", "verify", "--from", to, "-s", path)
 	mustRun(t, []string{"restore", "--from", to, "-s", path, "--verify"}, "restored 1 of 1 keys", "all data is there")
-	mustFail(t, "-s names a server by its socket", "backup", "-s", path, "-p", "6379", "--to", to)
+	mustFail(t, "-s cannot be combined with", "backup", "-s", path, "-p", "6379", "--to", to)
 }
 
 // TestBackupBySocketOfCluster: one node's socket leads the operator to all nodes, though every user is shut out and members take no client.

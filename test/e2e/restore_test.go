@@ -293,7 +293,7 @@ func TestRestoreOverFailure(t *testing.T) {
 	if err := cmd.Wait(); err == nil {
 		t.Error("the restore was over before it could be killed")
 	}
-	mustFail(t, "they are there already", "restore", "--from", path, "--to", c.Addr(0))
+	mustFail(t, "because they already exist", "restore", "--from", path, "--to", c.Addr(0))
 	mustRun(t, []string{"restore", "--from", path, "--to", c.Addr(0), "--flush", "--verify"}, "all data is there: yes", "extra: 0\n")
 	for _, h := range hs {
 		text(t, c.Addr(h.node), "FLUSHALL")
@@ -415,7 +415,7 @@ func TestRedisCLIRDB(t *testing.T) {
 		}
 	}
 	save(plain.Addr(0))
-	mustRun(t, []string{"restore", "--from", path, "--to", c.Addr(0), "--verify"}, "backup took: not known", "all data is there: yes", "extra: 0\n")
+	mustRun(t, []string{"restore", "--from", path, "--to", c.Addr(0), "--verify"}, "backup took: unknown", "all data is there: yes", "extra: 0\n")
 	for i := range c.Len() {
 		homes(t, c)
 		save(c.Addr(i))

@@ -158,10 +158,10 @@ func TestToolsTLS(t *testing.T) {
 		{env, "isn't trusted here", to(secure, "--tls")},
 		{env, "has expired", to(old, with([]string{"--tls"}, ca)...)},
 		{env, "--cert and --key", to(redis, with([]string{"--tls"}, ca)...)},
-		{env, "--cacert is for TLS", to(secure, ca...)},
-		{env, "belong together", to(secure, "--tls", "--cert", a.file("client.crt"))},
-		{"X=", "begins with redis://", to("http://x:" + toolPassword + "@h:1")},
-		{"X=", "has the form", to("redis://x:" + toolPassword + "@h:port")},
+		{env, "--cacert requires --tls", to(secure, ca...)},
+		{env, "must be given together", to(secure, "--tls", "--cert", a.file("client.crt"))},
+		{"X=", "must start with redis://", to("http://x:" + toolPassword + "@h:1")},
+		{"X=", "expected redis://user:password@host:port", to("redis://x:" + toolPassword + "@h:port")},
 		{"X=", "unexpected argument", to(secure, "-a", "some", toolPassword)},
 	} {
 		begun := time.Now()
