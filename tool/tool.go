@@ -28,7 +28,7 @@ type Command struct {
 
 // commands are all of them, in the order of the help text.
 func commands() []Command {
-	return append(backupCommands(), clusters(), managing(), recovery, logs(), directories(), client, enterprise, activeActive())
+	return append(backupCommands(), clusters(), managing(), recovery, logs(), directories(), client, enterprise, activeActive(), demonstration)
 }
 
 // Find returns the command of a name.

@@ -24,6 +24,7 @@ var layers = [][]string{
 	{"sentinel"},
 	{"server/network"},
 	{"tool"},
+	{"tool/internal/demo"},
 	{"manager"}, // and those of its packages that aren't below
 	{"manager/requests"},
 	{"manager/users"},
