@@ -1,11 +1,13 @@
 #!/bin/bash
-# Three nodes of a cluster with a tenth of a processor each, and clients that want all of it: how often do leaders change? Needs root,
-# cgroup v1's cpu controller, redis-cli and redis-benchmark. PERIOD is the time in µs within which a node gets its tenth: with
-# 1000000 it stands still for up to 900 ms in each second.
+# Overloads three cluster nodes that each get a tenth of a processor, and reports whether any primary
+# changes. Needs root, the cpu controller of cgroup v1, redis-cli and redis-benchmark. PERIOD is the
+# interval in microseconds within which a node gets its tenth: with 1000000, it is paused for up to
+# 900 ms of each second.
 #
 #     BIN=bin/quorate LONG=600 PERIOD=1000000 scripts/busy.sh
 #
-# No leader changed and no write failed, beside other work on the machine's two processors (load 20 to 130):
+# In these runs, no primary changed and no write failed. The machine's two processors also had other
+# work (load average 20 to 130).
 #
 #     what each node got                                         time    writes  slowest
 #     100 ms of a processor in each second (PERIOD=1000000)      10 min  413     2.0 s
@@ -40,4 +42,4 @@ while ((SECONDS - began < long)); do
   n=$((n + 1)); sleep 0.2
 done
 echo "$n writes, $failed failed, the slowest took $worst ms"
-diff <(echo "$before") <(terms) && echo "no leader has changed in $long s"
+diff <(echo "$before") <(terms) && echo "no primary changed in $long s"

@@ -1,16 +1,13 @@
 #!/usr/bin/env bash
-# A Quorate cluster on this machine, for trying things out. See usage below.
+# Runs a Quorate cluster on this machine, for experiments. See the usage below.
 #
-# A cluster lives in one directory: .quorate-cluster marks it as made by this
-# script and remembers its shape, node-I/ is the data directory of node I with
-# redis.conf, quorate.log, output.log (what the process prints) and pid.
-#
-# QUORATE_BIN           program to run instead of building bin/quorate, which needs Go: without it an installed quorate runs
-# QUORATE_WAIT_SECONDS  how long to wait for nodes to come up or to stop (30)
+# A cluster lives in one directory. The file .quorate-cluster marks it as created by this script and
+# stores its options. node-I/ is the data directory of node I, and contains redis.conf, quorate.log,
+# output.log (the process's standard output and error) and pid.
 set -euo pipefail
 
 if ((BASH_VERSINFO[0] * 100 + BASH_VERSINFO[1] < 404)); then
-	echo "cluster.sh: bash 4.4 or later is needed, this is $BASH_VERSION" >&2
+	echo "cluster.sh: bash 4.4 or later is required, but this is $BASH_VERSION: put a newer bash first in PATH" >&2
 	exit 1
 fi
 
@@ -30,23 +27,36 @@ usage() {
 	cat <<'END'
 usage: scripts/cluster.sh ACTION [--nodes N] [--port P] [--dir D] [--plain] [--conf 'NAME VALUE']...
 
-  start      build, start N nodes (3) on ports P, P+1, ... (7001), wait until they form a cluster;
-             without Go they run the installed quorate
-  status     say how each node is; succeeds once the cluster is complete: then the next node may be
-             stopped, or lose its disk
-  stop       stop all nodes; their data stays
-  kill I     kill node I as a crash would
-  restart I  start node I again, stopping it first if it runs
+Runs a Quorate cluster on this machine, for experiments.
+
+Actions:
+  start      build bin/quorate, start the nodes, and wait until they form a cluster
+  status     show the state of each node; succeeds if the cluster is complete, which means
+             that any one node can be stopped or lose its disk
+  primary    wait until there is a primary, and print its node number (plain mode only)
+  stop       stop all nodes and keep their data
+  kill I     kill node I with SIGKILL, to simulate a crash
+  restart I  start node I again, stopping it first if it is running
   logs I     show the end of node I's log
   clean      stop all nodes and delete the directory with all data
 
-With --plain, start makes nodes that are one server in plain mode: clients need to know nothing of
-clusters, and each node takes every command.
+Options:
+  --nodes N  number of nodes (default 3)
+  --port P   client port of node 1 (default 7001); the other nodes use P+1, P+2 and so on,
+             and each node also uses its port plus 10000 and plus 20000
+  --dir D    directory for all data (default: cluster/ in the repository)
+  --plain    run the nodes as one server in plain mode: every node accepts every command, so
+             clients do not need to support Redis Cluster
+  --conf 'NAME VALUE'
+             add a line to the redis.conf of each new node, for example
+             --conf 'quorate-initial-groups 1'
 
-Data is kept in D (./cluster of the repository). --nodes, --port and --plain are
-remembered there, so later calls need at most --dir. Links between nodes
-use the ports 10000 above. --conf adds a line to the redis.conf of every node
-that start makes, such as --conf 'quorate-initial-groups 1'.
+--nodes, --port and --plain are stored in the directory, so later calls need only --dir.
+
+Environment:
+  QUORATE_BIN           executable to run instead of building bin/quorate; if neither this nor
+                        Go is available, the nodes run the installed quorate
+  QUORATE_WAIT_SECONDS  how long to wait for nodes to start or stop (default 30)
 END
 }
 
@@ -76,23 +86,23 @@ load_shape() {
 		die "$dir/$marker is damaged: it must hold nodes=N and port=P"
 	fi
 	if [[ ${nodes:-$kept_nodes} != "$kept_nodes" || ${port:-$kept_port} != "$kept_port" ]]; then
-		die "the cluster in $dir has $kept_nodes nodes from port $kept_port: 'clean' it first, or choose another directory with --dir"
+		die "the cluster in $dir has $kept_nodes nodes from port $kept_port: run 'clean' first, or choose another directory with --dir"
 	fi
 	if [[ -n $plain && -z $kept_plain ]]; then
-		die "the nodes in $dir are a cluster, not one server in plain mode: 'clean' them first, or choose another directory with --dir"
+		die "the nodes in $dir run in cluster mode, not in plain mode: run 'clean' first, or choose another directory with --dir"
 	fi
 	nodes=$kept_nodes port=$kept_port plain=$kept_plain
 }
 
 # need_cluster is for every action but start.
 need_cluster() {
-	is_made || die "there is no cluster in $dir: 'scripts/cluster.sh start' makes one"
+	is_made || die "there is no cluster in $dir: create one with 'scripts/cluster.sh start'"
 	load_shape
 }
 
 need_node() {
 	if ! is_number "${1:-}" || (($1 > nodes)); then
-		die "which node? give a number from 1 to $nodes"
+		die "invalid node '${1:-}': give a number from 1 to $nodes"
 	fi
 }
 
@@ -124,7 +134,7 @@ launch() {
 	local pid=$!
 	echo "$pid" >"$home/pid"
 	# For a moment the process is still a copy of this shell, which node_pid takes for a stranger.
-	until_true has_begun "$1" "$pid" || die "node $1 (pid $pid) has not begun to run in $wait_seconds seconds"
+	until_true has_begun "$1" "$pid" || die "node $1 (pid $pid) did not start within $wait_seconds seconds"
 }
 
 has_begun() { is_gone "$2" || node_pid "$1" >/dev/null; }
@@ -135,7 +145,7 @@ terminate() {
 	pid=$(node_pid "$1") || return 0
 	kill -TERM "$pid" 2>/dev/null || true
 	until_true is_gone "$pid" ||
-		die "node $1 (pid $pid) has not stopped in $wait_seconds seconds: 'scripts/cluster.sh kill $1' ends it"
+		die "node $1 (pid $pid) did not stop within $wait_seconds seconds: kill it with 'scripts/cluster.sh kill $1$(dir_option)'"
 }
 
 # ---- asking a node ----------------------------------------------------------
@@ -171,6 +181,16 @@ cluster_info() {
 		else
 			printf '%s\n' "$header" # an error reply
 		fi
+	) 2>/dev/null
+}
+
+# role prints the first element of node I's reply to ROLE, or nothing if the node does not answer.
+role() {
+	(
+		exec 3<>"/dev/tcp/$host/$(node_port "$1")" || exit 0
+		printf 'ROLE\r\n' >&3
+		for _ in 1 2 3; do IFS= read -r -t 2 line <&3 || exit 0; done
+		printf '%s\n' "${line%$'\r'}"
 	) 2>/dev/null
 }
 
@@ -212,7 +232,7 @@ all_complete() {
 # await_complete gives the cluster time to become complete, and says so if it doesn't.
 await_complete() {
 	if (($(count_running) < nodes)) || ! can_tell_complete; then return; fi
-	until_true all_complete || say "the cluster serves, but is not complete yet: before you stop another node, wait until 'scripts/cluster.sh status$(dir_option)' succeeds"
+	until_true all_complete || say "the cluster is available, but not complete yet: before you stop another node, wait until 'scripts/cluster.sh status$(dir_option)' succeeds"
 }
 
 # is_settled: node I is as wanted ($2 is is_ok or is_answering), or has ended.
@@ -233,14 +253,14 @@ all_settled() {
 explain() {
 	local why
 	if ! node_pid "$1" >/dev/null; then
-		why="node $1 has ended"
+		why="node $1 has exited"
 	elif is_answering "$1"; then
 		why="node $1 answers, but the cluster is not complete after $wait_seconds seconds ($(cluster_info "$(node_port "$1")" |
 			grep -E '^(cluster_state|cluster_slots_assigned):|^-' | paste -s -d ' ' - || true))"
 	else
 		why="node $1 does not answer on port $(node_port "$1") after $wait_seconds seconds"
 	fi
-	printf 'cluster.sh: %s. Its last lines:\n' "$why" >&2
+	printf 'cluster.sh: %s. Its last log lines:\n' "$why" >&2
 	show_logs "$1" 15 >&2
 }
 
@@ -260,7 +280,7 @@ check_ports_of() {
 	local p
 	for p in "$(node_port "$1")" $(($(node_port "$1") + 10000)); do
 		if is_listening "$p"; then
-			die "port $p is taken by another program: choose another with --port"
+			die "port $p is in use by another program: choose another with --port"
 		fi
 	done
 }
@@ -268,7 +288,7 @@ check_ports_of() {
 check_ports() {
 	local i
 	if ((port + nodes - 1 + 10000 > 65535)); then
-		die "ports $port and up leave no room for the peer ports 10000 above: choose a lower one with --port"
+		die "port $port is too high, because each node also uses its port plus 10000: choose a lower one with --port"
 	fi
 	for ((i = 1; i <= nodes; i++)); do
 		if node_pid "$i" >/dev/null; then continue; fi
@@ -281,10 +301,10 @@ make_dir() {
 		die "$dir is not a directory: choose another with --dir"
 	fi
 	if [[ -d $dir && -n $(ls -A "$dir") ]]; then
-		die "$dir is not empty and was not made by this script: choose another with --dir"
+		die "$dir is not empty and was not created by this script: choose another with --dir"
 	fi
 	if ! mkdir -p "$dir" 2>/dev/null || [[ ! -w $dir ]]; then
-		die "can't write to $dir: choose another with --dir"
+		die "cannot write to $dir: choose another with --dir"
 	fi
 	dir=$(cd "$dir" && pwd -P)
 	printf 'nodes=%s\nport=%s\n' "$nodes" "$port" >"$dir/$marker"
@@ -302,7 +322,7 @@ write_conf() {
 	for ((i = 1; i <= nodes; i++)); do all+=("$host:$(node_port "$i")"); done
 	mkdir -p "$(node_dir "$1")"
 	cat >"$(node_conf "$1")" <<-END
-		# Node $1 of $nodes, written by scripts/cluster.sh, which won't write it again: edit as you like.
+		# Node $1 of $nodes. scripts/cluster.sh creates this file only once, so you can edit it.
 		port $(node_port "$1")
 		bind $host
 		dir $(conf_quote "$(node_dir "$1")")
@@ -341,15 +361,15 @@ start() {
 	if ! until_true all_settled || (($(count_running) < nodes)); then
 		explain "$(first_bad)"
 		for i in "${started[@]}"; do terminate "$i"; done
-		die "the cluster did not come up; the nodes just started are stopped again, their files are in $dir"
+		die "the cluster did not come up; the new nodes were stopped again, and their files are in $dir"
 	fi
 	await_complete
 	if [[ -n $plain ]]; then
-		say "$nodes nodes are one server. Next:"
-		say "  redis-cli -p $port set hello world"
+		say "the server is up: $nodes nodes in plain mode. Next:"
+		say "  $(program) cli -p $port set hello world"
 	else
 		say "the cluster is up: $nodes nodes, all 16384 slots. Next:"
-		say "  redis-cli -c -p $port set hello world"
+		say "  $(program) cli -c -p $port set hello world"
 	fi
 	say "  scripts/cluster.sh status$(dir_option)"
 }
@@ -377,9 +397,9 @@ status() {
 			state="not running"
 		elif is_ok "$i"; then
 			state="ok (pid $pid)"
-			if ((tell)) && why=$(why_incomplete "$i"); then state="serves, but the cluster is not complete: $why (pid $pid)"; fi
+			if ((tell)) && why=$(why_incomplete "$i"); then state="available, but the cluster is not complete: $why (pid $pid)"; fi
 		elif is_answering "$i"; then
-			state="running, but the cluster is not ok (pid $pid)"
+			state="running, but the cluster is unavailable (pid $pid)"
 		else
 			state="running, but does not answer (pid $pid)"
 		fi
@@ -389,6 +409,26 @@ status() {
 	return "$bad"
 }
 
+# print_primary prints the number of the primary, or fails if no node is one. A node must first
+# answer a read, which shows that any election is over.
+print_primary() {
+	local i
+	for ((i = 1; i <= nodes; i++)); do
+		if node_pid "$i" >/dev/null && is_ok "$i" && [[ $(role "$i") == master ]]; then
+			echo "$i"
+			return
+		fi
+	done
+	return 1
+}
+
+primary() {
+	[[ -n $plain ]] || die "'primary' needs nodes that were started with --plain: in cluster mode, each shard has its own primary"
+	(($(count_running) * 2 > nodes)) || die "there is no primary, because only $(count_running) of $nodes nodes are running: restart the others"
+	until_true print_primary || die "no primary was elected within $wait_seconds seconds: see 'scripts/cluster.sh status$(dir_option)'"
+}
+
+# stop stops all nodes. Its optional argument replaces the final message.
 stop() {
 	local i pid
 	if (($(count_running) == 0)); then
@@ -401,15 +441,15 @@ stop() {
 	for ((i = 1; i <= nodes; i++)); do
 		terminate "$i"
 	done
-	say "stopped; the data stays in $dir"
+	say "${1:-stopped; the data is kept in $dir}"
 }
 
 kill_node() {
 	local pid
 	pid=$(node_pid "$1") || die "node $1 is not running"
 	kill -KILL "$pid" 2>/dev/null || true
-	until_true is_gone "$pid" || die "node $1 (pid $pid) is still there $wait_seconds seconds after SIGKILL: is its disk hanging?"
-	say "killed node $1 (pid $pid); 'scripts/cluster.sh restart $1$(dir_option)' brings it back"
+	until_true is_gone "$pid" || die "node $1 (pid $pid) is still running $wait_seconds seconds after SIGKILL: check whether its disk is responding"
+	say "killed node $1 (pid $pid); restart it with 'scripts/cluster.sh restart $1$(dir_option)'"
 }
 
 restart() {
@@ -428,23 +468,23 @@ restart() {
 		say "restarted node $1 on $host:$(node_port "$1")"
 		await_complete
 	else
-		say "restarted node $1 on $host:$(node_port "$1"); the cluster waits for a majority of its $nodes nodes"
+		say "restarted node $1 on $host:$(node_port "$1"); the cluster is waiting for a majority of its $nodes nodes"
 	fi
 }
 
 logs() {
 	show_logs "$1" 50
-	say "--- to follow: tail -F $(printf '%q' "$(node_dir "$1")/quorate.log")"
+	say "--- to follow the log: tail -F $(printf '%q' "$(node_dir "$1")/quorate.log")"
 }
 
 clean() {
 	if [[ ! -e $dir ]]; then
-		say "nothing to clean: there is no $dir"
+		say "nothing to clean: $dir does not exist"
 		return
 	fi
-	is_made || die "$dir was not made by this script (no $marker in it): it stays"
+	is_made || die "$dir was not created by this script (it has no $marker), so it was not deleted"
 	load_shape
-	if (($(count_running) > 0)); then stop; fi
+	if (($(count_running) > 0)); then stop "stopped the nodes"; fi
 	rm -rf -- "$dir"
 	say "removed $dir"
 }
@@ -461,7 +501,7 @@ while (($# > 0)); do
 		--port) port=$2 ;;
 		--dir) dir=$2 ;;
 		--conf)
-			[[ -n $2 && $2 != *$'\n'* ]] || die "--conf wants one line for redis.conf"
+			[[ -n $2 && $2 != *$'\n'* ]] || die "--conf needs exactly one line for redis.conf"
 			directives+=("$2")
 			;;
 		esac
@@ -473,14 +513,14 @@ while (($# > 0)); do
 		usage
 		exit
 		;;
-	-*) die "unknown option $1 (--help explains)" ;;
+	-*) die "unknown option $1 (see --help)" ;;
 	*)
 		if [[ -z $action ]]; then
 			action=$1
 		elif [[ -z $node ]]; then
 			node=$1
 		else
-			die "too many arguments: $1 (--help explains)"
+			die "too many arguments: $1 (see --help)"
 		fi
 		;;
 	esac
@@ -501,15 +541,15 @@ case $dir in
 esac
 dir=${dir%/}
 if [[ -d $dir ]]; then dir=$(cd "$dir" && pwd -P); fi # one spelling, for node_pid to compare
-[[ -n $dir && $dir != *$'\n'* ]] || die "--dir can't be that"
+[[ -n $dir && $dir != *$'\n'* ]] || die "--dir must not be the root directory or contain a newline"
 
 case $action in
 kill | restart | logs) ;;
-*) [[ -z $node ]] || die "$action takes no argument '$node' (--help explains)" ;;
+*) [[ -z $node ]] || die "$action takes no argument '$node' (see --help)" ;;
 esac
 case $action in
 start) start ;;
-status | stop)
+status | primary | stop)
 	need_cluster
 	"$action"
 	;;
@@ -523,5 +563,5 @@ clean) clean ;;
 	usage >&2
 	exit 2
 	;;
-*) die "unknown action $action (--help explains)" ;;
+*) die "unknown action $action (see --help)" ;;
 esac

@@ -12,23 +12,27 @@ die() {
 build() {
 	if [[ -n ${QUORATE_BIN:-} ]]; then
 		bin=$QUORATE_BIN
-		[[ -x $bin ]] || die "QUORATE_BIN=$bin is not a program"
+		[[ -x $bin ]] || die "QUORATE_BIN=$bin is not an executable file"
 		return
 	fi
 	bin=$root/bin/quorate
 	if ! command -v go >/dev/null; then
 		bin=$(command -v quorate "$bin" | head -n 1) ||
-			die "neither Quorate is installed (https://github.com/quorate/quorate/releases) nor Go, which builds it (https://go.dev/dl)"
-		say "there is no Go to build bin/quorate: the nodes run $bin"
+			die "found neither go nor quorate in PATH: install Go (https://go.dev/dl) to build Quorate"
+		say "Go is not installed, so the nodes run $bin"
 		return
 	fi
 	if [[ -e $bin ]]; then
 		say "building bin/quorate"
 	else
-		say "building bin/quorate: the first time this takes two minutes or more"
+		say "building bin/quorate; the first build takes two minutes or more"
 	fi
-	(cd "$root" && CGO_ENABLED=0 go build -o bin/quorate .) || die "the build failed"
+	# The flags are those of "make build", so that the two share their compiled packages.
+	(cd "$root" && CGO_ENABLED=0 go build -trimpath -o bin/quorate .) || die "the build failed"
 }
+
+# program prints $bin as the user would type it in the current directory.
+program() { printf '%q' "${bin#"$(pwd -P)"/}"; }
 
 # detached becomes a command that goes on without this terminal. It is for the background: detached COMMAND &
 detached() {
@@ -46,8 +50,24 @@ detached() {
 # is_process: process $1 runs, and has $2 on its command line, as IDs are used again. One that only waits to be reaped does not run.
 is_process() {
 	local line
-	[[ $1 =~ ^[1-9][0-9]*$ ]] && kill -0 "$1" 2>/dev/null && line=$(ps -ww -o stat= -o args= -p "$1") &&
+	[[ $1 =~ ^[1-9][0-9]*$ ]] && kill -0 "$1" 2>/dev/null && line=$(describe_process "$1") &&
 		[[ $line != Z* && $line == *"${2:-}"* ]]
+}
+
+# describe_process prints the state and the command line of a process. It prefers /proc, because
+# minimal Linux systems do not have ps.
+describe_process() {
+	local stat
+	if [[ ! -r /proc/self/cmdline ]]; then
+		ps -ww -o stat= -o args= -p "$1"
+		return
+	fi
+	{
+		read -r stat <"/proc/$1/stat" || return 1
+		stat=${stat##*) }
+		printf '%s ' "${stat%% *}"
+		tr '\0' ' ' <"/proc/$1/cmdline"
+	} 2>/dev/null
 }
 
 # until_true runs a command until it succeeds, fails after $wait_seconds.

@@ -9,14 +9,16 @@ usage() {
 	cat <<'END'
 usage: scripts/gen-certs.sh DIR [NAME | ADDRESS]...
 
-Makes in DIR, with keys that only you can read:
+Creates these files in DIR. Only you can read them.
 
-  ca.crt, ca.key          the authority that all others come from
-  server.crt, server.key  for a server with these names and addresses (localhost 127.0.0.1 ::1)
+  ca.crt, ca.key          the certificate authority (CA) that signs the other certificates
+  server.crt, server.key  for a server with the given names and addresses
+                          (default: localhost 127.0.0.1 ::1)
   client.crt, client.key  for clients
-  both.crt, both.key      for who is a server and a client, such as nodes of redis-server in a cluster
+  both.crt, both.key      for a process that is both server and client, such as a redis-server
+                          node in a cluster
 
-They are for tests: who has ca.key can make certificates that are accepted.
+Use them only for testing: anyone who has ca.key can create certificates that will be accepted.
 END
 }
 
@@ -33,7 +35,7 @@ case ${1:-} in
 	;;
 esac
 command -v openssl >/dev/null || {
-	echo "gen-certs.sh: openssl is needed" >&2
+	echo "gen-certs.sh: openssl was not found in PATH: install OpenSSL" >&2
 	exit 1
 }
 
@@ -48,7 +50,7 @@ names=''
 for name; do
 	case $name in
 	*[!A-Za-z0-9.:*-]* | '')
-		echo "gen-certs.sh: '$name' is neither a host's name nor an address" >&2
+		echo "gen-certs.sh: '$name' is not a valid host name or IP address" >&2
 		exit 2
 		;;
 	*:* | [0-9]*.[0-9]*.[0-9]*.[0-9]*) names+=,IP:$name ;;
@@ -121,9 +123,9 @@ certificate both "${1:0:64}" "${uses}extendedKeyUsage=serverAuth,clientAuth\nsub
 
 cat <<END
 
-A server for clients with TLS only:
+Start a server that accepts only TLS clients:
   quorate --port 0 --tls-port 6379 --tls-cert-file $dir/server.crt --tls-key-file $dir/server.key --tls-ca-cert-file $dir/ca.crt
-A client:
+Connect to it:
   redis-cli --tls --cert $dir/client.crt --key $dir/client.key --cacert $dir/ca.crt
-Nodes of a cluster have the options of the server, and tls-cluster yes.
+For the nodes of a cluster, use the same server options and add --tls-cluster yes.
 END

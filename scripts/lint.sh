@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 base=6b3bfde
 if ! git cat-file -e "$base^{commit}" 2>/dev/null; then
-	echo "lint skipped: the history doesn't reach back to $base"
+	echo "lint skipped: the git history does not contain commit $base"
 	exit 0
 fi
 staticcheck=honnef.co/go/tools/cmd/staticcheck@v0.8.2 revgrep=github.com/golangci/revgrep/cmd/revgrep@v0.8.0

@@ -1,13 +1,10 @@
 #!/usr/bin/env bash
-# Three machines of a Quorate cluster on this one, for trying out the manager: each is an address of its own, or has ports of its own where the
-# system has only 127.0.0.1. See usage below.
+# Simulates three machines on this one, for experiments with the manager. Each has its own loopback
+# address, or its own ports if the system has only 127.0.0.1. See the usage below.
 #
-# They live in one directory: .quorate-machines marks it as made by this script, I/ is what machine I has, I.log what its manager prints and
-# I.pid its process ID. The servers' are in I/servers/NAME/pid. No other process is ever ended.
-#
-# QUORATE_BIN           program to run instead of building bin/quorate, which needs Go: without it an installed quorate runs
-# QUORATE_HOSTS         the addresses (127.0.0.1 127.0.0.2 127.0.0.3). The same one may stand there again
-# QUORATE_WAIT_SECONDS  how long to wait for managers to come up, and for processes to stop (60)
+# The machines live in one directory, which the file .quorate-machines marks as created by this
+# script. I/ holds the data of machine I, I.log its manager's output, and I.pid the manager's process
+# ID. The servers' process IDs are in I/servers/NAME/pid. The script signals no other process.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -20,18 +17,29 @@ usage() {
 	cat <<'END'
 usage: scripts/manager.sh ACTION [--dir D] [--password P]
 
-  start          build, start three managers, make them one cluster with the user admin@redis.com
-  start --empty  only start them: you make the cluster
-  status         show machines and databases
-  stop           stop everything; the data stays, and start goes on with it
-  kill I         end machine I as a power failure would: its manager and its databases' servers
-  restart I      start machine I again, stopping it first if it runs
+Simulates three machines on this one, for experiments with the manager.
+
+Actions:
+  start          build bin/quorate, start three managers, and join them into one cluster
+  start --empty  only start the managers, so that you can create the cluster yourself
+  status         show the machines and databases
+  stop           stop everything and keep the data, which the next start uses again
+  kill I         kill the manager and the servers of machine I, to simulate a power failure
+  restart I      start machine I again, stopping it first if it is running
   clean          stop everything and delete the directory with all data
 
-Data is kept in D (./machines of the repository). The password is redis123 if you give none.
+Options:
+  --dir D        directory for all data (default: machines/ in the repository)
+  --password P   password of the administrator, admin@redis.com (default redis123)
 
-The machines are 127.0.0.1, 127.0.0.2 and 127.0.0.3, with the same ports. Where the system has only
-127.0.0.1, as macOS, all ports of machine 2 are 100 higher, and those of machine 3 200.
+The machines are 127.0.0.1, 127.0.0.2 and 127.0.0.3, and use the same ports. If the system has only
+127.0.0.1, as macOS does, the ports of machine 2 are 100 higher, and those of machine 3 are 200 higher.
+
+Environment:
+  QUORATE_BIN           executable to run instead of building bin/quorate; if neither this nor
+                        Go is available, the managers run the installed quorate
+  QUORATE_HOSTS         the three addresses, separated by spaces; they do not have to differ
+  QUORATE_WAIT_SECONDS  how long to wait for processes to start or stop (default 60)
 END
 }
 
@@ -63,13 +71,13 @@ terminate() {
 		if pid=$(manager_pid "$i"); then kill -TERM "$pid" 2>/dev/null || true; fi
 	done
 	for i in "$@"; do
-		until_true no_manager "$i" || die "manager $i has not stopped in $wait_seconds seconds: 'scripts/manager.sh kill $i' ends it"
+		until_true no_manager "$i" || die "manager $i did not stop within $wait_seconds seconds: kill it with 'scripts/manager.sh kill $i$(dir_option)'"
 	done
 	for i in "$@"; do
 		for pid in $(server_pids "$i"); do kill -TERM "$pid" 2>/dev/null || true; done
 	done
 	for i in "$@"; do
-		until_true no_servers "$i" || die "a server of machine $i has not stopped in $wait_seconds seconds: 'scripts/manager.sh kill $i' ends it"
+		until_true no_servers "$i" || die "a server of machine $i did not stop within $wait_seconds seconds: kill it with 'scripts/manager.sh kill $i$(dir_option)'"
 	done
 }
 
@@ -78,7 +86,7 @@ terminate() {
 is_made() { [[ -f $dir/$marker ]]; }
 
 need_machines() {
-	is_made || die "there are no machines in $dir: 'scripts/manager.sh start' makes them"
+	is_made || die "there are no machines in $dir: create them with 'scripts/manager.sh start'"
 	read -r -a hosts <"$dir/$marker"
 }
 
@@ -112,7 +120,7 @@ launch() {
 	echo "$pid" >"$dir/$1.pid"
 	until_true has_begun "$1" "$pid" || true
 	if until_true is_open "$1" && manager_pid "$1" >/dev/null; then
-		say "manager $1 runs at https://$host:$((9443 + offset))"
+		say "manager $1 is running at https://$host:$((9443 + offset))"
 		return
 	fi
 	why=$(tail -n 5 "$dir/$1.log")
@@ -123,9 +131,9 @@ launch() {
 			launch "$1"
 			return
 		fi
-		why+=$'\n'"This system has no address $host. On macOS 'sudo ifconfig lo0 alias $host up' adds it until the next start; or name three others with QUORATE_HOSTS."
+		why+=$'\n'"This system has no address $host. Set QUORATE_HOSTS to three other addresses or, on macOS, add it until the next reboot with 'sudo ifconfig lo0 alias $host up'."
 	fi
-	die "manager $1 has not come up: $why"
+	die "manager $1 did not start: $why"
 }
 
 # For a moment the process is still a copy of this shell.
@@ -140,18 +148,18 @@ start() {
 		need_machines
 	else
 		read -r -a hosts <<<"${QUORATE_HOSTS:-127.0.0.1 127.0.0.2 127.0.0.3}"
-		((${#hosts[@]} == 3)) || die "QUORATE_HOSTS has to be three addresses"
-		if [[ -e $dir && -n $(ls -A "$dir" 2>&1) ]]; then die "$dir is not empty and was not made by this script: choose another with --dir"; fi
-		mkdir -p "$dir" || die "can't write to $dir: choose another with --dir"
+		((${#hosts[@]} == 3)) || die "QUORATE_HOSTS must contain three addresses"
+		if [[ -e $dir && -n $(ls -A "$dir" 2>&1) ]]; then die "$dir is not empty and was not created by this script: choose another with --dir"; fi
+		mkdir -p "$dir" || die "cannot write to $dir: choose another with --dir"
 		dir=$(cd "$dir" && pwd -P)
 		say "${hosts[@]}" >"$dir/$marker"
 	fi
 	build
 	for i in 1 2 3; do
-		if manager_pid "$i" >/dev/null; then say "manager $i runs already"; else launch "$i"; fi
+		if manager_pid "$i" >/dev/null; then say "manager $i is already running"; else launch "$i"; fi
 	done
 	if [[ -n $empty ]]; then
-		say "Next, make them one cluster, as on three machines:"
+		say "Next, join the managers into one cluster, as you would on three real machines:"
 		say "  $(as 1) rladmin cluster create name cluster.local username $user password $password"
 		for i in 2 3; do say "  $(as "$i") rladmin cluster join nodes ${hosts[0]} username $user password $password"; done
 		return
@@ -161,15 +169,15 @@ start() {
 	for i in 2 3; do
 		if ! in_cluster "$i"; then ask "$i" join "${hosts[0]}" --user "$user" >/dev/null; fi
 	done
-	say "The three are one cluster. Next, a database, which takes a moment to begin, and a client of it:"
+	say "The three machines form one cluster. Next, create a database, give it a moment to start, and write a key:"
 	say "  curl -k -u $(printf %q "$user:$password") https://${hosts[0]}:9443/v1/bdbs -d '{\"name\":\"db-1\",\"memory_size\":104857600,\"replication\":true,\"port\":12000}'"
 	say "  redis-cli -h ${hosts[0]} -p 12000 set hello world"
 	for i in 2 3; do
-		if (($(port_offset "$i") > 0)); then say "  redis-cli -h ${hosts[i - 1]} -p $((12000 + $(port_offset "$i"))) get hello    # at machine $i"; fi
+		if (($(port_offset "$i") > 0)); then say "  redis-cli -h ${hosts[i - 1]} -p $((12000 + $(port_offset "$i"))) get hello    # on machine $i"; fi
 	done
-	say "See it in a browser, which asks about the certificate, as $user with the password $password:"
+	say "Open the console, accept its certificate, and log in as $user with the password $password:"
 	say "  https://${hosts[0]}:8443"
-	say "or here, and see what happens when a machine dies:"
+	say "Or check the status here, and see what happens when a machine fails:"
 	say "  scripts/manager.sh status$(dir_option)"
 	say "  scripts/manager.sh kill 1$(dir_option)"
 	say "  $(as 2) rladmin"
@@ -189,25 +197,25 @@ status() {
 			return
 		fi
 	done
-	die "no manager runs in $dir: 'scripts/manager.sh start$(dir_option)' starts them"
+	die "no manager is running in $dir: start them with 'scripts/manager.sh start$(dir_option)'"
 }
 
 kill_machine() {
 	local pid
-	runs "$1" || die "machine $1 doesn't run"
+	runs "$1" || die "machine $1 is not running"
 	if pid=$(manager_pid "$1"); then kill -KILL "$pid" 2>/dev/null || true; fi
-	until_true no_manager "$1" || die "manager $1 is still there $wait_seconds seconds after SIGKILL: is its disk hanging?"
+	until_true no_manager "$1" || die "manager $1 is still running $wait_seconds seconds after SIGKILL: check whether its disk is responding"
 	for pid in $(server_pids "$1"); do kill -KILL "$pid" 2>/dev/null || true; done
-	until_true no_servers "$1" || die "a server of machine $1 is still there $wait_seconds seconds after SIGKILL: is its disk hanging?"
-	say "killed machine $1; 'scripts/manager.sh restart $1$(dir_option)' brings it back"
+	until_true no_servers "$1" || die "a server of machine $1 is still running $wait_seconds seconds after SIGKILL: check whether its disk is responding"
+	say "killed machine $1; restart it with 'scripts/manager.sh restart $1$(dir_option)'"
 }
 
 clean() {
 	if [[ ! -e $dir ]]; then
-		say "nothing to clean: there is no $dir"
+		say "nothing to clean: $dir does not exist"
 		return
 	fi
-	is_made || die "$dir was not made by this script (no $marker in it): it stays"
+	is_made || die "$dir was not created by this script (it has no $marker), so it was not deleted"
 	terminate 1 2 3
 	rm -rf -- "$dir"
 	say "removed $dir"
@@ -228,14 +236,14 @@ while (($# > 0)); do
 		usage
 		exit
 		;;
-	-*) die "unknown option $1 (--help explains)" ;;
+	-*) die "unknown option $1 (see --help)" ;;
 	*)
 		if [[ -z $action ]]; then
 			action=$1
 		elif [[ -z $machine ]]; then
 			machine=$1
 		else
-			die "too many arguments: $1 (--help explains)"
+			die "too many arguments: $1 (see --help)"
 		fi
 		;;
 	esac
@@ -246,8 +254,8 @@ done
 if [[ -d $dir ]]; then dir=$(cd "$dir" && pwd -P); fi # one spelling, for comparisons with command lines
 
 case $action in
-kill | restart) [[ $machine =~ ^[123]$ ]] || die "which machine? 1, 2 or 3" ;;
-*) [[ -z $machine ]] || die "$action takes no argument '$machine' (--help explains)" ;;
+kill | restart) [[ $machine =~ ^[123]$ ]] || die "invalid machine '$machine': give 1, 2 or 3" ;;
+*) [[ -z $machine ]] || die "$action takes no argument '$machine' (see --help)" ;;
 esac
 case $action in
 start | clean) "$action" ;;
@@ -260,7 +268,7 @@ status)
 stop)
 	need_machines
 	terminate 1 2 3
-	say "stopped; the data stays in $dir"
+	say "stopped; the data is kept in $dir"
 	;;
 kill)
 	need_machines
@@ -276,5 +284,5 @@ restart)
 	usage >&2
 	exit 2
 	;;
-*) die "unknown action $action (--help explains)" ;;
+*) die "unknown action $action (see --help)" ;;
 esac

@@ -170,10 +170,11 @@ func TestClusterScript(t *testing.T) {
 	s := newScript(t)
 	port := strconv.Itoa(s.port)
 	s.want(false, "status", "there is no cluster in")
-	s.want(true, "start --port "+port, "started node 3", "the cluster is up: 3 nodes", "redis-cli -c -p "+port, "cluster.sh status --dir")
+	s.want(true, "start --port "+port, "started node 3", "the cluster is up: 3 nodes", " cli -c -p "+port, "cluster.sh status --dir")
 	s.want(true, "start", "already running: 3 nodes from port "+port)
 	s.want(false, "start --nodes 5", "has 3 nodes from port "+port)
 	s.want(true, "status", "node 1  127.0.0.1:"+port+"  ok (pid ", "node 3")
+	s.want(false, "primary", "needs nodes that were started with --plain")
 	s.want(true, "kill 2", "killed node 2")
 	s.want(false, "status", "node 2  127.0.0.1:"+strconv.Itoa(s.port+1)+"  not running", "node 3")
 	s.want(false, "kill 2", "node 2 is not running")
@@ -184,9 +185,9 @@ func TestClusterScript(t *testing.T) {
 	s.want(true, "logs 1", "tail -F")
 	s.want(true, "kill 3", "killed node 3")
 	s.want(true, "start", "started node 3", "the cluster is up")
-	s.want(true, "stop", "stopped; the data stays")
+	s.want(true, "stop", "stopped; the data is kept")
 	s.want(true, "stop", "no node is running")
-	s.want(true, "restart 1", "the cluster waits for a majority of its 3 nodes")
+	s.want(true, "restart 1", "the cluster is waiting for a majority of its 3 nodes")
 	s.want(true, "start", "the cluster is up")
 	conf, err := os.ReadFile(filepath.Join(s.dir, "node-3", "redis.conf"))
 	if err != nil || strings.Contains(string(conf), "quorate-initial-groups") {
@@ -219,7 +220,7 @@ func TestClusterScriptWithoutGo(t *testing.T) {
 	installed := filepath.Join(t.TempDir(), "quorate")
 	must(t, os.Symlink(self, installed))
 	s.env = []string{"QUORATE_BIN=", "PATH=" + filepath.Dir(installed) + ":/usr/bin:/bin"}
-	s.want(true, "start --port "+strconv.Itoa(s.port), "there is no Go to build bin/quorate: the nodes run "+installed, "the cluster is up")
+	s.want(true, "start --port "+strconv.Itoa(s.port), "Go is not installed, so the nodes run "+installed, "the cluster is up")
 	s.want(true, "clean", "removed")
 }
 
@@ -254,7 +255,7 @@ func TestClusterScriptTrouble(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.want(false, "start --port "+port, fmt.Sprintf("port %d is taken by another program: choose another with --port", s.port+10001))
+	s.want(false, "start --port "+port, fmt.Sprintf("port %d is in use by another program: choose another with --port", s.port+10001))
 	if err := peer.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -263,13 +264,13 @@ func TestClusterScriptTrouble(t *testing.T) {
 	s.want(false, "fly", "unknown action fly")
 
 	s.mode = "broken"
-	s.want(false, "start --port "+port, "node 1 has ended", "fake node: asked to break", "did not come up")
+	s.want(false, "start --port "+port, "node 1 has exited", "fake node: asked to break", "did not come up")
 	s.mode = "incomplete"
 	s.want(false, "start", "not complete after 2 seconds (cluster_state:fail cluster_slots_assigned:5461)", "stopped again")
 	s.want(false, "status", "not running")
 	s.mode = "learner"
 	s.want(true, "start", "not complete yet", "the cluster is up")
-	s.want(false, "status", "serves, but the cluster is not complete: group 1: 2 of 3 voters (pid ")
+	s.want(false, "status", "available, but the cluster is not complete: group 1: 2 of 3 voters (pid ")
 	s.want(true, "restart 2", "restarted node 2", "before you stop another node, wait until 'scripts/cluster.sh status --dir ")
 	s.want(true, "stop", "stopped")
 	s.mode = "first release"
@@ -285,8 +286,8 @@ func TestClusterScriptTrouble(t *testing.T) {
 	if err := os.WriteFile(precious, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.want(false, "clean", "was not made by this script")
-	s.want(false, "start --port "+port, "is not empty and was not made by this script")
+	s.want(false, "clean", "was not created by this script")
+	s.want(false, "start --port "+port, "is not empty and was not created by this script")
 	if _, err := os.Stat(precious); err != nil {
 		t.Error(err)
 	}
