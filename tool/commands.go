@@ -52,7 +52,7 @@ quorate manager status`,
 		Use: "help [COMMAND...]", Short: "Show help for a command",
 		Example: "quorate help manager database create", ValidArgsFunction: completeTopic,
 	})
-	section(root, "Client commands", clientCommand())
+	section(root, "Basic commands", demoCommand(), clientCommand())
 	section(root, "Cluster commands", clusterCommand(), managerCommand())
 	section(root, "Backup commands", backupCommands()...)
 	section(root, "Troubleshooting commands", recoverCommand(), logCommand(), ldapCommand())
