@@ -228,7 +228,7 @@ func TestRDBFileCluster(t *testing.T) {
 	must(t, c.Restart(1))
 	eventually(t, "SAVE says what is missing", func() error {
 		r, err := wire.Once(t.Context(), c.Addr(1), askTimeout, "SAVE")
-		if err == nil || !strings.HasPrefix(string(r.Str), "ERR this node doesn't have all its data at the moment: ") {
+		if err == nil || !strings.HasPrefix(string(r.Str), "ERR this node does not currently have all its data: ") {
 			return fmt.Errorf("%q %v", r.Raw, err)
 		}
 		return nil
@@ -256,8 +256,8 @@ func TestRDBFileCluster(t *testing.T) {
 	if again, err := filepath.Glob(nodeFile(c, 1) + ".found-*"); err != nil || len(again) > 0 {
 		t.Errorf("a node keeps its own file: %v %v", again, err)
 	}
-	if log := c.Node(1).LogTail(400); !strings.Contains(log, "there is an RDB file that this node hasn't written") ||
-		!strings.Contains(log, "were kept under another name") {
+	if log := c.Node(1).LogTail(400); !strings.Contains(log, "found an RDB file that this node did not write") ||
+		!strings.Contains(log, "renamed existing files") {
 		t.Errorf("the log doesn't say what became of the file: %s", log)
 	}
 }
