@@ -60,7 +60,7 @@ func parseRecipient(text string) (age.Recipient, error) {
 func recipientsIn(path string) (all []age.Recipient, err error) {
 	text, err := read(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%.80q is neither a recipient, such as age1..., nor a file with some", path)
+		return nil, fmt.Errorf("%.80q is neither a recipient, such as age1..., nor a file of recipients", path)
 	}
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func recipientsIn(path string) (all []age.Recipient, err error) {
 		case line == "" || line[0] == '#':
 			continue
 		case strings.HasPrefix(line, "AGE-SECRET-KEY-"):
-			return nil, fmt.Errorf("%s has an identity in line %d, which is secret: recipients begin with age1, and age-keygen -y FILE prints them", path, n)
+			return nil, fmt.Errorf("%s has a secret identity in line %d: recipients begin with age1; print them with age-keygen -y FILE", path, n)
 		}
 		r, err := parseRecipient(line)
 		if err != nil || !isRecipient(line) {
@@ -105,14 +105,14 @@ func Identities(paths ...string) (all []age.Identity, err error) {
 
 func parseIdentities(text []byte) ([]age.Identity, error) {
 	if text = bytes.TrimSpace(text); IsEncrypted(text) || bytes.HasPrefix(text, []byte("-----BEGIN AGE")) {
-		return nil, errors.New("the identities are encrypted themselves: age -d decrypts them into another file")
+		return nil, errors.New("the identity file is itself encrypted: decrypt it into another file with age -d")
 	}
 	if !bytes.HasPrefix(text, []byte("-----BEGIN")) {
 		return age.ParseIdentities(bytes.NewReader(text)) // its errors have none of them
 	}
 	key, err := agessh.ParseIdentity(text)
 	if errors.As(err, new(*ssh.PassphraseMissingError)) {
-		return nil, errors.New("the key has a passphrase: ssh-keygen -p takes it off a copy")
+		return nil, errors.New("the key has a passphrase: remove it from a copy of the key with ssh-keygen -p")
 	}
 	return []age.Identity{key}, err
 }
@@ -126,7 +126,7 @@ func read(path string) ([]byte, error) {
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxKeys+1))
 	if err == nil && len(text) > maxKeys {
-		err = fmt.Errorf("%s is too large for a file with keys", path)
+		err = fmt.Errorf("%s is too large to be a key file", path)
 	}
 	return text, err
 }

@@ -95,7 +95,7 @@ func TestBadKeys(t *testing.T) {
 	for want, texts := range map[string][]string{
 		"neither a recipient":                {"agx1none"},
 		"recipient":                          {"age1hush"},
-		"has an identity in line 2":          {file(t, "#\n"+secret)},
+		"has a secret identity in line 2":    {file(t, "#\n"+secret)},
 		"has no recipient in line 1":         {file(t, "hush-hush")},
 		"has no recipients":                  {file(t, "\n# none\n")},
 		"too large":                          {file(t, strings.Repeat("#", maxKeys+1))},
@@ -106,7 +106,7 @@ func TestBadKeys(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	for want, text := range map[string]string{"no identities": "# none\n", "line 1": secret[:40], "encrypted themselves": Header + "-> scrypt"} {
+	for want, text := range map[string]string{"no identities": "# none\n", "line 1": secret[:40], "is itself encrypted": Header + "-> scrypt"} {
 		if _, err := Identities(file(t, text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[16:30]) {
 			t.Errorf("%v, want %s", err, want)
 		}

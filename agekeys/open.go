@@ -17,9 +17,9 @@ func IsEncrypted(begin []byte) bool { return bytes.HasPrefix(begin, []byte(Heade
 
 var (
 	// ErrNoIdentity is returned for what is encrypted when there are no identities.
-	ErrNoIdentity = errors.New("it is encrypted: --identity FILE names the key to it")
+	ErrNoIdentity = errors.New("it is encrypted: specify the key with --identity FILE")
 	// ErrWrongIdentity is returned when it was encrypted for others.
-	ErrWrongIdentity = errors.New("it was encrypted for others than the identities that were given")
+	ErrWrongIdentity = errors.New("it was not encrypted for any of the given identities")
 )
 
 // Decrypt returns what r has in clear. An error of what it returns other than io.EOF means that r is damaged or not all of it there, or is one of

@@ -68,7 +68,7 @@ func (d Dir) Single(m *Manifest) bool {
 // read where it lies, there would be two, of which the next server takes the older.
 func (d Dir) Upgrade(m *Manifest) (*Manifest, error) {
 	if _, err := os.Stat(d.file(d.Name)); !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is %s already, and no manifest that names it: one of the two must go (%w)", d.file(d.Name), cmp.Or(err, fs.ErrExist))
+		return nil, fmt.Errorf("%s already exists and no manifest lists it: remove one of the two files (%w)", d.file(d.Name), cmp.Or(err, fs.ErrExist))
 	}
 	if err := d.create(); err != nil {
 		return nil, fmt.Errorf("Can't open or create append-only dir %s: %w", d.Path, err)

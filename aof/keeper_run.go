@@ -129,7 +129,7 @@ func (r *run) failed(err error) {
 
 // warn reports that an increment can't be written, which ends the chain.
 func (r *run) warn(err error) {
-	r.k.opt.Warn("the append-only file can't be written: it will begin anew", "error", err)
+	r.k.opt.Warn("cannot write the append-only file: it will be rewritten", "error", err)
 	r.k.count(func(f *Figures) { f.WriteOK = false })
 	r.again = time.Now().Add(r.k.opt.Retry)
 	r.k.Break()
@@ -238,7 +238,7 @@ func (r *run) base() error {
 		r.k.all()
 	})
 	if err == nil && !begun {
-		err = errors.New("nobody has the data")
+		err = errors.New("no node has the data")
 	}
 	if err == nil {
 		err = f.Sync()
@@ -266,7 +266,7 @@ func (s stoppable) Write(b []byte) (int, error) {
 
 // errChanged is why a base is in vain that nothing was wrong with. changedRetry bounds what
 // such rewrites cost: FLUSHALL of several groups comes in a row.
-var errChanged = errors.New("the data has changed at once, or more than could be written: beginning anew")
+var errChanged = errors.New("the data was replaced, or changed faster than it could be written: starting a rewrite")
 
 const changedRetry = 200 * time.Millisecond
 
@@ -325,14 +325,14 @@ func (r *run) tidy() {
 	var left []File
 	for _, f := range r.manifest.History {
 		if err := r.dir.remove(f.Name); err != nil && !errors.Is(err, os.ErrNotExist) {
-			r.k.opt.Warn("an old append-only file stays", "file", f.Name, "error", err)
+			r.k.opt.Warn("cannot delete an old append-only file", "file", f.Name, "error", err)
 			left = append(left, f)
 		}
 	}
 	m := *r.manifest
 	m.History = left
 	if err := r.list(&m); err != nil {
-		r.k.opt.Warn("the manifest still names files that are gone", "error", err)
+		r.k.opt.Warn("the manifest still lists deleted files", "error", err)
 	}
 }
 

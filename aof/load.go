@@ -47,7 +47,7 @@ func (d Dir) Load(m *Manifest, l Loader, truncated bool, log Log) (whole bool, e
 			return false, fmt.Errorf("Unexpected end of file reading the append only file %s at offset %d: the truncated file is not the last file", d.file(f.Name), at)
 		case short && truncated:
 			log.Warn(fmt.Sprintf("!!! Warning: short read while loading the AOF file %s!!!", f.Name))
-			log.Warn(fmt.Sprintf("AOF %s loaded anyway because aof-load-truncated is enabled: what is behind offset %d is left out", f.Name, at))
+			log.Warn(fmt.Sprintf("AOF %s loaded anyway because aof-load-truncated is enabled: the data after offset %d is ignored", f.Name, at))
 			logLoaded(log, f, start)
 			whole = false
 		case short:

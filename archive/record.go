@@ -105,7 +105,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	case format[0] > Format:
 		z.Close()
-		return nil, fmt.Errorf("the archive has format %d, and this version knows %d: use the newer one that has written it", format[0], Format)
+		return nil, fmt.Errorf("the archive has format %d, but this release reads format %d: use the newer release that wrote it", format[0], Format)
 	}
 	return reader, nil
 }
@@ -150,7 +150,7 @@ func (r *Reader) numbers(word string, count int) ([]uint64, error) {
 // damaged says of what the library has found that it is the file's fault, unless reading has failed.
 func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, bufio.ErrBufferFull) {
-		return fmt.Errorf("%w: it ends in the middle", ErrDamaged)
+		return fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
 	return err
 }

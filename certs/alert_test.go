@@ -18,8 +18,8 @@ func TestAlertScanner(t *testing.T) {
 		alert []byte
 		want  string
 	}{
-		{"certificate", record(alertRecord, 2, 48), "it has refused this server's certificate: unknown certificate authority"},
-		{"other", record(alertRecord, 2, 40), "it has refused this server: tls: handshake failure"},
+		{"certificate", record(alertRecord, 2, 48), "it rejected this server's certificate: unknown certificate authority"},
+		{"other", record(alertRecord, 2, 40), "it rejected this server: tls: handshake failure"},
 		{"goodbye", record(alertRecord, 1, 0), Gone},
 		{"encrypted", record(alertRecord, make([]byte, 19)...), "failed"},
 		{"none", record(22, 2, 48), "failed"},

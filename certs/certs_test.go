@@ -89,7 +89,7 @@ func TestRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const role = "isn't made for clients"
+	const role = "is not valid for client authentication"
 	signs, hour := x509.KeyUsageDigitalSignature|x509.KeyUsageKeyEncipherment, time.Hour
 	for _, c := range []struct {
 		name   string
@@ -106,7 +106,7 @@ func TestRoles(t *testing.T) {
 		{"any", certtest.Leaf{Uses: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}, role},
 		{"encrypts", certtest.Leaf{KeyUsage: x509.KeyUsageKeyEncipherment}, role},
 		{"old", certtest.Leaf{From: time.Now().Add(-2 * hour), Until: time.Now().Add(-hour)}, "has expired"},
-		{"early", certtest.Leaf{From: time.Now().Add(hour)}, "isn't valid yet"},
+		{"early", certtest.Leaf{From: time.Now().Add(hour)}, "is not valid yet"},
 	} {
 		if err := ca.IssueTo(dir, c.name, c.leaf); err != nil {
 			t.Fatal(err)
@@ -128,7 +128,7 @@ func TestRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, refused, _ := shake(config, client); refused == nil || !strings.Contains(Reason(refused), "comes from a CA") {
+	if _, refused, _ := shake(config, client); refused == nil || !strings.Contains(Reason(refused), "is not signed by a CA") {
 		t.Errorf("of another CA: %v", refused)
 	}
 	if client, err = Client(Identity{}, o.Trust, ""); err != nil {
@@ -138,7 +138,7 @@ func TestRoles(t *testing.T) {
 		t.Errorf("without a certificate: %v", refused)
 	}
 	client.MaxVersion, client.MinVersion = tls.VersionTLS11, tls.VersionTLS10
-	if _, refused, _ := shake(config, client); refused == nil || !strings.Contains(Reason(refused), "no version of TLS") {
+	if _, refused, _ := shake(config, client); refused == nil || !strings.Contains(Reason(refused), "no TLS version") {
 		t.Errorf("with TLS 1.1: %v", refused)
 	}
 
@@ -292,14 +292,14 @@ func TestDirectives(t *testing.T) {
 		{Policy{}, ""},
 		{Policy{Protocols: "TLSv1.2"}, ""},
 		{Policy{Protocols: "tlsv1.3 TLSv1.2"}, ""},
-		{Policy{Protocols: "TLSv1.1 TLSv1.3"}, "leaves out a version"},
+		{Policy{Protocols: "TLSv1.1 TLSv1.3"}, "skips a version"},
 		{Policy{Protocols: "SSLv3"}, "Invalid tls-protocols"},
 		{Policy{Ciphers: "DEFAULT:!MEDIUM"}, ""},
 		{Policy{Ciphers: "HIGH:!aNULL:!MD5:@SECLEVEL=1"}, ""},
 		{Policy{Ciphers: "ECDHE+AESGCM:!ECDHE"}, "names no suite"},
 		{Policy{Ciphers: "RC4-MD5"}, "names no suite"},
 		{Policy{CipherSuites: "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"}, ""},
-		{Policy{CipherSuites: "TLS_CHACHA20_POLY1305_SHA256"}, "can't be chosen here"},
+		{Policy{CipherSuites: "TLS_CHACHA20_POLY1305_SHA256"}, "are not configurable"},
 		{Policy{CipherSuites: "TLS_CHACHA20_POLY1305_SHA256", Protocols: "TLSv1.2"}, ""},
 		{Policy{CipherSuites: "NOPE", Protocols: "TLSv1.2"}, "Failed to configure ciphersuites"},
 	} {

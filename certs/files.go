@@ -23,9 +23,9 @@ func (id Identity) Load() (*tls.Certificate, error) {
 	case id.CertFile == "" && id.KeyFile == "":
 		return nil, nil
 	case id.CertFile == "":
-		return nil, fmt.Errorf("the private key %s has no certificate beside it", id.KeyFile)
+		return nil, fmt.Errorf("the private key %s is configured without a certificate", id.KeyFile)
 	case id.KeyFile == "":
-		return nil, fmt.Errorf("the certificate %s has no private key beside it", id.CertFile)
+		return nil, fmt.Errorf("the certificate %s is configured without a private key", id.CertFile)
 	}
 	chain, err := descriptors.ReadFile(id.CertFile)
 	if err != nil {
@@ -61,7 +61,7 @@ func (t Trust) Load() (*x509.CertPool, error) {
 	if t.File != "" {
 		text, err := descriptors.ReadFile(t.File)
 		if err != nil {
-			return nil, fmt.Errorf("certificates of CAs: %w", err)
+			return nil, fmt.Errorf("CA certificates: %w", err)
 		}
 		if !pool.AppendCertsFromPEM(certificates(text)) {
 			return nil, fmt.Errorf("%s has no certificate in PEM form", t.File)
@@ -72,7 +72,7 @@ func (t Trust) Load() (*x509.CertPool, error) {
 	}
 	names, err := descriptors.ReadDir(t.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("certificates of CAs: %w", err)
+		return nil, fmt.Errorf("CA certificates: %w", err)
 	}
 	found := t.File != ""
 	for _, n := range names {
@@ -123,7 +123,7 @@ func ClientOf(cert *tls.Certificate, cas *x509.CertPool, serverName string) *tls
 // or isn't for this use.
 func verifyChain(certs []*x509.Certificate, cas *x509.CertPool, use x509.ExtKeyUsage) error {
 	if len(certs) == 0 {
-		return errors.New("no certificate was shown")
+		return errors.New("no certificate was presented")
 	}
 	between := x509.NewCertPool()
 	for _, c := range certs[1:] {

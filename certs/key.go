@@ -15,9 +15,10 @@ import (
 
 var (
 	errNoKey      = errors.New("the file has no private key in PEM form")
-	errNeedsPass  = errors.New("the key has a passphrase, which isn't given")
+	errNeedsPass  = errors.New("the key has a passphrase, but none was given")
 	errPassphrase = errors.New("the passphrase is wrong, or the key is damaged")
-	errPSS        = errors.New("the key is only for RSA-PSS signatures, with which crypto/tls can't identify a server: use a common RSA key (openssl genrsa) or an elliptic curve")
+	errPSS        = errors.New("the key is restricted to RSA-PSS signatures, which are not supported for server " +
+		"certificates: use an ordinary RSA key (openssl genrsa) or an elliptic curve key")
 )
 
 // rsaPSS is the type of keys that may sign by RSA-PSS only.

@@ -40,7 +40,7 @@ func protocols(value string) (first, last uint16, err error) {
 		last = v.id
 	}
 	if len(asked) != int(last-first)+1 {
-		return 0, 0, fmt.Errorf("tls-protocols %q leaves out a version between others, which isn't supported: name that too", value)
+		return 0, 0, fmt.Errorf("tls-protocols %q skips a version, which is not supported: list a contiguous range of versions", value)
 	}
 	return first, last, nil
 }
@@ -158,6 +158,7 @@ func checkSuites13(value string, last uint16) error {
 	if value == "" || len(asked) == 3 || last < tls.VersionTLS13 {
 		return nil
 	}
-	return fmt.Errorf("tls-ciphersuites %s: the suites of TLS 1.3 can't be chosen here, as all three are safe. Leave tls-ciphersuites empty; "+
-		"or, to have certain suites only, set tls-protocols TLSv1.2 and name them in tls-ciphers", value)
+	return fmt.Errorf("tls-ciphersuites %s: the TLS 1.3 suites are not configurable, and all "+
+		"three are secure. Leave tls-ciphersuites empty; to restrict the "+
+		"suites, set tls-protocols TLSv1.2 and list them in tls-ciphers", value)
 }

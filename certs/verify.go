@@ -21,9 +21,9 @@ type WrongRole struct{ Use x509.ExtKeyUsage }
 
 func (e WrongRole) Error() string {
 	if e.Use == x509.ExtKeyUsageClientAuth {
-		return "the certificate isn't made for clients"
+		return "the certificate is not valid for client authentication"
 	}
-	return "the certificate isn't made for servers"
+	return "the certificate is not valid for server authentication"
 }
 
 var nsCertType = asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1, 1}
@@ -54,7 +54,7 @@ func fits(c *x509.Certificate, use x509.ExtKeyUsage) error {
 }
 
 // Gone is what Reason says of a client that has closed the connection.
-const Gone = "it has gone half way"
+const Gone = "it disconnected during the handshake"
 
 // Reason says in plain words why a handshake with a client has failed.
 func Reason(err error) string {
@@ -69,29 +69,29 @@ func Reason(err error) string {
 	text := err.Error()
 	switch {
 	case errors.As(err, &stranger):
-		return "its certificate comes from a CA that isn't in tls-ca-cert-file or tls-ca-cert-dir"
+		return "its certificate is not signed by a CA in tls-ca-cert-file or tls-ca-cert-dir"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && strings.Contains(text, "is before"):
-		return "its certificate isn't valid yet: look at the clocks of both machines"
+		return "its certificate is not valid yet: check the clocks of both machines"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return "its certificate has expired"
 	case errors.As(err, &role), errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-		return "its certificate isn't made for clients: extendedKeyUsage, keyUsage or nsCertType allow another use only"
+		return "its certificate is not valid for client authentication: extendedKeyUsage, keyUsage or nsCertType allows only other uses"
 	case errors.As(err, &invalid):
 		return "its certificate is invalid: " + invalid.Error()
 	case strings.Contains(text, "didn't provide a certificate"):
-		return "it has shown no certificate, which tls-auth-clients asks for"
+		return "it presented no certificate, but tls-auth-clients requires one"
 	case errors.As(err, &record):
-		return "it doesn't speak TLS: this port is for clients with TLS"
+		return "it does not use TLS, which this port requires"
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"):
-		return "it speaks no version of TLS that tls-protocols allows"
+		return "it supports no TLS version that tls-protocols allows"
 	case strings.Contains(text, "no cipher suite supported"):
-		return "it has no cipher suite that tls-ciphers allows and that goes with the server's certificate"
+		return "it supports no cipher suite that tls-ciphers allows and that matches the server's certificate"
 	case strings.Contains(text, "remote error") && strings.Contains(text, "certificate"):
-		return "it has refused this server's certificate: " + text[strings.LastIndex(text, ": ")+2:]
+		return "it rejected this server's certificate: " + text[strings.LastIndex(text, ": ")+2:]
 	case errors.As(err, &alert), strings.Contains(text, "remote error"):
-		return "it has refused this server: " + strings.TrimPrefix(text, "remote error: ")
+		return "it rejected this server: " + strings.TrimPrefix(text, "remote error: ")
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return "it has stopped half way"
+		return "it stalled during the handshake"
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), strings.Contains(text, "connection reset"):
 		return Gone
 	}

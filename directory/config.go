@@ -56,7 +56,7 @@ var scopes = map[string]int{"base": ldap.ScopeBaseObject, "one": ldap.ScopeSingl
 // Check returns what is wrong with the configuration, as far as it shows without asking the directory.
 func (c *Config) Check() error {
 	if len(c.Servers) == 0 {
-		return errors.New("no server is named")
+		return errors.New("no server is configured")
 	}
 	for i, text := range c.Servers {
 		u, err := parseServer(text)
@@ -64,9 +64,9 @@ func (c *Config) Check() error {
 		case err != nil:
 			return err
 		case c.StartTLS && u.Scheme == "ldaps":
-			return fmt.Errorf("%s is encrypted from its beginning: STARTTLS is for ldap://", text)
+			return fmt.Errorf("%s already uses TLS: STARTTLS applies only to ldap://", text)
 		case slices.Contains(c.Servers[:i], text):
-			return fmt.Errorf("%s is named twice", text)
+			return fmt.Errorf("%s is listed twice", text)
 		}
 	}
 	if err := checkBindName(c.BindDN); err != nil {
@@ -81,9 +81,9 @@ func (c *Config) Check() error {
 func (c *Config) checkUsers() error {
 	switch {
 	case c.UserDN == "" && c.UserSearch.IsZero():
-		return errors.New("nothing says how users are found: by a template for their DN, or by a search")
+		return errors.New("no way to find users is configured: set a DN template or a user search")
 	case c.UserDN != "" && !c.UserSearch.IsZero():
-		return errors.New("users are found by a template for their DN or by a search, not by both")
+		return errors.New("set either a DN template or a search for users, not both")
 	case c.UserDN == "":
 		if err := c.UserSearch.check("u"); err != nil {
 			return fmt.Errorf("search for users: %w", err)
@@ -102,9 +102,9 @@ func (c *Config) checkUsers() error {
 func (c *Config) checkGroups() error {
 	switch {
 	case c.GroupAttribute != "" && !c.GroupSearch.IsZero():
-		return errors.New("groups are found by an attribute of the user or by a search, not by both")
+		return errors.New("set either a user attribute or a search for groups, not both")
 	case strings.Trim(c.GroupAttribute, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-;._") != "":
-		return fmt.Errorf("%q can't be the name of an attribute", c.GroupAttribute)
+		return fmt.Errorf("invalid attribute name %q", c.GroupAttribute)
 	case c.GroupSearch.IsZero():
 		return nil
 	}
@@ -123,10 +123,10 @@ func (s Search) check(letters string) error {
 		return err
 	}
 	if _, ok := scopes[s.Scope]; !ok {
-		return fmt.Errorf("%q is no scope: base, one or subtree", s.Scope)
+		return fmt.Errorf("invalid scope %q: expected base, one or subtree", s.Scope)
 	}
 	if _, err := ldap.CompileFilter(s.filled("x", "x=x")); err != nil {
-		return fmt.Errorf("%q is no filter: %w", s.Filter, err)
+		return fmt.Errorf("invalid filter %q: %w", s.Filter, err)
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (s Search) filled(name, dn string) string {
 
 func checkDN(dn string) error {
 	if _, err := ldap.ParseDN(dn); err != nil {
-		return fmt.Errorf("%q is no DN: %w", dn, err)
+		return fmt.Errorf("invalid DN %q: %w", dn, err)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func checkText(text, letters string) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("%q has no %%%s: it would be the same for everybody", text, strings.Join(strings.Split(letters, ""), " and no %"))
+		return fmt.Errorf("%q has no %%%s, so it would be the same for every user", text, strings.Join(strings.Split(letters, ""), " and no %"))
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func parseServer(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	bare := err == nil && u.User == nil && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == ""
 	if !bare || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Hostname() == "" {
-		return nil, errors.New("a server has the form ldap://host:port or, with TLS, ldaps://host:port")
+		return nil, errors.New("invalid server: expected ldap://host:port or, with TLS, ldaps://host:port")
 	}
 	return u, nil
 }

@@ -31,7 +31,7 @@ const (
 )
 
 // ErrBusy is returned when too many logins wait for the directory.
-var ErrBusy = errors.New("too many logins wait for the directory")
+var ErrBusy = errors.New("too many logins are waiting for the LDAP directory")
 
 // Directory is a directory of users. Safe for concurrent use.
 type Directory struct {

@@ -147,7 +147,7 @@ func TestReport(t *testing.T) {
 		{"no password", "nobody", "x", nil, 4, "no password right: Invalid Credentials"},
 		{"the groups' base", "alice", "red", func(c *Config) { c.GroupSearch.Base = "ou=x" }, 5, "no groups found: "},
 		{"no group", "alice", "red", func(c *Config) { c.GroupSearch.Filter = "(owner=%D)" }, 6, "no roles that follow: none"},
-		{"no name", "", "red", nil, 1, "can't be the name"},
+		{"no name", "", "red", nil, 1, "invalid user name"},
 	} {
 		conf := searching(s)
 		if c.change != nil {
@@ -228,23 +228,23 @@ func TestConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, change := range map[string]func(*Config){
-		"no server is named":              func(c *Config) { c.Servers = nil },
-		"a server has the form":           func(c *Config) { c.Servers = []string{"http://a"} },
-		"a server has the form ":          func(c *Config) { c.Servers = []string{"ldap://a/dc=x"} },
-		"named twice":                     func(c *Config) { c.Servers = []string{"ldap://a", "ldap://a"} },
-		"STARTTLS is for ldap://":         func(c *Config) { c.Servers, c.StartTLS = []string{"ldaps://a"}, true },
-		"needs a DN and a password":       func(c *Config) { c.BindDN = "cn=x" },
-		"is no DN":                        func(c *Config) { c.BindDN, c.BindPassword = "x", "x" },
-		"nothing says how users":          func(c *Config) { c.UserDN = "" },
-		"not by both":                     func(c *Config) { c.UserSearch.Filter = "(uid=%u)" },
-		"the same for everybody":          func(c *Config) { c.UserDN = "uid=u,dc=x" },
-		"followed by neither % nor u":     func(c *Config) { c.UserDN = "uid=%u,dc=%D" },
-		"is no filter":                    func(c *Config) { c.UserDN, c.UserSearch = "", Search{Filter: "(uid=%u"} },
-		"is no scope":                     func(c *Config) { c.UserDN, c.UserSearch = "", Search{Filter: "uid=%u", Scope: "all"} },
-		"can't be the name":               func(c *Config) { c.GroupAttribute = "member of" },
-		"groups are found by an":          func(c *Config) { c.GroupAttribute, c.GroupSearch.Base = "a", "dc=x" },
-		"has no %u and no %D":             func(c *Config) { c.GroupSearch = Search{Filter: "(cn=x)"} },
-		"followed by neither % nor u nor": func(c *Config) { c.GroupSearch = Search{Filter: "(cn=%x)"} },
+		"no server is configured":          func(c *Config) { c.Servers = nil },
+		"invalid server: expected":         func(c *Config) { c.Servers = []string{"http://a"} },
+		"invalid server: expected ":        func(c *Config) { c.Servers = []string{"ldap://a/dc=x"} },
+		"listed twice":                     func(c *Config) { c.Servers = []string{"ldap://a", "ldap://a"} },
+		"STARTTLS applies only to ldap://": func(c *Config) { c.Servers, c.StartTLS = []string{"ldaps://a"}, true },
+		"needs a DN and a password":        func(c *Config) { c.BindDN = "cn=x" },
+		"invalid DN":                       func(c *Config) { c.BindDN, c.BindPassword = "x", "x" },
+		"no way to find users":             func(c *Config) { c.UserDN = "" },
+		"for users, not both":              func(c *Config) { c.UserSearch.Filter = "(uid=%u)" },
+		"the same for every user":          func(c *Config) { c.UserDN = "uid=u,dc=x" },
+		"followed by neither % nor u":      func(c *Config) { c.UserDN = "uid=%u,dc=%D" },
+		"invalid filter":                   func(c *Config) { c.UserDN, c.UserSearch = "", Search{Filter: "(uid=%u"} },
+		"invalid scope":                    func(c *Config) { c.UserDN, c.UserSearch = "", Search{Filter: "uid=%u", Scope: "all"} },
+		"invalid attribute name":           func(c *Config) { c.GroupAttribute = "member of" },
+		"for groups, not both":             func(c *Config) { c.GroupAttribute, c.GroupSearch.Base = "a", "dc=x" },
+		"has no %u and no %D":              func(c *Config) { c.GroupSearch = Search{Filter: "(cn=x)"} },
+		"followed by neither % nor u nor":  func(c *Config) { c.GroupSearch = Search{Filter: "(cn=%x)"} },
 	} {
 		c := good
 		change(&c)

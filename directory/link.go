@@ -80,7 +80,7 @@ func (l *link) encryption() string {
 	if l.secure {
 		return ", with TLS"
 	}
-	return ", without TLS: passwords go over the network as they are"
+	return ", without TLS: passwords are sent unencrypted"
 }
 
 // expect lets the server send the answer to another request.

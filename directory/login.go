@@ -37,7 +37,7 @@ func (s Step) String() string {
 }
 
 // ErrWrong is returned for a name that the directory doesn't have, and for a password that isn't right.
-var ErrWrong = errors.New("there is no such user in the directory, or the password is another one")
+var ErrWrong = errors.New("there is no such user in the directory, or the password is wrong")
 
 // Failure is why a directory gave no answer.
 type Failure struct {
@@ -121,7 +121,7 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 // bindService makes the service account ask what follows.
 func (a *attempt) bindService() error {
 	if a.conf.BindDN == "" {
-		a.say(Bind, "there is none: searches are anonymous")
+		a.say(Bind, "none is configured: searches are anonymous")
 		return nil
 	}
 	if err := a.bind(a.conf.BindDN, a.conf.BindPassword); err != nil {
@@ -159,14 +159,14 @@ func (a *attempt) find() error {
 	found, err := a.search(s, s.filled(a.name, ""), 2, a.conf.GroupAttribute)
 	switch {
 	case code(err) == ldap.LDAPResultSizeLimitExceeded, err == nil && len(found) > 1:
-		return errors.New("the search finds more than one entry for the name, so that nobody can say who it is")
+		return errors.New("the search found more than one entry for the name, so the user is ambiguous")
 	case err != nil:
 		return err
 	case len(found) == 0:
-		a.why = "no entry below " + named(s.Base) + " fits " + s.filled(a.name, "") + a.unfollowed()
+		a.why = "no entry below " + named(s.Base) + " matches " + s.filled(a.name, "") + a.unfollowed()
 		return ErrWrong
 	case found[0].DN == "": // whoever binds without a name is let in
-		return errors.New("the search finds an entry without a DN")
+		return errors.New("the search found an entry without a DN")
 	}
 	a.dn, a.own = found[0].DN, found[0].GetEqualFoldAttributeValues(a.conf.GroupAttribute)
 	return nil
@@ -301,7 +301,8 @@ func referrals(p *ber.Packet) (urls []string) {
 
 // otherServer is the error for a referral. To follow it was turned down: it would have passwords sent wherever an answer says.
 func otherServer(urls []string) error {
-	return fmt.Errorf("the directory refers to another server, %s: passwords go only to those that are configured, so name that one", list(urls))
+	return fmt.Errorf("the directory refers to another server, %s: passwords are sent "+
+		"only to configured servers, so add it to the configuration", list(urls))
 }
 
 // list joins texts of a directory for people.

@@ -29,11 +29,11 @@ func (d *Directory) Test(ctx context.Context, name, password string, roles func(
 		note(s, true, text)
 	}
 	if !possible(name, "x") {
-		note(Reach, false, "this can't be the name of a user: it is empty, too long or not UTF-8")
+		note(Reach, false, "invalid user name: it is empty, too long or not UTF-8")
 		return results
 	}
 	if len(password) > maxPassword {
-		note(Reach, false, "this can't be a password: it is too long")
+		note(Reach, false, "invalid password: it is too long")
 		return results
 	}
 	groups, why, err := d.ask(ctx, name, password, true, say)
@@ -52,7 +52,7 @@ func (d *Directory) Test(ctx context.Context, name, password string, roles func(
 		if follow := roles(groups); len(follow) > 0 {
 			note(Roles, true, strings.Join(follow, " "))
 		} else {
-			note(Roles, false, "none: no group of this user stands for a role, so that nobody lets him in")
+			note(Roles, false, "none: no group of this user maps to a role, so the user cannot log in")
 		}
 	}
 	return results
@@ -80,7 +80,7 @@ func cut(results []Result, s Step) []Result {
 
 // hints are what Active Directory means by the numbers in its refusals.
 var hints = map[string]string{
-	"52e": "the password is another one", "525": "there is no such user", "530": "not at this time of day", "531": "not from this machine", "532": "the password has expired",
+	"52e": "the password is wrong", "525": "there is no such user", "530": "login is not allowed at this time of day", "531": "login is not allowed from this machine", "532": "the password has expired",
 	"533": "the user is disabled", "701": "the account has expired", "773": "the password must be changed first", "775": "the user is locked",
 }
 

@@ -63,7 +63,7 @@ func (s *session) receive(path string) error {
 	if m, ok := strings.CutPrefix(text, "$EOF:"); ok && len(m) == endMark {
 		mark = []byte(m)
 	} else if size, err = strconv.ParseInt(strings.TrimPrefix(text, "$"), 10, 64); err != nil || text[0] != '$' || size < 0 {
-		return fmt.Errorf("the server has sent %.120q instead of a file", text)
+		return fmt.Errorf("the server sent %.120q instead of an RDB file", text)
 	}
 	out, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *session) copyFile(out *os.File, size int64, mark []byte) error {
 		s.link.conn.SetReadDeadline(time.Now().Add(s.link.timeout))
 		n, err := s.link.in.Read(room)
 		if err != nil {
-			return fmt.Errorf("the file broke off after %d bytes: %w", read, err)
+			return fmt.Errorf("the transfer was interrupted after %d bytes: %w", read, err)
 		}
 		read += int64(n)
 		s.f.update(func(st *Status) { st.Read, st.LastIO = read, time.Now() })
@@ -125,11 +125,11 @@ func (s *session) check(ctx context.Context, f *file) error {
 		case rdb.KeyValue:
 			f.keys++
 			if rec.DB >= s.f.o.Databases {
-				return fmt.Errorf("there are keys in database %d, and this server has %d databases: see the directive databases", rec.DB, s.f.o.Databases)
+				return fmt.Errorf("there are keys in database %d, but this server has %d databases: raise the databases directive", rec.DB, s.f.o.Databases)
 			}
 			if size >= largeFrom {
 				if n := len(rdb.AppendPlainDump(nil, &rec.Value)); n > largestValue {
-					return fmt.Errorf("the value of key %.80q in database %d has %d bytes, more than the %d that this server takes at once", rec.Key, rec.DB, n, largestValue)
+					return fmt.Errorf("the value of key %.80q in database %d has %d bytes, but this server accepts at most %d at once", rec.Key, rec.DB, n, largestValue)
 				}
 			}
 		}

@@ -141,7 +141,7 @@ func (f *Follower) run(ctx context.Context) {
 			s.Links++
 		})
 		if text != last {
-			f.log.Warn("no connection with the server that is followed: it is tried again", "server", address(at), "reason", text)
+			f.log.Warn("cannot connect to the primary; retrying", "server", address(at), "reason", text)
 		}
 		last = text
 		wait := pause
@@ -182,9 +182,9 @@ func same(a, b *fsm.Following) bool {
 }
 
 // errUseless is returned for a file that was refused when it was complete.
-var errUseless = errors.New("the file of the other server can't be used, and nothing has changed")
+var errUseless = errors.New("cannot use the primary's RDB file; this server's data is unchanged")
 
-var errEnded = errors.New("the connection isn't wanted any more")
+var errEnded = errors.New("the connection is no longer needed")
 
 // follow connects and goes on until something fails, or this node isn't to follow that server any more.
 func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following) error {

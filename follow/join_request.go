@@ -28,7 +28,7 @@ type Place struct {
 }
 
 // ErrNotOurs says that a server is none of ours, or of a release that takes in nobody: it can only be followed.
-var ErrNotOurs = errors.New("that server doesn't take in other nodes")
+var ErrNotOurs = errors.New("that server does not accept other nodes")
 
 // strangerWords are in what servers of other kinds say to an option that they don't know.
 var strangerWords = []string{"Unrecognized REPLCONF option", "unknown command", "syntax error"}
@@ -63,13 +63,13 @@ func RequestJoin(ctx context.Context, addr string, a Access, who JoinRequest) (P
 	}
 	words := strings.Fields(text)
 	if len(words) == 1 && words[0] == "OK" { // as some servers say to options that they don't know
-		return Place{}, fmt.Errorf("%w: it only says OK", ErrNotOurs)
+		return Place{}, fmt.Errorf("%w: it replied only OK", ErrNotOurs)
 	}
 	if len(words) != 3 || words[0] != "OK" || checkID(words[2]) != nil {
-		return Place{}, fmt.Errorf("the answer to REPLCONF quorate-node is %.120q", text)
+		return Place{}, fmt.Errorf("unexpected reply to REPLCONF quorate-node: %.120q", text)
 	}
 	if port, err := strconv.Atoi(words[1]); err != nil || port < 1 || port > 65535 {
-		return Place{}, fmt.Errorf("the answer to REPLCONF quorate-node names the port %.20q", words[1])
+		return Place{}, fmt.Errorf("invalid port in the reply to REPLCONF quorate-node: %.20q", words[1])
 	}
 	return Place{net.JoinHostPort(host, words[1]), words[2]}, nil
 }

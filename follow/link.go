@@ -140,7 +140,7 @@ func (l *link) ask(args ...string) (string, error) {
 	}
 	n, err := strconv.Atoi(text[1:])
 	if err != nil || n < 0 || n > longestReply {
-		return "", fmt.Errorf("the reply to %s is %.40q", args[0], text)
+		return "", fmt.Errorf("unexpected reply to %s: %.40q", args[0], text)
 	}
 	b := make([]byte, n+2)
 	_, err = io.ReadFull(l.in, b)
@@ -198,19 +198,19 @@ func (l *link) psync(at fsm.Following) (next fsm.Following, full bool, err error
 	case words[0] == "+FULLRESYNC" && len(words) == 3:
 		at.ID, at.DB = words[1], 0
 		if at.Offset, err = strconv.ParseInt(words[2], 10, 64); err != nil || at.Offset < 0 {
-			return at, false, fmt.Errorf("the answer to PSYNC is %.120q", text)
+			return at, false, fmt.Errorf("unexpected reply to PSYNC: %.120q", text)
 		}
 		return at, true, checkID(at.ID)
 	case text[0] == '-':
 		return at, false, fmt.Errorf("%w to PSYNC: %.200s", errRefused, text[1:])
 	}
-	return at, false, fmt.Errorf("the answer to PSYNC is %.120q", text)
+	return at, false, fmt.Errorf("unexpected reply to PSYNC: %.120q", text)
 }
 
 // checkID refuses what would be no word of the log.
 func checkID(id string) error {
 	if len(id) != 40 || strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
-		return fmt.Errorf("the ID of the stream is %.60q", id)
+		return fmt.Errorf("invalid replication ID %.60q", id)
 	}
 	return nil
 }

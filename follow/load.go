@@ -59,7 +59,7 @@ func (s *session) load(ctx context.Context, f *file, whole fsm.Following) error 
 		err = cerr
 	}
 	if err != nil {
-		return fmt.Errorf("load the file of the other server: %w", err)
+		return fmt.Errorf("load the primary's RDB file: %w", err)
 	}
 	next.Loaded, next.DB = -1, db
 	if _, err = s.commit(ctx, next, nil); err == nil {

@@ -13,10 +13,12 @@ import (
 // Errors of Probe, for clients.
 var (
 	ErrItself  = errors.New("this is the server itself")
-	ErrLoop    = errors.New("that server follows this one")
-	ErrCluster = errors.New("that server runs in cluster mode: its keys are on several servers, and \"quorate backup\" and \"quorate restore\" bring them over")
+	ErrLoop    = errors.New("that server is a replica of this one")
+	ErrCluster = errors.New("that server runs in cluster mode, so its keys are on several " +
+		`servers: copy them with "quorate backup" and "quorate restore"`)
 	// ErrOtherCluster is for one of Redis or Valkey, which "quorate backup" can't read.
-	ErrOtherCluster = errors.New("that server runs in cluster mode: its keys are on several servers. \"redis-cli --rdb FILE\" makes a file of each master, and \"quorate restore\" brings them over, one after the other")
+	ErrOtherCluster = errors.New("that server runs in cluster mode, so its keys are on several servers: save each master with " +
+		`"redis-cli --rdb FILE", then load the files one at a time with "quorate restore"`)
 )
 
 // MayPass reports whether what is in the way may go without a new REPLICAOF: the password or user for the other server is a setting of its own,

@@ -148,7 +148,7 @@ func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) 
 			}
 			if now.Step != s.at.Step+1 || now.Offset != next.Offset || now.Loaded != next.Loaded {
 				if err == nil || now.Step != s.at.Step {
-					return nil, fmt.Errorf("the log has not taken what has come: %.100q", replies)
+					return nil, fmt.Errorf("the Raft log did not accept the replicated commands: %.100q", replies)
 				}
 				continue
 			}

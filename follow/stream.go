@@ -104,7 +104,7 @@ const logFailures = 20
 func (s *session) diverged(name, why string) {
 	s.f.update(func(st *Status) { st.Error = fmt.Sprintf("the data differs: %.64q failed here: %.200s", name, why) })
 	if s.at.Failed <= logFailures {
-		s.f.log.Error("a command that the followed server has executed fails here: the data differs", "command", name, "reason", why, "so-far", s.at.Failed)
+		s.f.log.Error("a command that succeeded on the primary failed here: the data differs", "command", name, "reason", why, "so-far", s.at.Failed)
 	}
 }
 
@@ -172,7 +172,7 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 		switch name := strings.ToUpper(string(args[0][:min(len(args[0]), 16)])); {
 		case name == "SELECT" && len(args) == 2:
 			if b.db, err = strconv.Atoi(string(args[1])); err != nil || b.db < 0 || b.db >= s.f.o.Databases {
-				return fmt.Errorf("the followed server uses database %.20q, and this one has %d: see the directive databases", args[1], s.f.o.Databases)
+				return fmt.Errorf("the primary uses database %.20q, but this server has %d databases: raise the databases directive", args[1], s.f.o.Databases)
 			}
 		case name == "MULTI":
 			open = true
@@ -199,7 +199,7 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 		}
 		if open {
 			if b.bytes > largestTransaction {
-				return fmt.Errorf("a transaction of the followed server has more than %d bytes", largestTransaction)
+				return fmt.Errorf("a transaction from the primary has more than %d bytes", largestTransaction)
 			}
 			continue
 		}
@@ -222,5 +222,5 @@ func streamError(err error, w *spool) error {
 	if w.err != nil && !errors.Is(err, aof.ErrFormat) {
 		return w.err
 	}
-	return fmt.Errorf("the stream can't be read: %w", err)
+	return fmt.Errorf("cannot read the replication stream: %w", err)
 }

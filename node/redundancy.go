@@ -154,7 +154,7 @@ func (p *Placement) redundancyLoop() {
 func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswer, error) {
 	c := p.n.Control()
 	if p.n.isDisplaced() {
-		return nil, errors.New("another cluster has superseded this node's: see the log for the reason")
+		return nil, errors.New("another cluster serves in this node's place: the log says why")
 	}
 	if c == nil {
 		return nil, errors.New("this node belongs to no cluster yet")
@@ -175,7 +175,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	defer cancel()
 	a := &redundancyAnswer{}
 	if err := p.n.call(ctx, id, addr, svcRedundancy, report, a); err != nil {
-		return nil, fmt.Errorf("the leader of the control group, %s, did not report: %w", addr, err)
+		return nil, fmt.Errorf("the leader of the control group, %s, doesn't say: %w", addr, err)
 	}
 	r.sent, r.to, r.at = report, id, time.Now()
 	return a, nil
@@ -259,7 +259,7 @@ func lacks(m *slots.Map, members []raft.Server, answers map[string]store.Status,
 		id := string(s.ID)
 		node := m.Nodes[slots.NodeOf(id)]
 		if node == nil || !slices.Contains(nodes, id) {
-			return "a replaced node is still a voter"
+			return "a node that was replaced still has its vote"
 		}
 		switch st, ok := answers[id]; {
 		case !ok:

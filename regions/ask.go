@@ -75,12 +75,12 @@ func (ask asker) settled() asker {
 				break
 			}
 		}
-		return nil, errors.New("keys are lent to a transaction over several shards")
+		return nil, errors.New("keys are locked by a cross-shard transaction")
 	}
 }
 
 // errOtherView says that a group goes by another roster, so far.
-var errOtherView = errors.New("the regions don't agree yet on who takes part, and who is the home")
+var errOtherView = errors.New("the regions do not agree yet on the membership and the primary region")
 
 // one asks the group that has the first of a question's slots.
 func (ask asker) one(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
@@ -96,7 +96,7 @@ func (ask asker) one(ctx context.Context, q *pieces.Question) (*pieces.Answer, e
 	case q.View != 0 && a.View != q.View:
 		return nil, errOtherView
 	case !a.Serves.Has(slot):
-		return nil, fmt.Errorf("slot %d is on its way to another shard", slot)
+		return nil, fmt.Errorf("slot %d is moving to another shard", slot)
 	}
 	return a, nil
 }

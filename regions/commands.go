@@ -69,7 +69,7 @@ func Command(of func() *Regions) *transport.Command {
 func unavailable(s *transport.Session) string {
 	switch level := s.Router().Level(); {
 	case s.Router().Cluster():
-		return "ERR regions are for servers in plain mode, with any number of shards"
+		return "ERR regions require plain mode (with any number of shards)"
 	case !level.Has(rules.Regions):
 		return "ERR " + (&rules.NeededError{What: "REGIONS", Level: rules.Regions, Now: level}).Error()
 	}
@@ -130,19 +130,19 @@ func (r *Regions) takeOver(s *transport.Session, _ [][]byte) {
 
 func help(s *transport.Session, _ [][]byte) {
 	s.Help("REGIONS", []string{
-		"(no subcommand)", "    Show the regions, what each lacks, and what is only here.",
+		"(no subcommand)", "    Show the regions, each region's lag, and the writes that only this region has.",
 		"JSON", "    Show that as JSON.",
 		"CREATE <name>", "    Make this database the first region.",
-		"JOIN <name> <host:port>", "    Make this empty database a copy of the one there.",
-		"HOME <pattern> <name>|ALL", "    Make a region the home of keys, without a loss, or have all write them.",
+		"JOIN <name> <host:port>", "    Make this empty database a secondary region of the database at that address.",
+		"HOME <pattern> <name>|ALL", "    Set the primary region of matching keys without losing writes, or let all regions write them.",
 		"UNHOME <pattern>", "    Remove a pattern, so that its keys follow a shorter one.",
-		"ADMIT <name> [<name> ...]|ALL", "    Let only these regions join, or any that knows the secret.",
-		"CONFLICTS [<count>]", "    Count and list the values that have lost against another region's.",
-		"TOKEN", "    Return a token for all that was written here so far.",
-		"AWAIT <token> <milliseconds>", "    Wait until this region has that.",
-		"CONFIRM <regions> <milliseconds>", "    Wait until other regions have all that was written here so far.",
-		"PROMOTE", "    Make this region the home, and give up those that don't answer.",
-		"REMOVE <name>", "    Give up a copy.",
-		"LEAVE", "    Go on without regions.",
+		"ADMIT <name> [<name> ...]|ALL", "    Allow only these regions to join, or any region that knows the secret.",
+		"CONFLICTS [<count>]", "    Count and list the values that lost a conflict with another region's.",
+		"TOKEN", "    Return a token for all writes made in this region so far.",
+		"AWAIT <token> <milliseconds>", "    Wait until this region has the writes that the token covers.",
+		"CONFIRM <regions> <milliseconds>", "    Wait until other regions have all writes made in this region so far.",
+		"PROMOTE", "    Make this the primary region, and remove the regions that are unreachable.",
+		"REMOVE <name>", "    Remove a secondary region.",
+		"LEAVE", "    Continue as a database without regions.",
 	})
 }

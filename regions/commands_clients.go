@@ -30,7 +30,7 @@ func (r *Regions) serving(s *transport.Session) *state {
 func numberArg(arg []byte, what string, least, most int64) (int64, error) {
 	n, err := strconv.ParseInt(string(arg), 10, 64)
 	if err != nil || n < least || n > most {
-		return 0, fmt.Errorf("%s is a number from %d to %d", what, least, most)
+		return 0, fmt.Errorf("%s must be a number from %d to %d", what, least, most)
 	}
 	return n, nil
 }

@@ -109,7 +109,7 @@ func (f *fetcher) insist(ctx context.Context, from stamp.Life, fetch func() erro
 			b, failing = backoff{}, time.Now()
 		}
 		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(from, err) {
-			f.opt.Logger.Warn("this region doesn't get what the others have", "group", f.g.ID(), "reason", err)
+			f.opt.Logger.Warn("this region cannot replicate from the other regions", "group", f.g.ID(), "reason", err)
 		}
 	}
 }
@@ -211,9 +211,9 @@ type stream struct {
 
 var (
 	errAgain = errors.New("the other region's shards have changed")
-	errLost  = errors.New("the other region no longer has the pieces that come next")
+	errLost  = errors.New("the other region no longer has the next deltas")
 	errFull  = errors.New("this node has no memory left")
-	errAhead = errors.New("this region has writes that the home has lost")
+	errAhead = errors.New("this region has writes that the primary region has lost")
 )
 
 func (s *stream) run(ctx context.Context) error {
@@ -274,7 +274,7 @@ func (s *stream) reached(asked time.Time, all bool) {
 	if !all {
 		asked = time.Time{}
 	} else if s.greeter.fetching(from, nil) {
-		s.opt.Logger.Info("this region gets what another one has again", "region", s.from.Name)
+		s.opt.Logger.Info("replication from another region has resumed", "region", s.from.Name)
 	}
 	to := pieces.Progress{Life: s.from.Life, Since: s.since, Index: s.after}
 	s.room.behind(s.queue, func() { s.progress.reach(s.number, to, asked) })
@@ -395,7 +395,7 @@ func (s *stream) takeCopies(ctx context.Context) error {
 	}
 	if failed := s.lacks.Without(&lacked); failed != (pieces.Slots{}) {
 		slot, _ := failed.First()
-		return fmt.Errorf("the copy of slot %d isn't taken: it is on its way to another shard, or has a value that this release can't read", slot)
+		return fmt.Errorf("cannot accept the copy of slot %d: it is moving to another shard, or has a value that this release cannot read", slot)
 	}
 	return nil
 }

@@ -77,8 +77,8 @@ func (f *fetcher) comesFrom(life stamp.Life) bool {
 }
 
 var (
-	errBehind = errors.New("another region has writes of this one that this one has lost")
-	errForked = errors.New("the region has lost writes, and has written others in their place")
+	errBehind = errors.New("another region has writes from this region that this region has lost")
+	errForked = errors.New("the region has lost writes and has since made new ones in their place")
 )
 
 // forked gives the other region up if that is the error. Nobody could tell any more what it has deleted from what it has lost.
@@ -86,7 +86,7 @@ func (s *stream) forked(err error) error {
 	if !errors.Is(err, errForked) {
 		return err
 	}
-	s.opt.Logger.Error("a region is given up: its files were put back while it didn't reach the others", "region", s.from.Name)
+	s.opt.Logger.Error("removing a region: it was restored from older files while it could not reach the other regions", "region", s.from.Name)
 	_, failed := s.greeter.ledger.change(func(r *roster.Region) error {
 		if !r.Out && r.Living(s.from.Life) != nil {
 			r.GiveUp(s.from.ID)

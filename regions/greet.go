@@ -199,13 +199,13 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 		err = g.hear(theirs)
 	}
 	if s := g.ledger.now(); err == nil && theirs.Out && s.has() && !s.Out && s.Member(to.ID) != nil {
-		err = errors.New("it was put back to older files, and has stepped aside")
+		err = errors.New("it was restored from older files and has stepped down")
 	}
 	if ctx.Err() != nil {
 		return err // nobody has waited for it to the end
 	}
 	if err != nil && within.Err() != nil {
-		err = errors.New("it doesn't answer")
+		err = errors.New("it does not respond")
 	}
 	g.mu.Lock()
 	a := g.others[to.ID]
@@ -221,10 +221,10 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 	switch {
 	case err != nil:
 		if g.links.forget(to.ID); news {
-			g.opt.Logger.Warn("a region isn't reached", "region", to.Name, "reason", err)
+			g.opt.Logger.Warn("a region is unreachable", "region", to.Name, "reason", err)
 		}
 	case news:
-		g.opt.Logger.Info("a region is reached again", "region", to.Name)
+		g.opt.Logger.Info("a region is reachable again", "region", to.Name)
 	}
 	return err
 }
@@ -250,7 +250,7 @@ func (g *greeter) exchange(ctx context.Context, to *roster.Member, mine *greetin
 	}
 	theirs = &greeting{}
 	if json.Unmarshal(answer, theirs) != nil || theirs.ID != to.ID {
-		return nil, 0, errors.New("another region answers in its place")
+		return nil, 0, errors.New("a different region responds at its address")
 	}
 	switch clock := time.UnixMilli(theirs.Clock); { // it was read while the greeting was away: only what lies outside is certain
 	case clock.Before(sent.Add(-time.Millisecond)):

@@ -32,7 +32,7 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 			}
 			if err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
 				said = err.Error()
-				r.opt.Logger.Warn("this region waits", "for", said)
+				r.opt.Logger.Warn("this region is waiting", "for", said)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (r *Regions) renew(ctx context.Context, s *state) error {
 		return err
 	}
 	if forked {
-		r.opt.Logger.Error("this region steps aside: its files were put back, and it has written before it knew")
+		r.opt.Logger.Error("this region steps down: it was restored from older files and accepted writes before it noticed")
 		return r.conclude(s, func(region *roster.Region) error { region.Resign(); return nil })
 	}
 	return r.conclude(s, func(region *roster.Region) error { return region.Renew() })
@@ -231,7 +231,7 @@ const catchesUpWithin = 3 * time.Second
 func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs stamp.Vector) bool) error {
 	view, own := s.standing.View, here(r.opt.Server)
 	if i := slices.IndexFunc(s.Others(), func(m roster.Member) bool { a := r.greeter.of(m.ID); return a.lost() }); i >= 0 {
-		return fmt.Errorf("region %s, which isn't reached: REGIONS PROMOTE gives it up", s.Others()[i].Name)
+		return fmt.Errorf("region %s, which is unreachable: REGIONS PROMOTE removes it", s.Others()[i].Name)
 	}
 	sum, err := own.totals(ctx, view)
 	if err != nil {
@@ -256,7 +256,7 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 				break
 			}
 			if !s.Merges || time.Since(began) > catchesUpWithin || !b.wait(ctx, lookSoon, lookOften) {
-				return fmt.Errorf("the last writes that only one of this region and %s has", m.Name)
+				return fmt.Errorf("the last writes to be exchanged between this region and %s", m.Name)
 			}
 		}
 	}
@@ -273,7 +273,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 	if err != nil {
 		return err
 	}
-	err = errors.New("the others have no home")
+	err = errors.New("the other regions have no primary region")
 	for _, m := range s.Others() {
 		if m.ID != s.Home && r.greeter.of(s.Home).problem == nil {
 			continue

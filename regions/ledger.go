@@ -106,7 +106,7 @@ func (l *ledger) refreshIfBlind(mayHave bool) {
 	}
 }
 
-var errNoRegions = errors.New("this database has no regions: REGIONS CREATE makes it the first, REGIONS JOIN another")
+var errNoRegions = errors.New("this database has no regions: use REGIONS CREATE to make it the first region, or REGIONS JOIN to add it to others")
 
 // change has the roster of a database with regions edited. edit may be called again, with a newer one.
 func (l *ledger) change(edit func(*roster.Region) error) (*state, error) {
@@ -150,7 +150,7 @@ func (l *ledger) replace(edit func(*roster.Region) error) (*state, error) {
 			return l.note(stored)
 		}
 	}
-	return nil, errors.New("the regions can't be changed: the server follows another one, or others change them all the time")
+	return nil, errors.New("cannot change the regions: this server is a replica of another server, or the regions keep being changed concurrently")
 }
 
 // standingOf returns what groups have to know of the roster that follows another.

@@ -139,7 +139,7 @@ func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
 	}
 	size, err := strconv.ParseInt(string(bytes.TrimPrefix(line, []byte("$"))), 10, 64)
 	if err != nil || size < 0 || size > most {
-		return nil, fmt.Errorf("it replies %.40q, as no region does", line)
+		return nil, fmt.Errorf("it is not a region: it replied %.40q", line)
 	}
 	reply := bytes.NewBuffer(make([]byte, 0, min(size, 4<<20)+2+bytes.MinRead)) // more as it comes
 	if _, err := io.CopyN(reply, l.in, size+2); err != nil {
@@ -168,7 +168,7 @@ func newLinks(o Options) *links {
 	return &links{opt: o, idle: map[stamp.Life][]*link{}, last: map[stamp.Life]string{}}
 }
 
-var errNoSecret = errors.New("quorate-region-secret isn't set: all regions need the same")
+var errNoSecret = errors.New("quorate-region-secret is not set: set the same secret in all regions")
 
 // dial connects with whichever region is at an address.
 func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
@@ -221,7 +221,7 @@ func (l *link) prove(ctx context.Context, secret string) (err error) {
 		return err
 	}
 	if len(c.calleds) != nonceBytes { // a longer one could stand in for the binding
-		return errors.New("it replies as no region does")
+		return errors.New("it is not a region: its reply is invalid")
 	}
 	if secure, is := l.conn.(*tls.Conn); is {
 		if err := c.bind(new(secure.ConnectionState())); err != nil {
@@ -233,7 +233,7 @@ func (l *link) prove(ctx context.Context, secret string) (err error) {
 		return err
 	}
 	if len(answer) != sha256.Size+2 || !hmac.Equal(answer[:sha256.Size], c.proof(secret, "called")) {
-		return errors.New("it doesn't know the secret")
+		return errors.New("it does not have the same quorate-region-secret")
 	}
 	l.id = stamp.Life(binary.BigEndian.Uint16(answer[sha256.Size:]))
 	return nil
@@ -275,7 +275,7 @@ func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string)
 		l, err := ls.dial(ctx, addr)
 		if err == nil && l.id != to.ID {
 			l.close()
-			l, err = nil, fmt.Errorf("%s is no node of region %s", addr, to.Name)
+			l, err = nil, fmt.Errorf("%s is not a node of region %s", addr, to.Name)
 		}
 		select {
 		case results <- result{addr, l, err}:

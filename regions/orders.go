@@ -26,7 +26,7 @@ const (
 	reportsWithin = 9 * time.Second
 )
 
-var errNotBegun = errors.New("the new home is named, and begins when it has what the others have: REGIONS shows how far it is")
+var errNotBegun = errors.New("the new primary region is set, and starts accepting writes once it has caught up: REGIONS shows the progress")
 
 // mayBegin returns why this server can't become a region of that name.
 func (r *Regions) mayBegin(name string) error {
@@ -43,7 +43,7 @@ func (r *Regions) create(name string) error {
 	}
 	_, err := r.ledger.replace(func(region *roster.Region) (err error) {
 		if region.ID != 0 {
-			return fmt.Errorf("this is region %s already", region.Name)
+			return fmt.Errorf("this database is already region %s", region.Name)
 		}
 		*region, err = roster.Found(rand.Text(), name, r.links.ownAddrs())
 		region.Recovered, _ = r.opt.Server.Recovered()
@@ -70,7 +70,7 @@ func (r *Regions) join(ctx context.Context, name, addr string) error {
 	}
 	_, err = r.ledger.replace(func(region *roster.Region) (err error) {
 		if region.ID != 0 && !region.Out {
-			return fmt.Errorf("this is region %s already", region.Name)
+			return fmt.Errorf("this database is already region %s", region.Name)
 		}
 		*region, err = roster.Joined(a.Roster, a.ID, addr)
 		region.Recovered, _ = r.opt.Server.Recovered()
@@ -83,7 +83,7 @@ func (r *Regions) join(ctx context.Context, name, addr string) error {
 func (r *Regions) makeRoom(ctx context.Context, s *state) error {
 	switch {
 	case s.has() && !s.Out:
-		return fmt.Errorf("this is region %s already", s.Name)
+		return fmt.Errorf("this database is already region %s", s.Name)
 	case s.has() && s.Aside == 0:
 		return nil
 	case s.has():
@@ -91,7 +91,7 @@ func (r *Regions) makeRoom(ctx context.Context, s *state) error {
 	}
 	sum, err := here(r.opt.Server).totals(ctx, 0)
 	if err == nil && sum.Keys > 0 {
-		return fmt.Errorf("a new region begins empty, and here are %d keys", sum.Keys)
+		return fmt.Errorf("a new region must be empty, but this database has %d keys", sum.Keys)
 	}
 	return err
 }
@@ -104,9 +104,9 @@ func (r *Regions) setAside(s *state) (err error) {
 		return err
 	}
 	if err := errors.Join(r.opt.Server.Dump(f), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("set the data of this region aside: %w", errors.Join(err, os.Remove(path)))
+		return fmt.Errorf("save this region's data: %w", errors.Join(err, os.Remove(path)))
 	}
-	r.opt.Logger.Warn("the data of this region, with writes that the others lack, are set aside", "file", path, "writes", s.Aside)
+	r.opt.Logger.Warn("saved this region's data to a file, including writes that the other regions lack", "file", path, "writes", s.Aside)
 	return nil
 }
 
@@ -136,12 +136,12 @@ func (r *Regions) askToJoin(ctx context.Context, name, addr string) (*joinAnswer
 		return a, err
 	}
 	if l, err = r.links.take(ctx, a.Roster.Member(a.Roster.Home), nil); err != nil {
-		return nil, fmt.Errorf("the home, which admits regions, isn't reached: %w", err)
+		return nil, fmt.Errorf("the primary region, which admits new regions, is unreachable: %w", err)
 	}
 	if err := ask(l); err != nil || a.ID != 0 {
 		return a, err
 	}
-	return nil, errors.New("the home, which admits regions, hasn't begun yet")
+	return nil, errors.New("the primary region, which admits new regions, is not active yet")
 }
 
 // taking returns the roster of a region that takes part.
@@ -153,7 +153,7 @@ func (r *Regions) taking() (*state, error) {
 	case !s.has():
 		return nil, errNoRegions
 	case s.Out:
-		return nil, errors.New("this region was given up: REGIONS JOIN has it come back as a copy, REGIONS LEAVE go on by itself")
+		return nil, errors.New("this region was removed: use REGIONS JOIN to rejoin as a secondary region, or REGIONS LEAVE to continue without regions")
 	}
 	return s, nil
 }
@@ -183,7 +183,7 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 		return err
 	}
 	if to == s.ID && s.Joining || r.greeter.of(to).figures.Missing > 0 {
-		return fmt.Errorf("region %s hasn't got all the data yet", name)
+		return fmt.Errorf("region %s has not received all the data yet", name)
 	}
 	if to == 0 && s.CanDrop(pattern) && r.checkLevels(s) == nil {
 		return r.dropPattern(ctx, pattern)
@@ -211,7 +211,8 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 // hearAll returns the membership after a heartbeat to every region, or an error if one is silent.
 func (r *Regions) hearAll(ctx context.Context, s *state) (*state, error) {
 	for id, err := range r.greeter.all(ctx, s) {
-		return nil, fmt.Errorf("region %s isn't reached, and may have the newest writes: %w. REGIONS PROMOTE goes on without it", s.Member(id).Name, err)
+		return nil, fmt.Errorf("region %s is unreachable and may have the newest writes: "+
+			"%w. Use REGIONS PROMOTE to continue without it", s.Member(id).Name, err)
 	}
 	return r.taking()
 }
@@ -223,7 +224,7 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 		return "", err
 	}
 	if s.Joining {
-		return "", errors.New("this region hasn't got all the data yet")
+		return "", errors.New("this region has not received all the data yet")
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportsWithin)
 	defer cancel()
@@ -235,7 +236,7 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 	if err != nil {
 		return "", err
 	}
-	report = fmt.Sprintf("%s is the home.", s.Name)
+	report = fmt.Sprintf("%s is the primary region.", s.Name)
 	if len(silent) == 0 {
 		report += " Nothing was lost."
 	}
@@ -252,7 +253,7 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 		return nil
 	}, func(s *state) (stamp.Life, bool) { return s.Home, s.Ready && !s.AwaitsKeys() }, s.ID)
 	if errors.Is(err, errNotBegun) {
-		return report + " It begins when it has what the others have: REGIONS shows how far it is.", nil
+		return report + " It starts accepting writes once it has caught up: REGIONS shows the progress.", nil
 	}
 	return report, err
 }
@@ -260,16 +261,16 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 // loss says what may be lost with a region.
 func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
 	if !s.Merges && (m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes()) {
-		return m.Name + " is given up."
+		return m.Name + " was removed."
 	}
-	text := m.Name + " is given up, with the writes that only it has."
+	text := m.Name + " was removed, along with any writes that only it has."
 	if complete, _ := r.greeter.fetched(); !complete.IsZero() {
-		text += " All are here that were acknowledged before " + complete.UTC().Format(timeForm) + "."
+		text += " All writes acknowledged before " + complete.UTC().Format(timeForm) + " are here."
 	} else {
-		text += " Up to when all are here isn't known: this region has started again since it last had all."
+		text += " It is unknown which writes are missing, because this region has restarted since it was last fully caught up."
 	}
 	if a := r.greeter.of(m.ID); !a.told.IsZero() {
-		text += fmt.Sprintf(" When it was last heard, %s ago, it had %d that aren't.", time.Since(a.told).Round(time.Second/10), a.figures.Writes.Beyond(own.Writes))
+		text += fmt.Sprintf(" At the last contact, %s ago, it had %d writes that are not here.", time.Since(a.told).Round(time.Second/10), a.figures.Writes.Beyond(own.Writes))
 	}
 	return text
 }
@@ -280,7 +281,7 @@ const timeForm = "2006-01-02T15:04:05.000Z"
 func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, home func(*state) (stamp.Life, bool), wanted stamp.Life) error {
 	ordered, err := r.ledger.change(func(region *roster.Region) error {
 		if region.Out || wanted != 0 && region.Member(wanted) == nil {
-			return errors.New("the region was given up meanwhile")
+			return errors.New("the region was removed in the meantime")
 		}
 		return edit(region)
 	})
@@ -295,10 +296,10 @@ func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, ho
 		case err != nil:
 			continue
 		case s.ID != ordered.ID || s.Out:
-			return errors.New("the region was given up meanwhile")
+			return errors.New("the region was removed in the meantime")
 		}
 		if is, ready := home(s); is != wanted {
-			return errors.New("another home was named meanwhile")
+			return errors.New("another primary region was set in the meantime")
 		} else if ready {
 			return nil
 		}
@@ -338,9 +339,9 @@ func (r *Regions) remove(ctx context.Context, name string) error {
 		case err != nil:
 			return err
 		case m.ID == region.ID:
-			return errors.New("another region has to remove this one")
+			return errors.New("a region cannot remove itself: run the command in another region")
 		case m.ID == region.Home && !region.All:
-			return fmt.Errorf("%s is the home: REGIONS HOME moves that, REGIONS PROMOTE gives it up", name)
+			return fmt.Errorf("%s is the primary region: move that role with REGIONS HOME, or remove it with REGIONS PROMOTE", name)
 		}
 		gone = *m
 		region.GiveUp(m.ID)
@@ -356,7 +357,7 @@ func (r *Regions) remove(ctx context.Context, name string) error {
 func (r *Regions) leave() error {
 	_, err := r.ledger.change(func(region *roster.Region) error {
 		if !region.Out && len(region.Others()) > 0 {
-			return errors.New("there are other regions: REGIONS REMOVE them, or this one at one of them")
+			return errors.New("there are other regions: remove them with REGIONS REMOVE, or remove this region from one of them")
 		}
 		*region = roster.Region{}
 		return nil

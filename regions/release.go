@@ -235,7 +235,7 @@ func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 		return r.bundle(ctx, g)
 	}
 	if _, err := runOne(r.opt.Server, op); err != nil {
-		r.opt.Logger.Debug("transactions of another region are tried again", "error", err)
+		r.opt.Logger.Debug("retrying transactions from another region", "error", err)
 		return false
 	}
 	// Else the lenders' pieces would be seen once more.

@@ -13,8 +13,8 @@ import (
 // more. A read of keys that have a home by pattern counts if the roster is the same afterwards: a new home waits for the first group, too.
 
 const (
-	errTwoHomes  = "ERR The keys have their homes in different regions"
-	errWatchHere = "ERR A transaction that runs in another region, where its keys have their home, can't have watched only keys that have none"
+	errTwoHomes  = "ERR The keys have different primary regions"
+	errWatchHere = "ERR A transaction that runs in another region, the primary region of its keys, cannot watch only keys that have no primary region"
 )
 
 // route says where a step runs.

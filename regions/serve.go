@@ -47,7 +47,7 @@ func (g *guest) Close() error {
 	return nil
 }
 
-const errNotProven = "NOAUTH only regions that know quorate-region-secret are heard"
+const errNotProven = "NOAUTH regions must authenticate with quorate-region-secret"
 
 // serveLink implements REGIONS LINK version nonce-or-proof.
 func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
@@ -55,7 +55,7 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 	g, begun := transport.Guest(s).(*guest)
 	switch {
 	case string(args[2]) != linkVersion:
-		s.Error("ERR the other region runs a release that this one doesn't understand")
+		s.Error("ERR the other region runs an incompatible release")
 	case !begun && len(args[3]) == nonceBytes:
 		g = &guest{challenge: challenge{callers: append([]byte(nil), args[3]...), calleds: newNonce()}}
 		if err := g.bind(transport.Secured(s)); err != nil {
@@ -106,7 +106,7 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 	case callUnwatch:
 		err = g.Close()
 	default:
-		err = fmt.Errorf("there is no call %.20q in this release", args[2])
+		err = fmt.Errorf("this release does not support the call %.20q", args[2])
 	}
 	if err != nil {
 		s.Error("ERR " + err.Error())
@@ -165,7 +165,7 @@ type joinAnswer struct {
 
 func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	if own := r.opt.Config.Current().DatabaseCount(); who.Databases != own {
-		return nil, fmt.Errorf("the regions have %d databases, and the new one has %d", own, who.Databases)
+		return nil, fmt.Errorf("the regions have %d databases, but the new region has %d", own, who.Databases)
 	}
 	a := &joinAnswer{}
 	s, err := r.ledger.change(func(region *roster.Region) (err error) {

@@ -16,10 +16,10 @@ import (
 
 // What clients hear where their commands can't run.
 const (
-	errGivenUp   = "READONLY This region was given up, and takes no writes: see REGIONS"
-	errNoHome    = "TRYAGAIN The home region isn't reached, nothing was executed"
-	errNoHomeYet = "TRYAGAIN The new home region hasn't begun yet, nothing was executed"
-	errSwap      = "ERR SWAPDB is refused in a database with regions"
+	errGivenUp   = "READONLY This region was removed and does not accept writes: see REGIONS"
+	errNoHome    = "TRYAGAIN The primary region is unreachable, nothing was executed"
+	errNoHomeYet = "TRYAGAIN The new primary region is not active yet, nothing was executed"
+	errSwap      = "ERR SWAPDB is not allowed in a database with regions"
 )
 
 // homeWithin is how long a write waits while the home changes.

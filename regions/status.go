@@ -65,7 +65,7 @@ func (r *Regions) report(ctx context.Context) (*roster.Status, error) {
 	}
 	name := r.opt.Config.Current().Region.Name
 	if _, trouble := r.greeter.fetched(); trouble != nil && now == nil && name != "" {
-		return nil, fmt.Errorf("region %s hasn't begun: %s", name, trouble.Error())
+		return nil, fmt.Errorf("region %s is not active yet: %s", name, trouble.Error())
 	}
 	return nil, nil
 }

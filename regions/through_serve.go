@@ -18,7 +18,7 @@ import (
 //
 //	uvarint steps that have run (0: all), uvarint errors among the replies, bytes replies, marks
 
-var errNotHome = errors.New("this region isn't the home")
+var errNotHome = errors.New("this region is not the primary region")
 
 // atHome returns this region's roster and groups if it takes writes, and fits says that it is the one for them.
 func (r *Regions) atHome(fits func(*state) bool) (*state, transport.Group, error) {

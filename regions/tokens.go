@@ -39,7 +39,7 @@ func parseToken(s *state, text []byte) (token, error) {
 	r := wire.Reader{Rest: b}
 	database, t := r.Number(), pieces.ReadProgress(&r)
 	if err != nil || r.Bad || len(r.Rest) > 0 || len(t) == 0 || database != databaseNumber(s) {
-		return nil, errors.New("that is no token of this database")
+		return nil, errors.New("the token is not from this database")
 	}
 	return t, nil
 }
@@ -80,7 +80,7 @@ func (r *Regions) await(ctx context.Context, t token, within time.Duration) (boo
 	for b := (backoff{}); ; {
 		s := r.ledger.now()
 		if !s.has() || s.Out || s.Living(t[0].Life) == nil {
-			return false, errors.New("the region of the token was given up or restored, or this one was: its writes may be lost")
+			return false, errors.New("the token's region or this region was removed or restored, so the token's writes may be lost")
 		}
 		writer := writerFor(s, s.Living(t[0].Life))
 		has, old := writer.ID == s.ID && s.Takes(), writer.Life != t[0].Life

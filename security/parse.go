@@ -31,7 +31,7 @@ func (e *unmatched) Error() string {
 var ErrName = errors.New("Usernames can't contain spaces or null characters")
 
 // ErrOperator is returned for the one other name that no user can have.
-var ErrOperator = errors.New("The name '" + OperatorName + "' belongs to the connections of quorate-operator-socket")
+var ErrOperator = errors.New("The name '" + OperatorName + "' is reserved for connections to quorate-operator-socket")
 
 // checkName returns why a user can't have a name.
 func checkName(name string) error {

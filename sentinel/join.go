@@ -41,7 +41,7 @@ const introduceLimit = 5 * time.Second
 const placeStep = 1000
 
 // errOtherServer is for a server that belongs to Redis.
-var errOtherServer = errors.New("the server there isn't Quorate: Redis and Valkey need their own Sentinel (redis-sentinel) to watch them")
+var errOtherServer = errors.New("that server is not Quorate: Redis and Valkey must be monitored by their own Sentinel (redis-sentinel)")
 
 // introduce asks the master, or one of its replicas, where the process can join it.
 func (s *memberships) introduce(ctx context.Context, m *config.SentinelMaster) (at node.Address, err error) {
@@ -59,9 +59,9 @@ func (s *memberships) introduce(ctx context.Context, m *config.SentinelMaster) (
 		case errors.Is(failed, follow.ErrNotOurs):
 			failed = errOtherServer
 		case strings.Contains(text, "NOAUTH"):
-			failed = fmt.Errorf("the server asks for a password: add a line \"sentinel auth-pass %s PASSWORD\"", m.Name)
+			failed = fmt.Errorf(`the server requires a password: add a line "sentinel auth-pass %s PASSWORD"`, m.Name)
 		case strings.Contains(text, "WRONGPASS"):
-			failed = errors.New("the server knows no such user and password as \"sentinel auth-pass\" and auth-user say")
+			failed = errors.New(`the server rejected the credentials in "sentinel auth-pass" and "sentinel auth-user"`)
 		}
 		if i == 0 {
 			err = failed // the others are asked only because they may live
@@ -97,7 +97,8 @@ func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place 
 		return nil, err
 	}
 	if port += int64(place) * placeStep; port > 65535 {
-		return nil, fmt.Errorf("there is no port for the nodes of a further server above %d: set quorate-peer-port, or use another process", port-placeStep)
+		return nil, fmt.Errorf("no peer port above %d is available for another monitored "+
+			"server: set quorate-peer-port, or use another process", port-placeStep)
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
@@ -120,7 +121,7 @@ func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place 
 	o.OnSync = func(time.Duration) {}
 	o.MaxLevel = func() rules.Level { return rules.Level(c.FeatureLevel) }
 	o.Fatal = func(err error) {
-		log.Error("the process stops because going on would risk data", "error", err)
+		log.Error("stopping the process because continuing would put data at risk", "error", err)
 		os.Exit(70) // EX_SOFTWARE: not an ordinary end
 	}
 	o.Group = func(g *store.GroupOptions) { g.SnapshotBytes = c.SnapshotLogSize }

@@ -107,7 +107,7 @@ func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logge
 	leave, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if cerr := clients.Close(leave); cerr != nil {
-		log.Warn("clients were cut off", "reason", cerr)
+		log.Warn("client connections were closed before their commands finished", "reason", cerr)
 	}
 	close(over)
 	wg.Wait()

@@ -89,7 +89,7 @@ func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
 		return nil, nil
 	}
 	if slices.Contains(m.Gone, n.ID) {
-		return nil, fmt.Errorf("node %s was removed from this cluster: CLUSTER RESET gives it a new ID", n.ID)
+		return nil, fmt.Errorf("node %s was removed from this cluster: run CLUSTER RESET on it to give it a new ID", n.ID)
 	}
 	var place *Node
 	for _, c := range m.Claims(n) {

@@ -143,7 +143,7 @@ func (im *Image) Map() (*Map, error) {
 		return nil, err
 	}
 	if slices.Contains(im.Nodes, nil) || slices.Contains(im.Groups, nil) || slices.Contains(im.Moves, nil) {
-		return nil, errors.New("the slot map has a node, a group or a move that is none")
+		return nil, errors.New("the slot map has an invalid node, shard or move")
 	}
 	m := NewMap()
 	m.Claimed, m.Moves, m.Last, m.Gone, m.Supersedes = im.Claimed, im.Moves, im.Last, im.Gone, im.Supersedes
@@ -160,7 +160,7 @@ func (im *Image) Map() (*Map, error) {
 	}
 	for _, a := range im.Slots {
 		if a.First < 0 || a.Last >= len(m.Slots) || a.First > a.Last || m.Groups[a.Group] == nil {
-			return nil, fmt.Errorf("slots %d-%d of group %d make no sense", a.First, a.Last, a.Group)
+			return nil, fmt.Errorf("invalid slots %d-%d of shard %d", a.First, a.Last, a.Group)
 		}
 		for s := a.First; s <= a.Last; s++ {
 			m.Slots[s] = a.Group
@@ -208,7 +208,7 @@ func (c *Control) Apply(l *raft.Log) any {
 		err = rules.Check("it", ch.Version)
 	}
 	if err != nil || ch.Version < rules.First {
-		c.fatal(fmt.Errorf("control entry %d can't be understood by this version: %.80q: %w", l.Index, l.Data, err))
+		c.fatal(fmt.Errorf("this release cannot decode control entry %d: %.80q: %w", l.Index, l.Data, err))
 		return nil
 	}
 	next, err := c.Map().With(&ch)
@@ -338,7 +338,7 @@ func (m *Map) withSlots(ch *Change) (*Map, error) {
 func (m *Map) members(g *Group, ch *Members, level rules.Level) (*Map, error) {
 	for _, id := range ch.Nodes {
 		if slices.Contains(g.Removed, id) && !slices.Contains(g.Members, id) && !(level.Has(rules.ReplicaLives) && g.mayReturn(id)) {
-			return nil, fmt.Errorf("node %s has given up its replica of group %d: it can't come back", id, g.ID)
+			return nil, fmt.Errorf("node %s has discarded its replica of shard %d and cannot get it back", id, g.ID)
 		}
 	}
 	next := m.Clone()

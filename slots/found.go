@@ -22,13 +22,13 @@ func Found(cluster string, nodes []*Node, groups int) (*Map, error) {
 		groups = len(nodes)
 	}
 	if groups < 0 || groups > hashslot.Count {
-		return nil, fmt.Errorf("a cluster can't have %d groups", groups)
+		return nil, fmt.Errorf("a cluster cannot have %d shards", groups)
 	}
 	m := NewMap()
 	m.Cluster, m.Version, m.Epoch = cluster, 1, 1
 	for _, n := range nodes {
 		if m.Nodes[n.ID] != nil {
-			return nil, errors.New("node " + n.ID + " is named twice")
+			return nil, errors.New("node " + n.ID + " is listed twice")
 		}
 		m.Nodes[n.ID] = n
 		m.Founded[n.ID] = n.PeerAddr()

@@ -33,7 +33,7 @@ func (p Placement) place(m *Map) (*Map, error) {
 		next.Placement = p
 		return next, nil
 	}
-	return nil, fmt.Errorf("leaders can be %s or %s, not %.40q", Dense, Sparse, p)
+	return nil, fmt.Errorf("the placement must be %s or %s, not %.40q", Dense, Sparse, p)
 }
 
 // mayLead reports whether a node could lead groups now.

@@ -165,16 +165,16 @@ func (m *Map) mayLeave(n *Node, l *Leave) error {
 	case others == 0:
 		return fmt.Errorf("node %s is the last one", n.ID)
 	case up < need:
-		return fmt.Errorf("without node %s there would be %d nodes that answer, and its groups need %d", n.ID, up, need)
+		return fmt.Errorf("without node %s only %d reachable nodes would remain, but its shards need %d", n.ID, up, need)
 	case by == "":
 	case heir == nil:
 		return fmt.Errorf("no node %s", by)
 	case by == n.ID:
-		return errors.New("a node can't take its own place")
+		return errors.New("a node cannot replace itself")
 	case heir.Failed:
 		return fmt.Errorf("node %s is down", by)
 	case heir.Leaving || heir.Witness:
-		return fmt.Errorf("node %s is to have no replicas", by)
+		return fmt.Errorf("node %s does not accept replicas", by)
 	}
 	for _, id := range m.GroupIDs() {
 		g := m.Groups[id]
@@ -192,7 +192,7 @@ func (m *Map) mayLeave(n *Node, l *Leave) error {
 			need = min((len(g.Members)+1)/2, 3)
 		}
 		if up < need {
-			return fmt.Errorf("group %d has %d of its %d replicas and needs %d: the disk of node %s may have the only copy of what was acknowledged",
+			return fmt.Errorf("shard %d has %d of its %d replicas and needs %d: the disk of node %s may have the only copy of acknowledged writes",
 				id, up, len(g.Members), need, n.ID)
 		}
 	}
@@ -253,7 +253,7 @@ func (m *Map) remove(id string) (*Map, error) {
 	case !n.Leaving:
 		return nil, fmt.Errorf("node %s hasn't left", id)
 	case m.Holds(id) != 0:
-		return nil, fmt.Errorf("node %s still has a replica of group %d", id, m.Holds(id))
+		return nil, fmt.Errorf("node %s still has a replica of shard %d", id, m.Holds(id))
 	}
 	next := m.Clone()
 	if n.Stays {

@@ -81,7 +81,7 @@ func (m *Map) move(want *Move) (*Map, error) {
 	case to.Of != "":
 		return nil, fmt.Errorf("node %s is a replica", want.Node)
 	}
-	if err := m.check(want.Slots, func(group uint32) bool { return group != 0 }, "is served by nobody"); err != nil {
+	if err := m.check(want.Slots, func(group uint32) bool { return group != 0 }, "is unassigned"); err != nil {
 		return nil, err
 	}
 	group := next.home(want.Node).ID

@@ -35,13 +35,13 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 		return nil, errors.New("slots are being moved already")
 	}
 	if slices.ContainsFunc(want.IDs, func(id string) bool { return m.MoveOf(id) != nil }) {
-		return nil, errors.New("the server was asked for these shards already") // an answer was lost
+		return nil, errors.New("this number of shards has already been requested") // an answer was lost
 	}
 	if m.Swaps() {
 		return nil, errSwaps
 	}
 	if want.Count < 1 || want.Count > hashslot.Count || len(want.IDs) < want.Count {
-		return nil, fmt.Errorf("a server can't have %d groups", want.Count)
+		return nil, fmt.Errorf("a server cannot have %d shards", want.Count)
 	}
 	next := m.Clone()
 	if next.Placement == Unplaced {
@@ -61,7 +61,7 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 	for len(stay) < want.Count {
 		node := next.leadsNext(stay, want.Cluster)
 		if node == "" {
-			return nil, errors.New("no node can lead another group")
+			return nil, errors.New("no node can be the primary of another shard")
 		}
 		g := withoutSlots(next, node, stay)
 		if g == nil || !want.Cluster {
@@ -212,7 +212,7 @@ func (m *Map) dissolve(group uint32) (*Map, error) {
 		return nil, nil
 	}
 	if !m.Idle(group) {
-		return nil, fmt.Errorf("group %d serves slots, or is about to", group)
+		return nil, fmt.Errorf("shard %d serves slots, or is about to", group)
 	}
 	next := m.Clone()
 	next.Epoch++

@@ -42,16 +42,16 @@ func (m *Map) shift(s *Shift) (*Map, error) {
 	case m.Swaps():
 		return nil, errSwaps
 	case from.Guard != s.Guard && !planted.On(planted.CalledOffShiftCounts):
-		return nil, errors.New("this shift of slots was called off")
+		return nil, errors.New("this slot migration step was canceled")
 	}
-	if err := m.check(s.Slots, func(group uint32) bool { return group == s.From }, "is served by another group"); err != nil {
+	if err := m.check(s.Slots, func(group uint32) bool { return group == s.From }, "is served by another shard"); err != nil {
 		return nil, err
 	}
 	for _, r := range s.Slots {
 		for slot := r.First; slot <= r.Last; slot++ {
 			switch mv := m.Moving(slot); {
 			case mv == nil && s.Move != "":
-				return nil, &SlotError{slot, "is no part of the move " + s.Move + " any more"}
+				return nil, &SlotError{slot, "is no longer part of the move " + s.Move}
 			case mv != nil && mv.ID != s.Move:
 				return nil, &SlotError{slot, "is being moved, by " + mv.ID}
 			}
@@ -84,7 +84,7 @@ func (m *Map) check(ranges []Range, right func(group uint32) bool, problem strin
 	}
 	for _, r := range ranges {
 		if r.First < 0 || r.Last >= hashslot.Count || r.First > r.Last {
-			return fmt.Errorf("slots %d-%d make no sense", r.First, r.Last)
+			return fmt.Errorf("invalid slot range %d-%d", r.First, r.Last)
 		}
 		for s := r.First; s <= r.Last; s++ {
 			if !right(m.Slots[s]) {

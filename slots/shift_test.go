@@ -36,15 +36,15 @@ func TestShiftCalledOff(t *testing.T) {
 	if raised.Epoch != m.Epoch+1 {
 		t.Errorf("epoch %d after %d: nobody can wait for the map", raised.Epoch, m.Epoch)
 	}
-	refused(t, raised, shift, "called off")
-	refused(t, m, Change{Shift: &Shift{Slots: []Range{{5, 9}}, From: 2, To: 3}}, "served by another group")
+	refused(t, raised, shift, "was canceled")
+	refused(t, m, Change{Shift: &Shift{Slots: []Range{{5, 9}}, From: 2, To: 3}}, "served by another shard")
 	refused(t, m, Change{Shift: &Shift{Slots: []Range{{5, 9}}, From: 1, To: 9}}, "no group")
 	refused(t, m, Change{Shift: &Shift{From: 1, To: 2}}, "no slots")
 	moved := apply(t, m, shift)
 	if moved.Slots[4] != 1 || moved.Slots[5] != 2 || moved.Slots[9] != 2 || moved.Slots[10] != 1 || moved.Epoch != m.Epoch+1 {
 		t.Errorf("slots 4-10 are of groups %v", moved.Slots[4:11])
 	}
-	refused(t, moved, shift, "served by another group") // the same again
+	refused(t, moved, shift, "served by another shard") // the same again
 }
 
 // TestMove: a move ends when its last slots have come, and only its own count.
@@ -63,8 +63,8 @@ func TestMove(t *testing.T) {
 	}
 	refused(t, m, begin("b", 5100, 5100), "is being moved already, by a")
 	refused(t, m, shift("", 5100, 5100), "is being moved, by a")
-	refused(t, m, shift("a", 4000, 5100), "is no part of the move a")
-	refused(t, m, shift("x", 4000, 4100), "is no part of the move x")
+	refused(t, m, shift("a", 4000, 5100), "is no longer part of the move a")
+	refused(t, m, shift("x", 4000, 4100), "is no longer part of the move x")
 	refused(t, m, Change{Move: &Move{ID: "c", Node: "nobody", Slots: []Range{{1, 1}}}}, "no node")
 	m = apply(t, m, Change{Move: &Move{ID: "a", Rate: 7, Paused: true}})
 	m = apply(t, m, shift("a", 5000, 5399))
@@ -77,7 +77,7 @@ func TestMove(t *testing.T) {
 	}
 	refused(t, ended, Change{EndMove: &EndMove{ID: "a", State: "cancelled"}}, "has ended")
 	cancelled := apply(t, m, Change{EndMove: &EndMove{ID: "a", State: "cancelled"}})
-	refused(t, cancelled, shift("a", 5400, 5460), "is no part of the move a")
+	refused(t, cancelled, shift("a", 5400, 5460), "is no longer part of the move a")
 	refused(t, cancelled, Change{EndMove: &EndMove{ID: "b"}}, "no such move")
 	if cancelled.Slots[5000] != 2 || cancelled.Slots[5400] != 1 {
 		t.Error("what has moved stays, and what hasn't")

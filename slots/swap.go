@@ -19,7 +19,7 @@ type Swap struct {
 // Swaps reports whether a Swap is under way.
 func (m *Map) Swaps() bool { return m.Swap != nil && !m.Swap.Done }
 
-var errSwaps = errors.New("databases are being exchanged")
+var errSwaps = errors.New("databases are being swapped")
 
 // beginSwap enters a Swap, whose number is higher than that of all before.
 func (m *Map) beginSwap(s *Swap) (*Map, error) {
@@ -29,7 +29,7 @@ func (m *Map) beginSwap(s *Swap) (*Map, error) {
 	case m.Swaps():
 		return nil, errSwaps
 	case s.ID == "" || s.A < 0 || s.B < 0 || s.A == s.B:
-		return nil, fmt.Errorf("databases %d and %d can't be exchanged", s.A, s.B)
+		return nil, fmt.Errorf("databases %d and %d cannot be swapped", s.A, s.B)
 	}
 	next := m.Clone()
 	next.Swap = &Swap{ID: s.ID, Number: next.Version, A: s.A, B: s.B}

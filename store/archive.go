@@ -82,7 +82,7 @@ func (a *Archive) Entry(index uint64) (l raft.Log, err error) {
 func (a *Archive) Behind() (first, last uint64, err error) {
 	if a.Snapshot == nil {
 		if a.First > 1 {
-			return 0, 0, fmt.Errorf("the log begins at entry %d and there is no snapshot of what came before", a.First)
+			return 0, 0, fmt.Errorf("the log begins at entry %d and there is no snapshot of the earlier entries", a.First)
 		}
 		return max(a.First, 1), a.Last, nil
 	}

@@ -53,7 +53,7 @@ func TestArchive(t *testing.T) {
 		{"snapshot and a log that ends before", 7, []raft.Log{command(0), command(0)}, 3, false, 7, 7, ""},
 		{"a log that disagrees", 7, []raft.Log{command(5), command(6), command(7), command(8)}, 6, true, 7, 7, ""},
 		{"a gap", 7, []raft.Log{command(9)}, 10, false, 0, 0, "the log begins at entry 10 but the newest snapshot ends at 7"},
-		{"no beginning", 0, []raft.Log{command(9)}, 10, false, 0, 0, "there is no snapshot of what came before"},
+		{"no beginning", 0, []raft.Log{command(9)}, 10, false, 0, 0, "there is no snapshot of the earlier entries"},
 	} {
 		dir := t.TempDir()
 		f, err := OpenFiles(dir, false, hclog.NewNullLogger())

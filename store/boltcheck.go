@@ -70,7 +70,7 @@ func checkBolt(path string) error {
 // check looks at a page and all below it. top says that it has the names of the buckets.
 func (b *boltFile) check(id uint64, top bool) error {
 	if id < 2 || id >= b.pages || b.seen[id] {
-		return fmt.Errorf("page %d is where it can't be", id)
+		return fmt.Errorf("page %d is at an invalid position", id)
 	}
 	b.seen[id] = true
 	head := make([]byte, boltHead)
@@ -79,7 +79,7 @@ func (b *boltFile) check(id uint64, top bool) error {
 	}
 	more := uint64(binary.LittleEndian.Uint32(head[12:]))
 	if binary.LittleEndian.Uint64(head) != id || id+more >= b.pages {
-		return fmt.Errorf("page %d says that it is another", id)
+		return fmt.Errorf("page %d has the wrong page ID", id)
 	}
 	page := make([]byte, int64(more+1)*b.pageSize)
 	if _, err := b.file.ReadAt(page, int64(id)*b.pageSize); err != nil {
@@ -91,7 +91,7 @@ func (b *boltFile) check(id uint64, top bool) error {
 	return nil
 }
 
-var errBoltElement = errors.New("an element is not what it can be")
+var errBoltElement = errors.New("an element is invalid")
 
 func (b *boltFile) elements(page []byte, top bool) error {
 	if len(page) < boltHead {

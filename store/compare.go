@@ -30,7 +30,7 @@ type Sum struct {
 	Ready  bool   `json:"ready"`
 }
 
-var errSumming = errors.New("the replica still adds up what it holds")
+var errSumming = errors.New("the replica is still computing its digest")
 
 // summing is what a replica adds up. Guarded by Group.mu.
 type summing struct {

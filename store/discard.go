@@ -35,14 +35,14 @@ func (f *Files) Discard() (reason string, err error) {
 		err = f.emptyLog()
 	}
 	if err != nil {
-		return "", fmt.Errorf("give up the log: %w", err)
+		return "", fmt.Errorf("discard the log: %w", err)
 	}
 	snapshots, ok := f.Snapshots.(clearer)
 	if !ok {
 		return "", errors.New("these snapshots can't be deleted")
 	}
 	if err := snapshots.Clear(); err != nil {
-		return "", fmt.Errorf("give up the snapshots: %w", err)
+		return "", fmt.Errorf("discard the snapshots: %w", err)
 	}
 	return string(asked), f.Stable.Set([]byte(keyDiscard), nil)
 }

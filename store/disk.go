@@ -227,7 +227,7 @@ func (d *Disk) watch() {
 			// machine that moves), the disk had no chance to be late.
 			if o.waited += watchEvery; o.waited > d.limit+watchEvery {
 				d.mu.Unlock()
-				d.fatal(fmt.Errorf("%s hangs for %s: the disk under %s doesn't answer", o.what, o.waited-watchEvery, d.dir))
+				d.fatal(fmt.Errorf("%s has been blocked for %s: the disk under %s does not respond", o.what, o.waited-watchEvery, d.dir))
 				return
 			}
 		}
@@ -323,7 +323,7 @@ var statfs = unix.Statfs
 
 func (d *Disk) measureNow() {
 	var st unix.Statfs_t
-	if err := d.watched("look at the free space", func() error { return statfs(d.dir, &st) }); err != nil {
+	if err := d.watched("check of the free space", func() error { return statfs(d.dir, &st) }); err != nil {
 		return
 	}
 	free := wal.Available(&st)

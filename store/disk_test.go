@@ -31,7 +31,7 @@ func TestDiskHangs(t *testing.T) {
 	}
 	select {
 	case err := <-fatal:
-		if !strings.Contains(err.Error(), "look at the free space hangs") {
+		if !strings.Contains(err.Error(), "check of the free space has been blocked") {
 			t.Error(err)
 		}
 	case <-time.After(20 * time.Second):

@@ -24,11 +24,11 @@ var (
 	ErrLoading = errors.New("the state is being loaded")
 	// ErrLent: a key is lent to a transaction over several groups that doesn't end, as the group in which it runs has no majority, or others want
 	// it and the unit was not to wait for them. Not executed.
-	ErrLent = errors.New("a key is in use by a transaction whose group has no quorum")
+	ErrLent = errors.New("a key is in use by a transaction whose shard has no quorum")
 	// ErrWatched: a watched key has changed, so that the group lends nothing. Not executed.
 	ErrWatched = errors.New("a watched key has changed")
 	// ErrUnserved: a key is in a slot that isn't the group's any more, or is about to leave it. Not executed.
-	ErrUnserved = errors.New("the group doesn't serve the slot of a key")
+	ErrUnserved = errors.New("the shard does not serve the slot of a key")
 	// ErrAbandoned: the client closed its connection before the unit's turn came. Not executed.
 	ErrAbandoned = errors.New("the client has closed its connection")
 	// ErrClosed: the group is shutting down and has not taken the unit. Not executed.

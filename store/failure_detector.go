@@ -101,7 +101,7 @@ func (d *failureDetector) run() {
 			return
 		case term := <-d.deposed:
 			if _, leader := d.r.raft.LeaderWithID(); term == d.term && leader == d.leader {
-				d.r.log.Info("the leader doesn't lead any more", "leader", leader)
+				d.r.log.Info("the leader has stepped down", "leader", leader)
 				d.r.succeed(context.Background(), leader)
 			}
 			continue
@@ -169,7 +169,7 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 			d.askLeader()
 		}
 		if d.quiet >= limit {
-			r.log.Warn("the leader is silent", "leader", leader, "for", d.quiet.Round(time.Millisecond))
+			r.log.Warn("no heartbeat from the leader", "leader", leader, "for", d.quiet.Round(time.Millisecond))
 			r.succeed(context.Background(), leader) // ends within an election's time
 		}
 	}
@@ -222,7 +222,7 @@ func (d *failureDetector) lookAtVoters(passed, limit time.Duration) {
 	if need <= 0 {
 		return
 	}
-	r.log.Warn("a majority is silent: this leader steps down", "for", limit)
+	r.log.Warn("no response from a majority: this leader steps down", "for", limit)
 	r.forgetLeader(d.own, d.term)
 }
 

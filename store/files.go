@@ -46,7 +46,7 @@ func OpenFiles(dir string, sync bool, log hclog.Logger) (*Files, error) {
 	}
 	bolt, err := openBolt(path, !sync)
 	if errors.Is(err, bbolt.ErrTimeout) {
-		return nil, fmt.Errorf("open log in %s: another process uses it", dir)
+		return nil, fmt.Errorf("open log in %s: another process is using it", dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", dir, err)
@@ -152,7 +152,7 @@ func (f *Files) check(log hclog.Logger) error {
 	}
 	if len(snaps) == 0 {
 		if first > 1 {
-			return fmt.Errorf("the log begins at entry %d and there is no snapshot of what came before", first)
+			return fmt.Errorf("the log begins at entry %d and there is no snapshot of the earlier entries", first)
 		}
 		return nil
 	}

@@ -225,7 +225,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	// NewRaft restores the newest snapshot through g before it returns.
 	r, err := OpenReplica(o.Replica)
 	if g.restoreErr != nil {
-		return nil, fmt.Errorf("newest snapshot can't be read: %w", g.restoreErr) // the library hides why
+		return nil, fmt.Errorf("cannot read the newest snapshot: %w", g.restoreErr) // the library hides why
 	}
 	if err != nil {
 		return nil, err

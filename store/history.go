@@ -50,7 +50,7 @@ func (h History) Entries() (first, last uint64, err error) {
 }
 
 // ErrEntryGone is returned for an entry that was deleted from the log.
-var ErrEntryGone = errors.New("the entry isn't in the log any more")
+var ErrEntryGone = errors.New("the entry is no longer in the log")
 
 // Entry returns the term of an entry, and what it has: nothing if it is none that changes the state. The data must not be changed.
 func (h History) Entry(index uint64) (term uint64, data []byte, err error) {
@@ -107,7 +107,7 @@ func (h History) Newest() (*Saved, error) {
 
 var (
 	// ErrReplaced is returned by Copy if a newer snapshot has taken this one's place before it could be opened, or needs its room.
-	ErrReplaced = errors.New("a newer snapshot has taken the place of this one")
+	ErrReplaced = errors.New("a newer snapshot has replaced this one")
 	errNoLeader = errors.New("this node doesn't lead the group any more")
 )
 

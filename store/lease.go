@@ -79,7 +79,7 @@ func (r *Replica) leaseWanted() time.Duration {
 func (r *Replica) loadPromise() error {
 	b, err := r.files.Stable.Get([]byte(keyPromised))
 	if err = unlessNotFound(err); err != nil {
-		return fmt.Errorf("read the longest promise: %w", err)
+		return fmt.Errorf("read the longest lease: %w", err)
 	}
 	if len(b) == 8 && !planted.On(planted.PromiseForgotten) {
 		r.lease.longest = time.Duration(binary.BigEndian.Uint64(b))
@@ -260,4 +260,4 @@ func (t boundTransport) RequestVote(id raft.ServerID, addr raft.ServerAddress, a
 	return t.Transport.RequestVote(id, addr, args, resp)
 }
 
-var errPromised = errors.New("this replica has promised its leader not to take part in an election for a moment")
+var errPromised = errors.New("this replica cannot take part in an election until its leader's lease expires")

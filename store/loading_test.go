@@ -214,7 +214,7 @@ func TestDamagedSnapshotStopsStart(t *testing.T) {
 		if err := os.WriteFile(path, damage(bytes.Clone(whole)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := open(); err == nil || !strings.Contains(err.Error(), "newest snapshot can't be read") {
+		if err := open(); err == nil || !strings.Contains(err.Error(), "cannot read the newest snapshot") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

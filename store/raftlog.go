@@ -120,7 +120,7 @@ func (l *raftLog) ends(peer string) {
 	delete(l.troubled, peer)
 	l.mu.Unlock()
 	if known {
-		l.Logger.Info("a peer answers again", "peer", peer, "after", l.now().Sub(since).Round(time.Millisecond))
+		l.Logger.Info("a peer is reachable again", "peer", peer, "after", l.now().Sub(since).Round(time.Millisecond))
 	}
 }
 

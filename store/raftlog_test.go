@@ -62,7 +62,7 @@ func TestRaftLog(t *testing.T) {
 	now = now.Add(4 * time.Second)
 	observe(raft.ResumedHeartbeatObservation{PeerID: "b"})
 	observe(raft.ResumedHeartbeatObservation{PeerID: "b"})
-	expect("the end", "[INFO]  a peer answers again: peer=host:2 after=4s")
+	expect("the end", "[INFO]  a peer is reachable again: peer=host:2 after=4s")
 	down()
 	expect("a second time", "[WARN]  failed to heartbeat to: peer=host:2")
 

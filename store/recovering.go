@@ -37,7 +37,7 @@ import (
 // keyRecovering is where the stable store has the reason why a replica recovers; empty or absent: it doesn't.
 const keyRecovering = "quorate-recovering"
 
-var errRecovering = errors.New("this replica's log was damaged: it doesn't vote before a leader has brought it up to date")
+var errRecovering = errors.New("this replica's log was damaged: it does not vote until it has caught up with a leader")
 
 // SetRecovering has the replica in dir, which isn't open, recover from its next start on, or with an
 // empty reason no longer.
@@ -93,7 +93,7 @@ func (r *Replica) readRecovering() error {
 	}
 	if len(reason) > 0 && !planted.On(planted.DamagedReplicaVotes) {
 		r.recovering.Store(true)
-		r.log.Warn("the log of this replica was damaged: it doesn't vote before a leader has brought it up to date", "reason", string(reason))
+		r.log.Warn("the log of this replica was damaged: it does not vote until it has caught up with a leader", "reason", string(reason))
 	}
 	return nil
 }
@@ -125,11 +125,11 @@ func (r *Replica) recoverLoop(stable raft.StableStore) {
 		}
 	}
 	if err := stable.Set([]byte(keyRecovering), nil); err != nil {
-		r.log.Error("the replica goes on without a vote", "error", err)
+		r.log.Error("the replica continues without voting", "error", err)
 		return
 	}
 	r.recovering.Store(false)
-	r.log.Info("the log has all that was committed again: this replica votes", "index", goal.LastIndex, "term", goal.Term)
+	r.log.Info("the log has all committed entries again: this replica resumes voting", "index", goal.LastIndex, "term", goal.Term)
 }
 
 // leaderStatus returns how the leader of the current term stands, or nothing.

@@ -467,7 +467,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("apply what earlier leaders have committed: %w", err)
+			return fmt.Errorf("apply the entries committed by earlier leaders: %w", err)
 		}
 		break
 	}

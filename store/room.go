@@ -127,7 +127,7 @@ func (sn *Snapshots) giveSpares() {
 
 func (sn *Snapshots) warnSpares(err error) {
 	if err != nil {
-		sn.g.log.Warn("spare files of the log stay on a disk that is short of room", "error", err)
+		sn.g.log.Warn("cannot delete spare log files although the disk is low on space", "error", err)
 	}
 }
 

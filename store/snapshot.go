@@ -154,7 +154,8 @@ func (sn *Snapshots) Save() error {
 	sn.snapshots.p.Saving = true
 	sn.snapshots.mu.Unlock()
 	if sn.crammed() && sn.g.Serving() != 0 {
-		sn.g.log.Info("the disk has no room for more log beside the next snapshot: until that is complete, writes that may need memory are refused")
+		sn.g.log.Info("the disk has no space for both more log and the next snapshot: writes " +
+			"that may need memory are refused until the snapshot is complete")
 	}
 
 	start, bytes, count := time.Now(), sn.g.logBytes.Load(), sn.logCount.Load()

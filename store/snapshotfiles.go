@@ -58,7 +58,7 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshotFiles, error) {
 	names, err := descriptors.ReadDir(f.dir)
 	for _, n := range names {
 		if strings.HasSuffix(n.Name(), unfinished) {
-			log.Info("deleting a snapshot that was not finished", "name", n.Name())
+			log.Info("deleting an incomplete snapshot", "name", n.Name())
 			err = errors.Join(err, descriptors.RemoveAll(filepath.Join(f.dir, n.Name())))
 		}
 	}
@@ -66,13 +66,13 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshotFiles, error) {
 	f.starting.Store(newest != nil)
 	if newest != nil && newest.state != checksum.Right {
 		if newest.state == checksum.Repaired {
-			log.Warn("a bit of a snapshot's description had changed on the disk; it is repaired", "name", newest.ID)
+			log.Warn("repaired a flipped bit in a snapshot's metadata", "name", newest.ID)
 		}
 		err = errors.Join(err, newest.write(filepath.Join(f.dir, newest.ID)))
 	}
 	for _, id := range older {
 		if _, serr := os.Stat(filepath.Join(f.dir, id, snapshotAbout)); errors.Is(serr, os.ErrNotExist) {
-			log.Info("deleting the rest of an old snapshot", "name", id)
+			log.Info("deleting the remains of an old snapshot", "name", id)
 			err = errors.Join(err, descriptors.RemoveAll(filepath.Join(f.dir, id)))
 		}
 	}
@@ -164,10 +164,10 @@ func readMeta(dir, id string) (*snapshotMeta, error) {
 		meta.state, err = checksum.DecodeJSON(text, meta)
 	}
 	if named, ok := parseSnapshotID(id); err == nil && (!ok || meta.ID != id || meta.Term != named.Term || meta.Index != named.Index || meta.Version != raft.SnapshotVersionMax) {
-		err = fmt.Errorf("%w: it is that of another snapshot", checksum.ErrDamaged)
+		err = fmt.Errorf("%w: it belongs to another snapshot", checksum.ErrDamaged)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("description of snapshot %s: %w", id, err)
+		return nil, fmt.Errorf("metadata of snapshot %s: %w", id, err)
 	}
 	return meta, nil
 }
@@ -195,7 +195,7 @@ func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 
 // ErrSnapshotChecksum is returned at the end of a snapshot's file that isn't what
 // was written.
-var ErrSnapshotChecksum = errors.New("the snapshot's file has another checksum than was noted for it")
+var ErrSnapshotChecksum = errors.New("the snapshot file does not match its recorded checksum")
 
 // snapshotReader reads a snapshot's file and compares its checksum at the end.
 type snapshotReader struct {

@@ -107,14 +107,14 @@ func (f *Files) checkTerm(lastIndex uint64, snaps []*raft.SnapshotMeta, log hclo
 		return fmt.Errorf("read vote: %w", err)
 	}
 	if (!right || term == 0 && last > 1) && (!voteRight || v.cand == nil) {
-		return errors.New("term and vote of the replica are damaged or gone: wipe the whole data directory to come back as a new node")
+		return errors.New("the replica's term and vote are damaged or missing: wipe the whole data directory to rejoin as a new node")
 	}
 	if !voteRight {
-		log.Warn("the last vote was damaged: the replica votes for nobody in this term", "term", term)
+		log.Warn("the last vote was damaged: the replica does not vote in this term", "term", term)
 	}
 	// A replica that began with files has a snapshot of term 1 and no term.
 	if least := max(v.term, last); !right || voteRight && v.term > term || last > max(term, 1) {
-		log.Warn("the term was damaged: it is taken from vote and log", "found", term, "now", least)
+		log.Warn("the term was damaged: recovered it from the vote and the log", "found", term, "now", least)
 		return writeTerm(f.Stable, least)
 	}
 	return nil

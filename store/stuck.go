@@ -13,7 +13,7 @@ import (
 const answerStuck = 3 * time.Second
 
 // errLeft is what commit returns for an entry whose clients were answered before.
-var errLeft = errors.New("the clients got the reply that the outcome isn't known")
+var errLeft = errors.New("the clients were told that the outcome is unknown")
 
 // Limit gives the leader of a group what the disks of a majority of its voters have room for. It is to be called again and again:
 // this is also when clients of an entry are answered for which there is no room.
@@ -38,7 +38,7 @@ func (g *Group) leaveStuck(after time.Duration) {
 	g.pending, b.left = nil, true // nothing is written to its clients' buffers any more
 	g.sizeEstimate.stuck.Store(true)
 	g.mu.Unlock()
-	g.log.Warn("too few nodes have room for an entry: its clients get the reply that the outcome isn't known, and writes are refused", "bytes", b.bytes)
+	g.log.Warn("too few nodes have disk space for an entry: its clients are told that the outcome is unknown, and writes are refused", "bytes", b.bytes)
 	g.answer(b, ErrUncertain)
 	for _, q := range b.behind {
 		q.answer(ErrNoSpace)

@@ -56,7 +56,7 @@ func (w *Witness) snapshotLoop() {
 	switch err := w.readNewest(); {
 	case err != nil && w.fetching.Err() == nil:
 		damaged = true
-		w.log.Error("the snapshot that this witness has can't be read: another one is fetched", "error", err)
+		w.log.Error("cannot read this witness's snapshot: fetching another", "error", err)
 	case err == nil:
 		if err := w.compact(); err != nil { // a crash may have come before
 			w.log.Warn("deleting old log", "error", err)

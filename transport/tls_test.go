@@ -199,7 +199,7 @@ func TestTLSWrongPort(t *testing.T) {
 	c := dial(t, s.addr)
 	c.send("PING")
 	c.closed()
-	waitFor(t, "the log says why", func() bool { return strings.Contains(s.log.String(), "doesn't speak TLS") })
+	waitFor(t, "the log says why", func() bool { return strings.Contains(s.log.String(), "does not use TLS") })
 
 	raw := dial(t, s.plain)
 	if err := tls.Client(raw.Conn, s.client).Handshake(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
@@ -424,7 +424,7 @@ func TestTurnsOfThoseThatAreFurther(t *testing.T) {
 // TestCertificateRefused: the log says which client doesn't trust the server, whatever it speaks. OpenSSL refuses in plain text.
 func TestCertificateRefused(t *testing.T) {
 	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
-	const reason = "it has refused this server's certificate: unknown certificate authority"
+	const reason = "it rejected this server's certificate: unknown certificate authority"
 	hello := &firstWrite{}
 	_ = tls.Client(hello, s.client).Handshake() // fails: there is nobody
 	c := dial(t, s.addr)
@@ -440,7 +440,7 @@ func TestCertificateRefused(t *testing.T) {
 		c.Close()
 		t.Fatal("it trusts the server")
 	}
-	waitFor(t, "and with TLS 1.2", func() bool { return strings.Count(s.log.String(), "it has refused this server's certificate: ") == 2 })
+	waitFor(t, "and with TLS 1.2", func() bool { return strings.Count(s.log.String(), "it rejected this server's certificate: ") == 2 })
 }
 
 // firstWrite is a connection that keeps what is written, and then ends.

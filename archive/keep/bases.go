@@ -32,7 +32,7 @@ const (
 	snapshotWithin = 10 * time.Minute
 )
 
-var errNoSnapshot = errors.New("there is no snapshot yet that can be a base")
+var errNoSnapshot = errors.New("there is no snapshot yet to use as a base")
 
 // bases brings snapshots of a group into the archive. They are read back: what doesn't come back as it was sent is deleted, and doesn't count.
 type bases struct {
@@ -243,7 +243,7 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 	b.needed = b.needed && s.Index < b.from // by now there may be another gap
 	b.last, b.size, b.made, b.logBytes = name, out.size, began, 0
 	b.mu.Unlock()
-	b.log.Info("the archive has a new base", "group", b.g.ID(), "entry", s.Index, "bytes", out.size, "took", time.Since(began).Round(time.Millisecond))
+	b.log.Info("added a new base snapshot to the log archive", "group", b.g.ID(), "entry", s.Index, "bytes", out.size, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 

@@ -50,7 +50,7 @@ func holdingsOf(group uint32, files []place.File) (h holdings) {
 func (l *leader) begin(ctx context.Context) error {
 	s, known := l.o.Server()
 	if !known {
-		return errors.New("this node doesn't know yet to which server it belongs")
+		return errors.New("this node does not know yet which server it belongs to")
 	}
 	files, err := l.t.Place.List(ctx)
 	if err != nil {
@@ -174,7 +174,7 @@ func (l *leader) beginAnew(ctx context.Context) error {
 		next = newest.Index + 1
 	}
 	if next < first || next > last+1 {
-		return fmt.Errorf("the log begins with entry %d, and there is no snapshot of what came before", first)
+		return fmt.Errorf("the log begins with entry %d, and there is no snapshot of the earlier entries", first)
 	}
 	if err := l.bases.need(ctx, next-1); err != nil {
 		return err

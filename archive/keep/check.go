@@ -161,7 +161,7 @@ func (n *keeping) checkShard(ctx context.Context, s subject, files []place.File)
 	}
 	if s.judge(complete, damage) {
 		n.damage.Add(1)
-		n.o.Log.Warn("the log archive has lost data: older restore points may be unusable, and what new ones need is written again",
+		n.o.Log.Warn("the log archive has lost data: older restore points may be unusable; rewriting the files that new ones need",
 			"shard", s.g.ID(), "place", n.t.Shown, "reason", damage)
 	}
 	return nil

@@ -21,9 +21,9 @@ type Server struct {
 }
 
 // ErrForeign is returned for a place with the archive of another server: two would delete each other's files, and restore a mixture.
-var ErrForeign = errors.New("the archive there is that of another server. Choose an empty place")
+var ErrForeign = errors.New("the log archive at that location belongs to another server. Choose an empty location")
 
-var errNoAbout = fmt.Errorf("there are files of an archive, and no %s that says whose they are. Choose an empty place", archive.AboutName)
+var errNoAbout = fmt.Errorf("the location has log archive files but no %s to identify their server. Choose an empty location", archive.AboutName)
 
 // claim makes sure that the archive is this server's. An empty place becomes it. A lost or damaged
 // archive.json is written again if the labels show that the files are this server's.
@@ -96,7 +96,8 @@ func check(ctx context.Context, p Place, s Server) error {
 	}
 	switch {
 	case about.Format > archive.Format:
-		return fmt.Errorf("the archive has format %d, and this version writes %d: use the newer one, or another place", about.Format, archive.Format)
+		return fmt.Errorf("the log archive has format %d, but this release writes "+
+			"format %d: use the newer release, or another location", about.Format, archive.Format)
 	case !s.is(about):
 		return ErrForeign
 	}

@@ -42,7 +42,7 @@ func (b *bases) expire(ctx context.Context) error {
 		}
 	}
 	if len(names) > 0 {
-		b.log.Info("the archive has dropped what is older than it keeps", "group", b.g.ID(), "files", len(names))
+		b.log.Info("deleted expired files from the log archive", "group", b.g.ID(), "files", len(names))
 	}
 	return nil
 }

@@ -405,7 +405,7 @@ func TestPlaceGone(t *testing.T) {
 			t.Errorf("a moment of entry %d, which isn't there", m.Index)
 		}
 	}
-	if failed, again := n.log.count("can't be written"), n.log.count("can be written again"); failed != 2 || again != 2 {
+	if failed, again := n.log.count("cannot write to the log archive"), n.log.count("is writable again"); failed != 2 || again != 2 {
 		t.Errorf("it was logged %d times that the archive can't be written, and %d times that it can again:\n%s", failed, again, n.log.text.String())
 	}
 	if n.log.count("has a gap") != 1 {

@@ -123,7 +123,7 @@ func (n *keeping) run(before <-chan struct{}) {
 	defer close(n.done)
 	defer func() {
 		if err := n.t.Close(); err != nil {
-			n.o.Log.Debug("closing the place of the archive", "error", err)
+			n.o.Log.Debug("cannot close the log archive's location", "error", err)
 		}
 	}()
 	defer n.cancel()
@@ -329,9 +329,9 @@ func (n *keeping) note(of trouble, err error) {
 	}
 	switch {
 	case before == 0 && err != nil:
-		n.o.Log.Warn("the archive can't be written: it is tried again, and what is committed meanwhile is sent then, as long as it is in the log",
+		n.o.Log.Warn("cannot write to the log archive: retrying; new entries will be sent later if they are still in the Raft log",
 			"place", n.t.Shown, "reason", err)
 	case before > 0 && len(n.troubles) == 0:
-		n.o.Log.Info("the archive can be written again", "place", n.t.Shown)
+		n.o.Log.Info("the log archive is writable again", "place", n.t.Shown)
 	}
 }

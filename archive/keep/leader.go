@@ -155,9 +155,10 @@ func (l *leader) step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	if from+1 == first {
-		l.log.Info("a state took the place of a shard's, as when a file is loaded: the archive goes on behind a new base", "group", l.g.ID(), "entry", from)
+		l.log.Info("a shard's data was replaced, for example by loading a "+
+			"file: the log archive continues from a new base", "group", l.g.ID(), "entry", from)
 	} else {
-		l.log.Warn("entries were deleted from the log before they could be sent: the archive has a gap, and goes on behind a new base",
+		l.log.Warn("entries were deleted from the Raft log before they were archived: the log archive has a gap and continues from a new base",
 			"group", l.g.ID(), "from", from, "to", first-1)
 	}
 	return true, nil

@@ -160,7 +160,7 @@ func readBack(ctx context.Context, p Place, name string, want sent) error {
 	m := newMeter()
 	_, err = io.Copy(m, r)
 	if err = errors.Join(err, r.Close()); err == nil && m.sent() != want {
-		err = fmt.Errorf("%s was read back and isn't what was written: %d bytes of %d", name, m.size, want.size)
+		err = fmt.Errorf("%s differs from what was written: read back %d of %d bytes", name, m.size, want.size)
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 			return nil, err
 		}
 		if maps.Equal(from, seen) {
-			return nil, fmt.Errorf("something was under way between shards at %s, and the archive lacks what came before: choose a later moment", Text(m.At))
+			return nil, fmt.Errorf("a cross-shard operation was in progress at %s, and the archive lacks its start: choose a later restore point", Text(m.At))
 		}
 		seen = from
 		if _, there := m.Cut[w.Group]; there && w.Before != 0 {
@@ -128,7 +128,7 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 		}
 	}
 	if len(ends) == 0 {
-		return errors.New("the archive has no moment yet to which data can be brought back")
+		return errors.New("the archive has no restore point yet")
 	}
 	last, late, lost := newest, uint32(0), a.lostCheckpoint(latest)
 	for _, g := range a.groups {
@@ -151,21 +151,22 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 	}
 	switch first = max(first, earliest); {
 	case last < first:
-		return errors.Join(errors.New("there is no moment to which all shards can be brought back"), lost)
+		return errors.Join(errors.New("there is no restore point common to all shards"), lost)
 	case lost != nil && (m.At == 0 || m.At > last):
 		return cmp.Or(a.missingShards(shards), error(&DamageError{lost, last}))
 	case m.At == 0:
 		if m.At = last; newest-last > Idle.Milliseconds() {
-			a.o.Progress.Say("shard %d has nothing behind %s, while others go on to %s: all come to the same moment", late, Text(last), Text(newest))
+			a.o.Progress.Say("shard %d has no entries after %s, while other shards "+
+				"continue to %s: all shards are restored to the same point", late, Text(last), Text(newest))
 		}
 	case m.At > last && near:
 		m.At = last
 	case m.At > last && late == 0:
-		return &EndError{fmt.Sprintf("the archive ends before %s: the last moment that it has is %s", Text(m.At), Text(last))}
+		return &EndError{fmt.Sprintf("the archive ends before %s: its last restore point is %s", Text(m.At), Text(last))}
 	case m.At > last:
-		return &EndError{fmt.Sprintf("the archive has nothing of shard %d at %s: the last moment that can be restored is %s", late, Text(m.At), Text(last))}
+		return &EndError{fmt.Sprintf("the archive has no data of shard %d at %s: the last restore point is %s", late, Text(m.At), Text(last))}
 	case m.At < first:
-		return fmt.Errorf("the archive begins after %s: the first moment that can be restored is %s%s", Text(m.At), Text(first), a.causes(a.groups[0]))
+		return fmt.Errorf("the archive begins after %s: the first restore point is %s%s", Text(m.At), Text(first), a.causes(a.groups[0]))
 	}
 	if shards, err = a.shardsAt(ctx, m.At); err != nil {
 		return err
@@ -190,7 +191,7 @@ func (a *Archive) unusable(g *group) error {
 	if n := len(g.logs); n > 0 && needsKey(a.unsound[g.logs[n-1].name]) {
 		return fmt.Errorf("%s: %w", g.logs[n-1].name, a.unsound[g.logs[n-1].name])
 	}
-	return fmt.Errorf("the archive has nothing yet, or nothing any more, by which shard %d can be restored%s", g.id, a.causes(g))
+	return fmt.Errorf("the archive has no data from which shard %d can be restored%s", g.id, a.causes(g))
 }
 
 // reach returns the last time to which a shard can be restored, given its last restore point and

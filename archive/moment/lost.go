@@ -26,7 +26,7 @@ func (a *Archive) lostFiles(ctx context.Context) (problems []error, err error) {
 		}
 		if gone && err == nil {
 			lost = append(lost, f)
-			problems = append(problems, fmt.Errorf("%s is missing: put it back, or delete %s to accept the loss", name, archive.LabelPrefix+name))
+			problems = append(problems, fmt.Errorf("%s is missing: restore it, or delete %s to accept the loss", name, archive.LabelPrefix+name))
 		}
 	}
 	slices.Reverse(problems)

@@ -138,7 +138,8 @@ func (a *Archive) readAbout(ctx context.Context) error {
 		return fmt.Errorf("%s: %w: %w", archive.AboutName, archive.ErrDamaged, err)
 	}
 	if a.About.Format > archive.Format {
-		return fmt.Errorf("the archive has format %d, and this version knows %d: use the newer one that has written it", a.About.Format, archive.Format)
+		return fmt.Errorf("the archive has format %d, but this release reads "+
+			"format %d: use the newer release that wrote it", a.About.Format, archive.Format)
 	}
 	return nil
 }
@@ -250,7 +251,7 @@ func (a *Archive) groupOf(id uint32) (*group, error) {
 			return g, nil
 		}
 	}
-	return nil, fmt.Errorf("the archive has nothing of shard %d: there is %d", id, a.Groups())
+	return nil, fmt.Errorf("the archive has no data of shard %d: it has shards %d", id, a.Groups())
 }
 
 // content is what a file has, in clear and still compressed.
@@ -336,12 +337,12 @@ func (w watched) Read(b []byte) (int, error) {
 }
 
 // errAgain is returned when a file turned out to be unsound: what was read of it counts for nothing, and others may have the same.
-var errAgain = errors.New("a file of the archive is unsound")
+var errAgain = errors.New("a file of the archive is invalid")
 
 // leaveOut has a file not be used any more.
 func (a *Archive) leaveOut(f *file, why error) error {
 	a.unsound[f.name] = why
-	a.o.Progress.Say("%s: %v: it is left out", f.name, why)
+	a.o.Progress.Say("%s: %v: skipping it", f.name, why)
 	return errAgain
 }
 

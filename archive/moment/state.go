@@ -142,7 +142,7 @@ func (r *replay) restore(ctx context.Context, from *file, o fsm.Options) error {
 		return errors.Join(fmt.Errorf("%s: %w", from.name, err), c.body.Close())
 	}
 	if err == nil && m.Index() > from.Index { // below it are entries that change nothing, or a state that has taken this one's place
-		err = fmt.Errorf("it has the state behind entry %d", m.Index())
+		err = fmt.Errorf("it has the state after entry %d", m.Index())
 	}
 	r.machine = m
 	return r.a.ended(ctx, from, c, err)
@@ -162,7 +162,7 @@ func (r *replay) apply(rec archive.Record) error {
 	case errors.As(err, &panicked) && !slices.Contains(r.skip, panicked.Poison):
 		r.skip = append(r.skip, panicked.Poison)
 	case errors.As(err, &diverged) && !r.fits:
-		return r.a.leaveOut(r.from, errors.New("it doesn't fit the entries behind it"))
+		return r.a.leaveOut(r.from, errors.New("it does not match the entries that follow it"))
 	case errors.As(err, &diverged) && !slices.Contains(r.skip, fsm.Poison{Origin: diverged.Origin}):
 		r.skip = append(r.skip, fsm.Poison{Origin: diverged.Origin})
 	case err != nil:
@@ -170,7 +170,7 @@ func (r *replay) apply(rec archive.Record) error {
 	default:
 		return nil
 	}
-	r.a.o.Progress.Say("shard %d: %v: it is replayed without that, as its replicas did", r.g.id, err)
+	r.a.o.Progress.Say("shard %d: %v: replaying without it, as its replicas did", r.g.id, err)
 	return errAgain
 }
 

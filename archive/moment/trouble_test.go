@@ -74,7 +74,7 @@ func TestTrouble(t *testing.T) {
 		},
 		"it is of a later release": func(m memory) string {
 			m[archive.AboutName] = []byte(`{"format":99}`)
-			return "use the newer one"
+			return "use the newer release"
 		},
 		"the key is missing": func(m memory) string {
 			m[logs[0]+".age"] = m[logs[0]]

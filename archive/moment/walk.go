@@ -32,7 +32,7 @@ func (g *Gap) Error() string {
 	}
 	text += g.Causes
 	if g.Before != 0 {
-		text += ": the nearest moment that can be restored is " + Text(g.Before)
+		text += ": the nearest restore point is " + Text(g.Before)
 	}
 	return text
 }

@@ -37,7 +37,7 @@ func CheckDataFiles(dir string) error {
 		if entry.Type()&fs.ModeSymlink != 0 {
 			target, err := os.Stat(path)
 			if err != nil {
-				return fmt.Errorf("%s is a symbolic link to what can't be used: %w", path, err)
+				return fmt.Errorf("%s is a symbolic link to an unusable target: %w", path, err)
 			}
 			isDir = target.IsDir()
 		}
@@ -64,7 +64,7 @@ func notOurs(path string, err error) error {
 	if !ok || int(stat.Uid) == own {
 		return fmt.Errorf("the server can't read and write %s: %w", path, err)
 	}
-	return fmt.Errorf("%s belongs to %s, and the server runs as %s: start it as that user, or give it all files of the directory with chown -R",
+	return fmt.Errorf("%s belongs to %s, but the server runs as %s: start it as that user, or change the owner of the whole directory with chown -R",
 		path, userName(int(stat.Uid)), userName(own))
 }
 

@@ -47,7 +47,7 @@ func ExitStatus(err error) int {
 // sayWhy logs why the server ends, and returns the error for who has started it, who sees the log
 // if that is standard output.
 func sayWhy(err error, s *config.Settings, log hclog.Logger) error {
-	log.Error("can't go on: " + Brief(err))
+	log.Error("cannot continue: " + Brief(err))
 	if s.LogFile == "" {
 		return saidError{err}
 	}

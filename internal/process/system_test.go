@@ -139,7 +139,7 @@ func TestCheckDataFiles(t *testing.T) {
 	if err := os.Symlink("not-mounted", link); err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckDataFiles(data); err == nil || !strings.HasPrefix(err.Error(), link+" is a symbolic link to what can't be used: ") {
+	if err := CheckDataFiles(data); err == nil || !strings.HasPrefix(err.Error(), link+" is a symbolic link to an unusable target: ") {
 		t.Errorf("a link to nothing: %v", err)
 	}
 	if err := os.Remove(link); err != nil {

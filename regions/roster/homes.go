@@ -27,7 +27,7 @@ var patternForm = regexp.MustCompile(`^[!-~]{1,128}$`)
 
 func checkPattern(pattern string) error {
 	if !patternForm.MatchString(pattern) {
-		return errors.New("a pattern has up to 128 characters of ASCII, and no spaces")
+		return errors.New("a pattern must have at most 128 ASCII characters and no spaces")
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func (r *Roster) SetHome(pattern string, to stamp.Life) error {
 		h.moveTo(to)
 	case h != nil:
 	case len(r.Homes) >= MostPatterns:
-		return fmt.Errorf("there are %d patterns, and can't be more", len(r.Homes))
+		return fmt.Errorf("there are already %d patterns, which is the limit", len(r.Homes))
 	default:
 		r.Homes = append(r.Homes, KeyHome{Pattern: pattern, Region: to, Term: r.removedTerm(pattern) + 1})
 		r.settle()

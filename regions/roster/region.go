@@ -48,7 +48,7 @@ func Joined(theirs Roster, id stamp.Life, seed string) (Region, error) {
 	r := Region{Roster: theirs.Clone(), ID: id, Life: id, Seeds: []string{seed}, Joining: true}
 	self := r.Member(id)
 	if self == nil || id == r.Home {
-		return r, errors.New("the home hasn't admitted this region")
+		return r, errors.New("the primary region has not admitted this region")
 	}
 	r.Name, self.Said = self.Name, 1
 	return r, nil

@@ -31,7 +31,7 @@ func (r *Roster) RemoveHome(pattern string) error {
 	case i < 0:
 		return fmt.Errorf("there is no pattern %.140q: REGIONS lists the patterns", pattern)
 	case !known && len(r.Removed) >= MostRemoved:
-		return fmt.Errorf("%d patterns have been removed, which is the limit: give %s another home instead", len(r.Removed), pattern)
+		return fmt.Errorf("%d patterns have been removed, which is the limit: assign %s to another region instead", len(r.Removed), pattern)
 	}
 	for j := range r.Homes {
 		if h := &r.Homes[j]; h.Region != 0 && h.inherits(pattern) {

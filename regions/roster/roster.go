@@ -58,7 +58,7 @@ var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 // CheckName returns an error for what can't be the name of a region.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) || name == All {
-		return errors.New("the name of a region has up to 40 letters, digits, '.', '_' and '-', and isn't ALL")
+		return errors.New("a region name must have at most 40 letters, digits, '.', '_' and '-', and must not be ALL")
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func CheckName(name string) error {
 func CheckAddr(addr string) error {
 	if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" || len(addr) > 260 ||
 		slices.ContainsFunc([]byte(addr), func(c byte) bool { return c <= ' ' || c >= 0x7f }) {
-		return fmt.Errorf("%.80q is no address of the form HOST:PORT", addr)
+		return fmt.Errorf("invalid address %.80q: expected HOST:PORT", addr)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (r *Roster) View() uint64 {
 }
 
 // ErrNoLives says that all numbers are used.
-var ErrNoLives = errors.New("the database has had as many regions as it can: all have to leave, and begin anew")
+var ErrNoLives = errors.New("the database has reached the limit on regions that can ever join it: all regions must leave, and then be set up again")
 
 // nextLife returns one that was never used, of a number for regions.
 func (r *Roster) nextLife(region int) (stamp.Life, bool) {
@@ -168,7 +168,7 @@ func (r *Roster) used(life stamp.Life) {
 // Admit adds a region as the last heir, and returns its ID. Only the home does that, so that no two get the same.
 func (r *Roster) Admit(name string, addrs []string) (stamp.Life, error) {
 	if m := r.Named(name); m != nil && m.Said > 0 {
-		return 0, fmt.Errorf("there is a region %s: if it is gone, REGIONS REMOVE gives it up", name)
+		return 0, fmt.Errorf("region %s already exists: if it is lost, remove it with REGIONS REMOVE", name)
 	} else if m != nil { // it hasn't heard the answer
 		r.GiveUp(m.ID)
 	}

@@ -40,7 +40,7 @@ func Open(s *config.Settings) (*directory.Directory, error) {
 		UserDN: l.UserDN, UserSearch: search(l.UserSearch), GroupAttribute: l.GroupAttribute, GroupSearch: search(l.GroupSearch),
 		Timeout: time.Duration(l.Timeout) * time.Second, CacheFor: time.Duration(l.CacheTTL) * time.Second}
 	if l.GroupAttribute == "" && len(l.GroupSearch) == 0 {
-		return nil, errors.New("nothing says how a user's groups are found: quorate-ldap-group-attribute or quorate-ldap-group-search")
+		return nil, errors.New("no way to find a user's groups is configured: set quorate-ldap-group-attribute or quorate-ldap-group-search")
 	}
 	if l.CACert != "" {
 		cas, err := authorities(s)
@@ -51,7 +51,7 @@ func Open(s *config.Settings) (*directory.Directory, error) {
 	}
 	d, err := directory.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("directory of users: %w", err)
+		return nil, fmt.Errorf("LDAP directory: %w", err)
 	}
 	return d, nil
 }
@@ -147,8 +147,8 @@ func (l *Logins) mapGroups(s *config.Settings) {
 func (l *Logins) On() bool { return *l.source.Load() != source{} }
 
 const (
-	noAnswer = "TRYAGAIN the directory of users gives no answer; the server's log says why"
-	noGroup  = "NOPERM the directory knows this user, but none of his groups may do anything on this server"
+	noAnswer = "TRYAGAIN the LDAP directory does not respond; see the server's log for the reason"
+	noGroup  = "NOPERM the LDAP directory knows this user, but none of the user's groups has permissions on this server"
 )
 
 // Login implements transport.Directory.
@@ -190,6 +190,6 @@ func (l *Logins) report(err error) {
 	defer l.mu.Unlock()
 	if now := time.Now(); now.Sub(l.warned) >= reportEvery {
 		l.warned = now
-		l.warn("the directory of users gives no answer: who isn't a user of ACL can't log in", "reason", err, "to-do", "quorate ldap test NAME says which step fails")
+		l.warn("the LDAP directory does not respond: only ACL users can log in", "reason", err, "to-do", "run quorate ldap test NAME to see which step fails")
 	}
 }

@@ -62,7 +62,7 @@ func DecodeJSON(text []byte, v any) (State, error) {
 		return Missing, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return Missing, fmt.Errorf("%w: something follows its end", ErrDamaged)
+		return Missing, fmt.Errorf("%w: there is trailing data", ErrDamaged)
 	}
 	return Missing, nil
 }

@@ -258,7 +258,7 @@ func TestEarlierFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Open(dir, Options{})
-	if err == nil || !strings.Contains(err.Error(), "earlier version") || !strings.Contains(err.Error(), segmentPath(dir, 1)) {
+	if err == nil || !strings.Contains(err.Error(), "earlier release") || !strings.Contains(err.Error(), segmentPath(dir, 1)) {
 		t.Errorf("a log of the earlier format: %v", err)
 	}
 	if now, err := os.ReadFile(segmentPath(dir, 1)); err != nil || !bytes.Equal(now, old) {

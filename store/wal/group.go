@@ -245,7 +245,7 @@ func (w *WAL) releaseOldest(tight bool) error {
 			}
 			w.mu.Unlock()
 			if err := errors.Join(w.discard(oldest), oldest.close()); err != nil {
-				return fmt.Errorf("give up log segment: %w", err)
+				return fmt.Errorf("release log segment: %w", err)
 			}
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 // can lead, and for the marks that delete a beginning of the log, without which it never gets shorter.
 
 // ErrNoRoom says that the disk has no room for what was to be appended. Nothing was written.
-var ErrNoRoom = fmt.Errorf("the disk has no room for more of the log: %w", unix.ENOSPC)
+var ErrNoRoom = fmt.Errorf("no disk space left to extend the log: %w", unix.ENOSPC)
 
 // outOfRoom has an error of a full disk be ErrNoRoom, too.
 func outOfRoom(err error) error {

@@ -28,7 +28,7 @@ func repair(fs fileSystem, dir string, prepare func(*WAL) error) (kept []string,
 		return nil, err
 	}
 	if err := w.indexGroups(); err != nil {
-		return nil, fmt.Errorf("%w; and without what follows it: %w", damage, err)
+		return nil, fmt.Errorf("%w; and after discarding the entries that follow: %w", damage, err)
 	}
 	if err := prepare(w); err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (s *segment) dirty() bool {
 	}) != nil
 }
 
-var errDirty = errors.New("something lies behind the end")
+var errDirty = errors.New("there is data after the end of the log")
 
 // copyFile copies a file unless there is such a copy already.
 func (w *WAL) copyFile(from, to string) error {

@@ -175,13 +175,13 @@ func (s *segment) readHead() (err error) {
 	}
 	switch {
 	case strings.HasPrefix(string(b), magicBefore):
-		return fmt.Errorf("%s was written by an earlier version, whose log this one doesn't read: "+
-			"start that version, or wipe the data directory to come back as a new node", s.path)
+		return fmt.Errorf("%s was written by an earlier release, whose log format this release cannot read: "+
+			"start that release, or wipe the data directory to rejoin as a new node", s.path)
 	case len(b) < headUsed || string(b[:8]) != magic || crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]):
-		return &DamageError{s.path, 0, "the segment's head is invalid"}
+		return &DamageError{s.path, 0, "the segment header is invalid"}
 	}
 	if made := binary.LittleEndian.Uint64(b[16:]); made != uint64(s.size) || s.size < segmentHead {
-		return &DamageError{s.path, 0, fmt.Sprintf("the segment has %d bytes and was made with %d", s.size, made)}
+		return &DamageError{s.path, 0, fmt.Sprintf("the segment has %d bytes but was created with %d", s.size, made)}
 	}
 	s.salt = binary.LittleEndian.Uint64(b[8:])
 	return nil

@@ -636,7 +636,7 @@ func (w *WAL) read(p entryLocation, group uint32, index uint64, out *raft.Log) e
 		return &DamageError{p.seg.path, p.off, err.Error()}
 	}
 	if r.group != group || r.index != index {
-		return &DamageError{p.seg.path, p.off, fmt.Sprintf("entry %d of group %d lies where %d of group %d should", r.index, r.group, index, group)}
+		return &DamageError{p.seg.path, p.off, fmt.Sprintf("found entry %d of group %d where entry %d of group %d should be", r.index, r.group, index, group)}
 	}
 	*out = r.log
 	return nil

@@ -36,7 +36,7 @@ func TestPlace(t *testing.T) {
 			return err
 		})
 	}
-	state("last_error", "the archive there is that of another server")
+	state("last_error", "the log archive at that location belongs to another server")
 	for place, why := range map[string]string{
 		filepath.Join(file, "x"): "not a directory",
 		foreign:                  "",

@@ -67,7 +67,7 @@ func (b *browser) ofRegions(all []*machine) {
 	}
 	b.fill("To take over, type eu", "eu")
 	b.press("Promote this region")
-	b.says("us is given up", "There is no other region yet")
+	b.says("us was removed", "There is no other region yet")
 }
 
 func (b *browser) ofDatabase(all []*machine, secret string) {

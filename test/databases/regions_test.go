@@ -135,7 +135,7 @@ func TestRegions(t *testing.T) {
 	}
 	w.must(eu.off())
 	says(us, "db doesn't reach region eu, and refuses writes without its home.", true)
-	shows(us, "", "regions db promote --yes", "us is the home. eu is given up")
+	shows(us, "", "regions db promote --yes", "us is the primary region. eu was removed")
 	w.must(inUS.Incr(w.ctx, "n").Err())
 	w.must(eu.start())
 	shows(eu, "", "regions db", "eu given-up here")

@@ -90,7 +90,7 @@ func TestDamagedLogInCluster(t *testing.T) {
 	homes(t, c)
 	replicasAgree(t, c)
 	eventually(t, "all replicas vote", func() error { return recovering(c) })
-	for _, want := range []string{"the log was damaged: this node continues", "this replica votes"} {
+	for _, want := range []string{"the log was damaged: this node continues", "this replica resumes voting"} {
 		if tail := c.Node(0).LogTail(1000); !strings.Contains(tail, want) {
 			t.Errorf("no %q in\n%s", want, tail)
 		}

@@ -129,7 +129,7 @@ func TestFollowerWithoutRoom(t *testing.T) {
 	}
 	write(0, 280) // 70 MB, and there are at most two segments of 32 MB
 	eventually(t, "the full node's log has no room", func() error {
-		if log, err := os.ReadFile(c.Node(0).LogPath()); err != nil || !strings.Contains(string(log), "no room for more of the log") {
+		if log, err := os.ReadFile(c.Node(0).LogPath()); err != nil || !strings.Contains(string(log), "no disk space left to extend the log") {
 			return fmt.Errorf("it doesn't say so: %v", err)
 		}
 		return nil

@@ -42,7 +42,7 @@ func TestLDAP(t *testing.T) {
 	c := startPlain(t, "--user", "default on nopass ~* &* +@all", "--user", "admins on ~* &* +@all", "--user", "readers on ~r:* +@read +acl|whoami +ping")
 	addr := c.Addr(0)
 	groups := fmt.Sprintf(`"%s" admins %s readers`, admins, readers)
-	for _, bad := range []struct{ value, want string }{{"", "nothing says how users are found"}, {"uid=%x", "followed by neither"}} {
+	for _, bad := range []struct{ value, want string }{{"", "no way to find users is configured"}, {"uid=%x", "followed by neither"}} {
 		err := expectOK(addr, "CONFIG", "SET", "quorate-ldap-servers", d.URL, "quorate-ldap-group-attribute", "memberOf", "quorate-ldap-user-dn", bad.value)
 		if err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("a wrong configuration: %v", err)
@@ -59,7 +59,7 @@ func TestLDAP(t *testing.T) {
 		t.Errorf("bob: %s, %s", answer, got)
 	}
 	for _, wrong := range [][3]string{{"alice", "blue", "WRONGPASS"}, {"alice", "", "WRONGPASS"}, {"*", "blue", "WRONGPASS"}, {"a b", "blue", "WRONGPASS"}, {"readers", "blue", "WRONGPASS"},
-		{"carol", "green", "NOPERM the directory knows this user"}} {
+		{"carol", "green", "NOPERM the LDAP directory knows this user"}} {
 		if _, answer := session(t, addr, wrong[0], wrong[1]); !strings.HasPrefix(answer, wrong[2]) {
 			t.Errorf("%q: %s", wrong, answer)
 		}

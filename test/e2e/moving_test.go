@@ -414,12 +414,12 @@ func TestMoveInNonsense(t *testing.T) {
 	full := "+FULLRESYNC " + strings.Repeat("a", 40) + " 7\r\n"
 	for _, row := range []struct{ answer, want string }{
 		{full + "$9\r\nREDIS0099", "version 99 of the format"},
-		{full + "$900000000000\r\nREDIS0009", "broke off after 9 bytes"},
-		{full + "$18\r\nREDIS0009\xfe\x63\x00\x01a\x01b\xff\x00", "can't be used, and nothing has changed"},
-		{full + "$-1\r\n", "instead of a file"},
+		{full + "$900000000000\r\nREDIS0009", "was interrupted after 9 bytes"},
+		{full + "$18\r\nREDIS0009\xfe\x63\x00\x01a\x01b\xff\x00", "RDB file; this server's data is unchanged"},
+		{full + "$-1\r\n", "instead of an RDB file"},
 		{full, "wait for the file"},
-		{"+FULLRESYNC a b\r\n", "the answer to PSYNC"},
-		{"+CONTINUE\r\n", "the answer to PSYNC"},
+		{"+FULLRESYNC a b\r\n", "unexpected reply to PSYNC"},
+		{"+CONTINUE\r\n", "unexpected reply to PSYNC"},
 		{"-NOMASTERLINK Can't SYNC while not connected with my master\r\n", "NOMASTERLINK"},
 		{strings.Repeat("x", 1<<20), "buffer full"},
 	} {

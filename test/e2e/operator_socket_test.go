@@ -45,7 +45,7 @@ func TestOperatorSocket(t *testing.T) {
 	is(again, "$1\r\n1\r\n", "EVAL", "return redis.call('GET', KEYS[1])", "1", "k")
 	is(again, "*0\r\n", "ACL", "LOG")
 	is(again, "\nquorate_maxmemory_bytes 0\n", "INFO", "metrics")
-	is(again, "-ERR The name '(operator)' belongs to", "ACL", "SETUSER", "(operator)", "off")
+	is(again, "-ERR The name '(operator)' is reserved for", "ACL", "SETUSER", "(operator)", "off")
 	is(again, "-ERR CONFIG SET failed", "CONFIG", "SET", "quorate-operator-socket", path+"2")
 
 	// What a killed server leaves is replaced; the socket of one that lives is not.

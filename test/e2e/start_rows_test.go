@@ -57,7 +57,7 @@ func TestStartRefused(t *testing.T) {
 		if !errors.As(err, &exit) || exit.ExitCode() != 1 {
 			t.Errorf("%s: %v", name, err)
 		}
-		if n := strings.Count(out, "can't go on: "); n != 1 || !regexp.MustCompile(c.want).MatchString(out) || !c.data && strings.Count(out, "\n") != 1 {
+		if n := strings.Count(out, "cannot continue: "); n != 1 || !regexp.MustCompile(c.want).MatchString(out) || !c.data && strings.Count(out, "\n") != 1 {
 			t.Errorf("%s: output\n%s", name, out)
 		}
 		left, err := os.ReadDir(dir)
@@ -157,7 +157,7 @@ func TestFilesOfSomebodyElse(t *testing.T) {
 	cmd.WaitDelay = time.Second
 	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: somebody, Gid: somebody}}
 	out, err := cmd.CombinedOutput()
-	if want := fmt.Sprintf("%s belongs to root, and the server runs as user %d: ", file, somebody); err == nil || !strings.Contains(string(out), want) {
+	if want := fmt.Sprintf("%s belongs to root, but the server runs as user %d: ", file, somebody); err == nil || !strings.Contains(string(out), want) {
 		t.Errorf("%v, output\n%s", err, out)
 	}
 }

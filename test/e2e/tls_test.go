@@ -134,15 +134,15 @@ func TestTLSExercise(t *testing.T) {
 	if got := s.cli("", "PING"); strings.Contains(got, "PONG") {
 		t.Error("a client without a certificate was let in")
 	}
-	s.logs("it has shown no certificate")
+	s.logs("it presented no certificate")
 	if got := s.cli("server", "PING"); strings.Contains(got, "PONG") {
 		t.Error("a client with a server's certificate was let in")
 	}
-	s.logs("isn't made for clients")
+	s.logs("is not valid for client authentication")
 	if out, _ := exec.Command("redis-cli", "-p", s.port, "PING").CombinedOutput(); strings.Contains(string(out), "PONG") {
 		t.Error("a client without TLS was let in")
 	}
-	s.logs("it doesn't speak TLS")
+	s.logs("it does not use TLS")
 	must(t, s.Signal(syscall.SIGINT))
 	<-s.Exited()
 	if s.ExitCode() != 0 {
@@ -179,7 +179,7 @@ func TestTLSConfigSet(t *testing.T) {
 	must(t, s.says(fmt.Sprintf(refused, "tls-cert-file"), "CONFIG", "SET", "maxclients", "77", "tls-cert-file", "/missing"))
 	must(t, s.says("maxclients\n10000", "CONFIG", "GET", "maxclients"))
 	must(t, s.says(fmt.Sprintf(refused, "tls-ciphersuites"), "CONFIG", "SET", "tls-ciphersuites", "TLS_CHACHA20_POLY1305_SHA256"))
-	s.logs("the suites of TLS 1.3 can't be chosen here")
+	s.logs("the TLS 1.3 suites are not configurable")
 	must(t, s.says("OK", "CONFIG", "SET", "tls-protocols", "TLSv1.2", "tls-ciphers", "ECDHE-ECDSA-AES256-GCM-SHA384"))
 	if got := s.cli("client", "--tls-ciphers", "ECDHE-ECDSA-AES128-GCM-SHA256", "PING"); got == "PONG" {
 		t.Error("a suite that tls-ciphers doesn't name is spoken")

@@ -35,7 +35,7 @@ func TestRemovedNodesEnd(t *testing.T) {
 		case <-time.After(patience):
 			t.Fatalf("node %d runs on: %s", node, p.LogTail(10))
 		}
-		if log := p.LogTail(1); p.ExitCode() != 69 || !strings.Contains(log, "can't go on: this node was removed from its cluster") {
+		if log := p.LogTail(1); p.ExitCode() != 69 || !strings.Contains(log, "cannot continue: this node was removed from its cluster") {
 			t.Errorf("node %d: status %d, last line %s", node, p.ExitCode(), log)
 		}
 	}

@@ -64,7 +64,7 @@ func TestAllWrite(t *testing.T) {
 		"MULTI", "OK", "INCRBY n 100", "QUEUED", "SADD s old new", "QUEUED", "LMOVE l other LEFT LEFT", "QUEUED", "INCR m", "QUEUED", "EXEC", "[110 1 old 1]",
 		"EVAL return~redis.call('INCRBY',KEYS[1],redis.call('INCR','m')) 1 n", "112")
 	token := b.reply("REGIONS TOKEN")
-	a.must("INCR m", "1", "REGIONS AWAIT "+token+" 20", "0", "REGIONS AWAIT nothing 20", "-ERR that is no token")
+	a.must("INCR m", "1", "REGIONS AWAIT "+token+" 20", "0", "REGIONS AWAIT nothing 20", "-ERR the token is not from this database")
 	eu.shows("only-here=8")
 	part(false, eu, us)
 	a.must("REGIONS AWAIT "+token+" 60000", "1", "MGET n m k key:1 key:2", "[113 3 us nil us]", "SORT s ALPHA", "[new old]", "LRANGE l 0 -1", "[eu]",
@@ -137,7 +137,7 @@ func TestKeysWithHome(t *testing.T) {
 		b.must("GET "+key, "eu", "SET "+key+" us NX", "nil", "EVALSHA "+sha+" 1 "+key, "1")
 		a.must("EXISTS "+key, "0")
 	}
-	b.must("MSET lock:1 a lock:us:1 b", "-ERR The keys have their homes in different regions", "MSET lock:1 a free b", "OK", "GET free", "b",
+	b.must("MSET lock:1 a lock:us:1 b", "-ERR The keys have different primary regions", "MSET lock:1 a free b", "OK", "GET free", "b",
 		"EVAL return~redis.call('DEL','lock:1') 0", "-ERR Another region is the home",
 		"WATCH lock:1", "OK", "GET lock:1", "a", "MULTI", "OK", "SET lock:1 b", "QUEUED", "EXEC", "[OK]", "WATCH lock:1", "OK")
 	a.must("SET lock:1 c", "OK")
@@ -151,8 +151,8 @@ func TestKeysWithHome(t *testing.T) {
 	equal(eu, us)
 	part(true, eu, us)
 	us.shows("eu.reached=0")
-	b.must("GET lock:1", "-TRYAGAIN The home region isn't reached", "INCR n", "2", "INCR lock:us:n", "2", "READONLY", "OK", "GET lock:1", "c")
-	b.must("REGIONS PROMOTE", "us is the home. eu is given up, with the writes that only it has", "SET lock:1 us XX", "OK")
+	b.must("GET lock:1", "-TRYAGAIN The primary region is unreachable", "INCR n", "2", "INCR lock:us:n", "2", "READONLY", "OK", "GET lock:1", "c")
+	b.must("REGIONS PROMOTE", "us is the primary region. eu was removed, along with any writes that only it has", "SET lock:1 us XX", "OK")
 	us.shows("home-of-lock:*=us", "home-of-*=ALL")
 	a.must("INCR n", "2")
 	part(false, eu, us)

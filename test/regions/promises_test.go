@@ -40,7 +40,7 @@ func TestReadYourWrites(t *testing.T) {
 	}
 	stale.must("GET k", "old")
 	c.must("READONLY", "OK", "GET k", "-TRYAGAIN")
-	us.await("REGIONS PROMOTE", "us is the home")
+	us.await("REGIONS PROMOTE", "us is the primary region")
 	us.await("GET k", "old") // the write is lost, so nothing waits for it
 }
 
@@ -145,7 +145,7 @@ func TestAdmit(t *testing.T) {
 	a.must("REGIONS ADMIT no~name", "-ERR the name", "REGIONS ADMIT eu", "OK", "REGIONS REMOVE us", "OK")
 	us.shows("role=given-up", "only-here=0")
 	refused := "-ERR" + at + ": region "
-	b.must("REGIONS JOIN us"+at, refused, "REGIONS JOIN other"+at, refused, "REGIONS ADMIT ALL", "-ERR this region was given up")
+	b.must("REGIONS JOIN us"+at, refused, "REGIONS JOIN other"+at, refused, "REGIONS ADMIT ALL", "-ERR this region was removed")
 	a.must("REGIONS ADMIT ALL", "OK")
 	b.must("REGIONS JOIN us"+at, "OK")
 }

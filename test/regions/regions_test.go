@@ -28,7 +28,7 @@ func TestCopy(t *testing.T) {
 	other.must("GET k", "1", "MULTI", "OK", "INCR k", "QUEUED", "SELECT 1", "QUEUED", "RPUSH l a b", "QUEUED", "EXEC", "[2 OK 2]", "LRANGE l 0 -1", "[a b]", "SELECT 0", "OK")
 	c.must("WATCH k", "OK", "GET k", "2", "MULTI", "OK", "SET k 3", "QUEUED", "EXEC", "[OK]", "WATCH k", "OK")
 	home.must("INCR k", "4")
-	c.must("MULTI", "OK", "SET k 0", "QUEUED", "EXEC", "nil", "ONCE id INCR k", "5", "ONCE id INCR k", "5", "BLPOP queue 0.05", "nil", "SWAPDB 0 1", "-ERR SWAPDB is refused")
+	c.must("MULTI", "OK", "SET k 0", "QUEUED", "EXEC", "nil", "ONCE id INCR k", "5", "ONCE id INCR k", "5", "BLPOP queue 0.05", "nil", "SWAPDB 0 1", "-ERR SWAPDB is not allowed in a database")
 	c.send("BLMOVE queue done LEFT LEFT 0")
 	until(t, "a client waits at the home", func() error {
 		if info, _ := eu.ask("INFO clients"); !strings.Contains(text(info), "total_blocking_keys:1") {
@@ -73,7 +73,7 @@ func TestPromotion(t *testing.T) {
 	home.must("DEL gone", "1", "INCR a", "2")
 	eu.shows("only-here=2", "us.lacks=2", "us.reached=0")
 	us.shows("eu.reached=0")
-	c.must("GET a", "1", "SET a 5", "-TRYAGAIN The home region isn't reached")
+	c.must("GET a", "1", "SET a 5", "-TRYAGAIN The primary region is unreachable")
 	if late := us.number("us.late-ms"); late < 1000 {
 		t.Errorf("the copy is %d ms late", late)
 	}
@@ -83,10 +83,10 @@ func TestPromotion(t *testing.T) {
 	eu.shows("only-here=0", "us.reached=1")
 	part(true, eu, us)
 	home.must("INCR a", "3", "INCR a", "4", "SET only here", "OK")
-	c.must("REGIONS PROMOTE", "us is the home. eu is given up, with the writes that only it has. All are here that were acknowledged before 2", "INCR a", "3")
+	c.must("REGIONS PROMOTE", "us is the primary region. eu was removed, along with any writes that only it has. All writes acknowledged before 2", "INCR a", "3")
 	part(false, eu, us)
 	eu.shows("role=given-up", "only-here=3", "home=us")
-	home.must("SET a 0", "-READONLY This region was given up", "GET only", "here", "REGIONS PROMOTE", "-ERR this region was given up", "REGIONS JOIN eu "+us.gate.addr(), "OK")
+	home.must("SET a 0", "-READONLY This region was removed", "GET only", "here", "REGIONS PROMOTE", "-ERR this region was removed", "REGIONS JOIN eu "+us.gate.addr(), "OK")
 	eu.await("EXISTS only", "0")
 	home.must("INCR a", "4")
 	equal(eu, us)
@@ -108,8 +108,8 @@ func TestBothPromoted(t *testing.T) {
 	part(true, eu, us)
 	home, c := eu.client(0), us.client(0)
 	home.send("REGIONS PROMOTE")
-	c.must("REGIONS PROMOTE", "us is the home. eu is given up")
-	if got := home.receive(); got != "eu is the home. us is given up." {
+	c.must("REGIONS PROMOTE", "us is the primary region. eu was removed")
+	if got := home.receive(); got != "eu is the primary region. us was removed." {
 		t.Fatal(got)
 	}
 	home.must("SET k eu", "OK")
@@ -138,7 +138,7 @@ func TestHeirWaits(t *testing.T) {
 	if err := us.Restart(0); err != nil {
 		t.Fatal(err)
 	}
-	us.await("REGIONS PROMOTE", "us is the home. eu is given up")
+	us.await("REGIONS PROMOTE", "us is the primary region. eu was removed")
 	us.client(0).must("SET lock second NX", "nil", "STRLEN large", "9000001")
 	asia.client(0).must("DEL lock", "1")
 	equal(us, asia)
@@ -212,16 +212,16 @@ func TestStrangers(t *testing.T) {
 	t.Parallel()
 	eu := start(t, "eu", 1, "--databases", "4")
 	home := eu.client(0)
-	home.must("REGIONS PROMOTE", "-ERR this database has no regions", "REGIONS CREATE no~name", "-ERR the name of a region", "REGIONS CREATE eu", "OK",
-		"REGIONS CREATE eu", "-ERR this is region eu already", "SET k v", "OK", "CONFIG SET requirepass for-clients", "OK", "CONFIG SET quorate-region-secret short", "-ERR")
-	eu.client(0).must("REGIONS", "-NOAUTH", "REGIONS CALL ask any", "-NOAUTH only regions")
-	eu.client(0).must("REGIONS LINK 1 "+strings.Repeat("n", 24), "", "GET k", "-NOAUTH", "REGIONS CALL ask any", "-NOAUTH only regions")
-	eu.client(0).must("REGIONS LINK 1 "+strings.Repeat("n", 24), "", "REGIONS LINK 1 "+strings.Repeat("p", 32), "-NOAUTH only regions")
+	home.must("REGIONS PROMOTE", "-ERR this database has no regions", "REGIONS CREATE no~name", "-ERR a region name must", "REGIONS CREATE eu", "OK",
+		"REGIONS CREATE eu", "-ERR this database is already region eu", "SET k v", "OK", "CONFIG SET requirepass for-clients", "OK", "CONFIG SET quorate-region-secret short", "-ERR")
+	eu.client(0).must("REGIONS", "-NOAUTH", "REGIONS CALL ask any", "-NOAUTH regions must authenticate")
+	eu.client(0).must("REGIONS LINK 1 "+strings.Repeat("n", 24), "", "GET k", "-NOAUTH", "REGIONS CALL ask any", "-NOAUTH regions must authenticate")
+	eu.client(0).must("REGIONS LINK 1 "+strings.Repeat("n", 24), "", "REGIONS LINK 1 "+strings.Repeat("p", 32), "-NOAUTH regions must authenticate")
 	other, join := start(t, "other", 1), "REGIONS JOIN us "+eu.gate.addr()
-	other.client(0).must(join, "-ERR "+eu.gate.addr()+": the regions have 4 databases", "SET k v", "OK", join, "-ERR a new region begins empty")
+	other.client(0).must(join, "-ERR "+eu.gate.addr()+": the regions have 4 databases", "SET k v", "OK", join, "-ERR a new region must be empty")
 	us := start(t, "us", 1, "--databases", "4")
 	us.client(0).must("CONFIG SET quorate-region-secret another~secret~altogether", "OK", join, "-ERR "+eu.gate.addr()+": NOAUTH", "CONFIG SET quorate-region-secret "+strings.ReplaceAll(secret, " ", "~"), "OK",
-		"REGIONS JOIN eu "+eu.gate.addr(), "-ERR "+eu.gate.addr()+": there is a region eu", join, "OK")
+		"REGIONS JOIN eu "+eu.gate.addr(), "-ERR "+eu.gate.addr()+": region eu already exists", join, "OK")
 	us.await("GET k", "v")
 	us.client(0).must("REPLICAOF 127.0.0.1 1", "-ERR")
 }
