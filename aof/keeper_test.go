@@ -34,7 +34,7 @@ func newNumbers(t *testing.T, pending int) *numbers {
 		Growth: func() (int64, int64) { return 100, 64 << 10 },
 		Warn: func(msg string, args ...any) {
 			t.Log(append([]any{msg}, args...)...)
-			if strings.Contains(msg, "can't be written") {
+			if strings.Contains(msg, "cannot write the append-only file") {
 				s.lost.Store(true)
 			}
 		}})

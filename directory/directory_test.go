@@ -140,7 +140,7 @@ func TestReport(t *testing.T) {
 		{"the base", "alice", "red", func(c *Config) { c.UserSearch.Base = "ou=people," + slapdtest.Base }, 3, "no user found: " + s.URL + ": No Such Object"},
 		{"a referral", "alice", "red", func(c *Config) { c.UserSearch.Base = "ou=elsewhere," + slapdtest.Base }, 3, "refers to another server, ldap://other.test"},
 		{"somebody twice", "bob", "red", func(c *Config) { c.UserSearch.Base = slapdtest.Base }, 3, "more than one entry"},
-		{"nobody", "carol", "red", nil, 3, "no user found: no entry below " + slapdtest.Users + " fits (uid=carol)"},
+		{"nobody", "carol", "red", nil, 3, "no user found: no entry below " + slapdtest.Users + " matches (uid=carol)"},
 		{"wrong", "alice", "blue", nil, 4, "no password right: Invalid Credentials"},
 		{"without a password", "alice", "", nil, 6, "ok roles that follow: admin"},
 		{"nobody without a password", "carol", "", nil, 3, "no user found"},

@@ -41,7 +41,7 @@ func describe(s *state) string {
 	case !s.has():
 		return "none"
 	case s.Out:
-		return s.Name + " was given up, and takes no writes"
+		return s.Name + " was removed and does not accept writes"
 	}
 	var all []string
 	for _, m := range s.Members {
