@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -29,14 +28,12 @@ import (
 // soon as it was read (args_linux.go), and there is a warning all the same: for a moment it was to be seen,
 // and the shell may keep it. REDISCLI_AUTH and --askpass have no such moment.
 
-const accessUsage = "[-h HOST -p PORT | -u URL | -s SOCKET] [--user NAME] [--askpass | -a PASSWORD] [--tls --cacert FILE --cert FILE --key FILE] [--timeout SECONDS]"
-
-const passwordWarning = "Warning: others on this machine may see a password on the command line, and the shell may keep it. " +
-	"REDISCLI_AUTH in the environment or --askpass (--askpass < FILE reads it from a file) avoid that."
+const passwordWarning = "Warning: other users of this machine may see a password on the command line, and the shell may save it in its history. " +
+	"Use the environment variable REDISCLI_AUTH or --askpass instead (--askpass < FILE reads it from a file)."
 
 // accessFlags are the flags about the server.
 type accessFlags struct {
-	set                             *flag.FlagSet
+	set                             *call
 	name                            string // of the flag that takes host and port together
 	addr, url, host, user, password string
 	socket                          string // its path
@@ -45,35 +42,41 @@ type accessFlags struct {
 	ask, quiet                      bool
 	tls, insecure                   bool
 	cert, key, caFile, caDir, sni   string
-	progress                        io.Writer
 }
 
-// access adds the flags to f; name is the one that takes host and port together.
-func access(f *flag.FlagSet, name string, progress io.Writer) *accessFlags {
-	a := &accessFlags{set: f, name: name, progress: progress}
-	f.StringVar(&a.addr, name, "", "`host:port` of the server or of one node of the cluster, or a URL as for -u")
-	f.StringVar(&a.socket, "s", "", "`path` of a server's socket, instead of host and port: that of quorate-operator-socket needs no password, and leads to the whole cluster")
-	f.StringVar(&a.url, "u", "", "`url` of the server: redis://user:password@host:port, with TLS rediss://")
-	f.StringVar(&a.host, "h", "127.0.0.1", "`host`")
-	f.IntVar(&a.port, "p", 6379, "`port`")
-	f.StringVar(&a.password, "a", os.Getenv("REDISCLI_AUTH"), "`password`, which others on this machine may see: better REDISCLI_AUTH in the environment, or --askpass")
-	f.StringVar(&a.password, "pass", a.password, "`password`: the same as -a")
-	f.BoolVar(&a.ask, "askpass", false, "reads the password from the terminal or, with < FILE, from a file")
-	f.BoolVar(&a.quiet, "no-auth-warning", false, "doesn't warn of a password on the command line")
-	f.StringVar(&a.user, "user", "", "`name` of the user")
-	f.BoolVar(&a.tls, "tls", false, "connects with TLS")
-	f.StringVar(&a.caFile, "cacert", "", "`file` with the certificates of the CAs that the server's must come from; without it and --cacertdir those of the system")
-	f.StringVar(&a.caDir, "cacertdir", "", "`directory` of such files")
-	f.StringVar(&a.cert, "cert", "", "`file` with the certificate to show to the server")
-	f.StringVar(&a.key, "key", "", "`file` with its private key")
-	f.StringVar(&a.sni, "sni", "", "`name` that the server's certificate must have; without it names aren't compared")
-	f.BoolVar(&a.insecure, "insecure", false, "takes any certificate: whoever is on the way can read and change everything")
-	f.Float64Var(&a.timeout, "timeout", 120, "`seconds` for which nothing may move on a connection")
+// access adds the connection options to f; name is the option that takes host and port together.
+// Unless that is --server, it says what the command works on, so help lists it first.
+func access(f *call, name string) *accessFlags {
+	a := &accessFlags{set: f, name: name}
+	f.StringVar(&a.addr, name, "", "The server or any node of the cluster, as `HOST:PORT` or as a URL like that of --url")
+	f.StringVarP(&a.host, "host", "h", "127.0.0.1", "Server `host` (default 127.0.0.1)")
+	f.IntVarP(&a.port, "port", "p", 6379, "Server `port`")
+	f.StringVarP(&a.socket, "socket", "s", "", "Connect to the Unix socket at `PATH`. A quorate-operator-socket needs no password and reaches the whole cluster")
+	f.StringVarP(&a.url, "url", "u", "", "Server `URL`: redis://user:password@host:port, or rediss:// for TLS")
+	f.StringVar(&a.user, "user", "", "Log in as the ACL user `NAME`")
+	f.BoolVar(&a.ask, "askpass", false, askpassUsage)
+	f.StringVarP(&a.password, "pass", "a", os.Getenv("REDISCLI_AUTH"), "Log in with this `password`. Other users of this machine may see it, so prefer --askpass or the environment variable REDISCLI_AUTH")
+	f.BoolVar(&a.quiet, "no-auth-warning", false, "Do not warn about a password on the command line")
+	f.BoolVar(&a.tls, "tls", false, "Connect with TLS")
+	f.StringVar(&a.caFile, "cacert", "", "Verify the server with the CA certificates in `FILE` instead of the system's")
+	f.StringVar(&a.caDir, "cacertdir", "", "Verify the server with the CA certificates in `DIR` instead of the system's")
+	f.StringVar(&a.cert, "cert", "", "Present the client certificate in `FILE`")
+	f.StringVar(&a.key, "key", "", "Read the private key of --cert from `FILE`")
+	f.StringVar(&a.sni, "sni", "", "Require this `name` in the server's certificate. By default, names are not checked")
+	f.BoolVar(&a.insecure, "insecure", false, "Do not verify the server's certificate. An attacker on the network can then read and change all traffic")
+	f.Float64Var(&a.timeout, "timeout", 120, "Fail if a connection makes no progress for this many `seconds`")
+	f.markConnection("host", "port", "socket", "url", "user", "askpass", "pass", "no-auth-warning",
+		"tls", "cacert", "cacertdir", "cert", "key", "sni", "insecure", "timeout")
+	if name == "server" {
+		f.markConnection(name)
+	}
 	return a
 }
 
+const askpassUsage = "Prompt for the password, or read it from standard input if that is not a terminal"
+
 // named reports whether a flag says which server is meant.
-func (a *accessFlags) named() bool { return given(a.set, a.name, "u", "h", "p", "s") }
+func (a *accessFlags) named() bool { return given(a.set, a.name, "url", "host", "port", "socket") }
 
 // access returns what the flags say, and asks for the password if they say so.
 func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) {
@@ -83,10 +86,10 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		typed = append(typed, a.addr)
 	}
 	a.password, a.url, a.addr = strings.Clone(a.password), strings.Clone(a.url), strings.Clone(a.addr)
-	seen := given(a.set, "a", "pass")
+	seen := given(a.set, "pass")
 	to = backup.Access{Addr: cmp.Or(a.addr, net.JoinHostPort(a.host, strconv.Itoa(a.port))), Timeout: time.Duration(a.timeout * float64(time.Second))}
 	if a.url != "" && a.addr != "" {
-		return to, fmt.Errorf("-u and --%s both name a server", a.name)
+		return to, fmt.Errorf("-u and --%s both name a server: use only one", a.name)
 	}
 	if text := cmp.Or(a.url, a.addr); a.url != "" || strings.Contains(text, "://") {
 		u, err := parseServer(text)
@@ -101,12 +104,12 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 	if seen {
 		hide(typed)
 		if !a.quiet {
-			fmt.Fprintln(a.progress, passwordWarning)
+			fmt.Fprintln(a.set.progress, passwordWarning)
 		}
 	}
 	if a.socket != "" {
-		if given(a.set, a.name, "u", "h", "p") || a.tls {
-			return to, errors.New("-s names a server by its socket: leave out what else says where it is, and --tls")
+		if given(a.set, a.name, "url", "host", "port") || a.tls {
+			return to, errors.New("-s cannot be combined with --tls or with another option that names a server")
 		}
 		if to.Addr, err = filepath.Abs(a.socket); err != nil {
 			return to, err
@@ -115,18 +118,18 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		return to, err
 	}
 	if a.timeout <= 0 {
-		return to, errors.New("--timeout must be above 0")
+		return to, errors.New("--timeout must be greater than 0")
 	}
 	if to.TLS, err = a.tlsConfig(); err != nil {
 		return to, err
 	}
 	if a.ask {
-		if a.password, err = askPassword(ctx, a.progress); err != nil {
+		if a.password, err = askPassword(ctx, a.set.progress); err != nil {
 			return to, fmt.Errorf("read the password: %w", err)
 		}
 	}
 	if a.user != "" && a.password == "" {
-		return to, errors.New("--user needs a password: REDISCLI_AUTH in the environment, --askpass or -a")
+		return to, errors.New("--user needs a password: set REDISCLI_AUTH, or pass --askpass or -a")
 	}
 	to.User, to.Password = a.user, a.password
 	return to, nil
@@ -137,13 +140,13 @@ func (a *accessFlags) tlsConfig() (*tls.Config, error) {
 	if !a.tls {
 		for _, name := range []string{"cacert", "cacertdir", "cert", "key", "sni", "insecure"} {
 			if given(a.set, name) { // a password would go out in the clear though TLS was meant
-				return nil, fmt.Errorf("--%s is for TLS: --tls is missing", name)
+				return nil, fmt.Errorf("--%s requires --tls", name)
 			}
 		}
 		return nil, nil
 	}
 	if (a.cert == "") != (a.key == "") {
-		return nil, errors.New("--cert and --key belong together")
+		return nil, errors.New("--cert and --key must be given together")
 	}
 	trust := certs.Trust{File: a.caFile, Dir: a.caDir}
 	c, err := certs.Client(certs.Identity{CertFile: a.cert, KeyFile: a.key}, trust, a.sni)
@@ -163,7 +166,7 @@ type server struct {
 func parseServer(text string) (server, error) {
 	s, db, err := parseURL(text)
 	if err == nil && db != "" && db != "0" {
-		err = errors.New("the URL names a database: leave it out, and see --db")
+		err = errors.New("the URL names a database: remove it from the URL (restore and verify have --db)")
 	}
 	return s, err
 }
@@ -173,7 +176,7 @@ func parseServer(text string) (server, error) {
 func parseURL(text string) (s server, db string, err error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	if scheme != "redis" && scheme != "rediss" {
-		return s, "", errors.New("the URL of a server begins with redis:// or, for TLS, rediss://")
+		return s, "", errors.New("invalid server URL: it must start with redis:// or, for TLS, rediss://")
 	}
 	s.tls = scheme == "rediss"
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 { // the library wants more characters encoded than redis-cli
@@ -185,13 +188,13 @@ func parseURL(text string) (s server, db string, err error) {
 		s.user, err = url.PathUnescape(user)
 		s.password, bad = url.PathUnescape(password)
 		if err != nil || bad != nil {
-			return s, "", errors.New("the URL's user or password has a % that isn't followed by two hexadecimal digits: %25 stands for it")
+			return s, "", errors.New("invalid server URL: a % in the user or password must be followed by two hexadecimal digits (write %25 for a literal %)")
 		}
 		rest = rest[at+1:]
 	}
 	u, err := url.Parse(scheme + "://" + rest)
 	if err != nil || u.Hostname() == "" {
-		return s, "", errors.New("the URL of a server has the form redis://user:password@host:port")
+		return s, "", errors.New("invalid server URL: expected redis://user:password@host:port")
 	}
 	s.addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379"))
 	return s, strings.Trim(u.Path, "/"), nil
@@ -218,7 +221,7 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 		case errors.Is(err, io.EOF) && line != "": // a file without an end of line
 			err = nil
 		case errors.Is(err, io.EOF):
-			err = errors.New("there is no terminal to ask at, and standard input is empty")
+			err = errors.New("standard input is empty and is not a terminal")
 		}
 		return answer{strings.TrimRight(line, "\r\n"), err}
 	}

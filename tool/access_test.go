@@ -2,7 +2,6 @@ package tool
 
 import (
 	"context"
-	"flag"
 	"io"
 	"os"
 	"strings"
@@ -25,12 +24,12 @@ func TestParseServer(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"http://me:secret@h":       "begins with redis://",
+		"http://me:secret@h":       "must start with redis://",
 		"redis://me:secret%zz@h":   "hexadecimal",
-		"redis://me:secret@":       "has the form",
-		"redis://me:secret@h:port": "has the form",
+		"redis://me:secret@":       "expected redis://user",
+		"redis://me:secret@h:port": "expected redis://user",
 		"redis://me:secret@h/3":    "names a database",
-		"redis://":                 "has the form",
+		"redis://":                 "expected redis://user",
 	} {
 		if _, err := parseServer(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v, want %q", text, err, want)
@@ -65,8 +64,9 @@ func TestAccess(t *testing.T) {
 		{"-u redis://me:url@h:1 --tls --insecure", "me", "url", true, true},
 		{"-u redis://h:1 --user me --askpass", "me", "file", false, false},
 	} {
-		f, said := flag.NewFlagSet("backup", flag.ContinueOnError), &strings.Builder{}
-		a := access(f, "from", said)
+		said := &strings.Builder{}
+		f := newTestCall(said)
+		a := access(f, "from")
 		if err := parse(f, strings.Fields(x.args)); err != nil {
 			t.Fatal(err)
 		}
@@ -82,13 +82,13 @@ func TestAccess(t *testing.T) {
 	for args, want := range map[string]string{
 		"--from h:1 -u redis://h:2":          "both name a server",
 		"--from h:1 --user me":               "--user needs a password",
-		"--from h:1 --cert c":                "--tls is missing",
-		"--from h:1 --tls --key k":           "belong together",
+		"--from h:1 --cert c":                "--cert requires --tls",
+		"--from h:1 --tls --key k":           "must be given together",
 		"--from h:1 --tls --cacert /missing": "/missing",
 		"--from h":                           "missing port",
 	} {
-		f := flag.NewFlagSet("backup", flag.ContinueOnError)
-		a := access(f, "from", io.Discard)
+		f := newTestCall(io.Discard)
+		a := access(f, "from")
 		if err := parse(f, strings.Fields(args)); err != nil {
 			t.Fatal(err)
 		}
@@ -98,8 +98,8 @@ func TestAccess(t *testing.T) {
 	}
 	// What may be a password isn't repeated.
 	for _, args := range []string{"--askpass=secret", "--askpass secret", "-a my secret"} {
-		f := flag.NewFlagSet("backup", flag.ContinueOnError)
-		access(f, "from", io.Discard)
+		f := newTestCall(io.Discard)
+		access(f, "from")
 		if err := parse(f, strings.Fields(args)); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", args, err)
 		}

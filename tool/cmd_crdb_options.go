@@ -47,7 +47,7 @@ func asBytes(text string) (any, error) { return parseMemory(strings.ToLower(text
 func asNumber(text string) (any, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, errors.New("it isn't a number")
+		return nil, errors.New("expected a number")
 	}
 	return n, nil
 }
@@ -55,7 +55,7 @@ func asNumber(text string) (any, error) {
 func asTruth(text string) (any, error) {
 	is, known := map[string]bool{"true": true, "yes": true, "false": false, "no": false}[strings.ToLower(text)]
 	if !known {
-		return nil, errors.New("it is true or false")
+		return nil, errors.New("expected true or false")
 	}
 	return is, nil
 }
@@ -71,18 +71,18 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	}
 	refused := func(why string, names ...string) {
 		for _, name := range names {
-			c.option(name, "is refused: "+why, func(string) error { return errors.New(why) })
+			c.option(name, "Not supported, whatever the `value`: "+why, func(string) error { return errors.New("not supported: " + why) })
 		}
 	}
-	field(w.config, "memory-size", "`bytes` that each instance may have, such as 1gb", asBytes)
-	field(w.config, "eviction-policy", "`policy` for a full instance, which evicts for all; at first noeviction", asText)
-	field(w.config, "oss-cluster", "can only be `false`", asTruth)
-	field(w.top, "causal-consistency", "can only be `false`", asTruth)
-	field(w.top, "encryption", "`true`: instances speak TLS with each other, and so do clients", asTruth)
+	field(w.config, "memory-size", "Limit each instance's memory to `SIZE`, such as 1gb", asBytes)
+	field(w.config, "eviction-policy", "Eviction `policy`, initially noeviction. A key that one instance evicts is deleted from all", asText)
+	field(w.config, "oss-cluster", "Accepted for compatibility; the `value` must be false", asTruth)
+	field(w.top, "causal-consistency", "Accepted for compatibility; the `value` must be false", asTruth)
+	field(w.top, "encryption", "Use TLS between instances and for clients (`boolean`)", asTruth)
 	refused("all data is in memory", "bigstore-ram-size")
 	c.compression(w)
-	c.option("default-db-config", "`json` with fields of /v1/bdbs, for all instances", func(text string) error { return w.read([]byte(text)) })
-	c.option("default-db-config-file", "`file` with the same", func(path string) error {
+	c.option("default-db-config", "Set fields of /v1/bdbs for all instances, as a `JSON` object", func(text string) error { return w.read([]byte(text)) })
+	c.option("default-db-config-file", "Read --default-db-config from `FILE`", func(path string) error {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
@@ -91,19 +91,19 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	})
 	if !create {
 		refused("there are no modules", "update-module", "update-db-config-modules")
-		refused("instances agree on their features by themselves", "featureset-version")
+		refused("instances negotiate their features automatically", "featureset-version")
 		return w
 	}
-	field(w.config, "port", "`port` of the database in all clusters; without it each chooses one", asNumber)
-	field(w.config, "replication", "`true`: each instance is on three machines", asTruth)
-	field(w.config, "sharding", "`false` refuses more than one shard", asTruth)
-	field(w.config, "shards-count", "`number` of shards in each instance", asNumber)
-	field(w.config, "oss-sharding", "`true` or false changes nothing: keys are divided by their hash slots", asTruth)
-	field(w.config, "proxy-policy", "`policy`, which changes nothing: every machine answers", asText)
-	field(w.config, "bigstore", "can only be `false`", asTruth)
+	field(w.config, "port", "The database's `port` in all clusters. By default, each cluster chooses one", asNumber)
+	field(w.config, "replication", "Run each instance on three machines (`boolean`)", asTruth)
+	field(w.config, "sharding", "Allow more than one shard (`boolean`)", asTruth)
+	field(w.config, "shards-count", "The `number` of shards in each instance", asNumber)
+	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asTruth)
+	field(w.config, "proxy-policy", "Accepted for compatibility; with any `policy`, every machine accepts clients", asText)
+	field(w.config, "bigstore", "Accepted for compatibility; the `value` must be false", asTruth)
 	refused("there are no modules", "with-module")
 	refused("keys are divided by their hash slots, with {tags}", "shard-key-regex")
-	c.option("password", "`password` of clients", func(text string) error {
+	c.option("password", "The `password` that clients must use", func(text string) error {
 		w.config["authentication_redis_pass"] = text
 		return nil
 	})
@@ -113,7 +113,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 func (w *crdbWish) read(text []byte) error {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(text, &fields) != nil {
-		return errors.New(`it isn't an object in JSON, such as {"shards_count": 2}`)
+		return errors.New(`expected a JSON object, such as {"shards_count": 2}`)
 	}
 	for name, value := range fields {
 		w.given[name] = value
@@ -122,7 +122,7 @@ func (w *crdbWish) read(text []byte) error {
 }
 
 func (c *crdbCall) compression(w *crdbWish) {
-	c.option("compression", "`level` from 0 to 6, which is shown and changes nothing", func(text string) error {
+	c.option("compression", "Compression `level` from 0 to 6. It is displayed, but has no effect", func(text string) error {
 		n, err := strconv.Atoi(text)
 		w.compression = &n
 		return err
@@ -131,7 +131,7 @@ func (c *crdbCall) compression(w *crdbWish) {
 
 // instances adds the option that names a cluster.
 func (c *crdbCall) instances(w *crdbWish) {
-	c.option("instance", "`fqdn=HOST,username=E-MAIL,password=PASSWORD` of a cluster, with url=https://HOST:PORT if that isn't its name and 9443; can be repeated", func(text string) error {
+	c.option("instance", "A participating cluster, as a `list` of the form fqdn=HOST,username=EMAIL,password=PASSWORD. Add url=https://HOST:PORT if its API is not at that name and port 9443. Can be repeated", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil || parts["fqdn"] == "" {
 			return cmp.Or(err, errors.New("fqdn= is missing"))
@@ -144,14 +144,14 @@ func (c *crdbCall) instances(w *crdbWish) {
 
 // credentials adds the option that names a user of an instance's cluster.
 func (c *crdbCall) credentials(w *crdbWish) {
-	c.option("credentials", "`id=NUMBER,username=E-MAIL,password=PASSWORD` for this update; none is needed, as no password is kept", func(text string) error {
+	c.option("credentials", "Credentials for this update, as a `list` of the form id=NUMBER,username=EMAIL,password=PASSWORD. They are optional, and are not stored", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil {
 			return err
 		}
 		id, err := strconv.Atoi(parts["id"])
 		if err != nil {
-			return errors.New("id= is the number of an instance")
+			return errors.New("id= must be the number of an instance")
 		}
 		w.instances = append(w.instances, map[string]any{"id": id, "cluster": cluster})
 		return nil
@@ -165,7 +165,7 @@ var partName = regexp.MustCompile(`(?:^|,)(id|fqdn|url|username|password|replica
 func clusterOf(text string) (parts map[string]string, cluster map[string]any, err error) {
 	found := partName.FindAllStringSubmatchIndex(text, -1)
 	if len(found) == 0 || found[0][0] != 0 {
-		return nil, nil, errors.New("it has parts such as username=E-MAIL, with commas between them")
+		return nil, nil, errors.New("expected NAME=VALUE pairs separated by commas, such as username=EMAIL")
 	}
 	parts = map[string]string{}
 	for i, at := range found {
@@ -174,12 +174,12 @@ func clusterOf(text string) (parts map[string]string, cluster map[string]any, er
 			end = found[i+1][0]
 		}
 		if _, twice := parts[name]; twice {
-			return nil, nil, fmt.Errorf("%s= stands there twice", name)
+			return nil, nil, fmt.Errorf("%s= is given twice", name)
 		}
 		parts[name] = text[at[1]:end]
 	}
 	if parts["client_cert"]+parts["client_key"]+parts["trusted_ca"] != "" {
-		return nil, nil, errors.New("managers know users by their passwords, not by certificates: give username= and password=")
+		return nil, nil, errors.New("client certificates are not supported: give username= and password=")
 	}
 	return parts, map[string]any{
 		"name": parts["fqdn"], "url": parts["url"], "replication_endpoint": parts["replication_endpoint"], "replication_tls_sni": parts["replication_tls_sni"],

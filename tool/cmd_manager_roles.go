@@ -11,19 +11,6 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// rolesWords are the commands about who may do what.
-func rolesWords() []Command {
-	return []Command{
-		{Name: "user", Usage: "list | create NAME --role ROLE [--email E-MAIL] | change USER [--role ROLE] [--email E-MAIL] [--name NAME] | password USER | add-password USER | remove-password USER | delete USER " + askUsage,
-			Run: managerPeople, Summary: "Shows and changes who may log in to the managers, and to databases where his role has an ACL.\n" +
-				"create, password and add-password draw a password and show it once; --choose reads one from the terminal or, with < FILE, from a file.\nAll roles that a user is to have are given: --role can be repeated."},
-		{Name: "role", Usage: "list | create NAME --management db_viewer [--database DATABASE] | change ROLE ... | grant ROLE DATABASE ACL | revoke ROLE DATABASE | delete ROLE " + askUsage,
-			Run: managerRole, Summary: "Shows and changes roles: what their users may do with the cluster (--management) and, by an ACL, with the data of each database (grant)."},
-		{Name: "acl", Usage: "list | create NAME \"RULE\" | change ACL \"RULE\" | delete ACL " + askUsage,
-			Run: managerACL, Summary: "Shows and changes rules for clients of databases, which many roles can share.\nRULE is in Redis's words, such as +@read ~public:*. A change holds for open connections, too."},
-	}
-}
-
 // refused is how the commands about roles end. What else can be typed belongs to databases.
 func (f *askFlags) refused(err error) error {
 	var r *remote.Refusal
@@ -44,21 +31,13 @@ func (f *askFlags) texts(name, usage string) *[]string {
 	return &all
 }
 
-// verb checks that an action has as many words as it needs.
-func (f *askFlags) verb(words []string, needs map[string]int, usage string) error {
-	if n, known := needs[words[0]]; !known || len(words)-1 != n && (n >= 0 || len(words)-1 < -n) { // a negative number: so many at least
-		return misused(f.FlagSet, "type %s", usage)
-	}
-	return nil
-}
-
 // chosen reads a password that somebody has chosen, or returns "" for one that is to be drawn.
 func (f *askFlags) chosen(ctx context.Context, choose, fresh bool, whose string) (string, error) {
 	if !choose {
 		return "", nil
 	}
 	if f.ask {
-		return "", errors.New("the new password and --askpass are both read from here: give the administrator's as QUORATE_MANAGER_PASSWORD")
+		return "", errors.New("--askpass cannot be used when the command reads another password: put your own password in QUORATE_MANAGER_PASSWORD")
 	}
 	return readPassword(ctx, f.progress, whose, fresh)
 }
@@ -71,52 +50,47 @@ func (f *askFlags) says(ctx context.Context, c *remote.Client, text, drawn strin
 	if f.json {
 		return f.print(map[string]string{"password": drawn})
 	}
-	_, err := fmt.Fprintf(f.out, "%s The password, which isn't shown again: %s\n", text, drawn)
+	_, err := fmt.Fprintf(f.out, "%s The password is shown only once: %s\n", text, drawn)
 	return err
 }
 
-func managerPeople(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("user", out, progress)
-	roles := f.texts("role", "`role` that he is to have, by its name; can be repeated")
-	email, name := f.String("email", "", "`address`, by which he can log in, too"), f.String("name", "", "another `name`")
-	choose := f.Bool("choose", false, "reads the new password; else one is drawn")
-	words, err := parseWords(f.FlagSet, args, 1, 2, "list, create, change, password, add-password, remove-password or delete")
-	if err != nil {
-		return err
-	}
-	needs := map[string]int{"list": 0, "create": 1, "change": 1, "password": 1, "add-password": 1, "remove-password": 1, "delete": 1}
-	if err := f.verb(words, needs, "list, create NAME, or change, password, add-password, remove-password or delete USER"); err != nil {
-		return err
-	}
-	password := ""
-	if strings.HasSuffix(words[0], "password") || words[0] == "create" {
-		if password, err = f.chosen(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
-			return f.refused(err)
-		}
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	fields := map[string]any{}
-	if *email != "" {
-		fields["email"] = *email
-	}
-	if *name != "" {
-		fields["name"] = *name
-	}
-	if len(*roles) > 0 {
-		ids := []int{}
-		for _, one := range *roles {
-			r, err := c.FindRole(ctx, one)
-			if err != nil {
+func managerPeople(c *call) action {
+	f := newAskFlags(c)
+	roles := f.texts("role", "Give the user this `role`. Repeat the option to list all of the user's roles")
+	email, name := f.String("email", "", "The user's email `address`, which also works as a login name"), f.String("name", "", "Rename it to `NAME`")
+	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		var password string
+		var err error
+		if strings.HasSuffix(words[0], "password") || words[0] == "create" {
+			if password, err = f.chosen(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
 				return f.refused(err)
 			}
-			ids = append(ids, r.ID)
 		}
-		fields["role_uids"] = ids
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
+		}
+		fields := map[string]any{}
+		if *email != "" {
+			fields["email"] = *email
+		}
+		if *name != "" {
+			fields["name"] = *name
+		}
+		if len(*roles) > 0 {
+			ids := []int{}
+			for _, one := range *roles {
+				r, err := c.FindRole(ctx, one)
+				if err != nil {
+					return f.refused(err)
+				}
+				ids = append(ids, r.ID)
+			}
+			fields["role_uids"] = ids
+		}
+		return f.refused(f.people(ctx, c, words, fields, password))
 	}
-	return f.refused(f.people(ctx, c, words, fields, password))
 }
 
 // people does what a command about users says.
@@ -151,19 +125,19 @@ func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string,
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.FlagSet, "what is to change? For example --role \"DB Viewer\"")
+			return misused(f.call, "nothing to change: pass an option such as --role \"DB Viewer\"")
 		}
 		err = c.Keep(ctx, "user", u.ID, fields)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" is changed."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" was updated."))
 	case "delete":
 		err = c.Drop(ctx, "user", u.ID)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" is removed, and his connections to databases have ended."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" was deleted, and the user's database connections were closed."))
 	}
 	drawn, err := c.ChangePassword(ctx, words[0], words[1], password)
 	if err != nil {
 		return err
 	}
-	return f.says(ctx, c, map[string]string{"password": who + " has another password.", "add-password": who + " has one more password.", "remove-password": "That password of " + who + " is gone."}[words[0]], drawn)
+	return f.says(ctx, c, map[string]string{"password": who + " has a new password.", "add-password": who + " has an additional password.", "remove-password": "That password of " + who + " was removed."}[words[0]], drawn)
 }
 
 // printIf prints something unless there was an error before.
@@ -182,42 +156,36 @@ func (f *askFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, text
 	return f.answer(ctx, c, "", text)
 }
 
-func managerRole(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("role", out, progress)
-	management := f.String("management", "", "`kind`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
-	databases := f.texts("database", "`database` that it is about, instead of all; can be repeated")
-	name := f.String("name", "", "another `name`")
-	words, err := parseWords(f.FlagSet, args, 1, 4, "list, create, change, grant, revoke or delete")
-	if err != nil {
-		return err
-	}
-	needs := map[string]int{"list": 0, "create": 1, "change": 1, "grant": 3, "revoke": 2, "delete": 1}
-	if err := f.verb(words, needs, "list, create NAME, change or delete ROLE, grant ROLE DATABASE ACL, or revoke ROLE DATABASE"); err != nil {
-		return err
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	fields := map[string]any{}
-	if *management != "" {
-		fields["management"] = *management
-	}
-	if *name != "" {
-		fields["name"] = *name
-	}
-	if len(*databases) > 0 {
-		var ids []string
-		for _, one := range *databases {
-			d, err := c.Find(ctx, one)
-			if err != nil {
-				return f.refused(err)
-			}
-			ids = append(ids, fmt.Sprint(d.ID))
+func managerRole(c *call) action {
+	f := newAskFlags(c)
+	management := f.String("management", "", "Management permission `level`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
+	databases := f.texts("database", "Limit the role to this `database` instead of all. Can be repeated")
+	name := f.String("name", "", "Rename it to `NAME`")
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
 		}
-		fields["resources"] = []any{map[string]any{"type": "db", "uids": ids}}
+		fields := map[string]any{}
+		if *management != "" {
+			fields["management"] = *management
+		}
+		if *name != "" {
+			fields["name"] = *name
+		}
+		if len(*databases) > 0 {
+			var ids []string
+			for _, one := range *databases {
+				d, err := c.Find(ctx, one)
+				if err != nil {
+					return f.refused(err)
+				}
+				ids = append(ids, fmt.Sprint(d.ID))
+			}
+			fields["resources"] = []any{map[string]any{"type": "db", "uids": ids}}
+		}
+		return f.refused(f.role(ctx, c, words, fields))
 	}
-	return f.refused(f.role(ctx, c, words, fields))
 }
 
 // role does what a command about roles says.
@@ -232,7 +200,7 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	case "create":
 		fields["name"] = words[1]
 		err := c.Keep(ctx, "role", 0, fields)
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "There is a role "+remote.Clean(words[1])+"."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "Created the role "+remote.Clean(words[1])+"."))
 	}
 	r, err := c.FindRole(ctx, words[1])
 	if err != nil {
@@ -242,42 +210,37 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	switch words[0] {
 	case "change":
 		if len(fields) == 0 {
-			return misused(f.FlagSet, "what is to change? For example --management db_viewer")
+			return misused(f.call, "nothing to change: pass an option such as --management db_viewer")
 		}
-		err, text = c.Keep(ctx, "role", r.ID, fields), r.Name+" is changed for all who have it."
+		err, text = c.Keep(ctx, "role", r.ID, fields), r.Name+" was updated for all its users."
 	case "delete":
-		err, text = c.Drop(ctx, "role", r.ID), r.Name+" is gone."
+		err, text = c.Drop(ctx, "role", r.ID), r.Name+" was removed."
 	default:
 		d, failed := c.Find(ctx, words[2])
 		if failed != nil {
 			return failed
 		}
 		acl := remote.ACL{}
-		if text = fmt.Sprintf("Users with the role %s can't connect to %s any more.", r.Name, d.Name); words[0] == "grant" {
+		if text = fmt.Sprintf("Users with the role %s can no longer connect to %s.", r.Name, d.Name); words[0] == "grant" {
 			if acl, err = c.FindACL(ctx, words[3]); err != nil {
 				return err
 			}
-			text = fmt.Sprintf("Users with the role %s may do in %s what %s says: %s", r.Name, d.Name, acl.Name, acl.Rule)
+			text = fmt.Sprintf("Users with the role %s can access %s with the ACL %s: %s", r.Name, d.Name, acl.Name, acl.Rule)
 		}
 		err = c.Grant(ctx, d.ID, r.ID, acl.ID)
 	}
 	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
 }
 
-func managerACL(ctx context.Context, args []string, out, progress io.Writer) error {
-	f := newAskFlags("acl", out, progress)
-	words, err := parseWords(f.FlagSet, args, 1, 1000, "list, create, change or delete")
-	if err != nil {
-		return err
+func managerACL(c *call) action {
+	f := newAskFlags(c)
+	return func(ctx context.Context, words []string, _, _ io.Writer) error {
+		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.refused(err)
+		}
+		return f.refused(f.acl(ctx, c, words))
 	}
-	if err := f.verb(words, map[string]int{"list": 0, "create": -2, "change": -2, "delete": 1}, "list, create NAME RULE, change ACL RULE or delete ACL"); err != nil {
-		return err
-	}
-	c, err := f.client(ctx, false)
-	if err != nil {
-		return f.refused(err)
-	}
-	return f.refused(f.acl(ctx, c, words))
 }
 
 // acl does what a command about rules says.
@@ -292,17 +255,17 @@ func (f *askFlags) acl(ctx context.Context, c *remote.Client, words []string) er
 	rule := strings.Join(words[min(2, len(words)):], " ")
 	if words[0] == "create" {
 		err := c.Keep(ctx, "acl", 0, map[string]any{"name": words[1], "acl": rule})
-		return errors.Join(err, f.answerIf(ctx, c, err == nil, "There is an ACL "+remote.Clean(words[1])+"."))
+		return errors.Join(err, f.answerIf(ctx, c, err == nil, "Created the ACL "+remote.Clean(words[1])+"."))
 	}
 	a, err := c.FindACL(ctx, words[1])
 	if err != nil {
 		return err
 	}
-	text := a.Name + " is gone."
+	text := a.Name + " was removed."
 	if words[0] == "delete" {
 		err = c.Drop(ctx, "acl", a.ID)
 	} else {
-		err, text = c.Keep(ctx, "acl", a.ID, map[string]any{"acl": rule}), a.Name+" is changed wherever it is used."
+		err, text = c.Keep(ctx, "acl", a.ID, map[string]any{"acl": rule}), a.Name+" was updated wherever it is used."
 	}
 	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
 }

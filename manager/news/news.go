@@ -1,5 +1,5 @@
-// Package news tells browsers and programs what has changed, as a stream of server-sent events. A page that asked again and again would either be late or
-// ask for nothing most of the time.
+// Package news notifies browsers and programs of changes, as a stream of server-sent events. A page
+// that asked again and again would either be late or ask for nothing most of the time.
 //
 // What a reader is told isn't put into a queue for him: his own connection looks at how things are, and writes what is different from what it wrote
 // last. So a slow reader misses what is over, costs no memory, and holds up nobody; and each is told what he may see now, not when he came.
@@ -48,7 +48,7 @@ type Stream func(http.ResponseWriter, *http.Request)
 // Open returns the answer for one more reader, or why he can't have any.
 func (s *Streams) Open(from Source) (Stream, error) {
 	if s.open.Load() >= most {
-		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("%d others get events already: ask again and again instead, or another machine", most), Busy: true}
+		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("too many event streams are open (%d): poll instead, or connect to another machine", most), Busy: true}
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.open.Add(1)

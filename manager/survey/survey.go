@@ -1,4 +1,5 @@
-// Package survey is how a whole cluster is: its machines, and the shards of its databases on them. It asks all machines when somebody wants to know.
+// Package survey collects the status of all machines and of the shards on them. It asks all
+// machines when somebody wants to know.
 package survey
 
 import (
@@ -172,7 +173,7 @@ func (o *Surveyor) Unavailable(ctx context.Context, d *state.Database) string {
 	}
 	for _, g := range now.Groups {
 		if g.Leader == "" {
-			return fmt.Sprintf("nobody leads shard %d", g.ID)
+			return fmt.Sprintf("shard %d has no primary", g.ID)
 		}
 	}
 	return ""

@@ -1,10 +1,12 @@
-// Package fault names the places where a test can end the process or have an
-// operation fail. In a build without the tag "hooks" they do nothing.
+// Package fault defines fault points at which a test can kill the process or fail an operation. In
+// a build without the tag "hooks" they do nothing.
 //
 // With it, QUORATE_FAULT=ACTION:POINT:N acts when POINT is reached for the Nth
 // time: "kill" ends the process as kill -9 does, "error" has the operation there
 // fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
 // size of the log's segments. QUORATE_FAULT_CLOCK names a file that says by how many milliseconds the groups' wall clock is ahead.
+//
+// The action "slow" ends once the file that QUORATE_FAULT_RECOVERED names exists.
 //
 // The action "panic" raises a panic for each request that contains PanicMarker, from the Nth on.
 package fault

@@ -79,7 +79,7 @@ func TestSystemd(t *testing.T) {
 		t.Helper()
 		for _, m := range machines {
 			e.waitFor("1", "docker", "exec", m, "sh", "-c", "redis-cli info quorate | grep -c cluster_complete:yes")
-			e.waitFor("All is well: 1 database is served.", "docker", "exec", m, "sh", "-c", "quorate manager status | head -n 1")
+			e.waitFor("The cluster is healthy: 1 database is available.", "docker", "exec", m, "sh", "-c", "quorate manager status | head -n 1")
 		}
 	}
 	for i, m := range machines {
@@ -162,10 +162,10 @@ func (e *engine) deb(to string) {
 	e.t.Helper()
 	dist := e.t.TempDir()
 	arch := strings.TrimSpace(e.run("go", "env", "GOARCH"))
-	if err := os.Mkdir(filepath.Join(dist, "share"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dist, "share", "man1"), 0o755); err != nil {
 		e.t.Fatal(err)
 	}
-	for _, name := range []string{"quorate.1", "quorate.bash", "_quorate", "licenses.txt"} {
+	for _, name := range []string{"man1/quorate.1", "man1/quorate-backup.1", "quorate.fish", "quorate.bash", "_quorate", "licenses.txt"} {
 		if err := os.WriteFile(filepath.Join(dist, "share", name), nil, 0o600); err != nil {
 			e.t.Fatal(err)
 		}

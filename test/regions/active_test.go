@@ -129,7 +129,7 @@ func TestKeysWithHome(t *testing.T) {
 	a.must("REGIONS HOME lock:* eu", "OK", "SET lock:0 eu NX", "nil", "STRLEN lock:large", "12000001")
 	eu.gate.delay.Store(0)
 	us.gate.delay.Store(0)
-	a.must("REGIONS HOME lock:us:* us", "OK", "REGIONS HOME lock:\x01 us", "-ERR a pattern has", "REGIONS HOME k nowhere", "-ERR there is no region")
+	a.must("REGIONS HOME lock:us:* us", "OK", "REGIONS HOME lock:\x01 us", "-ERR a pattern must have", "REGIONS HOME k nowhere", "-ERR there is no region")
 	sha := b.reply("SCRIPT LOAD return~redis.call('DEL',KEYS[1])")
 	for i := range 20 {
 		key := fmt.Sprint([]string{"lock:", "lock:us:"}[i%2], i+1)

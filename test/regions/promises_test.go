@@ -142,7 +142,7 @@ func TestAdmit(t *testing.T) {
 	t.Parallel()
 	eu, us := pair(t, 1, 1)
 	a, b, at := eu.client(0), us.client(0), " "+eu.gate.addr()
-	a.must("REGIONS ADMIT no~name", "-ERR the name", "REGIONS ADMIT eu", "OK", "REGIONS REMOVE us", "OK")
+	a.must("REGIONS ADMIT no~name", "-ERR a region name must", "REGIONS ADMIT eu", "OK", "REGIONS REMOVE us", "OK")
 	us.shows("role=given-up", "only-here=0")
 	refused := "-ERR" + at + ": region "
 	b.must("REGIONS JOIN us"+at, refused, "REGIONS JOIN other"+at, refused, "REGIONS ADMIT ALL", "-ERR this region was removed")
