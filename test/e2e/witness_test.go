@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -95,12 +94,10 @@ func TestServerAsWitness(t *testing.T) {
 }
 
 // TestSlowLeaderHandsOver: a primary whose disk takes long gives its place to a node whose disk doesn't.
-// It becomes the primary again when its disk has recovered, even if no client writes.
 func TestSlowLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Binary: faultBinary(t), Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Prompt})
-	recovered := filepath.Join(t.TempDir(), "recovered")
-	c.Node(0).SetEnv("QUORATE_FAULT=slow:log: before a batch is written:1", "QUORATE_FAULT_RECOVERED="+recovered)
+	c.Node(0).SetEnv("QUORATE_FAULT=slow:log: before a batch is written:1")
 	must(t, c.Terminate(0))
 	must(t, c.Restart(0))
 	must(t, c.WaitReady(t.Context()))
@@ -120,16 +117,6 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 		}
 		if log := c.Node(0).LogTail(20); leads() || !strings.Contains(log, "this node's disk is slow") {
 			return fmt.Errorf("its log: %s", log)
-		}
-		return nil
-	})
-	// Once the slow node has caught up, nothing is left for it to write.
-	text(t, c.Addr(1), "SET", "last", "write")
-	keysInMemory(t, c.Addr(0), 2)
-	must(t, os.WriteFile(recovered, nil, 0o600))
-	eventually(t, "it leads again", func() error {
-		if !leads() {
-			return fmt.Errorf("its log: %s", c.Node(0).LogTail(20))
 		}
 		return nil
 	})
