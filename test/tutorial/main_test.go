@@ -12,7 +12,7 @@ import (
 )
 
 // timeout is far longer than any of these tests should take.
-const timeout = 3 * time.Minute
+const timeout = 5 * time.Minute
 
 // program is the quorate executable under test.
 var program string

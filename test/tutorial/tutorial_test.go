@@ -104,7 +104,10 @@ func fakeClone(t *testing.T) (dir string, env []string) {
 	must(t, os.Symlink(program, filepath.Join(dir, "bin", "quorate")))
 	must(t, os.WriteFile(filepath.Join(stubs, "go"), []byte("#!/bin/sh\n"), 0o755))
 	// FAKETTY makes "quorate cli" format its replies as it does on a terminal.
-	return dir, []string{"PATH=" + stubs + ":" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "FAKETTY=1"}
+	return dir, []string{
+		"PATH=" + stubs + ":" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "FAKETTY=1",
+		"QUORATE_WAIT_SECONDS=120",
+	}
 }
 
 // variable matches the parts of the output that differ between runs. The first group is kept.

@@ -112,11 +112,11 @@ func (c *cluster) addrs() (addrs []string) {
 	return addrs
 }
 
-// logs returns the last log lines of every node, to be appended to an error message.
+// logs returns the last log lines of every node.
 func (c *cluster) logs() string {
 	var b strings.Builder
 	for _, n := range c.nodes {
-		b.WriteString(n.lastLogLines(3))
+		b.WriteString(n.lastLogLines())
 	}
 	return b.String()
 }

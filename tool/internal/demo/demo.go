@@ -20,8 +20,9 @@ const DefaultDuration = 12 * time.Second
 const (
 	// maxDuration bounds the memory and disk space that the demo uses.
 	maxDuration = 5 * time.Minute
-	// stepTimeout limits each wait for the nodes. On an idle machine, none takes over 2 seconds.
-	stepTimeout = 30 * time.Second
+	// stepTimeout limits each wait for the nodes. Each takes about a second on an idle machine,
+	// but can take over 30 seconds on an overloaded one.
+	stepTimeout = 2 * time.Minute
 	// refreshInterval is the time between two polls of the nodes.
 	refreshInterval = 100 * time.Millisecond
 )
@@ -61,6 +62,9 @@ func Run(ctx context.Context, o Options, out io.Writer) error {
 	screen.clear()
 	if ctx.Err() != nil {
 		err = context.Cause(ctx) // Any other error is a consequence of the interruption.
+	}
+	if failure, ok := errors.AsType[nodeError](err); ok {
+		screen.print(failure.log)
 	}
 	if closeErr := c.close(); closeErr != nil {
 		return errors.Join(err, closeErr)
@@ -210,7 +214,7 @@ func (d *demo) awaitUntil(ctx context.Context, deadline time.Time, what string, 
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("timed out after %v waiting for %s%s", stepTimeout, what, d.cluster.logs())
+			return nodeError{fmt.Errorf("timed out after %v waiting for %s", stepTimeout, what), d.cluster.logs()}
 		}
 		if err := sleep(ctx, refreshInterval); err != nil {
 			return err

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"errors"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,16 +32,17 @@ func TestRunFails(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	for want, o := range map[string]Options{
-		"exited unexpectedly (exit status 3)\nLast log lines of node": {Program: broken, Port: port},
-
-		"cannot start, fault=.":     {Program: broken, Port: port},
-		"cannot start node 1":       {Program: broken + ".missing", Port: port},
-		"choose others with --port": {Program: broken, Port: port + 1},
-		"invalid port 60000":        {Program: broken, Port: 60000},
-		"invalid duration -1s":      {Program: broken, Duration: -time.Second},
+		"exited unexpectedly (exit status 3)": {Program: broken, Port: port},
+		"cannot start, fault=.":               {Program: broken, Port: port},
+		"cannot start node 1":                 {Program: broken + ".missing", Port: port},
+		"choose others with --port":           {Program: broken, Port: port + 1},
+		"invalid port 60000":                  {Program: broken, Port: 60000},
+		"invalid duration -1s":                {Program: broken, Duration: -time.Second},
 	} {
-		if err := Run(t.Context(), o, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+		var out strings.Builder
+		err := Run(t.Context(), o, &out)
+		if err == nil || !strings.Contains(out.String()+err.Error(), want) {
+			t.Errorf("got %v, want %q; output:\n%s", err, want, &out)
 		}
 		if files, err := os.ReadDir(temp); err != nil || len(files) > 0 {
 			t.Errorf("%q: files left behind: %v (%v)", want, files, err)

@@ -28,6 +28,13 @@ const (
 // requestTimeout limits one request to a node.
 const requestTimeout = 5 * time.Second
 
+// A nodeError is a failure together with the log lines that may explain it. They are not part of
+// the message, because the program shortens long error messages.
+type nodeError struct {
+	error
+	log string
+}
+
 // node is one server process. Only the goroutine that runs the demo uses it.
 type node struct {
 	number    int
@@ -104,7 +111,7 @@ func (n *node) poll(ctx context.Context) error {
 	}
 	select {
 	case <-n.exited:
-		return fmt.Errorf("%s exited unexpectedly (%v)%s", n, n.cmd.ProcessState, n.lastLogLines(8))
+		return nodeError{fmt.Errorf("%s exited unexpectedly (%v)", n, n.cmd.ProcessState), n.lastLogLines()}
 	default:
 	}
 	client, release := connect(ctx, n.addr)
@@ -136,20 +143,21 @@ func (n *node) read(ctx context.Context, keys []string) ([]any, error) {
 			return values, nil
 		}
 		if time.Now().After(deadline) || sleep(ctx, refreshInterval) != nil {
-			return nil, fmt.Errorf("cannot read from %s: %w%s", n, err, n.lastLogLines(8))
+			return nil, nodeError{fmt.Errorf("cannot read from %s: %w", n, err), n.lastLogLines()}
 		}
 	}
 }
 
-// lastLogLines returns the end of the node's log, to be appended to an error message.
-func (n *node) lastLogLines(count int) string {
+// lastLogLines returns the end of the node's log, with a heading.
+func (n *node) lastLogLines() string {
+	const count = 10
 	text, err := os.ReadFile(n.logPath())
 	if err != nil || len(text) == 0 {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	lines = lines[max(0, len(lines)-count):]
-	return fmt.Sprintf("\nLast log lines of %s:\n  %s", n, strings.Join(lines, "\n  "))
+	return fmt.Sprintf("\nLast log lines of %s:\n  %s\n", n, strings.Join(lines, "\n  "))
 }
 
 // disableClientLog keeps go-redis from logging every refused connection to standard error.
