@@ -1,6 +1,6 @@
 // Package local serves the manager's API on a local Unix socket, which is in the manager's
-// directory. The API is the same as on port 9443. Who may open it is the user as whom the manager
-// runs, and could read the whole state anyway. So he needs no password.
+// directory. The API is the same as on port 9443. It needs no password, because a user who can
+// open the socket can already read the manager's whole state.
 package local
 
 import (

@@ -1,6 +1,6 @@
 // Package operate administers a running cluster through a client connection: it adds, removes and
-// replaces nodes, and moves slots. What it begins the cluster goes on with by itself, so each call
-// can be broken off and taken up again.
+// replaces nodes, and moves slots. The cluster continues a started operation automatically, so each
+// call can be interrupted and resumed.
 package operate
 
 import (
