@@ -116,12 +116,12 @@ func TestCalledLate(t *testing.T) {
 			c.one()
 			continue
 		}
-		c.refuses(2, "running at a member's address")
+		c.refuses(2, "at the address of a member")
 		c.stop(2)
 		c.stop(0)
 		c.stop(1)
 		c.start(2)
-		c.refuses(2, "running at a member's address") // nobody calls it now
+		c.refuses(2, "at the address of a member") // nobody calls it now
 		c.stop(2)
 		if err := os.Remove(filepath.Join(c.opts[2].Dir, datadir.DisplacedFile)); err != nil {
 			t.Fatal(err)
