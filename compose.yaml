@@ -1,12 +1,15 @@
-# Three nodes on one machine, to try what happens when one of them stops: docker compose up
+# Runs three nodes on one machine, so that you can see what happens when one stops: docker compose up
 #
-# They are one plain server: every Redis client works, at any of the three ports. Two more join with "docker compose --profile more up -d".
+# The nodes form one plain server, so any Redis client can connect to any of the three ports. To add
+# two more nodes, run "docker compose --profile more up -d".
 #
-# QUORATE_CLUSTER=yes makes a cluster, in which each node serves a part of the keys. Its nodes tell clients their names, which only containers of the
-# same network know: docker compose exec node1 redis-cli -c
+# Set QUORATE_CLUSTER=yes to run a cluster instead, in which each node serves a part of the keys. Its
+# nodes redirect clients by host name, which resolves only in containers on the same network:
+# docker compose exec node1 redis-cli -c
 #
-# The password is for a try. Set QUORATE_PASSWORD in a file .env beside this one for anything else. To another machine publish a port
-# without 127.0.0.1 in front of it, and only with a password of your own.
+# The default password is only for experiments. For any other use, set QUORATE_PASSWORD in a .env
+# file in this directory. To accept clients from other machines, set your own password and remove
+# 127.0.0.1 from the published ports.
 x-node: &node
   image: ghcr.io/quorate/quorate:${QUORATE_VERSION:-latest}
   build: .
@@ -16,9 +19,9 @@ x-node: &node
     - node1:6379
     - node2:6379
     - node3:6379
-    - --requirepass # of clients
+    - --requirepass # the password for clients
     - ${QUORATE_PASSWORD:-only-for-a-try}
-    - --masterauth # the nodes' own secret
+    - --masterauth # the secret with which nodes authenticate each other
     - ${QUORATE_PASSWORD:-only-for-a-try}
     - --cluster-enabled
     - ${QUORATE_CLUSTER:-no}
@@ -29,7 +32,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  stop_grace_period: 2m # it hands over what it leads, and writes dump.rdb
+  stop_grace_period: 2m # time to hand over primary roles and write dump.rdb
 
 services:
   node1:
@@ -55,7 +58,7 @@ services:
     ports: ["127.0.0.1:6383:6379"]
     volumes: ["node5:/data"]
 
-# Whatever the directory is called.
+# Fixed names, so that the volumes do not depend on the name of the project directory.
 volumes:
   node1: {name: quorate_node1}
   node2: {name: quorate_node2}

@@ -66,19 +66,19 @@ func New(groups func() []GroupFigures, server func() ServerFigures) *Metrics {
 	fine := durations()
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
-		latency:  newLatencies("quorate_command_duration_seconds", "Time from the arrival of a command to its reply being ready, by command."),
+		latency:  newLatencies("quorate_command_duration_seconds", "Time from receiving a command until its reply is ready, by command."),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_command_errors_total",
-			Help: "Commands that were answered with an error because their group could not serve them, by command."}, []string{"command"}),
+			Help: "Commands that failed because their shard could not serve them, by command."}, []string{"command"}),
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "quorate_log_write_duration_seconds",
-			Help: "Time of a write to the log or to the stable store, syncs included.", Buckets: fine}),
+			Help: "Duration of writes to the Raft log or stable store, including fsync.", Buckets: fine}),
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "quorate_commit_duration_seconds",
-			Help: "Time from proposing an entry until it is committed and applied on the leader.", Buckets: fine}),
+			Help: "Time from proposing a Raft log entry until it is committed and applied on the primary.", Buckets: fine}),
 		units: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "quorate_entry_units",
-			Help: "Runs of commands from one connection that share a log entry.", Buckets: prometheus.ExponentialBuckets(1, 2, 11)}),
+			Help: "Command batches per Raft log entry. A batch is a sequence of commands from one connection.", Buckets: prometheus.ExponentialBuckets(1, 2, 11)}),
 		entryBytes: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "quorate_entry_bytes",
-			Help: "Size of a log entry.", Buckets: prometheus.ExponentialBuckets(64, 4, 12)}),
+			Help: "Size of Raft log entries, in bytes.", Buckets: prometheus.ExponentialBuckets(64, 4, 12)}),
 		snapshot: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "quorate_snapshot_duration_seconds",
-			Help: "Time to write a snapshot.", Buckets: prometheus.ExponentialBuckets(1e-3, 4, 10)}),
+			Help: "Duration of successful snapshot writes.", Buckets: prometheus.ExponentialBuckets(1e-3, 4, 10)}),
 		snapshotFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "quorate_snapshot_failures_total",
 			Help: "Snapshots that could not be written."}),
 	}
@@ -90,7 +90,7 @@ func New(groups func() []GroupFigures, server func() ServerFigures) *Metrics {
 
 // Build says which build this is, in the labels of a metric that is always 1.
 func (m *Metrics) Build(version, commit, redis string) {
-	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorate_build_info", Help: "1; the labels say which build this is.",
+	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "quorate_build_info", Help: "Always 1. The labels identify the build.",
 		ConstLabels: prometheus.Labels{"version": version, "commit": commit, "redis_version": redis}}, func() float64 { return 1 }))
 }
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Makes what a release publishes, in dist/: "make packages" calls it.
+# Builds the release artifacts in dist/. "make packages" runs this script.
 #
-#   packaging/build.sh [OS/ARCH]...     without arguments for this machine only
+#   packaging/build.sh [OS/ARCH]...     by default, only this machine's platform
 #
-#   DIST               another directory than dist/
-#   SOURCE_DATE_EPOCH  the time of all files, in seconds; otherwise the commit's
+#   DIST               output directory (default: dist/)
+#   SOURCE_DATE_EPOCH  modification time of all files, in Unix seconds (default: the commit's time)
 #
-# The same commit gives the same bytes: no file has the time of the build, its user or its directory.
+# The build is reproducible: no file records the time, user or directory of the build.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -22,7 +22,7 @@ die() {
 platforms=("$@")
 if ((${#platforms[@]} == 0)); then platforms=("$(go env GOOS)/$(go env GOARCH)"); fi
 for platform in "${platforms[@]}"; do
-	[[ $platform =~ ^[a-z0-9]+/[a-z0-9]+$ ]] || die "'$platform' is no platform: it has the form linux/amd64"
+	[[ $platform =~ ^[a-z0-9]+/[a-z0-9]+$ ]] || die "invalid platform '$platform': expected OS/ARCH, such as linux/amd64"
 done
 
 umask 022
@@ -31,7 +31,7 @@ DIST=${DIST:-$PWD/dist}
 mkdir -p "$DIST"
 DIST=$(cd "$DIST" && pwd)
 VERSION=$(sed -n 's/^const Number = "\(.*\)"$/\1/p' internal/version/version.go)
-[[ -n $VERSION ]] || die "internal/version/version.go has no version"
+[[ -n $VERSION ]] || die "cannot find the version number in internal/version/version.go"
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 export DIST VERSION SOURCE_DATE_EPOCH
 rm -rf "${DIST:?}"/{bin,share,quorate[_-]*,SHA256SUMS}
@@ -54,7 +54,7 @@ tarball() {
 	rm -r "$stage"
 }
 
-say "Quorate $VERSION for ${platforms[*]}. The first time each platform takes minutes to compile"
+say "building Quorate $VERSION for ${platforms[*]}; the first build takes several minutes per platform"
 mkdir "$DIST/share"
 say "generating the manual pages and the completion scripts"
 go run -v ./packaging/pages "$DIST/share" 2>&1 | progress
@@ -66,7 +66,7 @@ for platform in "${platforms[@]}"; do
 	tarball "$name"
 done
 if ! go version -m "$DIST/bin/$name/quorate" | grep -q vcs.revision; then
-	say "Warning: the programs don't know their commit. Go finds it in a clone, not in a work tree of git worktree"
+	say "warning: the executables do not record their commit: build in a clone, not in a linked git worktree"
 fi
 for kind in linux image helm; do
 	if [[ -x packaging/$kind/build.sh ]]; then

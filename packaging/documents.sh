@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Copies the pages, and the files that they tell people to use, into a directory: where they are in a clone, so that the pages are right there, too.
-# Links to what isn't among them lead to the repository. packaging/build.sh calls it for the tarballs, linux/build.sh for the .deb and the .rpm.
+# Copies the manual, and the files that it tells readers to use, into a directory. The layout is that
+# of the repository, so relative links keep working. A link to a file that is not copied becomes
+# plain text with that file's path in the source tree. packaging/build.sh calls this script for the
+# tarballs, and linux/build.sh for the .deb and the .rpm.
 #
-#   VERSION=1.2.3 packaging/documents.sh DIR
+#   packaging/documents.sh DIR
 set -euo pipefail
 to=$(realpath -m -- "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-: "${VERSION:?}"
 
 for file in *.md docs/* test/README.md packaging/{quorate.rules.yml,quorate-manager.rules.yml,grafana/quorate.json,grafana/quorate-manager.json,kubernetes/quorate.yaml}; do
 	install -D -m 644 "$file" "$to/$file"
@@ -18,7 +19,8 @@ for page in *.md docs/*.md test/README.md; do
 	edits=
 	while read -r target; do
 		file=$(realpath -m --relative-to=. "$(dirname "$page")/${target%%#*}")
-		[[ -e $file ]] || edits+="s|]($target)|](https://github.com/quorate/quorate/blob/v$VERSION/$file)|g;"
+		[[ -e $file ]] || edits+="s|\[\([^][]*\)\]($target)|\1 (source file \`$file\`)|g;"
 	done < <(grep -o '](\([^):#]*\(#[^):]*\)\?\))' "$page" | sed 's/^](//; s/)$//' | sort -u)
-	sed -i "$edits" "$page"
+	# The last expression avoids repeating a path that is already the text of its link.
+	sed -i -e "$edits" -e 's|\(`[^`]*`\) (source file \1)|\1|g' "$page"
 done

@@ -12,7 +12,7 @@ progress() {
 			return 0 # the end; above it is the time that is over
 		fi
 		if ((SECONDS >= next)); then
-			printf 'packages: still at work, %d Go packages compiled\n' "$packages"
+			printf 'packages: still building, %d Go packages compiled\n' "$packages"
 			next=$((SECONDS + 10))
 		fi
 	done

@@ -1,5 +1,6 @@
-// Package tool has the commands of the program that aren't the server: they work on the files of a
-// stopped node, or connect to a server, cluster or manager as a client.
+// Package tool implements the command-line tools, which are all subcommands of quorate other than
+// the server. They work on the files of a stopped node, or connect to a server, cluster or manager
+// as a client.
 //
 // The commands form one spf13/cobra tree (commands*.go). Help, shell completion, the manual pages
 // and docs/cli.md are all generated from it, so they cannot disagree with the parser.

@@ -42,27 +42,27 @@ var renamed = map[string]string{"keyspace_hits": "keyspace_read_hits", "keyspace
 
 // explained says what those metrics are that the name doesn't explain.
 var explained = map[string]string{
-	"bdb_up":                     "1 while clients of the database are served.",
-	"bdb_status":                 "Always 1: the label has the status.",
-	"bdb_memory_limit":           "Bytes that the database may have, the second copy of a replicated one included; 0: no limit.",
-	"bdb_used_memory":            "Bytes of data, with the second copy of a replicated database, as its limit counts them.",
-	"node_up":                    "1. A machine that doesn't answer isn't there: quorate_machine_up is 0 then.",
-	"quorate_machine_up":         "1 while the machine answers.",
-	"quorate_backup_age_seconds": "How old the last good backup of the database is; if there is none, for how long there should have been one.",
-	"quorate_backup_failures":    "Attempts to take a backup that have failed since the last good one.",
+	"bdb_up":                     "1 if the database is available to clients.",
+	"bdb_status":                 "Always 1. The status label holds the database's status.",
+	"bdb_memory_limit":           "Memory limit of the database, in bytes. A replicated database's data counts twice. 0 means no limit.",
+	"bdb_used_memory":            "Memory used by the database's data, in bytes. As for the limit, a replicated database's data counts twice.",
+	"node_up":                    "Always 1. An unreachable machine has no series, and its quorate_machine_up is 0.",
+	"quorate_machine_up":         "1 if the machine is reachable.",
+	"quorate_backup_age_seconds": "Age of the database's last successful backup or, if there is none, time since backups were enabled.",
+	"quorate_backup_failures":    "Backup attempts that have failed since the last successful one.",
 
 	"quorate_restore_test_last_success_timestamp_seconds": "Unix time of the last successful restore test. Absent until one has succeeded.",
-	"quorate_restore_test_files_only":                     "1 if that test checked only the files, without restoring them.",
+	"quorate_restore_test_files_only":                     "1 if the last successful restore test checked only the files, without restoring them.",
 	"quorate_restore_test_failures":                       "Restore tests that have failed since the last successful one.",
 
-	"quorate_region_reached":          "1 while this region of the database reaches that one.",
-	"quorate_region_late_seconds":     "The region has all writes that were acknowledged so long ago.",
-	"quorate_region_lacking_writes":   "Writes that the region hasn't got yet.",
-	"quorate_region_only_here_writes": "Writes that would be lost with this region.",
-	"redis_up":                        "1 while the copy of the shard can be reached.",
-	"node_cert_expiration_seconds":    "Seconds until a certificate of the machine ends.",
-	"redis_db0_keys":                  "Keys of the shard, in whatever database of it.",
-	"cluster_shards_limit":            "There is none: a large number.",
+	"quorate_region_reached":          "1 if this region can reach the region named in the label.",
+	"quorate_region_late_seconds":     "Replication lag of the region. It has all writes that were acknowledged at least this long ago.",
+	"quorate_region_lacking_writes":   "Writes that have not been replicated to the region yet.",
+	"quorate_region_only_here_writes": "Writes that only this region has, and that would be lost if it failed permanently.",
+	"redis_up":                        "1 if the replica is reachable.",
+	"node_cert_expiration_seconds":    "Seconds until the machine's certificate expires.",
+	"redis_db0_keys":                  "Number of keys in the shard, across all numbered databases.",
+	"cluster_shards_limit":            "Always 2147483647, because the number of shards is not limited by a license.",
 }
 
 // help returns the line above a metric.
@@ -72,9 +72,9 @@ func help(name string) string {
 	}
 	switch base := strings.TrimSuffix(name, "_max"); {
 	case base != name:
-		return "The highest second of " + base + " in the last ten."
+		return "Highest one-second value of " + base + " in the last ten seconds."
 	case strings.HasSuffix(name, "_latency"):
-		return strings.ReplaceAll(name, "_", " ") + ", in seconds; only with traffic."
+		return strings.ReplaceAll(name, "_", " ") + ", in seconds. Reported only while there is traffic."
 	}
 	return strings.ReplaceAll(name, "_", " ") + "."
 }

@@ -1,14 +1,15 @@
-# Three machines of "quorate manager" on this one, for many databases: docs/containers.md
+# Runs three "quorate manager" machines as containers on one host. See docs/containers.md.
 #
 #   docker compose -f packaging/compose/managers.yaml up -d
 #   docker compose -f packaging/compose/managers.yaml exec re1 bash
 #
-# The console is at https://localhost:18443, 28443 and 38443; databases at the ports 12000 to 12009 of this machine, by way of the first one.
+# The console is at https://localhost:18443, and also on ports 28443 and 38443. Database ports 12000
+# to 12009 are published on the host through the first machine, re1.
 x-machine: &machine
   image: ghcr.io/quorate/manager:${QUORATE_VERSION:-latest}
   build: ../image/manager
   restart: unless-stopped
-  stop_grace_period: 2m # databases hand over what they lead
+  stop_grace_period: 2m # time for databases to hand over their primary roles
 
 services:
   re1:

@@ -133,11 +133,11 @@ func usable(info fs.FileInfo, user, group int) bool {
 func become(user, group int) error {
 	if os.Getuid() == 0 && user != 0 {
 		if err := syscall.Setgroups(nil); err != nil {
-			return fmt.Errorf("leave root's groups: %w", err)
+			return fmt.Errorf("drop root's supplementary groups: %w", err)
 		}
 	}
 	if err := errors.Join(syscall.Setresgid(group, group, group), syscall.Setresuid(user, user, user)); err != nil {
-		return fmt.Errorf("go on as user %d: %w", user, err)
+		return fmt.Errorf("switch to user %d: %w", user, err)
 	}
 	return nil
 }

@@ -1,5 +1,6 @@
-# Three nodes as one plain server. It is the Helm chart with its defaults, where everything is explained (packaging/helm/quorate/values.yaml).
-# First the passwords, of clients and of the nodes:
+# Runs three nodes as one plain server. This file is generated from the Helm chart with its default
+# values, which packaging/helm/quorate/values.yaml explains. The image is not published: see
+# docs/containers.md. Create the passwords for clients and nodes, then apply this file:
 #
 #   kubectl create secret generic quorate --from-literal=password="$(openssl rand -hex 24)" --from-literal=nodes="$(openssl rand -hex 24)"
 #   kubectl apply -f quorate.yaml
@@ -14,7 +15,7 @@ metadata:
 data:
   redis.conf: "save \"\"\n"
 ---
-# Machines are emptied one after the other.
+# Allows only one pod to be evicted at a time, for example when machines are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -29,7 +30,7 @@ spec:
       app.kubernetes.io/name: quorate
       app.kubernetes.io/instance: "quorate"
 ---
-# For clients.
+# The Service that clients connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -45,7 +46,7 @@ spec:
   ports:
     - {name: redis, port: 6379, targetPort: redis}
 ---
-# The stable names of the pods, which find each other by them before they are ready.
+# A headless Service that gives the pods stable names, so that they can find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -75,8 +76,8 @@ metadata:
 spec:
   serviceName: quorate-nodes
   replicas: 3
-  podManagementPolicy: Parallel # the store begins when its first nodes see each other
-  minReadySeconds: 10 # a restarted node catches up with the last writes before the next one is stopped
+  podManagementPolicy: Parallel # the deployment starts only when its initial nodes can reach each other
+  minReadySeconds: 10 # a restarted node catches up on recent writes before the next one is stopped
   selector:
     matchLabels:
       app.kubernetes.io/name: quorate
@@ -87,7 +88,7 @@ spec:
         app.kubernetes.io/name: quorate
         app.kubernetes.io/instance: "quorate"
       annotations:
-        quorate/config: "d430bc5efb631a2f0b1d4d2a856da540fd651e0b0b4a391cbe13715711f8ab6c" # pods are restarted when it changes
+        quorate/config: "d430bc5efb631a2f0b1d4d2a856da540fd651e0b0b4a391cbe13715711f8ab6c" # restarts the pods when the configuration changes
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -153,23 +154,23 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
             - {name: metrics, containerPort: 26379}
-          # The service learns a moment later than the server that a pod is to stop: until then it sends clients there.
+          # The Service keeps sending clients to a pod for a moment after it is told to stop, so delay the shutdown.
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # The next pod is restarted when this one has its data again, however long that takes: the probe never ends a container.
+          # A rolling update waits until this pod has loaded its data, however long that takes. This probe never kills a container.
           startupProbe:
             httpGet: {path: /ready, port: metrics, scheme: HTTP}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 2000000000
-          # A node that misses a majority is alive: only one that takes no connection for two minutes is restarted.
+          # A node without a majority still counts as alive. It is restarted only if it accepts no connection for two minutes.
           livenessProbe:
             tcpSocket: {port: redis}
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
-          # It can serve or redirect every slot.
+          # A node is ready when it can serve or redirect every slot.
           readinessProbe:
             httpGet: {path: /health, port: metrics, scheme: HTTP}
             periodSeconds: 5

@@ -12,8 +12,9 @@ homepage: https://github.com/quorate/quorate
 license: Apache-2.0
 description: |-
   Strongly consistent store that speaks the Redis protocol
-  To a client it is Redis 7.2. An acknowledged write is on stable storage in a
-  majority of its copies, and every read sees every acknowledged write.
+  Quorate appears to clients as Redis 7.2. A write is acknowledged only after a
+  majority of replicas has it on stable storage, and every read sees every
+  acknowledged write.
 
 contents:
   - {src: "${DIST}/bin/linux-${ARCH}/quorate", dst: /usr/bin/quorate, expand: true, file_info: {mode: 0755}}

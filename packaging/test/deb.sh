@@ -224,7 +224,7 @@ echo "install beside a server that has the port"
 (cd "$root/tmp" && exec "$root/other" >/dev/null) &
 server=$!
 answering
-contains "another server, perhaps redis-server, has port 6379" inside dpkg -i /new.deb
+contains "another server, perhaps redis-server, is using port 6379" inside dpkg -i /new.deb
 contains "Status: install ok installed" inside dpkg -s quorate
 [[ ! -L $wants ]] || die "the service is enabled"
 redis-cli shutdown

@@ -31,8 +31,9 @@ var update = flag.Bool("update", false, "write the plain manifests anew")
 const (
 	chart     = "../quorate"
 	manifests = "../../kubernetes/quorate.yaml"
-	head      = `# Three nodes as one plain server. It is the Helm chart with its defaults, where everything is explained (packaging/helm/quorate/values.yaml).
-# First the passwords, of clients and of the nodes:
+	head      = `# Runs three nodes as one plain server. This file is generated from the Helm chart with its default
+# values, which packaging/helm/quorate/values.yaml explains. The image is not published: see
+# docs/containers.md. Create the passwords for clients and nodes, then apply this file:
 #
 #   kubectl create secret generic quorate --from-literal=password="$(openssl rand -hex 24)" --from-literal=nodes="$(openssl rand -hex 24)"
 #   kubectl apply -f quorate.yaml

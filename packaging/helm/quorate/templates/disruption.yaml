@@ -1,4 +1,4 @@
-# Machines are emptied one after the other.
+# Allows only one pod to be evicted at a time, for example when machines are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -7,7 +7,7 @@ metadata:
     {{- include "quorate.selector" . | nindent 4 }}
     {{- with .Values.metrics.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
-  jobLabel: app.kubernetes.io/name # job="quorate", for which the alerts ask: packaging/quorate.rules.yml
+  jobLabel: app.kubernetes.io/name # gives job="quorate", which the alerts in packaging/quorate.rules.yml select
   selector:
     matchLabels:
       {{- include "quorate.selector" . | nindent 6 }}

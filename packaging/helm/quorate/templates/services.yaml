@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . -}}
-# For clients.
+# The Service that clients connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,7 @@ spec:
   ports:
     - {name: redis, port: 6379, targetPort: redis}
 ---
-# The stable names of the pods, which find each other by them before they are ready.
+# A headless Service that gives the pods stable names, so that they can find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . -}}
-{{- if lt (int .Values.replicas) (int .Values.initialNodes) }}{{ fail "replicas is less than initialNodes: the store begins only when all of those are there" }}{{ end -}}
+{{- if lt (int .Values.replicas) (int .Values.initialNodes) }}{{ fail "replicas is less than initialNodes: the deployment cannot start without all its initial nodes, so set replicas to at least initialNodes" }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,8 +8,8 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  podManagementPolicy: Parallel # the store begins when its first nodes see each other
-  minReadySeconds: 10 # a restarted node catches up with the last writes before the next one is stopped
+  podManagementPolicy: Parallel # the deployment starts only when its initial nodes can reach each other
+  minReadySeconds: 10 # a restarted node catches up on recent writes before the next one is stopped
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -18,7 +18,7 @@ spec:
         {{- include "quorate.selector" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        quorate/config: {{ sha256sum .Values.config | quote }} # pods are restarted when it changes
+        quorate/config: {{ sha256sum .Values.config | quote }} # restarts the pods when the configuration changes
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       automountServiceAccountToken: false
@@ -108,27 +108,27 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
             - {name: metrics, containerPort: 26379}
-          # The service learns a moment later than the server that a pod is to stop: until then it sends clients there.
+          # The Service keeps sending clients to a pod for a moment after it is told to stop, so delay the shutdown.
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # The next pod is restarted when this one has its data again, however long that takes: the probe never ends a container.
+          # A rolling update waits until this pod has loaded its data, however long that takes. This probe never kills a container.
           startupProbe:
             {{- if and .Values.tls.enabled (eq .Values.tls.authClients "yes") }}
-            tcpSocket: {port: redis} # the page wants a certificate, which the kubelet doesn't have
+            tcpSocket: {port: redis} # /ready requires a client certificate, which the kubelet does not have
             {{- else }}
             httpGet: {path: /ready, port: metrics, scheme: {{ ternary "HTTPS" "HTTP" .Values.tls.enabled }}}
             {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 2000000000
-          # A node that misses a majority is alive: only one that takes no connection for two minutes is restarted.
+          # A node without a majority still counts as alive. It is restarted only if it accepts no connection for two minutes.
           livenessProbe:
             tcpSocket: {port: redis}
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
-          # It can serve or redirect every slot.
+          # A node is ready when it can serve or redirect every slot.
           readinessProbe:
             {{- if and .Values.tls.enabled (eq .Values.tls.authClients "yes") }}
             exec:

@@ -1,4 +1,4 @@
-# helm test: a write through the service, on a majority of the disks.
+# "helm test" writes a key through the Service, which succeeds only if a majority of nodes stores it.
 apiVersion: v1
 kind: Pod
 metadata:
