@@ -97,8 +97,8 @@ func configHelp(s *transport.Session, _ [][]byte) {
 	help(s, "CONFIG",
 		"GET <pattern>", "    Return the directives that match <pattern> with their values.",
 		"SET <directive> <value>", "    Set <directive> to <value>.",
-		"RESETSTAT", "    Set the counters of INFO to zero.",
-		"REWRITE", "    Write the configuration in force into its file.")
+		"RESETSTAT", "    Reset the statistics that INFO reports.",
+		"REWRITE", "    Write the current configuration to the configuration file.")
 }
 
 func texts(args [][]byte) []string {

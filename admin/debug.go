@@ -110,25 +110,25 @@ func (a *Admin) debug(s *transport.Session, args [][]byte) {
 		s.Error(strings.NewReplacer("\r", " ", "\n", " ").Replace(string(args[2])))
 	case word(sub, "HELP") && len(args) == 2:
 		help(s, "DEBUG",
-			"DAMAGE <key>", "    Change a bit of a string in the memory of this node, or take another key away, to see that it is found and repaired.",
+			"DAMAGE <key>", "    Flip a bit of a string value, or otherwise delete the key, in this node's memory only, to test detection and repair.",
 			"DIGEST", "    Return a digest of the dataset of the replicas on this node.",
 			"DIGEST-VALUE <key> [<key> ...]", "    Return digests of the values of keys.",
 			"ERROR <string>", "    Reply with an error.",
 			"LOADAOF", "    The same as RELOAD.",
 			"LOG <message>", "    Write <message> to the server's log.",
-			"OBJECT <key>", "    Return how the value of a key is held.",
+			"OBJECT <key>", "    Return low-level information about a key's value.",
 			"POPULATE <count> [<prefix>] [<size>]", "    Write <count> strings, through the log.",
 			"PROTOCOL <type>", "    Reply with a value of a type of the protocol: string, integer, double, bignum, null, array, set, map, attrib,",
 			"    push, verbatim, true or false.",
-			"PAUSE-CRON <0|1>", "    1 stops the closing of idle and slow clients and the deletion of expired keys that nobody asks for.",
-			"QUICKLIST-PACKED-THRESHOLD <size>", "    Have elements of lists from <size> on in nodes of their own. 0: only those that no node takes.",
+			"PAUSE-CRON <0|1>", "    With 1, stop closing idle and slow clients, and stop deleting expired keys in the background.",
+			"QUICKLIST-PACKED-THRESHOLD <size>", "    Store list elements of at least <size> bytes in separate list nodes. With 0, only those too large for a regular node.",
 			"RELOAD [MERGE] [NOFLUSH] [NOSAVE]", "    Write the dataset of the replicas on this node as RDB and read it back, or with NOSAVE load the file at dir/dbfilename.",
-			"    NOFLUSH without MERGE is an error if there is any.",
-			"SET-ACTIVE-EXPIRE <0|1>", "    Turn the deletion of expired keys that nobody asks for off or on.",
+			"    NOFLUSH without MERGE is an error if the dataset is not empty.",
+			"SET-ACTIVE-EXPIRE <0|1>", "    Disable or enable the background deletion of expired keys.",
 			"SET-DISABLE-DENY-SCRIPTS <0|1>", "    1 lets scripts call commands that are not allowed from scripts, where they can run there.",
-			"SLEEP <seconds>", "    Keep this connection waiting.",
-			"STEPDOWN", "    Transfer the leadership of every shard that this node leads, to test how clients handle an election.",
-			"STRINGMATCH-LEN <length> <pattern>", "    Match <length> times the letter a against a pattern.")
+			"SLEEP <seconds>", "    Block this connection for <seconds>.",
+			"STEPDOWN", "    Hand over all of this node's primary roles, to test how clients handle an election.",
+			"STRINGMATCH-LEN <length> <pattern>", "    Match a string of <length> letters 'a' against a pattern.")
 	default:
 		name, _, _ := strings.Cut(string(sub), "\x00") // Redis prints it so
 		s.Error("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try DEBUG HELP.")

@@ -77,8 +77,8 @@ func (a *Admin) latencyHistogram(s *transport.Session, args [][]byte) {
 
 func latencyHelp(s *transport.Session, _ [][]byte) {
 	help(s, "LATENCY",
-		"DOCTOR", "    Report on all events.",
-		"GRAPH <event>", "    Draw the samples of an event.",
+		"DOCTOR", "    Return a human-readable latency report.",
+		"GRAPH <event>", "    Return an ASCII graph of an event's latency samples.",
 		"HISTORY <event>", "    Return the samples of an event: time and milliseconds.",
 		"LATEST", "    Return the latest sample of every event.",
 		"RESET [<event> ...]", "    Delete the samples of events (default: all).",

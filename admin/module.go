@@ -45,8 +45,8 @@ func (a *Admin) moduleLoad(s *transport.Session, args [][]byte) {
 
 func moduleHelp(s *transport.Session, _ [][]byte) {
 	help(s, "MODULE",
-		"LIST", "    List the modules: none.",
-		"LOAD <path> [<arg> ...]", "    Refused.",
-		"LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]", "    Refused.",
-		"UNLOAD <name>", "    Refused.")
+		"LIST", "    Return an empty list, because modules are not supported.",
+		"LOAD <path> [<arg> ...]", "    Not supported.",
+		"LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]", "    Not supported.",
+		"UNLOAD <name>", "    Not supported.")
 }

@@ -32,21 +32,21 @@ func (s *sentinel) ownCommands() []*transport.Command {
 }
 
 var sentinelHelp = []string{
-	"CKQUORUM <master-name>", "    Say whether a majority of the nodes answers.",
+	"CKQUORUM <master-name>", "    Check whether a majority of the nodes is reachable.",
 	"CONFIG GET <param>", "    Show how this node announces itself.",
-	"DEBUG", "    Show times, in milliseconds.",
-	"FAILOVER <master-name>", "    Give the leadership to another node.",
-	"FLUSHCONFIG", "    Nothing has to be done: what is to be kept is on the disk.",
-	"GET-MASTER-ADDR-BY-NAME <master-name>", "    Return host and port of the node that leads.",
-	"INFO-CACHE <master-name> [<master-name> ...]", "    List the nodes. Their INFO isn't kept.",
-	"IS-MASTER-DOWN-BY-ADDR <ip> <port> <current-epoch> <runid>", "    Say whether the node at an address leads and doesn't answer.",
-	"MASTER <master-name>", "    Describe the node that leads.",
-	"MASTERS", "    Describe it under each name of the service.",
-	"MONITOR <name> <ip> <port> <quorum>", "    Give the service a name. Address and quorum aren't used.",
+	"DEBUG", "    Show the timing parameters, in milliseconds.",
+	"FAILOVER <master-name>", "    Make another node the primary.",
+	"FLUSHCONFIG", "    Has no effect, because the state is already on disk.",
+	"GET-MASTER-ADDR-BY-NAME <master-name>", "    Return the host and port of the primary.",
+	"INFO-CACHE <master-name> [<master-name> ...]", "    List the nodes. Their INFO output is not cached.",
+	"IS-MASTER-DOWN-BY-ADDR <ip> <port> <current-epoch> <runid>", "    Check whether the node at an address is the primary and is unreachable.",
+	"MASTER <master-name>", "    Describe the primary.",
+	"MASTERS", "    Describe the primary once for each service name.",
+	"MONITOR <name> <ip> <port> <quorum>", "    Add a service name. The address and quorum are ignored.",
 	"MYID", "    Return this node's ID.",
 	"PENDING-SCRIPTS", "    Return an empty list: no scripts are called.",
-	"REPLICAS <master-name>", "    Describe the nodes that follow.",
-	"RESET <pattern>", "    Forget the nodes that are gone. One that comes back joins the others anew.",
+	"REPLICAS <master-name>", "    Describe the replicas.",
+	"RESET <pattern>", "    Forget unreachable nodes. If one comes back, it joins as a new node.",
 	"SENTINELS <master-name>", "    Describe the other nodes as Sentinels.",
 }
 

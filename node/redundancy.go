@@ -115,7 +115,7 @@ func (p *Placement) Redundancy() Redundancy {
 	case a.err != nil:
 		return Redundancy{Reason: strings.ReplaceAll(a.err.Error(), "\n", "; ")} // it stands in one line
 	case a.Version < p.n.Map().Version:
-		return Redundancy{Reason: "the cluster has just changed"}
+		return Redundancy{Reason: "the cluster's configuration has just changed"}
 	default:
 		return Redundancy{Known: true, Complete: a.Lacks == "", Reason: a.Lacks}
 	}
@@ -154,7 +154,7 @@ func (p *Placement) redundancyLoop() {
 func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswer, error) {
 	c := p.n.Control()
 	if p.n.isDisplaced() {
-		return nil, errors.New("another cluster serves in this node's place: the log says why")
+		return nil, errors.New("this node has been superseded by another cluster: see its log for the reason")
 	}
 	if c == nil {
 		return nil, errors.New("this node belongs to no cluster yet")
@@ -175,7 +175,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	defer cancel()
 	a := &redundancyAnswer{}
 	if err := p.n.call(ctx, id, addr, svcRedundancy, report, a); err != nil {
-		return nil, fmt.Errorf("the leader of the control group, %s, doesn't say: %w", addr, err)
+		return nil, fmt.Errorf("cannot get the status from the leader of the control group, %s: %w", addr, err)
 	}
 	r.sent, r.to, r.at = report, id, time.Now()
 	return a, nil
@@ -259,18 +259,18 @@ func lacks(m *slots.Map, members []raft.Server, answers map[string]store.Status,
 		id := string(s.ID)
 		node := m.Nodes[slots.NodeOf(id)]
 		if node == nil || !slices.Contains(nodes, id) {
-			return "a node that was replaced still has its vote"
+			return "a replaced node is still a voter"
 		}
 		switch st, ok := answers[id]; {
 		case !ok:
-			return node.Addr() + " doesn't answer"
+			return node.Addr() + " is not responding"
 		case st.Term != term || st.LastIndex < committed:
-			return node.Addr() + " is behind"
+			return node.Addr() + " has not caught up"
 		}
 		voting++
 	}
 	if voting < voters {
-		return fmt.Sprintf("%d of %d voters", voting, voters)
+		return fmt.Sprintf("only %d of %d voters", voting, voters)
 	}
 	return ""
 }

@@ -131,7 +131,7 @@ func lacking(m *slots.Map, groups map[uint32]groupReport, why []string) string {
 	for _, id := range append([]uint32{controlGroup}, m.GroupIDs()...) {
 		switch g, ok := groups[id]; {
 		case !ok:
-			why = append(why, fmt.Sprintf("group %d: no leader has reported", id))
+			why = append(why, fmt.Sprintf("group %d: no leader has reported its status", id))
 		case g.Lacks != "":
 			why = append(why, fmt.Sprintf("group %d: %s", id, g.Lacks))
 		}

@@ -11,7 +11,7 @@ import (
 // Large values of a transaction over several groups go ahead of the entry that needs them (fsm/lending_large.go).
 
 // errRefused says that a group has no use for a value: its transaction can't run any more.
-var errRefused = errors.New("the transaction of a large value is over")
+var errRefused = errors.New("the transaction that this large value belongs to has ended")
 
 // bring has the large values of keys grow in this group, and returns the keys as the entry names them that comes next. lender is who has lent them, 0 if
 // this group has.

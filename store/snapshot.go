@@ -280,7 +280,7 @@ func (s *groupSnapshot) Release() {
 // fails, the process ends.
 func (sn *Snapshots) Reload() (err error) {
 	if sn.g.opt.Replica.Files.Temp == nil {
-		return errors.New("there is no directory for a file")
+		return errors.New("no directory is available for temporary files")
 	}
 	f, err := sn.g.opt.Replica.Files.Temp()
 	if err != nil {

@@ -147,7 +147,7 @@ func (w *Witness) refresh(damaged bool) error {
 	case next.Index > applied:
 		return errNotDue // this replica is behind, and its leader is about to change that
 	case damaged && next.Index < have.Index:
-		return fmt.Errorf("the newest snapshot of %s ends at entry %d and the log here begins behind %d", from, next.Index, have.Index)
+		return fmt.Errorf("the newest snapshot of %s ends at entry %d but this node's log begins after entry %d", from, next.Index, have.Index)
 	case damaged:
 	case next.Index <= have.Index, next.Index-have.Index < applied-next.Index && behind < busyLogs*w.opt.SnapshotBytes:
 		return errNotDue // a data node is about to take one that is worth more
@@ -182,7 +182,7 @@ func (w *Witness) choose() (from SnapshotSource, newest *raft.SnapshotMeta) {
 		meta, err := s.Newest(ctx)
 		cancel()
 		if err != nil {
-			w.log.Debug("a data node doesn't report its snapshots", "node", s, "error", err)
+			w.log.Debug("cannot get the list of snapshots from a data node", "node", s, "error", err)
 			continue
 		}
 		if meta != nil && (newest == nil || meta.Index > newest.Index) {

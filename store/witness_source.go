@@ -135,7 +135,7 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 			return nil, err
 		}
 		if all, err := store.List(); err != nil || len(all) == 0 || all[0].ID != id { // also a path
-			return nil, errors.Join(err, errors.New("it isn't the newest"))
+			return nil, errors.Join(err, errors.New("the requested snapshot is not the newest"))
 		}
 		meta, r, err := store.Open(id)
 		if err != nil {
@@ -144,7 +144,7 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 		f.id, f.size, f.r = id, meta.Size, r
 	}
 	if offset < 0 || offset >= f.size {
-		return nil, fmt.Errorf("it has %d bytes and not %d", f.size, offset)
+		return nil, fmt.Errorf("the snapshot has %d bytes, so offset %d is out of range", f.size, offset)
 	}
 	if _, err := io.CopyN(io.Discard, f.r, offset-f.at); err != nil { // this process has been started since the last part
 		return nil, err
@@ -156,7 +156,7 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 	f.at, f.last = offset+int64(len(part)), part
 	if f.at == f.size {
 		if n, err := f.r.Read(make([]byte, 1)); n != 0 || err != io.EOF { // where its checksum is compared
-			return nil, fmt.Errorf("it doesn't end where it should: %w", err)
+			return nil, fmt.Errorf("the snapshot failed the size or checksum check at its end: %w", err)
 		}
 	}
 	return part, nil

@@ -26,7 +26,7 @@ func TestManagerMisused(t *testing.T) {
 		"adopt 127.0.0.1:6379":                                     "--name is missing",
 		"node maintenance 2":                                       "missing argument on|off",
 		"copy move 101":                                            "--to MACHINE is required",
-		"copy failover x":                                          "isn't the number of a shard",
+		"copy failover x":                                          `invalid shard ID "x"`,
 		"sso set":                                                  "where NAME is one of issuer",
 		"sso test ann":                                             "sso test: unexpected argument",
 		"group create a --dn x":                                    "--role is missing",

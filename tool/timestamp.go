@@ -73,7 +73,7 @@ func parseTimestampIn(text string, local *time.Location) (time.Time, error) {
 			return wall.Add(-offset), nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%.80q isn't a time: write %s", text, timestampExamples)
+	return time.Time{}, fmt.Errorf("invalid time %.80q: use %s", text, timestampExamples)
 }
 
 // digits returns the value of digits that a pattern has matched, or 0 for an empty match.

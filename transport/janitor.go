@@ -61,7 +61,7 @@ func (s janitor) tidy(now time.Time) {
 			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load())))
 			switch {
 			case stall > 0 && still >= stall:
-				s.evict(c, overOutput, "client doesn't read its replies")
+				s.evict(c, overOutput, "client is not reading its replies")
 			case soft > 0 && pending > soft && blocked >= softTime:
 				s.evict(c, overOutput, "output buffer soft limit")
 			default:

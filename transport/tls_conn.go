@@ -52,7 +52,7 @@ func (nothing) Error() string   { return "nothing has arrived" }
 func (nothing) Timeout() bool   { return true }
 func (nothing) Temporary() bool { return true }
 
-var errNotReady = errors.New("the handshake isn't done")
+var errNotReady = errors.New("the TLS handshake is not complete")
 
 func newTLSConn(c net.Conn, config *tls.Config, byName bool) *tlsConn {
 	w := &wire{Conn: nonblock.Together(c)}

@@ -39,7 +39,7 @@ func warnOfSystem(root string, s *config.Settings, log hclog.Logger) {
 		log.Warn(fmt.Sprintf("WARNING: The TCP backlog setting of %d cannot be enforced because /proc/sys/net/core/somaxconn is set to the lower value of %d.", s.TCPBacklog, most))
 	}
 	if mode, ok := systemNumber(root, "proc/sys/vm/overcommit_memory"); ok && mode == 2 {
-		log.Warn("vm.overcommit_memory is 2: the system may refuse memory while there is some, which ends the server. " +
+		log.Warn("vm.overcommit_memory is 2: the system may refuse allocations even though memory is free, which crashes the server. " +
 			"To fix this issue add 'vm.overcommit_memory = 0' to /etc/sysctl.conf and run the command 'sysctl vm.overcommit_memory=0'.")
 	}
 	if s.MaxMemory > 0 && s.MaxMemory < 1<<20 {

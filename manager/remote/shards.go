@@ -39,7 +39,7 @@ func ShardIDs(words []string) (ids []int, err error) {
 	for _, word := range words {
 		id, err := strconv.Atoi(strings.TrimPrefix(word, "redis:"))
 		if err != nil || id < 1 {
-			return nil, fmt.Errorf("%q isn't the number of a shard, such as 101: status shows them", Clean(word))
+			return nil, fmt.Errorf("invalid shard ID %q: expected a number, such as 101, as shown by status", Clean(word))
 		}
 		ids = append(ids, id)
 	}

@@ -52,7 +52,7 @@ func (t *Table) Sort(columns ...string) error {
 	for _, name := range columns {
 		i := slices.Index(t.Columns, strings.ToUpper(name))
 		if i < 0 {
-			return fmt.Errorf("there is no column %s to sort by, but %s", Clean(name), strings.Join(t.Columns, ", "))
+			return fmt.Errorf("cannot sort by unknown column %s: expected one of %s", Clean(name), strings.Join(t.Columns, ", "))
 		}
 		by = append(by, i)
 	}

@@ -88,9 +88,9 @@ func unknown(all []*command, words []string) error {
 	for n := len(words); n >= 0; n-- {
 		if next := following(all, words[:n]); len(next) > 0 {
 			if n == len(words) {
-				return fmt.Errorf("there is more to type: %s", strings.Join(next, ", "))
+				return fmt.Errorf("incomplete command: expected one of %s", strings.Join(next, ", "))
 			}
-			return fmt.Errorf("instead of %q type %s", remote.Clean(words[n]), strings.Join(next, ", "))
+			return fmt.Errorf("unknown word %q: expected one of %s", remote.Clean(words[n]), strings.Join(next, ", "))
 		}
 	}
 	return errors.New("type help") // never: there are always commands
@@ -109,7 +109,7 @@ func (c *command) parseKeys(words []string) (map[string][]string, error) {
 	for i := 0; i < len(words); {
 		k := c.key(words[i])
 		if k == nil {
-			return nil, fmt.Errorf("%q isn't known there. Type %s", remote.Clean(words[i]), c.usage())
+			return nil, fmt.Errorf("unknown argument %q. Usage: %s", remote.Clean(words[i]), c.usage())
 		}
 		i++
 		end := min(i+max(k.values, 0), len(words))
@@ -117,11 +117,11 @@ func (c *command) parseKeys(words []string) (map[string][]string, error) {
 			end++
 		}
 		if end == i && k.values != 0 {
-			return nil, fmt.Errorf("the value of %s is missing. Type %s", k.name, c.usage())
+			return nil, fmt.Errorf("the value of %s is missing. Usage: %s", k.name, c.usage())
 		}
 		for _, v := range words[i:end] {
 			if k.of != nil && !slices.Contains(k.of, v) {
-				return nil, fmt.Errorf("%s can be %s here, not %q", k.name, strings.Join(k.of, ", "), remote.Clean(v))
+				return nil, fmt.Errorf("invalid value %q for %s: expected one of %s", remote.Clean(v), k.name, strings.Join(k.of, ", "))
 			}
 		}
 		values[k.name] = append(values[k.name], words[i:end]...)

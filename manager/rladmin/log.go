@@ -17,7 +17,7 @@ func events(c *call) error {
 	if text := c.value("last"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			return fmt.Errorf("last: %.40q isn't a number above 0", text)
+			return fmt.Errorf("invalid value %.40q for last: expected a positive number", text)
 		}
 		most = n
 	}

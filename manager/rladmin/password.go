@@ -17,11 +17,11 @@ func resetPassword(c *call) error {
 		return err
 	}
 	if password != again {
-		return errors.New("the two passwords are different: nothing has changed")
+		return errors.New("the passwords do not match: the password was not changed")
 	}
 	if err := c.Client.SetPassword(c, c.words[0], "", password); err != nil {
 		return err
 	}
-	c.say("%s has another password\n", remote.Clean(c.words[0]))
+	c.say("Changed the password of %s\n", remote.Clean(c.words[0]))
 	return nil
 }

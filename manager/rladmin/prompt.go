@@ -37,7 +37,7 @@ func (s *Shell) Prompt(ctx context.Context) error {
 		words, err := config.Split(line)
 		switch {
 		case err != nil:
-			fmt.Fprintln(s.Out, "ERROR: a quote isn't closed, or ends within a word")
+			fmt.Fprintln(s.Out, "ERROR: a quote is not closed, or is closed in the middle of a word")
 		case len(words) == 0:
 		case words[0] == "exit" || words[0] == "quit":
 			return nil
@@ -89,7 +89,7 @@ func (s *Shell) secret(ctx context.Context, question string) (string, error) {
 	if err != nil {
 		text, err := await(ctx, s.line)
 		if errors.Is(err, io.EOF) {
-			err = errors.New("there is no terminal to ask at, and standard input has ended")
+			err = errors.New("cannot prompt for input: there is no terminal, and standard input is at its end")
 		}
 		return text, err
 	}

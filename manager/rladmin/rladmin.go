@@ -50,12 +50,12 @@ func (s *Shell) Run(ctx context.Context, words []string) error {
 // next has for refusals of managers what to type here.
 var next = map[string]string{
 	"node_not_in_cluster": "cluster create name cluster.local username <email> password <password>, or cluster join nodes <ip> username <email> password <password>",
-	"access_denied":       "give username and password of an administrator of that cluster",
-	"db_not_found":        "status databases shows which there are",
-	"node_not_found":      "status nodes shows which there are",
-	"shard_not_exist":     "status shards shows which there are",
-	"shard_is_slave":      "status shards shows which are masters",
-	"invalid_param":       "info db and info cluster show the names",
+	"access_denied":       "give the username and password of an administrator of that cluster",
+	"db_not_found":        "run status databases to list the databases",
+	"node_not_found":      "run status nodes to list the nodes",
+	"shard_not_exist":     "run status shards to list the shards",
+	"shard_is_slave":      "run status shards to see which shards are masters",
+	"invalid_param":       "run info db or info cluster to see the field names",
 }
 
 func explained(err error) error {

@@ -32,7 +32,7 @@ func failover(c *call) error {
 			return err
 		}
 		if slices.ContainsFunc(databases, func(id int) bool { return id != d.ID }) {
-			return fmt.Errorf("not all of these shards are of db:%d: status shards shows whose they are", d.ID)
+			return fmt.Errorf("not all of these shards belong to db:%d: run status shards to see each shard's database", d.ID)
 		}
 	}
 	if err := c.Client.MoveShards(c, "failover", remote.Shift{Shards: ids}, databases, quiet); err != nil {
@@ -91,9 +91,9 @@ func (c *call) chosenShards(v *remote.View) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		return listed(v, fmt.Sprintf("db:%d has no master now", d.ID), func(s *remote.Shard) bool { return s.Database == d.ID && s.Role == "master" })
+		return listed(v, fmt.Sprintf("db:%d currently has no master", d.ID), func(s *remote.Shard) bool { return s.Database == d.ID && s.Role == "master" })
 	}
-	return nil, errors.New("type shard <id>..., node <id> all_shards or db <id> all_master_shards, and then target_node <id>")
+	return nil, errors.New("specify shard <id>..., node <id> all_shards or db <id> all_master_shards, and then target_node <id>")
 }
 
 func listed(v *remote.View, none string, of func(*remote.Shard) bool) ([]int, error) {

@@ -28,33 +28,34 @@ var commands []*command
 
 func init() { // help shows the list that it is in
 	commands = []*command{
-		{"status", filter, "shows machines, databases, endpoints and shards", status},
-		{"status nodes|databases|endpoints|shards", filter, "shows one of these", status},
-		{"cluster create", slices.Concat([]key{one("name")}, login, place), "makes a cluster of this machine", createCluster},
-		{"cluster join", slices.Concat([]key{list("nodes")}, login, place), "adds this machine to a cluster", joinCluster},
-		{"cluster recover", []key{{name: "yes"}}, "says how the cluster would go on without machines that are gone for good; yes: does it", recoverCluster},
-		{"cluster reset_password <email>", nil, "asks for another password of an administrator", resetPassword},
-		{"cluster master", nil, "says which machine leads the managers", master},
-		{"info cluster", nil, "shows settings", info("/v1/cluster")},
-		{"info db", nil, "shows those of all databases", info("/v1/bdbs")},
-		{"info db <id>", nil, "shows those of one", infoDatabase},
-		{"info node", nil, "shows all machines", info("/v1/nodes")},
-		{"info node <id>", nil, "shows one", infoNode},
-		{"tune db <id> <field> <value>", nil, "changes a database, by the names that info shows", tuneDatabase},
-		{"tune cluster replace_after <seconds>", nil, "sets after which time others take over from a machine that is away; 0: never", tuneCluster("replace_after")},
-		{"tune cluster login_lockout_threshold <number>", nil, "sets after how many wrong passwords a name is locked; 0: never", tuneCluster("login_lockout_threshold")},
-		{"tune cluster login_lockout_counter_reset_after <seconds>", nil, "sets how long they count", tuneCluster("login_lockout_counter_reset_after")},
-		{"tune cluster login_lockout_duration <seconds>", nil, "sets for how long; 0: until quorate manager unlock", tuneCluster("login_lockout_duration")},
-		{"tune cluster <field> <value>", nil, "changes another setting of the cluster, by the names that info shows", configureCluster("Finished successfully")},
-		{"cluster config <field> <value>", nil, "does the same: cluster config password_complexity enabled", configureCluster("Cluster configured successfully")},
-		{"placement db <id> dense|sparse", nil, "puts a database's primaries on few machines or on many", placeDatabase},
-		{"node <id> maintenance_mode on|off", nil, "keeps databases away from a machine for a while", maintain},
-		{"node <id> remove", nil, "has a machine leave the cluster", remove},
-		{"failover", []key{one("db"), list("shard"), {name: "immediate"}}, "has another copy of a shard take over", failover},
-		{"migrate", []key{list("shard"), one("node"), one("db"), {name: "all_shards"}, {name: "all_master_shards"}, one("target_node")}, "has shards go to another machine", migrate},
-		{"recover", []key{one("db"), {name: "all"}, {name: "list"}}, "isn't needed", refuse("databases come back together with the cluster: type cluster recover")},
-		{"log", []key{one("last")}, "shows what has happened, and who wanted it; last: so many events", events},
-		{"help", nil, "shows this", help},
+		{"status", filter, "Show the status of machines, databases, endpoints and shards.", status},
+		{"status nodes|databases|endpoints|shards", filter, "Show only one of these tables.", status},
+		{"cluster create", slices.Concat([]key{one("name")}, login, place), "Create a cluster with this machine as its first member.", createCluster},
+		{"cluster join", slices.Concat([]key{list("nodes")}, login, place), "Add this machine to an existing cluster.", joinCluster},
+		{"cluster recover", []key{{name: "yes"}}, "Show a plan to recover from the permanent loss of machines. With yes, carry it out.", recoverCluster},
+		{"cluster reset_password <email>", nil, "Prompt for a new password for an administrator.", resetPassword},
+		{"cluster master", nil, "Show which machine is the managers' leader.", master},
+		{"info cluster", nil, "Show the cluster's settings.", info("/v1/cluster")},
+		{"info db", nil, "Show the settings of all databases.", info("/v1/bdbs")},
+		{"info db <id>", nil, "Show the settings of one database.", infoDatabase},
+		{"info node", nil, "Show details of all machines.", info("/v1/nodes")},
+		{"info node <id>", nil, "Show details of one machine.", infoNode},
+		{"tune db <id> <field> <value>", nil, "Change a database setting. The command info db lists the field names.", tuneDatabase},
+		{"tune cluster replace_after <seconds>", nil, "Set how long a machine may be down before others take over its replicas. 0 means never.", tuneCluster("replace_after")},
+		{"tune cluster login_lockout_threshold <number>", nil, "Set the number of wrong passwords after which a user name is locked. 0 disables lockout.", tuneCluster("login_lockout_threshold")},
+		{"tune cluster login_lockout_counter_reset_after <seconds>", nil, "Set how long wrong passwords count toward the lockout threshold.", tuneCluster("login_lockout_counter_reset_after")},
+		{"tune cluster login_lockout_duration <seconds>", nil, "Set how long a lockout lasts. With 0, it lasts until you run quorate manager unlock.", tuneCluster("login_lockout_duration")},
+		{"tune cluster <field> <value>", nil, "Change any other cluster setting. The command info cluster lists the field names.", configureCluster("Finished successfully")},
+		{"cluster config <field> <value>", nil, "Change a cluster setting, for example: cluster config password_complexity enabled", configureCluster("Cluster configured successfully")},
+		{"placement db <id> dense|sparse", nil, "Place a database's primaries on few machines (dense) or spread them out (sparse).", placeDatabase},
+		{"node <id> maintenance_mode on|off", nil, "Temporarily move databases off a machine (on), or allow them there again (off).", maintain},
+		{"node <id> remove", nil, "Remove a machine from the cluster.", remove},
+		{"failover", []key{one("db"), list("shard"), {name: "immediate"}}, "Make another replica the primary of each given shard.", failover},
+		{"migrate", []key{list("shard"), one("node"), one("db"), {name: "all_shards"}, {name: "all_master_shards"}, one("target_node")}, "Move shards to another machine.", migrate},
+		{"recover", []key{one("db"), {name: "all"}, {name: "list"}}, "Not needed: cluster recover also recovers the databases.",
+			refuse("databases are recovered together with the cluster: run cluster recover")},
+		{"log", []key{one("last")}, "Show the event log, with the user who requested each change. last limits the number of events.", events},
+		{"help", nil, "Show this help.", help},
 		{"?", nil, "", help},
 	}
 }
@@ -75,7 +76,7 @@ func Help() string {
 			fmt.Fprintf(&text, "%s\n    %s\n", one.usage(), one.help)
 		}
 	}
-	text.WriteString("exit\n    ends the prompt; Ctrl-D does, too\n")
+	text.WriteString("exit\n    Leave the interactive prompt. You can also press Ctrl-D.\n")
 	return text.String()
 }
 
@@ -94,7 +95,7 @@ func status(c *call) (err error) {
 		f.Database = d.ID
 	}
 	if len(f.Sort) > 0 && f.Section == "" {
-		return errors.New("sort belongs to one table, such as status databases sort NAME")
+		return errors.New("sort requires a single table, as in: status databases sort NAME")
 	}
 	v, err := c.Client.Look(c)
 	if err != nil {
@@ -107,7 +108,7 @@ func status(c *call) (err error) {
 func nodeID(text string) (int, error) {
 	id, err := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(text, "*"), "node:"))
 	if err != nil || id < 1 {
-		return 0, fmt.Errorf("%q isn't the number of a node, such as 1", remote.Clean(text))
+		return 0, fmt.Errorf("invalid node ID %q: expected a number, such as 1", remote.Clean(text))
 	}
 	return id, nil
 }
@@ -162,7 +163,7 @@ func recoverCluster(c *call) error {
 	}
 	c.say("%s\n", r.Describe())
 	if r.Needed && !c.has("yes") {
-		c.say("Nothing has changed: cluster recover yes does it\n")
+		c.say("Nothing was changed. To carry out this plan, run: cluster recover yes\n")
 	}
 	if !r.Needed || !c.has("yes") {
 		return nil
@@ -181,7 +182,7 @@ func master(c *call) error {
 			return nil
 		}
 	}
-	return errors.New("no machine leads: status nodes shows which are up")
+	return errors.New("the cluster has no master node: run status nodes to see which nodes are up")
 }
 
 // info shows what the API answers at a path, which is an object or a list of them.
@@ -270,7 +271,7 @@ func tuneCluster(field string) func(*call) error {
 	return func(c *call) error {
 		n, err := strconv.Atoi(c.words[0])
 		if err != nil {
-			return fmt.Errorf("%q isn't a number", remote.Clean(c.words[0]))
+			return fmt.Errorf("invalid value %q: expected a number", remote.Clean(c.words[0]))
 		}
 		if err := c.Client.Ask(c, http.MethodPut, "/v1/cluster", map[string]int{field: n}, nil); err != nil {
 			return err

@@ -18,7 +18,7 @@ import (
 //	loan         number, values
 
 // errMalformed is returned for a message of another node that makes no sense here.
-var errMalformed = errors.New("malformed message about keys on loan")
+var errMalformed = errors.New("malformed cross-shard transaction message")
 
 // Kinds of answers: these, or an error's code.
 const (

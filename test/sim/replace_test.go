@@ -92,7 +92,7 @@ func TestCompleteOrNot(t *testing.T) {
 			c.crash(away)
 			c.wait("all know that a node is away", 3*time.Second, func() bool {
 				for i := range 7 {
-					if i != away && !strings.Contains(c.nodeAt(i).Placement.Redundancy().Reason, c.members[away].name+":7000 doesn't answer") {
+					if i != away && !strings.Contains(c.nodeAt(i).Placement.Redundancy().Reason, c.members[away].name+":7000 is not responding") {
 						return false
 					}
 				}

@@ -104,7 +104,7 @@ func (t *taking) take(ctx context.Context, o TakeOptions) (m *Manifest, err erro
 		if !errors.Is(err, errMoving) || attempt == attempts {
 			break
 		}
-		show.say("%v: beginning anew", err)
+		show.say("%v: starting over", err)
 		t.drop()
 	}
 	defer t.drop()

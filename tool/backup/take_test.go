@@ -102,7 +102,7 @@ func TestTakeMoved(t *testing.T) {
 	}
 	dir := t.TempDir()
 	m, said, err := take(t, f, filepath.Join(dir, "a"))
-	if err != nil || m.Keys != 2 || asked != 4 || !strings.Contains(said, "beginning anew") {
+	if err != nil || m.Keys != 2 || asked != 4 || !strings.Contains(said, "starting over") {
 		t.Fatalf("%v: %+v, asked %d times\n%s", err, m, asked, said)
 	}
 	moves = 100

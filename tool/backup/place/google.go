@@ -40,7 +40,7 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 		RefreshToken string `json:"refresh_token"`
 	}
 	if json.Unmarshal(text, &key) != nil { // its error may have a part of the text
-		return nil, fmt.Errorf("%s isn't JSON", path)
+		return nil, fmt.Errorf("%s is not valid JSON", path)
 	}
 	if key.TokenURL == "" {
 		key.TokenURL = googleTokenURL
