@@ -51,7 +51,7 @@ func TestResetPassword(t *testing.T) {
 		return f
 	}
 	words := strings.Fields("cluster reset_password a@b.c")
-	for lines, want := range map[string]string{"redis456\nredis457\n": "different", "redis456\n": "has ended", "": "has ended"} {
+	for lines, want := range map[string]string{"redis456\nredis457\n": "do not match", "redis456\n": "input is at its end", "": "input is at its end"} {
 		if err := (&Shell{Client: c, Out: io.Discard, In: typed(lines)}).Run(t.Context(), words); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q in it", lines, err, want)
 		}
@@ -60,7 +60,7 @@ func TestResetPassword(t *testing.T) {
 		t.Error(err)
 	}
 	var out strings.Builder
-	if err := (&Shell{Client: c, Out: &out, In: typed("cluster reset_password a@b.c\nredis 789\nredis 789\nhelp\n")}).Prompt(t.Context()); err != nil || !strings.Contains(out.String(), "another password\nstatus") {
+	if err := (&Shell{Client: c, Out: &out, In: typed("cluster reset_password a@b.c\nredis 789\nredis 789\nhelp\n")}).Prompt(t.Context()); err != nil || !strings.Contains(out.String(), "Changed the password of a@b.c\nstatus") {
 		t.Errorf("%v: %q", err, out.String())
 	}
 	if got := strings.Join(asked, ", "); got != "PUT /v1/users/password a@b.c redis456, PUT /v1/users/password a@b.c redis 789" {

@@ -10,7 +10,7 @@ var pairs = []struct{ file, fact, other, same string }{
 	// Versions.
 	{"README.md", `You need Go (\d+\.\d+)`, "go.mod", `(?m)^go (\d+\.\d+)`},
 	{"README.md", `To a client it is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
-	{"packaging/linux/nfpm.yaml", `To a client it is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
+	{"packaging/linux/nfpm.yaml", `Quorate appears to clients as Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
 	{"packaging/pages/quorate.1.tmpl", `To a client Quorate is Redis (\d+\.\d+)`, "internal/version/version.go", `const Redis = "(\d+\.\d+)`},
 	{"docs/divergence.md", `says that it is Redis (\d+\.\d+\.\d+)`, "internal/version/version.go", `const Redis = "(.*)"`},
 	{"packaging/helm/quorate/Chart.yaml", `(?m)^version: (.*)$`, "internal/version/version.go", `const Number = "(.*)"`},
