@@ -134,7 +134,7 @@ func promoteTwo(w *World, e Event) error {
 	})
 }
 
-var announcement = regexp.MustCompile(`acknowledged before (\S+)\.`)
+var announcement = regexp.MustCompile(`acknowledged before (\S+) are here\.`)
 
 // takeOver cuts links, has regions take over, and notes in the history what may be lost.
 func (w *World) takeOver(cut func(home int) (heirs []int, err error)) error {
