@@ -32,6 +32,24 @@ type preference struct {
 	node string
 	led  bool // it has been seen to
 	away bool // it has been unreachable or marked as failed since then
+
+	slowSince time.Time // when it was first refused the group because of its slow disk
+	measured  time.Time // when it was last sent an empty entry for that reason
+}
+
+// measureAgain makes the preferred node of a group write an empty entry, which updates its write
+// time. Without that, a node whose last writes were slow, for example while it caught up, would
+// never lead an idle group again. The interval grows while the disk stays slow.
+func (r *returning) measureAgain(g *store.Group) {
+	p := r.groups[g.ID()]
+	if p.slowSince.IsZero() {
+		p.slowSince = time.Now()
+	}
+	if time.Since(p.measured) >= min(max(time.Since(p.slowSince)/4, slowFor), 10*slowPause) {
+		p.measured = time.Now()
+		g.Spread()
+	}
+	r.groups[g.ID()] = p
 }
 
 // returnPause is the part of Options.SpreadAfter that lies between two groups that a node gives back.
@@ -53,7 +71,7 @@ func (r *returning) look(n *core, m *slots.Map) {
 			p = preference{node: mg.Preferred}
 		}
 		if leader, _ := g.Leader(); leader == p.node {
-			p.led, p.away = true, false
+			p.led, p.away, p.slowSince = true, false, time.Time{}
 		}
 		if node := m.Nodes[p.node]; p.led && (node == nil || node.Failed || !n.mux.Up(p.node)) {
 			p.away = true
@@ -104,6 +122,7 @@ func (ld *Leadership) leadAsWanted(ctx context.Context, m *slots.Map, mg *slots.
 		return
 	}
 	if ld.health.writesSlower(ctx, p) {
+		ld.returning.measureAgain(g)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

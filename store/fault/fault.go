@@ -6,6 +6,8 @@
 // fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
 // size of the log's segments. QUORATE_FAULT_CLOCK names a file that says by how many milliseconds the groups' wall clock is ahead.
 //
+// The action "slow" ends once the file that QUORATE_FAULT_RECOVERED names exists.
+//
 // The action "panic" raises a panic for each request that contains PanicMarker, from the Nth on.
 package fault
 

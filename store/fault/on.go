@@ -59,7 +59,7 @@ func Point(name string) {
 	if !slices.Contains(Points, name) && !slices.Contains(StartPoints, name) {
 		panic("fault: unlisted point " + name)
 	}
-	if reached("slow", name) {
+	if reached("slow", name) && !recovered() {
 		time.Sleep(30 * time.Millisecond)
 	}
 	if reached("kill", name) {
@@ -106,4 +106,10 @@ func Clock(ms int64) int64 {
 	text, _ := os.ReadFile(clockFile) // until there is one the clock is right
 	ahead, _ := strconv.ParseInt(string(text), 10, 64)
 	return ms + ahead
+}
+
+// recovered reports whether the file that ends the action "slow" exists.
+func recovered() bool {
+	_, err := os.Stat(os.Getenv("QUORATE_FAULT_RECOVERED"))
+	return err == nil
 }

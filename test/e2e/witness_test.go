@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -120,4 +121,31 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestRecoveredDiskLeadsAgain checks that a node gets its shard back when its disk is fast again,
+// even if no client writes in the meantime.
+func TestRecoveredDiskLeadsAgain(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Binary: faultBinary(t), Loopback: true, Args: harness.Prompt})
+	recovered := filepath.Join(t.TempDir(), "recovered")
+	c.Node(0).SetEnv("QUORATE_FAULT=slow:log: before a batch is written:100", "QUORATE_FAULT_RECOVERED="+recovered)
+	must(t, c.Terminate(0))
+	must(t, c.Restart(0))
+	must(t, c.WaitReady(t.Context()))
+	key := homes(t, c)[0].key("n", 0)
+	eventually(t, "the slow node hands its shard over", func() error {
+		for range 20 {
+			if _, err := ask(c.Addr(0), "INCR", key); err != nil {
+				return err
+			}
+		}
+		if log := c.Node(0).LogTail(20); !strings.Contains(log, "this node's disk is slow") {
+			return fmt.Errorf("its log: %s", log)
+		}
+		return nil
+	})
+	replicasAgree(t, c) // The slow node has nothing left to write.
+	must(t, os.WriteFile(recovered, nil, 0o600))
+	homes(t, c)
 }
