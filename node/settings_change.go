@@ -43,6 +43,8 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 	if err := st.propose(ctx, &s, name); err != nil {
 		return err
 	}
+	applying, cancel := applyContext(ctx, &s)
+	defer cancel()
 	refusal := func(at string, a settingsAnswer) error {
 		if a.Revision != s.Revision { // a later one has its own answers
 			return nil
@@ -57,7 +59,7 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 		return nil
 	}
 	err := st.askOthers(ctx, func(ctx context.Context, other *slots.Node) error {
-		a, reached := st.awaitOther(ctx, other, s.Revision)
+		a, reached := st.awaitOther(ctx, applying, other, s.Revision)
 		switch {
 		case !reached:
 			return nil // it asks before it serves again
@@ -67,28 +69,49 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 		return refusal(other.Addr(), a)
 	})
 	self := st.n.Self()
-	if a := f.await(ctx, s.Revision); a.Revision < s.Revision {
+	if a := f.await(applying, s.Revision); a.Revision < s.Revision {
 		err = ErrSettingsUncertain
 	} else if own := refusal(self.Addr(), a); own != nil {
 		err = own
 	}
 	if s.Users != nil {
-		st.awaitUsers(ctx, s.Users.Revision)
+		st.awaitUsers(applying, s.Users.Revision)
 	}
 	return err
 }
 
-// awaitOther waits until another node has a revision in force, and returns what it has. A node that doesn't answer is waited for until
-// the control group's leader finds that it has failed.
-func (st *Settings) awaitOther(ctx context.Context, other *slots.Node, revision uint64) (a settingsAnswer, reached bool) {
+// deriveLimit is how long nodes may take to apply a committed change that contains secrets. Each
+// node derives keys from a new masterauth, which is deliberately slow and takes several seconds on
+// an overloaded machine.
+const deriveLimit = 30 * time.Second
+
+// applyContext returns the context in which to wait for nodes to apply the committed change s. If
+// s contains secrets, the context outlasts the deadline of ctx, but not its cancellation.
+func applyContext(ctx context.Context, s *slots.Settings) (context.Context, context.CancelFunc) {
+	if len(s.Secrets) == 0 {
+		return context.WithCancel(ctx)
+	}
+	longer, cancel := context.WithTimeout(context.WithoutCancel(ctx), deriveLimit)
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return longer, func() { stop(); cancel() }
+}
+
+// awaitOther waits until another node has applied a revision, and returns the node's last answer.
+// It waits for a node that answers until applying ends. It waits for a silent node until ctx ends
+// or the control group's leader marks the node as failed.
+func (st *Settings) awaitOther(ctx, applying context.Context, other *slots.Node, revision uint64) (a settingsAnswer, reached bool) {
 	for {
-		once, cancel := context.WithTimeout(ctx, settingsPatience)
+		once, cancel := context.WithTimeout(applying, settingsPatience)
 		err := st.n.call(once, other.ID, other.PeerAddr(), svcSettings, revision, &a)
 		cancel()
 		if now := st.n.Map().Nodes[other.ID]; err != nil && (errors.Is(err, peer.ErrNotDelivered) || now == nil || now.Failed) {
 			return a, false
 		}
-		if err == nil && a.Revision >= revision || ctx.Err() != nil {
+		if err == nil && a.Revision >= revision || err != nil && ctx.Err() != nil || applying.Err() != nil {
 			return a, err == nil
 		}
 	}

@@ -175,3 +175,57 @@ func TestSettingsWithoutMajority(t *testing.T) {
 		t.Error("the nodes disagree")
 	}
 }
+
+// TestSlowKeyDerivation checks that a committed secret is reported as changed even if the nodes
+// are still deriving keys from it when the caller's time limit expires.
+func TestSlowKeyDerivation(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	ctx := &expiring{Context: t.Context(), done: make(chan struct{})}
+	var deriving sync.WaitGroup
+	deriving.Add(len(c.nodes))
+	derived := make(chan struct{})
+	for _, n := range c.nodes {
+		n.Settings.FollowSettings(0, func(*slots.Settings) map[string]string {
+			deriving.Done()
+			select {
+			case <-derived:
+			case <-t.Context().Done():
+			}
+			return nil
+		}, func(map[string][]byte) error { return nil })
+	}
+	c.wait("the cluster serves", c.serves)
+	c.wait("settings are shared", c.nodes[0].Settings.SharesSettings)
+	go func() {
+		deriving.Wait()
+		close(ctx.done)
+		time.AfterFunc(settingsPatience, func() { close(derived) }) // The duration of the derivation.
+	}()
+	change := slots.Settings{Revision: 1, Secrets: map[string][][]byte{"masterauth": {[]byte("sealed")}}}
+	if err := c.nodes[0].Settings.SetSettings(ctx, change); err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range c.nodes {
+		if got := n.Settings.SettingsRevision(); got != 1 {
+			t.Errorf("node %d has applied revision %d, want 1", i, got)
+		}
+	}
+}
+
+// expiring is a context whose deadline passes when done is closed.
+type expiring struct {
+	context.Context
+	done chan struct{}
+}
+
+func (e *expiring) Done() <-chan struct{} { return e.done }
+
+func (e *expiring) Err() error {
+	select {
+	case <-e.done:
+		return context.DeadlineExceeded
+	default:
+		return nil
+	}
+}
