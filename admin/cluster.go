@@ -38,7 +38,7 @@ func (cc *ClusterCommands) clusterCommand() *transport.Command {
 	ofOperators := []*transport.Command{
 		sub("REPLICAS", 3, "5.0.0", "O(1)", "Lists the replicas of a node.", "node-id", cc.clusterReplicas, changes),
 		slaves,
-		sub("COUNT-FAILURE-REPORTS", 3, "3.0.0", "O(N) where N is the number of failure reports", "Counts who says that a node has failed.", "node-id", cc.clusterFailureReports, changes),
+		sub("COUNT-FAILURE-REPORTS", 3, "3.0.0", "O(N) where N is the number of failure reports", "Returns the number of failure reports for a node.", "node-id", cc.clusterFailureReports, changes),
 	}
 	for _, c := range ofOperators {
 		c.Flags |= command.Admin

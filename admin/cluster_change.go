@@ -104,26 +104,26 @@ func (cc *ClusterCommands) clusterChanges() []*transport.Command {
 	}
 	const perSlot = "O(N) where N is the total number of hash slot arguments"
 	const perRange = "O(N) where N is the total number of the slots between the start slot and end slot arguments."
-	reset := sub("RESET", -2, "3.0.0", "O(N) where N is the number of known nodes. The command may execute a FLUSHALL as a side effect.", "Has this node leave its cluster and be empty.", "[HARD | SOFT]", cc.clusterReset)
+	reset := sub("RESET", -2, "3.0.0", "O(N) where N is the number of known nodes. The command may execute a FLUSHALL as a side effect.", "Resets this node, so that it is empty and belongs to no cluster.", "[HARD | SOFT]", cc.clusterReset)
 	reset.Flags = command.Stale | command.Admin | command.NoScript
 	forget := sub("FORGET", 3, "3.0.0", "O(1)", "Removes a node from the cluster.", "node-id", nil)
 	forget.Run = cc.a.inTerm(cc.clusterForget) // for plain nodes, too
-	bump := sub("BUMPEPOCH", 2, "3.0.0", "O(1)", "Returns the epoch of this node, which changes by itself.", "", cc.clusterBumpEpoch)
+	bump := sub("BUMPEPOCH", 2, "3.0.0", "O(1)", "Returns this node's configuration epoch, which advances automatically.", "", cc.clusterBumpEpoch)
 	bump.Tips = []string{"nondeterministic_output"}
 	return []*transport.Command{
-		sub("ADDSLOTS", -3, "3.0.0", perSlot, "Has this node serve slots that nobody serves.", "slot [slot ...]", cc.slotsCommand((*node.Slots).AddSlots, false, false)),
-		sub("ADDSLOTSRANGE", -4, "7.0.0", perRange, "Has this node serve ranges of slots that nobody serves.", "start-slot end-slot [start-slot end-slot ...]", cc.slotsCommand((*node.Slots).AddSlots, false, true)),
-		sub("DELSLOTS", -3, "3.0.0", perSlot, "Has nobody serve slots any more.", "slot [slot ...]", cc.slotsCommand((*node.Slots).DelSlots, true, false)),
-		sub("DELSLOTSRANGE", -4, "7.0.0", perRange, "Has nobody serve ranges of slots any more.", "start-slot end-slot [start-slot end-slot ...]", cc.slotsCommand((*node.Slots).DelSlots, true, true)),
-		sub("SETSLOT", -4, "3.0.0", "O(1)", "Gives a slot to a node, or marks one that is about to move.", "slot <IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE>", cc.clusterSetSlot),
-		sub("MEET", -4, "3.0.0", "O(1)", "Makes this node and another one members of one cluster.", "ip port [cluster_bus_port]", cc.clusterMeet),
+		sub("ADDSLOTS", -3, "3.0.0", perSlot, "Assigns unassigned slots to this node.", "slot [slot ...]", cc.slotsCommand((*node.Slots).AddSlots, false, false)),
+		sub("ADDSLOTSRANGE", -4, "7.0.0", perRange, "Assigns ranges of unassigned slots to this node.", "start-slot end-slot [start-slot end-slot ...]", cc.slotsCommand((*node.Slots).AddSlots, false, true)),
+		sub("DELSLOTS", -3, "3.0.0", perSlot, "Marks slots as unassigned.", "slot [slot ...]", cc.slotsCommand((*node.Slots).DelSlots, true, false)),
+		sub("DELSLOTSRANGE", -4, "7.0.0", perRange, "Marks ranges of slots as unassigned.", "start-slot end-slot [start-slot end-slot ...]", cc.slotsCommand((*node.Slots).DelSlots, true, true)),
+		sub("SETSLOT", -4, "3.0.0", "O(1)", "Assigns a slot to a node, or sets its migration state.", "slot <IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE>", cc.clusterSetSlot),
+		sub("MEET", -4, "3.0.0", "O(1)", "Joins this node and another node into one cluster.", "ip port [cluster_bus_port]", cc.clusterMeet),
 		forget,
 		sub("REPLICATE", 3, "3.0.0", "O(1)", "Makes this node the replica of a master.", "node-id", cc.clusterReplicate),
 		reset,
-		sub("FLUSHSLOTS", 2, "3.0.0", "O(1)", "Has nobody serve the slots of this node any more.", "", cc.clusterFlushSlots),
+		sub("FLUSHSLOTS", 2, "3.0.0", "O(1)", "Marks all slots of this node as unassigned.", "", cc.clusterFlushSlots),
 		sub("SAVECONFIG", 2, "3.0.0", "O(1)", "Writes cluster-config-file.", "", cc.clusterSaveConfig),
 		bump,
-		sub("SET-CONFIG-EPOCH", 3, "3.0.0", "O(1)", "Takes the epoch of a new node, which changes by itself.", "config-epoch", cc.clusterSetEpoch),
+		sub("SET-CONFIG-EPOCH", 3, "3.0.0", "O(1)", "Accepts a configuration epoch for a new node. Epochs advance automatically.", "config-epoch", cc.clusterSetEpoch),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func (cc *ClusterCommands) clusterFailoverCommand() *transport.Command {
 	return &transport.Command{Run: cc.inCluster(cc.a.inTerm(cc.clusterFailover)), Spec: command.Spec{Name: "FAILOVER", Arity: -2,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
-		Summary: "Has this replica and its master change places.",
+		Summary: "Promotes this replica to primary.",
 		Differs: "`FORCE` and `TAKEOVER` have no effect. A failover always needs a " +
 			"majority, and a replica that has all acknowledged writes. The command replies " +
 			"when the replica has taken over, or after one second. A new replica first waits " +

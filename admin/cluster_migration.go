@@ -24,7 +24,7 @@ import (
 func (cc *ClusterCommands) clusterMigration() *transport.Command {
 	return &transport.Command{Run: cc.migration, Spec: command.Spec{Name: "MIGRATION", Arity: -3,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "8.4.0", Complexity: "O(N) where N is the number of slots",
-		Summary: "Moves slots with their keys to this node, and shows and controls moves.",
+		Summary: "Migrates slots and their keys to this node, and shows and controls migrations.",
 		Differs: "This command also works in plain mode, although clients see no slots " +
 			"there.\n" +
 			"`STATUS` has two additional fields: `seconds_left`, which is -1 while unknown, " +

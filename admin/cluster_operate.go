@@ -27,8 +27,8 @@ func (cc *ClusterCommands) clusterOperations() []*transport.Command {
 	}
 	const changes = command.Admin | command.NoAsyncLoading
 	return []*transport.Command{
-		sub("STATE", 2, 0, "Returns nodes, groups and moves of slots as JSON.", "", cc.clusterState),
-		sub("DRAIN", -3, changes, "Has a node give its replicas and slots to others.", "node-id [REMOVE | BY node-id | STOP]", cc.clusterDrain),
+		sub("STATE", 2, 0, "Returns the nodes, shards and slot migrations as JSON.", "", cc.clusterState),
+		sub("DRAIN", -3, changes, "Moves a node's replicas and slots to other nodes.", "node-id [REMOVE | BY node-id | STOP]", cc.clusterDrain),
 		cc.clusterRecoverCommand(),
 	}
 }

@@ -20,7 +20,7 @@ func (cc *ClusterCommands) clusterRecoverCommand() *transport.Command {
 	return &transport.Command{Run: cc.clusterRecover, Spec: command.Spec{Name: "RECOVER", Arity: -2,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: notInRedis,
 		Complexity: "O(N) where N is the number of nodes and groups",
-		Summary:    "Lists shards without a primary as JSON, or has one go on without the majority that it has lost.", Syntax: "[group <node-id | EMPTY>]"}}
+		Summary:    "Lists shards without a primary as JSON, or recovers a shard that has lost its majority.", Syntax: "[group <node-id | EMPTY>]"}}
 }
 
 // clusterRecover implements CLUSTER RECOVER [group <node-id | EMPTY>]. Without arguments it changes nothing. The node must have the

@@ -32,8 +32,8 @@ func (a *Admin) configCommand() *transport.Command {
 		Sub: []*transport.Command{
 			{Run: a.configGet, Spec: spec("GET", -3, "2.0.0", "Returns the values of directives.", "parameter [parameter ...]")},
 			{Run: a.configSet, Spec: spec("SET", -4, "2.0.0", "Sets directives while the server runs.", "parameter value [parameter value ...]")},
-			{Run: a.configRewrite, Spec: spec("REWRITE", 2, "2.8.0", "Writes the configuration in force into its file.", "")},
-			{Run: a.configResetstat, Spec: spec("RESETSTAT", 2, "2.0.0", "Sets the counters of INFO to zero.", "")},
+			{Run: a.configRewrite, Spec: spec("REWRITE", 2, "2.8.0", "Writes the current configuration to the configuration file.", "")},
+			{Run: a.configResetstat, Spec: spec("RESETSTAT", 2, "2.0.0", "Resets the statistics that INFO reports.", "")},
 			{Run: configHelp, Spec: helpSpec("server", "5.0.0", command.Loading|command.Stale)},
 		},
 	}

@@ -38,8 +38,8 @@ func (a *Admin) latencyCommand() *transport.Command {
 		Sub: []*transport.Command{
 			sub("LATEST", 2, "2.8.13", "", "Returns the latest sample of every event.", special, a.latency.latest),
 			sub("HISTORY", 3, "2.8.13", "event", "Returns the samples of an event.", special, a.latency.history),
-			sub("GRAPH", 3, "2.8.13", "event", "Draws the samples of an event.", special, a.latency.graph),
-			sub("DOCTOR", 2, "2.8.13", "", "Reports on all events.", special, a.latencyDoctor),
+			sub("GRAPH", 3, "2.8.13", "event", "Returns an ASCII graph of an event's latency samples.", special, a.latency.graph),
+			sub("DOCTOR", 2, "2.8.13", "", "Returns a human-readable latency report.", special, a.latencyDoctor),
 			sub("RESET", -2, "2.8.13", "[event [event ...]]", "Deletes the samples of events.",
 				[]string{"request_policy:all_nodes", "response_policy:all_succeeded"}, a.latency.clear),
 			histogram,

@@ -25,10 +25,10 @@ func (a *Admin) memoryCommand() *transport.Command {
 		Spec: command.Spec{Name: "MEMORY", Arity: -2, Group: "server", Since: "4.0.0"},
 		Sub: []*transport.Command{
 			sub("DOCTOR", "O(1)", "Reports on the memory in use.", special, a.memoryDoctor),
-			sub("MALLOC-STATS", "O(1)", "Returns the figures of the allocator.", special, a.memoryMallocStats),
+			sub("MALLOC-STATS", "O(1)", "Returns allocator statistics.", special, a.memoryMallocStats),
 			sub("PURGE", "O(N), N: memory in use", "Gives free memory back to the system.",
 				[]string{"request_policy:all_shards", "response_policy:all_succeeded"}, memoryPurge),
-			sub("STATS", "O(1)", "Returns what memory is in use for.", special, a.memoryStats),
+			sub("STATS", "O(1)", "Returns a breakdown of memory usage.", special, a.memoryStats),
 		},
 	}
 }

@@ -18,7 +18,7 @@ func (a *Admin) moduleCommand() *transport.Command {
 			Summary: "Provides the module subcommands. Modules cannot be loaded."},
 		Sub: []*transport.Command{
 			{Run: func(s *transport.Session, _ [][]byte) { s.Array(0) }, Spec: command.Spec{Name: "LIST", Arity: 2, Flags: flags, Group: "server",
-				Since: "4.0.0", Complexity: "O(N), N: modules", Summary: "Lists the modules: none.", Tips: []string{"nondeterministic_output_order"}}},
+				Since: "4.0.0", Complexity: "O(N), N: modules", Summary: "Returns an empty list, because modules are not supported.", Tips: []string{"nondeterministic_output_order"}}},
 			load("LOAD", -3, "4.0.0", "path [arg [arg ...]]", "Refused: there are no modules."),
 			load("LOADEX", -3, "7.0.0", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]", "Refused: there are no modules."),
 			load("UNLOAD", 3, "4.0.0", "name", "Refused: there are no modules."),

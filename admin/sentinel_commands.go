@@ -78,30 +78,30 @@ func sentinelCommand(src sentinelSource, own ...*transport.Command) *transport.C
 	}
 	const name = "master-name"
 	subs := append(own,
-		sentinelSub("CKQUORUM", 3, "2.8.4", name, "Says whether a majority of the nodes answers.", named(s.ckquorum)),
-		sentinelSub("FAILOVER", -3, "2.8.4", name+" [COORDINATED]", "Gives the leadership to another node. It is always coordinated.", func(c *transport.Session, args [][]byte) {
+		sentinelSub("CKQUORUM", 3, "2.8.4", name, "Checks whether a majority of the nodes is reachable.", named(s.ckquorum)),
+		sentinelSub("FAILOVER", -3, "2.8.4", name+" [COORDINATED]", "Makes another node the primary. The failover is always coordinated.", func(c *transport.Session, args [][]byte) {
 			if len(args) > 4 || len(args) == 4 && !strings.EqualFold(string(args[3]), "COORDINATED") {
 				c.Error("ERR syntax error")
 				return
 			}
 			named(s.failover)(c, args)
 		}),
-		sentinelSub("GET-MASTER-ADDR-BY-NAME", 3, "2.8.4", name, "Returns the address of the node that leads.", s.address),
-		sentinelSub("INFO-CACHE", -3, "3.2.0", name+" [master-name ...]", "Lists the nodes without their INFO, which isn't kept.", s.infoCache),
-		sentinelSub("IS-MASTER-DOWN-BY-ADDR", 6, "2.8.4", "ip port current-epoch runid", "Says whether the node at an address leads and doesn't answer.", s.isMasterDown),
-		sentinelSub("MASTER", 3, "2.8.4", name, "Describes the node that leads.", named(func(c *transport.Session, of namedService, v sentinelView) {
+		sentinelSub("GET-MASTER-ADDR-BY-NAME", 3, "2.8.4", name, "Returns the address of the primary.", s.address),
+		sentinelSub("INFO-CACHE", -3, "3.2.0", name+" [master-name ...]", "Lists the nodes. Their INFO output is not cached.", s.infoCache),
+		sentinelSub("IS-MASTER-DOWN-BY-ADDR", 6, "2.8.4", "ip port current-epoch runid", "Checks whether the node at an address is the primary and is unreachable.", s.isMasterDown),
+		sentinelSub("MASTER", 3, "2.8.4", name, "Describes the primary.", named(func(c *transport.Session, of namedService, v sentinelView) {
 			of.masterFields(&v, s.overTLS(c)).write(c)
 		})),
-		sentinelSub("MASTERS", 2, "2.8.4", "", "Describes the node that leads, under each name of the service.", s.masters),
+		sentinelSub("MASTERS", 2, "2.8.4", "", "Describes the primary once for each service name.", s.masters),
 		sentinelSub("MYID", 2, "6.2.0", "", "Returns the node's ID.", func(c *transport.Session, _ [][]byte) { c.BulkString(s.id()) }),
-		sentinelSub("REPLICAS", 3, "5.0.0", name, "Describes the nodes that follow.", named(s.replicas)),
+		sentinelSub("REPLICAS", 3, "5.0.0", name, "Describes the replicas.", named(s.replicas)),
 		sentinelSub("SENTINELS", 3, "2.8.4", name, "Describes the other nodes as Sentinels.", named(s.sentinels)),
-		sentinelSub("SLAVES", 3, "2.8.0", name, "Describes the nodes that follow.", named(s.replicas)))
+		sentinelSub("SLAVES", 3, "2.8.0", name, "Describes the replicas.", named(s.replicas)))
 	subs = append(subs, valkeyNames(subs)...)
 	slices.SortFunc(subs, func(a, b *transport.Command) int { return strings.Compare(a.Name, b.Name) })
 	return &transport.Command{
 		Spec: command.Spec{Name: "SENTINEL", Arity: -2, Flags: command.Admin, Group: "sentinel", Since: "2.8.4", Complexity: "Depends on subcommand.",
-			Summary: "Answers clients that look for their server through Sentinel."},
+			Summary: "Serves clients that discover the primary through Sentinel."},
 		Sub: subs,
 	}
 }

@@ -28,15 +28,15 @@ func (p *SentinelProcess) ownCommands() []*transport.Command {
 	}
 	return []*transport.Command{
 		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows or changes how the process announces itself.", p.config),
-		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows or changes times.", p.debug),
+		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows or changes timing parameters.", p.debug),
 		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Writes the configuration file.", flush),
 		sentinelSub("HELP", 2, "6.2.0", "", "Lists the subcommands.", func(c *transport.Session, _ [][]byte) { sentinelProcessHelp(c) }),
-		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Begins to watch a server.", p.monitor),
+		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Starts monitoring a server.", p.monitor),
 		sentinelSub("PENDING-SCRIPTS", 2, "2.8.4", "", "Lists the scripts that run or wait.", p.scripts.pending),
-		sentinelSub("REMOVE", 3, "2.8.4", name, "Ends the watching of a server.", p.remove),
-		sentinelSub("RESET", 3, "2.8.4", "pattern", "Forgets what is known of servers.", p.reset),
-		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Changes how a server is watched.", p.set),
-		sentinelSub("SIMULATE-FAILURE", -3, "3.2.0", "[crash-after-election | crash-after-promotion | help]", "Has the process end in a failover.", p.simulateFailure),
+		sentinelSub("REMOVE", 3, "2.8.4", name, "Stops monitoring a server.", p.remove),
+		sentinelSub("RESET", 3, "2.8.4", "pattern", "Resets the state of the matching servers.", p.reset),
+		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Changes the monitoring settings of a server.", p.set),
+		sentinelSub("SIMULATE-FAILURE", -3, "3.2.0", "[crash-after-election | crash-after-promotion | help]", "Simulates a crash of this process during a failover.", p.simulateFailure),
 	}
 }
 

@@ -20,13 +20,13 @@ func (s *sentinel) ownCommands() []*transport.Command {
 	const name = "master-name"
 	return []*transport.Command{
 		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows how the node announces itself.", s.config),
-		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows times.", s.debug),
-		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Does nothing: all that is to be kept is on the disk.", func(c *transport.Session, _ [][]byte) { c.OK() }),
-		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Gives the service a name.", s.monitor),
+		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows timing parameters.", s.debug),
+		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Has no effect, because the state is already on disk.", func(c *transport.Session, _ [][]byte) { c.OK() }),
+		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Adds a service name.", s.monitor),
 		sentinelSub("PENDING-SCRIPTS", 2, "2.8.4", "", "Returns an empty list: no scripts are called.", func(c *transport.Session, _ [][]byte) { c.Array(0) }),
-		sentinelSub("REMOVE", 3, "2.8.4", name, "Is refused.", s.remove),
-		sentinelSub("RESET", 3, "2.8.4", "pattern", "Forgets nodes that are gone.", s.reset),
-		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Is refused, but for the values in force.", s.set),
+		sentinelSub("REMOVE", 3, "2.8.4", name, "Not supported.", s.remove),
+		sentinelSub("RESET", 3, "2.8.4", "pattern", "Forgets unreachable nodes.", s.reset),
+		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Accepts only the values that are already in effect.", s.set),
 		{Run: func(c *transport.Session, _ [][]byte) { help(c, "SENTINEL", sentinelHelp...) }, Spec: helpSpec("sentinel", "6.2.0", command.Loading|command.Stale)},
 	}
 }

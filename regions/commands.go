@@ -30,16 +30,16 @@ func Command(of func() *Regions) *transport.Command {
 	// What is taken from a user of the command is taken of all its subcommands. It shows no more than CLUSTER NODES does.
 	c := entry("REGIONS", -1, client|command.Stale, "", "Manages the regions of the database, and shows the primary region, replication lag and unreplicated writes.", (*Regions).show)
 	c.Sub = []*transport.Command{
-		entry("JSON", 2, client|command.Stale, "", "Shows the same as JSON, for programs.", (*Regions).show),
-		entry("CREATE", 3, order, "name", "Makes the database the first region, and the home.", ordering(func(r *Regions, _ *transport.Session, words []string) error {
+		entry("JSON", 2, client|command.Stale, "", "Returns the status of the regions as JSON.", (*Regions).show),
+		entry("CREATE", 3, order, "name", "Makes the database the first region, and the primary region.", ordering(func(r *Regions, _ *transport.Session, words []string) error {
 			return r.create(words[0])
 		})),
-		entry("JOIN", 4, order, "name address", "Makes an empty database, or a region that was given up, a copy of the one at HOST:PORT.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+		entry("JOIN", 4, order, "name address", "Makes an empty database or a removed region a secondary region of the database at HOST:PORT.", ordering(func(r *Regions, s *transport.Session, words []string) error {
 			return r.join(s.Context(), words[0], words[1])
 		})),
-		entry("HOME", 4, order, "pattern name", "Makes a region the home of the keys that match a pattern, without a loss, or with ALL has each write them. All regions have to answer.",
+		entry("HOME", 4, order, "pattern name", "Sets the primary region of matching keys without losing writes or, with ALL, lets every region write them. All regions must be reachable.",
 			(*Regions).setHome),
-		entry("UNHOME", 3, order, "pattern", "Removes a pattern, so that its keys follow a shorter pattern or *. All regions have to answer.",
+		entry("UNHOME", 3, order, "pattern", "Removes a pattern, so that its keys follow a shorter pattern or *. All regions must be reachable.",
 			ordering(func(r *Regions, s *transport.Session, words []string) error {
 				return r.removeHome(s.Context(), words[0])
 			})),
@@ -47,19 +47,19 @@ func Command(of func() *Regions) *transport.Command {
 			ordering(func(r *Regions, s *transport.Session, words []string) error {
 				return r.restrict(s.Context(), words)
 			})),
-		entry("CONFLICTS", -2, order, "[count]", "Counts the values that have lost against another region's and aren't overwritten yet, and lists some.", (*Regions).showConflicts),
-		entry("TOKEN", 2, client, "", "Returns a token for all that was written in this region so far.", (*Regions).giveToken),
-		entry("AWAIT", 4, client, "token milliseconds", "Waits until this region has all that a token stands for.", (*Regions).awaitToken),
-		entry("CONFIRM", 4, client, "regions milliseconds", "Waits until some other regions have all that was written in this one so far.", (*Regions).awaitOthers),
-		entry("PROMOTE", 2, order, "", "Makes this region the home, gives up those that don't answer, and says what may be lost with them.", (*Regions).takeOver),
-		entry("REMOVE", 3, order, "name", "Gives up a copy.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+		entry("CONFLICTS", -2, order, "[count]", "Counts the values that lost a conflict with another region and have not been overwritten, and lists some of them.", (*Regions).showConflicts),
+		entry("TOKEN", 2, client, "", "Returns a token for all writes made in this region so far.", (*Regions).giveToken),
+		entry("AWAIT", 4, client, "token milliseconds", "Waits until this region has the writes that a token covers.", (*Regions).awaitToken),
+		entry("CONFIRM", 4, client, "regions milliseconds", "Waits until the given number of other regions have all writes made in this region so far.", (*Regions).awaitOthers),
+		entry("PROMOTE", 2, order, "", "Makes this the primary region, removes unreachable regions, and reports which writes may be lost.", (*Regions).takeOver),
+		entry("REMOVE", 3, order, "name", "Removes a secondary region.", ordering(func(r *Regions, s *transport.Session, words []string) error {
 			return r.remove(s.Context(), words[0])
 		})),
-		entry("LEAVE", 2, order, "", "Makes the last region, or one that was given up, a database without regions.", ordering(func(r *Regions, _ *transport.Session, _ []string) error {
+		entry("LEAVE", 2, order, "", "Makes the last region, or a removed region, a database without regions.", ordering(func(r *Regions, _ *transport.Session, _ []string) error {
 			return r.leave()
 		})),
-		entry("LINK", 4, between, "version proof", "For other regions: proves that they know the secret.", (*Regions).serveLink),
-		entry("CALL", 4, between, "kind request", "For other regions that have proved that.", (*Regions).serveCall),
+		entry("LINK", 4, between, "version proof", "Internal: authenticates a connection from another region.", (*Regions).serveLink),
+		entry("CALL", 4, between, "kind request", "Internal: handles a request from an authenticated region.", (*Regions).serveCall),
 		{Run: help, Spec: command.Spec{Name: "HELP", Arity: 2, Flags: command.Loading | command.Stale, Group: "server", Since: "8.4.0", Complexity: "O(1)", Summary: "Lists the subcommands."}},
 	}
 	return c

@@ -23,7 +23,7 @@ func clientCommand() *Command {
 		"<ip:port | <"+filterSyntax(" | ")+"> ["+filterSyntax(" | ")+" ...]>",
 		false, clientKill)
 	kill.Complexity = list.Complexity
-	capa := sub("CAPA", -3, plain, "8.0.0", "Says what the client can do.", "capability [capability ...]", true, clientCapa)
+	capa := sub("CAPA", -3, plain, "8.0.0", "Declares the client's capabilities.", "capability [capability ...]", true, clientCapa)
 	capa.Differs = "`REDIRECT` applies on a server that clients see as a replica. Reads and " +
 		"writes then get `-REDIRECT` with the primary's address. After `READONLY`, reads " +
 		"are no longer redirected."
@@ -54,7 +54,7 @@ func clientCommand() *Command {
 				"`OPERATOR-LOG`, sent to that socket, returns this node's part of `ACL LOG`, or " +
 				"the users who have logged in. The reply is JSON, with names and objects in base64.", Complexity: "Depends on subcommand."},
 		Sub: []*Command{
-			sub("ID", 2, plain, "5.0.0", "Returns the number of the connection.", "", true,
+			sub("ID", 2, plain, "5.0.0", "Returns the ID of the connection.", "", true,
 				func(s *Session, _ [][]byte) { s.Int(s.id) }),
 			sub("GETNAME", 2, plain, "2.6.9", "Returns the name of the connection.", "", true, clientGetName),
 			sub("SETNAME", 3, plain, "2.6.9", "Names the connection.", "connection-name", true, clientSetName),
@@ -62,23 +62,23 @@ func clientCommand() *Command {
 			sub("MAINT_NOTIFICATIONS", -3, plain, "8.4.0", "Sets whether the connection gets a message when its node stops.",
 				"<ON [MOVING-ENDPOINT-TYPE type] | OFF>", false, clientMaintNotifications),
 			sub("REPLY", 3, plain, "3.2.0", "Turns replies on or off.", "<ON | OFF | SKIP>", false, clientReply),
-			sub("NO-EVICT", 3, admin, "7.0.0", "Protects the connection from eviction of clients.", "<ON | OFF>", true, clientNoEvict),
-			sub("NO-TOUCH", 3, plain, "7.2.0", "Says whether commands count as accesses to their keys.", "<ON | OFF>", true, clientNoTouch),
+			sub("NO-EVICT", 3, admin, "7.0.0", "Protects the connection from client eviction.", "<ON | OFF>", true, clientNoEvict),
+			sub("NO-TOUCH", 3, plain, "7.2.0", "Controls whether commands update the LRU and LFU statistics of keys.", "<ON | OFF>", true, clientNoTouch),
 			setInfo,
-			sub("OPERATOR-TERM", -2, plain, "8.4.0", "Has the connection's changes of the server refused once a higher term has begun, or returns the highest.", "[term]", false, clientOperatorTerm),
-			sub("OPERATOR-NODE", 3, admin|command.NoMulti, "8.4.0", "Has another node of the cluster serve the operator's connection.", "node-id | host:port", false, clientOperatorNode),
-			sub("OPERATOR-LOG", 3, admin, "8.4.0", "Returns what this node has refused, or who has logged in here since this was first asked.", "REFUSED | LOGINS", false, clientOperatorLog),
-			sub("OPERATOR-READY", 2, admin, "8.4.0", "Says that the users of a server that starts are as they should be.", "", false, clientOperatorReady),
+			sub("OPERATOR-TERM", -2, plain, "8.4.0", "Sets the connection's operator term, or returns the highest term. Changes from a lower term are rejected.", "[term]", false, clientOperatorTerm),
+			sub("OPERATOR-NODE", 3, admin|command.NoMulti, "8.4.0", "Forwards the operator's connection to another node of the cluster.", "node-id | host:port", false, clientOperatorNode),
+			sub("OPERATOR-LOG", 3, admin, "8.4.0", "Returns this node's denied requests, or its logins since the first such call.", "REFUSED | LOGINS", false, clientOperatorLog),
+			sub("OPERATOR-READY", 2, admin, "8.4.0", "Confirms that the users of a starting server are up to date.", "", false, clientOperatorReady),
 			sub("HELP", 2, command.Loading|command.Stale, "5.0.0", "Explains the subcommands.", "", true,
 				func(s *Session, _ [][]byte) { s.Help("CLIENT", clientHelp) }),
-			sub("GETREDIR", 2, plain, "6.0.0", "Returns the connection that gets the messages about changed keys instead.", "", true, clientGetRedir),
-			sub("CACHING", 3, plain, "6.0.0", "Says whether the keys of the next command are tracked.", "<YES | NO>", true, clientCaching),
-			sub("TRACKING", -3, plain, "6.0.0", "Turns messages about changed keys on or off.",
+			sub("GETREDIR", 2, plain, "6.0.0", "Returns the ID of the connection to which invalidation messages are redirected.", "", true, clientGetRedir),
+			sub("CACHING", 3, plain, "6.0.0", "Sets whether the keys of the next command are tracked.", "<YES | NO>", true, clientCaching),
+			sub("TRACKING", -3, plain, "6.0.0", "Enables or disables invalidation messages for client-side caching.",
 				"<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", false, clientTracking),
-			sub("TRACKINGINFO", 2, plain, "6.2.0", "Describes the tracking of the connection.", "", true, clientTrackingInfo),
-			sub("PAUSE", -3, admin, "2.9.50", "Makes clients wait with their commands.", "timeout [WRITE | ALL]", false, clientPause),
+			sub("TRACKINGINFO", 2, plain, "6.2.0", "Describes the connection's client-side caching settings.", "", true, clientTrackingInfo),
+			sub("PAUSE", -3, admin, "2.9.50", "Suspends client commands.", "timeout [WRITE | ALL]", false, clientPause),
 			sub("UNPAUSE", 2, admin, "6.2.0", "Ends CLIENT PAUSE.", "", false, clientUnpause),
-			sub("UNBLOCK", -3, admin, "5.0.0", "Ends the wait of another connection's blocking command.", "client-id [TIMEOUT | ERROR]", false, clientUnblock),
+			sub("UNBLOCK", -3, admin, "5.0.0", "Unblocks a connection that is waiting in a blocking command.", "client-id [TIMEOUT | ERROR]", false, clientUnblock),
 		},
 	}
 }
