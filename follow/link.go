@@ -45,6 +45,10 @@ func connect(ctx context.Context, addr string, a Access) (*link, error) {
 		secure := tls.Client(conn, a.TLS)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			conn.Close()
+			if errors.Is(err, context.DeadlineExceeded) {
+				return nil, fmt.Errorf("TLS: the handshake timed out (%w): if that server does not use TLS, "+
+					"set tls-replication no on every node", err)
+			}
 			return nil, fmt.Errorf("TLS: %w", err)
 		}
 		conn = secure

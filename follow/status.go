@@ -69,6 +69,7 @@ func (f *Follower) Status() Status {
 	switch {
 	case at == nil || time.Since(f.moved) > quiet:
 		s.State, s.Down = Connect, f.moved
+		s.Error = "only the primary node connects to that server: run INFO replication there to see the reason"
 	case at.Loading() || at.ID == "":
 		s.State, s.Down = Syncing, f.moved
 	}

@@ -58,6 +58,7 @@ type core struct {
 	witness   atomic.Pointer[store.Witness] // of the one group of plain mode; nil unless this node is one
 	expelled  atomic.Pointer[string]        // membership of this node when it was removed from its cluster; nil: never
 	displaced atomic.Pointer[displacement]  // who serves instead of this node; nil: nobody
+	waiting   atomic.Pointer[string]        // why the last attempt to form or join a cluster failed
 }
 
 // newCore returns the core of a node that has yet to read its identity.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // Bootstrap makes a cluster out of nodes that know of each other, and one of several out of a node that was alone.
@@ -84,9 +85,13 @@ func (bt *Bootstrap) become() {
 		if done {
 			return
 		}
-		if err != nil && err.Error() != reported && time.Now().After(next) {
-			reported, next = err.Error(), time.Now().Add(5*time.Second)
-			bt.n.log.Warn("waiting to form or join a cluster", "reason", reported)
+		if err != nil {
+			reason := strings.ReplaceAll(err.Error(), peer.ErrNotDelivered.Error()+": ", "")
+			bt.n.waiting.Store(&reason)
+			if reason != reported && time.Now().After(next) {
+				reported, next = reason, time.Now().Add(5*time.Second)
+				bt.n.log.Warn("waiting to form or join a cluster", "reason", reported)
+			}
 		}
 		select {
 		case <-bt.n.stop:

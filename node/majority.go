@@ -59,16 +59,19 @@ func (o *quorumLoss) look() {
 	}
 	reached := o.leaders.leaderHeard(controlGroup) != ""
 	o.health.setCutOff(!reached)
-	if o.reported || reached {
+	if o.reported || reached || n.refusesAll() != "" {
 		return
 	}
-	o.reported = true
 	var missing []string
 	for _, s := range c.Members() {
 		if id := string(s.ID); s.Suffrage == raft.Voter && id != n.ID() && !n.mux.Up(id) {
 			missing = append(missing, string(s.Address))
 		}
 	}
+	if len(missing) == 0 && time.Since(o.since) < 2*n.opt.NodeTimeout {
+		return // All voters are reachable, so they may be about to report that this node was removed.
+	}
+	o.reported = true
 	n.log.Warn("waiting for other nodes: the cluster is unavailable without a majority. Start "+
 		"the missing nodes; if too many are permanently lost, stop the remaining nodes "+
 		`and run "quorate recover" to create a new cluster from their data`, "missing", strings.Join(missing, " "))

@@ -61,6 +61,9 @@ func TestLogsWhatItWaitsFor(t *testing.T) {
 		log += heard()
 		return strings.Contains(log, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
 	})
+	c.wait("its status gives the same reason", func() bool {
+		return strings.Contains(n.Placement.Redundancy().Reason, "no answer from 127.0.0.1:7, 127.0.0.1:8: ")
+	})
 	time.Sleep(time.Second)
 	if log += heard(); strings.Count(log, "waiting to form") != 1 {
 		t.Error(log)

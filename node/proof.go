@@ -17,6 +17,7 @@ import (
 type LinkSecurity struct {
 	n          *core
 	protection protection
+	visits     repeatFilter // for the log of visitor
 }
 
 // How nodes come to rely on what others prove (package peer says how they prove it). A secret is changed on one node

@@ -157,7 +157,10 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 		return nil, errors.New("this node has been superseded by another cluster: see its log for the reason")
 	}
 	if c == nil {
-		return nil, errors.New("this node belongs to no cluster yet")
+		if reason := p.n.waiting.Load(); reason != nil {
+			return nil, fmt.Errorf("%w: %s", errNoCluster, *reason)
+		}
+		return nil, errNoCluster
 	}
 	report := p.redundancyReport(committed)
 	if c.Serving() != 0 {

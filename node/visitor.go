@@ -2,8 +2,12 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/transport/peer"
@@ -13,7 +17,7 @@ import (
 
 // visitor returns what a node speaks with another cluster by, before it belongs to it.
 func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error) {
-	o := peer.Options{Addr: self.PeerAddr(), NodeID: self.ID, Network: dialOnly{sec.n.opt.Network}, Logger: sec.n.log.Named("joining")}
+	o := peer.Options{Addr: self.PeerAddr(), NodeID: self.ID, Network: dialOnly{sec.n.opt.Network}, Logger: filteredLog{sec.n.log.Named("joining"), &sec.visits}}
 	if sec.n.clustered() {
 		o.Keys = sec.keys()
 	} else {
@@ -24,6 +28,38 @@ func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error
 		o.Certificates = &peer.Certificates{Wanted: c.Wanted, Load: c.Load, Names: func() []string { return append([]string{host}, c.Names()...) }}
 	}
 	return peer.Open(o)
+}
+
+// repeatFilter remembers the last warning. Every attempt to join uses a new peer.Mux, whose own
+// filter would therefore let the same warning through several times a second.
+type repeatFilter struct {
+	mu   sync.Mutex
+	last string
+	at   time.Time
+}
+
+// passes reports whether line differs from the last one, or that one is more than 30 seconds old.
+func (f *repeatFilter) passes(line string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if line == f.last && time.Since(f.at) < 30*time.Second {
+		return false
+	}
+	f.last, f.at = line, time.Now()
+	return true
+}
+
+// filteredLog is a logger that drops repeated warnings.
+type filteredLog struct {
+	hclog.Logger
+	filter *repeatFilter
+}
+
+// Warn implements hclog.Logger.
+func (l filteredLog) Warn(msg string, args ...any) {
+	if l.filter.passes(fmt.Sprint(msg, args)) {
+		l.Logger.Warn(msg, args...)
+	}
 }
 
 // dialOnly is a network on which nobody can connect to this node.

@@ -47,7 +47,7 @@ func (g *guest) Close() error {
 	return nil
 }
 
-const errNotProven = "NOAUTH regions must authenticate with quorate-region-secret"
+const errNotProven = "NOAUTH regions must authenticate with quorate-region-secret, and its value must be the same in both regions"
 
 // serveLink implements REGIONS LINK version nonce-or-proof.
 func (r *Regions) serveLink(s *transport.Session, args [][]byte) {

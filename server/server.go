@@ -278,7 +278,11 @@ func (s *server) run(ctx context.Context) error {
 		adm.Replication().MasterKnown()
 		s.regions.Begin()
 		sayPromise(cfg, votersOf(n), log)
-		process.Milestone(log, "Ready to accept connections", "version", version.Release(), "port", s.start.Port, "mode", mode(s.start), "node", n.ID(), "pid", os.Getpid())
+		fields := []any{"version", version.Release(), "port", s.start.Port, "mode", mode(s.start), "node", n.ID(), "pid", os.Getpid()}
+		if port := s.start.TLS.Port; port != 0 {
+			fields = append(fields, "tls-port", port)
+		}
+		process.Milestone(log, "Ready to accept connections", fields...)
 		close(readyToServe)
 		<-ctx.Done()
 		process.Milestone(log, "stopping: handing leadership over")

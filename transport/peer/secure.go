@@ -106,7 +106,8 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 		between.AddCert(i)
 	}
 	theirs := certificateNames(&c)
-	who := "the certificate of " + printable(strings.Join(theirs[:min(len(theirs), 3)], ", "))
+	shown := slices.Compact(slices.Clone(theirs)) // The common name is usually the first DNS name too.
+	who := "the certificate of " + printable(strings.Join(shown[:min(len(shown), 3)], ", "))
 	if now.After(c.NotAfter) {
 		return fmt.Errorf("%s has expired: it was valid until %s", who, c.NotAfter.UTC().Format(time.DateTime))
 	}
