@@ -115,9 +115,9 @@ func theTool(args []string) (tool.Command, bool) {
 }
 
 // mistyped returns an error with a suggestion if the first argument is not an existing file, but
-// resembles the name of a tool.
+// resembles a command, --help or --version.
 func mistyped(args []string) error {
-	if len(args) < 2 || strings.HasPrefix(args[1], "-") {
+	if len(args) < 2 {
 		return nil
 	}
 	if _, err := os.Lstat(args[1]); !errors.Is(err, fs.ErrNotExist) {

@@ -36,6 +36,8 @@ func TestFirstWord(t *testing.T) {
 	for line, want := range map[string]string{
 		"backup": "tool", "help backup": "tool", "completion bash": "tool", "__complete b": "tool",
 		"bakcup --to x": `did you mean "backup"?`, "clustre status": `did you mean "cluster"?`, "man": `did you mean "manager"?`,
+		"status": `did you mean "cluster status" or "manager status"?`, "--hlep": `did you mean "--help"?`,
+		"--help": "server", "--version": "server", "--hz 10": "server",
 		"": "server", "--port 1": "server", "-": "server", "backups": "server", "completion --port 1": "server",
 		"missing.conf": "server", "log.conf": "server", "foo": "server",
 	} {

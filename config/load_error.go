@@ -3,9 +3,13 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/suggest"
 )
 
 // LoadError says what is wrong with a configuration: all of its bad lines at once, so that
@@ -83,7 +87,22 @@ func (p Problem) String() string {
 		}
 		place += "\n>>> '" + clip(p.Text, 200) + "'\n"
 	}
-	return place + clip(p.Err.Error(), 400)
+	return place + clip(p.Err.Error(), 400) + p.suggestion()
+}
+
+// suggestion returns a line that names the directive that was probably meant, or "" if the line
+// starts with a valid directive or there is no obvious candidate.
+func (p Problem) suggestion() string {
+	words := strings.Fields(p.Text)
+	if !errors.Is(p.Err, errBadDirective) || len(words) == 0 || byName[strings.ToLower(words[0])] != nil {
+		return ""
+	}
+	closest := suggest.Closest(words[0], slices.Collect(maps.Keys(byName)))
+	if len(closest) == 0 || len(closest) > 3 {
+		return ""
+	}
+	slices.Sort(closest)
+	return "\nDid you mean " + strings.Join(closest, " or ") + "?"
 }
 
 // clip returns text, at most n bytes of it, and none that a terminal would obey.

@@ -237,7 +237,7 @@ quorate cluster status --watch`,
 		}),
 		leaf(clusterReplace, &cobra.Command{
 			Use: "replace OLD NEW", Short: "Replace a node, which may be dead, with another",
-			Long:    "NEW is a node of the cluster, or one that runs on its own in the same mode. OLD is removed from the cluster. " + nodeHelp,
+			Long:    "NEW is a newly started, empty node, or a node that is already a member. OLD is removed from the cluster. " + nodeHelp,
 			Example: "quorate cluster replace 10.0.0.2:6379 10.0.0.4:6379 --server 10.0.0.1:6379",
 		}),
 		leaf(clusterDrain, &cobra.Command{

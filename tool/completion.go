@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/config"
 )
@@ -61,6 +62,21 @@ quorate completion fish | source
 quorate completion fish > ~/.config/fish/completions/quorate.fish`,
 			func(root *cobra.Command, out io.Writer) error { return root.GenFishCompletion(out, true) }),
 	)
+}
+
+// prepareCompletion adapts the options of cmd and its subcommands for completion. It removes the
+// backquotes that mark the name of a value in help, and offers the values of --placement.
+func prepareCompletion(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		f.Usage = strings.ReplaceAll(f.Usage, "`", "")
+		if f.Name == "placement" {
+			values := cobra.FixedCompletions([]cobra.Completion{"dense", "sparse"}, cobra.ShellCompDirectiveNoFileComp)
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, values) // It fails only for an unknown option.
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		prepareCompletion(sub)
+	}
 }
 
 // completeOptions completes the options of a command that does not use cobra's parser. Other

@@ -70,7 +70,7 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	a, err := openArchive(ctx, from, o)
 	if errors.Is(err, backup.ErrNoArchive) && ctx.Err() == nil {
 		if given(m.set, "at", "before", "original-expiry") {
-			return "", nil, fmt.Errorf("--at, --before and --original-expiry apply only to log archives (see the directive quorate-archive): %w", err)
+			return "", nil, fmt.Errorf("%w: check the location, because --at, --before and --original-expiry apply only to log archives", err)
 		}
 		return from, func() error { return nil }, nil
 	}

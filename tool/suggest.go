@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/quorate/quorate/internal/suggest"
 )
 
 // Cobra suggests only commands, and on several lines. These suggestions also cover options and
@@ -62,53 +64,31 @@ func optionNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// didYouMean returns a question that offers the names closest to word, or "" if none is close. A
-// name is close if word is a prefix of it or differs by one edit, or by two in a longer word.
+// didYouMean returns a question that offers the names closest to word, or "" if none is close.
 func didYouMean(word string, names []string) string {
-	word = strings.ToLower(word)
-	letters := len(strings.TrimLeft(word, "-"))
-	best := min(2, letters/3, max(1, letters-4))
-	var closest []string
-	for _, name := range names {
-		distance := editDistance(word, name)
-		if letters >= 3 && strings.HasPrefix(name, word) {
-			distance = min(distance, 1)
-		}
-		if distance < best {
-			best, closest = distance, nil
-		}
-		if quoted := strconv.Quote(name); distance == best && !slices.Contains(closest, quoted) {
-			closest = append(closest, quoted)
-		}
-	}
+	closest := suggest.Closest(word, names)
 	if len(closest) == 0 {
 		return ""
+	}
+	for i, name := range closest {
+		closest[i] = strconv.Quote(name)
 	}
 	return "; did you mean " + oneOf(closest) + "?"
 }
 
-// editDistance counts the insertions, deletions, substitutions and swaps of adjacent bytes that
-// turn a into b.
-func editDistance(a, b string) int {
-	var older, previous []int
-	for i := range len(a) + 1 {
-		row := make([]int, len(b)+1)
-		for j := range row {
-			switch {
-			case i == 0 || j == 0:
-				row[j] = i + j
-			case a[i-1] == b[j-1]:
-				row[j] = previous[j-1]
-			default:
-				row[j] = 1 + min(previous[j], row[j-1], previous[j-1])
-				if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-					row[j] = min(row[j], older[j-2]+1)
-				}
-			}
+// didYouMeanVerb returns a question that offers the commands of the second level named word, such
+// as "cluster status" for "status", or "" if there is none.
+func didYouMeanVerb(root *cobra.Command, word string) string {
+	var paths []string
+	for _, tool := range root.Commands() {
+		if !tool.Hidden && slices.Contains(verbNames(tool), word) {
+			paths = append(paths, strconv.Quote(tool.Name()+" "+word))
 		}
-		older, previous = previous, row
 	}
-	return previous[len(b)]
+	if len(paths) == 0 {
+		return ""
+	}
+	return "; did you mean " + oneOf(paths) + "?"
 }
 
 // oneOf joins names as in "a, b or c".

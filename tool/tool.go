@@ -18,8 +18,10 @@ package tool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -54,15 +56,25 @@ func Find(name string) (Command, bool) {
 // Usage prints the program's help: how to start the server, and a line for each tool.
 func Usage(w io.Writer) { writeHelp(w, newRoot()) }
 
-// Mistyped returns an error with a suggestion if word resembles the name of a tool, and otherwise
-// nil. It is meant for a first argument that names neither a tool nor a file.
+// Mistyped returns an error with a suggestion if word resembles a command, --help or --version,
+// and otherwise nil. It is meant for a first argument that names neither a command nor a file.
 func Mistyped(word string) error {
 	root := newRoot()
+	if strings.HasPrefix(word, "-") {
+		options := []string{"--help", "--version"}
+		if hint := didYouMean(word, options); hint != "" && !slices.Contains(options, strings.ToLower(word)) {
+			return usageError(root, "unknown option %s%s", word, hint)
+		}
+		return nil
+	}
 	hint := didYouMean(word, verbNames(root))
+	if hint == "" {
+		hint = didYouMeanVerb(root, word)
+	}
 	if hint == "" {
 		return nil
 	}
-	return usageError(root, "%q is neither a tool nor a configuration file%s", word, hint)
+	return usageError(root, "%q is neither a command nor a configuration file%s", word, hint)
 }
 
 // execute runs a command line, which does not include the program's name. Each call builds its own
@@ -77,10 +89,15 @@ func execute(ctx context.Context, args []string, out, progress io.Writer) error 
 			return cmd.FlagErrorFunc()(cmd, err)
 		}
 		args = append(strings.Fields(pathOf(cmd)), rest...)
+	} else {
+		prepareCompletion(root)
 	}
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err != nil && ctx.Err() != nil {
+		if err == context.Cause(ctx) {
+			return errors.New("interrupted")
+		}
 		err = fmt.Errorf("interrupted: %w", err) // the error itself is about a closed connection
 	}
 	return err

@@ -51,7 +51,7 @@ func (a Access) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 	case errors.As(err, &record):
 		return nil, mismatch{"the server does not use TLS on this port: omit --tls, or specify its TLS port", err}
 	case errors.As(err, &unknown):
-		return nil, mismatch{"the server's certificate is from an untrusted CA: specify the CA with --cacert or --cacertdir", err}
+		return nil, mismatch{"the server's certificate is from an untrusted CA: give the certificate of the CA that issued it with --cacert or --cacertdir", err}
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return nil, mismatch{"the server's certificate has expired or is not yet valid: " + invalid.Detail, err}
 	case errors.As(err, &invalid):
@@ -84,7 +84,7 @@ func (c *conn) explain(got []byte, err error) error {
 	case len(got) > 0 && got[0] == firstOfAlert:
 		return mismatch{c.addr + ": the server uses TLS on this port: add --tls", err}
 	case isHungUp(err):
-		return fmt.Errorf("%s: the server closed the connection without a reply: if it uses TLS on this port, add --tls: %w", c.addr, err)
+		return fmt.Errorf("%s: the server closed the connection without a reply (%w): if it uses TLS on this port, add --tls", c.addr, err)
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorate/quorate/config"
@@ -47,6 +48,7 @@ func FromServer(ctx context.Context, a backup.Access) (*Source, error) {
 	if filepath.IsAbs(a.Addr) {
 		network = "unix"
 	}
+	logging.Disable() // The library would also print the connection error that is returned below.
 	client := redis.NewClient(&redis.Options{Network: network, Addr: a.Addr, Username: a.User, Password: a.Password, TLSConfig: a.TLS, Protocol: 2, MaxRetries: -1,
 		DialTimeout: min(a.Timeout, 10*time.Second), ReadTimeout: a.Timeout, ContextTimeoutEnabled: true, DisableIdentity: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}})

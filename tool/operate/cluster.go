@@ -29,6 +29,8 @@ type Cluster struct {
 	known []string // where nodes have answered or are known to be, the last one that has answered first
 	last  string   // line about what is under way
 	shown bool     // a line is there to be replaced
+
+	secondary bool // It stands for a node other than the one that --server names.
 }
 
 // patience is how long something is tried again that may succeed in a moment.
@@ -68,7 +70,7 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 		case first == nil:
 			return "", errors.New("no other known node to ask")
 		case !answers && len(c.known) == 1: // it may be mistyped
-			return "", fmt.Errorf("%w. Check that a server is running there, or specify another with --server HOST:PORT", first)
+			return "", c.withAddressHint(first)
 		case time.Since(began) > patience:
 			return "", first
 		}
@@ -80,8 +82,17 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 
 // askAt sends a command to the node at an address, and again while it can't do it.
 func (c *Cluster) askAt(ctx context.Context, addr string, args ...string) (string, error) {
-	one := &Cluster{Access: c.Access, known: []string{addr}}
+	one := &Cluster{Access: c.Access, known: []string{addr}, secondary: true}
 	return one.ask(ctx, "", args...)
+}
+
+// withAddressHint adds advice to err if no connection could be made to the address in --server.
+func (c *Cluster) withAddressHint(err error) error {
+	failed, ok := errors.AsType[*net.OpError](err)
+	if !ok || failed.Op != "dial" || c.secondary {
+		return err
+	}
+	return fmt.Errorf("%w. Check that a server is running there, or specify another with --server HOST:PORT", err)
 }
 
 // explain says what to do about an error reply.

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -37,5 +38,21 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	c := &Cluster{Access: backup.Access{Addr: answering(t, "$74\r\n"+`{"nodes":[{"id":"a"},{"id":""}],"groups":[{"slots":[{"first":-5}]}],"x":1}`+" \r\n"), Timeout: time.Second}, Out: io.Discard}
 	if err := c.Status(t.Context()); err != nil && !strings.Contains(err.Error(), "CLUSTER STATE") {
 		t.Error(err)
+	}
+}
+
+// TestAddressHint checks that errors mention --server only if that address is unreachable.
+func TestAddressHint(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "socket")
+	c := &Cluster{Access: backup.Access{Addr: missing, Timeout: time.Second}, Out: io.Discard}
+	if err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "--server") {
+		t.Errorf("unreachable server: %v", err)
+	}
+	if _, err := c.askAt(t.Context(), missing, "PING"); err == nil || strings.Contains(err.Error(), "--server") {
+		t.Errorf("another unreachable node: %v", err)
+	}
+	c = &Cluster{Access: backup.Access{Addr: answering(t, "\x15\x03\x03\r\n"), Timeout: time.Second}, Out: io.Discard}
+	if err := c.Status(t.Context()); err == nil || strings.Contains(err.Error(), "--server") {
+		t.Errorf("a server that answers with a TLS alert: %v", err)
 	}
 }

@@ -7,11 +7,9 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/slots"
 )
 
 // How a node becomes a member. The map may still name another one at its address, and CLUSTER MEET is answered before the nodes have met. So
@@ -33,58 +31,6 @@ func (c *Cluster) join(ctx context.Context, s *node.State, addr string) (*node.N
 	return c.joined(ctx, s, id, addr)
 }
 
-// joinPlain has the server at an address be one with this one, which runs in plain mode. That is what REPLICAOF does there.
-func (c *Cluster) joinPlain(ctx context.Context, s *node.State, addr string) (*node.NodeState, error) {
-	if n, err := find(s, addr); err == nil && n.Up {
-		return n, nil
-	}
-	other := &Cluster{Access: c.Access, Show: c.Show, Out: c.Out}
-	other.Access.Addr = addr
-	its, err := other.State(ctx)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("the server at %s does not respond: start it in plain mode, "+
-			"with the same passwords as the other nodes (%w)", plain(addr), err)
-	case its.Mode == "cluster":
-		return nil, fmt.Errorf("%s is in cluster mode, but this server is in plain mode: start it without cluster-enabled and with an empty dir", addr)
-	case len(its.Nodes) > 1:
-		return nil, fmt.Errorf(`%s belongs to another server: remove it there first with "quorate cluster remove"`, addr)
-	}
-	keys, err := c.askAt(ctx, addr, "INFO", "keyspace")
-	if err != nil {
-		return nil, err
-	}
-	if strings.Contains(keys, "keys=") {
-		return nil, fmt.Errorf("%s has keys that it would lose by joining: run FLUSHALL on it if you do not need them", addr)
-	}
-	ip, port, err := resolve(ctx, c.known[0])
-	if err != nil {
-		return nil, err
-	}
-	c.report(Event{Action: "add", Text: "adding " + addr})
-	if _, err := c.askAt(ctx, addr, "REPLICAOF", ip, port); err != nil {
-		return nil, err
-	}
-	var added *node.NodeState
-	err = c.until(ctx, "", func(s *node.State) (bool, error) {
-		n, err := find(s, addr)
-		if err != nil || !n.Up || !hasFirst(s, n.ID) {
-			c.report(Event{Action: "add", Text: "copying data to " + addr})
-			return false, nil
-		}
-		added = n
-		return true, nil
-	})
-	return added, err
-}
-
-// hasFirst reports whether a node has the data of the first group of a server in plain mode.
-func hasFirst(s *node.State, id string) bool {
-	return slices.ContainsFunc(s.Groups, func(g node.GroupState) bool {
-		return g.ID == slots.FirstGroup && slices.ContainsFunc(g.Members, func(m node.MemberState) bool { return m.Node == id && m.Up && m.Behind <= behindByWrites })
-	})
-}
-
 const (
 	meetAgain  = 10 * time.Second // until a node gets the request again, with another member's address
 	joinsIn    = 3 * time.Minute  // a node, on a busy machine, too
@@ -94,6 +40,7 @@ const (
 // joined has a node join, and returns it when the cluster and the node itself both say that it is a member.
 func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*node.NodeState, error) {
 	var asked time.Time
+	warned := false
 	for began, turn := time.Now(), 0; ; {
 		if n := byID(s, id); n != nil && n.Up && c.belongs(ctx, s, id, addr) {
 			return n, nil
@@ -109,6 +56,10 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 				return nil, fmt.Errorf("%w. To add a node that has data, first run FLUSHALL and CLUSTER RESET on it, which deletes that data", err)
 			}
 			turn, asked = turn+1, time.Now()
+		case byID(s, id) == nil && turn > 1 && !warned:
+			warned = true
+			c.notice(Event{Action: "wait", Node: id, Text: addr + " has not joined yet: see its log for the cause. " +
+				"Check that it has the cluster's masterauth and certificates, and that its peer port is reachable."})
 		}
 		if err := sleep(ctx, pollEvery); err != nil {
 			return nil, errGoesOn
@@ -148,7 +99,7 @@ func (c *Cluster) meet(ctx context.Context, s *node.State, addr string, turn int
 
 // lookAt asks the node at an address who it is, and returns its ID if it is a member or can become one.
 func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id string, err error) {
-	other := &Cluster{Access: c.Access, Show: c.Show, Out: c.Out}
+	other := &Cluster{Access: c.Access, Show: c.Show, Out: c.Out, secondary: true}
 	other.Access.Addr = addr
 	for began := time.Now(); ; {
 		its, err := other.State(ctx)

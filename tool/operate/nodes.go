@@ -268,7 +268,7 @@ func (c *Cluster) settled(ctx context.Context, action, left, by, addr string) er
 		if by != "" && byID(s, by) == nil {
 			return true, fmt.Errorf("%s is no longer in the cluster", addr)
 		}
-		c.report(Event{Action: action, Node: left, Text: why})
+		c.report(Event{Action: action, Node: left, Text: "waiting: " + fromLog.Replace(why)})
 		return false, nil
 	})
 }

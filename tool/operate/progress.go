@@ -37,15 +37,7 @@ func (c *Cluster) report(e Event) {
 		_ = json.NewEncoder(c.Out).Encode(e) // who doesn't listen doesn't stop the cluster
 		return
 	}
-	terminal := false
-	if f, ok := c.Show.(*os.File); ok {
-		info, err := f.Stat()
-		terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
-	}
-	if terminal && c.shown {
-		fmt.Fprint(c.Show, "\r\x1b[K")
-	}
-	switch {
+	switch terminal := c.clearLine(); {
 	case e.Done:
 		fmt.Fprintln(c.Out, e.Text)
 	case terminal:
@@ -62,7 +54,20 @@ func (c *Cluster) notice(e Event) {
 		c.report(e)
 		return
 	}
+	c.clearLine()
 	fmt.Fprintln(c.Show, e.Text)
+}
+
+// clearLine erases the progress line if it is on a terminal, and reports whether Show is one.
+func (c *Cluster) clearLine() (terminal bool) {
+	if f, ok := c.Show.(*os.File); ok {
+		info, err := f.Stat()
+		terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
+	}
+	if terminal && c.shown {
+		fmt.Fprint(c.Show, "\r\x1b[K")
+	}
+	return terminal
 }
 
 // moving describes moves of slots.

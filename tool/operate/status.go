@@ -22,7 +22,7 @@ const screen = 100
 // Print writes how a cluster is, as tables for people.
 func Print(out io.Writer, s *node.State) error {
 	if len(s.Nodes) == 0 {
-		_, err := fmt.Fprintln(out, "This is a single server: it is in plain mode without replicas, or has not joined a cluster yet.")
+		_, err := fmt.Fprintln(out, wrap(withoutCluster(s)))
 		return err
 	}
 	short := shortIDs(s)
@@ -39,7 +39,7 @@ func Print(out io.Writer, s *node.State) error {
 		b.WriteByte('\n')
 	}
 	table(func(w io.Writer) {
-		fmt.Fprintln(w, "NODE\tADDRESS\tZONE\tSTATE\tROLE\tSLOTS\tREPLICAS")
+		fmt.Fprintln(w, "NODE\tADDRESS\tZONE\tSTATE\tROLE\tSLOTS\tSHARDS")
 		for i := range s.Nodes {
 			n := &s.Nodes[i]
 			role := n.Role
@@ -49,7 +49,7 @@ func Print(out io.Writer, s *node.State) error {
 			if n.ReplicaOf != "" {
 				role = "replica of " + short(n.ReplicaOf)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", short(n.ID), cut(n.Address, 34), orDash(cut(n.Zone, 10)), standing(n), role, n.Slots, n.Groups)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", short(n.ID), cut(n.Address, 34), orDash(cut(n.Zone, 10)), standing(n), role, slotsOf(s, n), n.Groups)
 		}
 	})
 	table(func(w io.Writer) {
@@ -58,7 +58,10 @@ func Print(out io.Writer, s *node.State) error {
 			g := &s.Groups[i]
 			ranges, keys, size := rangesText(g.Slots, 1), fmt.Sprint(g.Keys), backup.Size(g.Bytes)
 			if g.ID == 0 {
-				ranges, keys, size = "(slot map)", "-", "-"
+				ranges = "(slot map)"
+			}
+			if g.ID == 0 || g.Leader == "" { // Only a primary reports these values.
+				keys, size = "-", "-"
 			}
 			voters, behind := membersText(g, short)
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", g.ID, ranges, keys, size, orDash(short(g.Leader)), voters, behind)
@@ -79,6 +82,32 @@ func Print(out io.Writer, s *node.State) error {
 		}
 	}
 	return nil
+}
+
+// withoutCluster describes a node that has no slot map.
+func withoutCluster(s *node.State) string {
+	if s.Reason == "" && s.Mode != "cluster" {
+		return "This is a single server in plain mode, without replicas."
+	}
+	text := "This node is waiting to form or join a cluster"
+	if _, reason, ok := strings.Cut(s.Reason, "no cluster yet: "); ok {
+		return text + ": " + cut(reason, 600) + "."
+	}
+	return text + ". If this lasts, see its log for the cause."
+}
+
+// slotsOf returns the number of slots to show for a node. In plain mode the first shard has no
+// fixed owner, so slots are counted for the current primary of their shard.
+func slotsOf(s *node.State, n *node.NodeState) (total int) {
+	if s.Mode != "plain" {
+		return n.Slots
+	}
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Leader == n.ID {
+			total += slots.Count(g.Slots)
+		}
+	}
+	return total
 }
 
 // PrintJSON writes it for programs: see node.State.

@@ -48,3 +48,31 @@ func TestStatusSaysWhatIsWrong(t *testing.T) {
 		Nodes: []node.NodeState{{ID: "aaaaaaa", Up: true, State: "member"}, {ID: "bbbbbbb", Up: true, Full: true, State: "member"}}}
 	has(show(s), "Do not stop a node: b:1: its disk is full. Free some disk space there", "bbbbbb - disk full")
 }
+
+// TestStatusOfSpecialCases checks states in which the raw values would mislead.
+func TestStatusOfSpecialCases(t *testing.T) {
+	all := []slots.Range{{First: 0, Last: 16383}}
+	nodes := []node.NodeState{
+		{ID: "aaaaaaa", Address: "a:1", Up: true, State: "member", Role: "replica", Slots: 16384, Groups: 1},
+		{ID: "bbbbbbb", Address: "b:1", Up: true, State: "member", Role: "master", Groups: 1},
+	}
+	for want, s := range map[string]*node.State{
+		"a single server in plain mode": {Mode: "plain"},
+		"waiting to form or join a cluster: no answer from b:1.": {
+			Mode: "cluster", Reason: "this node belongs to no cluster yet: no answer from b:1",
+		},
+		"waiting to form or join a cluster. If this lasts": {Mode: "plain", Reason: "this node has just started"},
+		"up replica 0 1 bbbbbb b:1 - up primary 16384 1": {
+			Mode: "plain", Nodes: nodes, Groups: []node.GroupState{{ID: 1, Slots: all, Leader: "bbbbbbb"}},
+		},
+		"1 0-16383 - - - no primary": {Mode: "cluster", Nodes: nodes, Groups: []node.GroupState{{ID: 1, Slots: all}}},
+	} {
+		var out strings.Builder
+		if err := Print(&out, s); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("no %q in\n%s", want, &out)
+		}
+	}
+}
