@@ -25,7 +25,7 @@ build() {
 	if [[ -e $bin ]]; then
 		say "building bin/quorate"
 	else
-		say "building bin/quorate; the first build takes two minutes or more"
+		say "building bin/quorate; the first build takes several minutes"
 	fi
 	# The flags are those of "make build", so that the two share their compiled packages.
 	(cd "$root" && CGO_ENABLED=0 go build -trimpath -o bin/quorate .) || die "the build failed"
