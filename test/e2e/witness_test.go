@@ -137,7 +137,7 @@ func TestRecoveredDiskLeadsAgain(t *testing.T) {
 	eventually(t, "the slow node hands its shard over", func() error {
 		for range 20 {
 			if _, err := ask(c.Addr(0), "INCR", key); err != nil {
-				return err
+				break // After the handover, the reply is MOVED.
 			}
 		}
 		if log := c.Node(0).LogTail(20); !strings.Contains(log, "this node's disk is slow") {
