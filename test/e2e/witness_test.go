@@ -127,7 +127,8 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 // even if no client writes in the meantime.
 func TestRecoveredDiskLeadsAgain(t *testing.T) {
 	t.Parallel()
-	c := harness.New(t, harness.Options{Binary: faultBinary(t), Loopback: true, Args: harness.Prompt})
+	args := append([]string{"--enable-debug-command", "yes"}, harness.Prompt...)
+	c := harness.New(t, harness.Options{Binary: faultBinary(t), Loopback: true, Args: args})
 	recovered := filepath.Join(t.TempDir(), "recovered")
 	c.Node(0).SetEnv("QUORATE_FAULT=slow:log: before a batch is written:100", "QUORATE_FAULT_RECOVERED="+recovered)
 	must(t, c.Terminate(0))
