@@ -27,7 +27,10 @@ func cacheMovedScript(c *WriteCall) {
 }
 
 // TakesLastSlots reports whether the shard will have no slots left after this migration step.
-func (o *Outgoing) TakesLastSlots() bool { return o.m.owned != nil && *o.m.owned == o.slots }
+// Once the step has sealed its slots, the shard no longer owns them.
+func (o *Outgoing) TakesLastSlots() bool {
+	return o.m.owned != nil && (*o.m.owned == o.slots || *o.m.owned == SlotSet{})
+}
 
 // NextScripts is like Next, for the cached scripts that have not been sent yet. It reports no keys.
 func (o *Outgoing) NextScripts(dst []byte, bytes int) (_ []byte, keys int, more bool, err error) {

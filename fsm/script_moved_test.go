@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 func TestCachedScriptsMoveWithTheLastSlots(t *testing.T) {
@@ -36,4 +37,20 @@ func TestCachedScriptsMoveWithTheLastSlots(t *testing.T) {
 	send("return 3")
 	x.from.doWords("SCRIPT FLUSH")
 	send("return 4", "return 5", "return 6", "return 7")
+}
+
+// A script can be cached until the slots are sealed, so the last ones are sent after that.
+func TestSealedSlotsAreStillTheLast(t *testing.T) {
+	for _, all := range []bool{false, true} {
+		x := newMover(t, 1)
+		if all {
+			x.slots.Add(0, hashslot.Count-1)
+		}
+		x.begin()
+		before := x.out.TakesLastSlots()
+		x.from.apply(0, Seal(&x.slots)...)
+		if after := x.out.TakesLastSlots(); before != all || after != all {
+			t.Errorf("all slots move: %t; reported %t before they are sealed, and %t after", all, before, after)
+		}
+	}
 }
