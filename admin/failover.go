@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"time"
@@ -30,7 +31,7 @@ func (rp *Replication) failover(s *transport.Session, args [][]byte) {
 		s.Error(problem)
 		return
 	}
-	followers := rp.a.Node.Leadership.Followers()
+	followers := rp.a.Node.Leadership.FailoverTargets(context.Background())
 	switch {
 	case rp.a.Node.Leadership.FailingOver():
 		s.Error("ERR FAILOVER already in progress.")

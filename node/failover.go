@@ -21,6 +21,8 @@ const svcLead byte = 81
 // leadRequest names who is to lead; nobody: whoever can.
 type leadRequest struct {
 	Node string `json:"node"`
+	// After, if not 0, is also satisfied if Node led in a later term and has since stepped down.
+	After uint64 `json:"after,omitempty"`
 }
 
 // failover is the one that is under way, if there is one. Safe for concurrent use.
@@ -62,6 +64,9 @@ func (f *failover) underWay() bool {
 // failoverAgain is the pause between two attempts to give leadership to a node that isn't ready for it.
 const failoverAgain = 50 * time.Millisecond
 
+// confirmTimeout limits the wait for a node to say whether it leads.
+const confirmTimeout = time.Second
+
 // Failover has another node lead from now on, the named one or with "" any, and returns at once. It goes on until it has
 // succeeded, limit has passed (0: none) or AbortFailover is called. False: one is under way already.
 func (ld *Leadership) Failover(to string, limit time.Duration) bool {
@@ -98,9 +103,37 @@ func (ld *Leadership) AbortFailover() bool {
 	return a != nil
 }
 
+// transfer returns a function that makes one attempt to transfer leadership. It is called until it
+// succeeds. A target that has led since the first attempt counts as a success, because repeating
+// the transfer would undo a later FAILOVER that another node has received.
+func (ld *Leadership) transfer(to string) func(context.Context) error {
+	var began uint64 // the term of the first attempt
+	return func(ctx context.Context) error {
+		if began != 0 && ld.confirms(ctx, leadRequest{Node: to, After: began}) {
+			return nil
+		}
+		if g := ld.n.Groups()[plainGroup]; began == 0 && g != nil {
+			began = g.Term()
+		}
+		return ld.giveLead(ctx, to)
+	}
+}
+
+// confirms asks r.Node itself whether it leads, or has led after the term r.After.
+func (ld *Leadership) confirms(ctx context.Context, r leadRequest) bool {
+	if r.Node == ld.n.ID() {
+		return ld.answerLead(ctx, r) == nil
+	}
+	node := ld.n.Map().Nodes[r.Node]
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	return node != nil && ld.n.call(ctx, node.ID, node.PeerAddr(), svcLead, r, nil) == nil
+}
+
 func (ld *Leadership) fail(ctx context.Context, to string) {
+	try := ld.transfer(to)
 	for {
-		err := ld.giveLead(ctx, to)
+		err := try(ctx)
 		if err == nil {
 			ld.n.log.Info("transferred leadership as requested", "to", to)
 			return
@@ -134,7 +167,7 @@ func (ld *Leadership) giveLead(ctx context.Context, to string) error {
 	if ld.forwarder.Here() != nil {
 		err = ld.lead(ctx, to)
 	} else if leader := ld.forwarder.Leader(); leader != nil {
-		asked, err = leader.ID, ld.n.call(ctx, leader.ID, leader.PeerAddr(), svcLead, leadRequest{to}, nil)
+		asked, err = leader.ID, ld.n.call(ctx, leader.ID, leader.PeerAddr(), svcLead, leadRequest{Node: to}, nil)
 	} else {
 		err = errors.New("no leader is known")
 	}
@@ -173,25 +206,56 @@ func (ld *Leadership) serveLead(ctx context.Context, _ string, req []byte) ([]by
 	if err := json.Unmarshal(req, &r); err != nil {
 		return nil, err
 	}
-	return nil, ld.lead(ctx, r.Node)
+	return nil, ld.answerLead(ctx, r)
+}
+
+// answerLead handles a leadRequest at this node.
+func (ld *Leadership) answerLead(ctx context.Context, r leadRequest) error {
+	g := ld.n.Groups()[plainGroup]
+	if r.After != 0 && r.Node == ld.n.ID() && g != nil && g.Served() > r.After {
+		return nil
+	}
+	return ld.lead(ctx, r.Node)
 }
 
 // Followers returns the nodes that could lead the one group of plain mode next.
-func (ld *Leadership) Followers() []*slots.Node {
+func (ld *Leadership) Followers() []*slots.Node { return ld.dataNodesExcept(ld.presumedLeader()) }
+
+// FailoverTargets is like Followers, but leaves out the presumed leader only if that node confirms
+// that it leads. Shortly after a failover, this node may not have heard of the new leader yet.
+func (ld *Leadership) FailoverTargets(ctx context.Context) []*slots.Node {
+	leader := ld.presumedLeader()
+	if !ld.confirms(ctx, leadRequest{Node: leader}) {
+		leader = ""
+	}
+	return ld.dataNodesExcept(leader)
+}
+
+// presumedLeader returns the ID of the node that leads as far as this node knows, or "".
+func (ld *Leadership) presumedLeader() string {
+	mg := ld.n.Map().Groups[plainGroup]
+	switch {
+	case ld.forwarder.Group() == nil || mg == nil:
+		return ""
+	case ld.forwarder.Here() != nil:
+		return ld.n.ID()
+	}
+	if leader := ld.forwarder.Leader(); leader != nil {
+		return leader.ID
+	}
+	return mg.Leader
+}
+
+// dataNodesExcept returns the members of plain mode's group, without witnesses and the given node.
+func (ld *Leadership) dataNodesExcept(except string) []*slots.Node {
 	m := ld.n.Map()
 	mg := m.Groups[plainGroup]
 	if ld.forwarder.Group() == nil || mg == nil {
 		return nil
 	}
-	leads := ld.n.ID()
-	if ld.forwarder.Here() == nil {
-		if leads = mg.Leader; ld.forwarder.Leader() != nil {
-			leads = ld.forwarder.Leader().ID
-		}
-	}
 	var out []*slots.Node
 	for _, id := range mg.Members {
-		if node := m.Nodes[id]; node != nil && id != leads && !node.Witness {
+		if node := m.Nodes[id]; node != nil && id != except && !node.Witness {
 			out = append(out, node)
 		}
 	}

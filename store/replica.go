@@ -100,6 +100,7 @@ type Replica struct {
 
 	// serving is the term in which this replica leads and may serve, or 0.
 	serving atomic.Uint64
+	served  atomic.Uint64 // the last term in which serving was set
 	commits committed
 	begin   beginning
 	logs    *overlapLog
@@ -225,6 +226,12 @@ func (r *Replica) Close() error {
 // Serving returns the term in which this replica leads the group and has
 // applied everything earlier terms committed, or 0.
 func (r *Replica) Serving() uint64 { return r.serving.Load() }
+
+// Served returns the last term in which the replica served as leader since it started, or 0.
+func (r *Replica) Served() uint64 { return r.served.Load() }
+
+// Term returns the newest term that the replica knows.
+func (r *Replica) Term() uint64 { return r.raft.CurrentTerm() }
 
 // serves reports whether a member may serve: it is no witness.
 func (r *Replica) serves(s raft.Server) bool { return r.opt.Witness == nil || !r.opt.Witness(s.ID) }
@@ -422,6 +429,7 @@ func (r *Replica) startServing(ctx context.Context) {
 			return
 		}
 		if err == nil {
+			r.served.Store(term)
 			r.serving.Store(term)
 			r.log.Info("serving", "term", term, "after", time.Since(elected).Round(100*time.Microsecond))
 			return
