@@ -32,14 +32,13 @@ func TestSubscribersOfAStoppedNodeAreDisconnected(t *testing.T) {
 	expectMessage(t, missing, "first")
 	expectMessage(t, complete, "first")
 
-	sendSignal(t, c, stopped, syscall.SIGSTOP)
-	defer sendSignal(t, c, stopped, syscall.SIGCONT)
+	pause(t, c, stopped)
 	const messages = 100
 	for i := range messages {
 		say(t, writer, "EVAL", publish, "1", "n", strconv.Itoa(i))
 		expectMessage(t, complete, strconv.Itoa(i))
 	}
-	sendSignal(t, c, stopped, syscall.SIGCONT)
+	resume(t, c, stopped)
 	for range 1000 { // these follow the gap, so the old subscriber must not get them
 		say(t, writer, "PUBLISH", "news", "after the gap")
 	}

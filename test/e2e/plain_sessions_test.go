@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/quorate/quorate/test/harness"
@@ -148,8 +147,8 @@ func TestPlainNodesSessions(t *testing.T) {
 		stop, again func(node int) error
 	}{
 		{"killed", c.Kill, c.Restart},
-		{"paused", func(i int) error { sendSignal(t, c, i, syscall.SIGSTOP); return nil },
-			func(i int) error { sendSignal(t, c, i, syscall.SIGCONT); return nil }},
+		{"paused", func(i int) error { pause(t, c, i); return nil },
+			func(i int) error { resume(t, c, i); return nil }},
 	} {
 		leader := leaderOf(t, c)
 		key := func(name string) string { return fmt.Sprint(name, round) }
