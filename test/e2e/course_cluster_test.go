@@ -124,16 +124,37 @@ func (x *clusterExercise) begin(ctx context.Context, line string, answers ...ans
 // run is begin and the end of it, which has to be a success.
 func (x *clusterExercise) run(line string, answers ...answer) string {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience) // thousands of slots move one by one
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	began := time.Now()
 	_, output, end := x.begin(ctx, line, answers...)
+	go func() { // ends with ctx
+		defer cancel()
+		awaitSilence(ctx, output)
+	}()
 	if err := end(); err != nil {
 		text := output()
 		x.t.Fatalf("%s: %v\n%s", x.fill(line), err, text[max(0, len(text)-3000):])
 	}
 	x.t.Logf("%v %s", time.Since(began).Round(time.Millisecond), line)
 	return output()
+}
+
+// awaitSilence returns when ctx ends, or when output has gained no line for the usual timeout.
+// redis-cli moves thousands of slots one by one and prints a line for each, so its total time
+// depends on the load of the machine.
+func awaitSilence(ctx context.Context, output func() string) {
+	for lines := 0; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(patience):
+		}
+		before := lines
+		if lines = strings.Count(output(), "\n"); lines == before {
+			return
+		}
+	}
 }
 
 // says is run for a line whose output has to have some text.

@@ -84,7 +84,8 @@ func toolsOnTerminal(t *testing.T, c *harness.Cluster) {
 			_, _ = in.Write([]byte(stdin)) // it may have ended
 			stdin = ""
 		}
-		cancel() // these programs go on for ever
+		// These programs run until Ctrl-C. Killing "script" would leave them running.
+		_, _ = in.Write([]byte{3})
 		_ = cmd.Wait()
 		if s := out.String(); strings.Contains(s, "ERR") || strings.Contains(s, "rror") {
 			t.Errorf("%s:\n%.2000s", command, s)
