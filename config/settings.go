@@ -11,7 +11,7 @@ import (
 )
 
 // Settings is one consistent set of values of all directives. Units, defaults
-// and the meaning of zero are in the table (table.go), next to each name.
+// and the meaning of zero are in the tables (table*.go), next to each name.
 //
 // A Settings that Config.Current returned never changes: CONFIG SET publishes a
 // new one. So it may be read by any number of goroutines without a lock, and
