@@ -24,7 +24,7 @@ func (d *Directory) Test(ctx context.Context, name, password string, roles func(
 	}
 	say := func(s Step, text string) {
 		if s == Groups && password == "" {
-			results = append(cut(results, Password), Result{Step: Password, Skipped: true, Text: "not tried, as none was given"})
+			results = append(cut(results, Password), Result{Step: Password, Skipped: true, Text: "skipped because no password was given"})
 		}
 		note(s, true, text)
 	}

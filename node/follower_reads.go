@@ -227,7 +227,7 @@ func (f *FollowerReads) ask() (m store.Mark, err error) {
 // serveMark implements svcMark.
 func (rd *Reads) serveMark(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) != 4 {
-		return nil, errors.New("malformed question for a mark")
+		return nil, errors.New("malformed read index request")
 	}
 	g, err := rd.leaders.ledGroup(binary.BigEndian.Uint32(req))
 	if err != nil {

@@ -32,7 +32,7 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 			}
 			if err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
 				said = err.Error()
-				r.opt.Logger.Warn("this region is waiting", "for", said)
+				r.opt.Logger.Warn("this region cannot finish joining or changing its role yet; retrying", "for", said)
 			}
 		}
 	}

@@ -72,7 +72,7 @@ func (l *ledger) note(stored *fsm.RegionState) (*state, error) {
 		return l.note(stored)
 	}
 	if before, now := describe(known), describe(s); before != now {
-		l.log.Info("regions", "now", now)
+		l.log.Info("region membership changed", "now", now)
 	}
 	l.nudge()
 	return s, nil

@@ -122,7 +122,7 @@ type gathered struct {
 	lowest bool                             // no lower group than this one has pieces with bonds
 }
 
-var errNotLowest = errors.New("a lower group takes the pieces")
+var errNotLowest = errors.New("a shard with a lower number receives the deltas")
 
 // gather asks all groups. Unless all is wanted it gives up when this one isn't the lowest.
 func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) {

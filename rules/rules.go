@@ -283,7 +283,7 @@ func (e *UnknownError) Error() string {
 	if e.Release != "" {
 		needed = "release " + e.Release + " or a later one"
 	}
-	return fmt.Sprintf("%s has feature level %d and this build knows %d at the most: %s is needed", e.What, e.Level, Newest, needed)
+	return fmt.Sprintf("%s has feature level %d but this build supports only levels up to %d: %s is needed", e.What, e.Level, Newest, needed)
 }
 
 // NeededError says that something needs a higher level than the cluster has.
@@ -295,7 +295,7 @@ type NeededError struct {
 
 // Error implements error.
 func (e *NeededError) Error() string {
-	return fmt.Sprintf("%s needs feature level %d, and this server is at %d: it rises when all nodes have a release that knows it, unless quorate-feature-level holds it",
+	return fmt.Sprintf("%s needs feature level %d, and this server is at %d: upgrade all nodes, and check that quorate-feature-level does not limit the level",
 		e.What, e.Level, e.Now)
 }
 

@@ -92,7 +92,7 @@ func parseAnswer(b []byte) (a answer, err error) {
 	for i := range numbers {
 		n, size := binary.Uvarint(b)
 		if size <= 0 {
-			return a, fmt.Errorf("%w: a cut answer", fsm.ErrForward)
+			return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 		}
 		numbers[i], b = n, b[size:]
 	}
@@ -100,7 +100,7 @@ func parseAnswer(b []byte) (a answer, err error) {
 	a.ran, a.missing, a.rest, a.number = int(numbers[4]), int(numbers[5]), numbers[6], numbers[7]
 	a.heard = numbers[8]
 	if numbers[9] > uint64(len(b)) {
-		return a, fmt.Errorf("%w: a cut answer", fsm.ErrForward)
+		return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 	}
 	a.reported, a.replies = b[:numbers[9]], b[numbers[9]:]
 	return a, nil

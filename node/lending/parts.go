@@ -117,10 +117,10 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 }
 
 // errAgain says that a transaction didn't run, for a reason that passes.
-var errAgain = errors.New("the transaction begins anew")
+var errAgain = errors.New("the transaction must be retried")
 
 // errAtOnce is errAgain for one that has nothing to wait for.
-var errAtOnce = errors.New("the transaction begins anew at once")
+var errAtOnce = errors.New("the transaction must be retried immediately")
 
 // retryUntil repeats what fails for reasons that pass. try also returns how long it has waited for its turn.
 func (l *Coordinator) retryUntil(try func() (waited time.Duration, err error)) error {

@@ -126,7 +126,7 @@ func (l *Coordinator) lead(b *batch) {
 }
 
 // errRefused says that others want a transaction's keys, too, and that it was to wait for nobody.
-var errRefused = errors.New("others want the keys")
+var errRefused = errors.New("other transactions are using the keys")
 
 // mostRefused is how often a transaction with large values is refused before these go to where they needn't be: there it has its turn.
 const mostRefused = 20
