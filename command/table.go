@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 )
@@ -31,7 +32,8 @@ func (t *Table[E]) Add(spec *Spec, item E) *Node[E] {
 		panic(fmt.Sprintf("command table: %q is entered twice or not in upper case", spec.Name))
 	}
 	n := &Node[E]{Spec: spec, Item: item}
-	t.sorted = append(t.sorted, n)
+	at := sort.Search(len(t.sorted), func(i int) bool { return t.sorted[i].Spec.Name > spec.Name })
+	t.sorted = slices.Insert(t.sorted, at, n)
 	if t.count++; 4*t.count > len(t.places) {
 		small := t.places
 		t.places = make([]*Node[E], 2*len(small))
@@ -42,7 +44,6 @@ func (t *Table[E]) Add(spec *Spec, item E) *Node[E] {
 		}
 	}
 	t.place(n)
-	sort.Slice(t.sorted, func(i, j int) bool { return t.sorted[i].Spec.Name < t.sorted[j].Spec.Name })
 	return n
 }
 

@@ -99,6 +99,9 @@ func (d *disk) begin(op string) (skip, half bool, err error) {
 		return false, false, errPower
 	}
 	d.steps++
+	if d.steps != d.crashAt && d.steps != d.failAt && d.lie == nil {
+		return false, false, nil // pointOf is slow, and nothing needs its result.
+	}
 	point := pointOf(op)
 	switch d.steps {
 	case d.crashAt:

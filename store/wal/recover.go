@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -188,15 +189,13 @@ func (s *segment) wipe() error {
 	fault.Point("log: before a torn end is wiped")
 	dirty := false
 	err := s.eachChunk(func(at int64, chunk []byte) error {
-		for _, c := range chunk {
-			if c != 0 {
-				clear(chunk)
-				dirty = true
-				_, err := s.file.WriteAt(chunk, at)
-				return err
-			}
+		if bytes.Count(chunk, []byte{0}) == len(chunk) { // Vectorized, unlike a loop.
+			return nil
 		}
-		return nil
+		clear(chunk)
+		dirty = true
+		_, err := s.file.WriteAt(chunk, at)
+		return err
 	})
 	if err == nil && dirty {
 		err = datasync(s.file)
