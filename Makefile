@@ -7,16 +7,24 @@ export CGO_ENABLED := 0
 # With -trimpath, all checkouts on a machine share their compiled packages.
 export GOFLAGS := $(filter-out -trimpath,$(GOFLAGS)) -trimpath
 # This tag enables store/fault and internal/planted, and overwrites freed memory. Tests only.
-HOOKS := -tags hooks
+HOOKS := -tags=hooks
 
 # The profile default.pgo makes the server about 10% faster, but causes every package to be compiled
 # again. Tests are built without it, and without version control information, which needs git.
-test test-all servertests unittests racetests vet lint: export GOFLAGS := $(filter-out -pgo=off -buildvcs=false,$(GOFLAGS)) -pgo=off -buildvcs=false
+# Compiling takes longer than the unit tests, so they are also built without debug information, and
+# without inlining in packages whose speed does not matter to them.
+NOT_INLINED := . $(addsuffix /...,./admin ./manager ./sentinel ./server ./tool ./packaging \
+	$(addprefix ./test/,bench clients console containers course databases docs e2e jepsen) \
+	github.com/chromedp github.com/miekg github.com/minio github.com/redis google.golang.org)
+ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
+test test-all servertests unittests racetests vet lint linter: export GOFLAGS := $(GOFLAGS) -pgo=off -buildvcs=false \
+	-gcflags=all=-dwarf=false $(patsubst %,'-gcflags=%=-dwarf=false -l',$(NOT_INLINED))
+endif
 
 # Randomized tests use fixed seeds, except in these longer runs. See test/seeds.
 race sim databases catch compat clients upgrade e2e faults: export QUORATE_SEED ?= new
 
-.PHONY: help profile packaging-tests kubernetes build cross packages lint upgrade test test-all servertests unittests racetests vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
+.PHONY: help profile packaging-tests kubernetes build cross packages lint linter upgrade test test-all servertests unittests racetests vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | sort | expand -t 16
@@ -42,19 +50,23 @@ packages: ## build .deb and .rpm packages and tarballs in dist/ (takes minutes);
 lint: ## run staticcheck on the lines changed since the first release
 	scripts/lint.sh
 
+linter:
+	@scripts/lint.sh --install
+
 upgrade: build ## test upgrades from the first release and rollbacks under load, with clusters, plain nodes and a client library
 	$(GO) test ./test/e2e -run Upgrade -e2e.long -timeout 30m -v -count=1
 	$(GO) test ./test/clients -run Upgrade -timeout 30m -v -count=1
 	$(GO) test ./test/databases -run TestFromRelease -databases.release -timeout 30m -v -count=1
 
 # Unit tests are all packages outside test/, and the quick ones inside it. Every other package in
-# test/ belongs to test-all, so a new package is tested without being listed here.
+# test/ belongs to test-all, so a new package is tested without being listed here. So does
+# packaging/linux, which downloads and builds the program that makes the packages.
 MODULE := github.com/quorate/quorate
 QUICK := $(addprefix $(MODULE)/test/,arch docs ports runner seeds wire)
 # The slowest packages come first, so that they do not finish last.
-UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/%,$(shell $(GO) list ./...)) $(QUICK)
+UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)
 SERVERS = $(addprefix ./test/,e2e databases compat compat/conversation compat/sweep jepsen sim clients console course) \
-	$(filter-out $(QUICK),$(shell $(GO) list ./test/...))
+	$(filter-out $(QUICK),$(shell $(GO) list ./test/...)) ./packaging/linux
 # The three-node test of "make test", in test/e2e.
 FAILOVER := ^TestFailoverTime$$
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
@@ -71,27 +83,30 @@ test: vet ## run gofmt, go vet, all unit tests and a three-node failover test; n
 	@$(MAKE) --no-print-directory unittests
 	@echo 'Not part of "make test": the other tests in test/ and the race detector. "make test-all" adds them.'
 
-# The summaries are repeated at the end, because the two targets finish at different times.
-test-all: test ## run "make test", then the tests that start servers and the race detector
+# The race detector runs before the servers, not beside them. Its tests run many nodes in one
+# process, which hundreds of server threads would starve until elections time out.
+test-all: test ## run "make test", then the race detector and the tests that start servers
 	@rm -f bin/servertests.txt bin/racetests.txt
-	@$(MAKE) --no-print-directory -k -j 2 servertests racetests; status=$$?; \
-		cat bin/servertests.txt bin/racetests.txt | while read -r package name result; do case $$result in \
+	@$(MAKE) --no-print-directory -k -j 1 racetests servertests; status=$$?; \
+		cat bin/racetests.txt bin/servertests.txt | while read -r package name result; do case $$result in \
 			flaky) echo "FLAKY, a fault to fix: $$package $$name";; \
 			fail) echo "FAILED: $$package $$name";; \
 		esac; done; exit $$status
 
 unittests:
 	@mkdir -p bin; echo "Compiling and running the unit tests and the failover test"
-	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) '-run=$(FAILOVER)' ./test/e2e
+	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) -short '-run=$(FAILOVER)' ./test/e2e
 
 servertests:
 	@mkdir -p bin; echo "Compiling and running the tests that start servers"
 	@$(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -p=3 -parallel=4 $(SERVERS)
 
 racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt
+# The race detector checks every byte of a new log segment, so these are smaller than usual.
+racetests: export QUORATE_FAULT_SEGMENT = 4194304
 racetests:
 	@mkdir -p bin; echo "Compiling and running tests with the race detector"
-	@CGO_ENABLED=1 $(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(TESTFLAGS) -race -short '-skip=$(ALONE)' $(RACED)
+	@CGO_ENABLED=1 $(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(TESTFLAGS) -race -short '-skip=$(ALONE)' -p=3 -parallel=4 $(RACED)
 
 GOFMT = "$$($(GO) env GOROOT)/bin/gofmt"
 vet: ## check formatting and run go vet

@@ -23,6 +23,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if err := harness.CheapKeys(); err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
 	if err := machines.Private(harness.Prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		fmt.Println(err)
 		os.Exit(1)

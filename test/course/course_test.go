@@ -4,6 +4,7 @@ package course
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 	var failed error
 	alone = machines.Alone(network, func() ([]string, error) {
 		binary, err := harness.Binary()
-		failed = err
+		failed = errors.Join(err, harness.CheapKeys())
 		return []string{"QUORATE_BIN=" + binary}, err
 	})
 	if failed != nil {

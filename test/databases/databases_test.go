@@ -25,6 +25,12 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); !*fromRelease { // A release derives its keys in the ordinary way.
+		if err := harness.CheapKeys(); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+	}
 	if err := machines.Private(harness.Prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		fmt.Println(err)
 		os.Exit(1)

@@ -39,12 +39,16 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	if err := machines.Private(harness.Prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
+	flag.Parse()
+	prepare := harness.Prepare
+	if testing.Short() { // "make test" runs one test, which does not need the first release.
+		prepare = harness.PrepareServer
+	}
+	if err := machines.Private(prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
 	// Most of these tests wait for elections and processes rather than for a processor.
-	flag.Parse()
 	if own := flag.Lookup("test.parallel"); own.Value.String() == strconv.Itoa(runtime.GOMAXPROCS(0)) {
 		if err := own.Value.Set(strconv.Itoa(runtime.GOMAXPROCS(0) + 1)); err != nil {
 			fmt.Println(err)

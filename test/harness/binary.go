@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/slab"
+	"github.com/quorate/quorate/store/fault"
 )
 
 // ErrNoBinary is returned when there is no Quorate to run: QUORATE_BIN is not
@@ -38,9 +39,19 @@ func Prepare() (env []string, err error) {
 	if _, err := Released(); err != nil && !errors.Is(err, ErrNoHistory) {
 		return nil, err
 	}
+	return PrepareServer()
+}
+
+// PrepareServer is like Prepare, for tests that do not need the first release.
+func PrepareServer() (env []string, err error) {
 	binary, err := Binary()
 	return []string{"QUORATE_BIN=" + binary}, err
 }
+
+// CheapKeys makes the servers and managers that this test program starts derive keys from passwords
+// faster. It is for tests that create many clusters and do not depend on that cost. It affects only
+// builds with hooks.
+func CheapKeys() error { return os.Setenv(fault.CheapKeys, "yes") }
 
 // Binary returns the server to test: Hooked in tests with the tag hooks, else as users have it, if QUORATE_BIN doesn't name one.
 func Binary() (string, error) {
