@@ -1,5 +1,6 @@
 # Quorate. `make help` lists the targets.
 GO ?= go
+MODULE := github.com/quorate/quorate
 
 # The server, vet, the tests and staticcheck share one configuration, so packages are compiled once.
 # Without cgo, the server is a static binary. Only the race detector needs cgo.
@@ -12,13 +13,15 @@ HOOKS := -tags=hooks
 # The profile default.pgo makes the server about 10% faster, but causes every package to be compiled
 # again. Tests are built without it, and without version control information, which needs git.
 # Compiling takes longer than the unit tests, so they are also built without debug information, and
-# without inlining in packages whose speed does not matter to them.
-NOT_INLINED := . $(addsuffix /...,./admin ./manager ./sentinel ./server ./tool ./packaging \
-	$(addprefix ./test/,bench clients console containers course databases docs e2e jepsen) \
+# without inlining in packages whose speed does not matter to them. The compiler also collects its
+# garbage less often.
+NOT_INLINED := $(MODULE) $(addsuffix /...,$(addprefix $(MODULE)/,admin manager sentinel server tool packaging) \
+	$(addprefix $(MODULE)/test/,bench clients console containers course databases docs e2e jepsen) \
 	github.com/chromedp github.com/miekg github.com/minio github.com/redis google.golang.org)
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
 test test-all servertests unittests racetests vet lint linter: export GOFLAGS := $(GOFLAGS) -pgo=off -buildvcs=false \
-	-gcflags=all=-dwarf=false $(patsubst %,'-gcflags=%=-dwarf=false -l',$(NOT_INLINED))
+	'-toolexec=env GOGC=400 GOMEMLIMIT=3GiB' -gcflags=all=-dwarf=false \
+	$(patsubst %,'-gcflags=%=-dwarf=false -l',$(NOT_INLINED))
 endif
 
 # Randomized tests use fixed seeds, except in these longer runs. See test/seeds.
@@ -61,7 +64,6 @@ upgrade: build ## test upgrades from the first release and rollbacks under load,
 # Unit tests are all packages outside test/, and the quick ones inside it. Every other package in
 # test/ belongs to test-all, so a new package is tested without being listed here. So does
 # packaging/linux, which downloads and builds the program that makes the packages.
-MODULE := github.com/quorate/quorate
 QUICK := $(addprefix $(MODULE)/test/,arch docs ports runner seeds wire)
 # The slowest packages come first, so that they do not finish last.
 UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)

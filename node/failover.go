@@ -113,7 +113,7 @@ func (ld *Leadership) transfer(to string) func(context.Context) error {
 			return nil
 		}
 		if g := ld.n.Groups()[plainGroup]; began == 0 && g != nil {
-			began = g.Term()
+			began = store.HistoryOf(g).Term()
 		}
 		return ld.giveLead(ctx, to)
 	}
@@ -212,7 +212,7 @@ func (ld *Leadership) serveLead(ctx context.Context, _ string, req []byte) ([]by
 // answerLead handles a leadRequest at this node.
 func (ld *Leadership) answerLead(ctx context.Context, r leadRequest) error {
 	g := ld.n.Groups()[plainGroup]
-	if r.After != 0 && r.Node == ld.n.ID() && g != nil && g.Served() > r.After {
+	if r.After != 0 && r.Node == ld.n.ID() && g != nil && store.HistoryOf(g).Served() > r.After {
 		return nil
 	}
 	return ld.lead(ctx, r.Node)

@@ -27,6 +27,12 @@ func (h History) ID() uint32 { return h.g.ID() }
 // Serving returns the term in which this replica leads the group and serves, or 0.
 func (h History) Serving() uint64 { return h.g.Serving() }
 
+// Served returns the last term in which this replica has served since it started, or 0.
+func (h History) Served() uint64 { return h.g.served.Load() }
+
+// Term returns the newest term that this replica knows.
+func (h History) Term() uint64 { return h.g.raft.CurrentTerm() }
+
 // Committed returns the last entry that this replica knows to be committed. At a leader it is never before one that was acknowledged.
 func (h History) Committed() uint64 { return h.g.raft.CommitIndex() }
 

@@ -227,12 +227,6 @@ func (r *Replica) Close() error {
 // applied everything earlier terms committed, or 0.
 func (r *Replica) Serving() uint64 { return r.serving.Load() }
 
-// Served returns the last term in which the replica served as leader since it started, or 0.
-func (r *Replica) Served() uint64 { return r.served.Load() }
-
-// Term returns the newest term that the replica knows.
-func (r *Replica) Term() uint64 { return r.raft.CurrentTerm() }
-
 // serves reports whether a member may serve: it is no witness.
 func (r *Replica) serves(s raft.Server) bool { return r.opt.Witness == nil || !r.opt.Witness(s.ID) }
 

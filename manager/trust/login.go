@@ -12,8 +12,8 @@ import (
 
 	"github.com/xdg-go/scram"
 
+	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/manager/state"
-	"github.com/quorate/quorate/store/fault"
 )
 
 // iterations make each guess at a stolen state file cost some 65 ms of a processor. It is the number of OWASP's Password Storage Cheat Sheet for
@@ -26,7 +26,7 @@ func NewLogin(password string) (state.Login, error) {
 	if _, err := rand.Read(salt); err != nil {
 		return state.Login{}, err
 	}
-	return derive(password, salt, fault.KeyRounds(iterations))
+	return derive(password, salt, keycost.Rounds(iterations))
 }
 
 func derive(password string, salt []byte, rounds int) (state.Login, error) {

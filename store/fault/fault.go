@@ -41,7 +41,3 @@ const (
 
 	PanicMarker = "panic-now"
 )
-
-// CheapKeys names an environment variable. If it is set, a build with hooks derives keys from
-// passwords a hundred times faster. All nodes of a cluster must agree on it.
-const CheapKeys = "QUORATE_FAULT_CHEAP_KEYS"

@@ -16,6 +16,3 @@ func Clock(ms int64) int64 { return ms }
 
 // Panic is a place where a request can be made to panic.
 func Panic(string, []byte) {}
-
-// KeyRounds returns the number of iterations of a key derivation, given the ordinary one.
-func KeyRounds(n int) int { return n }

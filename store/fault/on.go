@@ -95,14 +95,6 @@ func SegmentBytes(n int64) int64 {
 	return n
 }
 
-// KeyRounds returns the number of iterations of a key derivation, given the ordinary one.
-func KeyRounds(n int) int {
-	if os.Getenv(CheapKeys) != "" {
-		return n / 100
-	}
-	return n
-}
-
 var clockFile = os.Getenv("QUORATE_FAULT_CLOCK")
 
 // Clock returns the groups' wall clock in Unix ms, given the system's. The file is read each time, so that a test can move the clock of a

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/internal/slab"
-	"github.com/quorate/quorate/store/fault"
 )
 
 // ErrNoBinary is returned when there is no Quorate to run: QUORATE_BIN is not
@@ -51,7 +51,7 @@ func PrepareServer() (env []string, err error) {
 // CheapKeys makes the servers and managers that this test program starts derive keys from passwords
 // faster. It is for tests that create many clusters and do not depend on that cost. It affects only
 // builds with hooks.
-func CheapKeys() error { return os.Setenv(fault.CheapKeys, "yes") }
+func CheapKeys() error { return os.Setenv(keycost.Cheap, "yes") }
 
 // Binary returns the server to test: Hooked in tests with the tag hooks, else as users have it, if QUORATE_BIN doesn't name one.
 func Binary() (string, error) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/store/fault"
+	"github.com/quorate/quorate/internal/keycost"
 )
 
 // A secret between nodes must change while they talk to each other, and no two nodes change it at the same
@@ -29,7 +29,7 @@ func NewKey(secret string) Key {
 	if secret == "" {
 		return Key{}
 	}
-	b, err := pbkdf2.Key(sha256.New, secret, []byte(keySalt), fault.KeyRounds(keyRounds), len(Key{}))
+	b, err := pbkdf2.Key(sha256.New, secret, []byte(keySalt), keycost.Rounds(keyRounds), len(Key{}))
 	if err != nil {
 		panic("peer: " + err.Error()) // only for arguments that are constants here
 	}
