@@ -148,8 +148,6 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 	case rules.OrFirst(h.Level) < level:
 		return never(true, "this node has feature level %d, but the node at %s supports at most %d: upgrade that node, or raise its quorate-feature-level",
 			level, addr, rules.OrFirst(h.Level))
-	case j.free() && !j.ahead.gone(ctx, j.n.core):
-		return errNotYet
 	case j.free():
 		if err := j.joinCluster(ctx, Invitation{PeerAddr: addr, Cluster: h.Cluster}); err != nil {
 			return err

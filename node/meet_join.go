@@ -170,6 +170,9 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	if len(m.Nodes) != 1 {
 		return errJoining // others have just joined this one
 	}
+	if !j.ahead.gone(ctx, j.n.core) {
+		return errNotYet
+	}
 	j.joining.Store(true)
 	defer j.joining.Store(false)
 	done, err := j.giveUp(ctx)

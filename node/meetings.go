@@ -123,10 +123,12 @@ func (j *Join) AwaitMet(ctx context.Context, id string) {
 func (j *Join) attend(ctx context.Context, m *meeting) {
 	m.err = j.keepMeeting(ctx, m)
 	j.meetings.remove(m)
+	if m.err != nil || j.Met() == nil {
+		j.ahead.forget()
+	}
 	switch {
 	case j.n.stopping():
 	case m.err != nil:
-		j.ahead.forget()
 		j.n.log.Warn("cannot form one cluster with another node", "address", m.addr, "reason", m.err)
 		if m.noted {
 			_ = j.forgetMeeting() // else the next start asks again

@@ -106,10 +106,11 @@ func (j *Join) dissolve(ctx context.Context, to string) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, joins)
 		defer cancel()
+		j.ahead.add(id, m.Nodes[id].PeerAddr()) // It may leave before its answer arrives.
 		if err := j.n.call(ctx, id, m.Nodes[id].PeerAddr(), svcDepart, departure{Cluster: m.Cluster, To: to}, nil); err != nil {
+			j.ahead.remove(id)
 			return fmt.Errorf("move %s to the other cluster: %w", m.Nodes[id].Addr(), err)
 		}
-		j.ahead.add(id, m.Nodes[id].PeerAddr())
 		return nil // the next look shows whether it has left
 	}
 	return nil
@@ -132,7 +133,13 @@ func (a *leftAhead) add(id, addr string) {
 	a.nodes[id] = addr
 }
 
-// forget has this node wait for nobody, as a meeting was given up.
+func (a *leftAhead) remove(id string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.nodes, id)
+}
+
+// forget has this node wait for nobody, as a meeting has ended.
 func (a *leftAhead) forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -144,6 +151,8 @@ func (a *leftAhead) gone(ctx context.Context, n *core) bool {
 	a.mu.Lock()
 	left := maps.Clone(a.nodes)
 	a.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, answersHello)
+	defer cancel()
 	for id, addr := range left {
 		var h hello
 		if err := n.call(ctx, id, addr, svcHello, struct{}{}, &h); !mentions(err, peer.ErrCluster) {

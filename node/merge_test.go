@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"testing"
 	"time"
 
@@ -88,4 +90,30 @@ func TestClustersWithKeysMeet(t *testing.T) {
 			c.wait(key+" is there", func() bool { r, err := c.do("GET", key); return err == nil && r == "$1\r\n1\r\n" })
 		}
 	}
+}
+
+// TestLastNodeWaitsWhenInvited checks that the last node of a cluster that is ending stays until
+// the others have left, even if the other cluster invites it. They learn from it that they may go.
+func TestLastNodeWaitsWhenInvited(t *testing.T) {
+	t.Parallel()
+	c := startLone(t, 3)
+	last, other, slow := c.nodes[0], c.nodes[1], c.nodes[2]
+	c.stop(2)
+	last.Join.ahead.add(slow.ID(), slow.opt.Self.PeerAddr())
+	invitation, err := json.Marshal(Invitation{PeerAddr: other.opt.Self.PeerAddr(), Cluster: other.Map().Cluster})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.wait("the invitation is answered", func() bool {
+		_, err = last.Join.serveInvite(t.Context(), other.ID(), invitation)
+		return !errors.Is(err, errJoining)
+	})
+	if !errors.Is(err, errNotYet) {
+		t.Fatalf("before the other node has left: %v", err)
+	}
+	c.start(2) // It belongs to another cluster.
+	c.wait("the invitation is accepted", func() bool {
+		_, err := last.Join.serveInvite(t.Context(), other.ID(), invitation)
+		return err == nil
+	})
 }
