@@ -103,32 +103,47 @@ func (ld *Leadership) AbortFailover() bool {
 	return a != nil
 }
 
+// errOutdated ends a failover whose target would otherwise take over whenever it returns.
+var errOutdated = errors.New("the primary changed while the target was unreachable")
+
 // transfer returns a function that makes one attempt to transfer leadership. It is called until it
-// succeeds. A target that has led since the first attempt counts as a success, because repeating
-// the transfer would undo a later FAILOVER that another node has received.
+// returns nil or errOutdated. It avoids undoing a later FAILOVER that another node has received:
+// a target that has led since the first attempt counts as a success, and an unreachable target is
+// given up after an election.
 func (ld *Leadership) transfer(to string) func(context.Context) error {
 	var began uint64 // the term of the first attempt
 	return func(ctx context.Context) error {
-		if began != 0 && ld.confirms(ctx, leadRequest{Node: to, After: began}) {
-			return nil
+		var term uint64
+		if g := ld.n.Groups()[plainGroup]; g != nil && to != "" {
+			term = store.HistoryOf(g).Term()
 		}
-		if g := ld.n.Groups()[plainGroup]; began == 0 && g != nil {
-			began = store.HistoryOf(g).Term()
+		if began == 0 {
+			began = term
+		} else if err := ld.confirm(ctx, leadRequest{Node: to, After: began}); err == nil {
+			return nil
+		} else if term > began && !mentions(err, store.ErrNotLeader) {
+			return errOutdated
 		}
 		return ld.giveLead(ctx, to)
 	}
 }
 
-// confirms asks r.Node itself whether it leads, or has led after the term r.After.
-func (ld *Leadership) confirms(ctx context.Context, r leadRequest) bool {
+// confirm asks r.Node itself whether it leads, or has led after the term r.After. If it answers
+// that it has not, the error mentions store.ErrNotLeader.
+func (ld *Leadership) confirm(ctx context.Context, r leadRequest) error {
 	if r.Node == ld.n.ID() {
-		return ld.answerLead(ctx, r) == nil
+		return ld.answerLead(ctx, r)
 	}
 	node := ld.n.Map().Nodes[r.Node]
+	if node == nil {
+		return errNoMember
+	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	return node != nil && ld.n.call(ctx, node.ID, node.PeerAddr(), svcLead, r, nil) == nil
+	return ld.n.call(ctx, node.ID, node.PeerAddr(), svcLead, r, nil)
 }
+
+var errNoMember = errors.New("the node is no longer a member")
 
 func (ld *Leadership) fail(ctx context.Context, to string) {
 	try := ld.transfer(to)
@@ -136,6 +151,10 @@ func (ld *Leadership) fail(ctx context.Context, to string) {
 		err := try(ctx)
 		if err == nil {
 			ld.n.log.Info("transferred leadership as requested", "to", to)
+			return
+		}
+		if err == errOutdated {
+			ld.n.log.Warn("leadership transfer was cancelled", "to", to, "error", err)
 			return
 		}
 		pause := failoverAgain
@@ -191,7 +210,7 @@ func (ld *Leadership) lead(ctx context.Context, to string) error {
 	case to == ld.n.ID():
 		return nil
 	case node == nil:
-		return errors.New("the node is no longer a member")
+		return errNoMember
 	case node.Witness:
 		return errors.New("a witness cannot serve clients")
 	}
@@ -225,7 +244,7 @@ func (ld *Leadership) Followers() []*slots.Node { return ld.dataNodesExcept(ld.p
 // that it leads. Shortly after a failover, this node may not have heard of the new leader yet.
 func (ld *Leadership) FailoverTargets(ctx context.Context) []*slots.Node {
 	leader := ld.presumedLeader()
-	if !ld.confirms(ctx, leadRequest{Node: leader}) {
+	if ld.confirm(ctx, leadRequest{Node: leader}) != nil {
 		leader = ""
 	}
 	return ld.dataNodesExcept(leader)

@@ -7,25 +7,50 @@ import (
 	"time"
 )
 
-// TestFailoverIsNotRepeated checks that a node that is slow to learn of its successful transfer
-// does not undo a later one.
-func TestFailoverIsNotRepeated(t *testing.T) {
-	t.Parallel()
+// startPlainNodes starts a plain server of three nodes.
+func startPlainNodes(t *testing.T) *cluster {
 	c := startClusterWith(t, 3, func(_ int, o *Options) {
 		o.Plain, o.InitialGroups, o.Timeout = true, 1, time.Second
 	})
 	c.wait("the cluster is complete", c.complete)
-	slow, first, second := c.nodes[0], c.nodes[1], c.nodes[2]
-	leads := func(n *Node) bool { return n.Forwarder.Group().Here() != nil }
-	moveTo := func(n *Node, try func(context.Context) error) {
-		t.Helper()
-		c.wait("the transfer", func() bool { return leads(n) || try(t.Context()) == nil && leads(n) })
+	return c
+}
+
+// moveLead calls try until n leads.
+func (c *cluster) moveLead(n *Node, try func(context.Context) error) {
+	c.t.Helper()
+	leads := func() bool { return n.Forwarder.Group().Here() != nil }
+	c.wait("the transfer", func() bool { return leads() || try(c.t.Context()) == nil && leads() })
+}
+
+// TestFailoverToDeadNodeEnds checks that a later failover cancels one whose target is down.
+func TestFailoverToDeadNodeEnds(t *testing.T) {
+	t.Parallel()
+	c := startPlainNodes(t)
+	first, second, dead := c.nodes[0], c.nodes[1], c.nodes[2].ID()
+	c.moveLead(first, first.Leadership.transfer(first.ID()))
+	c.stop(2)
+	try := first.Leadership.transfer(dead)
+	if err := try(t.Context()); err == nil || errors.Is(err, errOutdated) {
+		t.Fatalf("the first attempt: %v", err)
 	}
-	moveTo(second, second.Leadership.transfer(second.ID()))
+	c.moveLead(second, second.Leadership.transfer(second.ID()))
+	if err := try(t.Context()); !errors.Is(err, errOutdated) {
+		t.Errorf("the attempt after another failover: %v", err)
+	}
+}
+
+// TestFailoverIsNotRepeated checks that a node that is slow to learn of its successful transfer
+// does not undo a later one.
+func TestFailoverIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	c := startPlainNodes(t)
+	slow, first, second := c.nodes[0], c.nodes[1], c.nodes[2]
+	c.moveLead(second, second.Leadership.transfer(second.ID()))
 
 	try := slow.Leadership.transfer(first.ID())
-	moveTo(first, try)
-	moveTo(second, second.Leadership.transfer(second.ID()))
+	c.moveLead(first, try)
+	c.moveLead(second, second.Leadership.transfer(second.ID()))
 	c.wait("the slow node finishes", func() bool {
 		err := try(t.Context())
 		if errors.Is(err, errTaking) {
