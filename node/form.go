@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -214,7 +215,7 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 		h, ok := answers[a.PeerAddr()]
 		switch {
 		case !ok:
-			missing, why = append(missing, a.Addr()), errs[a.PeerAddr()]
+			missing, why = append(missing, a.Addr()), moreTelling(why, errs[a.PeerAddr()])
 		case h.Displaced || isSuperseded(answers, h.Cluster):
 			old = a.Addr()
 		case h.Node != bt.n.ID() && h.Cluster != "":
@@ -244,6 +245,15 @@ func (bt *Bootstrap) tryBecome() (done bool, err error) {
 	bt.replacement.withoutSlots(m)
 	err = bt.handOut(ctx, m.Image(), founders)
 	return err == nil, err
+}
+
+// moreTelling chooses between the errors of two nodes. A node that refuses this one, for example
+// because of a wrong masterauth, explains more than a node that is down.
+func moreTelling(earlier, later error) error {
+	if op := (*net.OpError)(nil); earlier != nil && errors.As(later, &op) && op.Op == "dial" {
+		return earlier
+	}
+	return later
 }
 
 var errNotFormed = errors.New("the first of the initial nodes has not formed the cluster yet")
