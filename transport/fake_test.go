@@ -302,7 +302,14 @@ func (c *client) send(lines ...string) {
 func (c *client) want(reply string) {
 	c.t.Helper()
 	got := make([]byte, len(reply))
-	n, err := io.ReadFull(c.r, got)
+	const part = 16 << 10
+	n, err := io.ReadFull(c.r, got[:min(part, len(got))])
+	for err == nil && n < len(got) { // The deadline is for a stalled server, not for a busy machine.
+		c.SetDeadline(time.Now().Add(10 * time.Second))
+		var more int
+		more, err = io.ReadFull(c.r, got[n:min(n+part, len(got))])
+		n += more
+	}
 	if string(got[:n]) != reply {
 		c.t.Fatalf("got %q (%v), want %q", got[:n], err, reply)
 	}
