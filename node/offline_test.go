@@ -12,11 +12,13 @@ import (
 
 	"github.com/quorate/quorate/node/offline"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// fill writes keys and returns them with their groups.
+// fill writes keys, waits until the running replicas have them, and returns them with their groups.
+// A write is acknowledged by a majority, which need not include the node that a test recovers from.
 func (c *cluster) fill(n int) map[string]uint32 {
 	c.t.Helper()
 	keys := map[string]uint32{}
@@ -28,6 +30,27 @@ func (c *cluster) fill(n int) map[string]uint32 {
 		})
 		keys[k] = c.nodes[0].Map().Slots[hashslot.Of([]byte(k))]
 	}
+	c.wait("every replica has the keys", func() bool {
+		want := map[uint32]int{}
+		for _, group := range keys {
+			want[group]++
+		}
+		for _, n := range c.nodes {
+			for group, count := range want {
+				if n == nil || !slices.Contains(c.nodes[0].Map().Groups[group].Members, n.ID()) {
+					continue
+				}
+				have := 0
+				if g := n.Groups()[group]; g != nil {
+					g.View(func(m *fsm.Machine) { have = m.Keyspace().Len() })
+				}
+				if have < count {
+					return false
+				}
+			}
+		}
+		return true
+	})
 	return keys
 }
 
