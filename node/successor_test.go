@@ -36,7 +36,8 @@ func TestHeir(t *testing.T) {
 	leave := func(i int) {
 		t.Helper()
 		c.wait("the replica has everything", func() bool { // a busy machine may only just have begun to copy
-			return c.nodes[0].Replication.lastEntry() == c.nodes[1].Replication.lastEntry()
+			g := c.nodes[1-i].Groups()[plainGroup]
+			return g != nil && g.Startup.Complete() && c.nodes[0].Replication.lastEntry() == c.nodes[1].Replication.lastEntry()
 		})
 		c.nodes[i].Leadership.HandOver(ctx)
 		c.stop(i)
