@@ -108,8 +108,8 @@ var errOutdated = errors.New("the primary changed while the target was unreachab
 
 // transfer returns a function that makes one attempt to transfer leadership. It is called until it
 // returns nil or errOutdated. It avoids undoing a later FAILOVER that another node has received:
-// a target that has led since the first attempt counts as a success, and an unreachable target is
-// given up after an election.
+// a target that has led since the first attempt counts as a success, and an election cancels the
+// transfer to an unreachable target.
 func (ld *Leadership) transfer(to string) func(context.Context) error {
 	var began uint64 // the term of the first attempt
 	return func(ctx context.Context) error {

@@ -139,7 +139,7 @@ func (a *leftAhead) remove(id string) {
 	delete(a.nodes, id)
 }
 
-// forget has this node wait for nobody, as a meeting has ended.
+// forget clears the list of nodes to wait for. It is called when a meeting ends.
 func (a *leftAhead) forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
