@@ -319,10 +319,12 @@ func (s *server) close() error {
 		clients.Quiet(moving, 50*time.Millisecond)
 		cancel()
 	}
+	liftLimit := n.Forwarder.LimitRetries(leave)
 	s.regions.Close() // clients may wait for another region
 	if err := clients.Close(leave); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
+	liftLimit() // the final RDB file may need to wait for an election
 	var err error
 	if s.pages != nil {
 		err = s.pages.Close()

@@ -75,6 +75,8 @@ type Forwarder struct {
 	places     chan struct{} // one for each unit under way to another node
 	silent     silent        // nodes that haven't answered for their clients
 	subscribed bool          // a goroutine keeps this node subscribed to changes; guarded by mu
+
+	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 }
 
 // New returns the forwarder of a node.
@@ -257,12 +259,23 @@ func (f *Group) attempt(repeat bool, here func(*store.Group) error, there func(*
 		if now.After(deadline) {
 			return err
 		}
+		if limit := f.fw.retryLimiter.Load(); limit != nil && (*limit).Err() != nil {
+			return store.ErrClosed
+		}
 		select {
 		case <-f.fw.n.Stopping():
 			return store.ErrClosed
 		case <-time.After(retryAfter):
 		}
 	}
+}
+
+// LimitRetries makes operations fail instead of waiting for a primary, from the end of ctx until
+// lift is called. Shutdown uses it while it waits for sessions: each wait for a primary is bounded,
+// but one session can start any number of them.
+func (fw *Forwarder) LimitRetries(ctx context.Context) (lift func()) {
+	fw.retryLimiter.Store(&ctx)
+	return func() { fw.retryLimiter.Store(nil) }
 }
 
 func (fw *Forwarder) stopping() bool {
