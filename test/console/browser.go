@@ -300,8 +300,6 @@ func (b *browser) clean(but ...string) {
 	b.t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	// Chromium ends its connections when an address comes or goes on the machine, as here when tests begin and end.
-	but = append(but, "ERR_NETWORK_CHANGED", "ERR_SOCKET_NOT_CONNECTED")
 next:
 	for _, one := range b.wrong {
 		for _, word := range but {

@@ -42,6 +42,7 @@ func TestConsole(t *testing.T) {
 	b := open(t)
 	b.setUp(all)
 	b.reads("db-1 is as it was at 2026-12-23 07:59:58 UTC, since 08:31 UTC.", "db-1 is as it was at 23 Dec, 07:59, since 08:31.")
+	b.surviveBrokenBody()
 	port, secret := b.create(all)
 	b.grow(all, port, secret)
 	b.allow(all, port)
@@ -85,6 +86,19 @@ func (b *browser) setUp(all []*machine) {
 		b.says("No database yet.")
 	}
 	b.ask(all[0], http.MethodPut, "/v1/cluster", `{"alert_settings":{"node_persistent_storage":false,"node_memory":false}}`) // the tests' machine may be full
+}
+
+// surviveBrokenBody checks that a read is repeated if its connection breaks after the headers.
+func (b *browser) surviveBrokenBody() {
+	b.t.Helper()
+	b.until("the read is repeated", `(quorate.broken ??= import('/api.js').then(async api => {
+		const real = window.fetch
+		window.fetch = async () => {
+			window.fetch = real
+			return new Response(new ReadableStream({start: body => body.error(new TypeError('network changed'))}))
+		}
+		quorate.cluster = await api.get('/v1/cluster')
+	}), quorate.cluster?.name === 'cluster.local')`)
 }
 
 // create makes a database in two steps (exercise E7), and connects with what the page says.
@@ -208,8 +222,7 @@ func (b *browser) begin(m *machine, who, secret string) {
 	b.says("Log in")
 	b.fill("E-mail", who, "Password", secret)
 	b.press("Log in")
-	// Chromium ends its connections when another test's machines come or go: people press again.
-	b.until("there is an answer", `quorate.says("doesn’t answer") ? (quorate.press("Log in"), false) : !document.querySelector("input[type=password]") || quorate.says("he roles of")`)
+	b.until("there is an answer", `!document.querySelector("input[type=password]") || quorate.says("he roles of")`)
 }
 
 // login is begin for who may see the first page.

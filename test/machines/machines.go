@@ -45,12 +45,20 @@ func New(n int) (*Network, error) {
 func NewAt(subnet string, first, n int) (*Network, error) {
 	id := newID()
 	w := &Network{id: id, subnet: subnet, names: filepath.Join(os.TempDir(), namesPrefix+id)}
-	outside := []string{"link add " + w.bridge() + " type bridge", "addr add " + subnet + ".1/24 dev " + w.bridge(), "link set " + w.bridge() + " up"}
+	// An automatic IPv6 address would appear a second or two later, and Chromium closes all its
+	// connections whenever an address appears.
+	withoutIPv6 := func(link string) string {
+		if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
+			return ""
+		}
+		return "link set " + link + " addrgenmode none"
+	}
+	outside := []string{"link add " + w.bridge() + " type bridge", withoutIPv6(w.bridge()), "addr add " + subnet + ".1/24 dev " + w.bridge(), "link set " + w.bridge() + " up"}
 	for i := range n {
 		space, here, there := w.Space(i), fmt.Sprint("qo", id, i), fmt.Sprint("qi", id, i)
 		w.hosts = append(w.hosts, fmt.Sprint(subnet, ".", first+i))
 		w.loss, w.slow = append(w.loss, make([]int, n)), append(w.slow, false)
-		outside = append(outside, "netns add "+space, "link add "+here+" type veth peer name "+there,
+		outside = append(outside, "netns add "+space, "link add "+here+" type veth peer name "+there, withoutIPv6(here),
 			"link set "+there+" netns "+space+" name eth0", "link set "+here+" master "+w.bridge()+" up")
 	}
 	err := ip("", outside...)

@@ -31,7 +31,11 @@ const mostTries = 30
  */
 export async function ask(method, path, body, how = {}) {
 	const response = await send(method, path, body, how.within ?? 20000, how.as ? {Authorization: 'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(how.as.join(':'))))} : how.headers ?? {})
-	const text = await response.text().catch(() => '')
+	const text = await response.text().catch(() => null)
+	if (text === null) { // the connection broke between the headers and the end of the body
+		if (method !== 'GET' || how.broken) throw new Silent(`${location.host} doesn’t answer`)
+		return ask(method, path, body, Object.assign(how, {broken: true}))
+	}
 	let answer
 	try {
 		answer = JSON.parse(text)
