@@ -13,7 +13,8 @@ export class Refused extends Error {
 /** No answer at all: the machine or the line is down. */
 export class Silent extends Error {}
 
-let logIn = null // asks for a password above the page, and returns true when there is a session again
+// logIn asks for a password above the page, and returns true when there is a session again.
+let logIn = null
 export const onStranger = ask => { logIn = ask }
 
 // Requests that the page makes by itself don't keep a session alive, but for those after somebody has touched something.
@@ -32,7 +33,8 @@ const mostTries = 30
 export async function ask(method, path, body, how = {}) {
 	const response = await send(method, path, body, how.within ?? 20000, how.as ? {Authorization: 'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(how.as.join(':'))))} : how.headers ?? {})
 	const text = await response.text().catch(() => null)
-	if (text === null) { // the connection broke between the headers and the end of the body
+	// The connection can also break between the headers and the end of the body.
+	if (text === null) {
 		if (method !== 'GET' || how.broken) throw new Silent(`${location.host} doesn’t answer`)
 		return ask(method, path, body, Object.assign(how, {broken: true}))
 	}
