@@ -140,18 +140,18 @@ func (x *clusterExercise) run(line string, answers ...answer) string {
 	return output()
 }
 
-// awaitSilence returns when ctx ends, or when output has gained no line for the usual timeout.
-// redis-cli moves thousands of slots one by one and prints a line for each, so its total time
-// depends on the load of the machine.
+// awaitSilence returns when ctx ends, or when output has shown no progress for the usual timeout.
+// redis-cli moves thousands of slots one by one, so its total time depends on the load of the machine.
+// For each slot, reshard prints a line and rebalance a "#". Dots mean only that it is waiting.
 func awaitSilence(ctx context.Context, output func() string) {
-	for lines := 0; ; {
+	for steps := 0; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(patience):
 		}
-		before := lines
-		if lines = strings.Count(output(), "\n"); lines == before {
+		before, text := steps, output()
+		if steps = strings.Count(text, "\n") + strings.Count(text, "#"); steps == before {
 			return
 		}
 	}
