@@ -431,6 +431,7 @@ func TestForeign(t *testing.T) {
 	}
 	a.Set(nil)
 	await(t, "it has ended", func() bool { return !a.Figures().On })
+	a.Close(t.Context()) // until its last upload, it could recreate the file
 	if err := os.Remove(filepath.Join(dir, archive.AboutName)); err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package keep
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -123,20 +124,26 @@ func (k *Keeper) Set(t *Target) {
 	go n.run(before)
 }
 
-// Close sends what is left, if that is possible within a moment, and ends the archive. What a place doesn't answer isn't waited for longer than ctx.
+// Close uploads the remaining entries and stops archiving. It also waits for archives that Set has
+// replaced and that are still being completed, but no longer than ctx allows.
 func (k *Keeper) Close(ctx context.Context) {
 	k.mu.Lock()
 	n, before := k.now, k.closed
 	k.closed = true
+	running := maps.Clone(k.ended)
 	k.mu.Unlock()
-	if n == nil || before {
+	if before {
 		return
 	}
-	n.finish()
-	select {
-	case <-n.done:
-	case <-ctx.Done():
-		n.cancel()
+	if n != nil {
+		n.finish()
+		defer n.cancel()
+	}
+	for _, done := range running {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
 	}
 }
 
