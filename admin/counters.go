@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/histogram"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/transport"
 )
@@ -19,6 +20,9 @@ type Counters struct {
 	m        *metrics.Metrics
 	byName   sync.Map    // *command.Spec -> *counter
 	tracking atomic.Bool // latency-tracking
+	shards   shardCounters
+	// durations counts all requests by latency, for INFO totals.
+	durations [histogram.Buckets]atomic.Int64
 }
 
 // counter are the figures of one command.
@@ -66,6 +70,9 @@ func (c *Counters) Observe(spec *command.Spec, n int, d time.Duration, failed bo
 	k := c.of(spec)
 	k.calls.Add(int64(n))
 	k.micros.Add(int64(n) * d.Microseconds())
+	if d > 0 { // the commands that a script calls have no latency of their own
+		c.durations[histogram.Bucket(d.Microseconds())].Add(int64(n))
+	}
 	if c.tracking.Load() {
 		k.track(n, d)
 	}

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/histogram"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -37,7 +40,14 @@ func infoTotals(a *Admin, s *transport.Session, f *fields) {
 		// or `other`.
 		f.add("commands_"+[...]string{"read", "write", "other"}[i], fmt.Sprintf("calls=%d,usec=%d", t.Calls, t.Micros))
 	}
+	// Number of client commands by latency, as `BOUND=COUNT` for each bucket that is not empty. BOUND
+	// is the bucket's upper bound in microseconds.
+	f.add("commands_latency", a.Counters.latencyBuckets())
 	groups := a.groups()
+	if len(groups) == 0 {
+		// On a witness: the number and total duration of the data commands that it has forwarded.
+		f.add("commands_forwarded", a.Counters.shards.info(slots.FirstGroup))
+	}
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[id]
 		g.View(func(m *fsm.Machine) {
@@ -50,11 +60,25 @@ func infoTotals(a *Admin, s *transport.Session, f *fields) {
 			}
 			_, scripts := m.Scripting.Scripts()
 			// Key statistics of this node's replica of shard N, including hits, misses, expirations
-			// and evictions since startup.
-			f.add("shard"+fmt.Sprint(id), fmt.Sprintf("leads=%t,keys=%d,expires=%d,avg_ttl=%.0f,used_memory=%d,scripts=%d,hits=%d,misses=%d,expired=%d,evicted=%d",
-				g.Replica.Leading(), all.Keys, all.Expires, ttl, m.Used()-fsm.StartupMemory, scripts+m.Scripting.FunctionBytes(), m.Stats.Hits.Load(), m.Stats.Misses.Load(), m.Stats.Expired.Load(), m.Stats.Evicted.Load()))
+			// and evictions since startup. `logged_hits` and `logged_misses` are the lookups that other
+			// replicas may count too. `calls` and `usec` cover the commands for this shard that clients
+			// sent to this node.
+			f.add("shard"+fmt.Sprint(id), fmt.Sprintf("leads=%t,keys=%d,expires=%d,avg_ttl=%.0f,used_memory=%d,scripts=%d,hits=%d,misses=%d,expired=%d,evicted=%d,logged_hits=%d,logged_misses=%d,%s",
+				g.Replica.Leading(), all.Keys, all.Expires, ttl, m.Used()-fsm.StartupMemory, scripts+m.Scripting.FunctionBytes(), m.Stats.Hits.Load(), m.Stats.Misses.Load(), m.Stats.Expired.Load(), m.Stats.Evicted.Load(),
+				m.Stats.LoggedHits.Load(), m.Stats.LoggedMisses.Load(), a.Counters.shards.info(id)))
 		})
 	}
+}
+
+// latencyBuckets formats the latency histogram of all commands.
+func (c *Counters) latencyBuckets() string {
+	var pairs []string
+	for bucket := range c.durations {
+		if n := c.durations[bucket].Load(); n > 0 {
+			pairs = append(pairs, fmt.Sprintf("%d=%d", histogram.Bound(bucket), n))
+		}
+	}
+	return strings.Join(pairs, ",")
 }
 
 // kinds returns the figures of the commands that read data, of those that may write, and of the others.

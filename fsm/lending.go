@@ -197,8 +197,10 @@ func (l *KeyLoans) Look(k *NeededKey, now int64) HeldKey {
 	case k.Writes: // only commands that read count
 	case h.Value == nil:
 		l.m.Stats.Misses.Add(1)
+		l.m.Stats.LoggedMisses.Add(1)
 	default:
 		l.m.Stats.Hits.Add(1)
+		l.m.Stats.LoggedHits.Add(1)
 	}
 	return h
 }

@@ -116,6 +116,10 @@ type Machine struct {
 type Stats struct {
 	Hits, Misses, Expired, ExpiredFields, Evicted, Changes, Panics atomic.Int64
 
+	// LoggedHits and LoggedMisses are the part of Hits and Misses from log entries and cross-shard
+	// commands. Other replicas may count the same lookups, so they must not be added across replicas.
+	LoggedHits, LoggedMisses atomic.Int64
+
 	// LazyFreed counts the values that UNLINK and the ASYNC forms of FLUSHALL and
 	// FLUSHDB have left to be freed later, as far as Redis would free them in the
 	// background. The collector frees those of DEL no earlier.
@@ -347,6 +351,8 @@ func (m *Machine) tally() {
 	m.Stats.Changes.Add(m.changed)
 	m.Stats.Hits.Add(m.hits)
 	m.Stats.Misses.Add(m.misses)
+	m.Stats.LoggedHits.Add(m.hits)
+	m.Stats.LoggedMisses.Add(m.misses)
 	m.changed, m.hits, m.misses = 0, 0, 0
 }
 

@@ -25,6 +25,9 @@ func (s *server) clientOptions() transport.Options {
 		Table: s.table, Users: s.users, Directory: s.logins, Databases: s.start.DatabaseCount(), Version: cfg.Current().RedisVersion,
 		Limits:   clientLimits(cfg, process.RequestMemory(headroom.Left())),
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),
+		Answered: func(ops []fsm.Op, took time.Duration) {
+			adm.Counters.CountByShard(n.Map(), n.Router.Cluster(), ops, took)
+		},
 		LazySync: func() bool { return cfg.Current().LazySync() },
 		NotSaved: adm.RDB.NotSaved, Flushed: adm.RDB.Flushed, MigrateSlot: adm.Cluster().MigrateSlot, ClusterDown: adm.Cluster().ClusterDown,
 		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,

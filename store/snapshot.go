@@ -317,6 +317,8 @@ func (sn *Snapshots) ResetStats() {
 	sn.g.View(func(m *fsm.Machine) {
 		m.Stats.Hits.Store(0)
 		m.Stats.Misses.Store(0)
+		m.Stats.LoggedHits.Store(0)
+		m.Stats.LoggedMisses.Store(0)
 		m.Stats.Expired.Store(0)
 		m.Stats.ExpiredFields.Store(0)
 		m.Stats.Evicted.Store(0)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/security"
 )
@@ -28,6 +29,8 @@ type Options struct {
 	Observer Observer     // nil: nobody watches
 	Slow     SlowObserver // nil: nobody wants to know
 	Sizes    SizeObserver // nil: nobody wants to know
+	// Answered, if set, is called with each batch of a client's data commands that a shard has run.
+	Answered func(ops []fsm.Op, took time.Duration)
 
 	// Sentinel has HELLO describe a Sentinel.
 	Sentinel bool

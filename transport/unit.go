@@ -211,6 +211,9 @@ func (b *batch) runUnit() {
 		ran = b.s.unit.Ran
 	}
 	b.s.unit.Ops = ops[:ran]
+	if answered := b.s.srv.opts.Answered; answered != nil && err == nil && !b.s.auth.operator {
+		answered(b.s.unit.Ops, took)
+	}
 	var last fsm.Op
 	if waits {
 		last = ops[len(ops)-1]
