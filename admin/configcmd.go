@@ -28,7 +28,9 @@ func (a *Admin) configCommand() *transport.Command {
 				"`GET` returns empty values for `masterauth`, `masteruser`, `requirepass` and key " +
 				"passphrases to a user who may not run `CONFIG SET`. On a server that is " +
 				"controlled by an operator program (`CLIENT OPERATOR-TERM`), file system paths are " +
-				"also hidden from such a user, both here and in `INFO`."},
+				"also hidden from such a user, both here and in `INFO`.\n" +
+				"A user with the ACL selector `(&quorate:config-set)` may set `notify-keyspace-events` " +
+				"and `slowlog-log-slower-than`, even without permission to run `CONFIG SET`."},
 		Sub: []*transport.Command{
 			{Run: a.configGet, Spec: spec("GET", -3, "2.0.0", "Returns the values of directives.", "parameter [parameter ...]")},
 			{Run: a.configSet, Spec: spec("SET", -4, "2.0.0", "Sets directives while the server runs.", "parameter value [parameter value ...]")},

@@ -262,6 +262,9 @@ func (r *Rules) Check(spec *command.Spec, args [][]byte, db int) Denial {
 			worst = Denial{reason, at}
 		}
 	}
+	if r.allowsLimitedConfig(spec, args) {
+		return Denial{}
+	}
 	return worst
 }
 
