@@ -79,6 +79,7 @@ func (s *scrape) bdb(d *state.Database, shards int) {
 	s.gauge("bdb_memory_limit", float64(d.Wanted.Size), of)
 	s.saved(d)
 	s.inRegions(d)
+	s.percentiles(d)
 	s.gauge("bdb_shards_used", float64(shards), append(of, "shard_type", "ram"))
 	for _, name := range bdbStates {
 		s.gauge("bdb_"+name, n.Now[name], of)
@@ -91,6 +92,15 @@ func (s *scrape) bdb(d *state.Database, shards int) {
 		if v, ok := n.Now[name]; ok {
 			s.gauge("bdb_"+name, v/1e6, of)
 			s.gauge("bdb_"+name+"_max", n.Most[name]/1e6, of)
+		}
+	}
+}
+
+// percentiles exports the latency of a database's recent requests, if it had any.
+func (s *scrape) percentiles(d *state.Database) {
+	for _, p := range []string{"p50", "p99"} {
+		if micros, ok := cmp.Or(s.present.Databases[d.ID], nothing).Now[p+"_latency"]; ok {
+			s.gauge("quorate_database_latency_seconds", micros/1e6, append(s.database(d), "percentile", p))
 		}
 	}
 }
@@ -147,6 +157,7 @@ func (s *scrape) redis(prefix string, d *state.Database, one *survey.Shard, whol
 		return
 	}
 	n := cmp.Or(s.present.Shards[one.ID], nothing)
+	s.gauge("quorate_shard_requests_per_second", n.Now["total_req"], of)
 	s.gauge(prefix+"no_of_keys", n.Now["no_of_keys"], of)
 	s.gauge(prefix+"db0_keys", n.Now["no_of_keys"], of)
 	s.gauge(prefix+"db0_expires", n.Now["no_of_expires"], of)

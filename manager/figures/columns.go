@@ -1,6 +1,11 @@
 package figures
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/internal/histogram"
+)
 
 // Columns of databases and their shards: numbers that can be added up, so that the figures of a database are the sum of those of its members, and those
 // of an hour the mean of its quarters. So a rate is of events a second, and a latency the time that all of them took: who looks divides.
@@ -43,6 +48,13 @@ const (
 	copied // bytes of data, with all copies
 	used   // bytes of data as the size of a database counts them: a replicated one has them twice, as in Redis Enterprise
 	leads  // 1 for the copy that clients' writes go to
+
+	loggedHits // the part of hits that every replica may count
+	loggedMisses
+	countsByShard // 1 if the server reports the next two columns
+	shardCalls    // requests for this shard that this member received
+	shardTime     // microseconds
+	latencies     // requests in the first bucket of package histogram; the other buckets follow
 )
 
 // Columns of machines and the whole cluster.
@@ -82,10 +94,18 @@ type kind struct {
 	most []int
 }
 
+// latencyBounds names the latency buckets by their upper bounds, as columns and in INFO.
+var latencyBounds = func() (names []string) {
+	for bucket := range histogram.Buckets {
+		names = append(names, strconv.FormatInt(histogram.Bound(bucket), 10))
+	}
+	return names
+}()
+
 var dataKind = &kind{
-	columns: []string{"clients", "connected", "refused", "reads", "writes", "others", "read_us", "write_us", "other_us", "received", "sent", "cpu_user", "cpu_system", "child_user", "child_system",
+	columns: append([]string{"clients", "connected", "refused", "reads", "writes", "others", "read_us", "write_us", "other_us", "received", "sent", "cpu_user", "cpu_system", "child_user", "child_system",
 		"resident", "blocked", "monitors", "channels", "patterns", "full_syncs", "changes", "rewriting", "last_save", "last_used", "keys", "expires", "ttl_ms", "data", "data_peak", "scripts", "hits", "misses", "expired",
-		"evicted", "copied", "used", "leads"},
+		"evicted", "copied", "used", "leads", "logged_hits", "logged_misses", "counts_by_shard", "shard_calls", "shard_us"}, latencyBounds...),
 	most: []int{lastSave, lastUsed, dataPeak, fullSyncs},
 }
 

@@ -5,6 +5,7 @@
 //   - objects.go: of what there are figures
 //   - columns.go, series.go, file.go: values, how longer ones are made of them, and how they are kept
 //   - exchange.go, join.go: machines tell each other what they have measured, and add it up
+//   - shards.go: attributes requests to the shards that serve them
 //   - present.go: how all are now, for Prometheus
 //   - history.go, routes.go, fields.go, usage.go: what the REST API answers
 package figures

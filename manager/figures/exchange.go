@@ -128,7 +128,7 @@ func (k *Keeper) names(wanted []string) (all []string) {
 	shards := []string{}
 	for _, one := range k.servers {
 		for group := range k.own().members[one.member.ID] {
-			if group != 0 {
+			if group != 0 || one.witness.Load() {
 				shards = append(shards, shardName(ShardID(one.member, group)))
 			}
 		}

@@ -3,6 +3,8 @@ package figures
 import (
 	"strconv"
 	"time"
+
+	"github.com/quorate/quorate/internal/histogram"
 )
 
 // field is one number of the REST API, with the name and unit that Redis Enterprise has for it.
@@ -36,6 +38,11 @@ func ratio(a, b []int) func([]float64) (float64, bool) {
 	}
 }
 
+// quantile returns a quantile of the latency in microseconds, which has no value without requests.
+func quantile(q float64) func([]float64) (float64, bool) {
+	return func(v []float64) (float64, bool) { return histogram.Quantile(v[latencies:], q) }
+}
+
 // none is for what Redis Enterprise counts and nothing here can make happen.
 func none([]float64) (float64, bool) { return 0, true }
 
@@ -56,7 +63,8 @@ var trafficFields = []field{
 }
 
 var databaseFields = append([]field{
-	plain("max_connections_exceeded", refused),
+	plain("max_connections_exceeded", refused), plain("used_memory_per_copy", data),
+	{name: "p50_latency", of: quantile(0.5)}, {name: "p99_latency", of: quantile(0.99)},
 	plain("read_req", reads), plain("read_res", reads), plain("write_req", writes), plain("write_res", writes), plain("other_req", others), plain("other_res", others),
 	{name: "avg_read_latency", of: ratio([]int{readTime}, []int{reads})}, {name: "avg_write_latency", of: ratio([]int{writeTime}, []int{writes})},
 	{name: "avg_other_latency", of: ratio([]int{otherTime}, []int{others})},

@@ -29,7 +29,7 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 				groups[id] = group
 			}
 			for i := keys; i < copied; i++ {
-				group[i] = max(group[i], r.values[i])
+				group[i] = max(group[i], r.values[replicated(i)])
 			}
 		}
 	}
@@ -37,6 +37,12 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 		part := r.seconds / max(sum.seconds, 1e-9) // one that began later has had less
 		for i := range keys {
 			sum.values[i] += r.values[i] * part
+		}
+		for i := latencies; i < len(r.values); i++ {
+			sum.values[i] += r.values[i] * part
+		}
+		for _, i := range []int{hits, misses} { // each replica answers reads of its own
+			sum.values[i] += max(0, r.values[i]-r.values[replicated(i)]) * part
 		}
 		sum.values[copied] += r.values[copied]
 		sum.values[leads] += r.values[leads]
@@ -63,6 +69,17 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 	}
 	sum.values[averageTTL] = withTTL / max(1, sum.values[expires])
 	return sum, len(shards) > 0
+}
+
+// replicated returns the column with the part of a data column that all replicas have in common.
+func replicated(column int) int {
+	switch column {
+	case hits:
+		return loggedHits
+	case misses:
+		return loggedMisses
+	}
+	return column
 }
 
 // cluster adds up the figures of the machines.

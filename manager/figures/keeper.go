@@ -135,6 +135,7 @@ func (k *Keeper) arrange(s *state.State) map[string]*server {
 				if here[name] = k.servers[name]; here[name] == nil {
 					here[name] = &server{member: member}
 				}
+				here[name].witness.Store(member.Witness)
 			}
 		}
 		k.servers = here
@@ -180,7 +181,7 @@ func (k *Keeper) measure(ctx context.Context, name string, one *server) {
 		return
 	}
 	for group, r := range rows {
-		if group != 0 {
+		if group != 0 || one.witness.Load() {
 			k.of(shardName(ShardID(one.member, group))).add(0, r)
 		}
 	}

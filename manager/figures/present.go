@@ -63,12 +63,18 @@ func (k *Keeper) present(ctx context.Context) *Present {
 		if rows := now.database(d, from, until); len(rows) > 0 {
 			p.Databases[id] = dataKind.numbers(databaseFields, rows)
 		}
+		replicas := replicaRows{}
 		for _, member := range d.Members {
-			groups, first := now.members[member.Machine][member.ID], shardsOfMember
+			replicas[member.ID] = now.members[member.Machine][member.ID]
+		}
+		for _, member := range d.Members {
+			groups, first := replicas[member.ID], shardsOfMember
 			for group, rows := range groups {
 				if len(rows) > 0 {
 					first = min(first, group)
-					p.Shards[ShardID(member, group)] = dataKind.numbers(shardFields, rows)
+				}
+				if len(rows) > 0 && group != 0 {
+					p.Shards[ShardID(member, group)] = dataKind.numbers(shardFields, replicas.served(member.ID, group, 0))
 				}
 			}
 			if rows := groups[first]; rows != nil {

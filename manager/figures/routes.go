@@ -262,17 +262,21 @@ func (q *query) endpoints() ([]*object, error) {
 func (q *query) shards(placed map[int]Shard) ([]*object, error) {
 	names := []string{"shard-"}
 	if q.uid != 0 {
-		names = []string{shardName(q.uid)}
+		names = sourcesOf(q.State, q.uid)
 	}
 	known, all := q.k.machinesAndShards(q.Context(), names, &q.span), []*object{}
 	for _, id := range q.State.DatabaseIDs() {
 		d := q.State.Databases[id]
+		replicas := replicasByRing(d, known)
 		for _, member := range d.Members {
-			for group := range shardsOfMember {
+			for group := 1; group < shardsOfMember; group++ {
 				number := ShardID(member, group)
 				rings, ok := known[member.Machine][shardName(number)]
 				if !ok || member.Witness || q.uid != 0 && q.uid != number || q.parent != 0 && q.parent != id {
 					continue
+				}
+				for ring := range rings {
+					rings[ring] = replicas[ring].served(member.ID, group, ring)
 				}
 				more := map[string]any{"node_uid": strconv.Itoa(member.Machine), "role": "slave", "status": "inactive", "assigned_slots": placed[number].Slots}
 				if placed[number].Leads {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/histogram"
 )
 
 func testSeries(t *testing.T, path string) *series {
@@ -168,10 +170,10 @@ func TestOtherColumns(t *testing.T) {
 
 // TestColumnsHaveNames: the names in a file are those of the constants.
 func TestColumnsHaveNames(t *testing.T) {
-	if len(dataKind.columns) != leads+1 || len(machineKind.columns) != rewrites+1 {
-		t.Errorf("%d and %d names for %d and %d columns", len(dataKind.columns), len(machineKind.columns), leads+1, rewrites+1)
+	if len(dataKind.columns) != latencies+histogram.Buckets || len(machineKind.columns) != rewrites+1 {
+		t.Errorf("%d and %d names for %d and %d columns", len(dataKind.columns), len(machineKind.columns), latencies+histogram.Buckets, rewrites+1)
 	}
-	for i, want := range map[int]string{lastUsed: "last_used", keys: "keys", copied: "copied", cpuUser: "cpu_user", changes: "changes"} {
+	for i, want := range map[int]string{lastUsed: "last_used", shardTime: "shard_us", keys: "keys", copied: "copied", cpuUser: "cpu_user", changes: "changes"} {
 		if dataKind.columns[i] != want {
 			t.Errorf("column %d is %s, want %s", i, dataKind.columns[i], want)
 		}

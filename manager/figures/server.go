@@ -24,6 +24,8 @@ type server struct {
 	waits  atomic.Bool  // for its turn to be asked
 	asked  atomic.Int64 // start of the second of which it was asked last; 0: it never was
 	busy   atomic.Bool  // it had something to do when it was asked last
+	// witness is set while the member is a witness, and so is not expected to report a shard.
+	witness atomic.Bool
 
 	mu     sync.Mutex
 	before *reading
@@ -37,6 +39,9 @@ type reading struct {
 	kind [3]map[string]float64      // of commands
 	data map[int]map[string]float64 // by group
 	old  bool                       // it is of a release that has no totals
+
+	latency   map[string]float64 // commands by latency bucket
+	forwarded map[string]float64 // the data commands of a witness
 }
 
 // ask asks a server for its totals.
@@ -87,6 +92,10 @@ func parse(text string) *reading {
 		name, value, _ := strings.Cut(strings.TrimRight(l, "\r\n"), ":")
 		if kind, is := kinds[name]; is {
 			r.kind[kind] = pairs(value)
+		} else if name == "commands_latency" {
+			r.latency = pairs(value)
+		} else if name == "commands_forwarded" {
+			r.forwarded = pairs(value)
 		} else if id, err := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(name, "shard"), "group")); err == nil { // the latter in the section Quorate
 			if id > 0 && id < shardsOfMember { // 0 is the slot map
 				r.data[id] = pairs(value)
@@ -125,7 +134,7 @@ func since(before, now map[string]float64, name string, seconds float64) float64
 // the first of them: so the sum of all is right. One without any has number 0.
 func (r *reading) rows(before *reading) map[int][]float64 {
 	if before == nil {
-		before = &reading{at: r.at, all: r.all, kind: r.kind, data: r.data} // nothing is known to have happened
+		before = r // nothing is known to have happened
 	}
 	seconds := max(r.at.Sub(before.at).Seconds(), 1e-3)
 	all := map[int][]float64{}
@@ -140,6 +149,13 @@ func (r *reading) rows(before *reading) map[int][]float64 {
 		for column, name := range map[int]string{hits: "hits", misses: "misses", expired: "expired", evicted: "evicted"} {
 			v[column] = since(was, now, name, seconds)
 		}
+		v[loggedHits], v[loggedMisses] = v[hits], v[misses]
+		if _, counted := now["calls"]; counted { // since release 0.7.0
+			v[countsByShard] = 1
+			for column, name := range map[int]string{loggedHits: "logged_hits", loggedMisses: "logged_misses", shardCalls: "calls", shardTime: "usec"} {
+				v[column] = since(was, now, name, seconds)
+			}
+		}
 		all[id] = v
 	}
 	first := r.first()
@@ -147,6 +163,13 @@ func (r *reading) rows(before *reading) map[int][]float64 {
 		all[first] = make([]float64, len(dataKind.columns))
 	}
 	v := all[first]
+	if first == 0 && before.forwarded != nil {
+		v[shardCalls] = since(before.forwarded, r.forwarded, "calls", seconds)
+		v[shardTime] = since(before.forwarded, r.forwarded, "usec", seconds)
+	}
+	for bucket, name := range latencyBounds {
+		v[latencies+bucket] = since(before.latency, r.latency, name, seconds)
+	}
 	for column, name := range map[int]string{clients: "connected_clients", resident: "used_memory_rss", blocked: "blocked_clients", monitors: "monitoring_clients", channels: "pubsub_channels", patterns: "pubsub_patterns",
 		fullSyncs: "sync_full", changes: "rdb_changes_since_last_save", lastSave: "rdb_last_save_time", rewriting: "aof_rewrite_in_progress"} {
 		v[column] = r.all[name]
@@ -171,7 +194,7 @@ func (s *server) sample(ctx context.Context, c *redis.Client) (map[int]row, erro
 	defer s.mu.Unlock()
 	start := second(time.Now())
 	// Somebody was faster. One that had no shards yet has just begun, and may have some now.
-	if s.before != nil && len(s.before.data) > 0 && second(s.before.at) >= start && time.Since(s.before.at) < time.Second {
+	if s.before != nil && (len(s.before.data) > 0 || s.witness.Load()) && second(s.before.at) >= start && time.Since(s.before.at) < time.Second {
 		return nil, nil
 	}
 	r, err := ask(ctx, c)
