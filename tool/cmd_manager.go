@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,8 +54,17 @@ func runManager(f *call) action {
 	}
 }
 
+// fractionalSize matches a size such as 0.5gb, which Redis's own syntax lacks.
+var fractionalSize = regexp.MustCompile(`^(\d{1,6}\.\d{1,9})((?i:[kmg]b?))$`)
+
 // parseMemory reads a number of bytes. Redis takes "" and "gb" for 0, which is no limit here: they come from a variable that isn't set.
 func parseMemory(text string) (int64, error) {
+	if parts := fractionalSize.FindStringSubmatch(text); parts != nil {
+		factor, _ := strconv.ParseFloat(parts[1], 64) // the pattern matches only numbers
+		if unit, err := config.ParseMemory("1" + parts[2]); err == nil {
+			return int64(math.Ceil(factor * float64(unit))), nil
+		}
+	}
 	bytes, err := config.ParseMemory(text)
 	if err != nil || text == "" || text[0] < '0' || text[0] > '9' {
 		return 0, errors.New("expected a size, such as 1gb")

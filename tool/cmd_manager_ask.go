@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/manager/remote"
@@ -208,6 +207,9 @@ func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*re
 	}
 	if v, err := c.Look(ctx); err == nil && v.Nodes[v.Here] != nil { // else everybody knows what ADDRESS is
 		done = strings.ReplaceAll(done, "ADDRESS", remote.Clean(v.Nodes[v.Here].Where()))
+		if warning := v.ZoneWarning(); warning != "" {
+			f.tell(warning)
+		}
 	}
 	return f.answer(ctx, c, "/v1/bootstrap", done)
 }
@@ -219,15 +221,15 @@ func managerMachine(c *call) action {
 		if words[0] == "list" {
 			return f.failed(f.show(ctx, "nodes"))
 		}
-		id, _ := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(words[1], "machine:"), "node:")) // 0 is none
-		if id < 1 {
-			return misused(f.call, "MACHINE must be a number from \"quorate manager machine list\"")
-		}
 		way := strings.Join(append(words[:1:1], words[2:]...), " ")
-		if !slices.Contains([]string{"remove", "maintenance on", "maintenance off"}, way) {
+		if words[0] != "zone" && !slices.Contains([]string{"remove", "maintenance on", "maintenance off"}, way) {
 			return misused(f.call, "the last argument must be on or off")
 		}
 		c, err := f.client(ctx, false)
+		if err != nil {
+			return f.failed(err)
+		}
+		id, err := c.FindMachine(ctx, words[1])
 		if err != nil {
 			return f.failed(err)
 		}
@@ -238,9 +240,11 @@ func managerMachine(c *call) action {
 			err, text = c.Remove(ctx, id, f.wait, percent), fmt.Sprintf("Machine %d has left the cluster.", id)
 		case "maintenance off":
 			_, err = c.Maintain(ctx, id, false, f.wait, percent)
-		default:
+		case "maintenance on":
 			text, err = c.Maintain(ctx, id, true, f.wait, percent)
 			text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and hosts no databases until you run \"quorate manager machine maintenance %[1]d off\".", id))
+		default:
+			err, text = c.SetZone(ctx, id, words[2], f.tell), fmt.Sprintf("The zone of machine %d is now %s.", id, cmp.Or(words[2], "unset"))
 		}
 		if err != nil {
 			return f.failed(err)

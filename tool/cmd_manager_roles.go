@@ -216,20 +216,37 @@ func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, f
 	case "delete":
 		err, text = c.Drop(ctx, "role", r.ID), r.Name+" was removed."
 	default:
-		d, failed := c.Find(ctx, words[2])
-		if failed != nil {
-			return failed
-		}
 		acl := remote.ACL{}
-		if text = fmt.Sprintf("Users with the role %s can no longer connect to %s.", r.Name, d.Name); words[0] == "grant" {
+		if words[0] == "grant" {
 			if acl, err = c.FindACL(ctx, words[3]); err != nil {
 				return err
 			}
-			text = fmt.Sprintf("Users with the role %s can access %s with the ACL %s: %s", r.Name, d.Name, acl.Name, acl.Rule)
+		}
+		text, err = grantRole(ctx, c, r, words[2], acl)
+	}
+	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
+}
+
+// grantRole gives a role an ACL in one database or in all, and describes the result. The zero ACL
+// revokes the grant. A database that is named "all" keeps that meaning.
+func grantRole(ctx context.Context, c *remote.Client, r remote.Role, database string, acl remote.ACL) (string, error) {
+	d, err := c.Find(ctx, database)
+	refusal, refused := errors.AsType[*remote.Refusal](err)
+	where, revoked := "all databases", "no longer have an ACL for all databases. Grants for single databases remain"
+	switch {
+	case refused && refusal.Code == "db_not_found" && (database == "*" || strings.EqualFold(database, "all")):
+		err = c.Keep(ctx, "role", r.ID, map[string]any{"all_bdbs_redis_acl_uid": acl.ID})
+	case err == nil:
+		where, revoked = d.Name, "can no longer connect to "+d.Name
+		if r.AllDatabases != 0 {
+			revoked = "can still access " + d.Name + ", with the role's ACL for all databases"
 		}
 		err = c.Grant(ctx, d.ID, r.ID, acl.ID)
 	}
-	return errors.Join(err, f.answerIf(ctx, c, err == nil, remote.Clean(text)))
+	if acl.ID == 0 {
+		return fmt.Sprintf("Users with the role %s %s.", r.Name, revoked), err
+	}
+	return fmt.Sprintf("Users with the role %s can access %s with the ACL %s: %s", r.Name, where, acl.Name, acl.Rule), err
 }
 
 func managerACL(c *call) action {

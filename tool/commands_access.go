@@ -66,10 +66,12 @@ func roleCommand() *cobra.Command {
 		}),
 		verb(managerRole, "", &cobra.Command{
 			Use: "grant ROLE DATABASE ACL", Short: "Give a role access to a database's data, limited by an ACL",
-			Example: "quorate manager role grant Analysts db-1 Reports",
+			Long:    `If DATABASE is "all" or "*", the ACL applies to all databases, including future ones. A grant for one database takes precedence there.`,
+			Example: "quorate manager role grant Analysts db-1 Reports\nquorate manager role grant Analysts all Reports",
 		}),
 		verb(managerRole, "", &cobra.Command{
 			Use: "revoke ROLE DATABASE", Short: "Remove a role's access to a database's data",
+			Long:    `If DATABASE is "all" or "*", it removes the grant for all databases. Grants for single databases remain.`,
 			Example: "quorate manager role revoke Analysts db-1",
 		}),
 		verb(managerRole, "", &cobra.Command{Use: "delete ROLE", Short: "Delete a role", Example: "quorate manager role delete Analysts"}),

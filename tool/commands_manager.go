@@ -60,7 +60,7 @@ func membershipCommands() []*cobra.Command {
 		}),
 		leaf(managerJoin, &cobra.Command{
 			Use: "join ADDRESS... --user EMAIL --askpass", Short: "Add this machine to an existing cluster",
-			Long:    `ADDRESS is a machine of that cluster, as "quorate manager status" shows it there: HOST, or HOST:PORT if it has a port offset. Log in as one of the cluster's administrators.`,
+			Long:    `ADDRESS is a machine of that cluster, as "quorate manager status" shows it there: HOST, or HOST:PORT if it has a port offset. The URL of its console works too. Log in as one of the cluster's administrators.`,
 			Example: "quorate manager join 10.0.0.1 --user admin@example.com --askpass",
 		}),
 	}
@@ -81,7 +81,7 @@ quorate manager status copies`,
 
 // machineCommand is "quorate manager machine".
 func machineCommand() *cobra.Command {
-	const number = `MACHINE is a number from "quorate manager machine list".`
+	const number = `MACHINE is a number, host name or address from "quorate manager machine list".`
 	return group(&cobra.Command{
 		Use: "machine", Aliases: []string{"node"}, Short: "List, remove and maintain machines",
 		Example: "quorate manager machine list",
@@ -95,6 +95,11 @@ func machineCommand() *cobra.Command {
 			Use: "maintenance MACHINE on|off", Short: "Keep databases off a machine, or allow them again",
 			Long: number, Example: "quorate manager machine maintenance 2 on\nquorate manager machine maintenance 2 off",
 			ValidArgsFunction: completeWord(1, "on", "off"),
+		}),
+		verb(managerMachine, "", &cobra.Command{
+			Use: "zone MACHINE ZONE", Short: "Change a machine's availability zone",
+			Long:    number + " If replicas of a rack-aware database then share a zone, one of them moves. An empty ZONE removes the zone.",
+			Example: "quorate manager machine zone 3 rack-c",
 		}),
 	)
 }

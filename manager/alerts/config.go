@@ -148,7 +148,7 @@ func (o *Sender) differs(was *Sender) string {
 	shown, before := o.shown(), was.shown()
 	for _, name := range sortedKeys(shown) {
 		if shown[name] != before[name] {
-			all = append(all, fmt.Sprintf("%s %v, was %v", name, shown[name], before[name]))
+			all = append(all, fmt.Sprintf("%s %s, was %s", name, cmp.Or(fmt.Sprint(shown[name]), "not set"), cmp.Or(fmt.Sprint(before[name]), "not set")))
 		}
 	}
 	if o.Password != was.Password {

@@ -35,7 +35,7 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 	c := &health.Cluster{Now: time.Now(), AuthorityEnds: state.Ends(s.Cluster.Authority.Certificate), Settings: Of(s), Troubles: undelivered(s)}
 	last := cmp.Or(from.Measured(), &figures.Last{})
 	for _, id := range s.MachineIDs() {
-		m := health.Machine{ID: id, Away: now.Away[id], Serving: now.Serving[id], Leaving: s.Machines[id].Leaving, Problems: now.Problems[id],
+		m := health.Machine{ID: id, Zone: s.Machines[id].Zone, Away: now.Away[id], Serving: now.Serving[id], Leaving: s.Machines[id].Leaving, Problems: now.Problems[id],
 			Planned: planned(s, id, c.Now), Overcommitted: max(0, -place.Free(s, id)), Now: last.Machines[id]}
 		if at := now.Machines[id]; at != nil {
 			m.Away, m.Version = 0, at.Version
@@ -69,7 +69,7 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 func knownOf(now *survey.Survey, d *state.Database) health.Database {
 	w := &d.Wanted
 	one := health.Database{ID: d.ID, Name: w.Name, Settled: d.Status == state.Active, Status: string(d.Status), Progress: now.Progress(d), Reason: d.Reason,
-		Limit: w.Memory(), Cache: strings.HasPrefix(w.Eviction, "allkeys-"), Replicated: w.Replicated, Open: len(w.Passwords) == 0 && !w.Closed}
+		Limit: w.Memory(), Cache: strings.HasPrefix(w.Eviction, "allkeys-"), Replicated: w.Replicated, Open: len(w.Passwords) == 0 && !w.Closed && len(w.Certificates) == 0}
 	if w.Shown != nil {
 		one.CertificateEnds = w.Shown.Ends()
 	}

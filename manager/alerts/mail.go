@@ -178,7 +178,7 @@ func (p *post) toUser(_ context.Context, s *state.State, m *message, to int) err
 	if lines == nil {
 		return nil // he doesn't want it any more
 	}
-	subject, text := compose(s.Cluster.Name, lines)
+	subject, text := composeFor(s, lines)
 	return p.write(s.Cluster.Name, u.Email, m.ID+"-"+fmt.Sprint(to), subject, text)
 }
 

@@ -2,11 +2,13 @@ package alerts
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/health"
+	"github.com/quorate/quorate/manager/state"
 )
 
 // Line is what a message says of one alert.
@@ -27,6 +29,49 @@ func (a *Alert) line() Line {
 
 // mostLines is how many alerts a message has words for.
 const mostLines = 100
+
+// composeFor is compose with the cause of an outage as the subject, and with the names and addresses
+// of machines.
+func composeFor(s *state.State, lines []Line) (subject, text string) {
+	subject, text = compose(s.Cluster.Name, lines)
+	if cause := outageSubject(s, lines); cause != "" {
+		subject = fmt.Sprintf("[%s] %s", events.Line(s.Cluster.Name), cause)
+	}
+	subject, text = s.WithMachineNames(subject), s.WithMachineNames(text)
+	for _, id := range s.MachineIDs() {
+		if m := s.Machines[id]; slices.ContainsFunc(lines, func(l Line) bool { return l.Machine == id }) {
+			text += events.Line(fmt.Sprintf("Machine %d is %s, at %s.", id, m.Name, m.Address)) + "\n"
+		}
+	}
+	return subject, text
+}
+
+// outageSubject names the failed machines and the databases that are unavailable because of them.
+// It returns "" if the alerts report no such outage.
+func outageSubject(s *state.State, lines []Line) string {
+	var down []int
+	var unavailable []string
+	for _, l := range lines {
+		d := s.Databases[l.Database]
+		if !l.On || l.Name != events.DatabaseUnserved || d == nil {
+			continue
+		}
+		before := len(down)
+		for _, member := range d.Members {
+			reported := func(l Line) bool { return l.On && l.Name == events.MachineDown && l.Machine == member.Machine }
+			if m := s.Machines[member.Machine]; m != nil && !m.Absent.IsZero() || slices.ContainsFunc(lines, reported) {
+				down = append(down, member.Machine)
+			}
+		}
+		if len(down) > before {
+			unavailable = append(unavailable, d.Wanted.Name)
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return health.Outage(down, unavailable)
+}
 
 // compose returns what people read: a line that says the most important thing, and all of it.
 func compose(cluster string, lines []Line) (subject, text string) {

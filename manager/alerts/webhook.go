@@ -23,7 +23,7 @@ var byWebhook = way{
 	to:    func(*state.State, []Line) []int { return []int{0} },
 	connect: func(context.Context, *state.State) (sending, func(), error) {
 		return func(ctx context.Context, s *state.State, m *message, _ int) error {
-			subject, text := compose(s.Cluster.Name, m.Lines)
+			subject, text := composeFor(s, m.Lines)
 			return hand(ctx, SenderOf(s), &posted{ID: m.ID, Cluster: s.Cluster.Name, Text: subject + "\n\n" + text, Alerts: m.Lines})
 		}, func() {}, nil
 	},

@@ -35,6 +35,12 @@ type Change struct {
 	Database int    `json:"bdb_uid,omitempty"`
 	Machine  int    `json:"node_uid,omitempty"`
 	Text     string `json:"description,omitempty"` // what is so now, and what was
+	// The remaining fields describe a command that was sent to a database (package data).
+	User    string   `json:"database_user,omitempty"`
+	Number  int      `json:"db,omitempty"` // the logical database
+	Command string   `json:"command,omitempty"`
+	Keys    []string `json:"keys,omitempty"`
+	Outcome string   `json:"outcome,omitempty"`
 }
 
 type key struct{}

@@ -65,6 +65,9 @@ func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State
 		}
 		to.Settle(from)
 		complete(happened, who, audit.Of(ctx).From)
+		for i := range happened {
+			happened[i].Recorder = c.Machine()
+		}
 		to.NoteActions(from, who, time.Now())
 		err = c.Database.Commit(ctx, rand.Text(), from, to, happened)
 		if err == nil {

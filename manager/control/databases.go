@@ -158,6 +158,11 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 			return err
 		}
 	}
+	for name, value := range d.Wanted.Directives {
+		if _, err := b.operate(ctx, s, d, at, []any{"CONFIG", "SET", name, value}); err != nil {
+			return err
+		}
+	}
 	if d.Status != state.Active && d.Wanted.Region.Name != "" {
 		if err := b.beRegion(ctx, s, d, at); err != nil {
 			return err
@@ -177,7 +182,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 			return nil, nil // something else is wanted meanwhile
 		}
 		news := then.Status != state.Active || then.Reason != ""
-		then.Status, then.Reason = state.Active, ""
+		then.Status, then.Reason, then.Wanted.Directives = state.Active, "", nil
 		for _, member := range then.Members {
 			if !member.Joined && b.Machines.Up(member.Machine) && now.Has(now.Node(s.HostOf(then, member))) {
 				member.Joined, news = true, true

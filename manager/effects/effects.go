@@ -22,6 +22,9 @@ type Effect struct {
 	Destructive bool `json:"destructive,omitempty"`
 }
 
+// CustomHashing explains what a custom hashing policy does.
+const CustomHashing = "The hashing policy is stored, but does not affect where keys are placed. Multi-key commands, transactions and scripts work across shards without it."
+
 // OfNew returns what a database takes that isn't there yet. It has its members.
 func OfNew(d *state.Database) []Effect {
 	on, beside := machines(inMemory(d)), ""
@@ -80,6 +83,7 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 		}
 		add(true, "shards_count", "%s", text)
 	}
+	add(!slices.Equal(was.Hashing, is.Hashing), "shard_key_regex", "%s", CustomHashing)
 	add(was.Dense != is.Dense, "shards_placement", "%s", map[bool]string{true: "One machine executes all writes.", false: "All of the database's machines execute writes."}[is.Dense])
 	add(was.Zones != is.Zones && is.Zones, "rack_aware", "Replicas move until each is in a different zone.")
 	add(was.Zones != is.Zones && !is.Zones, "rack_aware", "New replicas may share a zone. Existing replicas do not move.")

@@ -28,6 +28,7 @@ var (
 	MachineLeaves     = declare("node_leaves", Info, "removing the machine from the system database")
 	MachineResized    = declare("node_resized", Info, "the machine's resources changed")
 	MachineMoved      = declare("node_address_changed", Info, "the machine's address changed")
+	ZoneChanged       = declare("node_zone_changed", Info, "the machine's zone changed")
 	RemovalRequested  = declare("node_remove_request", Info, "removal of the machine was requested")
 	MaintenanceBegins = declare("node_maintenance_on", Info, "maintenance mode is on: databases move off the machine, and no new ones are placed on it")
 	MaintenanceEnds   = declare("node_maintenance_off", Info, "maintenance mode is off: the machine accepts databases again")

@@ -61,7 +61,8 @@ type Cluster struct {
 
 // Machine is a computer with a manager.
 type Machine struct {
-	ID int
+	ID   int
+	Zone string
 	// Away is for how long its manager hasn't answered; 0: it does. Serving: its databases' servers do.
 	Away    time.Duration
 	Serving bool
@@ -139,19 +140,29 @@ func (c *Cluster) causeFirst(all []Finding) (text string, covered int) {
 	if len(down) == 0 {
 		return first.Text, 1
 	}
-	slices.Sort(down)
-	down = slices.Compact(down)
-	cause := "M" + machinesNamed(down, "and")[1:] + " is down: "
-	if len(down) > 1 {
-		cause = strings.Replace(cause, " is ", " are ", 1)
+	if len(unavailable) == 0 { // the failed machines are warnings too
+		down = slices.Compact(slices.Sorted(slices.Values(down)))
+		return machinesDown(down) + strings.Replace(first.Text, "If ", "if ", 1), 1 + len(down)
 	}
-	switch len(unavailable) {
-	case 0: // the failed machines are warnings too
-		return cause + strings.Replace(first.Text, "If ", "if ", 1), 1 + len(down)
-	case 1:
-		return cause + unavailable[0] + " is unavailable.", 1
+	return Outage(down, unavailable), len(unavailable)
+}
+
+// Outage returns the headline for databases that are unavailable because machines are down. down may
+// contain duplicates.
+func Outage(down []int, unavailable []string) string {
+	cause := machinesDown(slices.Compact(slices.Sorted(slices.Values(down))))
+	if len(unavailable) == 1 {
+		return cause + unavailable[0] + " is unavailable."
 	}
-	return fmt.Sprintf("%s%d databases are unavailable.", cause, len(unavailable)), len(unavailable)
+	return fmt.Sprintf("%s%d databases are unavailable.", cause, len(unavailable))
+}
+
+func machinesDown(ids []int) string {
+	subject := "M" + machinesNamed(ids, "and")[1:]
+	if len(ids) > 1 {
+		return subject + " are down: "
+	}
+	return subject + " is down: "
 }
 
 func counted(n int, one, more string) string {

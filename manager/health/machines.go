@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,9 @@ func (c *Cluster) machines() (all []Finding) {
 		if len(m.Problems) > 0 {
 			add(Warning, "server_failed", "", "A server on machine %d is not running: %s.", m.ID, strings.TrimSuffix(strings.Join(m.Problems, "; "), "."))
 			all[len(all)-1].Alerts = c.raises(events.MachineServerFailed, 0, 0)
+		}
+		if m.Zone == "" && slices.ContainsFunc(c.Machines, func(other Machine) bool { return other.Zone != "" }) {
+			add(Info, "no_zone", fmt.Sprintf("quorate manager machine zone %d ZONE", m.ID), "Machine %d has no zone, although other machines have one.", m.ID)
 		}
 		if m.Leaving {
 			add(Info, "leaving", "", "Machine %d is being removed: its data is moving to other machines.", m.ID)

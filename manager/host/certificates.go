@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,7 +120,10 @@ func (h *Host) FollowAuthority(s *state.State, machine int, connect func(*state.
 	}
 	now := Trust{Trusted: trust.Digest(trust.Trusted(&s.Cluster)), Signer: trust.Digest(s.Cluster.Authority.Certificate)}
 	if was := h.trust.Load(); was != nil && was.Trusted == now.Trusted && was.Signer == now.Signer {
-		return nil
+		if s.Machines[machine] == nil || slices.Equal(*h.names.Load(), trust.MachineNames(s)) {
+			return nil
+		}
+		return h.Certify(s, machine)
 	}
 	if err := h.Certify(s, machine); err != nil {
 		return err
@@ -154,6 +158,8 @@ func (h *Host) Certificate() *tls.Certificate { return h.pair.Load() }
 
 // Certify makes the machine's certificate if it needs one.
 func (h *Host) Certify(s *state.State, machine int) error {
+	h.certifying.Lock()
+	defer h.certifying.Unlock()
 	var has struct{ Certificate, Key string }
 	s, err := withValidAuthority(s)
 	if err != nil {
@@ -177,13 +183,20 @@ func (h *Host) Certify(s *state.State, machine int) error {
 		return err
 	}
 	h.pair.Store(&pair)
+	names := trust.MachineNames(s)
+	current, _ := os.ReadFile(h.path("machine.pem")) // if it cannot be read, it is replaced
+	forServers, err := trust.ForServers(s.Cluster.Authority, pair.Leaf, names, current)
+	if err != nil {
+		return err
+	}
 	// Servers read files.
-	for name, text := range map[string]string{"ca.pem": trust.Trusted(&s.Cluster), "machine.pem": has.Certificate, "machine.key": has.Key} {
+	for name, text := range map[string]string{"ca.pem": trust.Trusted(&s.Cluster), "machine.pem": forServers, "machine.key": has.Key} {
 		if old, err := os.ReadFile(h.path(name)); err != nil || string(old) != text {
 			if err := state.WriteFile(h.path(name), []byte(text)); err != nil {
 				return err
 			}
 		}
 	}
+	h.names.Store(&names)
 	return nil
 }

@@ -9,7 +9,7 @@
 //   - admission.go: servers that start serve clients when their users are as they should be
 //   - relay.go: where databases answer that have no member here
 //   - operate.go: what the leading manager has the servers do
-//   - report.go, memory_*.go: how the machine is
+//   - report.go, platform.go, memory_*.go: how the machine is
 package host
 
 import (
@@ -71,6 +71,10 @@ type Host struct {
 	began time.Time
 	pair  atomic.Pointer[tls.Certificate]
 	trust atomic.Pointer[Trust] // with the Unix time of the change as For; nil: it isn't in a cluster
+	// names are the machines' names that the servers' certificate covers; nil before there is one.
+	names atomic.Pointer[[]string]
+	// certifying keeps a renewal and a change of the names from writing the files at the same time.
+	certifying sync.Mutex
 
 	relaying sync.Mutex
 	relays   bool // a relay runs here, or has run; guarded by relaying

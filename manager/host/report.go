@@ -22,6 +22,8 @@ type Report struct {
 	Format   int    `json:"format"`   // of the state, as far as it knows them
 	Dir      string `json:"dir"`      // of its manager
 	Revision int64  `json:"revision"` // of the state that it works by
+	// Platform is empty if the manager is of a release before 0.7.0.
+	Platform Platform `json:"platform,omitzero"`
 	// Generation is that of the state; 0 also while only this machine knows a new one.
 	Generation int64 `json:"generation,omitempty"`
 	// Memory and Cores are what the machine has for databases; 0: its manager doesn't say it.
@@ -62,7 +64,7 @@ const (
 // Report describes the machine, with figures if they are wanted: each server has to be asked for them. s is nil if it isn't in a cluster.
 func (h *Host) Report(ctx context.Context, s *state.State, machine int, figures bool) *Report {
 	r := &Report{Machine: machine, Version: h.Version, Format: state.Format, Dir: h.Dir, Newest: h.Servers.Newest(), Releases: h.Servers.Releases(), Free: FreeMemory(),
-		Up: int64(h.Up().Seconds()), Servers: h.Servers.Status(), Trust: h.Trusts()}
+		Up: int64(h.Up().Seconds()), Servers: h.Servers.Status(), Trust: h.Trusts(), Platform: OwnPlatform()}
 	if own := h.Certificate(); own != nil && own.Leaf != nil {
 		r.CertificateEnds = own.Leaf.NotAfter
 	}

@@ -1,10 +1,14 @@
 package logs
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/quorate/quorate/manager/access"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/route"
 	"github.com/quorate/quorate/manager/state"
@@ -72,7 +76,7 @@ func (a answers) events(r *route.Request) (any, error) {
 	all, skip := []any{}, p.offset
 	for i := range found {
 		switch {
-		case found[i].Database != 0 && !r.Who.Sees(found[i].Database):
+		case !visible(r.Who, &found[i]):
 		case skip > 0:
 			skip--
 		case len(all) < p.limit:
@@ -87,10 +91,34 @@ func (a answers) events(r *route.Request) (any, error) {
 	return all, nil
 }
 
+// visible reports whether a caller may read an event. Callers who are limited to some databases do
+// not get the types of event whose text can name any database.
+func visible(who *access.Principal, e *system.Event) bool {
+	if e.Database != 0 {
+		return who.Sees(e.Database)
+	}
+	return who.SeesAll() || !slices.ContainsFunc([]string{"bdb_", "crdb_", "role_", "alert_message_", events.RequestRefused},
+		func(prefix string) bool { return strings.HasPrefix(e.Type, prefix) })
+}
+
+// category returns the type under which Redis Enterprise's console would list an event.
+func category(e *system.Event) string {
+	switch {
+	case e.Details["state"] != "" || e.Severity != string(events.Info) && e.Who == "":
+		return "Alert"
+	case e.Who == "" || slices.Contains([]string{events.RequestRefused, events.UserOrigin, events.UserLoggedOut, events.UserLocked}, e.Type):
+		return "Notification"
+	}
+	return "Configuration"
+}
+
 // described writes an event as agents expect it: the number of a database is one, those of machines and users are texts.
 func described(s *state.State, e *system.Event) map[string]any {
 	one := map[string]any{"time": e.Time.UTC().Format("2006-01-02T15:04:05Z"), "type": e.Type, "severity": e.Severity, "originator_username": e.Who, "originator_email": e.Who,
-		"description": e.Text}
+		"description": e.Text, "category": category(e)}
+	if machine := cmp.Or(e.Machine, e.Recorder); machine != 0 {
+		one["machine"] = s.MachineName(machine)
+	}
 	if t, known := events.Of(e.Type); known {
 		one["sentence"] = t.Sentence(e.Text)
 	}

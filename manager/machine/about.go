@@ -27,7 +27,7 @@ type Address struct {
 
 // About returns what this machine is.
 func (m *Manager) About() About {
-	a := About{Version: m.opt.Version, System: runtime.GOOS, Dir: m.opt.Dir, Memory: m.memory(), Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
+	a := About{Version: m.opt.Version, System: runtime.GOOS, SystemVersion: host.OwnPlatform().Version, Dir: m.opt.Dir, Memory: m.memory(), Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
 	for _, ip := range addresses() {
 		if ip.IsLoopback() || ip.IsLinkLocalUnicast() {
 			continue

@@ -46,6 +46,15 @@ func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
 	return all
 }
 
+// SystemSocket returns the path of the socket of the system database's server on this machine.
+func (o Operator) SystemSocket() string {
+	member := o.State().Databases[state.System].MemberOn(o.m.Machine())
+	if member == nil {
+		return "" // the machine is leaving the cluster
+	}
+	return o.m.servers.Socket(state.ServerName(state.System, member))
+}
+
 // Told returns up to which revision of the state databases know their users, as the leading manager says; 0 if it doesn't answer.
 func (o Operator) Told(ctx context.Context) int64 {
 	s := o.m.State()

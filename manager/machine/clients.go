@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
 	"github.com/quorate/quorate/manager/users"
+	"github.com/quorate/quorate/security"
 )
 
 // Who the clients of a database are, and what they may do. The user default is part of what is wanted of a database. An adopted server may
@@ -35,7 +36,7 @@ func defaultUser(w *state.Wanted) []string {
 	for _, command := range users.Shown {
 		rules = append(rules, users.GrantOf(command))
 	}
-	return rules
+	return append(rules, security.LimitedConfigSet)
 }
 
 // account is a user of a database, as ACL LIST describes him.

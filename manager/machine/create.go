@@ -110,7 +110,6 @@ func (m *Manager) rollBack() error {
 var (
 	clusterName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,62}[A-Za-z0-9])?$`)
 	userName    = regexp.MustCompile(`^[^\s@<>&":]{1,100}(@[^\s@<>&":]{1,100})?$`) // HTTP's Basic scheme ends it at a colon
-	zoneName    = regexp.MustCompile(`^[A-Za-z0-9_.-]{0,64}$`)
 )
 
 // Create makes a cluster of this machine alone, with an administrator. It returns when that has begun; see Progress.
@@ -224,8 +223,8 @@ func (m *Manager) here(p Place) (*state.Machine, *state.Problem) {
 	} else {
 		_ = l.Close() // it was only to see whether that works
 	}
-	if !zoneName.MatchString(p.Zone) {
-		return nil, state.Invalid("rack_id_required", "invalid zone name %.80q: use letters, digits, dots and hyphens", p.Zone)
+	if problem := state.CheckZone(p.Zone); problem != nil {
+		return nil, problem
 	}
 	for _, e := range p.External {
 		if net.ParseIP(e) == nil {

@@ -11,6 +11,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,10 +81,7 @@ func (m *Manager) Join(nodes []string, user, password string, p Place) *state.Pr
 
 // introduce has a member of the cluster take this machine in.
 func (m *Manager) introduce(ctx context.Context, node, user, password string, at *state.Machine) (int, *state.State, error) {
-	if _, _, err := net.SplitHostPort(node); err != nil {
-		node = net.JoinHostPort(node, fmt.Sprint(APIPort))
-	}
-	answer, err := prove(ctx, node, JoinPath, user, password, joinMessage{Machine: at, Format: state.Format})
+	answer, err := prove(ctx, apiAddress(node), JoinPath, user, password, joinMessage{Machine: at, Format: state.Format})
 	if err != nil {
 		return 0, nil, err
 	}
@@ -90,6 +89,17 @@ func (m *Manager) introduce(ctx context.Context, node, user, password string, at
 		return 0, nil, impostor
 	}
 	return answer.ID, answer.State, nil
+}
+
+// apiAddress returns HOST:PORT for a host, an address or a URL. The console's port serves the API too.
+func apiAddress(node string) string {
+	if u, err := url.Parse(node); err == nil && u.Host != "" {
+		node = u.Host
+	}
+	if _, _, err := net.SplitHostPort(node); err != nil {
+		return net.JoinHostPort(strings.Trim(node, "[]"), fmt.Sprint(APIPort))
+	}
+	return node
 }
 
 var impostor = &state.Problem{Code: "access_denied", Text: "the remote manager could not prove that it knows the password: check that the address belongs to your cluster"}
@@ -300,7 +310,7 @@ func unknown(s *state.State) *state.Problem {
 // admit gives a machine its number, and the system database a member there. One that joins again, as it has lost its disk, gets its number
 // back: the servers that it had get their data from the others.
 func (m *Manager) admit(ctx context.Context, who string, at *state.Machine) (id int, now *state.State, err error) {
-	if net.ParseIP(at.Address) == nil || !zoneName.MatchString(at.Zone) || len(at.Name) > 255 || at.Memory < 0 {
+	if net.ParseIP(at.Address) == nil || state.CheckZone(at.Zone) != nil || len(at.Name) > 255 || at.Memory < 0 {
 		return 0, nil, state.Invalid("config_error", "the joining machine sent an invalid description of itself")
 	}
 	now, err = m.change(ctx, who, func(s *state.State) ([]system.Event, error) {

@@ -24,8 +24,12 @@ func (c *Client) Find(ctx context.Context, which string) (*Database, error) {
 
 func find(all []*Database, which string) (*Database, error) {
 	named := slices.IndexFunc(all, func(d *Database) bool { return d.Name == which })
+	numbered := slices.IndexFunc(all, func(d *Database) bool { return strconv.Itoa(d.ID) == strings.TrimPrefix(which, "db:") })
 	if named < 0 {
-		named = slices.IndexFunc(all, func(d *Database) bool { return strconv.Itoa(d.ID) == strings.TrimPrefix(which, "db:") })
+		named = numbered
+	} else if numbered >= 0 && numbered != named {
+		return nil, fmt.Errorf("%s is both the name of one database and the ID of another: write db:%d for the one with that name, or db:%[1]s for %[3]s",
+			which, all[named].ID, all[numbered].Name)
 	}
 	if named < 0 {
 		return nil, &Refusal{Status: http.StatusNotFound, Code: "db_not_found", Text: fmt.Sprintf("there is no database %.80s", which)}

@@ -48,7 +48,9 @@ func EventTable(raw json.RawMessage) (*Table, error) {
 	t := &Table{Columns: []string{"TIME", "SEVERITY", "WHO", "WHAT", "WHERE", "DESCRIPTION"}}
 	for _, e := range slices.Backward(all) {
 		where := "-"
-		if e.Database != 0 {
+		if e.Database != 0 && e.Node != "" {
+			where = fmt.Sprintf("db:%d,node:%s", e.Database, e.Node)
+		} else if e.Database != 0 {
 			where = fmt.Sprintf("db:%d", e.Database)
 		} else if e.Node != "" {
 			where = "node:" + e.Node

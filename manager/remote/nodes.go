@@ -78,3 +78,47 @@ func (d *Database) reason() string {
 	}
 	return d.Name + ": " + d.Reason
 }
+
+// FindMachine returns the number of the machine with a host name or address. A number, which may
+// follow "machine:" or "node:", is returned as it is.
+func (c *Client) FindMachine(ctx context.Context, which string) (int, error) {
+	if id, err := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(which, "machine:"), "node:")); err == nil {
+		return id, nil
+	}
+	var nodes map[int]*Node
+	if err := c.Ask(ctx, http.MethodGet, "/v1/nodes/status", nil, &nodes); err != nil {
+		return 0, err
+	}
+	var found []int
+	for id, n := range nodes {
+		if strings.EqualFold(n.Host, which) || n.Address == which || n.Where() == which {
+			found = append(found, id)
+		}
+	}
+	if len(found) != 1 {
+		return 0, fmt.Errorf("%d machines have this name or address: use a number from \"quorate manager machine list\"", len(found))
+	}
+	return found[0], nil
+}
+
+// SetZone changes a machine's zone, and passes the manager's warnings to tell.
+func (c *Client) SetZone(ctx context.Context, node int, zone string, tell Notify) error {
+	var answer struct {
+		Notices []string `json:"notices"`
+	}
+	err := c.Ask(ctx, http.MethodPut, fmt.Sprint("/v1/nodes/", node), map[string]string{"rack_id": zone}, &answer)
+	for _, notice := range answer.Notices {
+		tell(Clean(notice))
+	}
+	return err
+}
+
+// ZoneWarning returns a warning if the machine that was asked has no zone although others have one.
+func (v *View) ZoneWarning() string {
+	for _, n := range v.Nodes {
+		if here := v.Nodes[v.Here]; here != nil && here.Zone == "" && n.Zone != "" {
+			return fmt.Sprintf("Warning: this machine has no zone, although other machines have one. To set it, run: quorate manager machine zone %d ZONE", v.Here)
+		}
+	}
+	return ""
+}

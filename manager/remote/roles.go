@@ -21,11 +21,12 @@ type User struct {
 
 // Role is what several users have in common.
 type Role struct {
-	ID         int      `json:"uid"`
-	Name       string   `json:"name"`
-	Management string   `json:"management"`
-	Users      []string `json:"users"`
-	Resources  []struct {
+	ID           int      `json:"uid"`
+	Name         string   `json:"name"`
+	Management   string   `json:"management"`
+	Users        []string `json:"users"`
+	AllDatabases int      `json:"all_bdbs_redis_acl_uid"` // the role's ACL in all databases, or 0
+	Resources    []struct {
 		IDs []string `json:"uids"`
 	} `json:"resources"`
 }

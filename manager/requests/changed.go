@@ -3,6 +3,7 @@ package requests
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -47,11 +48,17 @@ func changed(was, is *state.Wanted) string {
 			all = append(all, fmt.Sprintf("%s %.200s, was %.200s", f.name, now, before))
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(is.Directives)) {
+		all = append(all, fmt.Sprintf("%s %q", name, is.Directives[name]))
+	}
 	switch {
 	case len(is.Passwords) == 0 && len(was.Passwords) > 0:
 		all = append(all, "password removed")
 	case !slices.Equal(was.Passwords, is.Passwords):
 		all = append(all, "passwords changed")
+	}
+	if !slices.Equal(was.Hashing, is.Hashing) {
+		all = append(all, "hashing policy changed")
 	}
 	if !slices.Equal(was.Certificates, is.Certificates) {
 		all = append(all, "client certificates changed")

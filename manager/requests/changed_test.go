@@ -16,8 +16,9 @@ func TestChanged(t *testing.T) {
 		reflect.TypeFor[[]string](): []string{"secret"}, reflect.TypeFor[[]state.Save](): []state.Save{{Seconds: 60, Writes: 1}},
 		reflect.TypeFor[[]state.Grant](): []state.Grant{{Role: 4, ACL: 2}},
 		reflect.TypeFor[[]state.Tag]():   []state.Tag{{Key: "team", Value: "shop"}}, reflect.TypeFor[*state.Identity](): &state.Identity{Certificate: "c", Key: "secret"},
-		reflect.TypeFor[state.Region](): state.Region{Name: "eu", Secret: "secret"},
-		reflect.TypeFor[string]():       "x", reflect.TypeFor[bool](): true, reflect.TypeFor[int](): 7, reflect.TypeFor[int64](): int64(1 << 30),
+		reflect.TypeFor[map[string]string](): map[string]string{"notify-keyspace-events": "KEA"},
+		reflect.TypeFor[state.Region]():      state.Region{Name: "eu", Secret: "secret"},
+		reflect.TypeFor[string]():            "x", reflect.TypeFor[bool](): true, reflect.TypeFor[int](): 7, reflect.TypeFor[int64](): int64(1 << 30),
 	}
 	of := reflect.TypeFor[state.Wanted]()
 	for i := range of.NumField() {

@@ -113,6 +113,9 @@ func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
 	if len(w.Grants) > 0 && s.Format < state.RoleObjects {
 		return users.TooEarly()
 	}
+	if problem := s.Supports(state.AllDatabaseRoles, "this setting"); problem != nil && len(w.Hashing)+len(w.Directives) > 0 {
+		return problem
+	}
 	for _, d := range s.Databases {
 		if d.ID != id && d.Wanted.Name == w.Name {
 			return state.Invalid("name_already_exists", "database %d is already named %s", d.ID, w.Name)
@@ -156,7 +159,12 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 		if what := changed(&d.Wanted, &w); what != "" {
 			text += ": " + what
 		}
-		d.Wanted = w
+		becomesRackAware := w.Zones && !d.Wanted.Zones
+		if d.Wanted = w; becomesRackAware {
+			if problem := spreadOverZones(s, d, q.Machines.Up); problem != nil {
+				return nil, problem
+			}
+		}
 		if _, problem := place.Members(s, d, q.Machines.Up); problem != nil && w.Replicated {
 			return nil, problem
 		}

@@ -90,9 +90,9 @@ func movesAlone(s *state.State, all []replica) *state.Problem {
 	d := s.Databases[all[0].Database]
 	switch {
 	case d.Wanted.Cluster:
-		return state.Invalid("failover_not_possible", "cannot fail over %s: in cluster mode, each machine is the primary of its own shard. To take a machine out of service temporarily, run: node <id> maintenance_mode on", d.Wanted.Name)
+		return state.Invalid("failover_not_possible", "cannot fail over %s: in cluster mode, each machine is the primary of its own shard. If a machine stops, its shards fail over automatically", d.Wanted.Name)
 	case d.Wanted.Shards > 1:
-		return state.Invalid("failover_not_possible", "cannot fail over %s: the primaries of its %d shards are spread over its machines automatically. To take a machine out of service temporarily, run: node <id> maintenance_mode on", d.Wanted.Name, d.Wanted.Shards)
+		return state.Invalid("failover_not_possible", "cannot fail over %s: the primaries of its %d shards are always balanced over its machines. If a machine stops, its shards fail over automatically", d.Wanted.Name, d.Wanted.Shards)
 	}
 	return nil
 }

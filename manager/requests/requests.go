@@ -6,7 +6,7 @@
 //   - upgrade.go: they get the release of the managers
 //   - move.go: their shards are to be elsewhere, or to be led from elsewhere
 //   - adopt.go, reach.go: servers that were started by hand (package adopt) become databases
-//   - machines.go: machines
+//   - machines.go: machines; zones.go: their zones
 package requests
 
 import (

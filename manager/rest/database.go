@@ -101,21 +101,12 @@ var writable = map[string]field{
 	"replica_sync": func(_ *draft, text json.RawMessage) error { // a copy always follows
 		return oneOf(text, func(string) {}, "enabled")
 	},
-	"email_alerts":  into(func(*draft, bool) {}), // who gets mails about which databases, each user says
-	"redis_version": servesVersion,
-	"version":       servesVersion,
-	"shard_key_regex": func(_ *draft, text json.RawMessage) error {
-		var rules []struct {
-			Regex string `json:"regex"`
-		}
-		if err := unmarshal(text, &rules); err != nil {
-			return err
-		}
-		if len(rules) == 0 || len(rules) == 2 && rules[0].Regex == `.*\{(?<tag>.*)\}.*` && rules[1].Regex == `(?<tag>.*)` {
-			return nil
-		}
-		return state.Invalid("invalid_sharding", "shard_key_regex: not supported, because keys are sharded only by hash slot and {tags}; omit this field")
-	},
+	"email_alerts":    into(func(*draft, bool) {}), // who gets mails about which databases, each user says
+	"redis_version":   servesVersion,
+	"version":         servesVersion,
+	"shard_key_regex": readHashing,
+	eventsField:       readEventClasses,
+	slowlogField:      readSlowlogThreshold,
 }
 
 // onlyRead are fields that answers have, and that requests may bring back.
@@ -210,7 +201,7 @@ func persists(w *draft, text json.RawMessage) error {
 }
 
 func problemOf(name string) string {
-	return cmp.Or(map[string]string{"sharding": "invalid_sharding", "shards_count": "invalid_sharding", "shards_placement": "invalid_sharding", "replication": "invalid_replication",
+	return cmp.Or(map[string]string{"sharding": "invalid_sharding", "shards_count": "invalid_sharding", "shards_placement": "invalid_sharding", "shard_key_regex": "invalid_sharding", "replication": "invalid_replication",
 		"proxy_policy": "invalid_proxy_policy", "tags": "invalid_bdb_tags", "data_persistence": "invalid_data_persistence", "persistence": "invalid_data_persistence",
 		"aof_policy": "invalid_data_persistence", "name": "missing_db_name", "memory_size": "missing_memory_size",
 		"port": "port_unavailable"}[name], "invalid_param")
@@ -263,6 +254,7 @@ func database(s *state.State, d *state.Database) map[string]any {
 		"created_time": stamp(d.Created), "last_changed_time": stamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
 		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),
 		"db_conns_auditing": w.AuditLogins,
+		"shard_key_regex":   hashing(w),
 		"region":            w.Region.Name,
 		"replica_sources":   sources(w),
 		"open_to_all":       open(w),

@@ -65,7 +65,7 @@ func TestReadWanted(t *testing.T) {
 		`{"name":"a","memory_size":"10mb"}`:                          `memory_size: "10mb" is not an integer`,
 		`{"name":"a","tags":"team=shop"}`:                            `tags: "team=shop" is not a list such as [{"key":"team","value":"shop"}]`,
 		`{"name":"a","replication":"yes"}`:                           `replication: "yes" is not true or false`,
-		`{"name":"a","shard_key_regex":[{"regex":"x"}]}`:             "shard_key_regex: not supported, because keys are sharded",
+		`{"name":"a","shard_key_regex":[{"regex":"x"}]}`:             "must contain a group (?<tag>...)",
 		`{"name":"a","module_list":[ ]}`:                             "",
 		`{"name":"a","memory_size":1048576,"replication":true}`:      "2MB",
 		"{\"name\":\"a\",\"authentication_redis_pass\":\"p\xe4ss\"}": "UTF-8",

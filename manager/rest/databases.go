@@ -39,7 +39,7 @@ func (a *api) databases() {
 			return nil, err
 		}
 		d, err := a.m.CreateDatabase(r.Context(), r.who.Name, id, w, r.try(), saved.Edit)
-		all, err := a.shown(d, err, notices(nil, &w, 0)...)
+		all, err := a.shown(d, err, append(notices(nil, &w, 0), nameNotices(r.s, "", w.Name)...)...)
 		if err == nil && r.try() {
 			all["effects"] = effects.OfNew(d)
 		}
@@ -51,7 +51,11 @@ func (a *api) databases() {
 		if err != nil {
 			return nil, err
 		}
-		return a.described(r, d), nil
+		all := a.described(r, d)
+		if fields := r.URL.Query().Get("fields"); fields == "" || hasWord(fields, eventsField) || hasWord(fields, slowlogField) {
+			maps.Copy(all, chosen(a.directives(r, d), fields))
+		}
+		return all, nil
 	})
 	a.handle("PUT /v1/bdbs/{uid}", access.UpdateDatabase, func(r *request) (any, error) {
 		id, err := readID(r.body)
@@ -166,7 +170,7 @@ func (a *api) edit(r *request, change func(*state.Wanted) error, also ...request
 		is = *w
 		return fits(&was, &is, used)
 	}, also...)
-	all, err := a.shown(d, err, notices(&was, &is, used)...)
+	all, err := a.shown(d, err, append(notices(&was, &is, used), nameNotices(r.s, was.Name, is.Name)...)...)
 	if err == nil && r.try() {
 		before := *d // with its members, and what is wanted of it so far
 		before.Wanted = was

@@ -47,6 +47,12 @@ var versioned = map[string]configuration{
 		}
 		return alerts.Configuration(s, id)
 	},
+	"/v1/nodes/{uid}": func(s *state.State, id int) any {
+		if m := s.Machines[id]; m != nil {
+			return m.Zone
+		}
+		return nil
+	},
 	"/v1/users/{uid}": func(s *state.State, id int) any {
 		if u := s.Cluster.UserByID(id); u != nil {
 			return []any{u.Name, u.Email, u.Roles, u.Mail, u.Logins()}
@@ -86,7 +92,9 @@ var versioned = map[string]configuration{
 
 func databaseConfiguration(s *state.State, id int) any {
 	if d := s.Databases[id]; d != nil && id != state.System {
-		return []any{d.Wanted, plan.Of(s, id)}
+		w := d.Wanted
+		w.Directives = nil // the manager removes them without any request
+		return []any{w, plan.Of(s, id)}
 	}
 	return nil
 }

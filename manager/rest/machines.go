@@ -111,6 +111,7 @@ func (a *api) machines() {
 		}
 		return a.node(r.s, a.survey(r), id), nil
 	})
+	a.handle("PUT /v1/nodes/{uid}", access.UpdateNode, a.setZone)
 	a.handle("POST /v1/nodes/{uid}/actions/{action}", access.ActOnNode, func(r *request) (any, error) {
 		id, err := r.machine()
 		if err != nil {
@@ -174,6 +175,9 @@ func (a *api) node(s *state.State, now *survey.Survey, id int) map[string]any {
 		"os_name": runtime.GOOS, "max_listeners": 100, "max_redis_servers": maxServers, "supported_database_versions": []any{map[string]string{"db_type": "redis", "version": redisVersion}}}
 	if r := now.Machines[id]; r != nil {
 		all["status"], all["software_version"], all["uptime"] = "active", r.Version, r.Up
+		if p := r.Platform; p.System != "" {
+			all["os_name"], all["os_version"], all["architecture"] = p.System, p.Version, p.Architecture
+		}
 	}
 	if at.Leaving {
 		all["status"] = "decommissioning"

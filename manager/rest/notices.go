@@ -2,9 +2,11 @@ package rest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/bytesize"
+	"github.com/quorate/quorate/manager/effects"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -20,7 +22,10 @@ func notices(was, is *state.Wanted, used int64) []string {
 	if is.Size == 0 && was.Size != 0 {
 		all = append(all, "The database has no memory limit and can use all the memory of its machines. Set one with memory_size.")
 	}
-	if open(is) && !open(was) {
+	if len(is.Hashing) > 0 && !slices.Equal(was.Hashing, is.Hashing) {
+		all = append(all, effects.CustomHashing)
+	}
+	if open(is) && !open(was) && len(is.Certificates) == 0 {
 		all = append(all, "The database has no password, so anyone who can reach its port can use it.")
 	}
 	if is.TLS && !was.TLS && was.Name != "" {
@@ -28,6 +33,22 @@ func notices(was, is *state.Wanted, used int64) []string {
 	}
 	if is.Size != 0 && used > is.Memory() {
 		all = append(all, fmt.Sprintf("The database holds %s of data and will evict keys until it is below %s.", bytesize.Text(used), bytesize.Text(is.Memory())))
+	}
+	return all
+}
+
+// nameNotices warns of a new name that is easily confused with an ID or with another database.
+func nameNotices(s *state.State, was, is string) (all []string) {
+	if was == is {
+		return nil
+	}
+	if strings.Trim(is, "0123456789") == "" {
+		all = append(all, fmt.Sprintf("The name %s looks like a database ID. Commands refuse it if another database has that ID, so a name with a letter is safer.", is))
+	}
+	for _, id := range s.DatabaseIDs() {
+		if other := s.Databases[id].Wanted.Name; other != was && strings.EqualFold(other, is) {
+			all = append(all, fmt.Sprintf("The name %s differs only in case from the database %s. They are separate databases.", is, other))
+		}
 	}
 	return all
 }

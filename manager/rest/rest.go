@@ -9,10 +9,11 @@
 //   - recover.go: how it goes on when most machines are gone for good
 //   - authority.go: its certificate authority
 //   - databases.go, adopt.go, database.go, fields.go: databases, and how they are written in JSON
+//   - directives.go: settings that clients may also change; hashing.go: the hashing policy
 //   - crdbs.go: those that are in several clusters, and what these ask each other
 //   - notices.go: what they get that somebody may not have in mind
 //   - shown.go: the certificates that their clients see
-//   - machines.go: machines, shards and the cluster
+//   - machines.go: machines, shards and the cluster; zone.go: changing a machine's zone
 //   - shards.go: shards that are to be elsewhere
 //   - login.go: who sends a request, and whether he may; session.go, sso.go: how browsers log in
 //   - users.go, password.go: people and their passwords; grants.go: their roles in a database
@@ -155,7 +156,8 @@ func features(m *machine.Manager) []*route.Route {
 
 // handle adds a route for those who have a right. run returns what is answered as JSON.
 func (a *api) handle(pattern string, right access.Right, run func(*request) (any, error)) {
-	a.add(&route.Route{Pattern: pattern, Right: right, Some: slices.Contains(ofSome, pattern), Tries: slices.Contains(canTry, pattern), Run: func(q *route.Request) (any, error) { return run(&request{q.Request, q.Who, q.Body, q.State, q}) }})
+	a.add(&route.Route{Pattern: pattern, Right: right, Some: slices.Contains(ofSome, pattern), Tries: slices.Contains(canTry, pattern),
+		AnyUser: strings.HasSuffix(pattern, " /v1/users/password"), Run: func(q *route.Request) (any, error) { return run(&request{q.Request, q.Who, q.Body, q.State, q}) }})
 }
 
 // add adds a route of a feature.

@@ -37,6 +37,14 @@ func (c *call) say(format string, args ...any) { fmt.Fprintf(c.Out, format, args
 
 // Run does what words say.
 func (s *Shell) Run(ctx context.Context, words []string) error {
+	if len(words) > 1 && (words[0] == "help" || words[0] == "?") {
+		text := helpOn(words[1:])
+		if text == "" {
+			return fmt.Errorf("ERROR: %w", unknown(commands, words[1:]))
+		}
+		_, err := io.WriteString(s.Out, text)
+		return err
+	}
 	found, chosen, values, err := parse(commands, words)
 	if err == nil {
 		err = found.run(&call{Context: ctx, Shell: s, words: chosen, values: values})

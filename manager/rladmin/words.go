@@ -55,7 +55,7 @@ func init() { // help shows the list that it is in
 		{"recover", []key{one("db"), {name: "all"}, {name: "list"}}, "Not needed: cluster recover also recovers the databases.",
 			refuse("databases are recovered together with the cluster: run cluster recover")},
 		{"log", []key{one("last")}, "Show the event log, with the user who requested each change. last limits the number of events.", events},
-		{"help", nil, "Show this help.", help},
+		{"help", nil, "Show this help. Add a command, as in help node, to see only its help.", help},
 		{"?", nil, "", help},
 	}
 }
@@ -70,13 +70,17 @@ func help(c *call) error {
 
 // Help explains all commands.
 func Help() string {
+	return helpOn(nil) + "exit\n    Leave the interactive prompt. You can also press Ctrl-D.\n"
+}
+
+// helpOn explains the commands that begin with the given words.
+func helpOn(words []string) string {
 	var text strings.Builder
 	for _, one := range commands {
-		if one.help != "" {
+		if one.help != "" && begins(strings.Fields(one.form), words) {
 			fmt.Fprintf(&text, "%s\n    %s\n", one.usage(), one.help)
 		}
 	}
-	text.WriteString("exit\n    Leave the interactive prompt. You can also press Ctrl-D.\n")
 	return text.String()
 }
 
@@ -153,7 +157,13 @@ func joinCluster(c *call) error {
 	if err := c.needs("nodes", "username", "password"); err != nil {
 		return err
 	}
-	return c.step("Joining cluster", func() error { return c.Client.Join(c, c.enters(), quiet) })
+	if err := c.step("Joining cluster", func() error { return c.Client.Join(c, c.enters(), quiet) }); err != nil {
+		return err
+	}
+	if v, err := c.Client.Look(c); err == nil && v.ZoneWarning() != "" {
+		c.say("%s\n", v.ZoneWarning())
+	}
+	return nil
 }
 
 func recoverCluster(c *call) error {

@@ -22,6 +22,8 @@ type Route struct {
 	Some bool
 	// Tries: it knows ?dry_run (Request.Try), and changes nothing then.
 	Tries bool
+	// AnyUser opens the route to every user of the cluster, including those without a management role.
+	AnyUser bool
 	// Run returns what is answered as JSON, or a *Text. An error that is a *state.Problem has a word for programs.
 	Run func(*Request) (any, error)
 }
@@ -98,7 +100,7 @@ func (t *Route) Permitted(who *access.Principal, uid string) error {
 	case t.Some || right.Looks() || right == access.OwnAccount:
 		may = who.May(right)
 	}
-	if may {
+	if may || t.AnyUser && who.User != 0 {
 		return nil
 	}
 	text := fmt.Sprintf("this request requires the permission %s, which %s does not have", right, who.Name)

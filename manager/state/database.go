@@ -98,6 +98,11 @@ type Wanted struct {
 	AuditLogins bool `json:"audit_logins,omitempty"`
 	// Region is set if it is in several places.
 	Region Region `json:"region,omitzero"`
+	// Hashing holds the expressions of a custom hashing policy. It does not affect placement.
+	Hashing []string `json:"hashing,omitempty"`
+	// Directives are values for CONFIG SET that have not been applied yet. They are applied once and
+	// then removed, because clients may change the same directives.
+	Directives map[string]string `json:"directives,omitempty"`
 }
 
 // Memory returns how many bytes of data it may have. Redis Enterprise counts a second copy in the size, and so do we.
@@ -224,6 +229,8 @@ func (w *Wanted) Check() *Problem {
 		return Invalid("missing_memory_size", "memory_size: %d bytes is too small: a database needs at least %s. Use 0 for no limit", w.Size, least)
 	case w.Shards < 0 || w.Shards > MaxShards:
 		return Invalid("invalid_sharding", "shards_count: %d must be between 1 and %d", w.Shards, MaxShards)
+	case w.Cluster && len(w.Hashing) > 0:
+		return Invalid("invalid_sharding", "shard_key_regex: a custom hashing policy cannot be combined with oss_cluster, whose clients compute hash slots themselves; use {tags} in key names")
 	case w.Zones && !w.Replicated:
 		return Invalid("not_rack_aware", "rack_aware: requires replication, because a single replica cannot span zones")
 	case !slices.Contains(Evictions, w.Eviction):

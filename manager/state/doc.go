@@ -8,6 +8,7 @@
 //   - state.go: the objects
 //   - database.go: what may be wanted of a database, and what is wrong with a request
 //   - ports.go: which a database can have, and machines with one address
+//   - names.go: the names of machines and zones
 //   - identity.go: certificates that people hand in
 //   - adoption.go: a server whose place a database takes, and the ports that both need
 //   - roles.go, users.go: who may do what; lockout.go: when names of users are locked

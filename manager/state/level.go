@@ -20,13 +20,24 @@ const (
 	RoleObjects = 3
 	// Witnesses has members without data in memory. Managers that don't know it would have them load the data. It has regions, too.
 	Witnesses = 4
+	// AllDatabaseRoles has Role.AllDatabases, Wanted.Hashing and Wanted.Directives, which earlier
+	// managers would drop.
+	AllDatabaseRoles = 5
 )
 
 // FirstFormat is what managers know that don't say it: those of release 0.5.0.
 const FirstFormat = ObjectsInCluster
 
 // Format is the highest level that this manager knows. It refuses what is newer.
-const Format = Witnesses
+const Format = AllDatabaseRoles
+
+// Supports returns nil if the state has a level, and otherwise a problem that names the feature.
+func (s *State) Supports(level int, feature string) *Problem {
+	if s.Format >= level {
+		return nil
+	}
+	return &Problem{Code: "busy", Text: "some machines run a release that does not support " + feature + ": upgrade their managers first", Busy: true}
+}
 
 // tooNew says that a state has a level that this manager doesn't know.
 func tooNew(level int) error {

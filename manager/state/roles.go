@@ -22,6 +22,9 @@ type Role struct {
 	// Databases are the only ones that it manages, if Management can be limited; nil: all. Those that are deleted stay in it: their numbers don't
 	// come back, and without any it would be about all.
 	Databases []int `json:"databases"`
+	// AllDatabases is the role's ACL in every database, including future ones, that does not grant it
+	// another. 0 means none.
+	AllDatabases int `json:"all_databases,omitempty"`
 }
 
 // ACL is a rule for clients of databases.
@@ -110,6 +113,15 @@ func (s *State) RulesIn(d *Database, u *User) (all []*ACL) {
 			all = append(all, a)
 		}
 	}
+	for _, id := range u.Roles {
+		r := s.Roles[id]
+		if r == nil || d.ID == System || slices.ContainsFunc(d.Wanted.Grants, func(g Grant) bool { return g.Role == id }) {
+			continue
+		}
+		if a := s.ACLs[r.AllDatabases]; a != nil && !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
 	return all
 }
 
@@ -161,6 +173,14 @@ func (s *State) CheckRole(r *Role) *Problem {
 	}
 	if r.Databases != nil && !r.Management.Limitable() {
 		return Invalid("invalid_param", "resources: only roles with management db_member or db_viewer can be limited to specific databases; %s applies to the whole cluster", r.Management)
+	}
+	if r.AllDatabases != 0 {
+		if s.ACLs[r.AllDatabases] == nil {
+			return Invalid("invalid_param", "all_bdbs_redis_acl_uid: ACL %d does not exist", r.AllDatabases)
+		}
+		if problem := s.Supports(AllDatabaseRoles, "roles for all databases"); problem != nil {
+			return problem
+		}
 	}
 	for _, other := range s.Roles {
 		if other.ID != r.ID && other.Name == r.Name {
@@ -216,11 +236,11 @@ func (s *State) NeedsData(u *User) bool { return !s.Governs(u) || s.Connects(u) 
 
 // UsersOf returns the users of the cluster who may connect to a database, in the order of their numbers.
 func (s *State) UsersOf(d *Database) (all []*User) {
-	if d == nil || d.ID == System || d.Status == Failed || d.Status == Deleting || len(d.Wanted.Grants) == 0 {
+	if d == nil || d.ID == System || d.Status == Failed || d.Status == Deleting {
 		return nil
 	}
 	for _, u := range s.Cluster.UserList() {
-		if len(s.RulesIn(d, u)) > 0 && slices.ContainsFunc(u.Logins(), func(l Login) bool { return l.Data != "" }) {
+		if len(s.RulesIn(d, u)) > 0 {
 			all = append(all, u)
 		}
 	}

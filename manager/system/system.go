@@ -63,6 +63,7 @@ type Event struct {
 	From     string            `json:"from,omitempty"` // address of who wanted it; "": the manager's own machine
 	Database int               `json:"database,omitempty"`
 	Machine  int               `json:"machine,omitempty"`
+	Recorder int               `json:"recorder,omitempty"` // the machine whose manager recorded it; 0 before release 0.7.0
 	Text     string            `json:"text,omitempty"`
 	Details  map[string]string `json:"details,omitempty"`
 }

@@ -13,8 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"net"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/manager/state"
@@ -80,13 +78,7 @@ func Machine(a state.Authority, cluster *state.Cluster, m *state.Machine, now ti
 	t.KeyUsage = x509.KeyUsageDigitalSignature
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	t.DNSNames = []string{machineName(cluster.ID), cluster.Name, "*." + cluster.Name} // the last one for databases
-	for _, at := range append([]string{m.Address, m.Name, "localhost"}, m.External...) {
-		if ip := net.ParseIP(at); ip != nil {
-			t.IPAddresses = append(t.IPAddresses, ip)
-		} else if at != "" && !slices.Contains(t.DNSNames, at) {
-			t.DNSNames = append(t.DNSNames, at)
-		}
-	}
+	addNames(t, append([]string{m.Address, m.Name, "localhost"}, m.External...))
 	raw, err := x509.CreateCertificate(rand.Reader, t, pair.Leaf, own.Public(), pair.PrivateKey)
 	if err != nil {
 		return "", "", err

@@ -1,11 +1,14 @@
 package users
 
 import (
+	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/manager/ldap"
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/trust"
 )
 
 // Account is a user as a database has him.
@@ -26,6 +29,9 @@ func Accounts(s *state.State, d *state.Database) (all []Account) {
 				passwords = append(passwords, l.Data)
 			}
 		}
+		if password, err := ConsolePassword(s, d, u); err == nil {
+			passwords = append(passwords, Hash(password))
+		}
 		all = append(all, account(u.Account(), passwords, rules))
 	}
 	for _, c := range d.Clients {
@@ -38,11 +44,21 @@ func Accounts(s *state.State, d *state.Database) (all []Account) {
 		for _, a := range s.RulesIn(d, &state.User{Roles: []int{id}}) {
 			rules = append(rules, a.Rule)
 		}
-		if rules != nil {
-			all = append(all, account(ldap.AccountOf(id), nil, rules))
+		role := account(ldap.AccountOf(id), nil, rules)
+		if rules == nil { // Database.Gone does not list roles, so one that lost its grant is disabled
+			role.Rules = []string{"reset", "off"}
 		}
+		all = append(all, role)
 	}
 	return all
+}
+
+// ConsolePassword returns the additional password with which managers log in to a database on a
+// user's behalf. It is derived from the cluster's key and never stored. It is valid only for this
+// user in this database, and changes with the user's first password and with the cluster's CA.
+func ConsolePassword(s *state.State, d *state.Database, u *state.User) (string, error) {
+	key, err := trust.Key(&s.Cluster, fmt.Sprintf("console password %d %d %x", d.ID, u.ID, u.Login.StoredKey))
+	return hex.EncodeToString(key), err
 }
 
 func account(name string, passwords, rules []string) Account {

@@ -85,6 +85,7 @@ func (e Editor) free(ctx context.Context, database int, name string) error {
 
 // onDatabase changes a database.
 func (e Editor) onDatabase(ctx context.Context, database int, edit func(*state.State, *state.Database) (what, text string, err error)) error {
+	e.database = database
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		d := s.Databases[database]
 		if d == nil || database == state.System {

@@ -29,6 +29,8 @@ type Editor struct {
 	By *access.Principal
 	// Try: it only says whether that would work.
 	Try bool
+
+	database int // the database that the logged event is about, or 0
 }
 
 // TooEarly says that some machines have a manager that takes every user for an administrator.
@@ -61,7 +63,7 @@ func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what,
 		if tried = s; e.Try || what == "" {
 			return nil, nil
 		}
-		return []system.Event{{Type: what, Text: text}}, nil
+		return []system.Event{{Type: what, Database: e.database, Text: text}}, nil
 	})
 	if err != nil || e.Try {
 		return tried, err
@@ -75,6 +77,15 @@ func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what,
 func (e Editor) mayTouch(administrator bool) error {
 	if administrator && !e.By.MayEverywhere(access.UpdateCluster) {
 		return &state.Problem{Code: "unauthorized_action", Text: "only administrators can change an administrator or grant an administrator role"}
+	}
+	return nil
+}
+
+// mayGrantEverywhere checks a change of a role's ACL for all databases. It needs the permission that
+// granting the ACL in each database would need.
+func (e Editor) mayGrantEverywhere(changes bool) error {
+	if changes && !e.By.MayEverywhere(access.UpdateDatabase) {
+		return &state.Problem{Code: "unauthorized_action", Text: "changing a role's access to all databases also requires the permission update_bdb for the whole cluster"}
 	}
 	return nil
 }

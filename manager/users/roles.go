@@ -3,6 +3,7 @@ package users
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,9 +28,12 @@ func (e Editor) CreateRole(ctx context.Context, r state.Role) (*state.Role, *sta
 		if err := e.mayTouch(made.Management == access.Admin); err != nil {
 			return "", "", err
 		}
+		if err := e.mayGrantEverywhere(made.AllDatabases != 0); err != nil {
+			return "", "", err
+		}
 		s.AddRole(&made)
 		r.ID = made.ID
-		return events.RoleCreated, fmt.Sprintf("%s: %s", made.Name, managed(&made)), nil
+		return events.RoleCreated, fmt.Sprintf("%s: %s", made.Name, managed(s, &made)), nil
 	})
 	if err != nil {
 		return nil, nil, err
@@ -47,11 +51,15 @@ func checkRole(s *state.State, r *state.Role) *state.Problem {
 }
 
 // managed says what a role may do with the cluster.
-func managed(r *state.Role) string {
-	if r.Databases == nil {
-		return string(r.Management)
+func managed(s *state.State, r *state.Role) string {
+	text := string(r.Management)
+	if r.Databases != nil {
+		text += fmt.Sprintf(" of databases %v", r.Databases)
 	}
-	return fmt.Sprintf("%s of databases %v", r.Management, r.Databases)
+	if a := s.ACLs[r.AllDatabases]; a != nil {
+		text += fmt.Sprintf(", with the ACL %s in all databases", a.Name)
+	}
+	return text
 }
 
 // ChangeRole changes a role for all who have it.
@@ -74,7 +82,10 @@ func (e Editor) ChangeRole(ctx context.Context, id int, edit func(*state.Role) e
 		if err := e.mayTouch((was.Management == access.Admin) != (r.Management == access.Admin)); err != nil {
 			return "", "", err
 		}
-		return events.RoleUpdated, fmt.Sprintf("%s: %s, was %s: %s", r.Name, managed(r), was.Name, managed(&was)), nil
+		if err := e.mayGrantEverywhere(r.AllDatabases != was.AllDatabases); err != nil {
+			return "", "", err
+		}
+		return events.RoleUpdated, fmt.Sprintf("%s: %s, was %s: %s", r.Name, managed(s, r), was.Name, managed(s, &was)), nil
 	})
 	if err != nil {
 		return nil, nil, err
@@ -104,7 +115,7 @@ func (e Editor) DeleteRole(ctx context.Context, id int) error {
 			}
 		}
 		delete(s.Roles, id)
-		text := r.Name + ": " + managed(r)
+		text := r.Name + ": " + managed(s, r)
 		if left != nil {
 			slices.Sort(left)
 			text += fmt.Sprintf("; its permissions in %.300s were also removed", strings.Join(left, ", "))
@@ -244,7 +255,7 @@ func (e Editor) DeleteACL(ctx context.Context, id int) error {
 
 // Use is where an ACL counts.
 type Use struct {
-	Database int    `json:"bdb_uid"`
+	Database int    `json:"bdb_uid"` // 0 means all databases
 	Name     string `json:"bdb_name"`
 	Role     int    `json:"role_uid,omitempty"`
 	RoleName string `json:"role_name,omitempty"`
@@ -261,6 +272,11 @@ func (u Use) String() string {
 // UsedBy returns where an ACL counts.
 func UsedBy(s *state.State, acl int) []Use {
 	all := []Use{}
+	for _, id := range slices.Sorted(maps.Keys(s.Roles)) {
+		if r := s.Roles[id]; r.AllDatabases == acl {
+			all = append(all, Use{Name: "all databases", Role: id, RoleName: r.Name})
+		}
+	}
 	for _, id := range s.DatabaseIDs() {
 		d := s.Databases[id]
 		for _, g := range d.Wanted.Grants {
@@ -279,6 +295,7 @@ func UsedBy(s *state.State, acl int) []Use {
 
 // Grant says which ACL each role has in a database. Also one that is being changed, or is away, is told.
 func (e Editor) Grant(ctx context.Context, database int, all []state.Grant) (*state.Database, error) {
+	e.database = database
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		d := s.Databases[database]
 		if d == nil || database == state.System {

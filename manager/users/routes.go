@@ -41,8 +41,11 @@ type resource struct {
 }
 
 // showRole writes a role for the API.
-func showRole(s *state.State, r *state.Role) map[string]any {
-	all := map[string]any{"uid": r.ID, "name": r.Name, "management": r.Management, "users": append([]string{}, UsersOf(s, r.ID)...)}
+func showRole(who *access.Principal, s *state.State, r *state.Role) map[string]any {
+	all := map[string]any{"uid": r.ID, "name": r.Name, "management": r.Management, "users": []string{}, "all_bdbs_redis_acl_uid": r.AllDatabases}
+	if who.MayEverywhere(access.ViewUsers) {
+		all["users"] = append([]string{}, UsersOf(s, r.ID)...)
+	}
 	if r.Databases != nil {
 		ids := []string{}
 		for _, id := range r.Databases {
@@ -56,9 +59,10 @@ func showRole(s *state.State, r *state.Role) map[string]any {
 // readRole returns what changes a role as a request says. Fields that it doesn't have stay.
 func readRole(r *route.Request) (func(*state.Role) error, error) {
 	var in struct {
-		Name       *string            `json:"name"`
-		Management *access.Management `json:"management"`
-		Resources  *[]resource        `json:"resources"`
+		Name         *string            `json:"name"`
+		Management   *access.Management `json:"management"`
+		Resources    *[]resource        `json:"resources"`
+		AllDatabases *int               `json:"all_bdbs_redis_acl_uid"`
 		// Requests may bring back what they have got.
 		ID    json.RawMessage `json:"uid"`
 		Users json.RawMessage `json:"users"`
@@ -92,6 +96,9 @@ func readRole(r *route.Request) (func(*state.Role) error, error) {
 		if in.Resources != nil {
 			r.Databases = databases
 		}
+		if in.AllDatabases != nil {
+			r.AllDatabases = *in.AllDatabases
+		}
 		return nil
 	}, nil
 }
@@ -99,7 +106,7 @@ func readRole(r *route.Request) (func(*state.Role) error, error) {
 func (a api) listRoles(r *route.Request) (any, error) {
 	all := []any{}
 	for _, id := range slices.Sorted(maps.Keys(r.State.Roles)) {
-		all = append(all, showRole(r.State, r.State.Roles[id]))
+		all = append(all, showRole(r.Who, r.State, r.State.Roles[id]))
 	}
 	return all, nil
 }
@@ -110,7 +117,7 @@ func (a api) getRole(r *route.Request) (any, error) {
 		return nil, err
 	}
 	if one := r.State.Roles[id]; one != nil {
-		return showRole(r.State, one), nil
+		return showRole(r.Who, r.State, one), nil
 	}
 	return nil, absent("role", id)
 }
@@ -128,7 +135,7 @@ func (a api) createRole(r *route.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return showRole(s, made), nil
+	return showRole(r.Who, s, made), nil
 }
 
 func (a api) changeRole(r *route.Request) (any, error) {
@@ -144,7 +151,7 @@ func (a api) changeRole(r *route.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return showRole(s, now), nil
+	return showRole(r.Who, s, now), nil
 }
 
 func (a api) deleteRole(r *route.Request) (any, error) {

@@ -3,6 +3,8 @@ package users
 import (
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/security"
 )
 
 // An ACL says what somebody may do with data. What concerns the server belongs to the manager, which would undo it or could lose the database by it: so
@@ -98,8 +100,11 @@ func Allowed(rule string) []string { return permissions([]string{rule}) }
 
 // permissions returns what a user may do who has several rules: whatever one of them allows.
 func permissions(rules []string) (all []string) {
+	configures := func(words []string) bool { return allows(words, []string{"config", "set"}) }
+	mayConfigure := false
 	for i, rule := range rules {
 		words, selectors := parts(rule)
+		mayConfigure = mayConfigure || configures(words) || slices.ContainsFunc(selectors, configures)
 		if i == 0 {
 			all = limited(words)
 		} else {
@@ -108,6 +113,9 @@ func permissions(rules []string) (all []string) {
 		for _, one := range selectors {
 			all = append(all, "("+strings.Join(limited(one), " ")+")")
 		}
+	}
+	if mayConfigure {
+		all = append(all, security.LimitedConfigSet)
 	}
 	return all
 }

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,8 @@ func TestPermissions(t *testing.T) {
 		rules []string
 		want  string
 	}{
-		{[]string{"+@all ~*"}, "+@all ~* &*" + all},
+		{[]string{"+@all ~*"}, "+@all ~* &*" + all + " (&quorate:config-set)"},
+		{[]string{"+get", "+config|set"}, "+get" + short + " (+config|set" + short + ") (&quorate:config-set)"},
 		{[]string{"+@all -@dangerous ~*"}, "+@all -@dangerous ~* &*" + short},
 		{[]string{"~* +@geo"}, "~* +@geo &*" + short},
 		{[]string{"+@all -@dangerous ~public:*"}, "+@all -@dangerous ~public:*" + short},
@@ -59,7 +61,7 @@ func TestAccounts(t *testing.T) {
 	if got := names(s); !slices.Equal(got, []string{"ann", "app"}) {
 		t.Fatalf("it knows %v", got)
 	}
-	if text := Accounts(s, s.Databases[1])[0].text(); !strings.HasPrefix(text, "reset on #a0 #a1 +@read") || !strings.Contains(text, "(+@all -@dangerous") {
+	if text := Accounts(s, s.Databases[1])[0].text(); !regexp.MustCompile(`^reset on #a0 #a1 #\w{64} \+@read`).MatchString(text) || !strings.Contains(text, "(+@all -@dangerous") {
 		t.Errorf("ann has %s", text)
 	}
 	then := s.Clone()
