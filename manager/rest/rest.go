@@ -38,6 +38,7 @@ import (
 	"github.com/quorate/quorate/manager/backups"
 	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/console"
+	"github.com/quorate/quorate/manager/data"
 	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/manager/ldap"
 	"github.com/quorate/quorate/manager/logins"
@@ -149,6 +150,7 @@ func features(m *machine.Manager) []*route.Route {
 		crdbs(m).Routes(),
 		console.Routes(),
 		trial.Routes(m.Operator()),
+		data.Routes(m.Operator()),
 		logins.Routes(m.Operator()),
 		backups.Routes(m.Operator()),
 	)
