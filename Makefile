@@ -67,7 +67,7 @@ upgrade: build ## test upgrades from the first release and rollbacks under load,
 QUICK := $(addprefix $(MODULE)/test/,arch docs ports runner seeds wire)
 # The slowest packages come first, so that they do not finish last.
 UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)
-SERVERS = $(addprefix ./test/,e2e databases compat compat/conversation compat/sweep jepsen sim clients console course) \
+SERVERS = $(addprefix ./test/,e2e databases console compat compat/conversation compat/sweep jepsen sim clients course) \
 	$(filter-out $(QUICK),$(shell $(GO) list ./test/...)) ./packaging/linux
 # The three-node test of "make test", in test/e2e.
 FAILOVER := ^TestFailoverTime$$

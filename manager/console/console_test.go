@@ -46,7 +46,7 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s has %q", name, found)
 		}
 	}
-	if total > 200<<10 {
+	if total > 280<<10 {
 		t.Errorf("the files have %d bytes, and slow lines take as long", total)
 	}
 }

@@ -10,6 +10,8 @@
 //   - web/health.js, trying.js: the manager's sentences, of how things are and of what a change would do
 //   - web/graph.js, stats.js: figures. A gap stays a gap
 //   - web/elsewhere.js: what the page does when its machine doesn't answer any more
+//   - web/search.js, places.js: the search, and everything that it can find; web/csv.js: exports
+//   - web/pages/data: the Data tab, which is loaded on demand. Package data answers its requests
 //
 // # What it is to be like
 //
@@ -24,7 +26,7 @@
 //     would see that instead of the last picture; and most machines are back within seconds. A browser that doesn't know the certificates of the others, as
 //     nobody has given it ca.pem, can't tell which of them answer: then there are links to all. An empty list only ever means that there is nothing.
 //   - No boxes: space and thin lines divide a page. A menu at the side, icons, and tiles with large numbers take the best place and change nothing.
-//   - Words: machine, copy, leads, served, "down since 03:11". A button says what happens: "Save 2 changes", and not "OK". Short sentences, and no "please".
+//   - A label is the term that Redis operators know, such as "Eviction policy". The explanation goes below it as help.
 //
 // The page has no truth of its own. Whatever it would have to work out, such as what stops without a machine or how much memory a copy needs, is a field of
 // an answer: then the command line and alerts say the same. And it asks for the whole picture again when something has changed, instead of patching it

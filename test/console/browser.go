@@ -5,6 +5,8 @@
 //   - cluster.go: the machines
 //   - console_test.go: what people do; buttons_test.go: every button, once
 //   - writes_test.go: stale pages, and the password of a database
+//   - numbers_test.go: metrics under a known load; data_test.go: the Data tab
+//   - operations_test.go: search, settings, exports and an outage
 package console
 
 import (
@@ -37,7 +39,9 @@ const find = `(() => {
 		press(name) {
 			if (!ready()) return false
 			const all = [...dialog().querySelectorAll('button, a, summary, label')].filter(el => seen(el) && !el.disabled && (text(el) === name || el.getAttribute('aria-label') === name))
+			const from = location.hash
 			all.at(-1)?.click()
+			if (location.hash !== from) document.body.classList.add('loading') // the page hears of it only in a later task
 			return all.length > 0
 		},
 		fill(name, value) {
@@ -74,7 +78,7 @@ const find = `(() => {
 				do await pause(); while (!ready() || open) // first for the page, then for what it asks
 				await pause()
 				while (open) await pause()
-				if (!document.querySelector('main h1') || /can’t be shown|don’t show you/.test(text(document.body))) wrong.push(at + ': ' + text(document.querySelector('main')))
+				if (!document.querySelector('main h1') || /can’t be shown|do not allow this page/.test(text(document.body))) wrong.push(at + ': ' + text(document.querySelector('main')))
 				wrong.push(...[...document.querySelectorAll('.refused')].filter(text).map(el => at + ': ' + text(el)))
 				wrong.push(...[...document.querySelectorAll('a, button')].filter(el => seen(el) && not.includes(text(el))).map(el => at + ' has ' + text(el)))
 				trip.pages++

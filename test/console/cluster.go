@@ -103,7 +103,9 @@ func start(t *testing.T, n int) []*machine {
 			t.Fatal(err)
 		}
 		command := func(args ...string) (string, []string) { return w.Command(i, binary, args) }
-		program, args := command("manager", "--dir", filepath.Join(dir, name), "--memory", "2gb")
+		// The machines have the host names of the course.
+		program, args := w.Command(i, "unshare", []string{"--uts", "sh", "-c", `hostname "$0" && exec "$@"`, "re" + strconv.Itoa(i+1), binary,
+			"manager", "--dir", filepath.Join(dir, name), "--memory", "2gb"})
 		m := &machine{harness.NewProcess(name, filepath.Join(dir, name), program, args...), w.Host(i), command}
 		if err := m.Start(); err != nil {
 			t.Fatal(err)

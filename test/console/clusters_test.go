@@ -15,20 +15,20 @@ func TestClusters(t *testing.T) {
 	us := func(whose, secret string) {
 		b.fill("Name of "+whose, "us", "Address of "+whose, all[1].address, "User of "+whose, user, "Password of "+whose, secret)
 	}
-	b.press("Create database", "can write one together")
+	b.press("Create database", "Geo-Distributed (Active-Active) database")
 	b.fill("Name", "both", "Memory limit", "100 MB", "Name of cluster 1", "eu", "User of cluster 1", user, "Password of cluster 1", password)
 	us("cluster 2", "not the password")
-	b.press("Another cluster", "One fewer", "Activate")
+	b.press("Add another cluster", "Remove last cluster", "Activate")
 	b.says("At us: wrong user name or password")
 	us("cluster 2", password)
 	b.press("Activate")
-	b.says("both is served by 2 clusters.")
+	b.says("both is available in 2 clusters.")
 	secret := b.text("dd code")
 	counts := func(want int64) {
 		t.Helper()
 		var address string
 		b.press("Overview")
-		b.says("Where it is")
+		b.says("Shards and replicas")
 		if err := b.eval(`quorate.text('dd code')[0]`, &address); err != nil {
 			t.Fatal(err)
 		}
@@ -39,23 +39,23 @@ func TestClusters(t *testing.T) {
 		}
 		b.press("Regions")
 	}
-	b.press("Open it")
-	b.says("Each region writes at once.", "https://"+all[1].address+":9443")
+	b.press("Open the database")
+	b.says("All regions accept writes.", "https://"+all[1].address+":9443")
 	counts(1)
 
 	b.press("Remove a cluster")
-	b.fill("To remove one", "ap")
-	b.press("Remove it")
+	b.fill("Cluster to remove", "ap")
+	b.press("Remove cluster")
 	b.says("No cluster of this database has that name.")
-	b.fill("To remove one", "us")
-	b.press("Remove it")
-	b.until("it has left", "quorate.value('To remove one') === '' && !quorate.text('td').includes('us')")
+	b.fill("Cluster to remove", "us")
+	b.press("Remove cluster")
+	b.until("it has left", "quorate.value('Cluster to remove') === '' && !quorate.text('td').includes('us')")
 	b.press("Add a cluster")
 	us("the cluster", password)
-	b.press("Add it")
-	b.until("it is back", "quorate.value('Name of the cluster') === '' && quorate.text('td').filter(t => t === 'Writes').length === 2")
+	b.press("Add cluster")
+	b.until("it is back", "quorate.value('Name of the cluster') === '' && quorate.text('td').filter(t => t === 'Active').length === 2")
 	counts(2)
-	b.press("Settings")
+	b.press("Configuration")
 	b.says("It is instance 1 of the Active-Active database", "Other clusters keep their instances", "also has these regions: us.")
 	b.clean("create_cluster")
 }

@@ -73,14 +73,14 @@ func (b *browser) setUp(all []*machine) {
 	b.t.Helper()
 	for i, m := range all {
 		b.visit("https://" + m.address + ":9443/") // which leads to the console
-		b.says("This machine isn’t in a cluster yet.")
+		b.says("This machine is not in a cluster yet.")
 		if i == 0 {
 			b.press("Create cluster")
-			b.fill("Name", "cluster.local", "E-mail", user, "Password", password)
+			b.fill("Cluster name", "cluster.local", "Email", user, "Password", password)
 			b.press("Next")
 		} else {
 			b.press("Join cluster")
-			b.fill("Address", all[0].address, "E-mail", user, "Password", password)
+			b.fill("Address", []string{all[0].page(), all[0].address}[i%2], "Email", user, "Password", password)
 			b.press("Join")
 		}
 		b.says("No database yet.")
@@ -105,14 +105,15 @@ func (b *browser) surviveBrokenBody() {
 func (b *browser) create(all []*machine) (port, secret string) {
 	b.t.Helper()
 	b.press("Create database", "Next")
-	b.press("Port, and as a command")
+	b.press("Advanced options")
 	b.fill("Name", "db-1", "Memory limit", "200 MB", "Port", "12000")
-	b.says("Each machine reserves")
+	b.says("Each machine reserves", "The database has no password")
+	b.fill("Require a password", "true")
 	b.fill("Port", "9443")
 	b.says("must be between 10000 and 19999")
 	b.fill("Port", "12000")
 	b.press("Activate")
-	b.says("db-1 is served.")
+	b.says("db-1 is available.")
 	lines := strings.Split(b.text("dd code"), "\n")
 	if len(lines) != 3 || !strings.HasSuffix(lines[0], ":12000") || !strings.HasPrefix(lines[2], "redis-cli ") {
 		b.t.Fatalf("the page says how to connect: %q", lines)
@@ -148,14 +149,14 @@ func (b *browser) grow(all []*machine, port, secret string) {
 	b.do(chromedp.KeyEvent("/"))                                                                                // by the keyboard alone
 	b.until("the key is only for the page", "(document.querySelector('dialog[open] input').value = '') === ''") // chromedp types it all the same
 	b.do(chromedp.SendKeys("dialog[open] input", "db-1"+kb.Enter, chromedp.ByQuery))
-	b.says("Where it is")
-	b.press("Settings")
-	b.fill("Shards", "4")
+	b.says("Shards and replicas")
+	b.press("Configuration")
+	b.fill("Database clustering", "true", "Number of shards", "4")
 	b.says("Moves keys while the database stays available.")
 	b.fill("Memory limit", "20 GB")
 	b.says("Not possible.", "1.")
 	b.fill("Memory limit", "300 MB")
-	b.press("Save 2 changes")
+	b.press("Update")
 	b.press("Overview")
 	b.until("there are four shards", "document.querySelectorAll('section table tbody tr').length === 4")
 	close(ended)
@@ -167,13 +168,13 @@ func (b *browser) grow(all []*machine, port, secret string) {
 // allow lets somebody use one kind of commands, and then another one (exercise E9).
 func (b *browser) allow(all []*machine, port string) {
 	b.t.Helper()
-	b.press("Access", "Rules for data")
-	b.fill("Name", "Geo", "May", "positions (geo)", "Try a command", "SET fa la")
-	b.says("Refused")
-	b.press("Add rule")
+	b.press("Access control", "Redis ACLs")
+	b.fill("Name", "Geo", "Allowed commands", "Geo", "Test a command", "SET fa la")
+	b.says("Denied")
+	b.press("Add ACL")
 	b.says("+@geo ~*")
 	b.press("Roles", "Add role")
-	b.fill("Name", "Students", "In the console", "nothing here, only data", "db-1", "Geo")
+	b.fill("Name", "Students", "Cluster management role", "None", "db-1", "Geo")
 	b.press("Add role")
 	b.says("db-1: Geo")
 	b.press("Users", "Add user")
@@ -189,9 +190,9 @@ func (b *browser) allow(all []*machine, port string) {
 	if err := c.Set(b.ctx, "fa", "la", 0).Err(); err == nil || !strings.HasPrefix(err.Error(), "NOPERM") {
 		b.t.Errorf("SET is answered by %v", err)
 	}
-	b.press("Rules for data", "Geo")
-	b.fill("Rule", "+@geo +@string ~*")
-	b.agree("Save rule")
+	b.press("Redis ACLs", "Geo")
+	b.fill("ACL rule", "+@geo +@string ~*")
+	b.agree("Save ACL")
 	b.says("+@geo +@string ~*")
 	b.wait("the same connection may do more", func() error { return c.Set(b.ctx, "fa", "la", 0).Err() })
 }
@@ -206,7 +207,7 @@ func (b *browser) watch(all []*machine) {
 	c := redis.NewClient(&redis.Options{Addr: all[0].address + ":12001"})
 	defer c.Close()
 	b.press("db-2", "10 s")
-	b.until("there are figures of keys", fmt.Sprintf("(%t, [...document.querySelectorAll('.graph')].some(g => g.textContent.startsWith('Keys') && /[1-9]$/.test(g.querySelector('.now')?.textContent ?? '')))", c.Set(b.ctx, "a", "b", 0).Err() == nil))
+	b.until("there are figures of keys", fmt.Sprintf("(%t, [...document.querySelectorAll('.graph')].some(g => g.textContent.startsWith('Total keys') && /[1-9]$/.test(g.querySelector('.now')?.textContent ?? '')))", c.Set(b.ctx, "a", "b", 0).Err() == nil))
 	b.ask(all[1], http.MethodDelete, "/v1/bdbs/2", "")
 	b.says("Deleted") // in another window
 	b.press("Databases")
@@ -220,7 +221,7 @@ func (b *browser) begin(m *machine, who, secret string) {
 	b.visit("about:blank") // else only the part behind # would change
 	b.visit(m.page())
 	b.says("Log in")
-	b.fill("E-mail", who, "Password", secret)
+	b.fill("Email", who, "Password", secret)
 	b.press("Log in")
 	b.until("there is an answer", `!document.querySelector("input[type=password]") || quorate.says("he roles of")`)
 }
@@ -237,12 +238,12 @@ func (b *browser) look(t *testing.T, all []*machine) {
 	b.ask(all[0], http.MethodPost, "/v1/roles", `{"name":"People","management":"user_manager"}`)
 	for i, one := range []struct{ role, pages, not, tabs string }{
 		{"None", "", "", ""},
-		{"DB Viewer", "Databases Machines Access", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups,Regions"},
-		{"DB Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Regions,Slow commands"},
-		{"Cluster Viewer", "Databases Machines Access Log", "Create database,Add user,Add role,LDAP,Move it", "Overview,Users,Backups,Regions"},
-		{"Cluster Member", "Databases Machines Access Log", "Add user,Add role,LDAP", "Overview,Settings,Users,Backups,Regions,Slow commands"},
-		{"People", "Databases Machines Access Log", "Create database,Move it", "Overview,Users,Backups,Regions,Slow commands"},
-		{"Admin", "Databases Machines Access Log", "", "Overview,Settings,Users,Backups,Regions,Slow commands"},
+		{"DB Viewer", "Databases Machines Cluster Alerts Access control", "Create database,Add user,Add role,LDAP,Fail over", "Overview,Metrics,Data,Configuration,Users,Backups,Regions"},
+		{"DB Member", "Databases Machines Cluster Alerts Access control Log", "Add user,Add role,LDAP", "Overview,Metrics,Data,Configuration,Users,Backups,Regions,Slow log"},
+		{"Cluster Viewer", "Databases Machines Cluster Alerts Access control Log", "Create database,Add user,Add role,LDAP,Fail over", "Overview,Metrics,Data,Configuration,Users,Backups,Regions"},
+		{"Cluster Member", "Databases Machines Cluster Alerts Access control Log", "Add user,Add role,LDAP", "Overview,Metrics,Data,Configuration,Users,Backups,Regions,Slow log"},
+		{"People", "Databases Machines Cluster Alerts Access control Log", "Create database,Fail over", "Overview,Metrics,Data,Configuration,Users,Backups,Regions,Slow log"},
+		{"Admin", "Databases Machines Cluster Alerts Access control Log", "", "Overview,Metrics,Data,Configuration,Users,Backups,Regions,Slow log"},
 	} {
 		name, m := fmt.Sprint("role", i), all[i%3]
 		b.ask(all[0], http.MethodPost, "/v1/users", fmt.Sprintf(`{"name":%q,"password":%q,"role_uids":[%s]}`, name, password, b.role(all[0], one.role)))
@@ -260,10 +261,13 @@ func (b *browser) look(t *testing.T, all []*machine) {
 				t.Errorf("the pages are %s, want %s", pages, one.pages)
 			}
 			b.press("db-1")
-			b.says("Where it is")
+			b.says("Shards and replicas")
 			if tabs := strings.ReplaceAll(b.text(".tabs a"), "\n", ","); tabs != one.tabs {
 				t.Errorf("of a database there are %s, want %s", tabs, one.tabs)
 			}
+			b.press("Configuration")
+			b.says("Eviction policy")
+			b.until("only members can edit", fmt.Sprintf("!document.querySelector('main :is(input, select, textarea):enabled') === %t", strings.Contains(one.not, "Create database")))
 			b.tour(strings.Split(one.not, ","))
 			b.clean()
 		})
@@ -293,7 +297,7 @@ func (b *browser) role(m *machine, name string) string {
 func (b *browser) forget(all []*machine) {
 	b.t.Helper()
 	b.login(all[0], user, password)
-	b.press("db-1", "Settings")
+	b.press("db-1", "Configuration")
 	b.fill("Memory limit", "350 MB")
 	b.do(network.ClearBrowserCookies())
 	b.says("Log in again")
@@ -305,51 +309,53 @@ func (b *browser) forget(all []*machine) {
 	b.until("the dialogue has gone", "document.querySelector('dialog[open]') === null")
 	b.until("what was typed is there", "quorate.value('Memory limit') === '350 MB'")
 	b.ask(all[1], http.MethodPut, "/v1/bdbs/1", `{"max_connections":500}`) // somebody else changes it, too
-	b.until("that is shown", "quorate.value('Connections at most') === '500' && quorate.value('Memory limit') === '350 MB'")
-	b.press("Save")
+	b.until("that is shown", "quorate.value('Connection limit') === '500' && quorate.value('Memory limit') === '350 MB'")
+	b.press("Update")
 	b.until("it is saved", "document.querySelector('.save').hidden")
 }
 
 // lose has the machine die that serves the page while somebody types, and then most others.
 func (b *browser) lose(all []*machine) {
 	b.t.Helper()
-	b.press("Databases", "db-1", "Settings")
+	b.press("Databases", "db-1", "Configuration")
 	b.fill("Memory limit", "360 MB")
 	// What isn't needed for the first picture comes half a second later, and from then on the page needs nobody.
 	b.until("all parts of the page are there", `["elsewhere", "databases", "machines", "cluster"].every(part => performance.getEntriesByType("resource").some(r => r.name.endsWith("/" + part + ".js")))`)
 	all[0].off()
-	b.says("Not up to date", "This is how things were", "Or go on at")
-	b.press("Databases", "db-1") // pages need nobody
-	b.says("Where it is")
-	b.press("Settings")
+	b.says("Not up to date", "This information is", "Or continue on")
+	b.press("Databases") // pages need nobody
+	b.says("status is unknown")
+	b.press("db-1")
+	b.says("Shards and replicas")
+	b.press("Configuration")
 	b.fill("Memory limit", "370 MB")
 	b.until("it goes on at the first that answers", "document.querySelector('#stale a.button')?.href.includes('370') && (document.querySelector('#stale a.button').click(), true)")
 	b.says("Log in")
-	b.fill("E-mail", user, "Password", password)
+	b.fill("Email", user, "Password", password)
 	b.press("Log in")
-	b.says("Brought along from the other machine, and not saved yet: Memory limit.")
+	b.says("Carried over from the other machine, and not saved yet: Memory limit.")
 	b.until("what was typed is there", "quorate.value('Memory limit') === '370 MB'")
 	b.clean("ERR_")
 
 	b.press("Machines")
-	b.says("machine 1 is down.")
-	b.press("machine 1", "Remove machine 1", "Remove from cluster")
+	b.says("re1 is down.")
+	b.press("re1", "Remove re1", "Remove from cluster")
 	b.answers(all[1], "/v1/logs", `"type":"cluster_node_remove_completed"`)
 	b.login(all[2], user, password)
 	all[1].off()
-	b.press("Machines", "Cluster", "Say what would go on")
-	b.says("Gone: machine 2", "goes on") // with one copy or the only one, as far as the cluster has come
-	b.press("These machines don’t come back", "Go on without them")
-	b.says("It goes on.")
+	b.press("Cluster", "Settings", "Preview recovery")
+	b.says("Unreachable: re2", "continues") // with one copy or the only one, as far as the cluster has come
+	b.press("These machines are permanently lost", "Recover the cluster")
+	b.says("Recovery has started.")
 	b.answers(all[2], "/v1/logs", `"type":"cluster_recovered"`)
 	b.login(all[2], user, password)
-	b.press("Machines", "machine 2", "Remove machine 2", "Remove from cluster") // a new authority waits for all machines
+	b.press("Machines", "re2", "Remove re2", "Remove from cluster") // a new authority waits for all machines
 	b.press("Machines")
 	b.says("The machine is up.")
-	b.press("Cluster")
-	b.agree("Replace the authority")
+	b.press("Cluster", "Settings")
+	b.agree("Replace the CA")
 	b.says("A new CA is trusted")
-	b.agree("End the old authority") // sessions end with it
+	b.agree("Retire the old CA") // sessions end with it
 	b.answers(all[2], "/v1/cluster/authority", `"status":"retiring"`)
 }
 
@@ -364,17 +370,19 @@ func (b *browser) answers(m *machine, path, pattern string) {
 	})
 }
 
+// insecure accepts the certificates of the test's own managers.
+var insecure = http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
+
 // ask has a program send a request, and returns what is answered.
 func (b *browser) ask(m *machine, method, path, body string) (text string) {
 	b.t.Helper()
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
 	b.wait(method+" "+path, func() error { // a database that is just being changed is refused
 		r, err := http.NewRequestWithContext(b.ctx, method, "https://"+m.address+":9443"+path, strings.NewReader(body))
 		if err != nil {
 			return err
 		}
 		r.SetBasicAuth(user, password)
-		answer, err := client.Do(r)
+		answer, err := insecure.Do(r)
 		if err != nil {
 			return err
 		}

@@ -28,9 +28,9 @@ func TestWrites(t *testing.T) {
 func (b *browser) staleGrants(m *machine) {
 	b.t.Helper()
 	b.press("db-1", "Users")
-	b.says("Take away")
+	b.says("Revoke")
 	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"roles_permissions":[{"role_uid":`+b.role(m, "DB Member")+`,"redis_acl_uid":1}]}`)
-	b.agree("Take away") // in the last row
+	b.agree("Revoke") // in the last row
 	b.answers(m, "/v1/bdbs/1", `"roles_permissions":\[\]`)
 }
 
@@ -38,8 +38,8 @@ func (b *browser) staleUser(m *machine) {
 	b.t.Helper()
 	viewer := b.role(m, "DB Viewer")
 	b.ask(m, http.MethodPost, "/v1/users", `{"name":"ann","role_uids":[`+b.role(m, "DB Member")+`]}`)
-	b.press("Access", "ann")
-	b.fill("Gets warnings by mail", "true")
+	b.press("Access control", "ann")
+	b.fill("Email alerts", "true")
 	b.ask(m, http.MethodPut, "/v1/users/2", `{"role_uids":[`+viewer+`]}`)
 	b.press("Save")
 	b.answers(m, "/v1/users/2", `"cluster_email_alerts":true.*"role_uids":\[`+viewer+`\]`)
@@ -60,16 +60,16 @@ func (b *browser) staleUser(m *machine) {
 
 func (b *browser) staleSettings(m *machine) {
 	b.t.Helper()
-	b.press("Machines", "Cluster")
-	b.fill("Copies move after", "400")
+	b.press("Cluster", "Settings")
+	b.fill("Replica HA grace period", "400")
 	b.ask(m, http.MethodPut, "/v1/cluster", `{"metrics_auth":true}`)
 	b.until("the page knows of the change", "(import('/data.js').then(m => { quorate.known = m.cluster.metrics_auth }), quorate.known === true)")
 	b.press("Save")
 	b.answers(m, "/v1/cluster", `"metrics_auth":true.*"replace_after":400`)
 
 	b.ask(m, http.MethodPut, "/v1/cluster/ldap", `{"uris":["ldap://127.0.0.1:1"],"user_dn_template":"cn=%u,dc=example","dn_group_attr":"memberOf"}`)
-	b.press("Access", "LDAP")
-	b.fill("Groups are in", "groups")
+	b.press("Access control", "LDAP")
+	b.fill("Group attribute", "groups")
 	b.ask(m, http.MethodPut, "/v1/cluster/ldap", `{"data_plane":false}`)
 	b.agree("Save")
 	b.answers(m, "/v1/cluster/ldap", `"data_plane":false.*"dn_group_attr":"groups"`)
@@ -77,9 +77,9 @@ func (b *browser) staleSettings(m *machine) {
 
 func (b *browser) staleSchedules(m *machine) {
 	b.t.Helper()
-	b.press("Log", "When to warn")
-	b.fill("Its memory is used, %", "true")
-	b.until("a threshold is typed", `(document.querySelector('input[aria-label="Its memory is used, %"]').value = '70') !== ''`)
+	b.press("Alerts", "Alert settings")
+	b.fill("Machine memory usage above (%)", "true")
+	b.until("a threshold is typed", `(document.querySelector('input[aria-label="Machine memory usage above (%)"]').value = '70') !== ''`)
 	b.ask(m, http.MethodPut, "/v1/cluster", `{"alert_settings":{"node_memory":{"threshold":"99"}}}`)
 	b.press("Save")
 	b.says("has changed the threshold of node_memory")
@@ -87,9 +87,9 @@ func (b *browser) staleSchedules(m *machine) {
 
 	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"backup":true,"backup_interval":86400,"backup_location":"daily"}`)
 	b.press("Databases", "db-1", "Backups")
-	b.fill("How often", "every hour")
+	b.fill("Interval", "every hour")
 	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"backup_interval":43200}`)
-	b.press("Try and save")
+	b.press("Test and save")
 	b.says("has changed backup_interval")
 	b.answers(m, "/v1/bdbs/1", `"backup_interval":43200`)
 }
@@ -97,9 +97,8 @@ func (b *browser) staleSchedules(m *machine) {
 // lockOut checks that a setting which locks clients out is saved only after a confirmation.
 func (b *browser) lockOut(m *machine) {
 	b.t.Helper()
-	b.fill("Clients without a name", "can’t connect")
-	b.press("Save")
-	b.confirm("Save")
+	b.fill("Default user", "false")
+	b.agree("Update")
 	b.answers(m, "/v1/bdbs/1", `"default_user":false`)
 }
 
@@ -119,21 +118,21 @@ func (b *browser) passwords(m *machine) {
 			return nil
 		})
 	}
-	b.press("Databases", "db-1", "Set one")
+	b.press("Databases", "db-1", "Set password")
 	b.says("get NOAUTH")
 	b.press("Cancel")
 	only("")
-	b.press("Set one")
+	b.press("Set password")
 	b.fill("New password", "first password")
 	b.confirm("Set password")
 	b.says("The password is saved.")
 	only("first password")
-	b.press("Settings", "Replace password")
+	b.press("Configuration", "Replace password")
 	b.fill("New password", "second password")
 	b.confirm("Replace password")
 	b.says("The password is saved.")
 	only("second password")
 	b.agree("Remove password")
-	b.says("There is none")
+	b.says("There is no password")
 	only("")
 }

@@ -26,23 +26,23 @@ const mostTries = 30
 
 /**
  * ask returns what the API answers. When the session has ended somebody logs in again, and the same request goes on.
- * @param {string} method @param {string} path @param {object} [body] @param {{once?: boolean, as?: string[], within?: number, tries?: number, headers?: object, etag?: string}} [how]
+ * @param {string} method @param {string} path @param {object} [body] @param {{once?: boolean, as?: string[], within?: number, tries?: number, headers?: object, etag?: string, parse?: (text: string) => any}} [how]
  *   once: nobody is asked for his password; as: name and password, instead of the session; tries: how often the database was busy;
- *   etag: receives the ETag of the response
+ *   etag: receives the ETag of the response; parse: reads a response that is not JSON
  */
 export async function ask(method, path, body, how = {}) {
 	const response = await send(method, path, body, how.within ?? 20000, how.as ? {Authorization: 'Basic ' + btoa(String.fromCharCode(...new TextEncoder().encode(how.as.join(':'))))} : how.headers ?? {})
 	const text = await response.text().catch(() => null)
 	// The connection can also break between the headers and the end of the body.
 	if (text === null) {
-		if (method !== 'GET' || how.broken) throw new Silent(`${location.host} doesn’t answer`)
+		if (method !== 'GET' || how.broken) throw new Silent(`${location.host} is not responding`)
 		return ask(method, path, body, Object.assign(how, {broken: true}))
 	}
 	let answer
 	try {
-		answer = JSON.parse(text)
+		answer = (response.ok && how.parse || JSON.parse)(text)
 	} catch {
-		throw new Refused(response.status, '', `The answer isn’t one of a manager (${response.status})`)
+		throw new Refused(response.status, '', `The manager sent an invalid response (HTTP ${response.status})`)
 	}
 	how.etag = response.headers.get('ETag')
 	if (response.ok) return answer
@@ -64,7 +64,7 @@ export async function send(method, path, body, within, headers = {}, again = met
 			headers: {...(body && {'Content-Type': 'application/json'}), ...(!own && {'Quorate-Background': '1'}), ...headers},
 		})
 	} catch (error) {
-		if (!again || error.name === 'TimeoutError') throw new Silent(`${location.host} doesn’t answer`)
+		if (!again || error.name === 'TimeoutError') throw new Silent(`${location.host} is not responding`)
 	}
 	await new Promise(done => setTimeout(done, 200))
 	return send(method, path, body, within, headers, false)

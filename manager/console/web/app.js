@@ -12,19 +12,21 @@ import {openSearch} from './search.js'
 const pages = {
 	databases: ['Databases', () => import('./pages/databases.js'), 'view_all_bdbs_info'],
 	machines: ['Machines', () => import('./pages/machines.js'), 'view_all_nodes_info'],
-	access: ['Access', () => import('./pages/access.js'), 'own_account'],
+	cluster: ['Cluster', () => import('./pages/cluster.js'), 'view_cluster_info'],
+	alerts: ['Alerts', () => import('./pages/alerts.js'), 'view_all_bdbs_alerts'],
+	access: ['Access control', () => import('./pages/access.js'), 'own_account'],
 	log: ['Log', () => import('./pages/log.js'), 'view_logged_events'],
 	database: ['', () => import('./pages/database.js')],
 	create: ['', () => import('./pages/create.js'), 'create_bdb'],
-	cluster: ['', () => import('./pages/cluster.js')],
 }
-const above = {database: 'databases', create: 'databases', cluster: 'machines'}
+const above = {database: 'databases', create: 'databases'}
 const $ = id => document.getElementById(id)
 
 let last = '', turn = 0
 
 async function go() {
 	const mine = ++turn
+	if (location.hash === '#/log/alerts') history.replaceState(null, '', '#/alerts/settings')
 	const [name, ...rest] = (location.hash.slice(2) || 'databases').split('/').map(text => { try { return decodeURIComponent(text) } catch { return text } })
 	document.body.classList.add('loading') // seen only if it takes longer than a moment
 	const {title, alone, body} = await show(pages[name] ?? pages.databases, rest)
@@ -59,12 +61,12 @@ async function before() {
 }
 
 // failed keeps the frame, and says what can be done.
-const failed = error => ({title: 'Not shown', body: h('div.empty', h('h1', 'This page can’t be shown.'), h('p', `${sentence(error)} Databases aren’t touched by this.`),
+const failed = error => ({title: 'Not shown', body: h('div.empty', h('h1', 'This page can’t be shown.'), h('p', `${sentence(error)} This error does not affect the databases.`),
 	h('button', {type: 'button', onclick: () => location.reload()}, 'Try again'))})
 
 // forbidden is for who has typed the address of a page that isn't in his menu.
-const forbidden = () => ({title: 'Not shown', body: h('div.empty', h('h1', 'Your roles don’t show you this page.'), h('p', 'An administrator can give you another one.'),
-	h('a.button', {href: '#/access/me'}, 'Your account'))})
+const forbidden = () => ({title: 'Not shown', body: h('div.empty', h('h1', 'Your roles do not allow this page.'), h('p', 'Ask an administrator for another role.'),
+	h('a.button', {href: '#/access/me'}, 'My account'))})
 
 function frame(here) {
 	$('cluster').textContent = cluster.name
@@ -82,6 +84,9 @@ addEventListener('hashchange', async () => {
 	last = location.hash
 	await go()
 	if (other) { scrollTo(0, 0); $('main').focus({preventScroll: true}) }
+	const sought = $('main').querySelector('.sought')
+	sought?.scrollIntoView({block: 'center'})
+	sought?.querySelector('input, select, textarea')?.focus({preventScroll: true})
 })
 addEventListener('keydown', e => {
 	if (e.key !== '/' || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('input, textarea, select, dialog')) return

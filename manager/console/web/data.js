@@ -13,10 +13,10 @@ export let asOf = 0, silentSince = 0
 /** A manager has replaced the one that this page is from: the next page is loaded anew. */
 export let outdated = false
 
-/** may says whether somebody has a right: for a database, for all of them, or for any. The manager decides again; here buttons follow that. */
+/** may says whether somebody has a right: for a database, or else for the cluster. To view, a role for some databases is enough. The manager checks again. */
 export function may(right, database) {
 	const has = me.rights[right]
-	return has === true || Array.isArray(has) && (database === undefined ? has.length > 0 : has.includes(database))
+	return has === true || Array.isArray(has) && (database === undefined ? right.startsWith('view_') || right === 'own_account' : has.includes(database))
 }
 
 const listeners = new Set()
@@ -88,7 +88,7 @@ function machinesOf(nodes, health) {
 		return {
 			uid: +uid, name: n.hostname && names.filter(name => name === n.hostname).length === 1 ? n.hostname : 'machine ' + uid, host: n.hostname,
 			addr: n.addr + (ports ? ':' + (9443 + n.port_offset) : ''), page: `https://${host}:${8443 + n.port_offset}/`, api: `${host}:${9443 + n.port_offset}`,
-			zone: n.rack_id, up: n.node_status === 'active', away: n.last_seen_seconds * 1000, serving: status !== 'error',
+			ip: n.addr, offset: n.port_offset, zone: n.rack_id, up: n.node_status === 'active', away: n.last_seen_seconds * 1000, serving: status !== 'error',
 			cores: n.cores, memory: n.total_memory, total: n.total_provisional_ram, free: n.free_provisional_ram, version: n.software_version,
 			maintenance: n.maintenance, leaving: n.leaving, syncing: n.syncing, problems: n.problems, manages: n.role === 'master', stops, pauses,
 		}
@@ -116,9 +116,18 @@ function databaseOf(db, shards, last) {
 	const sum = name => leading.length ? leading.reduce((all, s) => all + s[name], 0) : null
 	return {
 		...db, copies, room: db.memory_size_per_copy, used: sum('used_memory'), keys: sum('keys'), parts: own, port: endpoint.port, host: endpoint.dns_name,
-		addresses: endpoint.addr, tls: db.tls_mode === 'enabled', requests: last ? last.total_req ?? 0 : null, latency: last?.avg_latency ?? null,
+		live: liveEndpoints(db), tls: db.tls_mode === 'enabled', mutual: db.authentication_ssl_client_certs.length > 0,
+		requests: last ? last.total_req ?? 0 : null, latency: last?.avg_latency ?? null,
 	}
+}
+
+/** liveEndpoints returns those on machines that are up, with the witness last. @returns {{host: string, port: number, text: string}[]} */
+export function liveEndpoints(db) {
+	const serving = machines.filter(m => m.serving).sort((a, b) => (a.uid === db.witness_node) - (b.uid === db.witness_node))
+	return serving.flatMap(({ip, offset}) => db.endpoints.filter(e => e.port_offset === offset && e.addr.includes(ip))
+		.map(({port}) => ({host: ip, port, text: `${ip.includes(':') ? `[${ip}]` : ip}:${port}`})))
 }
 
 export const databaseBy = uid => databases.find(db => db.uid === +uid)
 export const machineBy = uid => machines.find(m => m.uid === +uid)
+export const machineName = uid => machineBy(uid)?.name ?? 'machine ' + uid

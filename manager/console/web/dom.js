@@ -66,6 +66,13 @@ export function table(heads, rows, empty = 'Nothing here.') {
 			!rows.length && h('tr', h('td.quiet', {colspan: heads.length}, empty)))))
 }
 
+/** tabs is a row of links. @param {[string, string, boolean][]} items label, address, and whether it is open @param {string} label */
+export const tabs = (items, label) => h('nav.tabs', {'aria-label': label},
+	items.map(([text, href, here]) => h('a', {href, 'aria-current': here && 'page'}, text)))
+
+/** facts lists names with their values, and leaves out those without one. @param {Record<string, any>} all */
+export const facts = all => h('dl.facts', Object.entries(all).map(([name, value]) => (value || value === 0) && h('div', h('dt', name), h('dd', value))))
+
 export function select(options, chosen) {
 	return h('select', options.map(([value, text]) => h('option', {value, selected: String(value) === String(chosen)}, text)))
 }

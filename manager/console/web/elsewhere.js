@@ -21,20 +21,20 @@ async function find(others) {
 }
 
 // goes says whether a field's text may go along, in an address: no secrets, no searches, and nothing by which somebody confirms that he means it.
-const goes = el => el.isConnected && el.labels?.length > 0 && /^(text|number|email|select-one)$/.test(el.type) && !el.closest('.remove') && !el.value.includes('://') // where there may be a password
+const goes = el => el.isConnected && el.labels?.length > 0 && /^(text|number|email|select-one)$/.test(el.type) && !el.closest('.remove, .data-page, dialog') && !el.value.includes('://') // where there may be a password
 const page = (m, fields) => m.page + location.hash + (fields.length ? '?' + new URLSearchParams(fields.map(el => [el.labels[0].textContent, el.value])) : '')
 
 function draw() {
 	const others = machines.filter(m => m.up && !m.page.startsWith(location.origin + '/')), silent = silentSince > 0 && asOf > 0 && Date.now() - silentSince > 1500 // a line may only have blinked
-	if (silent && place.hidden) announce(`Not up to date: ${location.host} doesn’t answer.`)
+	if (silent && place.hidden) announce(`Not up to date: ${location.host} is not responding.`)
 	place.hidden = !silent
 	if (!silent) return void (first = null)
 	if (others.length && Date.now() - asked > 20000) find(others)
 	const fields = [...typed].filter(goes), rest = others.filter(m => m.uid !== first?.uid)
-	renew(place, h('p', h('span.state.warn', 'Not up to date'), ` ${location.host} doesn’t answer. This is how things were ${span(Date.now() - asOf)} ago. `,
-		rest.length > 0 && [first ? 'Or go on at ' : 'Go on at ', rest.slice(0, 4).map((m, i) => [i > 0 && ', ', h('a', {href: page(m, fields)}, named(m.name))]), '. '],
-		fields.length > 0 && 'What you have typed goes along, but for passwords and keys.'),
-	first && h('a.button.first', {href: page(first, fields)}, 'Go on at ', named(first.name)))
+	renew(place, h('p', h('span.state.warn', 'Not up to date'), ` ${location.host} is not responding. This information is ${span(Date.now() - asOf)} old. `,
+		rest.length > 0 && [first ? 'Or continue on ' : 'Continue on ', rest.slice(0, 4).map((m, i) => [i > 0 && ', ', h('a', {href: page(m, fields)}, named(m.name))]), '. '],
+		fields.length > 0 && 'Your input is carried over, except for passwords and keys.'),
+	first && h('a.button.first', {href: page(first, fields)}, 'Continue on ', named(first.name)))
 }
 
 listen(place, draw)
@@ -62,7 +62,7 @@ export function unpack(main) {
 			done.push(name)
 		}
 		if (!done.length) return
-		const says = `Brought along from the other machine, and not saved yet: ${done.join(', ')}.`
+		const says = `Carried over from the other machine, and not saved yet: ${done.join(', ')}.`
 		if (!note.isConnected) main.prepend(note)
 		note.textContent = says
 		if (!left.size) watch.disconnect()

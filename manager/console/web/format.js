@@ -9,7 +9,8 @@ export const millis = us => (us / 1000).toFixed(us < 10000 ? 2 : 1) + '\u00a0ms'
 
 export function bytes(n) {
 	if (n >= GB) return (n / GB).toFixed(n < 10 * GB ? 1 : 0) + '\u00a0GB'
-	return whole.format(n / MB) + '\u00a0MB'
+	if (n >= MB) return +(n / MB).toFixed(n < 10 * MB ? 1 : 0) + '\u00a0MB'
+	return n >= 1024 ? whole.format(n / 1024) + '\u00a0KB' : whole.format(n) + '\u00a0B'
 }
 
 export const zone = {

@@ -1,17 +1,17 @@
 // Line graphs in SVG. All graphs on a page share one crosshair; a gap stays a gap.
 
 import {h, replace} from './dom.js'
-import {clock, count, date, second} from './format.js'
+import {clock, count, date, second, zone} from './format.js'
 
 const left = 44, right = 8, top = 8, bottom = 22
 const shown = new Set()
-const steps = [2, 10, 60, 300, 900, 3600, 4 * 3600, 6 * 3600, 12 * 3600, 86400, 7 * 86400, 30 * 86400, 91 * 86400]
+const steps = [2, 3, 5, 30, 60, 120, 300, 600, 900, 1200, 1800, ...[1, 2, 3, 4, 6, 8, 12].map(n => n * 3600), ...[1, 2, 3, 7, 14, 28, 56, 91].map(n => n * 86400)]
 
 // graph shows series of {name, samples: [{time, value}]} with the same times. Values are in the unit that stands in the title.
 export function graph({title, unit, series, digits = 0, most = 0, marks = [], height = 132}) {
 	if (!series.some(one => one.samples.some(s => s.value != null))) return none(title, unit, height)
 	const times = series[0].samples.map(s => s.time), last = times.length - 1
-	const number = v => v == null ? 'no figures' : digits ? v.toFixed(digits) : count(v)
+	const number = v => v == null ? '–' : digits ? v.toFixed(digits) : count(v)
 	const now = h('output.now'),
 		plot = h('svg', {height, tabindex: 0, role: 'slider', 'aria-label': `${title}, ${unit}`, 'aria-valuemin': 0, 'aria-valuemax': last})
 	const cross = h('line.cross'), when = h('text.when')
@@ -23,7 +23,7 @@ export function graph({title, unit, series, digits = 0, most = 0, marks = [], he
 
 	function draw() {
 		const lines = high.ticks.map(v => [h('line.rule', {x1: left, x2: width - right, y1: y(v), y2: y(v)}),
-			h('text.y', {x: left - 8, y: y(v) + 4}, digits || v < 1e4 ? number(v) : v < 1e6 ? v / 1e3 + 'k' : v / 1e6 + 'M')])
+			h('text.y', {x: left - 8, y: y(v) + 4}, v < 1e4 ? +v.toPrecision(3) : v < 1e6 ? v / 1e3 + 'k' : v / 1e6 + 'M')])
 		replace(plot, lines, timeTicks(), gaps(), marks.map(mark), series.map((s, n) => h('path.line.n' + n, {d: path(s.samples, x, y)})), cross,
 			when)
 		point(at)
@@ -37,16 +37,17 @@ export function graph({title, unit, series, digits = 0, most = 0, marks = [], he
 			else found.push([i, i])
 		}
 		return found.map(([from, to]) => h('rect.gap', {x: x(Math.max(from - .5, 0)), width: x(Math.min(to + .5, last)) - x(Math.max(from - .5, 0)), y: top, height: height - top - bottom},
-			h('title', 'no figures')))
+			h('title', 'No data')))
 	}
 
 	function timeTicks() {
-		const range = (times[last] - times[0]) / 1000, room = Math.max(2, Math.floor((width - left) / 76))
-		const step = (steps.find(s => range / s <= room) ?? steps.at(-1)) * 1000, shift = new Date(times[0]).getTimezoneOffset() * 60000
+		const range = (times[last] - times[0]) / 1000, room = Math.max(3, Math.floor((width - left) / (range < 60 ? 72 : 56)))
+		const step = (steps.find(s => range / s <= room && (range < 60 || s >= 60)) ?? steps.at(-1)) * 1000, shift = zone.utc ? 0 : new Date(times[0]).getTimezoneOffset() * 60000
 		const label = step >= 86400000 ? date : step < 60000 ? second : clock, found = []
 		for (let t = Math.ceil((times[0] - shift) / step) * step + shift; t <= times[last]; t += step) {
 			const at = left + (t - times[0]) / (times[last] - times[0]) * (width - left - right)
-			if (at > left + 12 && at < width - 24) found.push(h('text.x', {x: at, y: height - 5}, label(t)))
+			found.push(h('line.rule', {x1: at, x2: at, y1: top, y2: height - bottom + 4}))
+			if (at < width - (step < 60000 ? 24 : 16)) found.push(h('text.x', {x: at, y: height - 5}, (t - shift) % 86400000 ? label(t) : date(t)))
 		}
 		return found
 	}
@@ -93,25 +94,26 @@ export function graph({title, unit, series, digits = 0, most = 0, marks = [], he
 		plot.setAttribute('viewBox', `0 0 ${width} ${height}`)
 		draw()
 	}).observe(plot)
+	for (const g of shown) if (g.plot.firstChild && !g.plot.isConnected) shown.delete(g)
 	shown.add({plot, point})
 	return h('figure.graph', h('figcaption', h('span', h('b', title), ' ', h('span.quiet', unit)), now), plot)
 }
 
 // none keeps the place of a graph.
 const none = (title, unit, height) => h('figure.graph', h('figcaption', h('span', h('b', title), ' ', h('span.quiet', unit))),
-	h('p.no-figures', {style: {height: height + 'px'}}, 'No figures yet.'))
+	h('p.no-figures', {style: {height: height + 'px'}}, 'No data in this period.'))
 
 // nice is a scale that ends at a round number, with a line at its half.
 function nice(value) {
-	const power = 10 ** Math.floor(Math.log10(value)), max = [1, 2, 4, 6, 8, 10].find(m => m * power >= value) * power
+	const power = 10 ** Math.floor(Math.log10(value)), max = [1, 2, 4, 6, 8, 10].find(m => m * power >= value * (1 - 1e-6)) * power
 	return {max, ticks: [0, max / 2, max]}
 }
 
-// path lifts the pen where there are no figures.
+// path lifts the pen where there is no data. A single value between gaps becomes a dot.
 function path(samples, x, y) {
 	let pen = 'M'
 	return samples.map((s, i) => {
-		const step = s.value == null ? '' : `${pen}${x(i).toFixed(1)} ${y(s.value).toFixed(1)}`
+		const step = s.value == null ? '' : `${pen}${x(i).toFixed(1)} ${y(s.value).toFixed(1)}${pen === 'M' && samples[i + 1]?.value == null ? 'm-1 -1h2v2h-2z' : ''}`
 		pen = step ? 'L' : 'M'
 		return step
 	}).join('')

@@ -6,15 +6,21 @@ import {clock, date, percent} from './format.js'
 
 const levels = {error: 'down', warning: 'warn', info: 'note'}
 const words = {
-	not_served: 'Not served', full: 'Full', recovered: 'Went on with a loss', certificate_ends: 'Certificate ends', one_loss_stops: 'One loss stops it',
-	node_failed: 'Machine down', manager_down: 'Manager down', server_failed: 'A server is down', leaving: 'Leaving', two_machines: 'Two machines',
-	several_releases: 'Several releases', open_to_all: 'No password', alerts_undelivered: 'Nobody was told', no_memory_limit: 'No limit', changing: 'Under way',
-	node_memory: 'Memory is full', node_persistent_storage: 'Disk is full', node_ephemeral_storage: 'Disk is full', node_insufficient_disk_aofrw: 'Disk is full', node_cpu_utilization: 'Busy', node_net_throughput: 'Much traffic',
-	node_aof_slow_disk_io: 'Slow disk', cluster_ram_overcommit: 'Memory', cluster_certs_about_to_expire: 'Certificates end', bdb_size: 'Nearly full', bdb_high_throughput: 'Many requests', bdb_low_throughput: 'Few requests',
-	bdb_backup_delayed: 'No backup', bdb_log_archive_failing: 'Log archive fails', bdb_restore_test_failing: 'Restore test fails', bdb_high_latency: 'Slow', bdb_long_running_action: 'Takes long',
-	bdb_replica_src_high_syncer_lag: 'A region is late', bdb_replica_src_syncer_connection_error: 'A region is away', bdb_replica_src_syncer_general_error: 'Out of step',
+	not_served: 'Unavailable', bdb_not_served: 'Unavailable', full: 'Out of memory', bdb_full: 'Out of memory', recovered: 'Recovered with loss', certificate_ends: 'Certificate expiry', one_loss_stops: 'No redundancy',
+	node_failed: 'Machine down', manager_down: 'Manager down', server_failed: 'Server down', node_checks_error: 'Server down', leaving: 'Being removed', two_machines: 'Two machines', no_zone: 'No zone',
+	several_releases: 'Mixed versions', open_to_all: 'No password', alerts_undelivered: 'Alert not delivered', no_memory_limit: 'No memory limit', changing: 'In progress',
+	node_memory: 'Low memory', node_persistent_storage: 'Low disk space', node_ephemeral_storage: 'Low disk space', node_insufficient_disk_aofrw: 'Low disk space', node_cpu_utilization: 'High CPU usage',
+	node_net_throughput: 'High traffic', node_aof_slow_disk_io: 'Slow disk', cluster_ram_overcommit: 'Overcommitted', cluster_certs_about_to_expire: 'CA expiry', cluster_inconsistent_rl_sw: 'Mixed versions',
+	cluster_multiple_nodes_down: 'Machines down', cluster_even_node_count: 'Even machine count', cluster_too_few_nodes_for_replication: 'Too few machines',
+	cluster_node_joined: 'Machine joined', cluster_node_remove_completed: 'Machine removed', bdb_proxy_cert_expiring_soon: 'Certificate expiry',
+	bdb_size: 'Nearly full', bdb_high_throughput: 'High throughput', bdb_low_throughput: 'Low throughput', bdb_high_latency: 'High latency', bdb_long_running_action: 'Long action',
+	bdb_backup_delayed: 'Backup delayed', bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed',
+	bdb_replica_src_high_syncer_lag: 'Replication lag', bdb_replica_src_syncer_connection_error: 'Region unreachable', bdb_replica_src_syncer_general_error: 'Region out of sync',
 }
-const under = {pending: 'Being made', 'active-change-pending': 'Changing', 'delete-pending': 'Being deleted', 'import-pending': 'Importing', 'creation-failed': 'Not made', recovery: 'Recovering'}
+const under = {pending: 'Creating', 'active-change-pending': 'Updating', 'delete-pending': 'Deleting', 'import-pending': 'Importing', 'creation-failed': 'Creation failed', recovery: 'Recovering'}
+
+/** roles names what a machine holds of a database. */
+export const roles = {leads: 'primary', copy: 'replica', witness: 'witness', filling: 'syncing', gone: 'unreachable'}
 
 /** trouble is the state of a database in a few words, or nothing if all is well. */
 export function trouble(db) {
@@ -23,9 +29,9 @@ export function trouble(db) {
 	if (worst) return {level: levels[worst.level], text: worst.type === 'full' ? percent(db.used / db.room) + ' full' : words[worst.type] ?? worst.type}
 	if (db.status !== 'active') return {level: 'busy', text: under[db.status] ?? db.status}
 	const parts = [...db.copies.values()]
-	if (parts.includes('filling')) return {level: 'busy', text: 'Copying'}
-	if (parts.includes('gone')) return {level: 'warn', text: 'A copy is missing'}
-	if (db.open_to_all) return {level: 'note', text: 'No password'}
+	if (parts.includes('filling')) return {level: 'busy', text: 'Syncing'}
+	if (parts.includes('gone')) return {level: 'warn', text: 'Replica down'}
+	if (db.open_to_all && !db.mutual) return {level: 'note', text: 'No password'}
 	return null
 }
 
@@ -73,13 +79,13 @@ export const plain = text => said(text, 0, false)
 
 /** todo is what one can do about a finding: a page, or the manager's own words. */
 export function todo(f) {
-	const settings = uid => `#/database/${uid}/settings`, open = databases.find(db => db.open_to_all), endless = databases.find(db => !db.room)
+	const settings = uid => `#/database/${uid}/settings`, open = databases.find(db => db.open_to_all && !db.mutual), endless = databases.find(db => !db.room)
 	const page = {
-		full: f.bdb_uid && ['Raise the limit', settings(f.bdb_uid)], bdb_backup_delayed: f.bdb_uid && ['Backups', `#/database/${f.bdb_uid}/backups`], certificate_ends: f.bdb_uid && ['Replace it', settings(f.bdb_uid)],
+		full: f.bdb_uid && ['Raise the limit', settings(f.bdb_uid)], bdb_backup_delayed: f.bdb_uid && ['Backups', `#/database/${f.bdb_uid}/backups`], certificate_ends: f.bdb_uid && ['Replace the certificate', settings(f.bdb_uid)],
 		open_to_all: open && ['Set a password', '#/database/' + open.uid], no_memory_limit: endless && ['Set a limit', settings(endless.uid)],
-		two_machines: ['Add a machine', '#/machines'], alerts_undelivered: ['Who hears of it', '#/log/alerts'],
+		two_machines: ['Add a machine', '#/machines'], alerts_undelivered: ['Alert delivery', '#/alerts/delivery'], no_zone: ['Set the zone', '#/machines/' + f.node_uid],
 	}[f.type]
-	if (f.type.startsWith('bdb_replica_src_')) return [' ', h('a.go', {href: `#/database/${f.bdb_uid}/regions`}, 'Its regions')]
+	if (f.type.startsWith('bdb_replica_src_')) return [' ', h('a.go', {href: `#/database/${f.bdb_uid}/regions`}, 'Regions')]
 	if (page) return [' ', h('a.go', {href: page[1]}, page[0])]
 	if (!f.action) return null
 	return /^quorate |: quorate /.test(f.action) ? [' ', h('code', f.action)] : [' ', said(f.action)]

@@ -8,9 +8,10 @@ import {field, form, h} from './dom.js'
 export function loginForm(done, name = '') {
 	const user = h('input', {required: true, autocomplete: 'username', spellcheck: 'false', autocapitalize: 'none', value: name, autofocus: !name}),
 		password = h('input', {type: 'password', required: true, autocomplete: 'current-password', autofocus: !!name})
-	const fresh = h('input', {type: 'password', autocomplete: 'new-password'}), more = h('div', {hidden: true}, field('New password', fresh, 'The old one has to be replaced first.'))
-	return form([field('E-mail', user), field('Password', password), more], 'Log in', async () => {
-		if (fresh.value) {
+	const fresh = h('input', {type: 'password', autocomplete: 'new-password'}), more = h('div', {hidden: true}, field('New password', fresh, 'Fill this in to change your password.'))
+	return form([field('Email', user, 'Or your user name.'), field('Password', password), more], 'Log in', async () => {
+		const changes = !!fresh.value
+		if (changes) {
 			await ask('PUT', '/v1/users/password', {username: user.value, old_password: password.value, new_password: fresh.value}, {once: true, as: [user.value, password.value]})
 			password.value = fresh.value
 			fresh.value = ''
@@ -23,7 +24,9 @@ export function loginForm(done, name = '') {
 				fresh.required = true
 				fresh.focus()
 			}
-			throw error
+			// Users with only data access cannot log in, but may change their password here.
+			if (error.code === 'unauthorized_action') more.hidden = false
+			throw changes ? new Error('your password was changed, but ' + error.message) : error
 		}
 		await done()
 	})

@@ -11,9 +11,10 @@ export const intervals = [
 /**
  * history returns samples of an object, or a Map of them by number without one; null where the manager has no figures.
  * @param {'cluster'|'nodes'|'bdbs'|'shards'} kind @param {?number} uid @param {string} interval @param {string[]} metrics
+ * @param {number} [database] limits shards to those of one database
  */
-export async function history(kind, uid, interval, metrics) {
-	const answer = await getIfAny(`/v1/${kind}/stats${uid ? '/' + uid : ''}?interval=${interval}&metrics=${metrics.join()}`)
+export async function history(kind, uid, interval, metrics, database) {
+	const answer = await getIfAny(`/v1/${kind}/stats${uid ? '/' + uid : ''}?interval=${interval}&metrics=${metrics.join()}${database ? '&parent_uid=' + database : ''}`)
 	if (!answer) return null
 	return Array.isArray(answer) ? new Map(answer.map(one => [one.uid, filled(one.intervals, interval)])) : filled(answer.intervals, interval)
 }

@@ -4,7 +4,7 @@
 // page was opened would be simpler, but would refuse a form for changes to fields that it leaves alone.
 
 import {ask} from './api.js'
-import {Canceled, h} from './dom.js'
+import {Canceled, form, h} from './dom.js'
 
 const same = (a, b) => JSON.stringify(a) === JSON.stringify(b)
 
@@ -49,7 +49,13 @@ export async function save(path, loaded, edited) {
  * confirm asks before an action, and throws Canceled unless the user agrees. The focus starts on Cancel.
  * @param {string} action the label of the button @param {...any} text what will happen, and any fields
  */
-export function confirm(action, ...text) {
+export const confirm = (action, ...text) => confirmAction(action, () => {}, ...text)
+
+/**
+ * confirmAction is confirm for an action that runs while the dialog is open. If it fails, the dialog shows why and keeps its fields.
+ * @param {string} action @param {() => any} run @param {...any} text
+ */
+export function confirmAction(action, run, ...text) {
 	return new Promise((agreed, canceled) => {
 		const close = () => {
 			removeEventListener('hashchange', close)
@@ -57,9 +63,15 @@ export function confirm(action, ...text) {
 			dialog.remove()
 			canceled(new Canceled())
 		}
-		const dialog = h('dialog.confirm', {'aria-label': action, onclose: close}, h('form', {onsubmit: e => { e.preventDefault(); agreed(); close() }},
-			h('h2', action + '?'), text.filter(Boolean).map(part => part instanceof Node ? part : h('p', part)),
-			h('div.tools', h('button.danger', action), h('button', {type: 'button', autofocus: true, onclick: close}, 'Cancel'))))
+		const cancel = h('button', {type: 'button', autofocus: true, onclick: close}, 'Cancel')
+		const content = form([h('h2', action + '?'), text.filter(Boolean).map(part => part instanceof Node ? part : h('p', part))], action, async () => {
+			cancel.disabled = true
+			try { await run() } finally { cancel.disabled = false }
+			agreed()
+			close()
+		}, cancel)
+		const dialog = h('dialog.confirm', {'aria-label': action, onclose: close, oncancel: e => cancel.disabled && e.preventDefault()}, content)
+		content.querySelector('button.first').className = 'danger'
 		addEventListener('hashchange', close)
 		document.body.append(dialog)
 		dialog.showModal()

@@ -1,50 +1,82 @@
-// When to warn, and whom. What holds now stands on the first page.
+// Alerts: those that are active, their thresholds, and how they are delivered.
 
-import {ask, get, getIfAny} from '../api.js'
-import {databases, machines, may} from '../data.js'
-import {act, field, form, h, named, replace, select} from '../dom.js'
+import {ask, get} from '../api.js'
+import {databases, findings, listen, machines, may} from '../data.js'
+import {act, field, form, h, named, renew, replace, select, sentence, table, tabs} from '../dom.js'
+import {date, second} from '../format.js'
+import {said, state, todo} from '../health.js'
 import {changes, confirm, save, stale, update} from '../writes.js'
 
 const words = {
-	node_failed: 'A machine is down', node_memory: 'Its memory is used, %', node_cpu_utilization: 'Its processors are busy, %', node_net_throughput: 'Its network carries, bytes/s',
-	node_persistent_storage: 'Its disk is full, %', node_ephemeral_storage: 'Its disk for temporary files is full, %', node_aof_slow_disk_io: 'It waits for the disk, %',
-	node_insufficient_disk_aofrw: 'The disk has no room to write a log anew', node_checks_error: 'A server doesn’t run',
-	cluster_node_joined: 'A machine joined', cluster_node_remove_completed: 'A machine left', cluster_multiple_nodes_down: 'Several machines are down', cluster_even_node_count: 'The number of machines is even',
-	cluster_too_few_nodes_for_replication: 'There are too few machines for copies', cluster_inconsistent_rl_sw: 'Managers of several releases run', cluster_ram_overcommit: 'More memory is promised than there is',
-	cluster_certs_about_to_expire: 'The certificate authority ends within, days',
-	bdb_not_served: 'It isn’t served', bdb_full: 'It is full', bdb_size: 'Data take of its memory, %', bdb_high_throughput: 'More requests than, /s', bdb_low_throughput: 'Fewer requests than, /s',
-	bdb_high_latency: 'An answer takes longer than, µs', bdb_long_running_action: 'A change takes longer than, hours', bdb_backup_delayed: 'A backup is late by, minutes', bdb_proxy_cert_expiring_soon: 'Its certificate ends within, days',
-	bdb_log_archive_failing: 'Its log archive fails', bdb_restore_test_failing: 'Its restore test fails or is overdue',
-	bdb_replica_src_high_syncer_lag: 'A region is late by, seconds', bdb_replica_src_syncer_connection_error: 'A region isn’t reached', bdb_replica_src_syncer_general_error: 'It is given up, or gets no writes of other regions',
+	node_failed: 'Machine failed', node_memory: 'Machine memory usage above (%)', node_cpu_utilization: 'CPU usage above (%)', node_net_throughput: 'Network throughput above (bytes/s)',
+	node_persistent_storage: 'Persistent storage usage above (%)', node_ephemeral_storage: 'Ephemeral storage usage above (%)', node_aof_slow_disk_io: 'Disk I/O wait above (%)',
+	node_insufficient_disk_aofrw: 'Insufficient disk space for an AOF rewrite', node_checks_error: 'Health check failed: a server is not running',
+	cluster_node_joined: 'Machine joined', cluster_node_remove_completed: 'Machine removed', cluster_multiple_nodes_down: 'Multiple machines down', cluster_even_node_count: 'Even number of machines',
+	cluster_too_few_nodes_for_replication: 'Too few machines for replication', cluster_inconsistent_rl_sw: 'Machines run different versions', cluster_ram_overcommit: 'Allocated memory exceeds capacity',
+	cluster_certs_about_to_expire: 'CA expires within (days)',
+	bdb_not_served: 'Database unavailable', bdb_full: 'Memory limit reached', bdb_size: 'Dataset size above (% of the limit)', bdb_high_throughput: 'Throughput higher than (ops/sec)', bdb_low_throughput: 'Throughput lower than (ops/sec)',
+	bdb_high_latency: 'Latency higher than (µs)', bdb_long_running_action: 'Action running longer than (hours)', bdb_backup_delayed: 'Periodic backup delayed by (minutes)', bdb_proxy_cert_expiring_soon: 'Certificate expires within (days)',
+	bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed or overdue',
+	bdb_replica_src_high_syncer_lag: 'Region replication lag above (seconds)', bdb_replica_src_syncer_connection_error: 'Region unreachable', bdb_replica_src_syncer_general_error: 'Region removed or out of sync',
 }
 
-export async function alerts() {
-	const cluster = await getIfAny('/v1/cluster/alerts')
-	if (!cluster) return h('p.quiet', 'This manager has no settings for warnings yet. The first page shows what needs somebody all the same.')
-	const able = may('update_cluster'), [of, about, ways] = await Promise.all([get(`/v1/nodes/alerts/${machines[0].uid}`), get('/v1/cluster'), get('/v4/cluster/alerts')])
-	const place = h('div'), own = databases.filter(db => may('update_bdb_alerts', db.uid))
-	const settings = async which => {
-		if (which === 'cluster') return replace(place, group({...cluster, ...of}, able, edit => update('/v1/cluster', now => ({alert_settings: edit(now.alert_settings)}))))
-		const db = databases.find(db => db.uid === +which)
-		replace(place, group(await get('/v1/bdbs/alerts/' + db.uid), own.includes(db), edit => update('/v1/bdbs/alerts/' + db.uid, edit, 'POST')))
+const parts = {'': ['Active alerts', active], settings: ['Alert settings', settings], delivery: ['Delivery', delivery]}
+
+export default async function ([part = '']) {
+	const [title, show] = parts[part] ?? parts['']
+	return {title, body: [h('h1', 'Alerts'), tabs(Object.entries(parts).map(([key, [text]]) => [text, '#/alerts' + (key && '/' + key), key === part]), 'Alerts'), await show()]}
+}
+
+// An alert stays active for a while after its cause has ended.
+const recovering = a => a.alert === 'node_failed' ? machines.some(m => m.uid === +a.node_uid && m.up)
+	: a.alert === 'bdb_not_served' && databases.some(db => db.uid === a.bdb_uid) && !findings.some(f => f.type === 'not_served' && f.bdb_uid === a.bdb_uid)
+const isNotice = a => ['cluster_node_joined', 'cluster_node_remove_completed'].includes(a.alert)
+
+function row(a) {
+	const finding = {...a, type: a.alert, level: a.severity}, time = Date.parse(a.time), when = h('span.still', `${date(time)}, ${second(time)}`), text = said(a.text, a.bdb_uid)
+	return recovering(a) ? [h('span.state.note', 'Recovering'), when, h('span', 'No longer the case: ', text)] : [state(finding), when, h('span', text, todo(finding))]
+}
+
+async function active() {
+	const list = h('div')
+	const draw = () => get('/v4/cluster/alerts').then(({alerts}) => renew(list, table(['Alert', 'Raised', 'Description'], alerts.filter(a => !isNotice(a)).map(row), 'No alert is active.'),
+		alerts.some(isNotice) && h('section', h('h2', 'Notifications of the last 24 hours'), table(['Event', 'Time', 'Description'], alerts.filter(isNotice).map(row)))),
+	error => renew(list, h('p.refused', sentence(error))))
+	await draw()
+	listen(list, draw)
+	return [list, h('p.help.foot', 'Most conditions must last for 30 seconds or two minutes before they raise an alert. The Databases page shows them immediately.')]
+}
+
+async function settings() {
+	const place = h('div'), scope = select([['cluster', 'Cluster and machines'], ...databases.map(db => [db.uid, db.name])], 'cluster')
+	const draw = async () => {
+		const which = scope.value, path = '/v1/bdbs/alerts/' + which
+		const shown = which !== 'cluster' ? group(await get(path), may('update_bdb_alerts', +which), edit => update(path, edit, 'POST'))
+			: group({...await get('/v1/cluster/alerts'), ...await get('/v1/nodes/alerts/' + machines[0].uid)}, may('update_cluster'),
+				edit => update('/v1/cluster', now => ({alert_settings: edit(now.alert_settings)})))
+		if (which === scope.value) replace(place, shown)
 	}
-	const about1 = select([['cluster', 'the cluster and its machines'], ...databases.map(db => [db.uid, db.name])], 'cluster')
-	about1.addEventListener('input', () => settings(about1.value).catch(error => replace(place, h('p.refused', error.message))))
-	await settings('cluster')
-	return [h('div.warnings', field('Warnings of', about1), place), h('section', h('h2', 'Who hears of it'), ways.ways.map(text => h('p', named(text))), (ways.problems ?? []).map(text => h('p', h('span.state.warn', text))), able && sender(about))]
+	scope.addEventListener('input', () => draw().catch(error => replace(place, h('p.refused', sentence(error)))))
+	await draw()
+	return h('div.warnings', field('Alerts for', scope), place)
+}
+
+async function delivery() {
+	const [about, {ways, problems}] = await Promise.all([get('/v1/cluster'), get('/v4/cluster/alerts')])
+	return [h('div.intro', ways.map(text => h('p', named(text))), problems.map(text => h('p', h('span.state.warn', 'Not delivered'), ' ', text))), may('update_cluster') && sender(about)]
 }
 
 // group has a line for each alert. Only what was changed is sent.
 function group(all, able, store) {
-	const said = h('p.help', {role: 'status'}), lines = Object.entries(all).map(([name, a]) => {
+	const status = h('p.help', {role: 'status'}), lines = Object.entries(all).map(([name, a]) => {
 		const limit = a.threshold ?? a.change_value?.global_threshold, on = h('input', {type: 'checkbox', checked: a.enabled, disabled: !able})
 		const least = limit !== undefined && h('input', {type: 'number', min: 0, step: 'any', value: limit === '0' ? '' : limit, disabled: !able, 'aria-label': words[name] ?? name})
 		return {name, on, least, was: [on.checked, least && least.value], row: h('label', on, h('span', words[name] ?? name.replaceAll('_', ' ')), least)}
 	})
-	const rows = [lines.map(l => l.row), said]
+	const rows = [lines.map(l => l.row), status]
 	return able ? form(rows, 'Save', async () => {
 		const changed = lines.filter(l => l.on.checked !== l.was[0] || l.least && l.least.value !== l.was[1])
-		said.textContent = ''
+		status.textContent = ''
 		const edit = (l, now) => {
 			const threshold = l.least && l.least.value !== l.was[1] && l.least.value
 			if (threshold && +now.threshold !== +l.was[1]) throw stale('the threshold of ' + l.name)
@@ -52,39 +84,39 @@ function group(all, able, store) {
 		}
 		if (changed.length) await store(now => Object.fromEntries(changed.map(l => [l.name, edit(l, now[l.name])])))
 		for (const l of changed) l.was = [l.on.checked, l.least && l.least.value]
-		said.textContent = changed.length ? 'Saved.' : 'Nothing was changed.'
+		status.textContent = changed.length ? 'Saved.' : 'Nothing was changed.'
 	}) : rows
 }
 
 const fields = [
-	['smtp_host', 'Mail server', 'mail.example.com', 'Empty: no mails. Users choose on their page whether they get some.'], ['smtp_port', 'Its port', 'the usual one', ''], ['smtp_username', 'User there', '', ''], ['email_from', 'Mails come from', '', ''],
-	['alert_webhook_url', 'Webhook', 'https://', 'Gets the same sentences, as JSON.'],
+	['smtp_host', 'SMTP server', 'mail.example.com', 'Leave it empty to send no email. Turn on Email alerts for each recipient under Access control.'], ['smtp_port', 'SMTP port', 'default', ''], ['smtp_username', 'SMTP user name', '', ''], ['email_from', 'Sender address', '', ''],
+	['alert_webhook_url', 'Webhook URL', 'https://', 'Receives each alert as JSON.'],
 ]
 
 function sender(now) {
-	const inputs = fields.map(([name, , placeholder]) => h('input', {value: now[name] || '', placeholder, spellcheck: 'false', autocomplete: 'off'})), said = h('p.help', {role: 'status'}), steps = h('ol.todo', {'aria-live': 'polite'})
-	const tls = select([['', 'automatic'], ['starttls', 'STARTTLS'], ['tls', 'TLS from the beginning'], ['none', 'none']], now.smtp_tls_automatic ? '' : now.smtp_tls_mode), password = h('input', {type: 'password', placeholder: 'not changed', autocomplete: 'new-password'})
+	const inputs = fields.map(([name, , placeholder]) => h('input', {value: now[name] || '', placeholder, spellcheck: 'false', autocomplete: 'off'})), status = h('p.help', {role: 'status'}), steps = h('ol.todo', {'aria-live': 'polite'})
+	const tls = select([['', 'automatic'], ['starttls', 'STARTTLS'], ['tls', 'Implicit TLS'], ['none', 'none']], now.smtp_tls_automatic ? '' : now.smtp_tls_mode), password = h('input', {type: 'password', placeholder: 'unchanged', autocomplete: 'new-password'})
 	const rows = fields.map(([, label, , help], i) => field(label, inputs[i], help))
 	const ca = h('textarea.mono', {rows: 2, spellcheck: 'false', value: now.smtp_ca_cert ?? ''})
-	rows.splice(3, 0, field('Password there', password), field('Encryption', tls, 'Automatic uses STARTTLS if the server offers it, and requires it for a login.'),
+	rows.splice(3, 0, field('SMTP password', password), field('Encryption', tls, 'Automatic uses STARTTLS if the server offers it, and requires it for a login.'),
 		field('CA certificate', ca, 'In PEM: the CA of the mail server, or its self-signed certificate. Empty: the system’s CAs.'))
 	const values = () => ({...Object.fromEntries(fields.map(([name], i) => [name, name === 'smtp_port' ? +inputs[i].value : inputs[i].value])),
 		smtp_tls_mode: tls.value, smtp_ca_cert: ca.value, ...(password.value && {smtp_password: password.value})})
 	let initial = values()
-	return [form([rows, said], 'Save who hears of it', async () => {
+	return [form([rows, status], 'Save', async () => {
 		const edited = changes(initial, values())
 		const effects = [initial.smtp_host && 'smtp_host' in edited && 'The current mail server gets no more alerts, and its stored password is deleted.',
 			initial.alert_webhook_url && 'alert_webhook_url' in edited && 'The current webhook gets no more alerts, and its URL and token are deleted.']
-		said.textContent = ''
+		status.textContent = ''
 		if (effects.some(Boolean)) await confirm('Save', ...effects)
 		await save('/v1/cluster', now, edited)
 		const saved = await get('/v1/cluster')
 		for (const key of Object.keys(edited).concat('smtp_port', 'smtp_tls_mode')) now[key] = saved[key] // the defaults of these two follow other fields
 		password.value = ''
 		initial = values()
-		said.textContent = 'Saved.'
+		status.textContent = 'Saved.'
 	}, act('Send a test', async () => {
 		const answer = await ask('POST', '/v1/cluster/alerts/test', {}, {within: 60000})
-		replace(steps, answer.steps.map(s => h('li', s.ok ? h('b', 'Yes: ') : [h('span.state.down', 'No'), ': '], `${s.way}, ${s.step}`, s.description && ': ' + s.description)))
+		replace(steps, answer.steps.map(s => h('li', s.ok ? h('b', 'Passed: ') : [h('span.state.down', 'Failed'), ': '], `${s.way}, ${s.step}`, s.description && ': ' + s.description)))
 	})), steps]
 }

@@ -1,7 +1,7 @@
 // A new database in two steps: what it is for, then its name. Every field has a value that works, and the manager says what comes of them.
 
 import {ask} from '../api.js'
-import {databases, databaseBy, listen, machines, refresh} from '../data.js'
+import {databases, databaseBy, listen, liveEndpoints, machines, refresh} from '../data.js'
 import {copyable, field, form, h, named, replace, sentence, tell} from '../dom.js'
 import {memory as option, password as draw, size} from '../format.js'
 import {plain} from '../health.js'
@@ -11,15 +11,15 @@ import {adopt} from './adopt.js'
 import {everywhere} from './clusters.js'
 
 const kinds = {
-	last: ['Data that must last', 'Copies on three machines. Writes are refused when it is full.',
+	last: ['Primary data store', 'Replicated on three machines. At the memory limit, writes are rejected.',
 		{memory: '1 GB', replication: true, eviction: 'noeviction'}],
-	cache: ['A cache', 'Copies on three machines. When it is full, keys go that weren’t used for longest.',
+	cache: ['Cache', 'Replicated on three machines. At the memory limit, the least recently used keys are evicted.',
 		{memory: '1 GB', replication: true, eviction: 'allkeys-lru'}],
-	try: ['Trying something out', 'One copy, little memory.', {memory: '100 MB', replication: false, eviction: 'noeviction'}],
+	try: ['Development', 'Not replicated, with little memory.', {memory: '100 MB', replication: false, eviction: 'noeviction'}],
 }
 
 export default function ([part]) {
-	if (part === 'adopt') return {title: 'Take over a server', body: adopt()}
+	if (part === 'adopt') return {title: 'Adopt a server', body: adopt()}
 	if (part === 'everywhere') return {title: 'Create an Active-Active database', body: everywhere()}
 	const place = h('div.steps', {tabindex: -1})
 	let kind = machines.length > 2 ? 'last' : 'try', kept = null // what was typed, if somebody goes back
@@ -32,24 +32,26 @@ export default function ([part]) {
 
 	function first() {
 		step(head(1), h('form', {onsubmit: e => { e.preventDefault(); second() }},
-			h('fieldset.kinds', h('legend', 'What is it for?'),
+			h('fieldset.kinds', h('legend', 'Purpose'),
 				Object.entries(kinds).map(([key, [text, more]]) => h('label',
 					h('input', {type: 'radio', name: 'kind', value: key, checked: key === kind, onchange: () => { kind = key; kept = null }}),
 					h('span', h('b', text), h('span.help', more))))),
 			h('div.tools', h('button.first', 'Next'), h('a.button', {href: '#/databases'}, 'Cancel')),
-			h('p.help.foot', 'A server of Quorate that runs already ', h('a', {href: '#/create/adopt'}, 'can become a database'), '. Clusters in several places ', h('a', {href: '#/create/everywhere'}, 'can write one together'), '.')))
+			h('p.help.foot', 'You can also create a ', h('a', {href: '#/create/everywhere'}, 'Geo-Distributed (Active-Active) database'), ', or ', h('a', {href: '#/create/adopt'}, 'adopt a running Quorate server'), '.')))
 	}
 
 	function second() {
-		const set = kept ?? {...kinds[kind][2], name: '', port: '', protect: true}
+		const set = kept ?? {...kinds[kind][2], name: '', port: '', protect: false}
 		const name = h('input', {required: true, maxlength: 63, autocomplete: 'off', spellcheck: 'false', placeholder: free(), value: set.name}),
 			memory = h('input', {required: true, spellcheck: 'false', value: set.memory}),
 			port = h('input', {type: 'number', min: 1, max: 65535, placeholder: 'chosen by the cluster', value: set.port})
 		const replication = h('input', {type: 'checkbox', checked: set.replication}), cluster = h('input', {type: 'checkbox', checked: !!set.cluster}), protect = h('input', {type: 'checkbox', checked: set.protect})
-		const rows = {name: field('Name', name, 'Programs connect by address; the name is for people.'), memory_size: field('Memory limit', memory), port: field('Port', port)}
-		const ticks = h('label.tick', replication, h('span', h('b', 'Replication'), h('span.help', 'Copies on three machines: any one may die.'))), wrong = h('p.refused', {role: 'alert'}), command = h('div')
+		const rows = {name: field('Name', name, 'Letters, digits and hyphens.'), memory_size: field('Memory limit', memory), port: field('Port', port)}
+		const ticks = h('label.tick', replication, h('span', h('b', 'Replication'), h('span.help', 'Keeps the data on three machines, so that any one can fail.'))), wrong = h('p.refused', {role: 'alert'}), command = h('div')
+		const notices = h('ul.notices'), secret = draw()
 		const wanted = () => ({
 			name: name.value || free(), memory_size: size(memory.value), replication: replication.checked, eviction_policy: set.eviction, ...(cluster.checked && {oss_cluster: true}), ...(port.value && {port: +port.value}),
+			...(protect.checked && {authentication_redis_pass: secret}),
 		})
 
 		// check asks the manager what would come of it, with the number that is missing if it can't be.
@@ -57,17 +59,17 @@ export default function ([part]) {
 			const of = error && about(error)
 			for (const [key, row] of Object.entries(rows)) tell(row, of === key ? sentence(error) : '', answer?.effects.filter(e => e.field === key).map(e => plain(e.text)))
 			wrong.textContent = error && !rows[of] ? sentence(error) : ''
+			replace(notices, answer?.notices?.map(text => h('li', h('span.state.warn', text))))
 			replace(command, copyable(`quorate manager database create ${name.value || free()} --memory ${option(size(memory.value))}${replication.checked ? ' --replication' : ''}${cluster.checked ? ' --set oss_cluster=true' : ''}`
 				+ `${port.value ? ' --port ' + port.value : ''} --set eviction_policy=${set.eviction}${protect.checked ? ' --client-password' : ''}`))
 		})
 		const keep = () => { kept = {...set, name: name.value, memory: memory.value, port: port.value, replication: replication.checked, cluster: cluster.checked, protect: protect.checked} }
-		const el = form([rows.name, ticks, rows.memory_size, h('label.tick', protect, h('span', h('b', 'Password'), h('span.help', 'Without one everybody who reaches the port can use it.'))),
-			h('details', {open: !!port.value}, h('summary', 'Port, and as a command'), rows.port,
-				h('label.tick', cluster, h('span', h('b', 'Cluster API'), h('span.help', 'Clients that know Redis Cluster save a hop. That can’t be changed later.'))), command), wrong], 'Activate', async () => {
-			const secret = protect.checked ? draw() : ''
-			const made = await ask('POST', '/v1/bdbs', {...wanted(), ...(secret && {authentication_redis_pass: secret})})
+		const el = form([rows.name, ticks, rows.memory_size, h('label.tick', protect, h('span', h('b', 'Require a password'), h('span.help', 'Generates one for the default user.'))),
+			h('details', {open: !!port.value}, h('summary', 'Advanced options'), rows.port,
+				h('label.tick', cluster, h('span', h('b', 'OSS Cluster API'), h('span.help', 'Clients must support Redis Cluster, and connect directly to each shard. You cannot change this later.'))), command), notices, wrong], 'Activate', async () => {
+			const made = await ask('POST', '/v1/bdbs', wanted())
 			await refresh().catch(() => {})
-			done(made, secret)
+			done(made, !made.open_to_all && secret)
 		}, h('button', {type: 'button', onclick: () => { keep(); first() }}, 'Back'))
 		el.addEventListener('input', check)
 		step(head(2), el)
@@ -76,17 +78,16 @@ export default function ([part]) {
 	}
 
 	function done(made, secret) {
-		const db = databaseBy(made.uid) ?? {...made, host: made.endpoints[0].dns_name, port: made.endpoints[0].port, addresses: made.endpoints[0].addr}
-		const title = h('h1'), [address] = db.addresses.length ? db.addresses : [db.host]
+		const [{dns_name: host, port}] = made.endpoints, [endpoint = {host, port, text: `${host}:${port}`}] = liveEndpoints(made), title = h('h1')
 		const draw = () => {
 			const now = databaseBy(made.uid)
-			replace(title, named(made.name), now?.status === 'active' ? ' is served.' : now?.status === 'creation-failed' ? ` can’t be made: ${now.status_reason}` : ' is being made.')
+			replace(title, named(made.name), now?.status === 'active' ? ' is available.' : now?.status === 'creation-failed' ? ` could not be created: ${now.status_reason}` : ' is being created.')
 		}
 		draw()
 		step(title, h('dl.ready',
-			h('dt', 'Address'), h('dd', copyable(`${address}:${db.port}`)),
-			secret && [h('dt', 'Password'), h('dd', copyable(secret), h('p.help', 'Shown only now. A new one can be made at any time.'))],
-			h('dt', 'Try it'), h('dd', copyable(snippets({host: address, port: db.port, password: !!secret})['redis-cli'].replace(' \\\n ', '') + ' INFO'))),
+			h('dt', 'Endpoint'), h('dd', copyable(endpoint.text)),
+			secret && [h('dt', 'Password'), h('dd', copyable(secret), h('p.help', 'It is shown only once. You can replace it at any time.'))],
+			h('dt', 'Try it'), h('dd', copyable(snippets(made, endpoint)['redis-cli'].replace(' \\\n ', '') + ' INFO'))),
 		h('div.tools', h('a.button.first', {href: '#/database/' + made.uid}, 'Open ' + made.name), h('a.button', {href: '#/databases'}, 'All databases')))
 		listen(title, draw)
 	}

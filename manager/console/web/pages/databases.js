@@ -1,19 +1,18 @@
 // The first page: is everything well, what would fail next, what is busy. Machines are columns, so that one sees what hangs on each.
 
-import {databaseBy, databases, findings, listen, machines, may, summary} from '../data.js'
+import {databaseBy, databases, findings, listen, machines, may, silentSince, summary} from '../data.js'
 import {h, named, renew, replace} from '../dom.js'
 import {bytes, count, millis, percent, plural} from '../format.js'
 import {graph, spark} from '../graph.js'
-import {said, state, todo, trouble} from '../health.js'
+import {roles, said, state, todo, trouble} from '../health.js'
 import {recent, series} from '../stats.js'
 
 const rank = {down: 0, warn: 1, busy: 2}
-const says = {leads: 'leads', copy: 'copy', witness: 'witness', filling: 'gets its data', gone: 'out of reach'}
 const link = db => h('a', {href: '#/database/' + db.uid}, named(db.name))
 
 export default function () {
 	if (!databases.length) return {title: 'Databases', body: none()}
-	const answer = h('div.say', {'aria-live': 'polite'}), needs = h('ul.needs', {'aria-label': 'What needs somebody'})
+	const answer = h('div.say', {'aria-live': 'polite'}), needs = h('ul.needs', {'aria-label': 'Problems'})
 	const asked = {machine: null}
 	const draw = () => {
 		say(answer, asked.machine)
@@ -26,6 +25,7 @@ export default function () {
 
 // say answers whether all is well or, for a machine, what its loss would mean.
 function say(el, machine) {
+	if (silentSince) return void renew(el, h('h1', `${location.host} is not responding: the cluster’s status is unknown.`), h('p', 'Everything below is out of date.'))
 	if (!machine) {
 		const [first] = findings, alone = first && first.level !== 'info'
 		renew(el, h('h1', said(summary)), h('p', alone ? [others(), todo(first)] : single()))
@@ -33,27 +33,31 @@ function say(el, machine) {
 	}
 	const {name, stops, pauses} = machines.find(m => m.uid === machine) ?? {name: 'it', stops: [], pauses: []}, stop = stops.map(databaseBy).filter(Boolean)
 	renew(el,
-		h('h1', stop.length ? `Without ${name}, ${plural(stop.length, 'database')} would stop.` : `Without ${name}, everything goes on.`),
+		h('h1', stop.length ? `Without ${name}, ${plural(stop.length, 'database')} would be unavailable.` : `Without ${name}, all databases would stay available.`),
 		h('p',
 			stop.length > 0 && [stop.slice(0, 4).map((db, i) => [i > 0 && ', ', link(db)]), stop.length > 4 && ` and ${stop.length - 4} more`, '. '],
-			pauses.length > 0 && `${plural(pauses.length, 'database')} would pause for seconds, until another copy leads.`))
+			pauses.length > 0 && `${plural(pauses.length, 'database')} would pause briefly during a failover.`))
 }
 
 const others = () => {
 	const served = databases.filter(db => db.available).length
-	return served === databases.length ? (served > 1 && `All ${served} databases are served.`) : served > 0 && (served === 1 ? 'The other one is served.' : `The other ${served} are served.`)
+	return served === databases.length ? (served > 1 && `All ${served} databases are available.`) : served > 0 && (served === 1 ? 'One other database is available.' : `The other ${served} are available.`)
 }
 
 function single() {
 	const risky = new Set(machines.flatMap(m => m.stops))
 	const names = databases.filter(db => risky.has(db.uid))
-	if (!names.length) return machines.length > 1 && 'Any one machine may fail.'
-	return ['Any one machine may fail, but ', names.length > 3 ? plural(names.length, 'database') : names.map((db, i) => [i > 0 && (i === names.length - 1 ? ' and ' : ', '), link(db)]),
-		names.length > 1 ? ' have a single copy.' : ' has a single copy.']
+	if (!names.length) return machines.length > 1 && 'All databases tolerate the failure of any one machine.'
+	return ['Not tolerant of a machine failure: ', names.length > 3 ? plural(names.length, 'database') : names.map((db, i) => [i > 0 && (i === names.length - 1 ? ' and ' : ', '), link(db)]),
+		'.']
 }
 
-// attention lists what the first sentence doesn't say already.
-const attention = () => findings.map(f => !summary.startsWith(f.text) && h('li', state(f), h('p', said(f.text, f.bdb_uid), todo(f))))
+// attention lists what the headline does not say already. Many unavailable databases share one line.
+function attention() {
+	const down = findings.filter(f => f.type === 'not_served'), merged = down.length > 3
+	return [merged && h('li', state(down[0]), h('p', down.map(f => databaseBy(f.bdb_uid)).filter(Boolean).map((db, i) => [i > 0 && ', ', link(db)]))),
+		findings.map(f => !summary.startsWith(f.text) && !(merged && down.includes(f)) && h('li', state(f), h('p', said(f.text, f.bdb_uid), todo(f))))]
+}
 
 // load is the last day, for the whole cluster.
 function load() {
@@ -63,8 +67,8 @@ function load() {
 		if (Date.now() - drawn < 60000 || el.matches(':hover, :focus-within')) return
 		drawn = Date.now()
 		const {found} = await recent('cluster', ['total_req', 'avg_latency'])
-		replace(el, graph({title: 'Requests', unit: 'per second', height: 104, series: series(found, {all: 'total_req'})}),
-			graph({title: 'Latency', unit: 'ms, mean', digits: 2, height: 104, series: series(found, {all: 'avg_latency'}, 1e-3)}))
+		replace(el, graph({title: 'Ops/sec', unit: '', height: 104, series: series(found, {all: 'total_req'})}),
+			graph({title: 'Mean latency', unit: 'ms', digits: 2, height: 104, series: series(found, {all: 'avg_latency'}, 1e-3)}))
 	}
 	draw().catch(() => {})
 	listen(el, () => draw().catch(() => {}))
@@ -90,7 +94,7 @@ function map(asked, answer) {
 		const found = rows.filter(db => db.name.toLowerCase().includes(word) || String(db.port).startsWith(word))
 		renew(title, `${plural(databases.length, 'database')} on ${plural(machines.length, 'machine')}`)
 		heads()
-		renew(body, found.map(db => row(db, asked.machine, trends.get(db.uid))), !found.length && h('tr', h('td.quiet', {colspan: 99}, 'No database has this in its name.')))
+		renew(body, found.map(db => row(db, asked.machine, trends.get(db.uid))), !found.length && h('tr', h('td.quiet', {colspan: 99}, 'No database matches.')))
 	}
 
 	// heads has buttons, which stay as long as machines are the same.
@@ -98,8 +102,8 @@ function map(asked, answer) {
 		const now = machines.map(m => [m.uid, m.name, m.up, m.stops.length].join()).join(' ')
 		if (now !== columns) {
 			const focused = document.activeElement?.dataset.machine
-			replace(head, h('th.name', {scope: 'col'}, 'Name'), h('th.word', 'Would stop without'), machines.map(m => h('th.at', {scope: 'col'}, ask1(m))),
-				h('th.data', {scope: 'col'}, 'Data'), h('th.number.room', {scope: 'col'}, 'Room'), h('th.number.requests', {scope: 'col'}, 'Requests/s'),
+			replace(head, h('th.name', {scope: 'col'}, 'Name'), h('th.endpoint', {scope: 'col'}, 'Endpoint'), h('th.word', {scope: 'col'}, 'Status'), machines.map(m => h('th.at', {scope: 'col'}, ask1(m))),
+				h('th.data', {scope: 'col'}, 'Memory usage'), h('th.number.room', {scope: 'col'}, 'Data limit'), h('th.number.requests', {scope: 'col'}, 'Ops/sec'),
 				h('th.number.latency', {scope: 'col'}, 'Latency'), h('th.trend', {scope: 'col'}, lasts))
 			if (focused) head.querySelector(`[data-machine="${focused}"]`)?.focus()
 			columns = now
@@ -110,7 +114,7 @@ function map(asked, answer) {
 	function ask1(m) {
 		const weak = m.stops.some(uid => databaseBy(uid)?.replication) // a single copy by choice is no warning
 		return h('button.ask', {type: 'button', 'data-machine': m.uid, 'aria-pressed': 'false', disabled: !m.up && !m.serving, onclick: () => ask(m.uid)}, h('span', m.name), ' ',
-			m.up ? h('b', {class: !weak && 'fine'}, m.stops.length, h('span.hidden', ' would stop without it')) : h('b', 'down'))
+			m.up ? h('b', {class: !weak && 'fine'}, m.stops.length, h('span.hidden', m.stops.length === 1 ? ' database depends on it' : ' databases depend on it')) : h('b', 'down'))
 	}
 
 	listen(body, draw)
@@ -122,10 +126,10 @@ function map(asked, answer) {
 		draw()
 	}).catch(() => {})
 	return h('section', {onkeydown: e => e.key === 'Escape' && asked.machine && ask(asked.machine)},
-		h('div.head', title, h('p.hint', 'Press a machine to see what would stop without it.'),
+		h('div.head', title, h('p.hint', 'Below each machine is the number of databases that depend on it. Select it for details.'),
 			h('div.tools', filter, may('create_bdb') && h('a.button.first', {href: '#/create'}, 'Create database'))),
 		h('table.map' + (machines.length > 10 ? '.many-machines' : ''), h('thead', head), body),
-		h('p.legend', Object.entries(says).map(([kind, text]) => h('span', h('span.part.' + kind), ' ', text))))
+		h('p.legend', Object.entries(roles).map(([kind, text]) => h('span', h('span.part.' + kind), ' ', text))))
 }
 
 function row(db, asked, trend) {
@@ -133,15 +137,16 @@ function row(db, asked, trend) {
 	const first = Math.min(...at), last = Math.max(...at), lost = stops.includes(db.uid)
 	const says1 = lost ? {level: 'down', text: 'Would stop'} : pauses.includes(db.uid) ? {level: 'busy', text: 'Would pause'} : trouble(db)
 	return h('tr', {id: 'db' + db.uid, class: lost && 'lost'}, h('th.name', {scope: 'row'}, link(db)),
-		h('td.word', says1 && h('span.state.' + says1.level, says1.text)),
+		h('td.endpoint.mono', db.live[0]?.text ?? h('span.quiet', 'port ' + db.port)),
+		h('td.word', says1 ? h('span.state.' + says1.level, says1.text) : h('span.quiet', silentSince ? 'Unknown' : 'Available')),
 		machines.map(({uid, name}, i) => {
 			const kind = db.copies.get(uid)
 			return h('td', {class: ['at', first < last && i >= first && i <= last && 'run', i === first && 'from', i === last && 'to', uid === asked && 'asked',
 				!kind && 'none'].filter(Boolean).join(' ')},
-			kind && h('span.part.' + kind, {role: 'img', 'aria-label': `${name} ${says[kind]}`, title: `${name}: ${says[kind]}`}))
+			kind && h('span.part.' + kind, {role: 'img', 'aria-label': `${name} ${roles[kind]}`, title: `${name}: ${roles[kind]}`}))
 		}),
-		h('td.data', db.used == null ? h('span.quiet', 'not known') : db.room ? full(db.used / db.room, findings.some(f => f.type === 'full' && f.bdb_uid === db.uid)) : bytes(db.used)),
-		h('td.number.room', db.room ? bytes(db.room) : 'no limit'), h('td.number.requests', db.requests == null ? '–' : count(db.requests)),
+		h('td.data', db.used == null ? h('span.quiet', 'unknown') : db.room ? full(db.used / db.room, findings.some(f => f.type === 'full' && f.bdb_uid === db.uid)) : bytes(db.used)),
+		h('td.number.room', db.room ? bytes(db.room) : 'no limit'), h('td.number.requests', db.requests == null || !db.available ? '–' : count(db.requests)),
 		h('td.number.latency', db.latency ? millis(db.latency) : '–'), h('td.trend', trend && spark(trend)))
 }
 
@@ -150,7 +155,7 @@ export const full = (part, warn = part > .9) => h('span.full' + (warn ? '.warn' 
 
 // none is there until somebody has made one, here or elsewhere.
 function none() {
-	const el = h('div.empty', h('h1', 'No database yet.'), h('p', 'A database has an address, a memory limit and a password of its own. It takes two steps.'),
+	const el = h('div.empty', h('h1', 'No database yet.'), h('p', 'Each database has its own endpoint, memory limit and password.'),
 		may('create_bdb') && h('a.button.first', {href: '#/create'}, 'Create database'))
 	listen(el, () => {
 		if (!databases.length) return

@@ -12,13 +12,13 @@ export async function groups(by) {
 	async function draw() {
 		const all = (await get('/v1/ldap_mappings')).filter(m => m[by]), name = h('input', {required: true, autocomplete: 'off'})
 		const group = h('input', {required: true, spellcheck: 'false', placeholder: by === 'dn' ? 'cn=support,ou=groups,dc=example,dc=com' : 'support'}), role = select(roles.map(r => [r.uid, r.name]), roles.find(r => r.management === 'db_viewer')?.uid) // not the first one, who may do everything
-		replace(place, h('h2', 'Groups and their roles'),
+		replace(place, h('h2', 'Group mappings'),
 			table(['Name', 'Group', 'Roles', ''], all.map(m => [named(m.name), h('code', m[by]), m.role_uids.map(uid => roles.find(r => r.uid === uid)?.name ?? uid).join(', '),
 				able && act('Remove', async () => {
 					await confirmed('Remove', '/v1/ldap_mappings/' + m.uid, now => [['Members of ', named(now.dn || now.group), ' lose the roles of the mapping ', named(now.name), '.']])
 					await draw()
-				}, {kind: '.small'})]), 'None yet: nobody from there has a role.'),
-			able && [h('h3', 'Add a group'), form([field('Name', name), field('Group', group), field('Role', role)], 'Add', async () => {
+				}, {kind: '.small'})]), 'There are no mappings, so no external user has a role.'),
+			able && [h('h3', 'Add a mapping'), form([field('Name', name), field(by === 'dn' ? 'Group DN' : 'Group', group), field('Role', role)], 'Add', async () => {
 				await ask('POST', '/v1/ldap_mappings', {name: name.value, [by]: group.value, role_uids: [+role.value]})
 				await draw()
 			})])

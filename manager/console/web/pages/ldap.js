@@ -12,7 +12,7 @@ export async function ldap() {
 	const now = await get('/v1/cluster/ldap'), query = now.user_dn_query ?? {}, inGroups = now.dn_group_query ?? {}
 	const text = (value, props = {}) => h('input', {value: value ?? '', spellcheck: 'false', autocomplete: 'off', ...props}), box = checked => h('input', {type: 'checkbox', checked})
 	const uris = text(now.uris?.join(' '), {placeholder: 'ldaps://ldap.example.com', required: true}), starttls = box(!!now.starttls), ca = h('textarea.mono', {rows: 2, spellcheck: 'false', value: now.ca_cert ?? ''}),
-		dn = text(now.bind_dn), pass = text('', {type: 'password', placeholder: now.bind_pass ? 'not changed' : '', autocomplete: 'new-password'})
+		dn = text(now.bind_dn), pass = text('', {type: 'password', placeholder: now.bind_pass ? 'unchanged' : '', autocomplete: 'new-password'})
 	const base = text(query.base ?? now.user_dn_template, {placeholder: 'ou=people,dc=example,dc=com', required: true}), filter = text(query.filter ?? (now.user_dn_template ? '' : '(uid=%u)'), {class: 'mono'})
 	const inGroup = text(now.dn_group_attr ?? inGroups.filter ?? 'memberOf', {class: 'mono'}), groupBase = text(inGroups.base, {placeholder: 'ou=groups,dc=example,dc=com'})
 	const here = box(now.control_plane ?? true), data = box(now.data_plane ?? true), able = may('config_ldap')
@@ -37,22 +37,22 @@ export async function ldap() {
 	const again = () => '#/access/ldap' + (location.hash.endsWith('ldap') ? '/' : '')
 	return [h('div.beside.form',
 		form([
-			field('Server', uris, 'Several with spaces between them.'), h('label.tick', starttls, h('span', h('b', 'STARTTLS'), h('span.help', 'Encrypts what begins with ldap://.'))), field('Its authority', ca, 'In PEM. Empty: what this machine trusts.'),
-			field('Service account', dn, 'It searches for people.'), field('Its password', pass),
-			field('People are below', base, 'Or a pattern such as cn=%u,ou=people,dc=example, without the next field.'), field('They are found by', filter, '%u is the name that somebody logs in with.'),
-			field('Groups are in', inGroup, 'An attribute of people, or a filter such as (uniqueMember=%D).'), field('Groups are below', groupBase, 'Only for a filter.'),
-			h('label.tick', here, h('span', h('b', 'People log in to this console'))), h('label.tick', data, h('span', h('b', 'People log in to databases')))],
+			field('Server URLs', uris, 'Protocol (ldap or ldaps), host and port. Separate several with spaces.'), h('label.tick', starttls, h('span', h('b', 'STARTTLS'), h('span.help', 'Encrypts ldap:// connections.'))), field('CA certificate', ca, 'In PEM. If empty, the system’s CAs are trusted.'),
+			field('Bind DN', dn, 'The service account that searches for users.'), field('Bind password', pass),
+			h('h3.intro', 'Authentication query'), field('User base DN', base, 'Or a template such as cn=%u,ou=people,dc=example, with an empty filter.'), field('User filter', filter, '%u stands for the login name.'),
+			h('h3.intro', 'Authorization query'), field('Group attribute or filter', inGroup, 'An attribute of the user, or a filter such as (uniqueMember=%D).'), field('Group base DN', groupBase, 'Needed only with a filter.'),
+			h('label.tick', here, h('span', h('b', 'Console and API logins (control plane)'))), h('label.tick', data, h('span', h('b', 'Database logins (data plane)')))],
 		'Save', submit, now.uris && able && act('Turn off', turnOff)),
 		h('aside.connect', tester(!!now.uris))), await groups('dn')]
 }
 
 /** passed are the steps of a test, as far as it got. */
-export const passed = steps => steps.map(s => h('li', s.skipped ? h('span.quiet', 'Left out: ') : s.ok ? h('b', 'Yes: ') : [h('span.state.down', 'No'), ': '], s.step, s.text && [': ', named(s.text)]))
+export const passed = steps => steps.map(s => h('li', s.skipped ? h('span.quiet', 'Skipped: ') : s.ok ? h('b', 'Passed: ') : [h('span.state.down', 'Failed'), ': '], s.step, s.text && [': ', named(s.text)]))
 
 function tester(on) {
 	const name = h('input', {spellcheck: 'false', required: true, autocomplete: 'off'}), password = h('input', {type: 'password', autocomplete: 'off'}), steps = h('ol.todo', {'aria-live': 'polite'})
-	if (!on) return [h('h2', 'Test a name'), h('p.quiet', 'When it is saved, you can see here how far a name gets.')]
-	return [h('h2', 'Test a name'), form([field('Name', name), field('Password', password, 'Without one it only says what somebody may do.')], 'Test', async () => {
+	if (!on) return [h('h2', 'Test a login'), h('p.quiet', 'Save the settings first.')]
+	return [h('h2', 'Test a login'), form([field('Name', name), field('Password', password, 'Without it, only the user’s groups and roles are checked.')], 'Test', async () => {
 		const answer = await ask('POST', '/v1/cluster/ldap/test', {username: name.value, password: password.value})
 		replace(steps, passed(answer.steps))
 	}), steps]

@@ -1,87 +1,104 @@
 // Machines: what they have to do, what is free, and how one leaves without harm.
 
-import {ask} from '../api.js'
-import {databaseBy, databases, findings, listen, machineBy, machines, may, me, refresh} from '../data.js'
-import {act, copyable, h, named, renew, table} from '../dom.js'
+import {ask, get} from '../api.js'
+import {databaseBy, databases, findings, listen, machineBy, machines, may, me, refresh, silentSince} from '../data.js'
+import {act, copyable, facts, field, form, h, named, renew, replace, table} from '../dom.js'
 import {bytes, GB, list, plural, span} from '../format.js'
 import {graph} from '../graph.js'
-import {said, state, todo} from '../health.js'
+import {roles, said, state, todo} from '../health.js'
 import {history, series} from '../stats.js'
 import {confirm} from '../writes.js'
-import {figures, tabs} from './database.js'
 import {full} from './databases.js'
+import {charts} from './metrics.js'
 
 export default function ([uid]) {
-	if (uid && !machineBy(uid)) return {title: 'Not found', body: h('div.empty', h('h1', 'There is no such machine.'), h('p', 'It may have left the cluster.'), h('a.button', {href: '#/machines'}, 'All machines'))}
+	if (uid && !machineBy(uid)) return {title: 'Not found', body: h('div.empty', h('h1', 'This machine does not exist.'), h('p', 'It may have left the cluster.'), h('a.button', {href: '#/machines'}, 'All machines'))}
 	return uid ? one(+uid) : all()
 }
 
 function all() {
-	const head = h('div'), rows = h('div.machines')
+	const head = h('div'), rows = h('div.machines'), join = h('div')
 	const draw = () => {
 		const up = machines.filter(m => m.up), down = machines.filter(m => !m.up), free = up.map(m => m.free)
-		renew(head, h('h1', down.length ? `${list(down.map(m => m.name))} ${down.length > 1 ? 'are' : 'is'} down. ${plural(up.length, 'other')} ${up.length === 1 ? 'is' : 'are'} up.`
+		renew(head, h('h1', silentSince ? 'The status of the machines is unknown.' : down.length ? `${list(down.map(m => m.name))} ${down.length > 1 ? 'are' : 'is'} down. ${plural(up.length, 'other')} ${up.length === 1 ? 'is' : 'are'} up.`
 			: machines.length === 1 ? 'The machine is up.' : `All ${machines.length} machines are up.`),
-		h('p.quiet', `${bytes(free.reduce((a, b) => a + b, 0))} of memory are free, at most ${bytes(Math.max(0, ...free))} on one machine.`))
-		renew(rows, table(['Machine', 'State', 'Address', 'Zone', 'Memory promised', '#Free', '#Processors', '#Leads', '#Copies'], machines.map(m => {
-			const on = databases.filter(db => db.copies.has(m.uid)), leads = on.filter(db => db.copies.get(m.uid) === 'leads').length
+		h('p.quiet', `${bytes(free.reduce((a, b) => a + b, 0))} of memory is available for databases, at most ${bytes(Math.max(0, ...free))} on one machine.`))
+		renew(rows, table(['Machine', 'Status', 'IP address', 'Zone', 'Reserved memory', '#Unreserved', '#Cores', '#Primaries', '#Replicas'], machines.map(m => {
+			const on = shardsOn(m.uid), leads = on.filter(s => s.role === 'master').length
 			return [h('a', {href: '#/machines/' + m.uid}, named(m.name)), condition(m), h('span.mono', m.addr), m.zone ? named(m.zone) : '–', full(1 - m.free / m.total),
 				bytes(m.free), m.cores, leads, on.length - leads]
 		})))
+		const command = `quorate manager join ${up[0]?.addr ?? 'ADDRESS'} --user ${me.email || me.name} --askpass`
+		if (!join.textContent.startsWith(command)) replace(join, copyable(command))
 	}
 	draw()
 	listen(head, draw)
-	return {title: 'Machines', body: [head, tabs([['Machines', '#/machines', true], ['Cluster', '#/cluster']], 'Machines'), rows,
-		may('update_cluster') && h('section', h('h2', 'Add a machine'), h('p.quiet', 'Install Quorate there, start its manager, and open https://ADDRESS:8443 there, or type this on it:'),
-			copyable(`quorate manager join ${machines[0].addr} --user ${me.email || me.name} --askpass`)),
-		figures('All machines', interval => lines('cluster', null, interval)),
+	return {title: 'Machines', body: [head, h('section', h('h2', 'Machines (nodes)'), rows),
+		may('update_cluster') && h('section', h('h2', 'Add a machine'), h('p.quiet', 'Install Quorate on it and start its manager. Then open its console on port 8443, or run this command on it:'), join),
 	]}
 }
 
+const shardsOn = uid => databases.flatMap(db => db.parts).filter(s => +s.node_uid === uid)
+
 function condition(m) {
+	if (silentSince) return h('span.quiet', 'Unknown')
 	if (!m.up) return h('span.state.' + (m.serving ? 'warn' : 'down'), m.serving ? 'Manager down' : 'Down', m.away > 0 && ' for ' + span(m.away))
-	if (m.problems.length) return h('span.state.warn', 'A server is down')
-	if (m.leaving) return h('span.state.busy', 'Leaving')
+	if (m.problems.length) return h('span.state.warn', 'Server down')
+	if (m.leaving) return h('span.state.busy', 'Being removed')
 	if (m.maintenance) return h('span.state.note', 'Maintenance')
-	return m.syncing ? h('span.state.busy', 'Gets data') : h('span.quiet', 'Up')
+	return m.syncing ? h('span.state.busy', 'Syncing') : h('span.quiet', 'Up')
 }
 
-async function lines(kind, uid, interval) {
-	const s = await history(kind, uid, interval, ['cpu_user', 'cpu_system', 'free_memory', 'ingress_bytes', 'egress_bytes', 'total_req', 'conns', 'persistent_storage_free'])
+/** machineCharts returns the charts of a machine or the cluster. @param {'nodes'|'cluster'} kind @param {?number} uid @param {string} interval */
+export async function machineCharts(kind, uid, interval) {
+	const s = await history(kind, uid, interval, ['cpu_user', 'cpu_system', 'free_memory', 'ingress_bytes', 'egress_bytes', 'total_req', 'conns', 'persistent_storage_avail'])
 	const one = (field, scale) => series(s, {all: field}, scale)
 	return [
-		graph({title: 'Requests', unit: 'per second', series: one('total_req')}),
-		graph({title: 'Processors', unit: '%', most: 100, series: one(s => 100 * (s.cpu_user + s.cpu_system))}),
-		graph({title: 'Memory free', unit: 'GB', digits: 1, series: one('free_memory', 1 / GB)}),
-		graph({title: 'Network', unit: 'MB per second', digits: 1, series: series(s, {in: 'ingress_bytes', out: 'egress_bytes'}, 1e-6)}),
-		graph({title: 'Connections', unit: 'open', series: one('conns')}),
-		graph({title: 'Disk free', unit: 'GB', digits: 1, series: one('persistent_storage_free', 1 / GB)}),
+		graph({title: 'Ops/sec', unit: '', series: one('total_req')}),
+		graph({title: 'CPU usage', unit: '%', most: 100, series: one(s => 100 * (s.cpu_user + s.cpu_system))}),
+		graph({title: 'Free RAM', unit: 'GB of the host’s memory', digits: 1, series: one('free_memory', 1 / GB)}),
+		graph({title: 'Network traffic', unit: 'KB per second', series: series(s, {in: 'ingress_bytes', out: 'egress_bytes'}, 1 / 1024)}),
+		graph({title: 'Connections', unit: '', series: one('conns')}),
+		graph({title: 'Free disk space', unit: 'GB', digits: 1, series: one('persistent_storage_avail', 1 / GB)}),
 	]
 }
 
 function one(uid) {
 	const head = h('div'), on = h('section'), leave = h('section.remove'), title = machineBy(uid).name
-	let was = ''
+	let was = '', details = {}
 	const draw = () => {
 		const m = machineBy(uid)
 		if (!m) return renew(head, h('h1', `${title} has left the cluster.`))
 		renew(head, h('div.head.title', h('h1', named(m.name)), condition(m)),
-			h('p.quiet', [m.addr, m.zone && 'zone ' + m.zone, bytes(m.memory), plural(m.cores, 'processor'), m.version && 'Quorate ' + m.version, m.manages && 'manages the cluster'].filter(Boolean).join(', ')),
+			facts({'Node ID': uid, 'Host name': m.host, 'IP address': m.addr, 'External addresses': details.external_addr?.join(', '), 'Zone (rack ID)': m.zone || 'None',
+				'Operating system': details.os_version, Architecture: details.os_version && details.architecture, Cores: m.cores, 'RAM for databases': bytes(m.memory), Shards: shardsOn(uid).length,
+				Version: m.version, 'Manager uptime': m.up && details.uptime && span(details.uptime * 1000), 'Manager role': m.up && (m.manages ? 'Leader' : 'Follower')}),
 			h('ul.needs', findings.filter(f => f.node_uid === uid).map(f => h('li', state(f), h('p', said(f.text), todo(f))))),
 			!m.up && h('section', h('h2', 'What to do'),
-				h('ol.todo', h('li', 'Start it. Its databases go on by themselves, with all acknowledged writes.'),
-					h('li', 'If only the manager has ended: ', h('code', 'systemctl start quorate-manager')),
-					h('li', 'If it is gone for good, remove it below. Databases whose only copy is there have to be deleted first.'))))
+				h('ol.todo', h('li', 'Start the machine. Its databases resume automatically, with all acknowledged writes.'),
+					h('li', 'If only the manager has stopped, run ', h('code', 'systemctl start quorate-manager')),
+					h('li', 'If the machine is permanently lost, delete the databases whose only replica it holds, and remove it below.'))))
 		const here = databases.filter(db => db.copies.has(uid))
-		renew(on, h('h2', `${plural(here.length, 'database')} on it`), h('ul.many',
-			here.map(db => h('li', h('span.part.' + db.copies.get(uid), {role: 'img', 'aria-label': db.copies.get(uid)}), ' ', h('a', {href: '#/database/' + db.uid}, named(db.name))))))
+		renew(on, h('h2', `${plural(here.length, 'database')} on this machine`), h('ul.many',
+			here.map(db => h('li', h('span.part.' + db.copies.get(uid), {role: 'img', 'aria-label': roles[db.copies.get(uid)], title: roles[db.copies.get(uid)]}), ' ', h('a', {href: '#/database/' + db.uid}, named(db.name))))))
 		const now = [m.up, m.maintenance, m.leaving, m.stops].join()
 		if (may('start_node_action') && now !== was) leave.replaceChildren(...buttons(m))
 		was = now
 	}
 	draw()
 	listen(head, draw)
-	return {title, body: [head, on, figures('Figures', interval => lines('nodes', uid, interval)), may('start_node_action') && leave]}
+	get('/v1/nodes/' + uid).then(found => { details = found; draw() }).catch(() => {})
+	return {title, body: [head, on, charts('Metrics', interval => machineCharts('nodes', uid, interval)), may('update_node') && zone(machineBy(uid)), may('start_node_action') && leave]}
+}
+
+function zone(m) {
+	const input = h('input', {value: m.zone, maxlength: 64, spellcheck: 'false', autocomplete: 'off'}), result = h('div', {role: 'status'})
+	return h('section', h('h2', 'Zone'), form([field('Zone (rack ID)', input, 'Replicas are placed in different zones where possible.'), result], 'Change zone', async () => {
+		if (databases.some(db => db.rack_aware)) await confirm('Change zone', 'If replicas of a rack-aware database then share a zone, one of them moves, and its clients must reconnect.')
+		const {notices} = await ask('PUT', '/v1/nodes/' + m.uid, {rack_id: input.value.trim()})
+		replace(result, ['The zone is saved.', ...notices].map(text => h('p.help', text)))
+		await refresh()
+	}))
 }
 
 // buttons are how a machine leaves for a while, or for good.
@@ -94,11 +111,11 @@ function buttons(m) {
 	const only = databases.filter(db => db.copies.has(m.uid) && db.copies.size === 1)
 	const box = h('input', {type: 'checkbox', onchange: () => { removing.firstChild.disabled = !box.checked }}), removing = act('Remove from cluster', run('remove'), {disabled: true})
 	return [h('h2', m.up ? 'Maintenance' : 'Remove'),
-		m.up && h('p', m.maintenance ? 'Databases have left the machine, or are about to. New ones stay away until you end it.'
-			: 'Databases leave the machine, and new ones stay away, until you end it. ' + (stop.length ? `Until ${list(stop.map(db => db.name))} has left, don’t switch it off.` : 'Clients only have to connect again.')),
+		m.up && h('p', m.maintenance ? 'The machine is in maintenance mode. Its databases move to other machines, and it gets no new ones.'
+			: 'In maintenance mode, the machine’s databases move to other machines, and it gets no new ones. ' + (stop.length ? `Keep it running until these have moved: ${list(stop.map(db => db.name))}.` : 'Clients must reconnect.')),
 		m.up && h('div.tools', m.maintenance ? act('End maintenance', run('maintenance_off')) : act('Begin maintenance', run('maintenance_on'))),
-		h('h3', 'For good'),
-		h('p', m.up ? 'Its databases move to other machines first. Then it leaves the cluster, and deletes what it has.' : 'The machine leaves the cluster for good. If it comes back it deletes what it has.',
-			!m.up && only.length > 0 && ` ${list(only.map(db => db.name))} ${only.length > 1 ? 'have their' : 'has its'} only copy here.`),
-		m.leaving ? h('p.quiet', 'It is leaving.') : [h('label.tick.plain-tick', box, h('span', 'Remove ', named(m.name))), h('div.tools', removing)]].flat().filter(Boolean)
+		h('h3', 'Remove permanently'),
+		h('p', m.up ? 'Its databases move to other machines first. Then it leaves the cluster, and deletes its data.' : 'The machine leaves the cluster permanently. If it returns, it deletes its data.',
+			!m.up && only.length > 0 && ` ${list(only.map(db => db.name))} ${only.length > 1 ? 'have their' : 'has its'} only replica here.`),
+		m.leaving ? h('p.quiet', 'The machine is being removed.') : [h('label.tick.plain-tick', box, h('span', 'Remove ', named(m.name))), h('div.tools', removing)]].flat().filter(Boolean)
 }

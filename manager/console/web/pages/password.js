@@ -21,16 +21,16 @@ async function choose(db, action, method, effect) {
 	}, how => ask(method, pathOf(db) + '/passwords', {password: input.value || generated}, how))
 	db.open_to_all = false
 	await refresh().catch(() => {})
-	return input.value ? h('p.help', 'The password is saved.') : [copyable(generated), h('p.help', 'Shown only now.')]
+	return input.value ? h('p.help', 'The password is saved.') : [copyable(generated), h('p.help', 'It is shown only once.')]
 }
 
 /** offer returns the button that sets the first password or adds a second. It passes the result to show. */
 export function offer(db, show) {
 	if (!may('update_bdb', db.uid)) return null
 	return db.open_to_all
-		? act('Set one', async () => show(await choose(db, 'Set password', 'PUT', 'All clients of the default user are disconnected, and get NOAUTH until they send the password.')), {kind: '.small'})
-		: act('Add a new one', async () => show([await choose(db, 'Add password', 'POST', 'Clients can then use either password.'),
-			h('p.help', 'Former ones go on working, until you end them in the settings.')]), {kind: '.small'})
+		? act('Set password', async () => show(await choose(db, 'Set password', 'PUT', 'All clients of the default user are disconnected, and get NOAUTH until they send the password.')), {kind: '.small'})
+		: act('Add password', async () => show([await choose(db, 'Add password', 'POST', 'Clients can then use either password.'),
+			h('p.help', 'The old password stays valid until you revoke it under Configuration.')]), {kind: '.small'})
 }
 
 /** passwords is the section of the settings page. */
@@ -45,19 +45,19 @@ export function passwords(shown) {
 		show('The password is removed.')
 	}
 	const end = async () => {
-		await confirmed('End password', pathOf(db), () => ['Clients that still use this password cannot connect again. Open connections continue.'],
+		await confirmed('Revoke password', pathOf(db), () => ['Clients that still use this password cannot connect again. Open connections continue.'],
 			how => ask('DELETE', pathOf(db) + '/passwords', {password: old.value}, how)).catch(error => {
 			throw error.code === 'cannot_delete_last_password' ? new Error('this is the only password: use Replace password or Remove password') : error
 		})
 		old.value = ''
-		show('It isn’t valid any more.')
+		show('The password is revoked.')
 	}
-	const draw = () => replace(tools, db.open_to_all ? h('p', 'There is none: anyone who reaches the port can use the database. ', offer(db, show)) : [
-		h('p.quiet', 'To rotate it without downtime, add a new one, update your clients, and end the old one. If the old one is lost, replace it.'),
+	const draw = () => replace(tools, db.open_to_all ? h('p', db.mutual ? 'There is no password. Clients authenticate with a certificate. ' : 'There is no password, so anyone who reaches the port can use the database. ', offer(db, show)) : [
+		h('p.quiet', 'To rotate it without downtime, add a new one, update your clients, and revoke the old one. If the old one is lost, replace it.'),
 		h('div.tools', offer(db, show),
 			act('Replace password', async () => show(await choose(db, 'Replace password', 'PUT', 'All current passwords stop working. Open connections continue, but new ones need the new password.')), {kind: '.small'}),
 			act('Remove password', remove, {kind: '.small'})),
-		form([field('Old password', old)], 'End it', end)])
+		form([field('Old password', old)], 'Revoke password', end)])
 	listen(tools, () => {
 		const open = databaseBy(db.uid)?.open_to_all
 		if (open === undefined || open === db.open_to_all || tools.querySelector('button:disabled')) return
@@ -65,5 +65,5 @@ export function passwords(shown) {
 		draw()
 	})
 	draw()
-	return h('section', h('h2', 'Password'), tools, result)
+	return h('section', h('h2', 'Password of the default user'), tools, result)
 }

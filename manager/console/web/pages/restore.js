@@ -12,8 +12,8 @@ import {meant, when} from './backups.js'
  * @param {() => object} what which backup, or which time, as the API has it
  */
 export function restore(db, title, what, ...before) {
-	const into = select([['new', 'a new database beside this one'], ['old', 'this one, which loses what it has']], 'new'), name = h('input', {placeholder: db.name + '-restored', maxlength: 63, autocomplete: 'off', spellcheck: 'false'})
-	const called = field('Its name', name), sure = meant(db, () => button), el = form([before, field('Into', into), called, sure], '', async () => {
+	const into = select([['new', 'A new database'], ['old', 'This database, replacing its data']], 'new'), name = h('input', {placeholder: db.name + '-restored', maxlength: 63, autocomplete: 'off', spellcheck: 'false'})
+	const called = field('New database name', name), sure = meant(db, () => button), el = form([before, field('Restore into', into), called, sure], '', async () => {
 		const old = into.value === 'old', made = await ask('POST', `/v1/bdbs/${db.uid}/actions/restore`, {...what(), ...(old ? {replace: true} : {name: name.value})})
 		await refresh().catch(() => {})
 		return old ? '#/log/actions' : '#/database/' + made.uid
@@ -23,7 +23,7 @@ export function restore(db, title, what, ...before) {
 		called.hidden = old
 		sure.hidden = !old
 		button.className = old ? 'danger' : 'first'
-		button.textContent = old ? 'Delete its data and restore' : 'Make the database'
+		button.textContent = old ? 'Delete its data and restore' : 'Restore as a new database'
 		button.disabled = old && sure.querySelector('input').value !== db.name
 	}
 	into.addEventListener('input', draw)
@@ -38,8 +38,8 @@ const read = text => Date.parse(text + (zone.utc ? 'Z' : '')) / 1000
 /** moment has somebody pick a second of an archive. What has happened stands at the line: mostly the second before that is wanted. */
 export function moment(db, {status, from, to, problem}) {
 	const first = Date.parse(from) / 1000, last = Date.parse(to) / 1000
-	if (last <= first) return h('section', h('h2', 'Any second'), h('p.quiet', problem ? ['The log archive cannot be restored at present: ', problem] : 'The archive has just begun.'))
-	const at = h('input', {type: 'datetime-local', step: 1, min: typed(first), max: typed(last), value: typed(last), required: true}), line = h('input', {type: 'range', min: first, max: last, value: last, 'aria-label': 'Moment'})
+	if (last <= first) return h('section', h('h2', 'Point-in-time restore'), h('p.quiet', problem ? ['The log archive cannot be restored at present: ', problem] : 'The log archive has no restore points yet.'))
+	const at = h('input', {type: 'datetime-local', step: 1, min: typed(first), max: typed(last), value: typed(last), required: true}), line = h('input', {type: 'range', min: first, max: last, value: last, 'aria-label': 'Time line'})
 	const marks = h('div.marks', {'aria-hidden': 'true'}), events = h('ol.line.exact')
 	const pick = s => { line.value = s; at.value = typed(s) }
 	line.addEventListener('input', () => { at.value = typed(+line.value) })
@@ -47,9 +47,9 @@ export function moment(db, {status, from, to, problem}) {
 	get('/v1/logs?order=desc&limit=1000').then(all => {
 		const own = all.map(e => ({...e, at: Math.floor(Date.parse(e.time) / 1000)})).filter(e => e.bdb_uid === db.uid && e.at > first && e.at <= last)
 		replace(marks, own.map(e => h('i', {style: {'--at': (e.at - first) / (last - first)}})))
-		replace(events, own.slice(0, 8).map(e => h('li', h('time', {datetime: e.time}, second(e.at * 1000)), h('span', said(textOf(e))), h('button.small', {type: 'button', onclick: () => pick(e.at - 1)}, 'The second before'))))
+		replace(events, own.slice(0, 8).map(e => h('li', h('time', {datetime: e.time}, second(e.at * 1000)), h('span', said(textOf(e))), h('button.small', {type: 'button', onclick: () => pick(e.at - 1)}, 'One second earlier'))))
 	}).catch(() => {}) // who may not see the log picks by time
-	return restore(db, 'Any second', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' The log archive is not confirmed to be restorable: ', named(problem)], status === 'unchecked' && ' These servers do not check their archive.'), h('div.moment', marks, line), events, field('As it was at', at))
+	return restore(db, 'Point-in-time restore', () => ({time: new Date(read(at.value) * 1000).toISOString()}), h('p.quiet', `From ${when(from)} to ${when(to)}.`, problem && [' The log archive is not confirmed to be restorable: ', named(problem)], status === 'unchecked' && ' These servers do not check their archive.'), h('div.moment', marks, line), events, field('Point in time', at))
 }
 
 /** fromLocation lists any backup location, such as that of a deleted database, and imports from it. */

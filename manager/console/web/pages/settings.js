@@ -2,65 +2,57 @@
 // as a command.
 
 import {ask, get} from '../api.js'
-import {databaseBy, listen, may, refresh} from '../data.js'
-import {act, announce, copyable, field, h, named, replace, select, sentence, tell} from '../dom.js'
-import {count, memory, size, typed} from '../format.js'
+import {databaseBy, listen, may, refresh, silentSince} from '../data.js'
+import {act, announce, copyable, facts, field, h, named, replace, sentence, tell} from '../dom.js'
+import {count} from '../format.js'
 import {plain} from '../health.js'
 import {about, trying} from '../trying.js'
 import {confirm, save as saveEdited} from '../writes.js'
+import {groups} from './fields.js'
 import {passwords} from './password.js'
 
-const yes = v => v === 'true', pem = value => h('textarea.mono', {rows: 2, spellcheck: 'false', value})
-
-// Each field has its name in the API, what it is there, and its option on the command line where that has one.
-const fields = [
-	{name: 'name', label: 'Name', make: db => h('input', {value: db.name, maxlength: 63, spellcheck: 'false', required: true})},
-	{name: 'memory_size', label: 'Memory limit', make: db => h('input', {value: typed(db.memory_size), spellcheck: 'false'}), send: size,
-		option: v => '--memory ' + memory(size(v)), help: 'With copies half of it is for data. 0: no limit.'},
-	{name: 'replication', label: 'Copies', make: db => select([[true, 'on three machines'], [false, 'on one machine']], db.replication), send: yes,
-		option: v => '--replication=' + v, help: 'With three, any one machine may die.'},
-	{name: 'shards_count', label: 'Shards', make: db => select([...new Set([1, 2, 3, 4, 6, 8, 12, 16, db.shards_count])].sort((a, b) => a - b).map(n => [n, n]), db.shards_count), send: Number,
-		option: v => '--shards ' + v, help: 'More shards let more processors and disks work.'},
-	{name: 'data_persistence', label: 'Writes are kept', make: db => select([['aof', 'on disk'], ['snapshot', 'on disk, with a file for redis-server'], ['disabled', 'only in memory']], db.data_persistence), option: v => '--persistence ' + v},
-	{name: 'aof_policy', label: 'A write is on disk', make: db => select([['appendfsync-always', 'before it is acknowledged'], ['appendfsync-every-sec', 'within a second']], db.aof_policy)},
-	{name: 'eviction_policy', label: 'When it is full', make: db => select([['noeviction', 'refuse writes'], ['allkeys-lru', 'drop keys not used for longest'], ['allkeys-lfu', 'drop keys used least'],
-		['allkeys-random', 'drop any keys'], ['volatile-lru', 'drop expiring keys not used for longest'], ['volatile-lfu', 'drop expiring keys used least'], ['volatile-ttl', 'drop keys that expire soonest'],
-		['volatile-random', 'drop any expiring keys']], db.eviction_policy), option: v => '--eviction ' + v},
-	{name: 'tls_mode', label: 'TLS', make: db => select([['enabled', 'clients have to use it'], ['disabled', 'off']], db.tls_mode)},
-	{name: 'default_user', label: 'Clients without a name', make: db => select([[true, 'connect with the password'], [false, 'can’t connect']], db.default_user), send: yes},
-	{name: 'max_connections', label: 'Connections at most', make: db => h('input', {type: 'number', min: 0, value: db.max_connections}), send: Number, help: 'To each of its machines. 0: the server’s own limit.'},
-	{name: 'shards_placement', label: 'Writes are executed', make: db => select([['sparse', 'by all its machines'], ['dense', 'by one machine']], db.shards_placement), option: v => '--placement ' + v},
-	{name: 'witness', label: 'The third copy', make: db => select([[true, 'is on disk only: a witness'], [false, 'is in memory, too']], db.witness), send: yes,
-		help: 'As safe, with a third less memory. With several shards all three are in memory.'},
-	{name: 'rack_aware', label: 'Zones', make: db => select([[true, 'each copy in another one'], [false, 'as there is room']], db.rack_aware), send: yes},
-	{name: 'tags', label: 'Tags', make: db => h('input', {value: db.tags.map(t => `${t.key}=${t.value}`).join(', '), spellcheck: 'false', placeholder: 'team=shop, env=test'}),
-		send: v => v.split(',').map(t => t.trim()).filter(Boolean).map(t => { const [key, ...rest] = t.split('='); return {key: key.trim(), value: rest.join('=').trim()} })},
-	{name: 'authentication_ssl_client_certs', label: 'Clients show', make: db => pem(db.authentication_ssl_client_certs.map(c => c.client_cert).join('\n')), help: 'Certificates in PEM, one of which theirs has to be or come from. Empty: none.',
-		send: v => (v.match(/-----BEGIN[^]*?-----END [^-]*-----/g) ?? (v.trim() ? [v] : [])).map(client_cert => ({client_cert}))},
-	{name: 'tls_certificate', label: 'Clients see', make: db => pem(db.tls_certificate), help: 'A certificate in PEM. Empty: that of each machine, which is renewed by itself.', option: () => '--tls-cert-file FILE'},
-	{name: 'tls_key', label: 'Its key', make: () => pem(''), help: 'Nobody can read it again.', option: () => '--tls-key-file FILE'},
-]
-
 const short = text => text.length > 60 ? text.slice(0, 40) + '…' : text || '–'
+const shellWord = text => /^[\w.,=:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 
-export function settings(db) {
-	const bar = h('div.save', {hidden: true, role: 'region', 'aria-label': 'Changes'}), wrong = h('p.refused', {role: 'alert'}), list = h('ul'), command = h('div')
-	const all = fields.map(f => {
-		const control = f.make(db), one = {...f, control, was: control.value, loaded: db[f.name], row: field(f.label, control, f.help ?? '')}
-		control.addEventListener('input', update)
-		return one
-	})
-	const text = (f, v) => f.control.localName === 'select' ? [...f.control.options].find(o => o.value === v)?.textContent ?? v : v
+// make returns the control of a setting. The value of a checkbox is 'true' or 'false'.
+function make(setting, db) {
+	const control = setting.make(db)
+	return control.type !== 'checkbox' ? control
+		: Object.defineProperty(control, 'value', {get: () => String(control.checked), set: v => { control.checked = v === 'true' }})
+}
+
+/** settings returns the Configuration tab. @param {import('../data.js').Database} listed @param {string} [sought] the setting to highlight */
+export async function settings(listed, sought) {
+	// The list of databases lacks the settings that only their servers know.
+	const path = '/v1/bdbs/' + listed.uid, db = {...listed, ...!silentSince && await get(path, {within: 4000}).catch(() => null)}, able = may('update_bdb', db.uid)
+	const bar = h('div.save', {hidden: true, role: 'region', 'aria-label': 'Changes'}), wrong = h('p.refused', {role: 'alert'}), list = h('ul'), command = h('div'), notices = h('div')
+	const all = Object.entries(groups).flatMap(([group, settings]) => settings.map(f => {
+		const control = make(f, db), row = field(f.label, control, f.help ?? '')
+		control.disabled = !able
+		control.addEventListener('input', () => { linkClustering(f.name); update() })
+		row.classList.toggle('sought', f.name === sought)
+		return {...f, group, control, was: control.value, loaded: db[f.name], row}
+	}))
+
+	// A database is clustered if it has more than one shard, so each of these controls follows the other.
+	function linkClustering(edited) {
+		const [clustered, shards] = ['sharding', 'shards_count'].map(name => all.find(f => f.name === name).control)
+		if (edited === 'sharding') shards.value = clustered.checked ? Math.max(2, db.shards_count) : 1
+		if (edited === 'shards_count') clustered.checked = shards.value > 1
+	}
+
+	const text = (f, v) => f.control.localName === 'select' ? [...f.control.options].find(o => o.value === v)?.textContent ?? v
+		: f.control.type === 'checkbox' ? {true: 'On', false: 'Off'}[v] : v
 	const changed = () => all.filter(f => f.control.value !== f.was)
 	const sent = f => [f.name, f.send ? f.send(f.control.value) : f.control.value]
 	const wanted = () => Object.fromEntries([...changed(), ...all.filter(f => f.name === 'tls_certificate' && changed().some(f => f.name === 'tls_key'))].map(sent)) // a key goes with its certificate
-	const path = '/v1/bdbs/' + db.uid
 
 	const check = trying(() => ask('PUT', path + '?dry_run', wanted()), (answer, error) => {
 		const of = error && about(error), row = all.find(f => f.name === of)
 		for (const f of all) tell(f.row, f === row ? sentence(error) : '')
 		wrong.textContent = error && !row ? sentence(error) : ''
 		save.disabled = !!error
+		replace(notices, answer?.notices?.filter(text => text.startsWith('The name')).map(text => h('p.help', text)))
 		for (const f of changed()) {
 			const says = answer?.effects.filter(e => e.field === f.name || f.name === 'aof_policy' && e.field === 'data_persistence').map(e => plain(e.text))
 			replace(list.querySelector(`[data-field=${f.name}]`), says?.length ? says : f === row && 'Not possible.')
@@ -72,34 +64,38 @@ export function settings(db) {
 		for (const f of all) f.row.classList.toggle('changed', now.includes(f))
 		bar.hidden = !now.length
 		save.disabled = true // until the manager has said what it does
-		save.textContent = now.length > 1 ? `Save ${now.length} changes` : 'Save'
 		replace(list, now.map(f => h('li', h('b', f.label), ' ', h('del', short(text(f, f.was))), ' → ', h('ins', short(text(f, f.control.value))), h('p', {'data-field': f.name}))))
-		replace(command, copyable(`quorate manager database change ${db.name} ${now.map(f => f.option?.(f.control.value) ?? `--set ${f.name}=${JSON.stringify(wanted()[f.name]).replace(/^"(.*)"$/, '$1')}`).join(' ')}`))
+		replace(command, copyable(`quorate manager database change ${db.name} ${now.map(f => f.option?.(f.control.value) ?? '--set ' + shellWord(`${f.name}=${JSON.stringify(wanted()[f.name])}`)).join(' ')}`))
 		if (now.length) check()
 		else for (const f of all) tell(f.row, '')
 	}
 
-	const saving = act('Save', async () => {
+	let saves = 0
+	const saving = act('Update', async () => {
 		const harm = (await ask('PUT', path + '?dry_run', wanted())).effects.filter(e => e.destructive)
-		if (harm.length) await confirm('Save', ...harm.map(e => plain(e.text)))
-		const saved = await saveEdited(path, Object.fromEntries(all.map(f => [f.name, f.loaded])), wanted())
+		if (harm.length) await confirm('Update', ...harm.map(e => plain(e.text)))
+		const edited = await saveEdited(path, Object.fromEntries(all.map(f => [f.name, f.loaded])), wanted())
+		const saved = Object.assign(db, await get(path).catch(() => edited))
 		for (const f of changed()) Object.assign(f, {was: f.control.value, loaded: saved[f.name]})
+		saves++
 		update()
 		announce('Saved')
 		await refresh().catch(() => {})
 	}, {kind: '.first'})
 	const save = saving.firstChild
 	const undo = () => {
-		for (const f of all) Object.assign(f, {loaded: (databaseBy(db.uid) ?? db)[f.name]}).control.value = f.was
+		for (const f of all) Object.assign(f, {loaded: {...db, ...databaseBy(db.uid)}[f.name]}).control.value = f.was
 		update()
 	}
-	bar.append(list, wrong, h('details', h('summary', 'As a command'), command), h('div.tools', saving, h('button', {type: 'button', onclick: undo}, 'Undo')))
+	bar.append(list, notices, wrong, h('details', h('summary', 'As a command'), command), h('div.tools', saving, h('button', {type: 'button', onclick: undo}, 'Undo')))
 
 	// What somebody else changes meanwhile is shown where nobody has typed.
-	listen(bar, () => {
-		const now = databaseBy(db.uid), others = []
+	listen(bar, async () => {
+		const before = saves, now = databaseBy(db.uid) && !silentSince && await get(path).catch(() => null), others = []
+		if (before !== saves) return
+		Object.assign(db, now)
 		for (const f of now ? all : []) {
-			const fresh = f.make(now).value
+			const fresh = make(f, now).value
 			if (f.control.value === f.was) f.loaded = now[f.name] // an edited field keeps the value that the edit is based on
 			if (fresh === f.was) continue
 			if (f.control.value === f.was) f.control.value = fresh
@@ -111,15 +107,19 @@ export function settings(db) {
 			update()
 		}
 	})
-	return [h('div.beside.form', h('form', {onsubmit: e => { e.preventDefault(); if (!save.disabled) save.click() }}, all.map(f => f.row)), bar), passwords(db), program(db), remove(db)]
+	const sections = Object.keys(groups).map(group => h('fieldset.group', h('legend', h('h2', group)), all.filter(f => f.group === group).map(f => f.row)))
+	return [facts({'Database ID': db.uid, Port: db.port, 'Redis version': db.redis_version, 'Quorate release': db.release, 'OSS Cluster API': db.oss_cluster ? 'On' : 'Off'}),
+		!able && h('p.quiet.intro', 'Your roles allow you to view this configuration, but not to edit it.'),
+		h('div.beside.form', h('form', {onsubmit: e => { e.preventDefault(); if (!save.disabled) save.click() }}, sections), bar),
+		able && [h('div', {class: sought === 'password' && 'sought'}, passwords(db)), program(db), remove(db)]]
 }
 
 // program has the newest one run the database.
-const program = db => may('update_bdb_with_action', db.uid) && h('section', h('h2', 'Program'), h('p.quiet', `It runs release ${db.release}. The newest one replaces it node by node: clients connect again.`),
-	h('div.tools', act('Run the newest release', async button => {
-		await confirm('Run the newest release', 'If there is a newer release, the nodes restart one at a time and clients must reconnect.')
+const program = db => may('update_bdb_with_action', db.uid) && h('section', h('h2', 'Upgrade'), h('p.quiet', `The database runs release ${db.release}. An upgrade restarts one node at a time, and clients must reconnect.`),
+	h('div.tools', act('Upgrade database', async button => {
+		await confirm('Upgrade database', 'If there is a newer release, the nodes restart one at a time and clients must reconnect.')
 		const {release} = await ask('POST', `/v1/bdbs/${db.uid}/upgrade`)
-		button.textContent = release === db.release ? 'It runs the newest one' : 'It gets ' + release
+		button.textContent = release === db.release ? 'Already up to date' : 'Upgrading to ' + release
 		await refresh().catch(() => {})
 	})))
 
@@ -132,10 +132,10 @@ function remove(db) {
 		return '#/databases'
 	}, {kind: '.danger', disabled: true}), button = deleting.firstChild
 	return h('section.remove', h('h2', 'Delete this database'),
-		h('p', 'All data of ', named(db.name), ' are lost, with their copies.', db.requests ? ` It gets ${count(db.requests)} requests a second now.` : ''),
+		h('p', 'All data of ', named(db.name), ' is deleted permanently, on all replicas.', db.requests ? ` It is receiving ${count(db.requests)} requests per second.` : ''),
 		db.region && otherRegions(db),
 		db.crdt_guid && h('p', `It is instance ${db.crdt_replica_id} of the Active-Active database `, h('code', db.crdt_guid), '. Other clusters keep their instances, and lack what only this one has. ', h('a', {href: `#/database/${db.uid}/regions`}, 'Removing this cluster'), ' loses nothing.'),
-		h('div.tools', field('Type its name', name), deleting))
+		h('div.tools', field('Type the database name', name), deleting))
 }
 
 // otherRegions names the regions that a deletion leaves behind. The page does not wait for them.

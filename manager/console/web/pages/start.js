@@ -7,13 +7,13 @@ import {loginForm} from '../login.js'
 
 /** @param found what GET /v1/bootstrap answers */
 export default found => found.bootstrap_status.state === 'completed' ? {title: 'Log in', alone: true, body: login(found.login_url)}
-	: found.local_node_info ? {title: 'Set up', alone: true, body: setUp(found)} : {title: 'Not ready yet', alone: true, body: wait()}
+	: found.local_node_info ? {title: 'Setup', alone: true, body: setUp(found)} : {title: 'Not ready yet', alone: true, body: wait()}
 
 // into shows the page that was asked for, from the beginning: nothing is left of who was here before.
 const into = () => location.reload()
 
-const login = url => h('div.steps', h('h1', 'Log in'), url && h('p.or', h('a.button.first', {href: `${url}?back=${encodeURIComponent('/' + location.hash)}`}, 'With your company’s account')), loginForm(into),
-	h('p.help.foot', 'Whoever runs the manager of a machine gets in without a password there: ', h('code', 'quorate rladmin cluster reset_password E-MAIL'), ' sets a new one.'))
+const login = url => h('div.steps', h('h1', 'Log in'), url && h('p.or', h('a.button.first', {href: `${url}?back=${encodeURIComponent('/' + location.hash)}`}, 'Log in with single sign-on')), loginForm(into),
+	h('p.help.foot', 'If you have forgotten your password, run ', h('code', 'quorate rladmin cluster reset_password EMAIL'), ' on a machine of the cluster.'))
 
 // wait is for a machine whose cluster is just being made, or goes on without most of its machines: somebody can log in as soon as it is there.
 function wait() {
@@ -23,7 +23,7 @@ function wait() {
 		else setTimeout(look, 1000)
 	}
 	setTimeout(look, 1000)
-	return h('div.steps', h('h1', 'The cluster is just coming up.'), h('p.quiet', 'This page goes on by itself.'))
+	return h('div.steps', h('h1', 'The cluster is starting.'), h('p.quiet', 'This page continues automatically.'))
 }
 
 function setUp({local_node_info: m}) {
@@ -33,16 +33,16 @@ function setUp({local_node_info: m}) {
 		zone = h('input', {autocomplete: 'off', placeholder: 'none'})
 	const account = joins => {
 		password.setAttribute('autocomplete', joins ? 'current-password' : 'new-password')
-		return [field('E-mail', user, joins ? 'Of an administrator there.' : 'You log in with it.'), field('Password', password),
-			field('Zone', zone, 'The rack or building of this machine: copies are spread over them.')]
+		return [field('Email', user, joins ? 'The login of an administrator of that cluster.' : 'The login of the first administrator.'), field('Password', password),
+			field('Zone (rack ID)', zone, 'This machine’s rack or building. Replicas are spread across zones, so set it on all machines or on none.')]
 	}
 
 	function choose() {
-		replace(place, h('h1', 'This machine isn’t in a cluster yet.'), h('p.quiet', `${address}, ${bytes(m.total_memory)} of memory`),
+		replace(place, h('h1', 'Setup'), h('p.quiet', `This machine is not in a cluster yet. It has the address ${address} and ${bytes(m.total_memory)} of memory.`),
 			h('div.two',
-				h('div', h('h2', 'The first machine'), h('p', 'You choose a name and get the first administrator.'),
+				h('div', h('h2', 'New cluster'), h('p', 'Choose a name, and create the first administrator.'),
 					h('button.first', {type: 'button', onclick: create}, 'Create cluster')),
-				h('div', h('h2', 'One more'), h('p', 'You need the address of a machine that is in the cluster.'),
+				h('div', h('h2', 'Existing cluster'), h('p', 'You need the address of a machine that is in the cluster.'),
 					h('button', {type: 'button', onclick: join}, 'Join cluster'))))
 	}
 
@@ -61,14 +61,14 @@ function setUp({local_node_info: m}) {
 
 	function create() {
 		const name = h('input', {value: 'cluster.local', required: true, maxlength: 64, spellcheck: 'false'})
-		replace(place, h('h1', 'Create cluster'), form([field('Name', name, 'Databases have addresses such as redis-12000.cluster.local.'), account(false)], 'Next',
+		replace(place, h('h1', 'Create cluster'), form([field('Cluster name (FQDN)', name, 'Databases have addresses such as redis-12000.cluster.local.'), account(false)], 'Next',
 			() => begin('create_cluster', {name: name.value, nodes: []}), back()))
 		user.focus()
 	}
 
 	function join() {
 		const other = h('input', {placeholder: '10.77.0.1', required: true, spellcheck: 'false'})
-		replace(place, h('h1', 'Join cluster'), form([field('Address', other, 'Of any machine of the cluster.'), account(true)], 'Join',
+		replace(place, h('h1', 'Join cluster'), form([field('Address', other, 'The IP address or console URL of any machine in the cluster.'), account(true)], 'Join',
 			() => begin('join_cluster', {nodes: [other.value.trim()]}), back()))
 		other.focus()
 	}

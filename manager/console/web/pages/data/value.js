@@ -1,0 +1,112 @@
+// One key: its value page by page, and changes to the value and the TTL.
+
+import {act, choice, field, h, replace, sentence, table} from '../../dom.js'
+import {bytes, count, plural} from '../../format.js'
+import {confirmAction} from '../../writes.js'
+import {valueOf} from './session.js'
+import {escape, hexDump, line, literal, plainText, ttlText} from './text.js'
+import {types} from './types.js'
+
+/** @typedef {import('./session.js').Session} Session @typedef {import('./session.js').KeyInfo} KeyInfo */
+
+const stringPage = 64 << 10, small = {kind: '.small'}
+const deletes = what => ['This permanently deletes ', what, '.']
+
+/** describe returns null if the key does not exist. @param {Session} session @param {string} key @returns {Promise<?KeyInfo>} */
+export async function describe(session, key) {
+	const {replies: [type, ttl, size]} = await session.post('commands', {commands: [line('TYPE', key), line('PTTL', key), line('MEMORY', 'USAGE', key)]})
+	const number = reply => reply.type === 'integer' ? +reply.value : null
+	return valueOf(type) === 'none' ? null : {key, type: type.value, ttl_ms: number(ttl), bytes: number(size)}
+}
+
+/**
+ * showValue displays a key in place.
+ * @param {Element} place @param {Session} session @param {string} key @param {(info: ?KeyInfo) => void} changed
+ */
+export async function showValue(place, session, key, changed) {
+	const body = h('div', h('p.quiet', 'Loading…')), pages = [undefined]
+	const view = {session, key, format: '', change}
+	replace(place, h('h2', literal(key)), body)
+
+	// change asks, and keeps the dialog with what was typed open if the database refuses.
+	function change(label, action, parts, run) {
+		return act(label, async () => {
+			const shown = parts()
+			await confirmAction(action, () => run(...shown.filter(part => part.read).map(part => part.read())), ...shown)
+			await load(true)
+		}, small)
+	}
+
+	async function load(report) {
+		try {
+			const info = await describe(session, key)
+			if (report || !info) changed(info)
+			replace(body, info ? await content(info) : h('p', 'The key does not exist.'))
+		} catch (error) {
+			replace(body, h('p.refused', {role: 'alert'}, sentence(error)), act('Reload', load, small))
+		}
+	}
+
+	async function content(info) {
+		const type = types[info.type], length = type && +await session.read(type.length, key)
+		const {shown, next = null} = !type ? {shown: h('p', 'Use the command prompt to read this type.')}
+			: await (type.page ? elements(view, type, pages.at(-1)) : string(view, length, pages.at(-1)))
+		const turn = (label, disabled, move) => act(label, () => { move(); return load() }, {...small, disabled})
+		return [h('p.quiet', [type?.label ?? info.type, type && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
+			info.ttl_ms > 0 ? `TTL ${count(info.ttl_ms / 1000)} s` : ttlText(info.ttl_ms)].filter(Boolean).join(' · ')),
+		h('div.tools', act('Reload', () => load(true), small), keyActions(view, info, type)), shown,
+		(pages.length > 1 || next !== null) && h('div.tools', turn('Previous page', pages.length === 1, () => pages.pop()),
+			h('span.small', 'Page ' + pages.length), turn('Next page', next === null, () => pages.push(next)))]
+	}
+
+	await load()
+	if (place.getBoundingClientRect().top > innerHeight / 2) place.scrollIntoView()
+}
+
+function keyActions(view, info, type) {
+	const {session, key, change} = view
+	const seconds = () => {
+		const input = h('input', {type: 'number', min: 1, required: true, value: info.ttl_ms > 0 ? Math.ceil(info.ttl_ms / 1000) : ''})
+		return Object.assign(field('TTL (seconds)', input), {read: () => input.value})
+	}
+	return [
+		type?.add && change('Add ' + type.unit, 'Add ' + type.unit, () => (type.inputs ?? type.columns).map(label => editor(label, '')), (...row) => type.add(session, key, row)),
+		change('Set TTL', 'Set TTL', () => [[literal(key), ' is deleted when this time has passed.'], seconds()], ttl => session.read('EXPIRE', key, ttl)),
+		info.ttl_ms > 0 && change('Remove TTL', 'Remove TTL', () => [[literal(key), ' no longer expires.']], () => session.read('PERSIST', key)),
+		change('Delete key', 'Delete key', () => [deletes(literal(key))], () => session.read('DEL', key)),
+	]
+}
+
+// editor is a field for escaped text. It shows escapes only if the value is not plain text.
+function editor(label, text) {
+	const plain = plainText(text), input = h('textarea.mono', {rows: text.length > 80 ? 10 : 2, spellcheck: 'false', value: plain ?? text})
+	return Object.assign(field(label, input, plain === null ? 'This value is binary. Write a byte as \\xNN, and a backslash as \\\\.' : ''),
+		{read: () => plain === null ? input.value : escape(input.value)})
+}
+
+async function string(view, length, at = 0) {
+	const {session, key, change} = view, text = await session.read('GETRANGE', key, at, at + stringPage - 1)
+	const formats = {Text: () => plainText(text), Escaped: () => text, Hex: () => hexDump(text, at)}, pre = h('pre.wrapped', {tabindex: 0, dir: 'ltr'})
+	if (plainText(text) === null) delete formats.Text
+	const first = view.format in formats ? view.format : Object.keys(formats)[0]
+	pre.textContent = formats[first]()
+	return {next: at + stringPage < length ? at + stringPage : null, shown: [
+		h('div.head', choice('Format', Object.keys(formats).map(name => [name, name]), first, name => { pre.textContent = formats[view.format = name]() }),
+			length > stringPage || at > 0 ? h('span.help', `Bytes ${count(at)} to ${count(Math.min(at + stringPage, length) - 1)}. To change a value over 64 KB, use the command prompt.`)
+				: change('Edit value', 'Save value', () => [['This replaces the value of ', literal(key), ', and keeps its TTL.'], editor('Value', text)],
+					value => session.edit([['SET', key, value, 'KEEPTTL']], ['GET', key], text))),
+		pre]}
+}
+
+async function elements(view, type, at) {
+	const {session, key, change} = view, {rows, next} = await type.page(session, key, at)
+	const cell = ({value, omitted}) => value.length <= 300 ? literal(value) : h('details', h('summary', literal(value, 100)),
+		h('pre.wrapped', {tabindex: 0, dir: 'ltr'}, value), omitted > 0 && h('p.help', `Another ${plural(omitted, 'byte')} are not shown.`))
+	return {next, shown: table([...type.columns, ''], rows.map(replies => {
+		const row = replies.map(reply => reply.value), what = () => [`the ${type.unit} `, literal(row[0]), ' of ', literal(key)]
+		const whole = !replies.some(reply => reply.omitted), identified = type === types.list ? whole : !replies[0].omitted
+		return [...replies.map(cell), h('span.row-actions',
+			type.set && whole && change('Edit', 'Save value', () => [['This changes ', what(), '.'], editor(type.columns.at(-1), row.at(-1))], value => type.set(session, key, row, value)),
+			identified && change('Delete', 'Delete ' + type.unit, () => [deletes(what())], () => type.remove(session, key, row)))]
+	}), 'This page is empty.')}
+}
