@@ -14,9 +14,12 @@ import (
 	"testing"
 )
 
-// importable are the packages that make sense in other programs. What they exported in a release stays: the file has one line for each
-// function, method, field, type, constant and variable, as release 0.3.0 had them.
-var importable = []string{"aof", "certs", "command", "config", "fsm/rdb", "glob", "metrics", "resp", "slots/hashslot"}
+// importable lists the library packages, which other programs may import. They keep every name that
+// a release exported. exportedFile has one line for each of these names, as of commit 5640c24.
+var importable = []string{
+	"aof", "certs", "command", "config", "fsm/keyspace", "fsm/listpack", "fsm/rdb", "glob",
+	"metrics", "resp", "server", "slots/hashslot",
+}
 
 const exportedFile = "testdata/exported.txt"
 
