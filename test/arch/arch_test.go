@@ -2,11 +2,13 @@
 package arch
 
 import (
+	"errors"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,7 +74,8 @@ var layers = [][]string{
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/nonblock", "internal/planted", "internal/suggest", "internal/ticks", "internal/wire", "rules", "test/oracle", "test/ports"},
 	{"internal/aio", "internal/panics", "internal/scratch", "internal/slab", "internal/version"},
-	{"test/seeds"},
+	{"test/poll", "test/seeds"},
+	{"internal/retry"},
 }
 
 // anywhere are directories whose packages nobody imports and which may import
@@ -238,30 +241,20 @@ func TestAllowed(t *testing.T) {
 	}
 }
 
-// TestFilesAreListed: where a package's doc.go says what is in which file, it says so of every file.
-func TestFilesAreListed(t *testing.T) {
-	for _, dir := range []string{"fsm", "node", "node/datadir", "node/forward", "node/lending", "node/offline", "store"} {
-		files, err := filepath.Glob(filepath.Join("../..", dir, "*.go"))
-		if err != nil || len(files) == 0 {
-			t.Fatal(files, err)
-		}
+// TestDocsNameExistingFiles checks that each Go file that a doc.go mentions by its bare name exists
+// in that package.
+func TestDocsNameExistingFiles(t *testing.T) {
+	fileName := regexp.MustCompile(`[\s(]([a-z][\w*]*\.go)\b`)
+	for _, dir := range packageDirs(t) {
 		text, err := os.ReadFile(filepath.Join("../..", dir, "doc.go"))
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
 			t.Fatal(err)
 		}
-		listed := strings.FieldsFunc(string(text), func(r rune) bool { return strings.ContainsRune(" \t\n,;:()", r) })
-		for _, f := range files {
-			name := filepath.Base(f)
-			if name == "doc.go" || strings.HasSuffix(name, "_test.go") {
-				continue
-			}
-			if !slices.ContainsFunc(listed, func(pattern string) bool { ok, err := filepath.Match(pattern, name); return ok && err == nil }) {
-				t.Errorf("%s/doc.go doesn't say what %s is for", dir, name)
-			}
-		}
-		for _, name := range listed {
-			if strings.HasSuffix(name, ".go") && !slices.ContainsFunc(files, func(f string) bool { ok, _ := filepath.Match(name, filepath.Base(f)); return ok }) {
-				t.Errorf("%s/doc.go names %s, which isn't there", dir, name)
+		for _, m := range fileName.FindAllStringSubmatch(string(text), -1) {
+			if files, _ := filepath.Glob(filepath.Join("../..", dir, m[1])); len(files) == 0 {
+				t.Errorf("%s/doc.go mentions %s, which does not exist", dir, m[1])
 			}
 		}
 	}

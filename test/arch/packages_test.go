@@ -7,7 +7,9 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -68,23 +70,24 @@ func packagesPage(t *testing.T) []byte {
 	return b.Bytes()
 }
 
-// packageDirs returns the directories with Go files of the module, but for the root.
+// packageDirs returns all directories below the module's root that contain Go files.
 func packageDirs(t *testing.T) (dirs []string) {
-	files, err := filepath.Glob("../../*/*.go")
+	err := fs.WalkDir(os.DirFS("../.."), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == ".":
+			return err
+		case d.IsDir() && (d.Name() == "testdata" || d.Name() == "node_modules" || d.Name()[0] == '.'):
+			return fs.SkipDir
+		case path.Ext(name) == ".go" && path.Dir(name) != ".":
+			dirs = append(dirs, path.Dir(name))
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pattern := range []string{"../../*/*/*.go", "../../*/*/*/*.go"} {
-		more, _ := filepath.Glob(pattern)
-		files = append(files, more...)
-	}
-	for _, f := range files {
-		dir := strings.TrimPrefix(filepath.ToSlash(filepath.Dir(f)), "../../")
-		if !slices.Contains(dirs, dir) {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }
 
 // synopsis returns the first sentence of a package's documentation without its subject, "" if it has none.
