@@ -64,7 +64,7 @@ upgrade: build ## test upgrades from the first release and rollbacks under load,
 # Unit tests are all packages outside test/, and the quick ones inside it. Every other package in
 # test/ belongs to test-all, so a new package is tested without being listed here. So does
 # packaging/linux, which downloads and builds the program that makes the packages.
-QUICK := $(addprefix $(MODULE)/test/,arch docs ports runner seeds wire)
+QUICK := $(addprefix $(MODULE)/test/,arch docs poll ports runner seeds wire)
 # The slowest packages come first, so that they do not finish last.
 UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)
 SERVERS = $(addprefix ./test/,e2e databases console compat compat/conversation compat/sweep jepsen sim clients course) \
