@@ -13,7 +13,7 @@ type fieldOp struct {
 
 // fieldOps parses the steps of BITFIELD and returns the last bit that they write
 // to, -1 if they only read. It reports false after it has written an error.
-func (c *ReadCall) fieldOps() (ops []fieldOp, last int64, ok bool) {
+func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
 	last = -1
 	o := overflowWrap
 	for i := 2; i < len(c.Args); {
@@ -42,7 +42,7 @@ func (c *ReadCall) fieldOps() (ops []fieldOp, last int64, ok bool) {
 			c.Error(errBitfieldType)
 			return nil, 0, false
 		}
-		if op.at, ok = c.bitOffset(i+2, op.kind.bits); !ok {
+		if op.at, ok = bitOffset(c, i+2, op.kind.bits); !ok {
 			return nil, 0, false
 		}
 		i += 3
@@ -78,16 +78,16 @@ func parseOverflow(arg []byte) (overflow, bool) {
 // Source: Redis 7.0 docs for BITFIELD. The string grows first for all steps
 // that write, also for those that fail.
 func bitfield(c *WriteCall) {
-	ops, last, ok := c.fieldOps()
+	ops, last, ok := fieldOps(&c.ReadCall)
 	if !ok {
 		return
 	}
 	if last < 0 {
-		c.readFields(ops)
+		readFields(&c.ReadCall, ops)
 		return
 	}
 	key := c.Args[1]
-	s, grew := c.room(key, last)
+	s, grew := growString(c, key, last)
 	if s == nil {
 		return
 	}
@@ -151,25 +151,25 @@ func init() {
 }
 
 func bitfieldGets(c *ReadCall) {
-	if ops, _, ok := c.fieldOps(); ok {
-		c.readFields(ops)
+	if ops, _, ok := fieldOps(c); ok {
+		readFields(c, ops)
 	}
 }
 
 // bitfieldRO implements BITFIELD_RO key [GET encoding offset ...].
 func bitfieldRO(c *ReadCall) {
-	ops, last, ok := c.fieldOps()
+	ops, last, ok := fieldOps(c)
 	switch {
 	case !ok:
 	case last >= 0:
 		c.Error(errBitfieldRO)
 	default:
-		c.readFields(ops)
+		readFields(c, ops)
 	}
 }
 
 // readFields runs steps that are all GET.
-func (c *ReadCall) readFields(ops []fieldOp) {
+func readFields(c *ReadCall, ops []fieldOp) {
 	e, ok := c.findKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return

@@ -70,7 +70,7 @@ var bitCommands = []*Command{
 // bitOffset parses argument i as the offset of a bit. If bits isn't 0, it can be
 // "#n", which means n integers of so many bits. The product isn't checked for
 // overflow, as in Redis: it wraps, and what comes out counts.
-func (c *ReadCall) bitOffset(i int, bits int64) (int64, bool) {
+func bitOffset(c *ReadCall, i int, bits int64) (int64, bool) {
 	arg := c.Args[i]
 	unit := int64(1)
 	if bits > 0 && len(arg) > 0 && arg[0] == '#' {
@@ -85,10 +85,10 @@ func (c *ReadCall) bitOffset(i int, bits int64) (int64, bool) {
 	return n, true
 }
 
-// room returns the bytes of the string at key, ready to be changed, with room up
+// growString returns the bytes of the string at key, ready to be changed, with room up
 // to the bit given, and whether it was created or became longer for that. It
 // returns nil after it has written WRONGTYPE.
-func (c *WriteCall) room(key []byte, bit int64) (s []byte, grew bool) {
+func growString(c *WriteCall, key []byte, bit int64) (s []byte, grew bool) {
 	e, ok := c.modifyKind(key, keyspace.KindString)
 	if !ok {
 		return nil, false
@@ -109,7 +109,7 @@ func (c *WriteCall) room(key []byte, bit int64) (s []byte, grew bool) {
 // stays as long is no change.
 func setbit(c *WriteCall) {
 	key := c.Args[1]
-	offset, ok := c.bitOffset(2, 0)
+	offset, ok := bitOffset(&c.ReadCall, 2, 0)
 	if !ok {
 		return
 	}
@@ -118,7 +118,7 @@ func setbit(c *WriteCall) {
 		c.Error(errBit)
 		return
 	}
-	s, grew := c.room(key, offset)
+	s, grew := growString(c, key, offset)
 	if s == nil {
 		return
 	}
@@ -133,7 +133,7 @@ func setbit(c *WriteCall) {
 
 // getbit implements GETBIT key offset. Bits behind the end are 0.
 func getbit(c *ReadCall) {
-	offset, ok := c.bitOffset(2, 0)
+	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return
 	}

@@ -52,7 +52,7 @@ func bitcount(c *ReadCall) {
 	}
 	unit := int64(8)
 	if len(c.Args) == 5 {
-		if unit, ok = c.bitUnit(4); !ok {
+		if unit, ok = bitUnit(&c.Request, 4); !ok {
 			return
 		}
 	}
@@ -61,7 +61,7 @@ func bitcount(c *ReadCall) {
 }
 
 // bitUnit parses argument i, BIT or BYTE, and returns how many bits that is.
-func (c *Request) bitUnit(i int) (int64, bool) {
+func bitUnit(c *Request, i int) (int64, bool) {
 	switch {
 	case isWord(c.Args[i], "BIT"):
 		return 1, true
@@ -152,7 +152,7 @@ func bitpos(c *ReadCall) {
 		}
 	}
 	if len(c.Args) == 6 {
-		if unit, ok = c.bitUnit(5); !ok {
+		if unit, ok = bitUnit(&c.Request, 5); !ok {
 			return
 		}
 	}

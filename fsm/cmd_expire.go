@@ -78,22 +78,22 @@ var expireCommands = []*Command{
 }
 
 // expire implements EXPIRE key seconds [NX | XX | GT | LT].
-func expire(c *WriteCall) { c.expireKey("expire", true, c.now) }
+func expire(c *WriteCall) { expireKey(c, "expire", true, c.now) }
 
 // pexpire implements PEXPIRE key milliseconds [NX | XX | GT | LT].
-func pexpire(c *WriteCall) { c.expireKey("pexpire", false, c.now) }
+func pexpire(c *WriteCall) { expireKey(c, "pexpire", false, c.now) }
 
 // expireat implements EXPIREAT key unix-time-seconds [NX | XX | GT | LT].
-func expireat(c *WriteCall) { c.expireKey("expireat", true, 0) }
+func expireat(c *WriteCall) { expireKey(c, "expireat", true, 0) }
 
 // pexpireat implements PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT].
-func pexpireat(c *WriteCall) { c.expireKey("pexpireat", false, 0) }
+func pexpireat(c *WriteCall) { expireKey(c, "pexpireat", false, 0) }
 
 // expireKey is what the four share: the number counts from base (Unix ms).
 //
 // Source: Redis 7.0 docs for EXPIRE. Reply: 1 if the expiry was set, which
 // deletes the key if it is past; 0 if the key is missing or an option forbade it.
-func (c *WriteCall) expireKey(name string, seconds bool, base int64) {
+func expireKey(c *WriteCall, name string, seconds bool, base int64) {
 	key := c.Args[1]
 	cond, errText := parseExpireOptions(c.Args)
 	if errText != "" {
@@ -206,20 +206,20 @@ func logExpire(args [][]byte, now int64) [][]byte {
 }
 
 // ttl implements TTL key. Reply: seconds, -1 without an expiry, -2 without a key.
-func ttl(c *ReadCall) { c.replyExpiry(c.now, true) }
+func ttl(c *ReadCall) { replyExpiry(c, c.now, true) }
 
 // pttl implements PTTL key; see ttl.
-func pttl(c *ReadCall) { c.replyExpiry(c.now, false) }
+func pttl(c *ReadCall) { replyExpiry(c, c.now, false) }
 
 // expiretime implements EXPIRETIME key; see ttl.
-func expiretime(c *ReadCall) { c.replyExpiry(0, true) }
+func expiretime(c *ReadCall) { replyExpiry(c, 0, true) }
 
 // pexpiretime implements PEXPIRETIME key; see ttl.
-func pexpiretime(c *ReadCall) { c.replyExpiry(0, false) }
+func pexpiretime(c *ReadCall) { replyExpiry(c, 0, false) }
 
 // replyExpiry replies how long after base (Unix ms) the key expires. Seconds
 // are rounded to the nearest.
-func (c *ReadCall) replyExpiry(base int64, seconds bool) {
+func replyExpiry(c *ReadCall, base int64, seconds bool) {
 	e := c.look(c.Args[1])
 	if e == nil {
 		c.Int(-2)

@@ -35,7 +35,7 @@ options:
 	}
 	args := append(make([][]byte, 0, first+len(places)/3*2), c.Args[:first]...)
 	for i := 0; i < len(places); i += 3 {
-		p, ok := c.geoPoint(first + i)
+		p, ok := parseGeoPoint(&c.Request, first+i)
 		if !ok {
 			return
 		}
@@ -43,12 +43,12 @@ options:
 	}
 	args[0] = []byte("zadd") // what its effect is, too
 	c.Args = args
-	c.setScores(zaddOptions{})
+	setScores(c, zaddOptions{})
 }
 
-// geoPoint reads a longitude at argument i and a latitude behind it, or writes
+// parseGeoPoint reads a longitude at argument i and a latitude behind it, or writes
 // the error.
-func (c *Request) geoPoint(i int) (p geo.Point, ok bool) {
+func parseGeoPoint(c *Request, i int) (p geo.Point, ok bool) {
 	if p.Longitude, ok = keyspace.ParseFloat(c.Args[i]); ok {
 		p.Latitude, ok = keyspace.ParseFloat(c.Args[i+1])
 	}
@@ -64,7 +64,7 @@ func (c *Request) geoPoint(i int) (p geo.Point, ok bool) {
 
 // geoUnit reads argument i as a unit of length and returns its metres, or
 // writes the error.
-func (c *Request) geoUnit(i int) (metres float64, ok bool) {
+func geoUnit(c *Request, i int) (metres float64, ok bool) {
 	switch a := c.Args[i]; {
 	case isWord(a, "M"):
 		return 1, true
@@ -91,11 +91,11 @@ func geodist(c *ReadCall) {
 		return
 	case len(c.Args) == 5:
 		var ok bool
-		if unit, ok = c.geoUnit(4); !ok {
+		if unit, ok = geoUnit(&c.Request, 4); !ok {
 			return
 		}
 	}
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -103,7 +103,7 @@ func geodist(c *ReadCall) {
 		a, okA := z.Score(c.Args[2])
 		b, okB := z.Score(c.Args[3])
 		if okA && okB {
-			c.replyDistance(geo.Distance(geo.FromScore(a), geo.FromScore(b)) / unit)
+			replyDistance(&c.Request, geo.Distance(geo.FromScore(a), geo.FromScore(b))/unit)
 			return
 		}
 	}
@@ -111,7 +111,7 @@ func geodist(c *ReadCall) {
 }
 
 // replyDistance replies a distance with four decimals.
-func (c *Request) replyDistance(d float64) {
+func replyDistance(c *Request, d float64) {
 	var room [32]byte
 	n := int64(math.RoundToEven(float64(d * 10000))) // never near the end of the range
 	b := strconv.AppendInt(room[:0], n/10000, 10)
@@ -123,7 +123,7 @@ func (c *Request) replyDistance(d float64) {
 }
 
 // replyDegrees replies a coordinate with up to 17 decimals.
-func (c *Request) replyDegrees(f float64) {
+func replyDegrees(c *Request, f float64) {
 	var room [32]byte
 	b := strconv.AppendFloat(room[:0], f, 'f', 17, 64)
 	for b[len(b)-1] == '0' {
@@ -136,10 +136,10 @@ func (c *Request) replyDegrees(f float64) {
 }
 
 // replyPoint replies longitude and latitude.
-func (c *Request) replyPoint(p geo.Point) {
+func replyPoint(c *Request, p geo.Point) {
 	c.Array(2)
-	c.replyDegrees(p.Longitude)
-	c.replyDegrees(p.Latitude)
+	replyDegrees(c, p.Longitude)
+	replyDegrees(c, p.Latitude)
 }
 
 // geohash implements GEOHASH key [member [member ...]].
@@ -147,7 +147,7 @@ func (c *Request) replyPoint(p geo.Point) {
 // Source: Redis 7.0 docs for GEOHASH. Reply: eleven letters for each member, null
 // for one that is missing.
 func geohash(c *ReadCall) {
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -169,7 +169,7 @@ func geohash(c *ReadCall) {
 // Source: Redis 7.0 docs for GEOPOS. Reply: longitude and latitude for each
 // member, a null array for one that is missing.
 func geopos(c *ReadCall) {
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -177,7 +177,7 @@ func geopos(c *ReadCall) {
 	for _, member := range c.Args[2:] {
 		if z != nil {
 			if score, ok := z.Score(member); ok {
-				c.replyPoint(geo.FromScore(score))
+				replyPoint(&c.Request, geo.FromScore(score))
 				continue
 			}
 		}
@@ -228,8 +228,8 @@ func readingGeo(reads *Command, keys func(args [][]byte) ([]int, bool)) func(arg
 
 // The forms of GEORADIUS and GEORADIUSBYMEMBER that only read.
 var (
-	georadiusReads         = &Command{Read: func(c *ReadCall) { c.replyGeo(geoAroundStore) }}
-	georadiusbymemberReads = &Command{Read: func(c *ReadCall) { c.replyGeo(geoByMemberStore) }}
+	georadiusReads         = &Command{Read: func(c *ReadCall) { replyGeo(c, geoAroundStore) }}
+	georadiusbymemberReads = &Command{Read: func(c *ReadCall) { replyGeo(c, geoByMemberStore) }}
 )
 
 func init() {

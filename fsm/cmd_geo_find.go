@@ -14,17 +14,17 @@ import (
 //
 // Source: Redis 7.0 docs for GEOSEARCH. Reply: members, or arrays of a member and
 // what the WITH options ask for: distance, geohash, position.
-func geosearch(c *ReadCall) { c.replyGeo(geoSearch) }
+func geosearch(c *ReadCall) { replyGeo(c, geoSearch) }
 
 // georadiusRO implements GEORADIUS_RO; see geosearch.
-func georadiusRO(c *ReadCall) { c.replyGeo(geoAround) }
+func georadiusRO(c *ReadCall) { replyGeo(c, geoAround) }
 
 // georadiusbymemberRO implements GEORADIUSBYMEMBER_RO; see geosearch.
-func georadiusbymemberRO(c *ReadCall) { c.replyGeo(geoByMember) }
+func georadiusbymemberRO(c *ReadCall) { replyGeo(c, geoByMember) }
 
-func (c *ReadCall) replyGeo(form geoForm) {
-	if q, ok := c.geoQuery(form); ok {
-		c.replyFound(&q)
+func replyGeo(c *ReadCall, form geoForm) {
+	if q, ok := parseGeoQuery(c, form); ok {
+		replyFound(&c.Request, &q)
 	}
 }
 
@@ -32,23 +32,23 @@ func (c *ReadCall) replyGeo(form geoForm) {
 //
 // Source: Redis 7.0 docs for GEOSEARCHSTORE. Reply: how many members were stored;
 // their scores are geohashes, or with STOREDIST distances.
-func geosearchstore(c *WriteCall) { c.storeGeo(geoSearchStore, "geosearchstore") }
+func geosearchstore(c *WriteCall) { storeGeo(c, geoSearchStore, "geosearchstore") }
 
 // georadius implements GEORADIUS. Reply: as GEOSEARCH, or with STORE or
 // STOREDIST as GEOSEARCHSTORE.
-func georadius(c *WriteCall) { c.storeGeo(geoAroundStore, "georadiusstore") }
+func georadius(c *WriteCall) { storeGeo(c, geoAroundStore, "georadiusstore") }
 
 // georadiusbymember implements GEORADIUSBYMEMBER; see georadius.
-func georadiusbymember(c *WriteCall) { c.storeGeo(geoByMemberStore, "georadiusstore") }
+func georadiusbymember(c *WriteCall) { storeGeo(c, geoByMemberStore, "georadiusstore") }
 
-func (c *WriteCall) storeGeo(form geoForm, event string) {
-	q, ok := c.geoQuery(form)
+func storeGeo(c *WriteCall, form geoForm, event string) {
+	q, ok := parseGeoQuery(&c.ReadCall, form)
 	switch {
 	case !ok:
 		return
 	case q.store == nil:
 		if !c.Discard { // where nobody listens there is nothing to do
-			c.replyFound(&q)
+			replyFound(&c.Request, &q)
 		}
 		return
 	}
@@ -75,12 +75,12 @@ func (c *WriteCall) storeGeo(form geoForm, event string) {
 		}
 		c.propagate(effect...)
 	}
-	c.storeZSet(q.store, z, event)
+	storeZSet(c, q.store, z, event)
 	c.also(max(z.Len()-1, 0))
 }
 
 // replyFound replies what a search finds.
-func (c *Request) replyFound(q *geoQuery) {
+func replyFound(c *Request, q *geoQuery) {
 	found := q.find()
 	c.Array(len(found.points))
 	parts := 1
@@ -96,13 +96,13 @@ func (c *Request) replyFound(q *geoQuery) {
 		}
 		c.Bulk(found.member(p))
 		if q.withDist {
-			c.replyDistance(found.distance(p) / q.shape.Unit)
+			replyDistance(c, found.distance(p)/q.shape.Unit)
 		}
 		if q.withHash {
 			c.Int(geo.Signed(p.score))
 		}
 		if q.withCoord {
-			c.replyPoint(geo.FromScore(p.score))
+			replyPoint(c, geo.FromScore(p.score))
 		}
 	}
 }

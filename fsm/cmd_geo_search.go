@@ -49,44 +49,44 @@ func (f geoForm) options() bool { return f <= geoSearchStore }
 // storable reports whether the options STORE and STOREDIST with a key are known.
 func (f geoForm) storable() bool { return f == geoAroundStore || f == geoByMemberStore }
 
-// geoQuery reads a command, or writes the error. Errors come in the order in
+// parseGeoQuery reads a command, or writes the error. Errors come in the order in
 // which Redis finds them.
-func (c *ReadCall) geoQuery(form geoForm) (q geoQuery, ok bool) {
+func parseGeoQuery(c *ReadCall, form geoForm) (q geoQuery, ok bool) {
 	q.form = form
 	source, first := 1, 2
 	if form == geoSearchStore {
 		q.store = c.Args[1]
 		source, first = 2, 3
 	}
-	if q.zset, ok = c.zset(c.Args[source]); !ok {
+	if q.zset, ok = findZSet(c, c.Args[source]); !ok {
 		return q, false
 	}
 	switch form {
 	case geoAround, geoAroundStore:
 		first = 6
-		if q.shape.Center, ok = c.geoPoint(2); !ok || !c.geoRadius(&q.shape, 4) {
+		if q.shape.Center, ok = parseGeoPoint(&c.Request, 2); !ok || !geoRadius(&c.Request, &q.shape, 4) {
 			return q, false
 		}
 	case geoByMember, geoByMemberStore:
 		first = 5
 		// Without a set Redis looks at neither member nor radius.
-		if q.zset != nil && !(c.geoCenter(&q, 2) && c.geoRadius(&q.shape, 3)) {
+		if q.zset != nil && !(geoCenter(&c.Request, &q, 2) && geoRadius(&c.Request, &q.shape, 3)) {
 			return q, false
 		}
 	}
 	for i := first; i < len(c.Args); {
-		n := c.geoOption(&q, i)
+		n := geoOption(&c.Request, &q, i)
 		if n == 0 {
 			return q, false
 		}
 		i += n
 	}
-	return q, c.geoCheck(&q)
+	return q, geoCheck(&c.Request, &q)
 }
 
 // geoOption reads the option at argument i and returns how many arguments it
 // has taken, or writes the error and returns 0.
-func (c *Request) geoOption(q *geoQuery, i int) int {
+func geoOption(c *Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case isWord(a, "WITHDIST"):
@@ -120,45 +120,45 @@ func (c *Request) geoOption(q *geoQuery, i int) int {
 	case isWord(a, "STOREDIST") && q.form == geoSearchStore:
 		q.storeDist = true
 	default:
-		return c.geoArea(q, i)
+		return geoArea(c, q, i)
 	}
 	return 1
 }
 
 // geoArea is geoOption for those that GEOSEARCH alone has.
-func (c *Request) geoArea(q *geoQuery, i int) int {
+func geoArea(c *Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case !q.form.options():
 	case q.byPolygon && !isWord(a, "BYPOLYGON"): // which has a centre of its own
 	case isWord(a, "FROMMEMBER") && more >= 1 && !q.fromPoint:
 		q.fromMember = true
-		if q.zset != nil && !c.geoCenter(q, i+1) {
+		if q.zset != nil && !geoCenter(c, q, i+1) {
 			return 0
 		}
 		return 2
 	case isWord(a, "FROMLONLAT") && more >= 2 && !q.fromMember:
 		q.fromPoint = true
 		var ok bool
-		if q.shape.Center, ok = c.geoPoint(i + 1); !ok {
+		if q.shape.Center, ok = parseGeoPoint(c, i+1); !ok {
 			return 0
 		}
 		return 3
 	case isWord(a, "BYRADIUS") && more >= 2 && !q.byBox:
 		q.byRadius = true
-		if !c.geoRadius(&q.shape, i+1) {
+		if !geoRadius(c, &q.shape, i+1) {
 			return 0
 		}
 		return 3
 	case isWord(a, "BYBOX") && more >= 3 && !q.byRadius:
 		q.byBox = true
-		if !c.geoBox(&q.shape, i+1) {
+		if !geoBox(c, &q.shape, i+1) {
 			return 0
 		}
 		return 4
 	case isWord(a, "BYPOLYGON") && more >= 2 && !q.fromMember && !q.fromPoint && !q.byRadius && !q.byBox:
 		q.byPolygon = true
-		return c.geoPolygon(&q.shape, i+1)
+		return geoPolygon(c, &q.shape, i+1)
 	}
 	c.Error(errSyntax)
 	return 0
@@ -178,7 +178,7 @@ var laterPolygon = Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands
 
 // geoPolygon reads the number of vertices at argument i and their positions, and returns how many arguments the option has, or writes the
 // error and returns 0.
-func (c *Request) geoPolygon(s *geo.Shape, i int) int {
+func geoPolygon(c *Request, s *geo.Shape, i int) int {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	switch {
 	case !ok:
@@ -190,7 +190,7 @@ func (c *Request) geoPolygon(s *geo.Shape, i int) int {
 	}
 	vertices := make([]geo.Point, n)
 	for j := range vertices {
-		if vertices[j], ok = c.geoPoint(i + 1 + 2*j); !ok {
+		if vertices[j], ok = parseGeoPoint(c, i+1+2*j); !ok {
 			return 0
 		}
 	}
@@ -199,7 +199,7 @@ func (c *Request) geoPolygon(s *geo.Shape, i int) int {
 }
 
 // geoCenter makes the member at argument i the centre, or writes the error.
-func (c *Request) geoCenter(q *geoQuery, i int) bool {
+func geoCenter(c *Request, q *geoQuery, i int) bool {
 	score, ok := q.zset.Score(c.Args[i])
 	if !ok {
 		c.Error(errGeoMember)
@@ -211,7 +211,7 @@ func (c *Request) geoCenter(q *geoQuery, i int) bool {
 
 // geoRadius reads a radius at argument i and a unit behind it, or writes the
 // error.
-func (c *Request) geoRadius(s *geo.Shape, i int) (ok bool) {
+func geoRadius(c *Request, s *geo.Shape, i int) (ok bool) {
 	if s.Radius, ok = keyspace.ParseFloat(c.Args[i]); !ok {
 		c.Error(errGeoRadius)
 		return false
@@ -220,12 +220,12 @@ func (c *Request) geoRadius(s *geo.Shape, i int) (ok bool) {
 		c.Error(errGeoRadiusNegative)
 		return false
 	}
-	s.Unit, ok = c.geoUnit(i + 1)
+	s.Unit, ok = geoUnit(c, i+1)
 	return ok
 }
 
 // geoBox reads width, height and unit from argument i on, or writes the error.
-func (c *Request) geoBox(s *geo.Shape, i int) (ok bool) {
+func geoBox(c *Request, s *geo.Shape, i int) (ok bool) {
 	s.Box = true
 	if s.Width, ok = keyspace.ParseFloat(c.Args[i]); !ok {
 		c.Error(errGeoWidth)
@@ -239,12 +239,12 @@ func (c *Request) geoBox(s *geo.Shape, i int) (ok bool) {
 		c.Error(errGeoBoxNegative)
 		return false
 	}
-	s.Unit, ok = c.geoUnit(i + 2)
+	s.Unit, ok = geoUnit(c, i+2)
 	return ok
 }
 
 // geoCheck looks for what is missing and for what doesn't go together.
-func (c *Request) geoCheck(q *geoQuery) bool {
+func geoCheck(c *Request, q *geoQuery) bool {
 	switch {
 	case q.store != nil && (q.withDist || q.withHash || q.withCoord):
 		c.Error(errGeoStore(q.form == geoSearchStore))

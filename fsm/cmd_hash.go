@@ -134,7 +134,7 @@ var noHash keyspace.Hash
 
 // readHash returns the hash at key, an empty one if the key is missing, or
 // false after it has written WRONGTYPE.
-func (c *ReadCall) readHash(key []byte) (living, bool) {
+func readHash(c *ReadCall, key []byte) (living, bool) {
 	e, ok := c.findKind(key, keyspace.KindHash)
 	if e == nil {
 		return living{Hash: &noHash, c: c}, ok
@@ -145,7 +145,7 @@ func (c *ReadCall) readHash(key []byte) (living, bool) {
 // growHash returns the hash at key to put something into. A missing one is
 // created: whoever calls it goes on to set a field. It returns false after it
 // has written WRONGTYPE.
-func (c *WriteCall) growHash(key []byte) (*keyspace.Hash, bool) {
+func growHash(c *WriteCall, key []byte) (*keyspace.Hash, bool) {
 	e, ok := c.modifyKind(key, keyspace.KindHash)
 	if !ok {
 		return nil, false
@@ -161,26 +161,26 @@ func (c *WriteCall) growHash(key []byte) (*keyspace.Hash, bool) {
 //
 // Source: Redis 7.0 docs for HSET.
 func hset(c *WriteCall) {
-	if added, ok := c.setFields("hset"); ok {
+	if added, ok := setFields(c, "hset"); ok {
 		c.Int(int64(added))
 	}
 }
 
 // hmset implements HMSET key field value [field value ...].
 func hmset(c *WriteCall) {
-	if _, ok := c.setFields("hmset"); ok {
+	if _, ok := setFields(c, "hmset"); ok {
 		c.OK()
 	}
 }
 
 // setFields sets the fields that the arguments name and counts the new ones,
 // or writes an error. All arguments together decide about the encoding.
-func (c *WriteCall) setFields(name string) (added int, ok bool) {
+func setFields(c *WriteCall, name string) (added int, ok bool) {
 	if len(c.Args)%2 != 0 {
 		c.Error(errArity(name))
 		return 0, false
 	}
-	h, ok := c.growHash(c.Args[1])
+	h, ok := growHash(c, c.Args[1])
 	if !ok {
 		return 0, false
 	}
@@ -198,7 +198,7 @@ func (c *WriteCall) setFields(name string) (added int, ok bool) {
 // hsetnx implements HSETNX key field value. Reply: 1 if it was set, 0 if the
 // field exists.
 func hsetnx(c *WriteCall) {
-	h, ok := c.growHash(c.Args[1])
+	h, ok := growHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -215,7 +215,7 @@ func hsetnx(c *WriteCall) {
 // hget implements HGET key field. Reply: the value, or null if the key or the
 // field is missing.
 func hget(c *ReadCall) {
-	if h, ok := c.readHash(c.Args[1]); ok {
+	if h, ok := readHash(c, c.Args[1]); ok {
 		h.reply(c.Args[2])
 	}
 }
@@ -223,7 +223,7 @@ func hget(c *ReadCall) {
 // hmget implements HMGET key field [field ...]. A missing field replies null in
 // its place.
 func hmget(c *ReadCall) {
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -235,7 +235,7 @@ func hmget(c *ReadCall) {
 
 // hgetall implements HGETALL key. Reply: a map, which RESP2 has flat.
 func hgetall(c *ReadCall) {
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -249,7 +249,7 @@ func hgetall(c *ReadCall) {
 
 // hkeys implements HKEYS key.
 func hkeys(c *ReadCall) {
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -262,7 +262,7 @@ func hkeys(c *ReadCall) {
 
 // hvals implements HVALS key.
 func hvals(c *ReadCall) {
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -275,14 +275,14 @@ func hvals(c *ReadCall) {
 
 // hlen implements HLEN key. A missing key has no fields.
 func hlen(c *ReadCall) {
-	if h, ok := c.readHash(c.Args[1]); ok {
+	if h, ok := readHash(c, c.Args[1]); ok {
 		c.Int(int64(h.Len()))
 	}
 }
 
 // hstrlen implements HSTRLEN key field. A missing field has length 0.
 func hstrlen(c *ReadCall) {
-	if h, ok := c.readHash(c.Args[1]); ok {
+	if h, ok := readHash(c, c.Args[1]); ok {
 		var scratch listpack.Scratch
 		value, _ := h.Get(c.Args[2], &scratch)
 		c.Int(int64(len(value)))
@@ -291,7 +291,7 @@ func hstrlen(c *ReadCall) {
 
 // hexists implements HEXISTS key field.
 func hexists(c *ReadCall) {
-	if h, ok := c.readHash(c.Args[1]); ok {
+	if h, ok := readHash(c, c.Args[1]); ok {
 		c.Bool(h.Has(c.Args[2]))
 	}
 }

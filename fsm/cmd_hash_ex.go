@@ -131,9 +131,9 @@ func hgetex(c *WriteCall) {
 		changed = append(changed, field)
 	}
 	if o.persist {
-		fieldWrites{c}.fieldsPersist(key, changed)
+		fieldsPersist(c, key, changed)
 	} else {
-		fieldWrites{c}.fieldsExpire(key, h, changed, at)
+		fieldsExpire(c, key, h, changed, at)
 	}
 }
 
@@ -196,13 +196,13 @@ func hsetex(c *WriteCall) {
 			return
 		}
 	}
-	fieldWrites{c}.setExpiring(key, pairs, at, &o)
+	setExpiring(c, key, pairs, at, &o)
 	c.Int(1)
 }
 
 // setExpiring sets fields that expire at a time, 0 for none.
-func (c fieldWrites) setExpiring(key []byte, pairs [][]byte, at int64, o *fieldOptions) {
-	h, _ := c.growHash(key) // the type was looked at
+func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
+	h, _ := growHash(c, key) // the type was looked at
 	past := at != 0 && c.passed(at)
 	if !past {
 		h.TryConvert(pairs, c.Limits())
@@ -224,7 +224,7 @@ func (c fieldWrites) setExpiring(key []byte, pairs [][]byte, at int64, o *fieldO
 		c.m.Stats.ExpiredFields.Add(int64(len(pairs) / 2))
 		c.propagate(append([][]byte{[]byte("HDEL"), key}, effect...)...)
 	} else {
-		c.propagateFields(key, h, pairs)
+		propagateFields(c, key, h, pairs)
 	}
 	c.changed('h', "hset", key)
 	c.also(len(pairs)/2 - 1)
@@ -244,7 +244,7 @@ func (c fieldWrites) setExpiring(key []byte, pairs [][]byte, at int64, o *fieldO
 //
 // Source: Valkey 9.1 docs for HGETDEL.
 func hgetdel(c *WriteCall) {
-	key, e, fields, ok := fieldWrites{c}.eachField()
+	key, e, fields, ok := eachField(c)
 	if !ok {
 		return
 	}

@@ -69,20 +69,17 @@ func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText
 	return fields, at, ""
 }
 
-// fieldWrites is a command that changes the expiry of fields.
-type fieldWrites struct{ *WriteCall }
-
 // hexpire implements HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...].
-func hexpire(c *WriteCall) { fieldWrites{c}.expireFields("hexpire", true, c.now) }
+func hexpire(c *WriteCall) { expireFields(c, "hexpire", true, c.now) }
 
 // hpexpire implements HPEXPIRE, whose time is in milliseconds.
-func hpexpire(c *WriteCall) { fieldWrites{c}.expireFields("hpexpire", false, c.now) }
+func hpexpire(c *WriteCall) { expireFields(c, "hpexpire", false, c.now) }
 
 // hexpireat implements HEXPIREAT, whose time is a Unix time.
-func hexpireat(c *WriteCall) { fieldWrites{c}.expireFields("hexpireat", true, 0) }
+func hexpireat(c *WriteCall) { expireFields(c, "hexpireat", true, 0) }
 
 // hpexpireat implements HPEXPIREAT, whose time is a Unix time in milliseconds.
-func hpexpireat(c *WriteCall) { fieldWrites{c}.expireFields("hpexpireat", false, 0) }
+func hpexpireat(c *WriteCall) { expireFields(c, "hpexpireat", false, 0) }
 
 // parseHexpire reads the arguments of the four commands: the time counts from base.
 func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expireOptions, at int64, errText string) {
@@ -112,7 +109,7 @@ func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, 
 //
 // Source: Valkey 9.0 docs for HEXPIRE. Reply for each field: 1 if the expiry was set, 2 if it is past and the field was deleted, 0 if an
 // option forbade it, -2 if there is no such field.
-func (c fieldWrites) expireFields(name string, seconds bool, base int64) {
+func expireFields(c *WriteCall, name string, seconds bool, base int64) {
 	fields, cond, at, errText := parseHexpire(c.Args, name, seconds, base)
 	if errText != "" {
 		c.Error(errText)
@@ -149,11 +146,11 @@ func (c fieldWrites) expireFields(name string, seconds bool, base int64) {
 		}
 		changed = append(changed, field)
 	}
-	c.fieldsExpire(key, h, changed, at)
+	fieldsExpire(c, key, h, changed, at)
 }
 
 // fieldsExpire announces that fields of a hash have got an expiry, or are deleted because that is past.
-func (c fieldWrites) fieldsExpire(key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
+func fieldsExpire(c *WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
 	switch {
 	case len(changed) == 0:
 		return
@@ -169,7 +166,7 @@ func (c fieldWrites) fieldsExpire(key []byte, h *keyspace.Hash, changed [][]byte
 }
 
 // propagateExpiry notes as an effect that fields expire at a time.
-func (c fieldWrites) propagateExpiry(key []byte, at int64, fields ...[]byte) {
+func (c *WriteCall) propagateExpiry(key []byte, at int64, fields ...[]byte) {
 	if c.feeding() {
 		effect := [][]byte{[]byte("HPEXPIREAT"), key, strconv.AppendInt(nil, at, 10), wordFields, strconv.AppendInt(nil, int64(len(fields)), 10)}
 		c.propagate(append(effect, fields...)...)
@@ -191,7 +188,7 @@ func logHexpire(args [][]byte, now int64) [][]byte {
 // hpersist implements HPERSIST key FIELDS numfields field [field ...]. Reply for each field: 1 if it had an expiry, -1 if it hadn't, -2 if
 // there is none.
 func hpersist(c *WriteCall) {
-	key, e, fields, ok := fieldWrites{c}.eachField()
+	key, e, fields, ok := eachField(c)
 	if !ok {
 		return
 	}
@@ -208,11 +205,11 @@ func hpersist(c *WriteCall) {
 			c.Int(1)
 		}
 	}
-	fieldWrites{c}.fieldsPersist(key, changed)
+	fieldsPersist(c, key, changed)
 }
 
 // fieldsPersist announces that fields of a hash don't expire any more.
-func (c fieldWrites) fieldsPersist(key []byte, changed [][]byte) {
+func fieldsPersist(c *WriteCall, key []byte, changed [][]byte) {
 	if len(changed) == 0 {
 		return
 	}
@@ -226,7 +223,7 @@ func (c fieldWrites) fieldsPersist(key []byte, changed [][]byte) {
 
 // eachField returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
 // reply for each of these. False: the reply is an error.
-func (c fieldWrites) eachField() (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
+func eachField(c *WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
 	fields, errText := fieldsBehindKey(&c.ReadCall, errNumFields)
 	if errText != "" {
 		c.Error(errText)
@@ -274,7 +271,7 @@ func replyFieldTimes(c *ReadCall, base int64, seconds bool) {
 		c.Error(errText)
 		return
 	}
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}

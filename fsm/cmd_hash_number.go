@@ -19,7 +19,7 @@ func hincrby(c *WriteCall) {
 	if !ok {
 		return
 	}
-	h, ok := c.growHash(c.Args[1])
+	h, ok := growHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -60,7 +60,7 @@ func hincrbyfloat(c *WriteCall) {
 		c.Error(errInfinite)
 		return
 	}
-	h, ok := c.growHash(c.Args[1])
+	h, ok := growHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -89,7 +89,7 @@ func hincrbyfloat(c *WriteCall) {
 		c.propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum)) // a copy, so that buf stays on the stack
 	}
 	if at != 0 {
-		fieldWrites{c}.propagateExpiry(c.Args[1], at, c.Args[2])
+		c.propagateExpiry(c.Args[1], at, c.Args[2])
 	}
 	c.Bulk(sum)
 }

@@ -18,7 +18,7 @@ func hscan(c *ReadCall) {
 	if !ok {
 		return
 	}
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -52,10 +52,10 @@ func hscan(c *ReadCall) {
 // each field, in RESP3 in an array of the two.
 func hrandfield(c *ReadCall) {
 	if len(c.Args) > 2 {
-		c.randomFields()
+		randomFields(c)
 		return
 	}
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	switch {
 	case !ok:
 	case h.Len() == 0:
@@ -68,7 +68,7 @@ func hrandfield(c *ReadCall) {
 }
 
 // randomFields is hrandfield with a count.
-func (c *ReadCall) randomFields() {
+func randomFields(c *ReadCall) {
 	count, ok := c.intArgIn(2, -math.MaxInt64, math.MaxInt64)
 	if !ok {
 		return
@@ -82,7 +82,7 @@ func (c *ReadCall) randomFields() {
 		c.Error(errRange)
 		return
 	}
-	h, ok := c.readHash(c.Args[1])
+	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
 	}

@@ -54,7 +54,7 @@ var pfcountSpec = command.Spec{
 
 // sketch returns the bytes of the HyperLogLog that e is, which must not be
 // changed, or nil after it has written an error.
-func (c *Request) sketch(e *keyspace.Entry) []byte {
+func sketch(c *Request, e *keyspace.Entry) []byte {
 	if e.Kind() != keyspace.KindString {
 		c.Error(errWrongType)
 		return nil
@@ -68,7 +68,7 @@ func (c *Request) sketch(e *keyspace.Entry) []byte {
 }
 
 // sparseMax is the length in bytes up to which a sparse HyperLogLog may grow.
-func (c *ReadCall) sparseMax() int {
+func sparseMax(c *ReadCall) int {
 	return min(c.Limits().HLLSparseMaxBytes, keyspace.MaxString)
 }
 
@@ -86,7 +86,7 @@ func pfadd(c *WriteCall) {
 		changes++
 		b = hyperloglog.New()
 	} else {
-		if c.sketch(e) == nil {
+		if sketch(&c.Request, e) == nil {
 			return
 		}
 		b = e.Raw(0)
@@ -94,7 +94,7 @@ func pfadd(c *WriteCall) {
 	var err error
 	for _, element := range c.Args[2:] {
 		var raised bool
-		if b, raised, err = hyperloglog.Add(b, element, c.sparseMax()); err != nil {
+		if b, raised, err = hyperloglog.Add(b, element, sparseMax(&c.ReadCall)); err != nil {
 			break
 		}
 		if raised {
@@ -130,7 +130,7 @@ func pfadd(c *WriteCall) {
 // the value: pfcountLogged does, when this asks for it.
 func pfcount(c *ReadCall) {
 	if len(c.Args) > 2 {
-		c.countUnion(c.find)
+		countUnion(&c.Request, c.find)
 		return
 	}
 	e := c.find(c.Args[1])
@@ -138,7 +138,7 @@ func pfcount(c *ReadCall) {
 		c.Int(0)
 		return
 	}
-	b := c.sketch(e)
+	b := sketch(&c.Request, e)
 	if b == nil {
 		return
 	}
@@ -161,7 +161,7 @@ func pfcount(c *ReadCall) {
 // pfcountLogged is PFCOUNT within an entry: it keeps the estimate in the value.
 func pfcountLogged(c *WriteCall) {
 	if len(c.Args) > 2 {
-		c.countUnion(c.takeAny)
+		countUnion(&c.Request, c.takeAny)
 		return
 	}
 	key := c.Args[1]
@@ -170,7 +170,7 @@ func pfcountLogged(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	b := c.sketch(e)
+	b := sketch(&c.Request, e)
 	if b == nil {
 		return
 	}
@@ -189,22 +189,22 @@ func pfcountLogged(c *WriteCall) {
 }
 
 // countUnion replies the estimate for all keys together.
-func (c *Request) countUnion(find func(key []byte) *keyspace.Entry) {
+func countUnion(c *Request, find func(key []byte) *keyspace.Entry) {
 	var all [hyperloglog.Registers]byte
-	if _, ok := c.union(&all, c.Args[1:], find); ok {
+	if _, ok := mergeSketches(c, &all, c.Args[1:], find); ok {
 		c.Int(int64(hyperloglog.CountAll(&all)))
 	}
 }
 
-// union merges the HyperLogLogs at keys and reports whether one is dense. It
+// mergeSketches merges the HyperLogLogs at keys and reports whether one is dense. It
 // returns false at the end after it has written an error.
-func (c *Request) union(all *[hyperloglog.Registers]byte, keys [][]byte, find func(key []byte) *keyspace.Entry) (dense, ok bool) {
+func mergeSketches(c *Request, all *[hyperloglog.Registers]byte, keys [][]byte, find func(key []byte) *keyspace.Entry) (dense, ok bool) {
 	for _, key := range keys {
 		e := find(key)
 		if e == nil {
 			continue
 		}
-		b := c.sketch(e)
+		b := sketch(c, e)
 		if b == nil {
 			return false, false
 		}
@@ -223,7 +223,7 @@ func (c *Request) union(all *[hyperloglog.Registers]byte, keys [][]byte, find fu
 // if one of the HyperLogLogs is, the destination's old value included.
 func pfmerge(c *WriteCall) {
 	var all [hyperloglog.Registers]byte
-	dense, ok := c.union(&all, c.Args[1:], c.takeAny)
+	dense, ok := mergeSketches(&c.Request, &all, c.Args[1:], c.takeAny)
 	if !ok {
 		return
 	}
@@ -240,7 +240,7 @@ func pfmerge(c *WriteCall) {
 		b, err = hyperloglog.ToDense(b)
 	}
 	if err == nil {
-		b, err = hyperloglog.RaiseAll(b, &all, c.sparseMax())
+		b, err = hyperloglog.RaiseAll(b, &all, sparseMax(&c.ReadCall))
 	}
 	if err != nil { // not after the destination was merged like the others
 		c.Error(errHLLCorrupt)

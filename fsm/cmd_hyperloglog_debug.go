@@ -20,13 +20,13 @@ func pfdebug(c *WriteCall) {
 		c.Error(errHLLNoKey)
 		return
 	}
-	if c.sketch(e) == nil {
+	if sketch(&c.Request, e) == nil {
 		return
 	}
 	b := e.Raw(0)
 	switch {
 	case isWord(word, "GETREG"):
-		if b = c.toDense(e, b); b == nil {
+		if b = toDense(c, e, b); b == nil {
 			return
 		}
 		c.Array(hyperloglog.Registers)
@@ -48,7 +48,7 @@ func pfdebug(c *WriteCall) {
 		c.Simple(hyperloglog.EncodingOf(b).String())
 	case isWord(word, "TODENSE"):
 		sparse := hyperloglog.EncodingOf(b) == hyperloglog.Sparse
-		if c.toDense(e, b) != nil {
+		if toDense(c, e, b) != nil {
 			c.Bool(sparse)
 		}
 	default:
@@ -58,7 +58,7 @@ func pfdebug(c *WriteCall) {
 
 // toDense makes the HyperLogLog b at e dense and returns it, or nil after it has
 // written an error.
-func (c *WriteCall) toDense(e *keyspace.Entry, b []byte) []byte {
+func toDense(c *WriteCall, e *keyspace.Entry, b []byte) []byte {
 	if hyperloglog.EncodingOf(b) == hyperloglog.Dense {
 		return b
 	}

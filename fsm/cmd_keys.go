@@ -167,7 +167,7 @@ const lazyFreeEffort = 64
 //
 // Source: Redis 7.0 docs for UNLINK.
 func unlink(c *WriteCall) {
-	c.deleteKeys(func(v *keyspace.Value) {
+	deleteKeys(c, func(v *keyspace.Value) {
 		if v.FreeEffort() > lazyFreeEffort {
 			c.m.Stats.LazyFreed.Add(1)
 		}
@@ -177,10 +177,10 @@ func unlink(c *WriteCall) {
 // del implements DEL key [key ...]. Reply: how many keys were there.
 //
 // Source: Redis 7.0 docs for DEL.
-func del(c *WriteCall) { c.deleteKeys(nil) }
+func del(c *WriteCall) { deleteKeys(c, nil) }
 
 // deleteKeys deletes the keys of the arguments; before, if set, sees each value.
-func (c *WriteCall) deleteKeys(before func(*keyspace.Value)) {
+func deleteKeys(c *WriteCall, before func(*keyspace.Value)) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
 		if before != nil {
@@ -198,17 +198,17 @@ func (c *WriteCall) deleteKeys(before func(*keyspace.Value)) {
 
 // exists implements EXISTS key [key ...]. Reply: how many of the keys are there,
 // one given twice counted twice.
-func exists(c *ReadCall) { c.countKeys(c.look) }
+func exists(c *ReadCall) { countKeys(&c.Request, c.look) }
 
 // touch implements TOUCH key [key ...], which is EXISTS and an access to the keys, also after CLIENT NO-TOUCH.
 func touch(c *ReadCall) {
 	no := c.seen.no
 	c.seen.no = false
-	c.countKeys(c.find)
+	countKeys(&c.Request, c.find)
 	c.seen.no = no
 }
 
-func (c *Request) countKeys(lookup func(key []byte) *keyspace.Entry) {
+func countKeys(c *Request, lookup func(key []byte) *keyspace.Entry) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
 		if lookup(key) != nil {

@@ -11,7 +11,7 @@ import (
 //
 // Source: Redis 7.0 docs for RENAME. Reply: OK, or an error if key is missing.
 func rename(c *WriteCall) {
-	if c.renameKey(false) {
+	if renameKey(c, false) {
 		c.OK()
 	}
 }
@@ -19,14 +19,14 @@ func rename(c *WriteCall) {
 // renamenx implements RENAMENX key newkey. Reply: 1 if it was renamed, 0 if
 // newkey exists, or an error if key is missing.
 func renamenx(c *WriteCall) {
-	if c.renameKey(true) {
+	if renameKey(c, true) {
 		c.Int(1)
 	}
 }
 
 // renameKey renames and reports true, or replies why not (which for RENAME
 // includes the OK for a key that has the name already).
-func (c *WriteCall) renameKey(keep bool) bool {
+func renameKey(c *WriteCall, keep bool) bool {
 	from, to := c.Args[1], c.Args[2]
 	e := c.modify(from)
 	switch {

@@ -2,9 +2,9 @@ package fsm
 
 import "github.com/quorate/quorate/fsm/keyspace"
 
-// object returns the entry that a subcommand of OBJECT asks about, or nil after
+// findObject returns the entry that a subcommand of OBJECT asks about, or nil after
 // it has replied null.
-func (c *ReadCall) object() *keyspace.Entry {
+func findObject(c *ReadCall) *keyspace.Entry {
 	e := c.peek(c.Args[2])
 	if e == nil {
 		c.misses++ // which Redis doesn't announce here
@@ -18,7 +18,7 @@ func (c *ReadCall) object() *keyspace.Entry {
 // objectEncoding implements OBJECT ENCODING key. Reply: the name that Redis has
 // for the representation, or null if the key is missing.
 func objectEncoding(c *ReadCall) {
-	if e := c.object(); e != nil {
+	if e := findObject(c); e != nil {
 		c.BulkString(e.Encoding())
 	}
 }
@@ -33,7 +33,7 @@ const (
 // objectRefcount implements OBJECT REFCOUNT key. Nothing is shared here; the
 // reply is what a client of Redis sees.
 func objectRefcount(c *ReadCall) {
-	e := c.object()
+	e := findObject(c)
 	if e == nil {
 		return
 	}
@@ -52,7 +52,7 @@ func refcount(e *keyspace.Entry) int64 {
 // last access to the key, as far as this node knows (a replica knows of no
 // reads but its own), or null if the key is missing.
 func objectIdletime(c *ReadCall) {
-	e := c.object()
+	e := findObject(c)
 	switch {
 	case e == nil:
 	case c.seen.counts:
@@ -65,7 +65,7 @@ func objectIdletime(c *ReadCall) {
 // objectFreq implements OBJECT FREQ key. Reply: how often the key is accessed,
 // on a logarithmic scale from 0 to 255, or null if the key is missing.
 func objectFreq(c *ReadCall) {
-	e := c.object()
+	e := findObject(c)
 	switch {
 	case e == nil:
 	case !c.seen.counts:

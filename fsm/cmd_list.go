@@ -147,13 +147,13 @@ var moveKeys = []command.KeySpec{
 }
 
 // findList is findKind for a list; it returns nil, true for a missing key.
-func (c *ReadCall) findList(key []byte) (*keyspace.List, bool) {
+func findList(c *ReadCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.findKind(key, keyspace.KindList))
 }
 
 // modifyList is modifyKind for a list. Unlike an entry, the list stays valid
 // while other keys change.
-func (c *WriteCall) modifyList(key []byte) (*keyspace.List, bool) {
+func modifyList(c *WriteCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.modifyKind(key, keyspace.KindList))
 }
 
@@ -165,7 +165,7 @@ func listOf(e *keyspace.Entry, ok bool) (*keyspace.List, bool) {
 }
 
 // createList puts an empty list at a key. The caller fills it.
-func (c *WriteCall) createList(key []byte) *keyspace.List {
+func createList(c *WriteCall, key []byte) *keyspace.List {
 	l := &keyspace.List{}
 	c.put(key, keyspace.NewListValue(l))
 	return l

@@ -81,21 +81,21 @@ func (c *ReadCall) timeoutArg(i int) (ms int64, ok bool) {
 	return ms, true
 }
 
-func blpopWait(c *ReadCall) (Wait, bool) { return c.popWait(keyspace.KindList) }
+func blpopWait(c *ReadCall) (Wait, bool) { return popWait(c, keyspace.KindList) }
 
 // blpop implements BLPOP key [key ...] timeout.
-func blpop(c *WriteCall) { c.blockingPop(leftEnd) }
+func blpop(c *WriteCall) { blockingPop(c, leftEnd) }
 
 // brpop implements BRPOP key [key ...] timeout.
-func brpop(c *WriteCall) { c.blockingPop(rightEnd) }
+func brpop(c *WriteCall) { blockingPop(c, rightEnd) }
 
 // blockingPop is what the two have in common.
 //
 // Source: Redis 7.0 docs for BLPOP. Reply: the key and the element, or a null
 // array. A key of another type is an error, unless a list stands before it.
-func (c *WriteCall) blockingPop(end listEnd) {
-	c.popOneOrWait(keyspace.KindList, func(key []byte) bool {
-		l, ok := c.modifyList(key)
+func blockingPop(c *WriteCall, end listEnd) {
+	popOneOrWait(c, keyspace.KindList, func(key []byte) bool {
+		l, ok := modifyList(c, key)
 		if !ok || l == nil {
 			return !ok
 		}
@@ -109,19 +109,19 @@ func (c *WriteCall) blockingPop(end listEnd) {
 	})
 }
 
-func brpoplpushWait(c *ReadCall) (Wait, bool) { return c.moveWait(3) }
+func brpoplpushWait(c *ReadCall) (Wait, bool) { return moveWait(c, 3) }
 
 func blmoveWait(c *ReadCall) (Wait, bool) {
-	if _, ok := c.endArg(3); !ok {
+	if _, ok := endArg(&c.Request, 3); !ok {
 		return Wait{}, false
 	}
-	if _, ok := c.endArg(4); !ok {
+	if _, ok := endArg(&c.Request, 4); !ok {
 		return Wait{}, false
 	}
-	return c.moveWait(5)
+	return moveWait(c, 5)
 }
 
-func (c *ReadCall) moveWait(timeoutAt int) (Wait, bool) {
+func moveWait(c *ReadCall, timeoutAt int) (Wait, bool) {
 	timeout, ok := c.timeoutArg(timeoutAt)
 	return Wait{Kind: keyspace.KindList, Keys: c.Args[1:2], Timeout: timeout}, ok
 }
@@ -129,7 +129,7 @@ func (c *ReadCall) moveWait(timeoutAt int) (Wait, bool) {
 // brpoplpush implements BRPOPLPUSH source destination timeout.
 func brpoplpush(c *WriteCall) {
 	if w, ok := brpoplpushWait(&c.ReadCall); ok {
-		c.blockingMove(w, rightEnd, leftEnd)
+		blockingMove(c, w, rightEnd, leftEnd)
 	}
 }
 
@@ -139,20 +139,20 @@ func blmove(c *WriteCall) {
 	if !ok {
 		return
 	}
-	from, _ := c.endArg(3)
-	to, _ := c.endArg(4)
-	c.blockingMove(w, from, to)
+	from, _ := endArg(&c.Request, 3)
+	to, _ := endArg(&c.Request, 4)
+	blockingMove(c, w, from, to)
 }
 
 // blockingMove is what the two have in common.
 //
 // Source: Redis 7.0 docs for BLMOVE. What the destination holds matters only
 // when there is an element to move. Reply: as LMOVE.
-func (c *WriteCall) blockingMove(w Wait, from, to listEnd) {
-	if src, ok := c.modifyList(c.Args[1]); !ok || src == nil && c.wait(w) {
+func blockingMove(c *WriteCall, w Wait, from, to listEnd) {
+	if src, ok := modifyList(c, c.Args[1]); !ok || src == nil && c.wait(w) {
 		return
 	}
-	if !c.moveElement(from, to) {
+	if !moveElement(c, from, to) {
 		return
 	}
 	if len(c.Args) == 4 {
@@ -162,9 +162,9 @@ func (c *WriteCall) blockingMove(w Wait, from, to listEnd) {
 	}
 }
 
-func blmpopWait(c *ReadCall) (Wait, bool) { return c.manyPopWait(keyspace.KindList) }
+func blmpopWait(c *ReadCall) (Wait, bool) { return manyPopWait(c, keyspace.KindList) }
 
 // blmpop implements BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count].
 //
 // Source: Redis 7.0 docs for BLMPOP. Reply: as LMPOP.
-func blmpop(c *WriteCall) { c.popFirstOrWait(keyspace.KindList, takeElements) }
+func blmpop(c *WriteCall) { popFirstOrWait(c, keyspace.KindList, takeElements) }

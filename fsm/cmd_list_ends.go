@@ -15,7 +15,7 @@ const (
 )
 
 // endArg parses argument i as LEFT or RIGHT, or writes the error.
-func (c *Request) endArg(i int) (end listEnd, ok bool) {
+func endArg(c *Request, i int) (end listEnd, ok bool) {
 	switch {
 	case isWord(c.Args[i], "LEFT"):
 		return leftEnd, true
@@ -67,22 +67,22 @@ func (e listEnd) popName() []byte {
 
 // lpush implements LPUSH key element [element ...]: the last one given ends up
 // first. Reply: the new length.
-func lpush(c *WriteCall) { c.pushAll(leftEnd, true) }
+func lpush(c *WriteCall) { pushAll(c, leftEnd, true) }
 
 // rpush implements RPUSH key element [element ...]. Reply: the new length.
-func rpush(c *WriteCall) { c.pushAll(rightEnd, true) }
+func rpush(c *WriteCall) { pushAll(c, rightEnd, true) }
 
 // lpushx implements LPUSHX key element [element ...]. Reply: the new length, 0
 // if there is no list.
-func lpushx(c *WriteCall) { c.pushAll(leftEnd, false) }
+func lpushx(c *WriteCall) { pushAll(c, leftEnd, false) }
 
 // rpushx implements RPUSHX key element [element ...]. Reply: as LPUSHX.
-func rpushx(c *WriteCall) { c.pushAll(rightEnd, false) }
+func rpushx(c *WriteCall) { pushAll(c, rightEnd, false) }
 
 // pushAll is what the four have in common. Source: Redis 7.0 docs for LPUSH.
-func (c *WriteCall) pushAll(end listEnd, create bool) {
+func pushAll(c *WriteCall, end listEnd, create bool) {
 	key := c.Args[1]
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok {
 		return
 	}
@@ -91,7 +91,7 @@ func (c *WriteCall) pushAll(end listEnd, create bool) {
 			c.Int(0)
 			return
 		}
-		l = c.createList(key)
+		l = createList(c, key)
 	}
 	for _, value := range c.Args[2:] {
 		end.push(l, value, c.Limits())
@@ -102,17 +102,17 @@ func (c *WriteCall) pushAll(end listEnd, create bool) {
 }
 
 // lpop implements LPOP key [count].
-func lpop(c *WriteCall) { c.popEnd(leftEnd, "lpop") }
+func lpop(c *WriteCall) { popEnd(c, leftEnd, "lpop") }
 
 // rpop implements RPOP key [count].
-func rpop(c *WriteCall) { c.popEnd(rightEnd, "rpop") }
+func rpop(c *WriteCall) { popEnd(c, rightEnd, "rpop") }
 
 // popEnd is what the two have in common.
 //
 // Source: Redis 7.0 docs for LPOP. Reply: one element, or with a count, even
 // of 1, an array; for a missing key the null of the same kind. A count of 0
 // takes nothing from a list that is there.
-func (c *WriteCall) popEnd(end listEnd, name string) {
+func popEnd(c *WriteCall, end listEnd, name string) {
 	if len(c.Args) > 3 {
 		c.Error(errArity(name))
 		return
@@ -120,11 +120,11 @@ func (c *WriteCall) popEnd(end listEnd, name string) {
 	key, counted, count := c.Args[1], len(c.Args) == 3, int64(1)
 	if counted {
 		var ok bool
-		if count, ok = c.naturalArg(2, errMustPositive); !ok {
+		if count, ok = naturalArg(&c.Request, 2, errMustPositive); !ok {
 			return
 		}
 	}
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	switch {
 	case !ok:
 	case l == nil && counted:
@@ -138,13 +138,13 @@ func (c *WriteCall) popEnd(end listEnd, name string) {
 	case count == 0:
 		c.Array(0)
 	default:
-		c.popMany(end, key, l, count)
+		popMany(c, end, key, l, count)
 	}
 }
 
 // naturalArg parses argument i as a number from 0 on, or writes errText, also
 // for something that is no integer.
-func (c *Request) naturalArg(i int, errText string) (int64, bool) {
+func naturalArg(c *Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Error(errText)
@@ -155,7 +155,7 @@ func (c *Request) naturalArg(i int, errText string) (int64, bool) {
 
 // popMany takes up to count elements, at least one, from the end of a list and
 // replies them as an array, the outermost first.
-func (c *WriteCall) popMany(end listEnd, key []byte, l *keyspace.List, count int64) {
+func popMany(c *WriteCall, end listEnd, key []byte, l *keyspace.List, count int64) {
 	n := int(min(count, int64(l.Len())))
 	c.Array(n)
 	if end == leftEnd {
@@ -178,19 +178,19 @@ func (c *WriteCall) popMany(end listEnd, key []byte, l *keyspace.List, count int
 }
 
 // rpoplpush implements RPOPLPUSH source destination.
-func rpoplpush(c *WriteCall) { c.moveElement(rightEnd, leftEnd) }
+func rpoplpush(c *WriteCall) { moveElement(c, rightEnd, leftEnd) }
 
 // lmove implements LMOVE source destination LEFT|RIGHT LEFT|RIGHT.
 func lmove(c *WriteCall) {
-	from, ok := c.endArg(3)
+	from, ok := endArg(&c.Request, 3)
 	if !ok {
 		return
 	}
-	to, ok := c.endArg(4)
+	to, ok := endArg(&c.Request, 4)
 	if !ok {
 		return
 	}
-	c.moveElement(from, to)
+	moveElement(c, from, to)
 }
 
 // moveElement is what the two have in common.
@@ -198,9 +198,9 @@ func lmove(c *WriteCall) {
 // Source: Redis 7.0 docs for LMOVE. Source and destination may be the same
 // list, which it rotates. Reply: the element, or null if there is no source. It
 // reports whether there was something to move.
-func (c *WriteCall) moveElement(from, to listEnd) bool {
+func moveElement(c *WriteCall, from, to listEnd) bool {
 	source, destination := c.Args[1], c.Args[2]
-	src, ok := c.modifyList(source)
+	src, ok := modifyList(c, source)
 	if !ok {
 		return false
 	}
@@ -208,12 +208,12 @@ func (c *WriteCall) moveElement(from, to listEnd) bool {
 		c.Null()
 		return false
 	}
-	dst, ok := c.modifyList(destination)
+	dst, ok := modifyList(c, destination)
 	if !ok {
 		return false
 	}
 	if dst == nil {
-		dst = c.createList(destination)
+		dst = createList(c, destination)
 	}
 	var buf [64]byte
 	value := from.pop(src, buf[:0])
@@ -230,18 +230,18 @@ func (c *WriteCall) moveElement(from, to listEnd) bool {
 // Source: Redis 7.0 docs for LMPOP. Reply: the key of the first list that is
 // there and an array of its elements, or a null array. A key of another type
 // is an error, unless a list stands before it.
-func lmpop(c *WriteCall) { c.popFirst(keyspace.KindList, takeElements) }
+func lmpop(c *WriteCall) { popFirst(c, keyspace.KindList, takeElements) }
 
 // takeElements is the manyTake of lists.
 func takeElements(c *WriteCall, key []byte, p manyPop) bool {
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok || l == nil {
 		return !ok
 	}
 	c.Array(2)
 	c.Bulk(key)
 	end, n := listEnd(p.last), min(p.count, int64(l.Len()))
-	c.popMany(end, key, l, p.count)
+	popMany(c, end, key, l, p.count)
 	if c.feeding() {
 		c.propagate(end.popName(), key, strconv.AppendInt(nil, n, 10))
 	}

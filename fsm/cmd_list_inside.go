@@ -7,7 +7,7 @@ import (
 
 // llen implements LLEN key. A missing key has length 0.
 func llen(c *ReadCall) {
-	l, ok := c.findList(c.Args[1])
+	l, ok := findList(c, c.Args[1])
 	switch {
 	case !ok:
 	case l == nil:
@@ -22,7 +22,7 @@ func llen(c *ReadCall) {
 // Source: Redis 7.0 docs for LINDEX. Negative indexes count from the end.
 // Reply: the element, or null. The index of a missing key isn't looked at.
 func lindex(c *ReadCall) {
-	l, ok := c.findList(c.Args[1])
+	l, ok := findList(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -48,7 +48,7 @@ func lindex(c *ReadCall) {
 // key or index.
 func lset(c *WriteCall) {
 	key := c.Args[1]
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok {
 		return
 	}
@@ -79,7 +79,7 @@ func linsert(c *WriteCall) {
 		return
 	}
 	key, pivot, value := c.Args[1], c.Args[3], c.Args[4]
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok {
 		return
 	}
@@ -117,7 +117,7 @@ func lrange(c *ReadCall) {
 	if !ok {
 		return
 	}
-	l, ok := c.findList(c.Args[1])
+	l, ok := findList(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -138,12 +138,12 @@ func lrange(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for LREM. Reply: how many elements were removed.
 func lrem(c *WriteCall) {
-	count, ok := c.signedArg(2)
+	count, ok := signedArg(&c.ReadCall, 2)
 	if !ok {
 		return
 	}
 	key := c.Args[1]
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok {
 		return
 	}
@@ -178,7 +178,7 @@ func ltrim(c *WriteCall) {
 		return
 	}
 	key := c.Args[1]
-	l, ok := c.modifyList(key)
+	l, ok := modifyList(c, key)
 	if !ok {
 		return
 	}

@@ -19,11 +19,11 @@ type manyMove struct {
 
 // manyMoveArgs parses LEFT|RIGHT LEFT|RIGHT, and [COUNT count|EXACTLY count
 // OBO|BULK] from argument at on, or writes the error.
-func (c *Request) manyMoveArgs(at int) (m manyMove, ok bool) {
-	if m.from, ok = c.endArg(3); !ok {
+func manyMoveArgs(c *Request, at int) (m manyMove, ok bool) {
+	if m.from, ok = endArg(c, 3); !ok {
 		return m, false
 	}
-	if m.to, ok = c.endArg(4); !ok {
+	if m.to, ok = endArg(c, 4); !ok {
 		return m, false
 	}
 	m.count = 1
@@ -54,11 +54,11 @@ func (m *manyMove) enough(length int) bool {
 // Source: Redis 8.10 docs for LMOVEM. Reply: the elements in the order in which
 // the destination has them, or null if there are none, or fewer than EXACTLY so many.
 func lmovem(c *WriteCall) {
-	m, ok := c.manyMoveArgs(5)
+	m, ok := manyMoveArgs(&c.Request, 5)
 	if !ok {
 		return
 	}
-	src, ok := c.modifyList(c.Args[1])
+	src, ok := modifyList(c, c.Args[1])
 	switch {
 	case !ok:
 	case src != nil && m.enough(src.Len()):
@@ -73,12 +73,12 @@ func lmovem(c *WriteCall) {
 // move takes the elements out of the first key's list, and then puts them into the second one's, which may be the same.
 func (m *manyMove) move(c *WriteCall, src *keyspace.List) {
 	source, destination := c.Args[1], c.Args[2]
-	dst, ok := c.modifyList(destination)
+	dst, ok := modifyList(c, destination)
 	if !ok {
 		return
 	}
 	if dst == nil {
-		dst = c.createList(destination)
+		dst = createList(c, destination)
 	}
 	moved := make([][]byte, min(m.count, int64(src.Len())))
 	for i := range moved {
@@ -118,11 +118,11 @@ func (e listEnd) pushName() []byte {
 }
 
 func blmovemWait(c *ReadCall) (Wait, bool) {
-	m, ok := c.manyMoveArgs(6)
+	m, ok := manyMoveArgs(&c.Request, 6)
 	if !ok {
 		return Wait{}, false
 	}
-	w, ok := c.moveWait(5)
+	w, ok := moveWait(c, 5)
 	w.Has = func(_ string, e *keyspace.Entry) bool { return m.enough(e.List().Len()) }
 	return w, ok
 }
@@ -137,8 +137,8 @@ func blmovem(c *WriteCall) {
 	if !ok {
 		return
 	}
-	m, _ := c.manyMoveArgs(6)
-	src, ok := c.modifyList(c.Args[1])
+	m, _ := manyMoveArgs(&c.Request, 6)
+	src, ok := modifyList(c, c.Args[1])
 	switch {
 	case !ok:
 	case src != nil && m.enough(src.Len()):
@@ -151,7 +151,7 @@ func blmovem(c *WriteCall) {
 // manyMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
 func manyMoveNeeds(c *ReadCall, _ *Command) int64 {
 	e := c.peek(c.Args[1])
-	m, ok := c.manyMoveArgs(len(c.Args) - 3)
+	m, ok := manyMoveArgs(&c.Request, len(c.Args)-3)
 	if !ok || e == nil || e.Kind() != keyspace.KindList || m.count == 1 {
 		return 0
 	}

@@ -19,7 +19,7 @@ func lpos(c *ReadCall) {
 	if !ok {
 		return
 	}
-	l, ok := c.findList(c.Args[1])
+	l, ok := findList(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -65,7 +65,7 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 		}
 		switch option := c.Args[i]; {
 		case isWord(option, "RANK"):
-			if o.rank, ok = c.signedArg(i + 1); !ok {
+			if o.rank, ok = signedArg(c, i+1); !ok {
 				return o, false
 			}
 			if o.rank == 0 {
@@ -73,12 +73,12 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 				return o, false
 			}
 		case isWord(option, "COUNT"):
-			if o.count, ok = c.naturalArg(i+1, errCountNegative); !ok {
+			if o.count, ok = naturalArg(&c.Request, i+1, errCountNegative); !ok {
 				return o, false
 			}
 			o.counted = true
 		case isWord(option, "MAXLEN"):
-			if o.maxLen, ok = c.naturalArg(i+1, errMaxLenNegative); !ok {
+			if o.maxLen, ok = naturalArg(&c.Request, i+1, errMaxLenNegative); !ok {
 				return o, false
 			}
 		default:

@@ -172,7 +172,7 @@ var noSet keyspace.Set
 
 // readSet returns the set at key, an empty one if the key is missing, or false
 // after it has written WRONGTYPE.
-func (c *ReadCall) readSet(key []byte) (*keyspace.Set, bool) {
+func readSet(c *ReadCall, key []byte) (*keyspace.Set, bool) {
 	e, ok := c.findKind(key, keyspace.KindSet)
 	if e == nil {
 		return &noSet, ok
@@ -181,7 +181,7 @@ func (c *ReadCall) readSet(key []byte) (*keyspace.Set, bool) {
 }
 
 // replySet replies all members: a set, which RESP2 has as an array.
-func (c *Request) replySet(s *keyspace.Set) {
+func replySet(c *Request, s *keyspace.Set) {
 	c.Set(s.Len())
 	s.Each(func(member []byte) bool {
 		c.Bulk(member)
@@ -247,7 +247,7 @@ func srem(c *WriteCall) {
 
 // sismember implements SISMEMBER key member.
 func sismember(c *ReadCall) {
-	if s, ok := c.readSet(c.Args[1]); ok {
+	if s, ok := readSet(c, c.Args[1]); ok {
 		c.Bool(s.Contains(c.Args[2]))
 	}
 }
@@ -255,7 +255,7 @@ func sismember(c *ReadCall) {
 // smismember implements SMISMEMBER key member [member ...]. Reply: 1 or 0 for
 // each.
 func smismember(c *ReadCall) {
-	s, ok := c.readSet(c.Args[1])
+	s, ok := readSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -267,15 +267,15 @@ func smismember(c *ReadCall) {
 
 // scard implements SCARD key. A missing key has no members.
 func scard(c *ReadCall) {
-	if s, ok := c.readSet(c.Args[1]); ok {
+	if s, ok := readSet(c, c.Args[1]); ok {
 		c.Int(int64(s.Len()))
 	}
 }
 
 // smembers implements SMEMBERS key.
 func smembers(c *ReadCall) {
-	if s, ok := c.readSet(c.Args[1]); ok {
-		c.replySet(s)
+	if s, ok := readSet(c, c.Args[1]); ok {
+		replySet(&c.Request, s)
 	}
 }
 
@@ -330,7 +330,7 @@ func sscan(c *ReadCall) {
 	if !ok {
 		return
 	}
-	s, ok := c.readSet(c.Args[1])
+	s, ok := readSet(c, c.Args[1])
 	if !ok {
 		return
 	}

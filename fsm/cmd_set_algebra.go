@@ -19,7 +19,7 @@ import (
 //
 // Source: Redis 7.0 docs for SINTER. Reply: a set, which RESP2 has as an array.
 func sinter(c *ReadCall) {
-	sets, ok := c.readSets(c.Args[1:])
+	sets, ok := readSets(c, c.Args[1:])
 	if !ok {
 		return
 	}
@@ -35,15 +35,15 @@ func sinter(c *ReadCall) {
 
 // sunion implements SUNION key [key ...].
 func sunion(c *ReadCall) {
-	if sets, ok := c.readSets(c.Args[1:]); ok {
-		c.replySet(union(sets, c.Limits()))
+	if sets, ok := readSets(c, c.Args[1:]); ok {
+		replySet(&c.Request, union(sets, c.Limits()))
 	}
 }
 
 // sdiff implements SDIFF key [key ...].
 func sdiff(c *ReadCall) {
-	if sets, ok := c.readSets(c.Args[1:]); ok {
-		c.replySet(difference(sets, c.Limits()))
+	if sets, ok := readSets(c, c.Args[1:]); ok {
+		replySet(&c.Request, difference(sets, c.Limits()))
 	}
 }
 
@@ -54,9 +54,9 @@ type cardQuery struct {
 	approx bool
 }
 
-// cardQuery parses numkeys key [key ...] [LIMIT limit], and, if there is such an
+// parseCardQuery parses numkeys key [key ...] [LIMIT limit], and, if there is such an
 // option, APPROX, or writes the error. A limit of 0 is none.
-func (c *ReadCall) cardQuery(approx bool) (q cardQuery, ok bool) {
+func parseCardQuery(c *ReadCall, approx bool) (q cardQuery, ok bool) {
 	numKeys, ok := keyspace.ParseInt(c.Args[1])
 	switch {
 	case !ok || numKeys < 1:
@@ -84,7 +84,7 @@ func (c *ReadCall) cardQuery(approx bool) (q cardQuery, ok bool) {
 	if q.limit == 0 {
 		q.limit = math.MaxInt64
 	}
-	q.sets, ok = c.readSets(c.Args[2 : 2+numKeys])
+	q.sets, ok = readSets(c, c.Args[2:2+numKeys])
 	return q, ok
 }
 
@@ -92,7 +92,7 @@ func (c *ReadCall) cardQuery(approx bool) (q cardQuery, ok bool) {
 //
 // Source: Redis 7.0 docs for SINTERCARD.
 func sintercard(c *ReadCall) {
-	q, ok := c.cardQuery(false)
+	q, ok := parseCardQuery(c, false)
 	if !ok {
 		return
 	}
@@ -109,7 +109,7 @@ func sintercard(c *ReadCall) {
 // Source: Redis 8.10 docs for SUNIONCARD. With APPROX it estimates as PFCOUNT
 // does, which needs no memory for the members.
 func sunioncard(c *ReadCall) {
-	q, ok := c.cardQuery(true)
+	q, ok := parseCardQuery(c, true)
 	if !ok {
 		return
 	}
@@ -145,7 +145,7 @@ func sunioncard(c *ReadCall) {
 //
 // Source: Redis 8.10 docs for SDIFFCARD.
 func sdiffcard(c *ReadCall) {
-	q, ok := c.cardQuery(false)
+	q, ok := parseCardQuery(c, false)
 	if !ok {
 		return
 	}
@@ -160,7 +160,7 @@ func sdiffcard(c *ReadCall) {
 // sinterstore implements SINTERSTORE destination key [key ...]. Reply: the size
 // of the result. An empty one deletes destination.
 func sinterstore(c *WriteCall) {
-	sets, ok := c.takeSets(c.Args[2:])
+	sets, ok := takeSets(c, c.Args[2:])
 	if !ok {
 		return
 	}
@@ -169,26 +169,26 @@ func sinterstore(c *WriteCall) {
 		result.Add(member, c.Limits())
 		return true
 	})
-	c.storeSet("sinterstore", result)
+	storeSet(c, "sinterstore", result)
 }
 
 // sunionstore implements SUNIONSTORE destination key [key ...]; see sinterstore.
 func sunionstore(c *WriteCall) {
-	if sets, ok := c.takeSets(c.Args[2:]); ok {
-		c.storeSet("sunionstore", union(sets, c.Limits()))
+	if sets, ok := takeSets(c, c.Args[2:]); ok {
+		storeSet(c, "sunionstore", union(sets, c.Limits()))
 	}
 }
 
 // sdiffstore implements SDIFFSTORE destination key [key ...]; see sinterstore.
 func sdiffstore(c *WriteCall) {
-	if sets, ok := c.takeSets(c.Args[2:]); ok {
-		c.storeSet("sdiffstore", difference(sets, c.Limits()))
+	if sets, ok := takeSets(c, c.Args[2:]); ok {
+		storeSet(c, "sdiffstore", difference(sets, c.Limits()))
 	}
 }
 
 // readSets returns the sets at keys, nil for a missing key, or false after it
 // has written WRONGTYPE.
-func (c *ReadCall) readSets(keys [][]byte) ([]*keyspace.Set, bool) {
+func readSets(c *ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
 		e, ok := c.findKind(key, keyspace.KindSet)
@@ -203,7 +203,7 @@ func (c *ReadCall) readSets(keys [][]byte) ([]*keyspace.Set, bool) {
 }
 
 // takeSets is readSets in a write, where expired keys are deleted.
-func (c *WriteCall) takeSets(keys [][]byte) ([]*keyspace.Set, bool) {
+func takeSets(c *WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
 		e, ok := c.take(key, keyspace.KindSet)
@@ -219,7 +219,7 @@ func (c *WriteCall) takeSets(keys [][]byte) ([]*keyspace.Set, bool) {
 
 // storeSet puts a result under the first key, without an expiry, and replies its
 // size.
-func (c *WriteCall) storeSet(event string, result *keyspace.Set) {
+func storeSet(c *WriteCall, event string, result *keyspace.Set) {
 	key := c.Args[1]
 	if result.Len() > 0 {
 		c.put(key, keyspace.NewSetValue(result))

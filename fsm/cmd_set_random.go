@@ -23,7 +23,7 @@ func srandmember(c *ReadCall) {
 			return
 		}
 	}
-	s, ok := c.readSet(c.Args[1])
+	s, ok := readSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -87,9 +87,9 @@ func spop(c *WriteCall) {
 	}
 	switch {
 	case popsEach(s, k):
-		c.popEach(s, k, &out)
+		popEach(c, s, k, &out)
 	default:
-		s = c.popMost(s, k, &out)
+		s = popMost(c, s, k, &out)
 		e.SetValue(keyspace.NewSetValue(s))
 	}
 	out.flush()
@@ -144,7 +144,7 @@ func popsEach(s *keyspace.Set, k int) bool {
 }
 
 // popEach removes and replies k members, one by one.
-func (c *WriteCall) popEach(s *keyspace.Set, k int, out *popped) {
+func popEach(c *WriteCall, s *keyspace.Set, k int, out *popped) {
 	var scratch listpack.Scratch
 	for range k {
 		member := s.At(c.rand.IntN(s.Len()), &scratch)
@@ -155,7 +155,7 @@ func (c *WriteCall) popEach(s *keyspace.Set, k int, out *popped) {
 }
 
 // popMost replies k members and returns a set of the others.
-func (c *WriteCall) popMost(s *keyspace.Set, k int, out *popped) *keyspace.Set {
+func popMost(c *WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
 	stays := make([]bool, s.Len())
 	c.rand.sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
 	kept, i := &keyspace.Set{}, 0

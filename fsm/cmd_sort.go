@@ -99,8 +99,8 @@ type sortQuery struct {
 	store       []byte
 }
 
-// sortQuery reads the options, or writes the error.
-func (c *ReadCall) sortQuery(readOnly bool) (q sortQuery, ok bool) {
+// parseSortQuery reads the options, or writes the error.
+func parseSortQuery(c *ReadCall, readOnly bool) (q sortQuery, ok bool) {
 	q.count = -1
 	for i := 2; i < len(c.Args); i++ {
 		switch a, more := c.Args[i], len(c.Args)-i-1; {

@@ -18,7 +18,7 @@ import (
 // Nothing depends on the locale: ALPHA compares bytes. As in Redis a sorted set
 // that was sorted stays in its large form.
 func sortStore(c *WriteCall) {
-	q, ok := c.sortQuery(false)
+	q, ok := parseSortQuery(&c.ReadCall, false)
 	if !ok {
 		return
 	}
@@ -68,7 +68,7 @@ func sortStore(c *WriteCall) {
 
 // sortReplied is SORT without STORE.
 func sortReplied(c *ReadCall) {
-	q, ok := c.sortQuery(false)
+	q, ok := parseSortQuery(c, false)
 	if !ok {
 		return
 	}
@@ -82,7 +82,7 @@ func sortReplied(c *ReadCall) {
 
 // sortRO implements SORT_RO, which is SORT without STORE.
 func sortRO(c *ReadCall) {
-	if q, ok := c.sortQuery(true); ok {
+	if q, ok := parseSortQuery(c, true); ok {
 		sorter{c, false}.read(&q, c.find(c.Args[1]))
 	}
 }

@@ -32,7 +32,7 @@ func TestSortInCluster(t *testing.T) {
 	} {
 		m := New(Options{Databases: 1, Cluster: true})
 		c := &ReadCall{Request: Request{&resp.Writer{Proto: 2}, arguments(line)}, m: m}
-		if _, ok := c.sortQuery(false); ok != (want == "") || string(c.Buf) != want {
+		if _, ok := parseSortQuery(c, false); ok != (want == "") || string(c.Buf) != want {
 			t.Errorf("%s: %v, %q, want %q", line, ok, c.Buf, want)
 		}
 	}
@@ -51,7 +51,7 @@ func TestSortKeys(t *testing.T) {
 			line += " " + words[r.IntN(len(words))]
 		}
 		c := &ReadCall{Request: Request{&resp.Writer{Proto: 2}, arguments(line)}, m: m}
-		q, ok := c.sortQuery(false)
+		q, ok := parseSortQuery(c, false)
 		if !ok {
 			continue
 		}

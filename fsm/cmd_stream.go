@@ -272,17 +272,17 @@ func streamsKeys(from int) []command.KeySpec {
 
 // findStream looks a stream up for reading. It returns nil, true for a missing
 // key, and nil, false after it has written WRONGTYPE.
-func (c *ReadCall) findStream(key []byte) (*keyspace.Stream, bool) {
+func findStream(c *ReadCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.findKind(key, keyspace.KindStream))
 }
 
 // modifyStream looks a stream up for a change, like findStream.
-func (c *WriteCall) modifyStream(key []byte) (*keyspace.Stream, bool) {
+func modifyStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.modifyKind(key, keyspace.KindStream))
 }
 
 // takeStream is modifyStream, counted in keyspace_hits and keyspace_misses.
-func (c *WriteCall) takeStream(key []byte) (*keyspace.Stream, bool) {
+func takeStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.take(key, keyspace.KindStream))
 }
 
@@ -294,7 +294,7 @@ func streamOf(e *keyspace.Entry, ok bool) (*keyspace.Stream, bool) {
 }
 
 // newStream makes an empty stream.
-func (c *WriteCall) newStream(key []byte) *keyspace.Stream {
+func newStream(c *WriteCall, key []byte) *keyspace.Stream {
 	s := &keyspace.Stream{}
 	c.put(key, keyspace.NewStreamValue(s))
 	return s

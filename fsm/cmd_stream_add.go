@@ -35,11 +35,11 @@ type addOptions struct {
 	auto       bool     // "*"
 }
 
-// addOptions parses the options of XADD (with withID, up to the ID) or XTRIM, or
+// parseAddOptions parses the options of XADD (with withID, up to the ID) or XTRIM, or
 // writes the error.
 //
 // Source: Redis 8.2 docs for XADD and XTRIM.
-func (c *ReadCall) addOptions(withID bool) (o addOptions, ok bool) {
+func parseAddOptions(c *ReadCall, withID bool) (o addOptions, ok bool) {
 	limitGiven := false
 	i := 2
 options:
@@ -61,7 +61,7 @@ options:
 			}
 			i++
 			o.trimAt = i
-			if !c.threshold(i, &o.trim) {
+			if !threshold(&c.Request, i, &o.trim) {
 				return o, false
 			}
 		case more > 0 && isWord(arg, "LIMIT"):
@@ -117,13 +117,13 @@ options:
 		}
 	}
 	o.idAt = i
-	return o, c.checkTrim(&o, withID, limitGiven)
+	return o, checkTrim(c, &o, withID, limitGiven)
 }
 
 // threshold parses argument i as the measure of a trimming, or writes the error.
-func (c *Request) threshold(i int, t *keyspace.StreamTrim) (ok bool) {
+func threshold(c *Request, i int, t *keyspace.StreamTrim) (ok bool) {
 	if t.ByID {
-		t.MinID, ok = c.idArg(i)
+		t.MinID, ok = idArg(c, i)
 		return ok
 	}
 	t.MaxLen, ok = c.intArg(i)
@@ -136,7 +136,7 @@ func (c *Request) threshold(i int, t *keyspace.StreamTrim) (ok bool) {
 
 // checkTrim checks that the options of a trimming go together and chooses the
 // limit of an approximate one that has none: a hundred full nodes.
-func (c *ReadCall) checkTrim(o *addOptions, withID, limitGiven bool) bool {
+func checkTrim(c *ReadCall, o *addOptions, withID, limitGiven bool) bool {
 	switch {
 	case o.trim.Limit != 0 && !o.trims:
 		c.Error(errTrimNoStrategy)
@@ -164,7 +164,7 @@ func (c *ReadCall) checkTrim(o *addOptions, withID, limitGiven bool) bool {
 //
 // Source: Redis 8.6 docs for XADD.
 func xadd(c *WriteCall) {
-	o, ok := c.addOptions(true)
+	o, ok := parseAddOptions(&c.ReadCall, true)
 	if !ok {
 		return
 	}
@@ -178,7 +178,7 @@ func xadd(c *WriteCall) {
 		return
 	}
 	key := c.Args[1]
-	s, ok := c.modifyStream(key)
+	s, ok := modifyStream(c, key)
 	isNew := s == nil
 	switch {
 	case !ok:
@@ -191,7 +191,7 @@ func xadd(c *WriteCall) {
 	}
 	var message keyspace.ProducedID
 	if o.produced {
-		if message = o.producedID(pairs); o.auto && c.repliedBefore(s, message) {
+		if message = o.producedID(pairs); o.auto && repliedBefore(c, s, message) {
 			return
 		}
 		if o.auto && !isNew && replaysProducers(c.m) { // a retry of a message that is not remembered here
@@ -200,7 +200,7 @@ func xadd(c *WriteCall) {
 		}
 	}
 	shared, shares := Region{c.m}.shares(c.DB, key)
-	id, errText := c.newID(s, &o)
+	id, errText := newID(c, s, &o)
 	if shares && errText == "" && (o.auto || o.id.anySeq) {
 		if id = shared.ownID(id); id.IsZero() {
 			errText = errStreamExhausted
@@ -225,7 +225,7 @@ func xadd(c *WriteCall) {
 		p.Remember(message, id, c.now)
 		p.Added++
 	}
-	c.replyID(id)
+	replyID(&c.Request, id)
 	c.changed('t', "xadd", key)
 	if o.policy || o.produced {
 		if c.feeding() {
@@ -240,7 +240,7 @@ func xadd(c *WriteCall) {
 		c.notify('t', "xtrim", key)
 	}
 	if c.feeding() {
-		args := c.trimmedArgs(s, &o)
+		args := trimmedArgs(c, s, &o)
 		if o.auto || o.id.anySeq {
 			args[o.idAt] = id.Append(nil)
 		}
@@ -251,7 +251,7 @@ func xadd(c *WriteCall) {
 // trimmedArgs returns a copy of the arguments of XADD or XTRIM in which an
 // approximate trimming, which depends on how a stream lies in memory, is the exact one
 // that it came to.
-func (c *WriteCall) trimmedArgs(s *keyspace.Stream, o *addOptions) [][]byte {
+func trimmedArgs(c *WriteCall, s *keyspace.Stream, o *addOptions) [][]byte {
 	args := append([][]byte(nil), c.Args...)
 	if o.trims && o.trim.Approx {
 		args[o.trimAt-1] = []byte("=")
@@ -265,7 +265,7 @@ func (c *WriteCall) trimmedArgs(s *keyspace.Stream, o *addOptions) [][]byte {
 }
 
 // newID returns the ID of the entry that XADD adds, or the text of an error.
-func (c *WriteCall) newID(s *keyspace.Stream, o *addOptions) (id keyspace.StreamID, errText string) {
+func newID(c *WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamID, errText string) {
 	last := s.LastID()
 	if last == keyspace.MaxStreamID {
 		return id, errStreamExhausted
@@ -290,11 +290,11 @@ func (c *WriteCall) newID(s *keyspace.Stream, o *addOptions) (id keyspace.Stream
 //
 // Source: Redis 7.0 docs for XTRIM.
 func xtrim(c *WriteCall) {
-	o, ok := c.addOptions(false)
+	o, ok := parseAddOptions(&c.ReadCall, false)
 	if !ok {
 		return
 	}
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -314,7 +314,7 @@ func xtrim(c *WriteCall) {
 		c.changed('t', "xtrim", c.Args[1])
 		c.also(int(removed) - 1)
 		if c.feeding() && !o.policy {
-			c.propagate(c.trimmedArgs(s, &o)...)
+			c.propagate(trimmedArgs(c, s, &o)...)
 		}
 	}
 	c.Int(removed)
@@ -325,7 +325,7 @@ func xtrim(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XDEL.
 func xdel(c *WriteCall) {
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -333,7 +333,7 @@ func xdel(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	ids, ok := c.idArgs(2)
+	ids, ok := idArgs(&c.Request, 2)
 	if !ok {
 		return
 	}
@@ -355,7 +355,7 @@ func xdel(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XSETID.
 func xsetid(c *WriteCall) {
-	id, ok := c.idArg(2)
+	id, ok := idArg(&c.Request, 2)
 	if !ok {
 		return
 	}
@@ -371,7 +371,7 @@ func xsetid(c *WriteCall) {
 				return
 			}
 		case isWord(c.Args[i], "MAXDELETEDID") && i+1 < len(c.Args):
-			if maxDeleted, ok = c.idArg(i + 1); !ok {
+			if maxDeleted, ok = idArg(&c.Request, i+1); !ok {
 				return
 			}
 			if id.Less(maxDeleted) {
@@ -383,7 +383,7 @@ func xsetid(c *WriteCall) {
 			return
 		}
 	}
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	switch {
 	case !ok:
 		return

@@ -80,7 +80,7 @@ func parseUnsigned(s string) (uint64, bool) {
 }
 
 // idArg parses argument i as an ID of an entry, or writes the error.
-func (c *Request) idArg(i int) (keyspace.StreamID, bool) {
+func idArg(c *Request, i int) (keyspace.StreamID, bool) {
 	id, ok := strictStreamID(c.Args[i])
 	if !ok {
 		c.Error(errStreamID)
@@ -95,10 +95,10 @@ func strictStreamID(arg []byte) (keyspace.StreamID, bool) {
 }
 
 // idArgs parses the arguments from i on as IDs of entries, or writes the error.
-func (c *Request) idArgs(i int) ([]keyspace.StreamID, bool) {
+func idArgs(c *Request, i int) ([]keyspace.StreamID, bool) {
 	ids := make([]keyspace.StreamID, 0, len(c.Args)-i)
 	for ; i < len(c.Args); i++ {
-		id, ok := c.idArg(i)
+		id, ok := idArg(c, i)
 		if !ok {
 			return nil, false
 		}
@@ -109,7 +109,7 @@ func (c *Request) idArgs(i int) ([]keyspace.StreamID, bool) {
 
 // boundArg parses argument i as one end of a range of IDs, "(" leaving out the ID
 // itself, or writes the error.
-func (c *Request) boundArg(i int, end bool) (keyspace.StreamID, bool) {
+func boundArg(c *Request, i int, end bool) (keyspace.StreamID, bool) {
 	missingSeq := uint64(0)
 	if end {
 		missingSeq = math.MaxUint64
@@ -139,23 +139,23 @@ func (c *Request) boundArg(i int, end bool) (keyspace.StreamID, bool) {
 }
 
 // replyID replies an ID.
-func (c *Request) replyID(id keyspace.StreamID) {
+func replyID(c *Request, id keyspace.StreamID) {
 	var room [41]byte
 	c.Bulk(id.Append(room[:0]))
 }
 
 // replyEntry replies an entry: its ID and its fields and values.
-func (c *Request) replyEntry(e *keyspace.StreamEntry) {
+func replyEntry(c *Request, e *keyspace.StreamEntry) {
 	if c.Discard {
 		return
 	}
 	c.Array(2)
-	c.replyContent(e)
+	replyContent(c, e)
 }
 
 // replyContent replies the ID of an entry, and its fields and values.
-func (c *Request) replyContent(e *keyspace.StreamEntry) {
-	c.replyID(e.ID)
+func replyContent(c *Request, e *keyspace.StreamEntry) {
+	replyID(c, e.ID)
 	c.Array(2 * e.Fields)
 	e.Each(func(field, value []byte) {
 		c.Bulk(field)
@@ -164,21 +164,21 @@ func (c *Request) replyContent(e *keyspace.StreamEntry) {
 }
 
 // replyDelivered is replyEntry that also says how long ago the entry was delivered before (ms) and how often.
-func (c *Request) replyDelivered(e *keyspace.StreamEntry, idle, count int64) {
+func replyDelivered(c *Request, e *keyspace.StreamEntry, idle, count int64) {
 	if c.Discard {
 		return
 	}
 	c.Array(4)
-	c.replyContent(e)
+	replyContent(c, e)
 	c.Int(idle)
 	c.Int(count)
 }
 
 // replyEntries replies entries as an array, at most count of them; 0: all.
-func (c *Request) replyEntries(s *keyspace.Stream, start, end keyspace.StreamID, backwards bool, count int64) {
+func replyEntries(c *Request, s *keyspace.Stream, start, end keyspace.StreamID, backwards bool, count int64) {
 	mark, n := c.Mark(), int64(0)
 	s.Walk(start, end, backwards, func(e *keyspace.StreamEntry) bool {
-		c.replyEntry(e)
+		replyEntry(c, e)
 		n++
 		return n != count
 	})
@@ -186,9 +186,9 @@ func (c *Request) replyEntries(s *keyspace.Stream, start, end keyspace.StreamID,
 }
 
 // replyOne replies the entry id and reports whether there is one.
-func (c *Request) replyOne(s *keyspace.Stream, id keyspace.StreamID) (found bool) {
+func replyOne(c *Request, s *keyspace.Stream, id keyspace.StreamID) (found bool) {
 	s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
-		c.replyEntry(e)
+		replyEntry(c, e)
 		found = true
 		return false
 	})
@@ -196,14 +196,14 @@ func (c *Request) replyOne(s *keyspace.Stream, id keyspace.StreamID) (found bool
 }
 
 // errSubcommand is the reply to a subcommand whose arguments make no sense.
-func (c *Request) errSubcommand() {
+func errSubcommand(c *Request) {
 	sub := cString(c.Args[1])
 	c.Error("ERR unknown subcommand or wrong number of arguments for '" + sub[:min(len(sub), 128)] +
 		"'. Try " + strings.ToUpper(cString(c.Args[0])) + " HELP.")
 }
 
 // errNoGroup is the reply where a group or its key is missing; where says more.
-func (c *Request) errNoGroup(key, group []byte, where string) {
+func errNoGroup(c *Request, key, group []byte, where string) {
 	c.Error(noGroup(key, group, where))
 }
 
@@ -212,7 +212,7 @@ func noGroup(key, group []byte, where string) string {
 }
 
 // errNoSuchGroup is the reply where a group of a stream that exists is missing.
-func (c *Request) errNoSuchGroup(key, group []byte) {
+func errNoSuchGroup(c *Request, key, group []byte) {
 	c.Error(errFormat("NOGROUP No such consumer group '" + cString(group) + "' for key name '" + cString(key) + "'"))
 }
 

@@ -20,7 +20,7 @@ func xreadgroupBlocks(args [][]byte) bool {
 
 // awaitStreams lets XREAD or XREADGROUP, which has found nothing, wait for new
 // entries if it says BLOCK. "$" stands for the last ID as it is now.
-func (c *ReadCall) awaitStreams(r *streamRead) bool {
+func awaitStreams(c *ReadCall, r *streamRead) bool {
 	if r.block == noBlock || c.waiter == nil {
 		return false
 	}

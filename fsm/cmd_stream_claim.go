@@ -34,8 +34,8 @@ type claim struct {
 }
 
 // claimGroup finds the group that XCLAIM and XAUTOCLAIM name, or writes the error.
-func (c groupWrites) claimGroup() (cl claim, ok bool) {
-	cl.s, ok = c.takeStream(c.Args[1])
+func claimGroup(c *WriteCall) (cl claim, ok bool) {
+	cl.s, ok = takeStream(c, c.Args[1])
 	if !ok {
 		return cl, false
 	}
@@ -43,13 +43,13 @@ func (c groupWrites) claimGroup() (cl claim, ok bool) {
 		cl.g = cl.s.ModifyGroup(c.Args[2])
 	}
 	if cl.g == nil {
-		c.errNoGroup(c.Args[1], c.Args[2], "")
+		errNoGroup(&c.Request, c.Args[1], c.Args[2], "")
 	}
 	return cl, cl.g != nil
 }
 
 // numberArg parses argument i as an integer, or writes errText.
-func (c *Request) numberArg(i int, errText string) (int64, bool) {
+func numberArg(c *Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok {
 		c.Error(errText)
@@ -64,12 +64,11 @@ func (c *Request) numberArg(i int, errText string) (int64, bool) {
 //
 // Source: Redis 7.0 docs for XCLAIM.
 func xclaim(c *WriteCall) {
-	groups := groupWrites{c}
-	cl, ok := groups.claimGroup()
+	cl, ok := claimGroup(c)
 	if !ok {
 		return
 	}
-	if cl.minIdle, ok = c.numberArg(4, errClaimIdle); !ok {
+	if cl.minIdle, ok = numberArg(&c.Request, 4, errClaimIdle); !ok {
 		return
 	}
 	cl.minIdle = max(cl.minIdle, 0)
@@ -82,7 +81,7 @@ func xclaim(c *WriteCall) {
 		}
 		ids = append(ids, id)
 	}
-	lastID, ok := groups.claimOptions(&cl, at)
+	lastID, ok := claimOptions(c, &cl, at)
 	if !ok {
 		return
 	}
@@ -95,13 +94,13 @@ func xclaim(c *WriteCall) {
 	cl.takePart(c)
 	mark, n, counted := c.Mark(), 0, c.m.changed
 	for _, id := range ids {
-		if groups.claimOne(&cl, id) {
+		if claimOne(c, &cl, id) {
 			n++
 		}
 	}
 	cl.propagateNew(c, n)
 	if further && n == 0 {
-		groups.propagateGroupID(c.Args[1], cl.g)
+		propagateGroupID(c, c.Args[1], cl.g)
 	}
 	if further && c.m.changed > counted {
 		c.also(-1) // as in Redis a claim stands for it
@@ -111,7 +110,7 @@ func xclaim(c *WriteCall) {
 
 // propagateClaim notes that an entry is pending for a consumer, or with one that
 // has been deleted that it isn't pending any more.
-func (c groupWrites) propagateClaim(key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
+func propagateClaim(c *WriteCall, key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
 	if !c.feeding() {
 		return
 	}
@@ -121,7 +120,7 @@ func (c groupWrites) propagateClaim(key []byte, g *keyspace.StreamGroup, consume
 }
 
 // propagateGroupID notes how far a group has read. A claim alone says the last ID, and leaves who follows without the group's lag.
-func (c groupWrites) propagateGroupID(key []byte, g *keyspace.StreamGroup) {
+func propagateGroupID(c *WriteCall, key []byte, g *keyspace.StreamGroup) {
 	if c.feeding() {
 		c.propagate([]byte("XGROUP"), []byte("SETID"), key, []byte(g.Name()), g.LastID.Append(nil),
 			[]byte("ENTRIESREAD"), strconv.AppendInt(nil, g.Read, 10))
@@ -129,7 +128,7 @@ func (c groupWrites) propagateGroupID(key []byte, g *keyspace.StreamGroup) {
 }
 
 // claimOptions parses the options of XCLAIM from argument i on, or writes the error.
-func (c groupWrites) claimOptions(cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
+func claimOptions(c *WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
 	cl.retries, cl.time = -1, c.now
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -141,14 +140,14 @@ func (c groupWrites) claimOptions(cl *claim, i int) (lastID keyspace.StreamID, o
 			cl.justID = true
 			continue
 		case isWord(arg, "IDLE") && more:
-			cl.time, ok = c.numberArg(i+1, errClaimIdleOpt)
+			cl.time, ok = numberArg(&c.Request, i+1, errClaimIdleOpt)
 			cl.time = c.now - cl.time
 		case isWord(arg, "TIME") && more:
-			cl.time, ok = c.numberArg(i+1, errClaimTime)
+			cl.time, ok = numberArg(&c.Request, i+1, errClaimTime)
 		case isWord(arg, "RETRYCOUNT") && more:
-			cl.retries, ok = c.numberArg(i+1, errClaimRetry)
+			cl.retries, ok = numberArg(&c.Request, i+1, errClaimRetry)
 		case isWord(arg, "LASTID") && more:
-			lastID, ok = c.idArg(i + 1)
+			lastID, ok = idArg(&c.Request, i+1)
 		default:
 			c.Error(errFormat("ERR Unrecognized XCLAIM option '" + cString(arg) + "'"))
 			ok = false
@@ -170,7 +169,7 @@ func (c groupWrites) claimOptions(cl *claim, i int) (lastID keyspace.StreamID, o
 func (cl *claim) takePart(c *WriteCall) {
 	if c.Rules().Has(rules.StreamConsumers) {
 		cl.isNew = cl.g.Consumer(c.Args[3]) == nil
-		cl.consumer = groupWrites{c}.consumer(cl.g, c.Args[1], c.Args[3], false)
+		cl.consumer = ensureConsumer(c, cl.g, c.Args[1], c.Args[3], false)
 	}
 }
 
@@ -183,11 +182,11 @@ func (cl *claim) propagateNew(c *WriteCall, claimed int) {
 
 // claimOne hands one entry to the consumer, replies it and reports true, or reports
 // false if there is nothing to hand over.
-func (c groupWrites) claimOne(cl *claim, id keyspace.StreamID) bool {
+func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
 	p := cl.g.Find(id)
 	if !cl.s.Has(id) {
 		if p != nil {
-			c.propagateClaim(c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
+			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
 			c.changedQuietly(c.Args[1])
 		}
@@ -200,7 +199,7 @@ func (c groupWrites) claimOne(cl *claim, id keyspace.StreamID) bool {
 		return false
 	}
 	if cl.consumer == nil {
-		cl.consumer = c.consumer(cl.g, c.Args[1], c.Args[3], false)
+		cl.consumer = ensureConsumer(c, cl.g, c.Args[1], c.Args[3], false)
 	}
 	if p == nil {
 		p = cl.g.Assign(id, cl.consumer)
@@ -217,11 +216,11 @@ func (c groupWrites) claimOne(cl *claim, id keyspace.StreamID) bool {
 		p.Count++
 	}
 	if cl.justID {
-		c.replyID(id)
+		replyID(&c.Request, id)
 	} else {
-		c.replyOne(cl.s, id)
+		replyOne(&c.Request, cl.s, id)
 	}
-	c.propagateClaim(c.Args[1], cl.g, cl.consumer.Name(), id, p)
+	propagateClaim(c, c.Args[1], cl.g, cl.consumer.Name(), id, p)
 	c.changedQuietly(c.Args[1])
 	return true
 }
@@ -233,12 +232,11 @@ func (c groupWrites) claimOne(cl *claim, id keyspace.StreamID) bool {
 //
 // Source: Redis 7.0 docs for XAUTOCLAIM.
 func xautoclaim(c *WriteCall) {
-	groups := groupWrites{c}
-	minIdle, ok := c.numberArg(4, errAutoClaimIdle)
+	minIdle, ok := numberArg(&c.Request, 4, errAutoClaimIdle)
 	if !ok {
 		return
 	}
-	start, ok := c.boundArg(5, false)
+	start, ok := boundArg(&c.Request, 5, false)
 	if !ok {
 		return
 	}
@@ -249,7 +247,7 @@ func xautoclaim(c *WriteCall) {
 		case isWord(c.Args[i], "COUNT") && i+1 < len(c.Args):
 			i++
 			const idSize = 16
-			if count, ok = c.numberArg(i, errAutoClaimCount); !ok {
+			if count, ok = numberArg(&c.Request, i, errAutoClaimCount); !ok {
 				return
 			}
 			if count < 1 || count > math.MaxInt64/idSize {
@@ -263,7 +261,7 @@ func xautoclaim(c *WriteCall) {
 			return
 		}
 	}
-	cl, ok := groups.claimGroup()
+	cl, ok := claimGroup(c)
 	if !ok {
 		return
 	}
@@ -285,12 +283,12 @@ func xautoclaim(c *WriteCall) {
 	for attempts := count * attemptsEach; more && attempts > 0 && count > 0; attempts-- {
 		switch {
 		case !cl.s.Has(id):
-			groups.propagateClaim(c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
+			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
 			c.changedQuietly(c.Args[1])
 			gone = append(gone, id)
 			count--
-		case groups.claimOne(&cl, id):
+		case claimOne(c, &cl, id):
 			n++
 			count--
 		}
@@ -303,20 +301,20 @@ func xautoclaim(c *WriteCall) {
 	if !more {
 		id = keyspace.StreamID{}
 	}
-	c.insertID(head, id)
+	insertID(&c.Request, head, id)
 	c.Array(len(gone))
 	for _, id := range gone {
-		c.replyID(id)
+		replyID(&c.Request, id)
 	}
 }
 
 // insertID replies an ID in front of what was written since the mark.
-func (c *Request) insertID(mark int, id keyspace.StreamID) {
+func insertID(c *Request, mark int, id keyspace.StreamID) {
 	if c.Discard {
 		return
 	}
 	end := len(c.Buf)
-	c.replyID(id)
+	replyID(c, id)
 	head := append([]byte(nil), c.Buf[end:]...)
 	copy(c.Buf[mark+len(head):], c.Buf[mark:end])
 	copy(c.Buf[mark:], head)

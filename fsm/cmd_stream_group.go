@@ -17,8 +17,8 @@ type groupOptions struct {
 	read     int64
 }
 
-// groupOptions parses the options from the sixth argument on, or writes the error.
-func (c *Request) groupOptions(create bool) (o groupOptions, ok bool) {
+// parseGroupOptions parses the options from the sixth argument on, or writes the error.
+func parseGroupOptions(c *Request, create bool) (o groupOptions, ok bool) {
 	o.read = keyspace.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
 		switch {
@@ -34,20 +34,17 @@ func (c *Request) groupOptions(create bool) (o groupOptions, ok bool) {
 				return o, false
 			}
 		default:
-			c.errSubcommand()
+			errSubcommand(c)
 			return o, false
 		}
 	}
 	return o, true
 }
 
-// groupWrites is a command that changes a consumer group.
-type groupWrites struct{ *WriteCall }
-
 // groupKey returns the stream that a subcommand of XGROUP is about, or writes
 // the error if there is none.
-func (c groupWrites) groupKey() (*keyspace.Stream, bool) {
-	s, ok := c.modifyStream(c.Args[2])
+func groupKey(c *WriteCall) (*keyspace.Stream, bool) {
+	s, ok := modifyStream(c, c.Args[2])
 	if ok && s == nil {
 		c.Error(errGroupNoKey)
 		return nil, false
@@ -55,16 +52,16 @@ func (c groupWrites) groupKey() (*keyspace.Stream, bool) {
 	return s, ok
 }
 
-// group returns the stream and group that a subcommand of XGROUP is about, or
+// modifyGroup returns the stream and group that a subcommand of XGROUP is about, or
 // writes the error.
-func (c groupWrites) group() (*keyspace.Stream, *keyspace.StreamGroup, bool) {
-	s, ok := c.groupKey()
+func modifyGroup(c *WriteCall) (*keyspace.Stream, *keyspace.StreamGroup, bool) {
+	s, ok := groupKey(c)
 	if !ok {
 		return nil, nil, false
 	}
 	g := s.ModifyGroup(c.Args[3])
 	if g == nil {
-		c.errNoSuchGroup(c.Args[2], c.Args[3])
+		errNoSuchGroup(&c.Request, c.Args[2], c.Args[3])
 	}
 	return s, g, g != nil
 }
@@ -74,12 +71,12 @@ func (c groupWrites) group() (*keyspace.Stream, *keyspace.StreamGroup, bool) {
 //
 // Source: Redis 7.0 docs for XGROUP CREATE.
 func xgroupCreate(c *WriteCall) {
-	o, ok := c.groupOptions(true)
+	o, ok := parseGroupOptions(&c.Request, true)
 	if !ok {
 		return
 	}
 	key := c.Args[2]
-	s, ok := c.modifyStream(key)
+	s, ok := modifyStream(c, key)
 	if !ok {
 		return
 	}
@@ -89,7 +86,7 @@ func xgroupCreate(c *WriteCall) {
 	}
 	const mostArgs = 8
 	if len(c.Args) > mostArgs {
-		c.errSubcommand()
+		errSubcommand(&c.Request)
 		return
 	}
 	id := keyspace.StreamID{}
@@ -97,11 +94,11 @@ func xgroupCreate(c *WriteCall) {
 		if s != nil {
 			id = s.LastID()
 		}
-	} else if id, ok = c.idArg(4); !ok {
+	} else if id, ok = idArg(&c.Request, 4); !ok {
 		return
 	}
 	if s == nil {
-		s = c.newStream(key)
+		s = newStream(c, key)
 		c.modified(key)
 		c.also(-1) // the group counts
 	}
@@ -119,16 +116,16 @@ func xgroupCreate(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XGROUP SETID.
 func xgroupSetID(c *WriteCall) {
-	o, ok := c.groupOptions(false)
+	o, ok := parseGroupOptions(&c.Request, false)
 	if !ok {
 		return
 	}
-	s, g, ok := groupWrites{c}.group()
+	s, g, ok := modifyGroup(c)
 	if !ok {
 		return
 	}
 	if len(c.Args) != 5 && len(c.Args) != 7 {
-		c.errSubcommand()
+		errSubcommand(&c.Request)
 		return
 	}
 	id := s.LastID()
@@ -154,7 +151,7 @@ func xgroupSetID(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XGROUP DESTROY.
 func xgroupDestroy(c *WriteCall) {
-	s, ok := groupWrites{c}.groupKey()
+	s, ok := groupKey(c)
 	if !ok {
 		return
 	}
@@ -173,7 +170,7 @@ func xgroupDestroy(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XGROUP CREATECONSUMER.
 func xgroupCreateConsumer(c *WriteCall) {
-	_, g, ok := groupWrites{c}.group()
+	_, g, ok := modifyGroup(c)
 	if !ok {
 		return
 	}
@@ -190,7 +187,7 @@ func xgroupCreateConsumer(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for XGROUP DELCONSUMER.
 func xgroupDelConsumer(c *WriteCall) {
-	_, g, ok := groupWrites{c}.group()
+	_, g, ok := modifyGroup(c)
 	if !ok {
 		return
 	}
@@ -234,7 +231,7 @@ func xgroupHelp(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for XACK.
 func xack(c *WriteCall) {
-	s, ok := c.takeStream(c.Args[1])
+	s, ok := takeStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -246,7 +243,7 @@ func xack(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	ids, ok := c.idArgs(3)
+	ids, ok := idArgs(&c.Request, 3)
 	if !ok {
 		return
 	}

@@ -17,10 +17,10 @@ func xpending(c *ReadCall) {
 		return
 	}
 	q := pendingQuery{}
-	if len(c.Args) > 3 && !c.pendingArgs(&q) {
+	if len(c.Args) > 3 && !pendingArgs(&c.Request, &q) {
 		return
 	}
-	s, ok := c.findStream(c.Args[1])
+	s, ok := findStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -30,11 +30,11 @@ func xpending(c *ReadCall) {
 	}
 	switch {
 	case g == nil:
-		c.errNoGroup(c.Args[1], c.Args[2], "")
+		errNoGroup(&c.Request, c.Args[1], c.Args[2], "")
 	case len(c.Args) == 3:
-		c.replyPendingSummary(g)
+		replyPendingSummary(&c.Request, g)
 	default:
-		c.replyPending(g, &q)
+		replyPending(c, g, &q)
 	}
 }
 
@@ -46,7 +46,7 @@ type pendingQuery struct {
 }
 
 // pendingArgs parses the arguments of XPENDING behind the group, or writes the error.
-func (c *Request) pendingArgs(q *pendingQuery) (ok bool) {
+func pendingArgs(c *Request, q *pendingQuery) (ok bool) {
 	at := 3
 	if isWord(c.Args[3], "IDLE") {
 		if q.minIdle, ok = c.intArg(4); !ok {
@@ -61,10 +61,10 @@ func (c *Request) pendingArgs(q *pendingQuery) (ok bool) {
 	if q.count, ok = c.intArg(at + 2); !ok {
 		return false
 	}
-	if q.start, ok = c.boundArg(at, false); !ok {
+	if q.start, ok = boundArg(c, at, false); !ok {
 		return false
 	}
-	if q.end, ok = c.boundArg(at+1, true); !ok {
+	if q.end, ok = boundArg(c, at+1, true); !ok {
 		return false
 	}
 	if at+3 < len(c.Args) {
@@ -73,7 +73,7 @@ func (c *Request) pendingArgs(q *pendingQuery) (ok bool) {
 	return true
 }
 
-func (c *Request) replyPendingSummary(g *keyspace.StreamGroup) {
+func replyPendingSummary(c *Request, g *keyspace.StreamGroup) {
 	c.Array(4)
 	c.Int(int64(g.Pending()))
 	if g.Pending() == 0 {
@@ -83,8 +83,8 @@ func (c *Request) replyPendingSummary(g *keyspace.StreamGroup) {
 		return
 	}
 	first, last := g.PendingRange()
-	c.replyID(first)
-	c.replyID(last)
+	replyID(c, first)
+	replyID(c, last)
 	mark, n := c.Mark(), 0
 	for _, consumer := range g.Consumers() {
 		if consumer.Pending() > 0 {
@@ -97,7 +97,7 @@ func (c *Request) replyPendingSummary(g *keyspace.StreamGroup) {
 	c.InsertArray(mark, n)
 }
 
-func (c *ReadCall) replyPending(g *keyspace.StreamGroup, q *pendingQuery) {
+func replyPending(c *ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 	var consumer *keyspace.StreamConsumer
 	if q.consumer != nil {
 		if consumer = g.Consumer(q.consumer); consumer == nil {
@@ -113,7 +113,7 @@ func (c *ReadCall) replyPending(g *keyspace.StreamGroup, q *pendingQuery) {
 				return true
 			}
 			c.Array(4)
-			c.replyID(id)
+			replyID(&c.Request, id)
 			c.BulkString(g.Owner(p).Name())
 			c.Int(max(idle, 0))
 			c.Int(p.Count)
@@ -124,12 +124,9 @@ func (c *ReadCall) replyPending(g *keyspace.StreamGroup, q *pendingQuery) {
 	c.InsertArray(mark, int(n))
 }
 
-// streamInfo is a call of XINFO.
-type streamInfo struct{ *ReadCall }
-
 // infoStream finds the stream that a subcommand of XINFO is about, or writes the error.
-func (c streamInfo) infoStream() (*keyspace.Stream, bool) {
-	s, ok := c.findStream(c.Args[2])
+func infoStream(c *ReadCall) (*keyspace.Stream, bool) {
+	s, ok := findStream(c, c.Args[2])
 	if ok && s == nil {
 		c.Error(errNoSuchKey)
 	}
@@ -139,15 +136,14 @@ func (c streamInfo) infoStream() (*keyspace.Stream, bool) {
 // xinfoConsumers implements XINFO CONSUMERS key groupname.
 //
 // Source: Redis 7.2 docs for XINFO CONSUMERS.
-func xinfoConsumers(call *ReadCall) {
-	c := streamInfo{call}
-	s, ok := c.infoStream()
+func xinfoConsumers(c *ReadCall) {
+	s, ok := infoStream(c)
 	if !ok {
 		return
 	}
 	g := s.Group(c.Args[3])
 	if g == nil {
-		c.errNoSuchGroup(c.Args[2], c.Args[3])
+		errNoSuchGroup(&c.Request, c.Args[2], c.Args[3])
 		return
 	}
 	inactive, fields := c.m.level.Has(rules.StreamConsumers), 3
@@ -177,9 +173,8 @@ func xinfoConsumers(call *ReadCall) {
 // xinfoGroups implements XINFO GROUPS key.
 //
 // Source: Redis 7.0 docs for XINFO GROUPS.
-func xinfoGroups(call *ReadCall) {
-	c := streamInfo{call}
-	s, ok := c.infoStream()
+func xinfoGroups(c *ReadCall) {
+	s, ok := infoStream(c)
 	if !ok {
 		return
 	}
@@ -192,14 +187,14 @@ func xinfoGroups(call *ReadCall) {
 		c.Int(int64(len(g.Consumers())))
 		c.BulkString("pending")
 		c.Int(int64(g.Pending()))
-		c.replyProgress(s, g)
+		replyProgress(c, s, g)
 	}
 }
 
 // replyProgress replies how far a group has read, as three pairs of a map.
-func (c streamInfo) replyProgress(s *keyspace.Stream, g *keyspace.StreamGroup) {
+func replyProgress(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
 	c.BulkString("last-delivered-id")
-	c.replyID(g.LastID)
+	replyID(&c.Request, g.LastID)
 	c.BulkString("entries-read")
 	if g.Read != keyspace.UnknownRead {
 		c.Int(g.Read)
@@ -221,16 +216,15 @@ func (c streamInfo) replyProgress(s *keyspace.Stream, g *keyspace.StreamGroup) {
 // xinfoStream implements XINFO STREAM key [FULL [COUNT count]].
 //
 // Source: Redis 8.6 docs for XINFO STREAM.
-func xinfoStream(call *ReadCall) {
-	c := streamInfo{call}
-	s, ok := c.infoStream()
+func xinfoStream(c *ReadCall) {
+	s, ok := infoStream(c)
 	if !ok {
 		return
 	}
 	full, count := len(c.Args) > 3, int64(10)
 	if full {
 		if len(c.Args) != 4 && len(c.Args) != 6 || !isWord(c.Args[3], "FULL") || len(c.Args) == 6 && !isWord(c.Args[4], "COUNT") {
-			c.errSubcommand()
+			errSubcommand(&c.Request)
 			return
 		}
 		if len(c.Args) == 6 {
@@ -258,39 +252,39 @@ func xinfoStream(call *ReadCall) {
 	c.BulkString("radix-tree-nodes")
 	c.Int(int64(s.TreeNodes()))
 	c.BulkString("last-generated-id")
-	c.replyID(s.LastID())
+	replyID(&c.Request, s.LastID())
 	c.BulkString("max-deleted-entry-id")
-	c.replyID(s.MaxDeletedID())
+	replyID(&c.Request, s.MaxDeletedID())
 	c.BulkString("entries-added")
 	c.Int(s.Added())
 	c.BulkString("recorded-first-entry-id")
-	c.replyID(s.FirstID())
+	replyID(&c.Request, s.FirstID())
 	if producers != nil {
-		c.replyProducers(producers)
+		replyProducers(c, producers)
 	}
 	if full {
 		c.BulkString("entries")
-		c.replyEntries(s, keyspace.StreamID{}, keyspace.MaxStreamID, false, count)
+		replyEntries(&c.Request, s, keyspace.StreamID{}, keyspace.MaxStreamID, false, count)
 		c.BulkString("groups")
 		c.Array(len(s.Groups()))
 		for _, g := range s.Groups() {
-			c.replyGroup(s, g, count)
+			replyGroup(c, s, g, count)
 		}
 		return
 	}
 	c.BulkString("groups")
 	c.Int(int64(len(s.Groups())))
 	c.BulkString("first-entry")
-	c.replyEdge(s, false)
+	replyEdge(&c.Request, s, false)
 	c.BulkString("last-entry")
-	c.replyEdge(s, true)
+	replyEdge(&c.Request, s, true)
 }
 
 // replyEdge replies the first or last entry, or null.
-func (c *Request) replyEdge(s *keyspace.Stream, last bool) {
+func replyEdge(c *Request, s *keyspace.Stream, last bool) {
 	found := false
 	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, last, func(e *keyspace.StreamEntry) bool {
-		c.replyEntry(e)
+		replyEntry(c, e)
 		found = true
 		return false
 	})
@@ -300,15 +294,15 @@ func (c *Request) replyEdge(s *keyspace.Stream, last bool) {
 }
 
 // replyGroup replies all about a group; of pending entries at most count, 0: all.
-func (c streamInfo) replyGroup(s *keyspace.Stream, g *keyspace.StreamGroup, count int64) {
+func replyGroup(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")
 	c.BulkString(g.Name())
-	c.replyProgress(s, g)
+	replyProgress(c, s, g)
 	c.BulkString("pel-count")
 	c.Int(int64(g.Pending()))
 	c.BulkString("pending")
-	c.replyFirstPending(g, nil, count)
+	replyFirstPending(&c.Request, g, nil, count)
 	active, fields := c.m.level.Has(rules.StreamConsumers), 4
 	if active {
 		fields++
@@ -328,22 +322,22 @@ func (c streamInfo) replyGroup(s *keyspace.Stream, g *keyspace.StreamGroup, coun
 		c.BulkString("pel-count")
 		c.Int(int64(consumer.Pending()))
 		c.BulkString("pending")
-		c.replyFirstPending(g, consumer, count)
+		replyFirstPending(&c.Request, g, consumer, count)
 	}
 }
 
 // replyFirstPending replies the first pending entries of a group, with their
 // consumers, or of one consumer.
-func (c *Request) replyFirstPending(g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, count int64) {
+func replyFirstPending(c *Request, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, count int64) {
 	mark, n := c.Mark(), int64(0)
 	g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, consumer, func(id keyspace.StreamID, p *keyspace.StreamPending) bool {
 		if consumer == nil {
 			c.Array(4)
-			c.replyID(id)
+			replyID(c, id)
 			c.BulkString(g.Owner(p).Name())
 		} else {
 			c.Array(3)
-			c.replyID(id)
+			replyID(c, id)
 		}
 		c.Int(p.Time)
 		c.Int(p.Count)

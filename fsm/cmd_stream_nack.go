@@ -30,8 +30,7 @@ type nackOptions struct {
 //
 // Source: the behaviour of Redis 8.8.0.
 func xnack(c *WriteCall) {
-	groups := groupWrites{c}
-	cl, ok := groups.claimGroup()
+	cl, ok := claimGroup(c)
 	if !ok {
 		return
 	}
@@ -57,7 +56,7 @@ func xnack(c *WriteCall) {
 		cl.g.CreateConsumer(nil, c.now) // unless it exists
 		p := cl.g.Assign(id, cl.g.ModifyConsumer(nil))
 		p.Time, p.Count = 0, count
-		groups.propagateClaim(c.Args[1], cl.g, "", id, p)
+		propagateClaim(c, c.Args[1], cl.g, "", id, p)
 		released++
 	}
 	if released > 0 {
@@ -120,7 +119,7 @@ func parseNackIDs(c *WriteCall, i int) (ids []keyspace.StreamID, ok bool) {
 	}
 	ids = make([]keyspace.StreamID, n)
 	for j := range ids {
-		if ids[j], ok = c.idArg(i + 1 + j); !ok {
+		if ids[j], ok = idArg(&c.Request, i+1+j); !ok {
 			return nil, false
 		}
 	}

@@ -32,7 +32,7 @@ func (o *addOptions) producedID(pairs [][]byte) keyspace.ProducedID {
 
 // repliedBefore replies the ID of the entry that the message of a producer has become already, or reports false if it hasn't as far as
 // the stream remembers.
-func (c *WriteCall) repliedBefore(s *keyspace.Stream, message keyspace.ProducedID) bool {
+func repliedBefore(c *WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
 	p := s.Producers()
 	if p == nil {
 		return false
@@ -43,7 +43,7 @@ func (c *WriteCall) repliedBefore(s *keyspace.Stream, message keyspace.ProducedI
 	}
 	s.ModifyProducers().Duplicates++
 	c.m.Transfer.copyAgain(c.DB, c.Args[1])
-	c.replyID(id)
+	replyID(&c.Request, id)
 	return true
 }
 
@@ -57,7 +57,7 @@ func replaysProducers(m *Machine) bool {
 //
 // Source: the behaviour of Redis 8.8.0.
 func xidmprecord(c *WriteCall) {
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -65,7 +65,7 @@ func xidmprecord(c *WriteCall) {
 		c.Error(errNoSuchKey)
 		return
 	}
-	id, ok := c.idArg(4)
+	id, ok := idArg(&c.Request, 4)
 	switch {
 	case !ok:
 	case len(c.Args[2]) == 0:
@@ -124,7 +124,7 @@ func xcfgset(c *WriteCall) {
 		c.Error(errProducedNone)
 		return
 	}
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	switch {
 	case !ok:
 		return
@@ -146,7 +146,7 @@ func xcfgset(c *WriteCall) {
 }
 
 // replyProducers replies what a stream remembers of producers, as producerFields pairs of a map.
-func (c streamInfo) replyProducers(p *keyspace.StreamProducers) {
+func replyProducers(c *ReadCall, p *keyspace.StreamProducers) {
 	messages, producers := p.Count(c.now)
 	for _, field := range [producerFields]struct {
 		name string

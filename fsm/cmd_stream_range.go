@@ -4,7 +4,7 @@ package fsm
 //
 // Source: Redis 7.0 docs for XLEN.
 func xlen(c *ReadCall) {
-	s, ok := c.findStream(c.Args[1])
+	s, ok := findStream(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -19,18 +19,18 @@ func xlen(c *ReadCall) {
 // its ID and its fields and values; null if count is 0 or less.
 //
 // Source: Redis 7.0 docs for XRANGE.
-func xrange(c *ReadCall) { c.streamRange(2, 3, false) }
+func xrange(c *ReadCall) { streamRange(c, 2, 3, false) }
 
 // xrevrange implements XREVRANGE key end start [COUNT count]: XRANGE from the end.
-func xrevrange(c *ReadCall) { c.streamRange(3, 2, true) }
+func xrevrange(c *ReadCall) { streamRange(c, 3, 2, true) }
 
 // streamRange is XRANGE with the arguments startAt and endAt as ends.
-func (c *ReadCall) streamRange(startAt, endAt int, backwards bool) {
-	start, ok := c.boundArg(startAt, false)
+func streamRange(c *ReadCall, startAt, endAt int, backwards bool) {
+	start, ok := boundArg(&c.Request, startAt, false)
 	if !ok {
 		return
 	}
-	end, ok := c.boundArg(endAt, true)
+	end, ok := boundArg(&c.Request, endAt, true)
 	if !ok {
 		return
 	}
@@ -45,7 +45,7 @@ func (c *ReadCall) streamRange(startAt, endAt int, backwards bool) {
 		}
 		counted = true
 	}
-	s, ok := c.findStream(c.Args[1])
+	s, ok := findStream(c, c.Args[1])
 	switch {
 	case !ok:
 	case s == nil:
@@ -53,6 +53,6 @@ func (c *ReadCall) streamRange(startAt, endAt int, backwards bool) {
 	case counted && count <= 0:
 		c.NullArray()
 	default:
-		c.replyEntries(s, start, end, backwards, count)
+		replyEntries(&c.Request, s, start, end, backwards, count)
 	}
 }

@@ -142,12 +142,12 @@ func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Str
 				g = s.ModifyGroup(r.group)
 			}
 			if g == nil { // also if it was there when the wait for it began
-				c.errNoGroup(key, r.group, whereReadGroup)
+				errNoGroup(&c.Request, key, r.group, whereReadGroup)
 				return false
 			}
 			r.groups = append(r.groups, g)
 		}
-		last := cString(r.ids[i]) == "+" && c.knowsPlus(r.grouped)
+		last := cString(r.ids[i]) == "+" && knowsPlus(c, r.grouped)
 		after, errText := keyspace.StreamID{}, ""
 		switch {
 		case !last:
@@ -165,7 +165,7 @@ func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Str
 }
 
 // knowsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
-func (c *ReadCall) knowsPlus(grouped bool) bool {
+func knowsPlus(c *ReadCall, grouped bool) bool {
 	return !grouped && !c.scripted || c.m.level.Has(rules.LaterCommands)
 }
 
@@ -203,45 +203,45 @@ func xread(c *ReadCall) {
 		c.Error(errText)
 		return
 	}
-	if r.resolve(c, c.findStream) && !c.replyStreams(&r) && !c.awaitStreams(&r) {
+	if r.resolve(c, func(key []byte) (*keyspace.Stream, bool) { return findStream(c, key) }) && !replyStreams(c, &r) && !awaitStreams(c, &r) {
 		c.NullArray()
 	}
 }
 
 // replyStreams replies what XREAD finds, or reports false if that is nothing.
-func (c *ReadCall) replyStreams(r *streamRead) bool {
+func replyStreams(c *ReadCall, r *streamRead) bool {
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
 		if s != nil && r.last[i] && s.Len() > 0 {
 			served++
-			c.streamHead(r.keys[i])
-			c.replyEntries(s, s.TopID(), keyspace.MaxStreamID, false, 1)
+			streamHead(&c.Request, r.keys[i])
+			replyEntries(&c.Request, s, s.TopID(), keyspace.MaxStreamID, false, 1)
 			continue
 		}
-		if s == nil || r.last[i] || !c.waitedFor(s, r.after[i]) && (s.Len() == 0 || !r.after[i].Less(s.TopID())) {
+		if s == nil || r.last[i] || !waitedFor(c, s, r.after[i]) && (s.Len() == 0 || !r.after[i].Less(s.TopID())) {
 			continue
 		}
 		served++
-		c.streamHead(r.keys[i])
+		streamHead(&c.Request, r.keys[i])
 		start, _ := r.after[i].Next()
-		c.replyEntries(s, start, keyspace.MaxStreamID, false, r.count)
+		replyEntries(&c.Request, s, start, keyspace.MaxStreamID, false, r.count)
 	}
 	if served == 0 {
 		return false
 	}
-	c.insertStreams(mark, served)
+	insertStreams(&c.Request, mark, served)
 	return true
 }
 
 // waitedFor reports whether a command that has waited for what is behind an ID has its reply: as in
 // Redis also if it was added and is deleted by now.
-func (c *ReadCall) waitedFor(s *keyspace.Stream, id keyspace.StreamID) bool {
+func waitedFor(c *ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
 	return c.retried() && id.Less(s.LastID())
 }
 
 // streamHead begins the reply about one stream: a pair in a map, which RESP2 has
 // as an array of two.
-func (c *Request) streamHead(key []byte) {
+func streamHead(c *Request, key []byte) {
 	if c.Proto < 3 {
 		c.Array(2)
 	}
@@ -249,7 +249,7 @@ func (c *Request) streamHead(key []byte) {
 }
 
 // insertStreams puts the header of the reply about n streams in front of it.
-func (c *Request) insertStreams(mark, n int) {
+func insertStreams(c *Request, mark, n int) {
 	if c.Proto >= 3 {
 		c.InsertMap(mark, n)
 	} else {

@@ -19,14 +19,14 @@ func xreadgroup(c *WriteCall) {
 		c.Error(errText)
 		return
 	}
-	if r.resolve(&c.ReadCall, c.takeStream) && !(delivery{groupWrites{c}, &r}).streams() && !c.awaitStreams(&r) {
+	if r.resolve(&c.ReadCall, func(key []byte) (*keyspace.Stream, bool) { return takeStream(c, key) }) && !(delivery{c, &r}).streams() && !awaitStreams(&c.ReadCall, &r) {
 		c.NullArray()
 	}
 }
 
 // delivery gives a consumer what XREADGROUP asks for.
 type delivery struct {
-	groupWrites
+	*WriteCall
 	r *streamRead
 }
 
@@ -41,7 +41,7 @@ func (c delivery) streams() bool {
 		history, fresh := after != newEntries, c.fresh(s, g)
 		var consumer *keyspace.StreamConsumer
 		if history || fresh || c.Rules().Has(rules.StreamConsumers) { // it takes part also if there is nothing for it
-			consumer = c.consumer(g, r.keys[i], r.consumer, r.noAck || history || !fresh)
+			consumer = ensureConsumer(c.WriteCall, g, r.keys[i], r.consumer, r.noAck || history || !fresh)
 		}
 		switch {
 		case history:
@@ -52,29 +52,29 @@ func (c delivery) streams() bool {
 			continue
 		case !fresh:
 			// Nothing but the reply may depend on it that the command has waited.
-			if c.waitedFor(s, g.LastID) {
+			if waitedFor(&c.ReadCall, s, g.LastID) {
 				served++
-				c.streamHead(r.keys[i])
+				streamHead(&c.Request, r.keys[i])
 				c.Array(0)
 			}
 			continue
 		}
 		served++
-		c.streamHead(r.keys[i])
+		streamHead(&c.Request, r.keys[i])
 		if history {
 			start, _ := after.Next()
 			c.history(s, g, consumer, start)
 		} else {
 			mark := c.Mark()
 			c.InsertArray(mark, int(c.entries(r.keys[i], s, g, consumer, 0)))
-			c.propagateGroupID(r.keys[i], g)
+			propagateGroupID(c.WriteCall, r.keys[i], g)
 		}
 		c.changedQuietly(r.keys[i])
 	}
 	if served == 0 {
 		return false
 	}
-	c.insertStreams(mark, served)
+	insertStreams(&c.Request, mark, served)
 	return true
 }
 
@@ -83,16 +83,16 @@ func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
 	return s.Len() > 0 && g.LastID.Less(s.TopID()) || Region{c.m}.hasUnread(s, g)
 }
 
-// consumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
+// ensureConsumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
 // says it, tell has others hear of a new one.
-func (c groupWrites) consumer(g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
+func ensureConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
 	consumer := g.ModifyConsumer(name)
 	if consumer == nil {
 		c.changedQuietly(key)
 		c.notify('t', "xgroup-createconsumer", key)
-		consumer = createConsumer(c.WriteCall, g, name)
+		consumer = createConsumer(c, g, name)
 		if tell {
-			propagateConsumer(c.WriteCall, g, key, name)
+			propagateConsumer(c, g, key, name)
 		}
 		return consumer
 	}
@@ -131,21 +131,21 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	if len(idle) == 0 && !fresh {
 		return false
 	}
-	c.streamHead(key)
+	streamHead(&c.Request, key)
 	mark, n := c.Mark(), int64(len(idle))
 	for _, id := range idle {
 		p := g.Assign(id, consumer)
 		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
-			c.replyDelivered(e, max(c.now-p.Time, 0), p.Count)
+			replyDelivered(&c.Request, e, max(c.now-p.Time, 0), p.Count)
 			return false
 		})
 		p.Time, consumer.Active = c.now, c.now
 		p.Count++
-		c.propagateClaim(key, g, consumer.Name(), id, p)
+		propagateClaim(c.WriteCall, key, g, consumer.Name(), id, p)
 	}
 	if fresh && (r.count == 0 || n < r.count) {
 		n = c.entries(key, s, g, consumer, n)
-		c.propagateGroupID(key, g)
+		propagateGroupID(c.WriteCall, key, g)
 	}
 	c.InsertArray(mark, int(n))
 	c.changedQuietly(key)
@@ -177,14 +177,14 @@ func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 // deliver replies an entry. Unless NOACK is given it is pending for the consumer then, whoever had it before.
 func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, e *keyspace.StreamEntry) {
 	if c.r.claims {
-		c.replyDelivered(e, 0, 0)
+		replyDelivered(&c.Request, e, 0, 0)
 	} else {
-		c.replyEntry(e)
+		replyEntry(&c.Request, e)
 	}
 	if !c.r.noAck {
 		p := g.Assign(e.ID, consumer)
 		p.Time, p.Count, consumer.Active = c.now, 1, c.now
-		c.propagateClaim(key, g, consumer.Name(), e.ID, p)
+		propagateClaim(c.WriteCall, key, g, consumer.Name(), e.ID, p)
 	}
 }
 
@@ -193,13 +193,13 @@ func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspac
 func (c delivery) history(s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, start keyspace.StreamID) {
 	mark, n := c.Mark(), int64(0)
 	consumer.Each(start, func(id keyspace.StreamID) bool {
-		if c.replyOne(s, id) {
+		if replyOne(&c.Request, s, id) {
 			p := g.Assign(id, consumer)
 			p.Time = c.now
 			p.Count++
 		} else {
 			c.Array(2)
-			c.replyID(id)
+			replyID(&c.Request, id)
 			c.NullArray()
 		}
 		n++

@@ -42,7 +42,7 @@ const (
 
 // policyAndIDs parses [KEEPREF | DELREF | ACKED] IDS numids id [id ...] from argument i on, the policy in front of the IDs or behind
 // them, or writes the error.
-func (c *Request) policyAndIDs(i int) (p keyspace.StreamReferences, ids []keyspace.StreamID, ok bool) {
+func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspace.StreamID, ok bool) {
 	given, from, to := false, 0, 0
 	for ; i < len(c.Args); i++ {
 		if policy, is := referencePolicy(c.Args[i]); is && !given {
@@ -89,11 +89,11 @@ func (c *Request) policyAndIDs(i int) (p keyspace.StreamReferences, ids []keyspa
 //
 // Source: Redis 8.2 docs for XDELEX, and xdelexCommand of Valkey 9.2.
 func xdelex(c *WriteCall) {
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
 	}
-	policy, ids, ok := c.policyAndIDs(2)
+	policy, ids, ok := policyAndIDs(&c.Request, 2)
 	if !ok {
 		return
 	}
@@ -105,11 +105,11 @@ func xdelex(c *WriteCall) {
 //
 // Source: Redis 8.2 docs for XACKDEL, and xackdelCommand of Valkey 9.2.
 func xackdel(c *WriteCall) {
-	s, ok := c.modifyStream(c.Args[1])
+	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
 	}
-	policy, ids, ok := c.policyAndIDs(3)
+	policy, ids, ok := policyAndIDs(&c.Request, 3)
 	if !ok {
 		return
 	}

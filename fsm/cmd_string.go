@@ -226,11 +226,11 @@ func get(c *ReadCall) {
 	if !ok {
 		return
 	}
-	c.replyString(e)
+	replyString(&c.Request, e)
 }
 
 // replyString replies the string of an entry, or null for none.
-func (c *Request) replyString(e *keyspace.Entry) {
+func replyString(c *Request, e *keyspace.Entry) {
 	if e == nil {
 		c.Null()
 		return
@@ -271,7 +271,7 @@ func getset(c *WriteCall) {
 	if !ok {
 		return
 	}
-	c.replyString(e)
+	replyString(&c.Request, e)
 	c.putString(key, c.Args[2], false)
 	c.changed('$', "set", key)
 	c.propagate(wordSet, key, c.Args[2])
@@ -284,7 +284,7 @@ func getdel(c *WriteCall) {
 	if !ok {
 		return
 	}
-	c.replyString(e)
+	replyString(&c.Request, e)
 	if e != nil {
 		c.remove(key)
 		c.changed('g', "del", key)
@@ -302,14 +302,14 @@ func mget(c *ReadCall) {
 		if e != nil && e.Kind() != keyspace.KindString {
 			e = nil
 		}
-		c.replyString(e)
+		replyString(&c.Request, e)
 	}
 }
 
 // mset implements MSET key value [key value ...].
 func mset(c *WriteCall) {
-	if c.paired("mset") {
-		c.setAll()
+	if paired(c, "mset") {
+		setAll(c)
 		c.OK()
 	}
 }
@@ -317,7 +317,7 @@ func mset(c *WriteCall) {
 // msetnx implements MSETNX key value [key value ...]. Reply: 1 if all were set,
 // 0 if none was because a key exists.
 func msetnx(c *WriteCall) {
-	if !c.paired("msetnx") {
+	if !paired(c, "msetnx") {
 		return
 	}
 	for i := 1; i < len(c.Args); i += 2 {
@@ -326,12 +326,12 @@ func msetnx(c *WriteCall) {
 			return
 		}
 	}
-	c.setAll()
+	setAll(c)
 	c.Int(1)
 }
 
 // paired reports whether every key has a value, or writes the error.
-func (c *WriteCall) paired(name string) bool {
+func paired(c *WriteCall, name string) bool {
 	if len(c.Args)%2 == 0 {
 		c.Error(errArity(name))
 		return false
@@ -340,7 +340,7 @@ func (c *WriteCall) paired(name string) bool {
 }
 
 // setAll sets each key to the value behind it.
-func (c *WriteCall) setAll() {
+func setAll(c *WriteCall) {
 	for i := 1; i < len(c.Args); i += 2 {
 		warmKeys(&c.ReadCall, i, 2)
 		c.putString(c.Args[i], c.Args[i+1], false)

@@ -1,8 +1,6 @@
 package fsm
 
-import (
-	"github.com/quorate/quorate/fsm/keyspace"
-)
+import "github.com/quorate/quorate/fsm/keyspace"
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
@@ -29,7 +27,7 @@ func lcs(c *ReadCall) {
 		}
 		text[i] = e.Str(buf[i][:])
 	}
-	o, ok := c.lcsOptions()
+	o, ok := parseLCSOptions(&c.Request)
 	if !ok {
 		return
 	}
@@ -48,7 +46,7 @@ func lcs(c *ReadCall) {
 	t := newLCSTable(a, b, !o.length)
 	switch {
 	case o.ranges:
-		c.replyRanges(t, &o)
+		replyRanges(&c.Request, t, &o)
 	case o.length:
 		c.Int(int64(t.length))
 	default:
@@ -56,7 +54,7 @@ func lcs(c *ReadCall) {
 	}
 }
 
-func (c *Request) lcsOptions() (o lcsOptions, ok bool) {
+func parseLCSOptions(c *Request) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch a := c.Args[i]; {
 		case isWord(a, "IDX"):
@@ -79,7 +77,7 @@ func (c *Request) lcsOptions() (o lcsOptions, ok bool) {
 }
 
 // replyRanges replies the runs of matches that are contiguous in both strings.
-func (c *Request) replyRanges(t *lcsTable, o *lcsOptions) {
+func replyRanges(c *Request, t *lcsTable, o *lcsOptions) {
 	c.Map(2)
 	c.BulkString("matches")
 	mark, n := c.Mark(), 0

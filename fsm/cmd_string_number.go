@@ -8,15 +8,15 @@ import (
 )
 
 // incr implements INCR key.
-func incr(c *WriteCall) { c.addInt(1) }
+func incr(c *WriteCall) { addInt(c, 1) }
 
 // decr implements DECR key.
-func decr(c *WriteCall) { c.addInt(-1) }
+func decr(c *WriteCall) { addInt(c, -1) }
 
 // incrby implements INCRBY key increment.
 func incrby(c *WriteCall) {
 	if n, ok := c.intArg(2); ok {
-		c.addInt(n)
+		addInt(c, n)
 	}
 }
 
@@ -30,12 +30,12 @@ func decrby(c *WriteCall) {
 		c.Error(errDecrement)
 		return
 	}
-	c.addInt(-n)
+	addInt(c, -n)
 }
 
 // addInt adds n to the integer at the first key, which counts as 0 if it is
 // missing, and replies the sum. The expiry stays.
-func (c *WriteCall) addInt(n int64) {
+func addInt(c *WriteCall, n int64) {
 	key := c.Args[1]
 	e, ok := c.modifyKind(key, keyspace.KindString)
 	if !ok {

@@ -4,7 +4,7 @@ import "github.com/quorate/quorate/fsm/keyspace"
 
 // fitsString reports whether a string of length bytes may grow by more, or
 // writes the error.
-func (c *ReadCall) fitsString(length, more int64) bool {
+func fitsString(c *ReadCall, length, more int64) bool {
 	limit := min(int64(c.Limits().ProtoMaxBulkLen), keyspace.MaxString)
 	if length > limit || more > limit-length {
 		c.Error(errStringLimit)
@@ -26,7 +26,7 @@ func appendTo(c *WriteCall) {
 	if e == nil {
 		c.put(key, keyspace.NewString(value))
 	} else {
-		if !c.fitsString(int64(e.StrLen()), int64(len(value))) {
+		if !fitsString(&c.ReadCall, int64(e.StrLen()), int64(len(value))) {
 			return
 		}
 		length = e.Append(value)
@@ -61,7 +61,7 @@ func setrange(c *WriteCall) {
 		}
 		return
 	}
-	if !c.fitsString(offset, int64(len(value))) {
+	if !fitsString(&c.ReadCall, offset, int64(len(value))) {
 		return
 	}
 	var length int

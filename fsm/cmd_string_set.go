@@ -120,21 +120,21 @@ func set(c *WriteCall) {
 		c.Error(errDigest)
 		return
 	}
-	c.setString(c.Args[1], c.Args[2], &o, "set")
+	setString(c, c.Args[1], c.Args[2], &o, "set")
 }
 
 // setex implements SETEX key seconds value.
 func setex(c *WriteCall) {
-	c.setString(c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], seconds: true, relative: true}, "setex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], seconds: true, relative: true}, "setex")
 }
 
 // psetex implements PSETEX key milliseconds value.
 func psetex(c *WriteCall) {
-	c.setString(c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], relative: true}, "psetex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], relative: true}, "psetex")
 }
 
 // setString is what SET, SETEX and PSETEX share.
-func (c *WriteCall) setString(key, value []byte, o *setOptions, name string) {
+func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 	at := int64(0)
 	if o.expire != nil {
 		var errText string
@@ -148,7 +148,7 @@ func (c *WriteCall) setString(key, value []byte, o *setOptions, name string) {
 		if !ok {
 			return
 		}
-		c.replyString(e)
+		replyString(&c.Request, e)
 	}
 	if (o.nx || o.xx) && (c.modify(key) != nil) != o.xx {
 		if !o.get {
@@ -167,7 +167,7 @@ func (c *WriteCall) setString(key, value []byte, o *setOptions, name string) {
 		}
 	}
 	assign(c, key, value, o.keepTTL, at)
-	c.propagateSet(key, value, o, at)
+	propagateSet(c, key, value, o, at)
 	if !o.get {
 		c.OK()
 	}
@@ -184,7 +184,7 @@ func assign(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
 }
 
 // propagateSet notes what a SET has done: what its conditions were doesn't matter.
-func (c *WriteCall) propagateSet(key, value []byte, o *setOptions, at int64) {
+func propagateSet(c *WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
 	case !c.feeding():
 	case at != 0 || o.when.asked():
@@ -283,7 +283,7 @@ func getex(c *WriteCall) {
 			return
 		}
 	}
-	c.replyString(e)
+	replyString(&c.Request, e)
 	switch {
 	case at != 0:
 		c.expireOrDelete(key, at, nil)

@@ -12,17 +12,17 @@ import (
 // Source: Redis 7.0 docs for ZADD. Reply: how many members are new, with CH how
 // many are new or have another score than before; with INCR the new score, or
 // null if a condition has ruled the operation out.
-func zadd(c *WriteCall) { c.setScores(zaddOptions{}) }
+func zadd(c *WriteCall) { setScores(c, zaddOptions{}) }
 
 // zincrby implements ZINCRBY key increment member. Reply: the new score. As in
 // Redis it is ZADD with INCR and takes an option for what it is.
-func zincrby(c *WriteCall) { c.setScores(zaddOptions{incr: true}) }
+func zincrby(c *WriteCall) { setScores(c, zaddOptions{incr: true}) }
 
 type zaddOptions struct{ nx, xx, gt, lt, ch, incr bool }
 
-// zaddOptions parses the options into o and returns the index of the first
+// parseZaddOptions parses the options into o and returns the index of the first
 // score, or writes the error.
-func (c *Request) zaddOptions(o *zaddOptions) (first int, ok bool) {
+func parseZaddOptions(c *Request, o *zaddOptions) (first int, ok bool) {
 	words := []struct {
 		name string
 		set  *bool
@@ -56,8 +56,8 @@ options:
 
 // setScores sets or raises scores. Nothing is changed unless all scores are
 // numbers.
-func (c *WriteCall) setScores(o zaddOptions) {
-	first, ok := c.zaddOptions(&o)
+func setScores(c *WriteCall, o zaddOptions) {
+	first, ok := parseZaddOptions(&c.Request, &o)
 	if !ok {
 		return
 	}
@@ -70,7 +70,7 @@ func (c *WriteCall) setScores(o zaddOptions) {
 		}
 	}
 	key := c.Args[1]
-	z, ok := c.modifyZSet(key)
+	z, ok := modifyZSet(c, key)
 	if !ok {
 		return
 	}
@@ -91,7 +91,7 @@ func (c *WriteCall) setScores(o zaddOptions) {
 			d.scored(c, &o, member, old, exists, what)
 		}
 	}
-	c.replyScores(&o, &done, score)
+	replyScores(c, &o, &done, score)
 	if done[zaddAdded]+done[zaddUpdated] == 0 {
 		return
 	}
@@ -104,12 +104,12 @@ func (c *WriteCall) setScores(o zaddOptions) {
 }
 
 // replyScores replies what setScores has done, score being the last result.
-func (c *WriteCall) replyScores(o *zaddOptions, done *[zaddOutcomes]int64, score float64) {
+func replyScores(c *WriteCall, o *zaddOptions, done *[zaddOutcomes]int64, score float64) {
 	switch {
 	case done[zaddNaN] > 0:
 		c.Error(errScoreNaN)
 	case o.incr && done[zaddAdded]+done[zaddUpdated]+done[zaddSame] > 0:
-		c.replyScore(score)
+		replyScore(&c.ReadCall, score)
 	case o.incr:
 		c.Null()
 	case o.ch:

@@ -32,35 +32,35 @@ var zsetBlockingCommands = []*Command{
 	}},
 }
 
-func bzpopWait(c *ReadCall) (Wait, bool) { return c.popWait(keyspace.KindZSet) }
+func bzpopWait(c *ReadCall) (Wait, bool) { return popWait(c, keyspace.KindZSet) }
 
 // bzpopmin implements BZPOPMIN key [key ...] timeout.
-func bzpopmin(c *WriteCall) { c.blockingPopOne(false) }
+func bzpopmin(c *WriteCall) { blockingPopOne(c, false) }
 
 // bzpopmax implements BZPOPMAX key [key ...] timeout.
-func bzpopmax(c *WriteCall) { c.blockingPopOne(true) }
+func bzpopmax(c *WriteCall) { blockingPopOne(c, true) }
 
 // blockingPopOne is what the two have in common.
 //
 // Source: Redis 7.0 docs for BZPOPMIN. Reply: the key, the member and its
 // score, or a null array.
-func (c *WriteCall) blockingPopOne(highest bool) {
-	c.popOneOrWait(keyspace.KindZSet, func(key []byte) bool {
-		z, ok := c.modifyZSet(key)
+func blockingPopOne(c *WriteCall, highest bool) {
+	popOneOrWait(c, keyspace.KindZSet, func(key []byte) bool {
+		z, ok := modifyZSet(c, key)
 		if !ok || z == nil {
 			return !ok
 		}
 		c.Array(3)
 		c.Bulk(key)
-		c.popMembers(key, z, 1, highest, false)
+		popMembers(c, key, z, 1, highest, false)
 		c.propagate(zpopName(highest), key)
 		return true
 	})
 }
 
-func bzmpopWait(c *ReadCall) (Wait, bool) { return c.manyPopWait(keyspace.KindZSet) }
+func bzmpopWait(c *ReadCall) (Wait, bool) { return manyPopWait(c, keyspace.KindZSet) }
 
 // bzmpop implements BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count].
 //
 // Source: Redis 7.0 docs for BZMPOP. Reply: as ZMPOP.
-func bzmpop(c *WriteCall) { c.popFirstOrWait(keyspace.KindZSet, takeMembers) }
+func bzmpop(c *WriteCall) { popFirstOrWait(c, keyspace.KindZSet, takeMembers) }

@@ -142,9 +142,9 @@ const (
 	zCount
 )
 
-// zcombination parses a combination, the number of keys being argument i, or
+// parseCombination parses a combination, the number of keys being argument i, or
 // writes the error. name is the command's in lower case; find looks a key up.
-func (c *Request) zcombination(name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
+func parseCombination(c *Request, name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
 	numKeys, ok := c.intArg(i)
 	if !ok {
 		return nil, false
@@ -176,7 +176,7 @@ func (c *Request) zcombination(name string, i int, op zoperation, form zform, fi
 			return nil, false
 		}
 	}
-	if !c.combinationOptions(z, i+1+len(keys), form) {
+	if !combinationOptions(c, z, i+1+len(keys), form) {
 		return nil, false
 	}
 	if op != zDiff {
@@ -187,7 +187,7 @@ func (c *Request) zcombination(name string, i int, op zoperation, form zform, fi
 }
 
 // combinationOptions parses the options from argument i on, or writes the error.
-func (c *Request) combinationOptions(z *zcombination, i int, form zform) bool {
+func combinationOptions(c *Request, z *zcombination, i int, form zform) bool {
 	scored := z.op != zDiff && form != zCount // scores are computed
 	for i < len(c.Args) {
 		a, left := c.Args[i], len(c.Args)-i-1
@@ -317,24 +317,24 @@ func (z *zcombination) diff(add func(member []byte, score float64)) {
 //
 // Source: Redis 7.0 docs for ZUNION. Reply: the members in order, with scores on
 // request.
-func zunion(c *ReadCall) { c.replyCombination("zunion", zUnion) }
+func zunion(c *ReadCall) { replyCombination(c, "zunion", zUnion) }
 
 // zinter implements ZINTER, with the arguments of ZUNION.
-func zinter(c *ReadCall) { c.replyCombination("zinter", zInter) }
+func zinter(c *ReadCall) { replyCombination(c, "zinter", zInter) }
 
 // zdiff implements ZDIFF numkeys key [key ...] [WITHSCORES]. The scores are
 // those of the first input.
-func zdiff(c *ReadCall) { c.replyCombination("zdiff", zDiff) }
+func zdiff(c *ReadCall) { replyCombination(c, "zdiff", zDiff) }
 
-func (c *ReadCall) replyCombination(name string, op zoperation) {
-	z, ok := c.zcombination(name, 1, op, zReply, c.find)
+func replyCombination(c *ReadCall, name string, op zoperation) {
+	z, ok := parseCombination(&c.Request, name, 1, op, zReply, c.find)
 	if !ok {
 		return
 	}
 	result := z.result()
-	c.memberArray(result.Len(), z.withScores)
+	memberArray(&c.Request, result.Len(), z.withScores)
 	result.Range(0, result.Len(), false, func(member []byte, score float64) bool {
-		c.replyMember(member, score, z.withScores)
+		replyMember(c, member, score, z.withScores)
 		return true
 	})
 }
@@ -342,7 +342,7 @@ func (c *ReadCall) replyCombination(name string, op zoperation) {
 // zintercard implements ZINTERCARD numkeys key [key ...] [LIMIT limit]. Reply:
 // the size of the intersection, or the limit if that is less and not 0.
 func zintercard(c *ReadCall) {
-	z, ok := c.zcombination("zintercard", 1, zInter, zCount, c.find)
+	z, ok := parseCombination(&c.Request, "zintercard", 1, zInter, zCount, c.find)
 	if !ok {
 		return
 	}

@@ -10,12 +10,12 @@ import (
 // scores, which are pairs in RESP3 if there is a count.
 //
 // Source: Redis 7.0 docs for ZPOPMIN.
-func zpopmin(c *WriteCall) { c.popOne(false) }
+func zpopmin(c *WriteCall) { popOne(c, false) }
 
 // zpopmax implements ZPOPMAX key [count]: ZPOPMIN from the other end.
-func zpopmax(c *WriteCall) { c.popOne(true) }
+func zpopmax(c *WriteCall) { popOne(c, true) }
 
-func (c *WriteCall) popOne(highest bool) {
+func popOne(c *WriteCall, highest bool) {
 	if len(c.Args) > 3 {
 		c.Error(errSyntax)
 		return
@@ -29,7 +29,7 @@ func (c *WriteCall) popOne(highest bool) {
 		}
 		count = n
 	}
-	z, ok := c.modifyZSet(c.Args[1])
+	z, ok := modifyZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -39,16 +39,16 @@ func (c *WriteCall) popOne(highest bool) {
 	}
 	n := int(min(count, int64(z.Len())))
 	if counted {
-		c.memberArray(n, true)
+		memberArray(&c.Request, n, true)
 	} else {
 		c.Array(2)
 	}
-	c.popMembers(c.Args[1], z, n, highest, counted && c.Proto >= 3)
+	popMembers(c, c.Args[1], z, n, highest, counted && c.Proto >= 3)
 }
 
 // popMembers removes n members of z, at least one and at most all, from one end
 // and replies them, with their scores behind them or in pairs.
-func (c *WriteCall) popMembers(key []byte, z *keyspace.ZSet, n int, highest, inPairs bool) {
+func popMembers(c *WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPairs bool) {
 	start, event := 0, "zpopmin"
 	if highest {
 		start, event = z.Len()-n, "zpopmax"
@@ -58,7 +58,7 @@ func (c *WriteCall) popMembers(key []byte, z *keyspace.ZSet, n int, highest, inP
 			c.Array(2)
 		}
 		c.Bulk(member)
-		c.replyScore(score)
+		replyScore(&c.ReadCall, score)
 		return true
 	})
 	if d, says := saysDeeds(c); says {
@@ -81,11 +81,11 @@ func zpopName(highest bool) []byte {
 // their scores, or a null array.
 //
 // Source: Redis 7.0 docs for ZMPOP.
-func zmpop(c *WriteCall) { c.popFirst(keyspace.KindZSet, takeMembers) }
+func zmpop(c *WriteCall) { popFirst(c, keyspace.KindZSet, takeMembers) }
 
 // takeMembers is the manyTake of sorted sets.
 func takeMembers(c *WriteCall, key []byte, p manyPop) bool {
-	z, ok := c.modifyZSet(key)
+	z, ok := modifyZSet(c, key)
 	if !ok || z == nil {
 		return !ok
 	}
@@ -93,7 +93,7 @@ func takeMembers(c *WriteCall, key []byte, p manyPop) bool {
 	c.Array(2)
 	c.Bulk(key)
 	c.Array(n)
-	c.popMembers(key, z, n, p.last, true)
+	popMembers(c, key, z, n, p.last, true)
 	if c.feeding() {
 		c.propagate(zpopName(p.last), key, strconv.AppendInt(nil, int64(n), 10))
 	}

@@ -39,31 +39,31 @@ type zrangeQuery struct {
 //
 // Source: Redis 7.0 docs for ZRANGE. Reply: members in order, with scores on
 // request; an empty array for a missing key.
-func zrange(c *ReadCall) { c.replyRange(byAny, anyOrder) }
+func zrange(c *ReadCall) { replyRange(c, byAny, anyOrder) }
 
 // zrevrange implements ZREVRANGE key start stop [WITHSCORES].
-func zrevrange(c *ReadCall) { c.replyRange(byRank, descending) }
+func zrevrange(c *ReadCall) { replyRange(c, byRank, descending) }
 
 // zrangebyscore implements ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset
 // count].
-func zrangebyscore(c *ReadCall) { c.replyRange(byScore, ascending) }
+func zrangebyscore(c *ReadCall) { replyRange(c, byScore, ascending) }
 
 // zrevrangebyscore implements ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT
 // offset count].
-func zrevrangebyscore(c *ReadCall) { c.replyRange(byScore, descending) }
+func zrevrangebyscore(c *ReadCall) { replyRange(c, byScore, descending) }
 
 // zrangebylex implements ZRANGEBYLEX key min max [LIMIT offset count].
-func zrangebylex(c *ReadCall) { c.replyRange(byLex, ascending) }
+func zrangebylex(c *ReadCall) { replyRange(c, byLex, ascending) }
 
 // zrevrangebylex implements ZREVRANGEBYLEX key max min [LIMIT offset count].
-func zrevrangebylex(c *ReadCall) { c.replyRange(byLex, descending) }
+func zrevrangebylex(c *ReadCall) { replyRange(c, byLex, descending) }
 
-func (c *ReadCall) replyRange(kind zrangeKind, order zrangeOrder) {
-	q, ok := c.zrangeQuery(1, kind, order, false)
+func replyRange(c *ReadCall, kind zrangeKind, order zrangeOrder) {
+	q, ok := parseZrangeQuery(c, 1, kind, order, false)
 	if !ok {
 		return
 	}
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -72,9 +72,9 @@ func (c *ReadCall) replyRange(kind zrangeKind, order zrangeOrder) {
 		return
 	}
 	start, end := q.span(z)
-	c.memberArray(end-start, q.withScores)
+	memberArray(&c.Request, end-start, q.withScores)
 	z.Range(start, end, q.reverse, func(member []byte, score float64) bool {
-		c.replyMember(member, score, q.withScores)
+		replyMember(c, member, score, q.withScores)
 		return true
 	})
 }
@@ -85,7 +85,7 @@ func (c *ReadCall) replyRange(kind zrangeKind, order zrangeOrder) {
 // Source: Redis 7.0 docs for ZRANGESTORE. The result begins as small and grows,
 // unless a range of ranks is known to be too long.
 func zrangestore(c *WriteCall) {
-	q, ok := c.zrangeQuery(2, byAny, anyOrder, true)
+	q, ok := parseZrangeQuery(&c.ReadCall, 2, byAny, anyOrder, true)
 	if !ok {
 		return
 	}
@@ -104,12 +104,12 @@ func zrangestore(c *WriteCall) {
 			return true
 		})
 	}
-	c.storeZSet(c.Args[1], result, "zrangestore")
+	storeZSet(c, c.Args[1], result, "zrangestore")
 }
 
-// zrangeQuery parses a range and its options, or writes the error. The key is
+// parseZrangeQuery parses a range and its options, or writes the error. The key is
 // argument i; kind and order are those of the command's name.
-func (c *ReadCall) zrangeQuery(i int, kind zrangeKind, order zrangeOrder, store bool) (q zrangeQuery, ok bool) {
+func parseZrangeQuery(c *ReadCall, i int, kind zrangeKind, order zrangeOrder, store bool) (q zrangeQuery, ok bool) {
 	q.limit = -1
 	min, max := i+1, i+2
 	for i += 3; i < len(c.Args); i++ {
@@ -150,12 +150,12 @@ func (c *ReadCall) zrangeQuery(i int, kind zrangeKind, order zrangeOrder, store 
 	if q.reverse && kind != byRank {
 		min, max = max, min
 	}
-	return q, c.zrangeBounds(&q, min, max)
+	return q, zrangeBounds(c, &q, min, max)
 }
 
 // zrangeBounds parses arguments min and max as bounds of q's kind, or writes
 // the error.
-func (c *ReadCall) zrangeBounds(q *zrangeQuery, min, max int) (ok bool) {
+func zrangeBounds(c *ReadCall, q *zrangeQuery, min, max int) (ok bool) {
 	var err error
 	switch q.kind {
 	case byScore:

@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// zset returns the sorted set at key. It returns nil, true for a missing key,
+// findZSet returns the sorted set at key. It returns nil, true for a missing key,
 // and nil, false after it has written WRONGTYPE.
-func (c *ReadCall) zset(key []byte) (*keyspace.ZSet, bool) {
+func findZSet(c *ReadCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.findKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
@@ -17,7 +17,7 @@ func (c *ReadCall) zset(key []byte) (*keyspace.ZSet, bool) {
 }
 
 // modifyZSet returns the sorted set at key, ready to be changed; see zset.
-func (c *WriteCall) modifyZSet(key []byte) (*keyspace.ZSet, bool) {
+func modifyZSet(c *WriteCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.modifyKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
@@ -26,13 +26,13 @@ func (c *WriteCall) modifyZSet(key []byte) (*keyspace.ZSet, bool) {
 }
 
 // replyScore replies a score: a double in RESP3, its text in RESP2.
-func (c *ReadCall) replyScore(score float64) {
+func replyScore(c *ReadCall, score float64) {
 	var buf [32]byte
-	c.Double(c.appendDouble(buf[:0], score))
+	c.Double(appendDouble(c, buf[:0], score))
 }
 
 // appendDouble appends a double as replies have it. The level is the state's, as scripts see it and ONCE keeps it.
-func (c *ReadCall) appendDouble(dst []byte, f float64) []byte {
+func appendDouble(c *ReadCall, dst []byte, f float64) []byte {
 	if c.m.level.Has(rules.ShortNumbers) {
 		return resp.AppendDouble(dst, f)
 	}
@@ -41,7 +41,7 @@ func (c *ReadCall) appendDouble(dst []byte, f float64) []byte {
 
 // memberArray begins an array of n members, which replyMember adds. Members and
 // scores take turns in RESP2; in RESP3 they are pairs.
-func (c *Request) memberArray(n int, withScores bool) {
+func memberArray(c *Request, n int, withScores bool) {
 	if withScores && c.Proto < 3 {
 		n *= 2
 	}
@@ -49,19 +49,19 @@ func (c *Request) memberArray(n int, withScores bool) {
 }
 
 // replyMember adds a member to what memberArray has begun.
-func (c *ReadCall) replyMember(member []byte, score float64, withScore bool) {
+func replyMember(c *ReadCall, member []byte, score float64, withScore bool) {
 	if withScore && c.Proto >= 3 {
 		c.Array(2)
 	}
 	c.Bulk(member)
 	if withScore {
-		c.replyScore(score)
+		replyScore(c, score)
 	}
 }
 
 // zcard implements ZCARD key. A missing key has no members.
 func zcard(c *ReadCall) {
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -75,29 +75,29 @@ func zcard(c *ReadCall) {
 // zscore implements ZSCORE key member. Reply: the score, or null if the key or
 // the member is missing.
 func zscore(c *ReadCall) {
-	if z, ok := c.zset(c.Args[1]); ok {
-		c.replyScoreOf(z, c.Args[2])
+	if z, ok := findZSet(c, c.Args[1]); ok {
+		replyScoreOf(c, z, c.Args[2])
 	}
 }
 
 // zmscore implements ZMSCORE key member [member ...]. Reply: what ZSCORE replies
 // for each.
 func zmscore(c *ReadCall) {
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
 	c.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
-		c.replyScoreOf(z, member)
+		replyScoreOf(c, z, member)
 	}
 }
 
 // replyScoreOf replies the score of member, or null if it is missing or z nil.
-func (c *ReadCall) replyScoreOf(z *keyspace.ZSet, member []byte) {
+func replyScoreOf(c *ReadCall, z *keyspace.ZSet, member []byte) {
 	if z != nil {
 		if score, ok := z.Score(member); ok {
-			c.replyScore(score)
+			replyScore(c, score)
 			return
 		}
 	}
@@ -112,19 +112,19 @@ var rankWithScore = Option{Word: "WITHSCORE", From: 3, Level: rules.LaterCommand
 // array.
 //
 // Source: Redis 7.2 docs for ZRANK.
-func zrank(c *ReadCall) { c.replyRank(false) }
+func zrank(c *ReadCall) { replyRank(c, false) }
 
 // zrevrank implements ZREVRANK key member [WITHSCORE]: ZRANK from the highest
 // score on.
-func zrevrank(c *ReadCall) { c.replyRank(true) }
+func zrevrank(c *ReadCall) { replyRank(c, true) }
 
-func (c *ReadCall) replyRank(reverse bool) {
+func replyRank(c *ReadCall, reverse bool) {
 	withScore := len(c.Args) > 3
 	if withScore && !isWord(c.Args[3], "WITHSCORE") {
 		c.Error(errSyntax)
 		return
 	}
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -148,7 +148,7 @@ func (c *ReadCall) replyRank(reverse bool) {
 	c.Int(int64(rank))
 	if withScore {
 		score, _ := z.Score(c.Args[2])
-		c.replyScore(score)
+		replyScore(c, score)
 	}
 }
 
@@ -159,7 +159,7 @@ func zcount(c *ReadCall) {
 		c.Error(rangeError(err))
 		return
 	}
-	c.replySpan(func(z *keyspace.ZSet) (int, int) { return z.ScoreSpan(r) })
+	replySpan(c, func(z *keyspace.ZSet) (int, int) { return z.ScoreSpan(r) })
 }
 
 // zlexcount implements ZLEXCOUNT key min max. Reply: how many members lie in the
@@ -170,12 +170,12 @@ func zlexcount(c *ReadCall) {
 		c.Error(rangeError(err))
 		return
 	}
-	c.replySpan(func(z *keyspace.ZSet) (int, int) { return z.LexSpan(r, false) })
+	replySpan(c, func(z *keyspace.ZSet) (int, int) { return z.LexSpan(r, false) })
 }
 
 // replySpan replies the length of a span of the sorted set at the first key.
-func (c *ReadCall) replySpan(span func(*keyspace.ZSet) (start, end int)) {
-	z, ok := c.zset(c.Args[1])
+func replySpan(c *ReadCall, span func(*keyspace.ZSet) (start, end int)) {
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}

@@ -6,7 +6,7 @@ import "github.com/quorate/quorate/fsm/keyspace"
 //
 // Source: Redis 7.0 docs for ZREM.
 func zrem(c *WriteCall) {
-	z, ok := c.modifyZSet(c.Args[1])
+	z, ok := modifyZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -18,27 +18,27 @@ func zrem(c *WriteCall) {
 			}
 		}
 	}
-	c.replyRemoved(z, n, "zrem")
+	replyRemoved(c, z, n, "zrem")
 }
 
 // zremrangebyrank implements ZREMRANGEBYRANK key start stop. Reply: how many
 // members were removed.
-func zremrangebyrank(c *WriteCall) { c.removeRange(byRank, "zremrangebyrank") }
+func zremrangebyrank(c *WriteCall) { removeRange(c, byRank, "zremrangebyrank") }
 
 // zremrangebyscore implements ZREMRANGEBYSCORE key min max. Reply: how many
 // members were removed.
-func zremrangebyscore(c *WriteCall) { c.removeRange(byScore, "zremrangebyscore") }
+func zremrangebyscore(c *WriteCall) { removeRange(c, byScore, "zremrangebyscore") }
 
 // zremrangebylex implements ZREMRANGEBYLEX key min max. Reply: how many members
 // were removed.
-func zremrangebylex(c *WriteCall) { c.removeRange(byLex, "zremrangebylex") }
+func zremrangebylex(c *WriteCall) { removeRange(c, byLex, "zremrangebylex") }
 
-func (c *WriteCall) removeRange(kind zrangeKind, event string) {
+func removeRange(c *WriteCall, kind zrangeKind, event string) {
 	q := zrangeQuery{kind: kind, limit: -1}
-	if !c.zrangeBounds(&q, 2, 3) {
+	if !zrangeBounds(&c.ReadCall, &q, 2, 3) {
 		return
 	}
-	z, ok := c.modifyZSet(c.Args[1])
+	z, ok := modifyZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -50,12 +50,12 @@ func (c *WriteCall) removeRange(kind zrangeKind, event string) {
 		}
 		n = z.RemoveSpan(start, end)
 	}
-	c.replyRemoved(z, n, event)
+	replyRemoved(c, z, n, event)
 }
 
 // replyRemoved announces and replies that n members were removed from z, the
 // sorted set at the first key or nil. A set without members is no key.
-func (c *WriteCall) replyRemoved(z *keyspace.ZSet, n int, event string) {
+func replyRemoved(c *WriteCall, z *keyspace.ZSet, n int, event string) {
 	if n > 0 {
 		c.shrunk('z', event, c.Args[1], z.Len())
 		c.also(n - 1)

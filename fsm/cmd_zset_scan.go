@@ -18,7 +18,7 @@ func zscan(c *ReadCall) {
 	if !ok {
 		return
 	}
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -52,7 +52,7 @@ func appendScanScore(c *ReadCall, dst []byte, score float64, small bool) []byte 
 	if small && math.Abs(score) <= 1<<62 && score == math.Trunc(score) {
 		return strconv.AppendInt(dst, int64(score), 10)
 	}
-	return c.appendDouble(dst, score)
+	return appendDouble(c, dst, score)
 }
 
 // maxRandomReply bounds the bytes of a reply whose length is the client's wish
@@ -68,7 +68,7 @@ const maxRandomReply = 64 << 20
 // negative count; here a reply above maxRandomReply is an error.
 func zrandmember(c *ReadCall) {
 	if len(c.Args) == 2 {
-		if z, ok := c.zset(c.Args[1]); z != nil {
+		if z, ok := findZSet(c, c.Args[1]); z != nil {
 			member, _ := z.ByRank(c.rand.IntN(z.Len()))
 			c.Bulk(member)
 		} else if ok {
@@ -89,33 +89,33 @@ func zrandmember(c *ReadCall) {
 		c.Error(errRange)
 		return
 	}
-	z, ok := c.zset(c.Args[1])
+	z, ok := findZSet(c, c.Args[1])
 	switch {
 	case !ok:
 	case z == nil || count == 0:
 		c.Array(0)
 	case count < 0:
-		c.randomRepeating(z, -count, withScores)
+		randomRepeating(c, z, -count, withScores)
 	case count >= int64(z.Len()):
-		c.memberArray(z.Len(), withScores)
+		memberArray(&c.Request, z.Len(), withScores)
 		z.Range(0, z.Len(), true, func(member []byte, score float64) bool {
-			c.replyMember(member, score, withScores)
+			replyMember(c, member, score, withScores)
 			return true
 		})
 	default:
-		c.randomDistinct(z, int(count), withScores)
+		randomDistinct(c, z, int(count), withScores)
 	}
 }
 
 // randomRepeating replies count members drawn independently of each other.
-func (c *ReadCall) randomRepeating(z *keyspace.ZSet, count int64, withScores bool) {
+func randomRepeating(c *ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
 	const least = 6 // bytes that the shortest bulk string takes
 	if count > maxRandomReply/least {
 		c.Error(errRange)
 		return
 	}
 	mark := c.Mark()
-	c.memberArray(int(count), withScores)
+	memberArray(&c.Request, int(count), withScores)
 	size := 0
 	for range count {
 		member, score := z.ByRank(c.rand.IntN(z.Len()))
@@ -124,15 +124,15 @@ func (c *ReadCall) randomRepeating(z *keyspace.ZSet, count int64, withScores boo
 			c.Error(errRange)
 			return
 		}
-		c.replyMember(member, score, withScores)
+		replyMember(c, member, score, withScores)
 	}
 }
 
 // randomDistinct replies count different members, fewer than z has. They are
 // the first ones of a shuffle of the ranks, of which only those that have
 // changed places are kept.
-func (c *ReadCall) randomDistinct(z *keyspace.ZSet, count int, withScores bool) {
-	c.memberArray(count, withScores)
+func randomDistinct(c *ReadCall, z *keyspace.ZSet, count int, withScores bool) {
+	memberArray(&c.Request, count, withScores)
 	moved := map[int]int{}
 	at := func(i int) int {
 		if rank, ok := moved[i]; ok {
@@ -145,6 +145,6 @@ func (c *ReadCall) randomDistinct(z *keyspace.ZSet, count int, withScores bool) 
 		rank := at(j)
 		moved[j] = at(i)
 		member, score := z.ByRank(rank)
-		c.replyMember(member, score, withScores)
+		replyMember(c, member, score, withScores)
 	}
 }

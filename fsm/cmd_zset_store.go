@@ -12,16 +12,16 @@ import (
 //
 // Source: Redis 7.0 docs for ZUNIONSTORE. Reply: the size of the result, which
 // replaces whatever the destination holds; an empty one deletes it.
-func zunionstore(c *WriteCall) { c.storeCombination("zunionstore", zUnion) }
+func zunionstore(c *WriteCall) { storeCombination(c, "zunionstore", zUnion) }
 
 // zinterstore implements ZINTERSTORE, with the arguments of ZUNIONSTORE.
-func zinterstore(c *WriteCall) { c.storeCombination("zinterstore", zInter) }
+func zinterstore(c *WriteCall) { storeCombination(c, "zinterstore", zInter) }
 
 // zdiffstore implements ZDIFFSTORE destination numkeys key [key ...].
-func zdiffstore(c *WriteCall) { c.storeCombination("zdiffstore", zDiff) }
+func zdiffstore(c *WriteCall) { storeCombination(c, "zdiffstore", zDiff) }
 
-func (c *WriteCall) storeCombination(name string, op zoperation) {
-	z, ok := c.zcombination(name, 2, op, zStore, c.takeAny)
+func storeCombination(c *WriteCall, name string, op zoperation) {
+	z, ok := parseCombination(&c.Request, name, 2, op, zStore, c.takeAny)
 	if !ok {
 		return
 	}
@@ -30,7 +30,7 @@ func (c *WriteCall) storeCombination(name string, op zoperation) {
 	if z.later {
 		propagateZSet(c, c.Args[1], result)
 	}
-	c.storeZSet(c.Args[1], result, name)
+	storeZSet(c, c.Args[1], result, name)
 }
 
 // propagateZSet notes that key gets a sorted set, or is deleted if that has no members.
@@ -52,7 +52,7 @@ func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
 
 // storeZSet puts z, which the keyspace takes over, under key and replies its
 // size. Without members it is no key: the old one is deleted.
-func (c *WriteCall) storeZSet(key []byte, z *keyspace.ZSet, event string) {
+func storeZSet(c *WriteCall, key []byte, z *keyspace.ZSet, event string) {
 	switch {
 	case z.Len() > 0:
 		c.put(key, keyspace.NewZSetValue(z))

@@ -226,7 +226,7 @@ func runFed(c *WriteCall, cmd *Command) {
 // has, too: HSETEX came later, and neither of them restores what the other has dumped.
 
 // propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
-func (c fieldWrites) propagateFields(key []byte, h *keyspace.Hash, pairs [][]byte) {
+func propagateFields(c *WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
 	if !c.feeding() {
 		return
 	}
@@ -239,7 +239,7 @@ func (c fieldWrites) propagateFields(key []byte, h *keyspace.Hash, pairs [][]byt
 }
 
 // propagateExpiries notes when fields of a hash expire, if they do.
-func (c fieldWrites) propagateExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
+func (c *WriteCall) propagateExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
 	for from := 0; from < len(fields); {
 		at, to := h.ExpireAt(fields[from]), from+1
 		for to < len(fields) && h.ExpireAt(fields[to]) == at {
@@ -273,7 +273,7 @@ func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o
 		}
 		return true
 	})
-	fieldWrites{c}.propagateExpiries(key, v.Hash(), fields)
+	c.propagateExpiries(key, v.Hash(), fields)
 }
 
 func appendSelect(dst []byte, db int) []byte {

@@ -90,7 +90,7 @@ func hincrbyInPlace(c *ReadCall) bool {
 
 // zaddInPlace is for ZADD: a member's score is as long as any other.
 func zaddInPlace(c *ReadCall) bool {
-	first, ok := c.zaddOptions(&zaddOptions{})
+	first, ok := parseZaddOptions(&c.Request, &zaddOptions{})
 	return !ok || hasMembers(c, first+1)
 }
 

@@ -73,8 +73,8 @@ func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
 	}
 }
 
-// grown is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
-func (c *ReadCall) grown(key []byte, last int64) int64 {
+// growthBytes is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
+func growthBytes(c *ReadCall, key []byte, last int64) int64 {
 	old := int64(0)
 	if e := c.peek(key); e != nil && e.Kind() == keyspace.KindString {
 		old = int64(e.StrLen())
@@ -86,19 +86,19 @@ func (c *ReadCall) grown(key []byte, last int64) int64 {
 }
 
 func setbitNeeds(c *ReadCall, _ *Command) int64 {
-	bit, ok := c.bitOffset(2, 0)
+	bit, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return 0
 	}
-	return c.grown(c.Args[1], bit>>3)
+	return growthBytes(c, c.Args[1], bit>>3)
 }
 
 func bitfieldNeeds(c *ReadCall, _ *Command) int64 {
-	_, last, ok := c.fieldOps()
+	_, last, ok := fieldOps(c)
 	if !ok || last < 0 {
 		return 0
 	}
-	return c.grown(c.Args[1], last>>3)
+	return growthBytes(c, c.Args[1], last>>3)
 }
 
 func setrangeNeeds(c *ReadCall, _ *Command) int64 {
@@ -106,7 +106,7 @@ func setrangeNeeds(c *ReadCall, _ *Command) int64 {
 	if !ok || offset < 0 || offset >= keyspace.MaxString || len(c.Args) < 4 || len(c.Args[3]) == 0 {
 		return 0
 	}
-	return c.grown(c.Args[1], offset+int64(len(c.Args[3]))-1)
+	return growthBytes(c, c.Args[1], offset+int64(len(c.Args[3]))-1)
 }
 
 func appendNeeds(c *ReadCall, _ *Command) int64 {

@@ -14,7 +14,7 @@ type manyPop struct {
 
 // manyPopArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
 // begin at argument at, or writes the error. For sorted sets the ends are MIN and MAX.
-func (c *Request) manyPopArgs(at int, kind keyspace.Kind) (p manyPop, ok bool) {
+func manyPopArgs(c *Request, at int, kind keyspace.Kind) (p manyPop, ok bool) {
 	numKeys, ok := c.positiveArg(at, errNumKeys)
 	if !ok {
 		return p, false
@@ -62,15 +62,15 @@ func (p manyPop) first(c *WriteCall, take manyTake) bool {
 }
 
 // popFirst is LMPOP and ZMPOP.
-func (c *WriteCall) popFirst(kind keyspace.Kind, take manyTake) {
-	if p, ok := c.manyPopArgs(1, kind); ok && !p.first(c, take) {
+func popFirst(c *WriteCall, kind keyspace.Kind, take manyTake) {
+	if p, ok := manyPopArgs(&c.Request, 1, kind); ok && !p.first(c, take) {
 		c.NullArray()
 	}
 }
 
 // manyPopWait is what BLMPOP and BZMPOP wait for.
-func (c *ReadCall) manyPopWait(kind keyspace.Kind) (Wait, bool) {
-	p, ok := c.manyPopArgs(2, kind)
+func manyPopWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
+	p, ok := manyPopArgs(&c.Request, 2, kind)
 	if !ok {
 		return Wait{}, false
 	}
@@ -85,18 +85,18 @@ func manyPopOnly(args [][]byte, key []byte) [][]byte {
 }
 
 // popFirstOrWait is BLMPOP and BZMPOP.
-func (c *WriteCall) popFirstOrWait(kind keyspace.Kind, take manyTake) {
-	w, ok := c.manyPopWait(kind)
+func popFirstOrWait(c *WriteCall, kind keyspace.Kind, take manyTake) {
+	w, ok := manyPopWait(&c.ReadCall, kind)
 	if !ok {
 		return
 	}
-	if p, _ := c.manyPopArgs(2, kind); !p.first(c, take) && !c.wait(w) {
+	if p, _ := manyPopArgs(&c.Request, 2, kind); !p.first(c, take) && !c.wait(w) {
 		c.NullArray()
 	}
 }
 
 // popWait is what BLPOP and its like wait for.
-func (c *ReadCall) popWait(kind keyspace.Kind) (Wait, bool) {
+func popWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
 	last := len(c.Args) - 1
 	timeout, ok := c.timeoutArg(last)
 	return Wait{Kind: kind, Keys: c.Args[1:last], Timeout: timeout, Only: popOnly, One: true}, ok
@@ -105,8 +105,8 @@ func (c *ReadCall) popWait(kind keyspace.Kind) (Wait, bool) {
 func popOnly(args [][]byte, key []byte) [][]byte { return [][]byte{args[0], key, args[len(args)-1]} }
 
 // popOneOrWait is BLPOP and its like. take does what manyTake says.
-func (c *WriteCall) popOneOrWait(kind keyspace.Kind, take func(key []byte) bool) {
-	w, ok := c.popWait(kind)
+func popOneOrWait(c *WriteCall, kind keyspace.Kind, take func(key []byte) bool) {
+	w, ok := popWait(&c.ReadCall, kind)
 	if !ok {
 		return
 	}

@@ -26,7 +26,7 @@ func bitRangeMakesSense(c *ReadCall, i int) bool {
 	}
 	_, ok := c.intArg(i)
 	if ok && len(c.Args) == i+3 {
-		_, ok = c.bitUnit(i + 2)
+		_, ok = bitUnit(&c.Request, i+2)
 	}
 	if ok && len(c.Args) > i+1 {
 		_, ok = c.intArg(i + 1)
@@ -35,7 +35,7 @@ func bitRangeMakesSense(c *ReadCall, i int) bool {
 }
 
 // signedArg is intArg without the smallest integer, which has no opposite.
-func (c *ReadCall) signedArg(i int) (int64, bool) {
+func signedArg(c *ReadCall, i int) (int64, bool) {
 	if c.strict() {
 		return c.intArgIn(i, -math.MaxInt64, math.MaxInt64)
 	}
