@@ -122,25 +122,6 @@ func (m *Machine) rulesOf(a *RunAs) *security.Rules {
 	return r
 }
 
-// ownCommands numbers the data commands for a machine that doesn't have others.
-func ownCommands() *security.Commands {
-	t := command.NewTable[struct{}]()
-	for _, c := range Commands() {
-		spec := c.Spec
-		spec.Subs = nil
-		n := t.Add(&spec, struct{}{})
-		for _, s := range c.Sub {
-			sub := s.Spec
-			n.AddSub(&sub, struct{}{})
-		}
-	}
-	var top []*command.Spec
-	for _, n := range t.All() {
-		top = append(top, n.Spec)
-	}
-	return security.NewCommands(top)
-}
-
 // Errors of commands that a script's user may not run.
 const (
 	errScriptUserCommand  = "The user executing the script can't run this command or subcommand"

@@ -13,7 +13,7 @@ import (
 // t.make and t.grow are commands of this test's entries: they create a value of
 // a kind and add an element to it, whatever families of commands there are.
 func init() {
-	writesByName["T.MAKE"] = &Command{Write: func(c *WriteCall) {
+	table.byName["T.MAKE"] = &Command{Write: func(c *WriteCall) {
 		c.put(c.Args[1], map[string]keyspace.Value{
 			"list": keyspace.NewListValue(&keyspace.List{}),
 			"set":  keyspace.NewSetValue(&keyspace.Set{}),
@@ -24,7 +24,7 @@ func init() {
 		}[string(c.Args[2])])
 		c.modified(c.Args[1])
 	}}
-	writesByName["T.GROW"] = &Command{Write: func(c *WriteCall) {
+	table.byName["T.GROW"] = &Command{Write: func(c *WriteCall) {
 		e, element := c.modify(c.Args[1]), c.Args[2]
 		switch e.Kind() {
 		case keyspace.KindList:
@@ -45,7 +45,7 @@ func init() {
 // doTest runs one of the commands above.
 func (p *pair) doTest(args ...string) {
 	p.t.Helper()
-	op := Op{Cmd: writesByName[args[0]], DB: 0, Slot: -1}
+	op := Op{Cmd: writeNamed(args[0]), DB: 0, Slot: -1}
 	for _, a := range args {
 		op.Args = append(op.Args, []byte(a))
 	}

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/rules"
@@ -80,44 +78,15 @@ type Command struct {
 	// doesn't need the state, and so not the lock that a script may hold.
 	Aside func(c *AsideCall)
 
+	// Forwardable marks an internal command that other nodes may forward to the primary.
+	Forwardable bool
+
 	Sub []*Command
 }
 
 // MayWait reports whether the command with these arguments may wait.
 func (c *Command) MayWait(args [][]byte) bool {
 	return c.Flags.Has(command.Blocking) && (c.Blocks == nil || c.Blocks(args))
-}
-
-// Commands returns all data commands. The order is that of the families.
-func Commands() []*Command {
-	var all []*Command
-	for _, family := range [][]*Command{
-		stringCommands,
-		listCommands,
-		listBlockingCommands,
-		hashCommands,
-		fieldExpiryCommands,
-		fieldCommands,
-		setCommands,
-		zsetCommands,
-		streamCommands,
-		geoCommands,
-		sortCommands,
-		dumpCommands,
-		zsetBlockingCommands,
-		keyCommands,
-		expireCommands,
-		serverCommands,
-		onceCommands,
-		bitCommands,
-		hyperloglogCommands,
-		memoryCommands,
-		scriptCommands,
-		functionCommands,
-	} {
-		all = append(all, family...)
-	}
-	return all
 }
 
 // For returns the command that runs for these arguments: c, or one that only
@@ -129,57 +98,4 @@ func (c *Command) For(args [][]byte) *Command {
 		}
 	}
 	return c
-}
-
-// writesByName finds the commands that a log entry can name.
-var writesByName map[string]*Command
-
-func init() {
-	writesByName = map[string]*Command{}
-	for _, c := range slices.Concat(Commands(), internalCommands, lendingCommands, regionCommands) {
-		if c.Write != nil {
-			writesByName[c.Name] = c
-		}
-		if c.Logged != nil {
-			writesByName[c.Name] = c.Logged
-		}
-		for _, s := range c.Sub {
-			if s.Write != nil {
-				writesByName[c.Name+" "+s.Name] = s
-			}
-		}
-	}
-}
-
-// findWrite returns the write command that args name, or nil. It doesn't
-// allocate: replicas call it for every command of every entry.
-func findWrite(args [][]byte) *Command {
-	if len(args) == 0 {
-		return nil
-	}
-	var buf [64]byte
-	name := appendUpper(buf[:0], args[0])
-	if c := writesByName[string(name)]; c != nil {
-		return c
-	}
-	if len(args) > 1 {
-		name = appendUpper(append(name, ' '), args[1])
-		return writesByName[string(name)]
-	}
-	return nil
-}
-
-// appendUpper appends a word in capitals; what would not fit into dst belongs
-// to no command's name and is left out.
-func appendUpper(dst, word []byte) []byte {
-	for _, c := range word {
-		if len(dst) == cap(dst) {
-			break
-		}
-		if 'a' <= c && c <= 'z' {
-			c -= 'a' - 'A'
-		}
-		dst = append(dst, c)
-	}
-	return dst
 }

@@ -144,7 +144,7 @@ func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused stri
 }
 
 var peekCommand = &Command{Read: peekKey, Level: rules.KeyDiscovery,
-	Spec: command.Spec{Name: "#PEEK", Arity: 3, Keys: command.FirstArg(command.KeyRO)}}
+	Forwardable: true, Spec: command.Spec{Name: "#PEEK", Arity: 3, Keys: command.FirstArg(command.KeyRO)}}
 
 // Peek returns the step that replies a copy of a key, unless its value takes more than most bytes of
 // memory. It does not count as an access to the key. ParsePeek reads the reply.

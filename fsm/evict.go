@@ -41,7 +41,7 @@ func evicted(c *WriteCall) {
 // that may need memory while more than limit bytes are used. The leader puts it
 // into an entry when nothing is left to evict.
 func denyAbove(limit int64) Op {
-	return Op{Cmd: writesByName["#MAXMEMORY"], Slot: -1,
+	return Op{Cmd: writeNamed("#MAXMEMORY"), Slot: -1,
 		Args: [][]byte{[]byte("#maxmemory"), strconv.AppendInt(nil, limit, 10)}}
 }
 

@@ -148,7 +148,7 @@ func TestEvictorExhausts(t *testing.T) {
 			b.do(fmt.Sprintf("SET key:%d x EX 100", i))
 		}
 		e := NewEvictor(1).Evict(b.m, b.memory.Load(), 0, b.now)
-		u := &Unit{Reply: &resp.Writer{}, Ops: []Op{{Cmd: writesByName["SET"], Args: [][]byte{[]byte("SET"), []byte("new"), []byte("x")}, Slot: -1}}}
+		u := &Unit{Reply: &resp.Writer{}, Ops: []Op{{Cmd: writeNamed("SET"), Args: [][]byte{[]byte("SET"), []byte("new"), []byte("x")}, Slot: -1}}}
 		b.apply(&Unit{Ops: e.Ops, Reply: &resp.Writer{Discard: true}}, u)
 		want := map[bool]int{true: 1, false: 31}[policy.volatile()]
 		if !policy.volatile() && policy != NoEviction {

@@ -208,7 +208,7 @@ func runFed(c *WriteCall, cmd *Command) {
 	before, effects := m.changes(), m.feed.effects
 	// The effects of a script are those of its commands; internal commands are
 	// none of Redis's.
-	c.fed = cmd.script != nil || cmd.Name[0] == '#'
+	c.fed = cmd.script != nil || isInternal(cmd)
 	cmd.Write(c)
 	if !c.fed && m.changes() != before {
 		args := c.Args

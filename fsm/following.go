@@ -99,7 +99,7 @@ func internalOp(words ...string) Op {
 	for i, w := range words {
 		args[i] = []byte(w)
 	}
-	return Op{Cmd: writesByName[strings.ToUpper(words[0])], Args: args, Slot: -1}
+	return Op{Cmd: writeNamed(strings.ToUpper(words[0])), Args: args, Slot: -1}
 }
 
 // Streamed returns the step that runs commands of the stream, if the state is still at the place from, and takes it to
@@ -122,8 +122,7 @@ func StreamStep(args [][]byte, db int, names command.Names) (op Op, known bool) 
 	}
 	cmd := findWrite(args)
 	if cmd == nil {
-		_, known = commandOf[strings.ToUpper(string(args[0]))]
-		return op, known
+		return op, CommandOf(strings.ToUpper(string(args[0]))) != nil
 	}
 	return Op{Cmd: cmd, Args: args, DB: db, Slot: -1}, cmd.ArityOK(len(args))
 }

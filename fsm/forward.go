@@ -60,33 +60,6 @@ const (
 	watchBroken
 )
 
-// forwardNames has the name of each command, with its container's in front; commandOf finds them again.
-var forwardNames, commandOf = func() (map[*Command]string, map[string]*Command) {
-	names, commands := map[*Command]string{}, map[string]*Command{}
-	enter := func(name string, c *Command) { names[c], commands[name] = name, c }
-	for _, c := range Commands() {
-		enter(c.Name, c)
-		for _, s := range c.Sub {
-			enter(c.Name+" "+s.Name, s)
-		}
-	}
-	for _, c := range internalCommands {
-		if c.Name == "#FOLLOW" { // REPLICAOF, which any node takes
-			enter(c.Name, c)
-		}
-	}
-	for _, c := range []*Command{servedCommand, everywhereCommand, flushedCommand, seenCommand, scriptCommand,
-		publishCommand, peekCommand, pinCommand, clockCommand, answerCommand, readAnswerCommand} { // for groups of one server
-		enter(c.Name, c)
-	}
-	for _, c := range regionCommands {
-		if c.Read != nil || c.Name == "#ROSTER" || c.Name == "#TEXT" || c.Name == "#BUNDLE" { // REGIONS, likewise, and pieces for several groups
-			enter(c.Name, c)
-		}
-	}
-	return names, commands
-}()
-
 // AppendForward appends a unit for the node that runs it. watch returns the number under which that node holds a
 // watch, or false if it doesn't: then the transaction must not run.
 func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byte {
@@ -236,7 +209,7 @@ func (r *forwardReader) command(op *Op, bundled bool) (flags byte) {
 	flags = r.Byte()
 	op.NoTouch = flags&forwardNoTouch != 0
 	db := r.Number()
-	op.Cmd = commandOf[string(r.Bytes())]
+	op.Cmd = CommandOf(string(r.Bytes()))
 	op.Args = make([][]byte, r.Count())
 	for i := range op.Args {
 		op.Args[i] = r.Bytes()

@@ -118,14 +118,6 @@ func (t *Notification) hook(op *Op, flags byte, step, inTx int) {
 	}
 }
 
-// nameOf returns the name by which commandOf finds a command.
-func nameOf(cmd *Command) string {
-	if name := forwardNames[cmd]; name != "" {
-		return name
-	}
-	return cmd.Name // another form of it: see Command.For
-}
-
 func appendArgs(dst []byte, args [][]byte, limit int) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(args)))
 	for _, a := range args {
@@ -159,7 +151,7 @@ func (u *Unit) Notify(notes []byte, at func(place uint64), cut func()) error {
 			}
 		case noteBefore:
 			place, db := r.Number(), int(r.Number()&(1<<31-1))
-			cmd := commandOf[string(r.Bytes())]
+			cmd := CommandOf(string(r.Bytes()))
 			args := r.args()
 			if cmd == nil {
 				r.Fail()
@@ -196,9 +188,6 @@ func (r *forwardReader) args() [][]byte {
 	}
 	return args
 }
-
-// CommandOf returns a command by its name, with its container's in front, or nil.
-func CommandOf(name string) *Command { return commandOf[name] }
 
 // CommandNamed returns the command that arguments name, or nil.
 func CommandNamed(args [][]byte) *Command { return lookupCommand(args) }

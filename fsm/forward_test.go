@@ -11,7 +11,7 @@ import (
 )
 
 func op(name string, args ...string) Op {
-	o := Op{Cmd: commandOf[name], Slot: -1}
+	o := Op{Cmd: CommandOf(name), Slot: -1}
 	for _, a := range args {
 		o.Args = append(o.Args, []byte(a))
 	}
@@ -67,7 +67,7 @@ func names(ops []Op) (out []any) {
 	for _, o := range ops {
 		name := ""
 		if o.Cmd != nil {
-			name = forwardNames[o.Cmd]
+			name = table.names[o.Cmd]
 		}
 		out = append(out, name, o.Args, o.DB, o.NoTouch, o.RunAs, o.Raw, names(o.Tx))
 	}
@@ -116,7 +116,7 @@ func TestNotification(t *testing.T) {
 	there.Ops[0].Before()
 	there.Ops[0].Before() // the unit is run again: only this counts
 	nested := there.Ops[1].Tx[0].Nested
-	nested.Before(commandOf["GET"], [][]byte{[]byte("GET"), []byte("k")}, 3)
+	nested.Before(CommandOf("GET"), [][]byte{[]byte("GET"), []byte("k")}, 3)
 	nested.After([][]byte{[]byte("GET"), []byte("k")}, NestedRan, []byte("ERR x"))
 	b := notes.Take()
 	if err := u.Notify(b, func(at uint64) { note("at %d", at) }, func() { note("cut") }); err != nil {

@@ -117,14 +117,14 @@ func directive(line, prefix string) (int, bool) {
 // fuzzedCommand makes a command that a session would let through.
 func fuzzedCommand(all []*Command, args [][]byte) [][]byte {
 	c, _ := findCommand(args)
-	if c == nil && commandTable().Find(args[0]) == nil {
+	if c == nil && sessionTable().Find(args[0]) == nil {
 		h := fnv.New32a()
 		h.Write(args[0])
 		c = all[h.Sum32()%uint32(len(all))]
 		args = append(named(c), args[1:]...)
 	}
 	if c == nil { // wrong number of arguments, or no such subcommand
-		n := commandTable().Find(args[0])
+		n := sessionTable().Find(args[0])
 		if n.IsContainer() {
 			return args
 		}

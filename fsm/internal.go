@@ -22,7 +22,7 @@ var internalCommands = []*Command{
 	{Write: databases, Level: rules.DatabaseCount, Spec: command.Spec{Name: "#DATABASES", Arity: 2}},
 	{Write: refuseWrites(FewReplicas), Spec: command.Spec{Name: "#FEWREPLICAS", Arity: 1}},
 	{Write: refuseWrites(NotSaved), Spec: command.Spec{Name: "#NOTSAVED", Arity: 1}},
-	{Write: follow, Level: rules.FollowServer, Spec: command.Spec{Name: "#FOLLOW", Arity: -2}},
+	{Write: follow, Level: rules.FollowServer, Forwardable: true, Spec: command.Spec{Name: "#FOLLOW", Arity: -2}},
 	{Write: streamed, Level: rules.FollowServer, Spec: command.Spec{Name: "#STREAM", Arity: 7}},
 	{Write: seal, Level: rules.MovesSlots, Spec: command.Spec{Name: "#SEAL", Arity: -2}},
 	{Write: purge, Level: rules.MovesSlots, Spec: command.Spec{Name: "#PURGE", Arity: -3}},
@@ -42,6 +42,9 @@ var internalCommands = []*Command{
 	pinCommand,
 	answerCommand,
 	{Write: panicNow, Spec: command.Spec{Name: "#PANIC", Arity: 1}},
+
+	// These are reads, which other nodes send and no entry contains.
+	servedCommand, flushedCommand, scriptCommand, publishCommand, peekCommand, readAnswerCommand,
 }
 
 // Own returns the unit that hands the group its slots as of an epoch of the
@@ -59,7 +62,7 @@ func Lift(sealed uint64, slots *SlotSet, epoch uint64) []Op {
 func Gain(slots *SlotSet, epoch uint64) []Op { return owning(slots, epoch, "+") }
 
 func owning(slots *SlotSet, epoch uint64, how string) []Op {
-	cmd := writesByName["#OWN"]
+	cmd := writeNamed("#OWN")
 	var ops []Op
 	args := []string{"#own", strconv.FormatUint(epoch, 10), how}
 	flush := func() {
@@ -155,7 +158,7 @@ func (tr *Transfer) held() SlotSet {
 // Limit returns the step that sets one threshold of the compact encodings, by
 // the name of its directive.
 func Limit(name string, value int) Op {
-	return Op{Cmd: writesByName["#LIMIT"], Slot: -1,
+	return Op{Cmd: writeNamed("#LIMIT"), Slot: -1,
 		Args: [][]byte{[]byte("#limit"), []byte(name), strconv.AppendInt(nil, int64(value), 10)}}
 }
 

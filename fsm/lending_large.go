@@ -120,7 +120,7 @@ func (h *HeldKey) Grow(tx *Across, lender uint32, number uint64, propose func(Op
 		line := lendingOp(growCommand, escapeAs(tx.ID), strconv.FormatUint(tx.Tick, 10), strconv.FormatUint(uint64(lender), 10),
 			strconv.FormatUint(number, 10), strconv.Itoa(n), strconv.Itoa(room))
 		n++
-		restore := Op{Cmd: writesByName["RESTORE"], DB: h.DB, Slot: -1, Args: [][]byte{[]byte("RESTORE"), h.Key, []byte("0"), part}}
+		restore := Op{Cmd: writeNamed("RESTORE"), DB: h.DB, Slot: -1, Args: [][]byte{[]byte("RESTORE"), h.Key, []byte("0"), part}}
 		return propose(Op{Tx: []Op{line, restore}, Slot: -1})
 	}
 	if h.Aside != nil {

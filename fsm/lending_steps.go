@@ -126,7 +126,7 @@ func Lend(tx *Across, keys []NeededKey, watch *Watch) Op {
 				ops = append(ops, lendingOp(readsCommand))
 			}
 		}
-		ops = append(ops, Op{Cmd: writesByName["PERSIST"], Args: [][]byte{[]byte("PERSIST"), k.Key}, DB: k.DB, Slot: -1})
+		ops = append(ops, Op{Cmd: writeNamed("PERSIST"), Args: [][]byte{[]byte("PERSIST"), k.Key}, DB: k.DB, Slot: -1})
 	}
 	return Op{Tx: ops, Slot: -1, Watch: watch}
 }
@@ -143,7 +143,7 @@ func TakeBack(id string, number uint64, changed []HeldKey) Op {
 // TakePart returns the step that brings a part of the keys that have changed, which AppendHeldKeys has written.
 func TakePart(id string, number uint64, at int, part []byte) Op {
 	return Op{Slot: -1, Tx: []Op{lendingOp(partCommand, escapeAs(id), strconv.FormatUint(number, 10)),
-		{Cmd: writesByName["SETRANGE"], Args: [][]byte{[]byte("SETRANGE"), []byte(id), strconv.AppendInt(nil, int64(at), 10), part}, Slot: -1}}}
+		{Cmd: writeNamed("SETRANGE"), Args: [][]byte{[]byte("SETRANGE"), []byte(id), strconv.AppendInt(nil, int64(at), 10), part}, Slot: -1}}}
 }
 
 // TakeParts returns the step that ends a loan when all parts are there, so many bytes.
@@ -169,9 +169,9 @@ func (h *HeldKey) op() Op {
 		value = rdb.AppendWholeDump(nil, h.Aside)
 	}
 	if value == nil {
-		return Op{Cmd: writesByName["DEL"], Args: [][]byte{[]byte("DEL"), h.Key}, DB: h.DB, Slot: -1}
+		return Op{Cmd: writeNamed("DEL"), Args: [][]byte{[]byte("DEL"), h.Key}, DB: h.DB, Slot: -1}
 	}
-	return Op{Cmd: writesByName["RESTORE"], DB: h.DB, Slot: -1,
+	return Op{Cmd: writeNamed("RESTORE"), DB: h.DB, Slot: -1,
 		Args: [][]byte{[]byte("RESTORE"), h.Key, strconv.AppendInt(nil, h.ExpireAt, 10), value, []byte("REPLACE"), []byte("ABSTTL")}}
 }
 

@@ -59,11 +59,8 @@ func TestLaterCommand(t *testing.T) {
 	option := &Command{Options: []Option{{Word: "LATER", From: 2, Level: level}}, Spec: later.Spec, Write: func(c *WriteCall) { c.OK() }}
 	option.Name = "OPTION"
 	for _, c := range []*Command{later, option} {
-		commandsByName[c.Name], writesByName[c.Name] = c, c
-		t.Cleanup(func() {
-			delete(commandsByName, c.Name)
-			delete(writesByName, c.Name)
-		})
+		table.byName[c.Name] = c
+		t.Cleanup(func() { delete(table.byName, c.Name) })
 	}
 	args := func(words ...string) (b [][]byte) {
 		for _, w := range words {

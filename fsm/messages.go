@@ -74,7 +74,7 @@ func (o outlet) message(holder *attempt, shard bool, channel, payload []byte) {
 
 // publishCommand stands for PUBLISH and SPUBLISH in a transaction that writes. It is a read, so it
 // is not logged, and runs at its place among the writes on the replica that answers.
-var publishCommand = &Command{Read: publishInTx, Level: rules.OrderedMessages, Spec: command.Spec{Name: "#PUBLISH", Arity: 4}}
+var publishCommand = &Command{Read: publishInTx, Level: rules.OrderedMessages, Forwardable: true, Spec: command.Spec{Name: "#PUBLISH", Arity: 4}}
 
 // PublishStep returns the step of a transaction that publishes a message when it commits. It
 // replies OK.

@@ -80,7 +80,7 @@ func usesUnnamed(op Op) bool {
 
 // TestNeededOnce: keys that come twice are one, also when they are many.
 func TestNeededOnce(t *testing.T) {
-	op := Op{Cmd: writesByName["MSET"], Args: [][]byte{[]byte("MSET")}}
+	op := Op{Cmd: writeNamed("MSET"), Args: [][]byte{[]byte("MSET")}}
 	for i := range 200 {
 		op.Args = append(op.Args, fmt.Appendf(nil, "%d", i%100), []byte("v"))
 	}

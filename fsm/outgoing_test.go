@@ -3,10 +3,11 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"github.com/quorate/quorate/fsm/keyspace"
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/fsm/keyspace"
 
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -310,14 +311,14 @@ func TestLateAttempts(t *testing.T) {
 	run("+OK", Into(second, 1, pieceOf(t, "k", "old"))) // it has come before
 	run("+OK", Take(second, &slot)...)
 	run(":0", Clear(second, 10))
-	run("+OK", Op{Cmd: writesByName["FLUSHALL"], Args: [][]byte{[]byte("FLUSHALL")}, Slot: -1}) // of this group's own keys
+	run("+OK", Op{Cmd: writeNamed("FLUSHALL"), Args: [][]byte{[]byte("FLUSHALL")}, Slot: -1}) // of this group's own keys
 
 	p.apply(0, Gain(&slot, 6)...)
 	if reply := p.doWords("GET k"); reply != "$3\r\nnew\r\n" {
 		t.Errorf("GET: %q", reply)
 	}
 	run(errTakesOwn, Take(Ticket("m", 1, 9, 9, 9), &slot)...)
-	run("+OK", Op{Cmd: writesByName["FLUSHALL"], Args: [][]byte{[]byte("FLUSHALL")}, Slot: -1})
+	run("+OK", Op{Cmd: writeNamed("FLUSHALL"), Args: [][]byte{[]byte("FLUSHALL")}, Slot: -1})
 	if reply := p.doWords("GET k"); reply != "$-1\r\n" {
 		t.Errorf("GET after FLUSHALL: %q", reply)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// commandTable is the table of all data commands, as main would build it.
-var commandTable = sync.OnceValue(func() *command.Table[*Command] {
+// sessionTable is the table of all data commands, as main would build it.
+var sessionTable = sync.OnceValue(func() *command.Table[*Command] {
 	t := command.NewTable[*Command]()
 	for _, c := range Commands() {
 		n := t.Add(&c.Spec, c)
@@ -32,7 +32,7 @@ var commandTable = sync.OnceValue(func() *command.Table[*Command] {
 // findCommand does what a session does before a command reaches a group. It
 // returns the text of the error if the command can't be run.
 func findCommand(args [][]byte) (*Command, string) {
-	n := commandTable().Find(args[0])
+	n := sessionTable().Find(args[0])
 	if n == nil {
 		return nil, fmt.Sprintf("ERR unknown command '%s'", args[0])
 	}

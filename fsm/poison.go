@@ -72,7 +72,7 @@ func panicNow(*WriteCall) { panic(panics.Provoked("a write")) }
 
 // Panic returns a step whose handler panics: tests only.
 func Panic() Op {
-	return Op{Cmd: writesByName["#PANIC"], Slot: -1, Args: [][]byte{[]byte("#panic")}}
+	return Op{Cmd: writeNamed("#PANIC"), Slot: -1, Args: [][]byte{[]byte("#panic")}}
 }
 
 // Damage makes a key differ from what other replicas have, as a fault of the memory would: one bit of a string is another, and what isn't a

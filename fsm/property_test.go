@@ -127,7 +127,7 @@ func (x *trio) round() {
 			x.t.Fatalf("panic: %v\nin or after entry %q\n%s", p, x.last, debug.Stack())
 		}
 	}()
-	x.entry(Op{Cmd: writesByName["#LIMIT"], Slot: -1, Args: Limit("proto-max-bulk-len", 8192).Args})
+	x.entry(Op{Cmd: writeNamed("#LIMIT"), Slot: -1, Args: Limit("proto-max-bulk-len", 8192).Args})
 	if x.options.Cluster {
 		x.entry(x.own()...)
 	}

@@ -40,7 +40,7 @@ func (u *Unit) Loads() []Op {
 // load returns the steps that put an attempt's scripts into the cache.
 func (a *attempt) load() (loads []Op) {
 	for _, s := range a.loads.order {
-		loads = append(loads, Op{Cmd: writesByName["SCRIPT LOAD"], Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), []byte(s.Body)}, Slot: -1})
+		loads = append(loads, Op{Cmd: writeNamed("SCRIPT LOAD"), Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), []byte(s.Body)}, Slot: -1})
 	}
 	return loads
 }

@@ -117,7 +117,7 @@ func record(t *testing.T, level rules.Level, sequences int) {
 		note := func() {
 			s.Steps = append(s.Steps, recordedStep{x.index, bytes.Clone(x.last), x.leader.Chain(), x.leader.Digest()})
 		}
-		x.entry(Op{Cmd: writesByName["#LIMIT"], Slot: -1, Args: Limit("proto-max-bulk-len", 8192).Args})
+		x.entry(Op{Cmd: writeNamed("#LIMIT"), Slot: -1, Args: Limit("proto-max-bulk-len", 8192).Args})
 		note()
 		if s.Cluster {
 			x.entry(x.own()...)

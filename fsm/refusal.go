@@ -33,7 +33,7 @@ const errOtherHome = "TRYAGAIN Another region has become the home, nothing was e
 
 // Step returns the step that has writes refused in the rest of its entry.
 func (b WriteRefusal) Step() Op {
-	return Op{Cmd: writesByName[strings.ToUpper(refusals[b].line)], Slot: -1, Args: [][]byte{[]byte(refusals[b].line)}}
+	return Op{Cmd: writeNamed(strings.ToUpper(refusals[b].line)), Slot: -1, Args: [][]byte{[]byte(refusals[b].line)}}
 }
 
 // Reply returns the text of the error that a write gets, "" with NoRefusal.

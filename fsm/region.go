@@ -125,17 +125,24 @@ func (r Region) evicts(db int, key []byte) bool {
 
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
-	regionLine("#ROSTER", 2), regionLine("#TEXT", 2),
+	forwardableRegionLine("#ROSTER", 2), forwardableRegionLine("#TEXT", 2),
 	regionLine("#FROM", 4), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
-	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), regionLine("#BUNDLE", 2),
+	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), forwardableRegionLine("#BUNDLE", 2),
 	{Write: func(c *WriteCall) { c.OK() }, Level: rules.DeferredExpiry, Spec: command.Spec{Name: "#SETTLE", Arity: 2}},
 	askCommand,
-	{Read: readRoster, Level: rules.Regions, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
+	{Read: readRoster, Level: rules.Regions, Forwardable: true, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
 
 // regionLine is a line of a transaction that Region.run reads. Elsewhere it does nothing.
 func regionLine(name string, arity int) *Command {
 	return &Command{Write: func(c *WriteCall) { c.OK() }, Level: rules.Regions, Spec: command.Spec{Name: name, Arity: arity}}
+}
+
+// forwardableRegionLine is regionLine for a line that other nodes may forward to the primary.
+func forwardableRegionLine(name string, arity int) *Command {
+	c := regionLine(name, arity)
+	c.Forwardable = true
+	return c
 }
 
 // Stand returns the step that has a group go by a standing, unless it has a newer one.
@@ -157,7 +164,7 @@ func rosterStep(at string, next *RegionState) Op {
 
 // ReadRoster returns the step that replies the first group's state, for ParseRegionState.
 func ReadRoster() Op {
-	return Op{Cmd: commandOf["#READROSTER"], Args: [][]byte{[]byte("#readroster")}, Slot: -1}
+	return Op{Cmd: CommandOf("#READROSTER"), Args: [][]byte{[]byte("#readroster")}, Slot: -1}
 }
 
 func readRoster(c *ReadCall) {

@@ -327,7 +327,7 @@ func (a *arriving) empty(slot uint16, goes func(watchedKey) bool) {
 	var all []Op
 	a.eachKey(slot, func(db int, key []byte) {
 		if goes(watchedKey{db, string(key)}) {
-			all = append(all, Op{Cmd: writesByName["DEL"], Args: [][]byte{wordDel, key}, DB: db, Slot: -1})
+			all = append(all, Op{Cmd: writeNamed("DEL"), Args: [][]byte{wordDel, key}, DB: db, Slot: -1})
 		}
 	})
 	a.runAll(slot, all)

@@ -30,12 +30,12 @@ func Bundle(epoch uint64, all []*pieces.Piece) (op Op, unfit []*pieces.Piece) {
 		slot, text := all[0].Slot, []byte(nil)
 		for ; len(all) > 0 && all[0].Slot == slot; all = all[1:] {
 			if text = all[0].Append(text); !eachKeyOf(all[0], func(db int, key []byte) {
-				tx = append(tx, Op{Cmd: writesByName["DEL"], Args: [][]byte{wordDel, key}, DB: db, Slot: -1, NoTouch: true})
+				tx = append(tx, Op{Cmd: writeNamed("DEL"), Args: [][]byte{wordDel, key}, DB: db, Slot: -1, NoTouch: true})
 			}) {
 				unfit = append(unfit, all[0])
 			}
 		}
-		tx = append(tx, Op{Cmd: writesByName["SET"], Args: [][]byte{wordSet, asideName(nil, slot, bundleName), text}, DB: keyspace.Aside, Slot: -1})
+		tx = append(tx, Op{Cmd: writeNamed("SET"), Args: [][]byte{wordSet, asideName(nil, slot, bundleName), text}, DB: keyspace.Aside, Slot: -1})
 	}
 	return Op{Tx: tx, Slot: -1}, unfit
 }
@@ -65,7 +65,7 @@ func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 	var own [][]byte
 	for i := range tx {
 		op := &tx[i]
-		if op.DB != keyspace.Aside || op.Cmd != writesByName["SET"] {
+		if op.DB != keyspace.Aside || op.Cmd != writeNamed("SET") {
 			continue
 		}
 		name, text := op.Args[1], append(wire.AppendBytes(nil, epoch), op.Args[2]...)

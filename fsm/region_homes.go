@@ -54,7 +54,7 @@ func writesStream(cmd *Command) bool { return cmd.Write != nil && cmd.Group == "
 
 // writesFunctions doesn't ask for the command's parent: only the table of sessions knows that, which has copies.
 func writesFunctions(cmd *Command) bool {
-	return cmd.Group == "scripting" && writesByName["FUNCTION "+cmd.Name] == cmd
+	return cmd.Group == "scripting" && writeNamed("FUNCTION "+cmd.Name) == cmd
 }
 
 // eachCommand calls visit for the commands of a step, those that ONCE carries in its place.
@@ -114,7 +114,7 @@ func (r Region) WithScripts(ops []Op) {
 		}
 		if script := r.m.Scripting.scripts.find(op.Args[1]); script != nil {
 			name := strings.Replace(op.Cmd.Name, "SHA", "", 1)
-			op.Cmd, op.Sent, op.Args = commandOf[name], nil, slices.Concat([][]byte{[]byte(name), []byte(script.Body)}, op.Args[2:])
+			op.Cmd, op.Sent, op.Args = CommandOf(name), nil, slices.Concat([][]byte{[]byte(name), []byte(script.Body)}, op.Args[2:])
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (r Region) stampDeeds(p *pieces.Piece, text []byte) {
 }
 
 func carrier(slot uint16, n int, b []byte) Op {
-	return Op{Cmd: writesByName["SET"], Args: [][]byte{wordSet, partName(slot, n), b}, DB: keyspace.Aside, Slot: -1}
+	return Op{Cmd: writeNamed("SET"), Args: [][]byte{wordSet, partName(slot, n), b}, DB: keyspace.Aside, Slot: -1}
 }
 
 // carriedBy returns what a carrier has.

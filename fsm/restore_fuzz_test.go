@@ -125,7 +125,7 @@ func restoreAndUse(t *testing.T, body []byte, seed uint64) bool {
 		index++
 	}
 	key := []byte("k")
-	run(Op{Cmd: writesByName["RESTORE"], Slot: -1, Args: [][]byte{[]byte("RESTORE"), key, []byte("0"), payload}})
+	run(Op{Cmd: writeNamed("RESTORE"), Slot: -1, Args: [][]byte{[]byte("RESTORE"), key, []byte("0"), payload}})
 	runtime.ReadMemStats(&after)
 	if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20+2000*uint64(len(body)) {
 		t.Fatalf("%d bytes allocated for a payload of %d: %x", used, len(body), body)

@@ -25,9 +25,9 @@ func TestScriptCallsWithFewArguments(t *testing.T) {
 		return redis.pcall(unpack(ARGV))`
 	p := newPair(t, Options{})
 	p.level = rules.Newest
-	for name, cmd := range commandsByName {
+	for name, cmd := range table.byName {
 		words := strings.Fields(name)
-		if len(cmd.Sub) > 0 {
+		if len(cmd.Sub) > 0 || isInternal(cmd) || strings.HasPrefix(name, "T.") {
 			continue
 		}
 		op := p.script(source, append([]string{"0"}, words...)...)

@@ -22,7 +22,7 @@ func (sc *Scripting) Budget(most int64) []Op {
 	if l.ScriptSteps == 0 && l.ScriptBytes == 0 {
 		return nil
 	}
-	return []Op{{Cmd: writesByName["#BUDGET"], Slot: -1, Args: [][]byte{[]byte("#budget"),
+	return []Op{{Cmd: writeNamed("#BUDGET"), Slot: -1, Args: [][]byte{[]byte("#budget"),
 		strconv.AppendInt(nil, l.ScriptSteps, 10), strconv.AppendInt(nil, min(l.ScriptBytes, most), 10)}}}
 }
 

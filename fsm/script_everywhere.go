@@ -20,9 +20,9 @@ const (
 )
 
 var (
-	everywhereCommand = &Command{Write: everywhere, Level: rules.Shards, Spec: command.Spec{Name: "#EVERYWHERE", Arity: 1}}
-	flushedCommand    = &Command{Read: flushedEverywhere, Level: rules.Shards, Spec: command.Spec{Name: "#FLUSHED", Arity: 1}}
-	scriptCommand     = &Command{Read: scriptText, Level: rules.Shards, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
+	everywhereCommand = &Command{Write: everywhere, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#EVERYWHERE", Arity: 1}}
+	flushedCommand    = &Command{Read: flushedEverywhere, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#FLUSHED", Arity: 1}}
+	scriptCommand     = &Command{Read: scriptText, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
 )
 
 // NeedsHold reports whether a script has ended because it needs all groups.

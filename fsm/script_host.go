@@ -79,33 +79,6 @@ const (
 	errScriptCrossSlot = "Script attempted to access keys that do not hash to the same slot"
 )
 
-// commandsByName are the commands and the containers by name, and subcommands
-// by both names.
-var commandsByName = map[string]*Command{}
-
-func init() {
-	for _, c := range Commands() {
-		commandsByName[c.Name] = c
-		for _, s := range c.Sub {
-			commandsByName[c.Name+" "+s.Name] = s
-		}
-	}
-}
-
-// lookupCommand returns the command that args name, or nil.
-func lookupCommand(args [][]byte) *Command {
-	if len(args) == 0 {
-		return nil
-	}
-	var buf [64]byte
-	name := appendUpper(buf[:0], args[0])
-	c := commandsByName[string(name)]
-	if c != nil && len(c.Sub) > 0 && len(args) > 1 {
-		return commandsByName[string(appendUpper(append(name, ' '), args[1]))]
-	}
-	return c
-}
-
 // resolve finds the command.
 func (h *scriptHost) resolve(args [][]byte) {
 	h.cmd, h.session = nil, nil

@@ -17,7 +17,7 @@ func (sc *Scripting) Let() []Op {
 	if !sc.letReads.Load() {
 		return nil
 	}
-	return []Op{{Cmd: writesByName["#LETSCRIPTS"], Slot: -1, Args: [][]byte{[]byte("#letscripts")}}}
+	return []Op{{Cmd: writeNamed("#LETSCRIPTS"), Slot: -1, Args: [][]byte{[]byte("#letscripts")}}}
 }
 
 // letScripts implements #letscripts.

@@ -17,7 +17,7 @@ import (
 // The time is later than every shard's script time, and no other script runs during the hold, so TIME
 // still rises.
 
-var pinCommand = &Command{Write: pin, Level: rules.KeyDiscovery, Spec: command.Spec{Name: "#PIN", Arity: 3}}
+var pinCommand = &Command{Write: pin, Level: rules.KeyDiscovery, Forwardable: true, Spec: command.Spec{Name: "#PIN", Arity: 3}}
 
 // Pin returns the step that fixes the random numbers and the script time of a transaction's later steps.
 func Pin(seed uint64, micros int64) Op {

@@ -61,8 +61,8 @@ func (w *Wants) Queries() (queries []Query) {
 // The two forms of #answer: for a step that may write, and for one that must stay a read.
 var (
 	answerCommand = &Command{Write: func(c *WriteCall) { takeAnswer(&c.ReadCall) }, binary: true, Level: rules.ServerQueries,
-		Spec: command.Spec{Name: "#ANSWER", Arity: 3}}
-	readAnswerCommand = &Command{Read: takeAnswer, Level: rules.ServerQueries, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
+		Forwardable: true, Spec: command.Spec{Name: "#ANSWER", Arity: 3}}
+	readAnswerCommand = &Command{Read: takeAnswer, Level: rules.ServerQueries, Forwardable: true, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
 )
 
 // Answer returns the step that gives the query's reply to the later steps of a transaction. writes

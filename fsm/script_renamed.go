@@ -46,7 +46,7 @@ func renamedSteps(names command.Names) []Op {
 		if own := names[called]; own != "" {
 			args = append(args, []byte(own))
 		}
-		ops = append(ops, Op{Cmd: writesByName["#RENAMED"], Slot: -1, Args: args})
+		ops = append(ops, Op{Cmd: writeNamed("#RENAMED"), Slot: -1, Args: args})
 	}
 	return ops
 }

@@ -21,7 +21,7 @@ import (
 // The alternative was microseconds in the entry's header. That changes the form of every entry, and
 // would still need the counter for the scripts within one entry.
 
-var clockCommand = &Command{Write: raiseScriptTime, Level: rules.ScriptMicros, Spec: command.Spec{Name: "#CLOCK", Arity: 2}}
+var clockCommand = &Command{Write: raiseScriptTime, Level: rules.ScriptMicros, Forwardable: true, Spec: command.Spec{Name: "#CLOCK", Arity: 2}}
 
 // ScriptTime returns the step after which logged scripts see a later time than micros.
 func ScriptTime(micros int64) Op {

@@ -13,7 +13,7 @@ import (
 
 // everyCommand calls check for every command and subcommand.
 func everyCommand(check func(c *Command, name string)) {
-	commandTable()
+	sessionTable()
 	for _, c := range Commands() {
 		check(c, c.FullName())
 		for _, s := range c.Sub {

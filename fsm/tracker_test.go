@@ -22,7 +22,7 @@ func TestCopiesAreNoChanges(t *testing.T) {
 	mine.Add(0, 8191) // b
 	theirs.Add(8192, 16383)
 	set := func(key string) Op {
-		return Op{Cmd: writesByName["SET"], Args: [][]byte{[]byte("SET"), []byte(key), []byte("v")}, Slot: -1}
+		return Op{Cmd: writeNamed("SET"), Args: [][]byte{[]byte("SET"), []byte(key), []byte("v")}, Slot: -1}
 	}
 	p.apply(0, Own(mine, 1)...)
 	p.apply(0, Take("1", theirs)...)

@@ -158,7 +158,7 @@ func (u *Unit) Writes() bool {
 }
 
 // Internal reports whether the step is a decision of the leader, which no client can send.
-func (o *Op) Internal() bool { return o.Cmd != nil && o.Cmd.Name[0] == '#' }
+func (o *Op) Internal() bool { return o.Cmd != nil && isInternal(o.Cmd) }
 
 // Writes reports whether the step can change the state.
 func (o *Op) Writes() bool {

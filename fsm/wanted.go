@@ -44,7 +44,7 @@ func (sc *Scripting) AnyKey() []Op {
 	if !sc.m.slotted || sc.anyKeyHere == nil || !sc.anyKeyHere() {
 		return nil
 	}
-	return []Op{{Cmd: writesByName["#ANYKEY"], Slot: -1, Args: [][]byte{[]byte("#anykey")}}}
+	return []Op{{Cmd: writeNamed("#ANYKEY"), Slot: -1, Args: [][]byte{[]byte("#anykey")}}}
 }
 
 // anyKey implements #anykey.

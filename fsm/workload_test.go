@@ -37,7 +37,7 @@ func init() {
 		"T.DROP":   testDrop,
 		"T.XADD":   testStreamAdd,
 	} {
-		writesByName[name] = &Command{Write: func(c *WriteCall) {
+		table.byName[name] = &Command{Write: func(c *WriteCall) {
 			write(c)
 			c.modified(c.Args[len(c.Args)-1])
 		}}

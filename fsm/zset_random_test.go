@@ -88,7 +88,7 @@ func TestZrandmemberIsBounded(t *testing.T) {
 	p.do(0, [][]byte{[]byte("ZADD"), []byte("large"), []byte("1"), make([]byte, large)})
 	for words, want := range map[string]int{"small -9223372036854775807": 0, "small -20000000": 0, "large -2": 0, "large -1": large} {
 		args := bytes.Fields([]byte("ZRANDMEMBER " + words))
-		u := &Unit{Ops: []Op{{Cmd: commandTable().Find(args[0]).Item, Args: args, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}
+		u := &Unit{Ops: []Op{{Cmd: sessionTable().Find(args[0]).Item, Args: args, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}
 		p.leader.Read(u, p.now, 1)
 		refused := string(u.Reply.Buf) == "-"+errRange+"\r\n"
 		if refused != (want == 0) || !refused && len(u.Reply.Buf) < want {

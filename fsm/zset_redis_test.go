@@ -37,7 +37,7 @@ var testSadd = &Command{Write: func(c *WriteCall) {
 
 func init() {
 	testSadd.Name = "T.MEMBERS"
-	writesByName[testSadd.Name] = testSadd
+	table.byName[testSadd.Name] = testSadd
 }
 
 // zsetGenerator draws commands on sorted sets that mostly make sense: keys that
