@@ -195,3 +195,23 @@ func findBit(s []byte, from, to int64, bit byte) int64 {
 	}
 	return -1
 }
+
+// bitRangeMakesSense looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
+// writes the error.
+func bitRangeMakesSense(c *ReadCall, i int) bool {
+	if len(c.Args) <= i || !c.strict() {
+		return true
+	}
+	if len(c.Args) > i+3 {
+		c.Error(errSyntax)
+		return false
+	}
+	_, ok := c.intArg(i)
+	if ok && len(c.Args) == i+3 {
+		_, ok = bitUnit(&c.Request, i+2)
+	}
+	if ok && len(c.Args) > i+1 {
+		_, ok = c.intArg(i + 1)
+	}
+	return ok
+}

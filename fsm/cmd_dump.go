@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"encoding/binary"
 	"errors"
 	"math"
 	"strconv"
@@ -210,4 +211,55 @@ func restoreValue(c *WriteCall) {
 	c.accessed(key, o.idle, o.frequency)
 	c.changed('g', "restore", key)
 	c.OK()
+}
+
+// restoreNeeds is for RESTORE: strings say how long they are when they aren't compressed any more. Others are taken to become
+// four times as large.
+func restoreNeeds(c *ReadCall, _ *Command) int64 {
+	if len(c.Args) < 4 {
+		return 0
+	}
+	const compressed, in14Bits, in32Bits = 0xc3, 0x40, 0x80
+	b := c.Args[3]
+	if len(b) < 16 || b[0] != 0 || b[1] != compressed {
+		return 4 * int64(len(b))
+	}
+	b = b[2:]
+	length := func() (n int64) { // of a length in an RDB file
+		switch {
+		case b[0] < in14Bits:
+			n, b = int64(b[0]), b[1:]
+		case b[0] < in32Bits:
+			n, b = int64(b[0]&0x3f)<<8|int64(b[1]), b[2:]
+		default:
+			n, b = int64(binary.BigEndian.Uint32(b[1:])), b[5:]
+		}
+		return n
+	}
+	length() // compressed
+	return min(length(), keyspace.MaxString)
+}
+
+// propagateRestored notes what RESTORE has made of a payload that Redis 7.0 doesn't read.
+func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
+	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
+	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}
+	switch {
+	case o.idle >= 0:
+		effect = append(effect, []byte("IDLETIME"), strconv.AppendInt(nil, o.idle, 10))
+	case o.frequency >= 0:
+		effect = append(effect, []byte("FREQ"), strconv.AppendInt(nil, o.frequency, 10))
+	}
+	c.propagate(effect...)
+	if v.NextFieldExpiry() == 0 {
+		return
+	}
+	var fields [][]byte
+	v.Hash().EachTimed(func(field, _ []byte, at int64) bool {
+		if at != 0 {
+			fields = append(fields, field)
+		}
+		return true
+	})
+	c.propagateExpiries(key, v.Hash(), fields)
 }

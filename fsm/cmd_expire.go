@@ -5,54 +5,55 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // expireCommands are the commands on expiries.
 var expireCommands = []*Command{
-	{Write: expire, Log: logExpire, Spec: command.Spec{
+	{Write: expire, Log: logExpire, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "EXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of seconds from now.",
 	}},
-	{Write: expireat, Spec: command.Spec{
+	{Write: expireat, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "EXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.2.0", Complexity: "O(1)",
 		Syntax:  "key unix-time-seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a Unix time in seconds.",
 	}},
-	{Write: pexpire, Log: logExpire, Spec: command.Spec{
+	{Write: pexpire, Log: logExpire, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "PEXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
 		Syntax:  "key milliseconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of milliseconds from now.",
 	}},
-	{Write: pexpireat, Spec: command.Spec{
+	{Write: pexpireat, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "PEXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
 		Syntax:  "key unix-time-milliseconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a Unix time in milliseconds.",
 	}},
-	{Read: expiretime, Spec: command.Spec{
+	{Read: expiretime, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "EXPIRETIME", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the Unix time in seconds at which a key expires.",
 	}},
-	{Read: pexpiretime, Spec: command.Spec{
+	{Read: pexpiretime, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "PEXPIRETIME", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the Unix time in milliseconds at which a key expires.",
 	}},
-	{Read: ttl, Spec: command.Spec{
+	{Read: ttl, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "TTL", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
@@ -60,7 +61,7 @@ var expireCommands = []*Command{
 		Summary: "Returns the seconds until a key expires.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: pttl, Spec: command.Spec{
+	{Read: pttl, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "PTTL", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
@@ -68,7 +69,7 @@ var expireCommands = []*Command{
 		Summary: "Returns the milliseconds until a key expires.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: persist, Spec: command.Spec{
+	{Write: persist, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "PERSIST", Arity: 2, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.2.0", Complexity: "O(1)",
@@ -246,4 +247,9 @@ func persist(c *WriteCall) {
 	}
 	c.changed('g', "persist", key)
 	c.Int(1)
+}
+
+// expiryMutations records that a command has changed the expiry of its key.
+func expiryMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.Time())
 }

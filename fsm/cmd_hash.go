@@ -9,21 +9,21 @@ import (
 // hashCommands are the commands on hashes. Handlers that need room of their own
 // stand in the other cmd_hash files.
 var hashCommands = []*Command{
-	{Write: hset, InPlace: hsetInPlace, Spec: command.Spec{
+	{Write: hset, InPlace: hsetInPlace, Mutations: hsetMutations, Spec: command.Spec{
 		Name: "HSET", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "2.0.0", Complexity: "O(N) where N is the number of fields given",
 		Syntax:  "key field value [field value ...]",
 		Summary: "Sets fields of a hash and returns how many of them are new.",
 	}},
-	{Write: hsetnx, Spec: command.Spec{
+	{Write: hsetnx, Mutations: hsetMutations, Spec: command.Spec{
 		Name: "HSETNX", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "hash", Since: "2.0.0", Complexity: "O(1)",
 		Syntax:  "key field value",
 		Summary: "Sets a field of a hash unless the field exists.",
 	}},
-	{Write: hmset, InPlace: hsetInPlace, Spec: command.Spec{
+	{Write: hmset, InPlace: hsetInPlace, Mutations: hsetMutations, Spec: command.Spec{
 		Name: "HMSET", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
 		Deprecated: "4.0.0", ReplacedBy: "`HSET`",
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -90,7 +90,7 @@ var hashCommands = []*Command{
 		Syntax:  "key field",
 		Summary: "Returns whether a hash has a field.",
 	}},
-	{Write: hdel, Spec: command.Spec{
+	{Write: hdel, Mutations: hdelMutations, Spec: command.Spec{
 		Name: "HDEL", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "hash", Since: "2.0.0", Complexity: "O(N) where N is the number of fields given",
@@ -318,4 +318,19 @@ func hdel(c *WriteCall) {
 		}
 	}
 	c.Int(int64(deleted))
+}
+
+// hsetInPlace is for commands that give fields values.
+func hsetInPlace(c *ReadCall) bool {
+	var scratch listpack.Scratch
+	h := c.peek(c.Args[1])
+	if h == nil || h.Kind() != keyspace.KindHash {
+		return h != nil // the error needs nothing
+	}
+	for i := 2; i+1 < len(c.Args); i += 2 {
+		if old, ok := h.Hash().Get(c.Args[i], &scratch); !ok || len(old) < len(c.Args[i+1]) {
+			return false
+		}
+	}
+	return true
 }

@@ -266,3 +266,16 @@ func hgetdel(c *WriteCall) {
 		c.also(n - 1)
 	}
 }
+
+// propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
+func propagateFields(c *WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
+	if !c.feeding() {
+		return
+	}
+	c.propagate(append([][]byte{[]byte("HSET"), key}, pairs...)...)
+	var fields [][]byte
+	for i := 0; i < len(pairs); i += 2 {
+		fields = append(fields, pairs[i])
+	}
+	c.propagateExpiries(key, h, fields)
+}

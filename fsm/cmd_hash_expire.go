@@ -19,7 +19,7 @@ var fieldExpiryCommands = []*Command{
 	fieldTime("HPTTL", "Returns the milliseconds until fields of a hash expire.", hpttl),
 	fieldTime("HEXPIRETIME", "Returns the Unix times in seconds at which fields of a hash expire.", hexpiretime),
 	fieldTime("HPEXPIRETIME", "Returns the Unix times in milliseconds at which fields of a hash expire.", hpexpiretime),
-	{Write: hpersist, Level: rules.FieldExpiry, Spec: command.Spec{
+	{Write: hpersist, Level: rules.FieldExpiry, Mutations: hpersistMutations, Spec: command.Spec{
 		Name: "HPERSIST", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
@@ -29,7 +29,7 @@ var fieldExpiryCommands = []*Command{
 }
 
 func fieldExpiry(name, unit, summary string, write func(*WriteCall), log func([][]byte, int64) [][]byte) *Command {
-	return &Command{Write: write, Log: log, Level: rules.FieldExpiry, Spec: command.Spec{
+	return &Command{Write: write, Log: log, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -6, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",

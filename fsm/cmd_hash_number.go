@@ -36,8 +36,8 @@ func hincrby(c *WriteCall) {
 		c.Error(errOverflow)
 		return
 	}
-	if d, says := saysDeeds(c); says {
-		d.did(c.DB, c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
+	if c.RecordsMutations() {
+		c.Record(c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
 	}
 	var buf [20]byte
 	h.SetExpiring(c.Args[2], strconv.AppendInt(buf[:0], old+n, 10), h.ExpireAt(c.Args[2]), c.Limits())
@@ -79,8 +79,8 @@ func hincrbyfloat(c *WriteCall) {
 		c.Error(errNaNOrInf)
 		return
 	}
-	if d, says := saysDeeds(c); says {
-		d.did(c.DB, c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
+	if c.RecordsMutations() {
+		c.Record(c.Args[1], converge.Count(keyspace.KindHash, c.Args[2], value, found))
 	}
 	at := h.ExpireAt(c.Args[2])
 	h.SetExpiring(c.Args[2], sum, at, c.Limits())
@@ -92,4 +92,10 @@ func hincrbyfloat(c *WriteCall) {
 		c.propagateExpiry(c.Args[1], at, c.Args[2])
 	}
 	c.Bulk(sum)
+}
+
+// hincrbyInPlace is for commands that change the number in a field.
+func hincrbyInPlace(c *ReadCall) bool {
+	h := c.peek(c.Args[1])
+	return h != nil && (h.Kind() != keyspace.KindHash || h.Hash().Has(c.Args[2]))
 }

@@ -2,13 +2,14 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // hyperloglogCommands are the commands on strings as HyperLogLogs.
 var hyperloglogCommands = []*Command{
-	{Write: pfadd, Spec: command.Spec{
+	{Write: pfadd, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFADD", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.HyperLogLog,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1) for each element",
@@ -18,8 +19,8 @@ var hyperloglogCommands = []*Command{
 			"with `INVALIDOBJ`, whereas Redis overwrites it. Registers that were changed " +
 			"before the error count as a modification for `WATCH`.",
 	}},
-	{Read: pfcount, Logged: &Command{Write: pfcountLogged, Spec: pfcountSpec}, Spec: pfcountSpec},
-	{Write: pfmerge, Spec: command.Spec{
+	{Read: pfcount, Logged: &Command{Write: pfcountLogged, Mutations: sketchMutations, Spec: pfcountSpec}, Spec: pfcountSpec},
+	{Write: pfmerge, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFMERGE", Arity: -2, Flags: command.Write | command.DenyOOM, ACL: command.HyperLogLog,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyInsert, Pos: 1, Step: 1},
@@ -29,7 +30,7 @@ var hyperloglogCommands = []*Command{
 		Syntax:  "destkey [sourcekey [sourcekey ...]]",
 		Summary: "Merges HyperLogLogs into the one at the first key.",
 	}},
-	{Write: pfdebug, Spec: command.Spec{
+	{Write: pfdebug, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFDEBUG", Arity: 3, Flags: command.Write | command.DenyOOM | command.Admin, ACL: command.HyperLogLog,
 		Internal: true,
 		Keys:     []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess, Pos: 2, Step: 1}},
@@ -253,4 +254,9 @@ func pfmerge(c *WriteCall) {
 	}
 	c.changed('$', "pfadd", key)
 	c.OK()
+}
+
+// sketchMutations records an update of each HyperLogLog that a command has written.
+func sketchMutations(e Effect, _ [][]byte) {
+	e.RecordWritten(converge.Put(keyspace.KindString, nil))
 }

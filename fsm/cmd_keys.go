@@ -9,7 +9,7 @@ import (
 // Handlers that need room of their own stand in the other cmd_keys files and
 // in cmd_scan.go.
 var keyCommands = []*Command{
-	{Write: del, Spec: command.Spec{
+	{Write: del, Overwrites: func([][]byte) bool { return true }, Split: splitDel, Spec: command.Spec{
 		Name: "DEL", Arity: -2, Flags: command.Write, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRM | command.KeyDelete),
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys",
@@ -17,7 +17,7 @@ var keyCommands = []*Command{
 		Summary: "Deletes keys.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Write: unlink, Spec: command.Spec{
+	{Write: unlink, Overwrites: func([][]byte) bool { return true }, Split: splitDel, Spec: command.Spec{
 		Name: "UNLINK", Arity: -2, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRM | command.KeyDelete),
 		Group: "generic", Since: "4.0.0", Complexity: "O(N) where N is the number of keys",
@@ -25,7 +25,7 @@ var keyCommands = []*Command{
 		Summary: "Deletes keys and frees their memory in the background.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: exists, Spec: command.Spec{
+	{Read: exists, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "EXISTS", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRO),
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys",
@@ -33,14 +33,14 @@ var keyCommands = []*Command{
 		Summary: "Counts how many of the given keys exist; a key given twice counts twice.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: typeOf, Spec: command.Spec{
+	{Read: typeOf, Touch: NeverTouches, Spec: command.Spec{
 		Name: "TYPE", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the type of the value at a key.",
 	}},
-	{Read: touch, Spec: command.Spec{
+	{Read: touch, Touch: AlwaysTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "TOUCH", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRO),
 		Group: "generic", Since: "3.2.1", Complexity: "O(N) where N is the number of keys",
@@ -48,14 +48,14 @@ var keyCommands = []*Command{
 		Summary: "Updates the last access time of keys and returns how many of them exist.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: keys, Spec: command.Spec{
+	{Read: keys, Reach: SeesAll, Spec: command.Spec{
 		Name: "KEYS", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace | command.Dangerous,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in the database",
 		Syntax:  "pattern",
 		Summary: "Returns all keys of the database that match a pattern.",
 		Tips:    []string{"request_policy:all_shards", "nondeterministic_output_order"},
 	}},
-	{Read: scan, Spec: command.Spec{
+	{Read: scan, Reach: SeesAll, Spec: command.Spec{
 		Name: "SCAN", Arity: -2, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of keys in the database",
 		Syntax:  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
@@ -68,7 +68,7 @@ var keyCommands = []*Command{
 			"these slots have no primary. The same applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
 		Tips: []string{"nondeterministic_output", "request_policy:special"},
 	}},
-	{Read: randomkey, Spec: command.Spec{
+	{Read: randomkey, Reach: SeesAll, Spec: command.Spec{
 		Name: "RANDOMKEY", Arity: 1, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns a random key of the database.",
@@ -94,7 +94,7 @@ var keyCommands = []*Command{
 		Syntax:  "key newkey",
 		Summary: "Renames a key unless the destination exists.",
 	}},
-	{Write: copyKey, Needs: copyNeeds, Spec: command.Spec{
+	{Write: copyKey, Needs: copyNeeds, TargetDB: copyTargetDB, Spec: command.Spec{
 		Name: "COPY", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRO | command.KeyAccess, Pos: 1, Step: 1},
@@ -104,7 +104,7 @@ var keyCommands = []*Command{
 		Syntax:  "source destination [DB destination-db] [REPLACE]",
 		Summary: "Copies a value and its expiry to another key or database.",
 	}},
-	{Write: move, Spec: command.Spec{
+	{Write: move, TargetDB: moveTargetDB, Spec: command.Spec{
 		Name: "MOVE", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
@@ -253,4 +253,11 @@ func randomkey(c *ReadCall) {
 		}
 	}
 	c.Null()
+}
+
+// splitDel replicates DEL and UNLINK as one DEL for each key.
+func splitDel(e Effect, args [][]byte) {
+	for _, key := range args[1:] {
+		e.Send(wordDel, key)
+	}
 }

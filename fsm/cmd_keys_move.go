@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -155,4 +156,24 @@ func move(c *WriteCall) {
 	c.notify('g', "move_from", key)
 	c.m.notify('g', "move_to", db, key)
 	c.Int(1)
+}
+
+// moveTargetDB returns the destination database of MOVE, or -1.
+func moveTargetDB(args [][]byte) int {
+	if len(args) != 3 {
+		return -1
+	}
+	db, _ := strconv.Atoi(string(args[2])) // The handler rejects an invalid number.
+	return db
+}
+
+// copyTargetDB returns the database that the DB option of COPY names, or -1.
+func copyTargetDB(args [][]byte) int {
+	db := -1
+	for i := 3; i+1 < len(args); i++ {
+		if isWord(args[i], "DB") {
+			db, _ = strconv.Atoi(string(args[i+1])) // The handler rejects an invalid number.
+		}
+	}
+	return db
 }

@@ -10,49 +10,49 @@ import (
 // handlers stand in the other cmd_list files: cmd_list_ends.go has what works
 // on the ends of a list, cmd_list_inside.go and cmd_list_pos.go the rest.
 var listCommands = []*Command{
-	{Write: lpush, Adds: pushAdds, Spec: command.Spec{
+	{Write: lpush, Adds: pushAdds, Mutations: lpushMutations, Spec: command.Spec{
 		Name: "LPUSH", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is the number of elements given",
 		Syntax:  "key element [element ...]",
 		Summary: "Prepends elements to a list, creating the list if needed.",
 	}},
-	{Write: rpush, Adds: pushAdds, Spec: command.Spec{
+	{Write: rpush, Adds: pushAdds, Mutations: rpushMutations, Spec: command.Spec{
 		Name: "RPUSH", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is the number of elements given",
 		Syntax:  "key element [element ...]",
 		Summary: "Appends elements to a list, creating the list if needed.",
 	}},
-	{Write: lpushx, Spec: command.Spec{
+	{Write: lpushx, Mutations: lpushMutations, Spec: command.Spec{
 		Name: "LPUSHX", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "list", Since: "2.2.0", Complexity: "O(N) where N is the number of elements given",
 		Syntax:  "key element [element ...]",
 		Summary: "Prepends elements to a list only if the list exists.",
 	}},
-	{Write: rpushx, Spec: command.Spec{
+	{Write: rpushx, Mutations: rpushMutations, Spec: command.Spec{
 		Name: "RPUSHX", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "list", Since: "2.2.0", Complexity: "O(N) where N is the number of elements given",
 		Syntax:  "key element [element ...]",
 		Summary: "Appends elements to a list only if the list exists.",
 	}},
-	{Write: lpop, Spec: command.Spec{
+	{Write: lpop, Mutations: lpopMutations, Spec: command.Spec{
 		Name: "LPOP", Arity: -2, Flags: command.Write | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is the number of elements returned",
 		Syntax:  "key [count]",
 		Summary: "Removes and returns the first elements of a list.",
 	}},
-	{Write: rpop, Spec: command.Spec{
+	{Write: rpop, Mutations: rpopMutations, Spec: command.Spec{
 		Name: "RPOP", Arity: -2, Flags: command.Write | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is the number of elements returned",
 		Syntax:  "key [count]",
 		Summary: "Removes and returns the last elements of a list.",
 	}},
-	{Write: rpoplpush, Spec: command.Spec{
+	{Write: rpoplpush, Mutations: rpoplpushMutations, Split: splitRpoplpush, Spec: command.Spec{
 		Name: "RPOPLPUSH", Arity: 3, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Deprecated: "6.2.0", ReplacedBy: "`LMOVE` with `RIGHT` and `LEFT`",
 		Keys:  moveKeys,
@@ -60,7 +60,7 @@ var listCommands = []*Command{
 		Syntax:  "source destination",
 		Summary: "Moves the last element of a list to the front of another and returns it. Superseded by LMOVE.",
 	}},
-	{Write: lmove, Spec: command.Spec{
+	{Write: lmove, Mutations: lmoveMutations, Split: splitLmove, Spec: command.Spec{
 		Name: "LMOVE", Arity: 5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
@@ -110,7 +110,7 @@ var listCommands = []*Command{
 		Syntax:  "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
 		Summary: "Returns the indexes of matching elements in a list.",
 	}},
-	{Write: lset, Spec: command.Spec{
+	{Write: lset, Mutations: lsetMutations, Spec: command.Spec{
 		Name: "LSET", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is how far the element is from the nearer end",

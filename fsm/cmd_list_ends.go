@@ -247,3 +247,5 @@ func takeElements(c *WriteCall, key []byte, p manyPop) bool {
 	}
 	return true
 }
+
+func pushAdds(args [][]byte) Added { return Added{keyspace.KindList, len(args) - 2} }

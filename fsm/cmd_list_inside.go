@@ -91,9 +91,9 @@ func linsert(c *WriteCall) {
 	if after {
 		insert, behind = l.InsertAfter, 1
 	}
-	if d, says := saysDeeds(c); says {
+	if c.RecordsMutations() {
 		for _, at := range indexesOf(l, pivot, 1) {
-			d.did(c.DB, key, converge.Splice(at+behind, 0, value))
+			c.Record(key, converge.Splice(at+behind, 0, value))
 		}
 	}
 	if !insert(pivot, value, c.Limits()) {
@@ -151,9 +151,9 @@ func lrem(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	if d, says := saysDeeds(c); says {
+	if c.RecordsMutations() {
 		if gone := indexesOf(l, c.Args[3], int(count)); len(gone) > 0 {
-			d.did(c.DB, key, converge.Remove(gone))
+			c.Record(key, converge.Remove(gone))
 		}
 	}
 	removed := l.Remove(int(count), c.Args[3])
@@ -185,8 +185,8 @@ func ltrim(c *WriteCall) {
 	if l != nil {
 		before := l.Len()
 		l.Trim(int(start), int(stop))
-		if d, says := saysDeeds(c); says {
-			d.trimmed(c, before, int(start), l.Len())
+		if c.RecordsMutations() {
+			recordTrim(c, before, int(start), l.Len())
 		}
 		c.shrunk('l', "ltrim", key, l.Len())
 		c.also(before - l.Len() - 1)

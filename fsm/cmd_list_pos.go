@@ -1,6 +1,9 @@
 package fsm
 
-import "bytes"
+import (
+	"bytes"
+	"math"
+)
 
 // lposOptions are the options of LPOS.
 type lposOptions struct {
@@ -87,4 +90,12 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 		}
 	}
 	return o, true
+}
+
+// signedArg is intArg without the smallest integer, which has no opposite.
+func signedArg(c *ReadCall, i int) (int64, bool) {
+	if c.strict() {
+		return c.intArgIn(i, -math.MaxInt64, math.MaxInt64)
+	}
+	return c.intArg(i)
 }

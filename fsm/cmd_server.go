@@ -11,7 +11,7 @@ import (
 
 // serverCommands are the commands on whole databases.
 var serverCommands = []*Command{
-	{Read: dbsize, Spec: command.Spec{
+	{Read: dbsize, Reach: SeesAll, Spec: command.Spec{
 		Name: "DBSIZE", Arity: 1, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns the number of keys in the database.",
@@ -21,7 +21,7 @@ var serverCommands = []*Command{
 			"NODES`.",
 		Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
 	}},
-	{Write: flushall, Spec: command.Spec{
+	{Write: flushall, Reach: ChangesAll, Spec: command.Spec{
 		Name: "FLUSHALL", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in all databases",
 		Syntax:  "[ASYNC | SYNC]",
@@ -33,14 +33,14 @@ var serverCommands = []*Command{
 			"files of the other nodes keep the keys until their next save point.",
 		Tips: []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 	}},
-	{Write: flushdb, Spec: command.Spec{
+	{Write: flushdb, Reach: ChangesAll, Spec: command.Spec{
 		Name: "FLUSHDB", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in the database",
 		Syntax:  "[ASYNC | SYNC]",
 		Summary: "Deletes all keys of the database.",
 		Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 	}},
-	{Write: swapdb, Spec: command.Spec{
+	{Write: swapdb, Reach: ChangesAll, Spec: command.Spec{
 		Name: "SWAPDB", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",

@@ -18,7 +18,7 @@ var setCommands = []*Command{
 		Syntax:  "key member [member ...]",
 		Summary: "Adds members to a set.",
 	}},
-	{Write: srem, Spec: command.Spec{
+	{Write: srem, Mutations: sremMutations, Spec: command.Spec{
 		Name: "SREM", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members given",
@@ -54,7 +54,7 @@ var setCommands = []*Command{
 		Summary: "Returns all members of a set.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: smove, Spec: command.Spec{
+	{Write: smove, Mutations: smoveMutations, Split: splitSmove, Spec: command.Spec{
 		Name: "SMOVE", Arity: 4, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Step: 1},
@@ -211,8 +211,8 @@ func sadd(c *WriteCall) {
 			added++
 		}
 	}
-	if d, says := saysDeeds(c); says { // also of those that were there: another region may remove them meanwhile
-		d.did(c.DB, key, converge.Put(keyspace.KindSet, c.Args[2:]...))
+	if c.RecordsMutations() { // also of those that were there: another region may remove them meanwhile
+		c.Record(key, converge.Put(keyspace.KindSet, c.Args[2:]...))
 	}
 	if added > 0 {
 		c.changed('s', "sadd", key)

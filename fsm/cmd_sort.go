@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/quorate/quorate/command"
 )
@@ -14,7 +15,7 @@ const (
 
 // sortCommands sort the elements of lists, sets and sorted sets.
 var sortCommands = []*Command{
-	{Write: sortStore, Reading: readingSort, Needs: copyNeeds, Spec: command.Spec{
+	{Write: sortStore, Reading: readingSort, Needs: copyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT", Arity: -2, Flags: command.Write | command.DenyOOM | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -33,7 +34,7 @@ var sortCommands = []*Command{
 			"Other commands continue to run while a large value is sorted. They wait, as in " +
 			"Redis, if you use `STORE`, or if `BY` or `GET` refers to other keys.",
 	}},
-	{Read: sortRO, Needs: copyNeeds, Spec: command.Spec{
+	{Read: sortRO, Needs: copyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT_RO", Arity: -2, Flags: command.ReadOnly | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -73,7 +74,10 @@ func sortKeys(args [][]byte) ([]int, bool) {
 
 // sortReading is SORT without STORE, which only reads. A small sorted set takes
 // its large form when it is sorted: then the command becomes an entry (logged.go).
-var sortReading = &Command{Read: sortReplied, Logged: &Command{Write: sortStore}}
+var sortReading = &Command{
+	Read: sortReplied, ByPattern: sortsByPattern,
+	Logged: &Command{Write: sortStore, ByPattern: sortsByPattern},
+}
 
 func init() {
 	sortReading.Spec = sortCommands[0].Spec
@@ -188,4 +192,9 @@ func (p *sortPattern) field() []byte {
 		return nil
 	}
 	return p.text[p.arrow+2:]
+}
+
+// sortsByPattern reports whether SORT may have a BY or GET pattern.
+func sortsByPattern(args [][]byte) bool {
+	return slices.ContainsFunc(args[2:], func(a []byte) bool { return isWord(a, "BY") || isWord(a, "GET") })
 }

@@ -34,7 +34,7 @@ var streamCommands = []*Command{
 		Summary: "Deletes the oldest entries of a stream and returns how many were deleted.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: xdel, Spec: command.Spec{
+	{Write: xdel, Mutations: xdelMutations, Spec: command.Spec{
 		Name: "XDEL", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of entries",
@@ -48,7 +48,7 @@ var streamCommands = []*Command{
 		Syntax:  "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
 		Summary: "Deletes entries from a stream, with a policy for entries that are pending in consumer groups, and returns the result for each.",
 	}},
-	{Write: xsetid, Spec: command.Spec{
+	{Write: xsetid, Mutations: xsetidMutations, Spec: command.Spec{
 		Name: "XSETID", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
@@ -106,7 +106,7 @@ var streamCommands = []*Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, Spec: command.Spec{
+	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, ChangesReadKeys: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -115,7 +115,7 @@ var streamCommands = []*Command{
 		Differs: "With `BLOCK` and `CLAIM`, an entry that reaches the minimum idle time " +
 			"during the wait may be delivered a second late.",
 	}},
-	{Write: xack, Spec: command.Spec{
+	{Write: xack, Mutations: xackMutations, Spec: command.Spec{
 		Name: "XACK", Arity: -4, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of pending entries",
@@ -171,7 +171,7 @@ var streamCommands = []*Command{
 }
 
 var xgroupCommands = []*Command{
-	{Write: xgroupCreate, Spec: command.Spec{
+	{Write: xgroupCreate, Mutations: xgroupCreateMutations, Spec: command.Spec{
 		Name: "CREATE", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyInsert),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
@@ -192,7 +192,7 @@ var xgroupCommands = []*Command{
 		Syntax:  "key groupname consumername",
 		Summary: "Removes a consumer of a group and returns how many entries were pending for it.",
 	}},
-	{Write: xgroupDestroy, Spec: command.Spec{
+	{Write: xgroupDestroy, Mutations: xgroupDestroyMutations, Spec: command.Spec{
 		Name: "DESTROY", Arity: 4, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyDelete),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",

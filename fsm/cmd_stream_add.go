@@ -199,10 +199,10 @@ func xadd(c *WriteCall) {
 			return
 		}
 	}
-	shared, shares := Region{c.m}.shares(c.DB, key)
+	shared, shares := sharedStreamAt(c, key)
 	id, errText := newID(c, s, &o)
 	if shares && errText == "" && (o.auto || o.id.anySeq) {
-		if id = shared.ownID(id); id.IsZero() {
+		if id = ownID(c, id); id.IsZero() {
 			errText = errStreamExhausted
 		}
 	}
@@ -218,7 +218,7 @@ func xadd(c *WriteCall) {
 	}
 	if s.Add(id, pairs, c.Limits()); shares {
 		shared.added(cells.EntryName(id))
-		o.trim.Gone = shared.hears()
+		o.trim.Gone = shared.removed
 	}
 	if o.produced {
 		p := s.ModifyProducers()
@@ -298,8 +298,8 @@ func xtrim(c *WriteCall) {
 	if !ok {
 		return
 	}
-	if shared, is := (Region{c.m}).shares(c.DB, c.Args[1]); is {
-		o.trim.Gone = shared.hears()
+	if shared, is := sharedStreamAt(c, c.Args[1]); is {
+		o.trim.Gone = shared.removed
 	}
 	removed := int64(0)
 	switch {

@@ -138,7 +138,7 @@ func xgroupSetID(c *WriteCall) {
 		id = parsed.StreamID
 	}
 	g.LastID, g.Read = id, o.read
-	if shared, is := (Region{c.m}).shares(c.DB, c.Args[2]); is {
+	if shared, is := sharedStreamAt(c, c.Args[2]); is {
 		shared.added(cells.GroupName(c.Args[3]))
 	}
 	c.OK()
@@ -193,7 +193,7 @@ func xgroupDelConsumer(c *WriteCall) {
 	}
 	pending := 0
 	if consumer := g.Consumer(c.Args[4]); consumer != nil {
-		if shared, is := (Region{c.m}).shares(c.DB, c.Args[2]); is {
+		if shared, is := sharedStreamAt(c, c.Args[2]); is {
 			consumer.Each(keyspace.StreamID{}, func(id keyspace.StreamID) bool {
 				shared.done(c.Args[3], id)
 				return true
@@ -247,9 +247,9 @@ func xack(c *WriteCall) {
 	if !ok {
 		return
 	}
-	shared, shares := Region{c.m}.shares(c.DB, c.Args[1])
+	shared, shares := sharedStreamAt(c, c.Args[1])
 	if shares { // the effect has all IDs, also of entries that haven't arrived
-		saysDeeds(c)
+		c.RecordsMutations()
 	}
 	acked := int64(0)
 	for _, id := range ids {

@@ -162,7 +162,7 @@ func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	if n = c.unread(key, s, g, consumer, n); !more || n > 0 && n == r.count {
 		return n
 	}
-	shared, shares := Region{c.m}.shares(c.DB, key)
+	shared, shares := sharedStreamAt(c.WriteCall, key)
 	s.Walk(start, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
 		advance(g, e.ID)
 		if c.deliver(key, g, consumer, e); shares && r.noAck {

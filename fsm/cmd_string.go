@@ -16,7 +16,7 @@ var stringCommands = []*Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key.",
 	}},
-	{Write: set, Log: logSet, Needs: setNeeds, Options: conditionOptions, InPlace: setInPlace, Spec: command.Spec{
+	{Write: set, Log: logSet, Needs: setNeeds, Options: conditionOptions, InPlace: setInPlace, Overwrites: setOverwrites, Mutations: setMutations, Spec: command.Spec{
 		Name: "SET", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyVariableFlags, Notes: "with GET the old value is returned, and IF conditions read it", Pos: 1, Step: 1},
@@ -64,7 +64,7 @@ var stringCommands = []*Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key and deletes the key.",
 	}},
-	{Write: getex, Log: logGetex, Spec: command.Spec{
+	{Write: getex, Log: logGetex, Mutations: expiryMutations, Spec: command.Spec{
 		Name: "GETEX", Arity: -2, Flags: command.Write | command.Fast, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate, Notes: "the expiry may change", Pos: 1, Step: 1},
@@ -73,7 +73,7 @@ var stringCommands = []*Command{
 		Syntax:  "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
 		Summary: "Returns the string at a key and optionally sets or removes its expiry.",
 	}},
-	{Write: appendTo, Needs: appendNeeds, Spec: command.Spec{
+	{Write: appendTo, Needs: appendNeeds, Patches: true, Spec: command.Spec{
 		Name: "APPEND", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "string", Since: "2.0.0", Complexity: "O(N) where N is the length of what is added, amortised",
@@ -87,7 +87,7 @@ var stringCommands = []*Command{
 		Syntax:  "key",
 		Summary: "Returns the length in bytes of the string at a key.",
 	}},
-	{Write: setrange, Needs: setrangeNeeds, InPlace: writesWithin(setrangeNeeds), Spec: command.Spec{
+	{Write: setrange, Needs: setrangeNeeds, InPlace: writesWithin(setrangeNeeds), Patches: true, Spec: command.Spec{
 		Name: "SETRANGE", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "string", Since: "2.2.0", Complexity: "O(N) where N is the length of the value, plus the padding with zero bytes",
@@ -152,7 +152,7 @@ var stringCommands = []*Command{
 		Summary: "Returns the strings at several keys.",
 		Tips:    []string{"request_policy:multi_shard"},
 	}},
-	{Write: mset, InPlace: replaces(1, 1), Spec: command.Spec{
+	{Write: mset, InPlace: replaces(1, 1), Overwrites: msetOverwrites, Split: splitMset, Spec: command.Spec{
 		Name: "MSET", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  []command.KeySpec{{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Last: -1, Step: 2}},
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys",
@@ -160,7 +160,7 @@ var stringCommands = []*Command{
 		Summary: "Atomically sets several keys to strings.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 	}},
-	{Write: msetnx, Spec: command.Spec{
+	{Write: msetnx, Split: splitMset, Spec: command.Spec{
 		Name: "MSETNX", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  []command.KeySpec{{Flags: command.KeyOW | command.KeyInsert, Pos: 1, Last: -1, Step: 2}},
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys",
@@ -208,7 +208,7 @@ var stringCommands = []*Command{
 		Syntax:  "key value",
 		Summary: "Deletes a key if its string equals the given value. This Valkey command is equivalent to DELEX with IFEQ.",
 	}},
-	{Read: lcs, Spec: command.Spec{
+	{Read: lcs, Quadratic: true, Spec: command.Spec{
 		Name: "LCS", Arity: -3, Flags: command.ReadOnly, ACL: command.String,
 		Keys:  []command.KeySpec{{Flags: command.KeyRO | command.KeyAccess, Pos: 1, Last: 1, Step: 1}},
 		Group: "string", Since: "7.0.0", Complexity: "O(N*M) where N and M are the lengths of the two strings",
@@ -347,3 +347,6 @@ func setAll(c *WriteCall) {
 		c.changed('$', "set", c.Args[i])
 	}
 }
+
+// msetOverwrites reports whether MSET has a value for each key, and is thus certain to succeed.
+func msetOverwrites(args [][]byte) bool { return len(args)%2 == 1 }

@@ -223,9 +223,9 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 		}
 		return
 	}
-	if d, says := saysDeeds(c); says {
-		if d.countsString(c, e); at != 0 || o.persist && e != nil && e.ExpireAt() != 0 {
-			d.did(c.DB, key, converge.Time())
+	if c.RecordsMutations() {
+		if recordIncrement(c, e); at != 0 || o.persist && e != nil && e.ExpireAt() != 0 {
+			c.Record(key, converge.Time())
 		}
 	}
 	if e == nil {

@@ -52,8 +52,8 @@ func addInt(c *WriteCall, n int64) {
 		c.Error(errOverflow)
 		return
 	}
-	if d, says := saysDeeds(c); says {
-		d.countsString(c, e)
+	if c.RecordsMutations() {
+		recordIncrement(c, e)
 	}
 	if e == nil {
 		c.put(key, keyspace.NewInt(old+n))
@@ -107,8 +107,8 @@ func incrbyfloat(c *WriteCall) {
 		c.Error(errNaNOrInf)
 		return
 	}
-	if d, says := saysDeeds(c); says {
-		d.countsString(c, e)
+	if c.RecordsMutations() {
+		recordIncrement(c, e)
 	}
 	if e == nil {
 		c.put(key, keyspace.NewText(sum))

@@ -305,3 +305,6 @@ func logGetex(args [][]byte, now int64) [][]byte {
 	}
 	return [][]byte{args[0], args[1], wordPXAT, strconv.AppendInt(nil, at, 10)}
 }
+
+// setOverwrites reports whether SET is certain to replace its key. With options, it may fail.
+func setOverwrites(args [][]byte) bool { return len(args) == 3 }

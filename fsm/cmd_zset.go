@@ -1,8 +1,6 @@
 package fsm
 
-import (
-	"github.com/quorate/quorate/command"
-)
+import "github.com/quorate/quorate/command"
 
 // countedKeys finds keys behind their number, which is the first argument.
 func countedKeys(f command.KeyFlags) []command.KeySpec {
@@ -32,7 +30,7 @@ var zsetCommands = []*Command{
 		Syntax:  "key increment member",
 		Summary: "Adds a number to the score of a member of a sorted set; a missing member counts as 0.",
 	}},
-	{Write: zrem, Spec: command.Spec{
+	{Write: zrem, Mutations: zremMutations, Spec: command.Spec{
 		Name: "ZREM", Arity: -3, Flags: command.Write | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(M*log(N)) where N is the size of the sorted set and M the number of members to remove",

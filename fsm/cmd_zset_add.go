@@ -81,14 +81,14 @@ func setScores(c *WriteCall, o zaddOptions) {
 	}
 	var done [zaddOutcomes]int64
 	var score float64
-	d, says := saysDeeds(c)
+	says := c.RecordsMutations()
 	for i := 0; z != nil && i < len(scores); i++ {
 		var what zaddOutcome
 		member := pairs[2*i+1]
 		old, exists := z.Score(member)
 		score, what = o.apply(z, member, old, exists, scores[i], c.Limits())
 		if done[what]++; says {
-			d.scored(c, &o, member, old, exists, what)
+			recordScore(c, &o, member, old, exists, what)
 		}
 	}
 	replyScores(c, &o, &done, score)
@@ -152,4 +152,37 @@ func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, old float64, exists
 	}
 	z.Add(member, score, lim)
 	return score, zaddUpdated
+}
+
+// zaddInPlace is for ZADD: a member's score is as long as any other.
+func zaddInPlace(c *ReadCall) bool {
+	first, ok := parseZaddOptions(&c.Request, &zaddOptions{})
+	return !ok || hasMembers(c, first+1)
+}
+
+// zincrbyInPlace is for ZINCRBY.
+func zincrbyInPlace(c *ReadCall) bool { return hasMembers(c, 3) }
+
+// hasMembers reports whether every other argument from the first on is a member of the sorted set.
+func hasMembers(c *ReadCall, first int) bool {
+	z := c.peek(c.Args[1])
+	if z == nil || z.Kind() != keyspace.KindZSet {
+		return z != nil
+	}
+	for i := first; i < len(c.Args); i += 2 {
+		if _, ok := z.ZSet().Score(c.Args[i]); !ok {
+			return false
+		}
+	}
+	return true
+}
+
+// zaddAdds knows ZADD key score member: of several members two may be one.
+func zaddAdds(args [][]byte) Added {
+	if len(args) == 4 {
+		if _, ok := keyspace.ParseFloat(args[2]); ok {
+			return Added{keyspace.KindZSet, 1}
+		}
+	}
+	return Added{}
 }

@@ -61,8 +61,8 @@ func popMembers(c *WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPa
 		replyScore(&c.ReadCall, score)
 		return true
 	})
-	if d, says := saysDeeds(c); says {
-		d.removesSpan(c.DB, key, z, start, start+n)
+	if c.RecordsMutations() {
+		recordRemoval(c, key, z, start, start+n)
 	}
 	z.RemoveSpan(start, start+n)
 	c.shrunk('z', event, key, z.Len())

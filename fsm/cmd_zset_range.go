@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // zrangeKind says what the bounds of a range are.
 type zrangeKind uint8
@@ -220,4 +224,12 @@ func (q *zrangeQuery) rankSpan(size int) (start, end int) {
 		first, last = n-1-last, n-1-first
 	}
 	return int(first), int(last + 1)
+}
+
+// scoreRange reads the bounds of a range of scores.
+func scoreRange(c *ReadCall, low, high []byte) (keyspace.ScoreRange, error) {
+	if c.strict() && (oddNumber(bytes.TrimPrefix(low, []byte("("))) || oddNumber(bytes.TrimPrefix(high, []byte("(")))) {
+		return keyspace.ScoreRange{}, keyspace.ErrScoreRange
+	}
+	return keyspace.ParseScoreRange(low, high)
 }

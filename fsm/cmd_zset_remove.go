@@ -45,8 +45,8 @@ func removeRange(c *WriteCall, kind zrangeKind, event string) {
 	n := 0
 	if z != nil {
 		start, end := q.span(z)
-		if d, says := saysDeeds(c); says {
-			d.removesSpan(c.DB, c.Args[1], z, start, end)
+		if c.RecordsMutations() {
+			recordRemoval(c, c.Args[1], z, start, end)
 		}
 		n = z.RemoveSpan(start, end)
 	}

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/rules"
 )
@@ -78,6 +80,14 @@ type Command struct {
 	// doesn't need the state, and so not the lock that a script may hold.
 	Aside func(c *AsideCall)
 
+	// The key specifications say how most commands use their keys. These fields cover the rest.
+	Reach                                              Reach
+	Touch                                              Touch
+	IgnoresValues, ChangesReadKeys, Quadratic, Patches bool
+	Overwrites, ByPattern                              func(args [][]byte) bool
+	TargetDB                                           func(args [][]byte) int
+	Mutations, Split                                   func(e Effect, args [][]byte)
+
 	// Forwardable marks an internal command that other nodes may forward to the primary.
 	Forwardable bool
 
@@ -98,4 +108,27 @@ func (c *Command) For(args [][]byte) *Command {
 		}
 	}
 	return c
+}
+
+// Touch says whether a command counts as an access to its keys for LRU and LFU eviction.
+type Touch uint8
+
+// The values of Touch.
+const (
+	UsuallyTouches Touch = iota // Unless the client has sent CLIENT NO-TOUCH.
+	NeverTouches
+	AlwaysTouches
+)
+
+// Effect lets Command.Mutations and Command.Split describe a propagated command to other regions.
+// The command has already run.
+type Effect interface {
+	// Find returns the current entry of a key in the command's database, or nil.
+	Find(key []byte) *keyspace.Entry
+	// Record adds a mutation record for a key.
+	Record(key []byte, mutation converge.Deed)
+	// RecordWritten adds a mutation record for each key that the command may have changed.
+	RecordWritten(mutation converge.Deed)
+	// Send replicates a command whose only key is args[1].
+	Send(args ...[]byte)
 }

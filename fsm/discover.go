@@ -108,7 +108,7 @@ func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
 // call prepares a command of a script. It answers a command about all keys itself, without regard to
 // what the run has changed, and then reports true.
 func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused string) {
-	if !asksAll[h.cmd.Name] {
+	if h.cmd.Reach != SeesAll {
 		if !d.load(h.read.m, h.cmd, args, h.db) {
 			return false, script.Abandon
 		}

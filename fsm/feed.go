@@ -8,7 +8,6 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/rdb"
 )
 
 // feed collects what the entries that are applied did, as the commands that a
@@ -225,19 +224,6 @@ func runFed(c *WriteCall, cmd *Command) {
 // What others can't read as it came is noted in words of Redis 7.0, and what that doesn't have, fields that expire, in those of 7.4, which Valkey
 // has, too: HSETEX came later, and neither of them restores what the other has dumped.
 
-// propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
-func propagateFields(c *WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
-	if !c.feeding() {
-		return
-	}
-	c.propagate(append([][]byte{[]byte("HSET"), key}, pairs...)...)
-	var fields [][]byte
-	for i := 0; i < len(pairs); i += 2 {
-		fields = append(fields, pairs[i])
-	}
-	c.propagateExpiries(key, h, fields)
-}
-
 // propagateExpiries notes when fields of a hash expire, if they do.
 func (c *WriteCall) propagateExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
 	for from := 0; from < len(fields); {
@@ -250,30 +236,6 @@ func (c *WriteCall) propagateExpiries(key []byte, h *keyspace.Hash, fields [][]b
 		}
 		from = to
 	}
-}
-
-// propagateRestored notes what RESTORE has made of a payload that Redis 7.0 doesn't read.
-func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
-	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
-	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}
-	switch {
-	case o.idle >= 0:
-		effect = append(effect, []byte("IDLETIME"), strconv.AppendInt(nil, o.idle, 10))
-	case o.frequency >= 0:
-		effect = append(effect, []byte("FREQ"), strconv.AppendInt(nil, o.frequency, 10))
-	}
-	c.propagate(effect...)
-	if v.NextFieldExpiry() == 0 {
-		return
-	}
-	var fields [][]byte
-	v.Hash().EachTimed(func(field, _ []byte, at int64) bool {
-		if at != 0 {
-			fields = append(fields, field)
-		}
-		return true
-	})
-	c.propagateExpiries(key, v.Hash(), fields)
 }
 
 func appendSelect(dst []byte, db int) []byte {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"encoding/binary"
-
-	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/resp"
-)
+import "github.com/quorate/quorate/resp"
 
 // A few commands need far more memory than they have bytes: SETBIT makes half a gigabyte of twenty. Every replica runs
 // what is in the log, so a process that has no room for that ends, and again at each start. So such commands say beforehand what they
@@ -73,66 +68,6 @@ func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
 	}
 }
 
-// growthBytes is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
-func growthBytes(c *ReadCall, key []byte, last int64) int64 {
-	old := int64(0)
-	if e := c.peek(key); e != nil && e.Kind() == keyspace.KindString {
-		old = int64(e.StrLen())
-	}
-	if last < old || last >= keyspace.MaxString {
-		return 0
-	}
-	return last + 1
-}
-
-func setbitNeeds(c *ReadCall, _ *Command) int64 {
-	bit, ok := bitOffset(c, 2, 0)
-	if !ok {
-		return 0
-	}
-	return growthBytes(c, c.Args[1], bit>>3)
-}
-
-func bitfieldNeeds(c *ReadCall, _ *Command) int64 {
-	_, last, ok := fieldOps(c)
-	if !ok || last < 0 {
-		return 0
-	}
-	return growthBytes(c, c.Args[1], last>>3)
-}
-
-func setrangeNeeds(c *ReadCall, _ *Command) int64 {
-	offset, ok := keyspace.ParseInt(c.Args[2])
-	if !ok || offset < 0 || offset >= keyspace.MaxString || len(c.Args) < 4 || len(c.Args[3]) == 0 {
-		return 0
-	}
-	return growthBytes(c, c.Args[1], offset+int64(len(c.Args[3]))-1)
-}
-
-func appendNeeds(c *ReadCall, _ *Command) int64 {
-	if e := c.peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
-		return int64(e.StrLen() + len(c.Args[2]))
-	}
-	return 0
-}
-
-// valueNeeds is for commands that replace a string and reply it: a reply for which there is no room would be lost.
-func valueNeeds(c *ReadCall, _ *Command) int64 {
-	if e := c.peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
-		return int64(e.StrLen())
-	}
-	return 0
-}
-
-func setNeeds(c *ReadCall, cmd *Command) int64 {
-	for _, a := range c.Args[3:] {
-		if isWord(a, "GET") {
-			return valueNeeds(c, cmd)
-		}
-	}
-	return 0
-}
-
 // copyNeeds is for commands that make a value of others: no more than all of these together.
 func copyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 	var buf [16]int
@@ -143,31 +78,4 @@ func copyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 		}
 	}
 	return bytes
-}
-
-// restoreNeeds is for RESTORE: strings say how long they are when they aren't compressed any more. Others are taken to become
-// four times as large.
-func restoreNeeds(c *ReadCall, _ *Command) int64 {
-	if len(c.Args) < 4 {
-		return 0
-	}
-	const compressed, in14Bits, in32Bits = 0xc3, 0x40, 0x80
-	b := c.Args[3]
-	if len(b) < 16 || b[0] != 0 || b[1] != compressed {
-		return 4 * int64(len(b))
-	}
-	b = b[2:]
-	length := func() (n int64) { // of a length in an RDB file
-		switch {
-		case b[0] < in14Bits:
-			n, b = int64(b[0]), b[1:]
-		case b[0] < in32Bits:
-			n, b = int64(b[0]&0x3f)<<8|int64(b[1]), b[2:]
-		default:
-			n, b = int64(binary.BigEndian.Uint32(b[1:])), b[5:]
-		}
-		return n
-	}
-	length() // compressed
-	return min(length(), keyspace.MaxString)
 }

@@ -126,7 +126,8 @@ func (r Region) evicts(db int, key []byte) bool {
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
 	forwardableRegionLine("#ROSTER", 2), forwardableRegionLine("#TEXT", 2),
-	regionLine("#FROM", 4), regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
+	{Write: func(c *WriteCall) { c.OK() }, Reach: ChangesAll, Level: rules.Regions, Spec: command.Spec{Name: "#FROM", Arity: 4}},
+	regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
 	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), forwardableRegionLine("#BUNDLE", 2),
 	{Write: func(c *WriteCall) { c.OK() }, Level: rules.DeferredExpiry, Spec: command.Spec{Name: "#SETTLE", Arity: 2}},
 	askCommand,

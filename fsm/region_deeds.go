@@ -1,10 +1,8 @@
 package fsm
 
 import (
-	"bytes"
 	"slices"
 
-	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -15,16 +13,6 @@ import (
 
 // deeds notes those of the running entry.
 type deeds struct{ Region }
-
-// saysDeeds reports whether a handler is to say its deeds. Its effects count for nothing then.
-func saysDeeds(c *WriteCall) (deeds, bool) {
-	m := c.m
-	if !m.region.state.Merges() || m.streaming {
-		return deeds{}, false
-	}
-	m.region.said = true
-	return deeds{Region{m}}, true
-}
 
 // unheard has effects count for nothing until the function is called that it returns.
 func (d deeds) unheard() (again func()) {
@@ -48,67 +36,6 @@ func (d deeds) add(slot uint16, db int, key []byte, deed converge.Deed, borrowed
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed, looks: !deed.Writes()})
 }
 
-// countsString says that a number is about to be added to a string; e is nil if there is none.
-func (d deeds) countsString(c *WriteCall, e *keyspace.Entry) {
-	var before []byte
-	if e != nil {
-		before = e.Str(nil)
-	}
-	d.did(c.DB, c.Args[1], converge.Count(keyspace.KindString, nil, before, e != nil))
-}
-
-// scored says what ZADD has done to a member that had a score, if there is set.
-func (d deeds) scored(c *WriteCall, o *zaddOptions, member []byte, before float64, there bool, what zaddOutcome) {
-	switch {
-	case what == zaddRefused, what == zaddNaN:
-	case o.incr:
-		d.did(c.DB, c.Args[1], converge.Count(keyspace.KindZSet, member, cells.ScoreText(before), there))
-	default:
-		d.did(c.DB, c.Args[1], converge.Put(keyspace.KindZSet, member))
-	}
-}
-
-// removesSpan says that the members of some ranks are about to be removed.
-func (d deeds) removesSpan(db int, key []byte, z *keyspace.ZSet, start, end int) {
-	var members [][]byte
-	z.Range(start, end, false, func(member []byte, _ float64) bool {
-		members = append(members, bytes.Clone(member))
-		return true
-	})
-	if len(members) > 0 {
-		d.did(db, key, converge.Put(keyspace.KindZSet, members...))
-	}
-}
-
-// indexesOf returns where a list has a value, in order: up to count times from its head, from its tail if that is negative, and with 0 all.
-func indexesOf(l *keyspace.List, value []byte, count int) (found []int) {
-	each := l.Each
-	if count < 0 {
-		each, count = l.EachReverse, -count
-	}
-	each(func(i int, element []byte) bool {
-		if bytes.Equal(element, value) {
-			found = append(found, i)
-		}
-		return count == 0 || len(found) < count
-	})
-	slices.Sort(found)
-	return found
-}
-
-// trimmed says that LTRIM has left some elements of a list that had so many, from an index on that may count from the end.
-func (d deeds) trimmed(c *WriteCall, before, start, left int) {
-	if start < 0 {
-		start = max(before+start, 0)
-	}
-	if left == 0 {
-		d.did(c.DB, c.Args[1], converge.Replace())
-	} else if left < before {
-		d.did(c.DB, c.Args[1], converge.Splice(0, start))
-		d.did(c.DB, c.Args[1], converge.Splice(converge.End, before-start-left))
-	}
-}
-
 // before notes what a command may change of which its effects don't say how it was.
 func (d deeds) before(c *WriteCall, cmd *Command) {
 	if d.m.region.said = false; cmd.Group != "list" {
@@ -123,99 +50,62 @@ func (d deeds) before(c *WriteCall, cmd *Command) {
 	}
 }
 
-// everyOther returns the first of each pair.
-func everyOther(pairs [][]byte) (first [][]byte) {
-	for i := 0; i < len(pairs); i += 2 {
-		first = append(first, pairs[i])
-	}
-	return first
+// effect is a propagated command. It implements Effect for the command's table entry.
+type effect struct {
+	region Region
+	cmd    *Command
+	args   [][]byte
+	db     int
 }
 
-// ofEffect notes the deeds of an effect whose first key is key.
-func (d deeds) ofEffect(op *Op, key []byte) {
-	cmd, args, db := op.Cmd, op.Args, op.DB
-	did := func(deed converge.Deed) { d.did(db, key, deed) }
-	written := func(deed converge.Deed) {
-		op.commandUses(seesValue, func(db int, key []byte, use Use) {
-			if use.Writes {
-				d.did(db, key, deed)
-			}
-		})
-	}
-	switch cmd.Name {
-	case "PFADD", "PFMERGE", "PFCOUNT", "PFDEBUG":
-		written(converge.Put(keyspace.KindString, nil))
-	case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "GETEX":
-		did(converge.Time())
-	case "HSET", "HMSET", "HSETNX":
-		did(converge.Put(keyspace.KindHash, everyOther(args[2:])...))
-	case "HDEL":
-		did(converge.Put(keyspace.KindHash, args[2:]...))
-	case "HPERSIST":
-		did(converge.TimeOf(args[4:]...))
-	case "HPEXPIREAT":
-		did(converge.TimeOf(args[5:]...))
-	case "SREM":
-		did(converge.Put(keyspace.KindSet, args[2:]...))
-	case "SMOVE":
-		written(converge.Put(keyspace.KindSet, args[3]))
-	case "ZREM":
-		did(converge.Put(keyspace.KindZSet, args[2:]...))
-	default:
-		switch stream, shared := d.shares(db, key); {
-		case shared && writesStream(cmd):
-			stream.ofEffect(cmd, args)
-		case cmd.Name == "SET" && slices.ContainsFunc(args[3:], func(a []byte) bool { return isWord(a, "KEEPTTL") }):
-			did(converge.Put(keyspace.KindString, nil))
-		case writesStream(cmd), patchesString(cmd):
-			did(converge.Patch(args))
-		case !d.ofListEffect(op):
-			written(converge.Replace())
+func (e *effect) Find(key []byte) *keyspace.Entry {
+	return e.region.m.ks.DB(e.db).Find(hashslot.Of(key), key)
+}
+
+func (e *effect) Record(key []byte, mutation converge.Deed) { deeds{e.region}.did(e.db, key, mutation) }
+
+func (e *effect) RecordWritten(mutation converge.Deed) {
+	op := Op{Cmd: e.cmd, Args: e.args, DB: e.db}
+	op.commandUses(seesValue, func(db int, key []byte, use Use) {
+		if use.Writes {
+			deeds{e.region}.did(db, key, mutation)
 		}
+	})
+}
+
+func (e *effect) Send(args ...[]byte) { e.region.note(e.db, args[1], args...) }
+
+// recordMutations derives the mutation records from the effect, whose first key is key.
+func (e *effect) recordMutations(key []byte) {
+	stream := writesStream(e.cmd)
+	switch {
+	case e.cmd.Patches, stream && !e.region.shares(key):
+		e.Record(key, converge.Patch(e.args))
+	case e.cmd.Mutations != nil:
+		e.cmd.Mutations(e, e.args)
+	case !stream: // The handlers of the other stream commands record their own mutations.
+		e.RecordWritten(converge.Replace())
 	}
 }
 
-// ofListEffect is ofEffect for what changes some elements of a list, and reports whether it is such.
-func (d deeds) ofListEffect(op *Op) bool {
-	args, db := op.Args, op.DB
-	side := func(left bool) int {
-		if left {
-			return 0
-		}
-		return converge.End
-	}
-	list := func(key []byte) *keyspace.List { return d.m.ks.DB(db).Find(hashslot.Of(key), key).List() }
-	move := func(fromLeft, toLeft bool) {
-		d.did(db, args[1], converge.Splice(side(fromLeft), 1))
-		d.did(db, args[2], converge.Splice(side(toLeft), 0, endOf(list(args[2]), toLeft)))
-	}
-	switch name := op.Cmd.Name; name {
-	case "RPUSH", "RPUSHX":
-		d.did(db, args[1], converge.Splice(converge.End, 0, args[2:]...))
-	case "LPUSH", "LPUSHX":
-		values := slices.Clone(args[2:])
-		slices.Reverse(values)
-		d.did(db, args[1], converge.Splice(0, 0, values...))
-	case "LPOP", "RPOP":
-		n := int64(1)
-		if len(args) > 2 {
-			n, _ = keyspace.ParseInt(args[2]) // the command has read it
-		}
-		d.did(db, args[1], converge.Splice(side(name == "LPOP"), int(n)))
-	case "LSET":
-		at, _ := keyspace.ParseInt(args[2]) // likewise
-		if at < 0 {
-			at += int64(list(args[1]).Len())
-		}
-		d.did(db, args[1], converge.Splice(int(at), 1, args[3]))
-	case "LMOVE":
-		move(isWord(args[3], "LEFT"), isWord(args[4], "LEFT"))
-	case "RPOPLPUSH":
-		move(false, true)
-	default:
+// shares reports whether all regions may write a stream, and the running command is this region's.
+func (r Region) shares(key []byte) bool {
+	return r.State().Merges() && !r.m.streaming && r.State().Homes.writer(key) == Everybody
+}
+
+// RecordsMutations reports whether the handler must record its mutations with Record.
+func (c *WriteCall) RecordsMutations() bool {
+	m := c.m
+	if !m.region.state.Merges() || m.streaming {
 		return false
 	}
+	m.region.said = true
 	return true
+}
+
+// Record adds a mutation record for a key.
+func (c *WriteCall) Record(key []byte, mutation converge.Deed) {
+	deeds{Region{c.m}}.did(c.DB, key, mutation)
 }
 
 // Deeds about borrowed keys go back with them, as a note. Else a count in a transaction over several groups would be a
@@ -270,7 +160,7 @@ func (d deeds) takeBack(lo *loan, changed []HeldKey) {
 
 // wasRead reports whether a key that comes back changed without a deed is a stream whose groups have read, which is this region's own matter.
 func (d deeds) wasRead(h *HeldKey) bool {
-	_, shared := d.shares(h.DB, h.Key)
+	shared := d.shares(h.Key)
 	e := d.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
 	return shared && e != nil && e.Kind() == keyspace.KindStream
 }

@@ -190,7 +190,7 @@ func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
 			return true
 		}
 		op := Op{Cmd: findWrite(command), Args: command, DB: db}
-		if op.Cmd == nil || !staysIn(&op, slot) || !writesStream(op.Cmd) && !patchesString(op.Cmd) {
+		if op.Cmd == nil || !staysIn(&op, slot) || !writesStream(op.Cmd) && !op.Cmd.Patches {
 			return false
 		}
 		keys, _ := op.Cmd.AppendKeys(nil, command)
@@ -198,6 +198,17 @@ func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
 	})
 }
 
-func patchesString(cmd *Command) bool {
-	return cmd.Name == "APPEND" || cmd.Name == "SETRANGE" || cmd.Name == "SETBIT" || cmd.Name == "BITFIELD"
+// Insert implements converge.Host. Redis has no command for that, so replicas of its kind get the whole stream.
+func (h marksHost) Insert(db int, key []byte, entries []keyspace.StreamItem) {
+	m, slot := h.m, hashslot.Of(key)
+	e := m.ks.DB(db).Find(slot, key)
+	m.ks.Modify(db, slot, e)
+	e.Stream().Insert(entries, &m.ks.Limits)
+	m.ks.Settle()
+	m.modified(db, key)
+	m.notify('t', "xadd", db, key)
+	if m.feed != nil && !m.feed.mute {
+		whole := m.hold(db, key)
+		m.feed.add(db, whole.op().Args...)
+	}
 }

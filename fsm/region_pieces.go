@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -126,60 +125,22 @@ func (r Region) effect(db int, args [][]byte) {
 	}
 	op, first := Op{Cmd: cmd, Args: args, DB: db}, args[keys[0]]
 	if r.State().Merges() {
-		deeds{r}.ofEffect(&op, first)
+		(&effect{r, cmd, args, db}).recordMutations(first)
 		return
 	}
 	if len(keys) == 1 || !op.looksUp() && !slices.ContainsFunc(keys[1:], func(i int) bool { return hashslot.Of(args[i]) != hashslot.Of(first) }) {
 		r.note(db, first, args...)
 		return
 	}
-	switch cmd.Name {
-	case "DEL", "UNLINK":
-		for _, key := range args[1:] {
-			r.note(db, key, wordDel, key)
+	if cmd.Split != nil {
+		cmd.Split(&effect{r, cmd, args, db}, args)
+		return
+	}
+	op.commandUses(seesValue, func(db int, key []byte, use Use) {
+		if use.Writes {
+			r.noteWhole(db, key)
 		}
-	case "MSET", "MSETNX":
-		for i := 1; i+1 < len(args); i += 2 {
-			r.note(db, args[i], wordSet, args[i], args[i+1])
-		}
-	case "SMOVE":
-		r.note(db, args[1], []byte("SREM"), args[1], args[3])
-		r.note(db, args[2], []byte("SADD"), args[2], args[3])
-	case "LMOVE":
-		r.noteMove(db, args[1], args[2], isWord(args[3], "LEFT"), isWord(args[4], "LEFT"))
-	case "RPOPLPUSH":
-		r.noteMove(db, args[1], args[2], false, true)
-	default:
-		op.commandUses(seesValue, func(db int, key []byte, use Use) {
-			if use.Writes {
-				r.noteWhole(db, key)
-			}
-		})
-	}
-}
-
-// noteMove notes that an element has gone from one list to another: queues that do so can be long.
-func (r Region) noteMove(db int, source, destination []byte, fromLeft, toLeft bool) {
-	pop, push := "RPOP", "RPUSH"
-	if fromLeft {
-		pop = "LPOP"
-	}
-	if toLeft {
-		push = "LPUSH"
-	}
-	element := endOf(r.m.ks.DB(db).Find(hashslot.Of(destination), destination).List(), toLeft)
-	r.note(db, source, []byte(pop), source)
-	r.note(db, destination, []byte(push), destination, element)
-}
-
-// endOf returns the first or the last element of a list.
-func endOf(l *keyspace.List, left bool) []byte {
-	at := l.Len() - 1
-	if left {
-		at = 0
-	}
-	element, _ := l.Index(at, &listpack.Scratch{})
-	return element
+	})
 }
 
 func (r Region) keyless(cmd *Command) {

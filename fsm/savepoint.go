@@ -46,7 +46,7 @@ type rollback struct{ m *Machine }
 
 // reaches reports whether the step is a write that may use keys which it doesn't name.
 func (o *Op) reaches() bool {
-	return o.runsScript() || o.Cmd != nil && o.looksUp() && readingSort(o.Args) == nil
+	return o.runsScript() || o.Cmd != nil && o.looksUp() && o.storesResult()
 }
 
 // needed reports whether steps may have to be undone, because they reach for keys that may be
@@ -141,4 +141,10 @@ func (r rollback) undo() {
 			k.changed = s.lent[i]
 		}
 	}
+}
+
+// storesResult reports whether a command that reads keys by pattern also names a destination key.
+func (o *Op) storesResult() bool {
+	keys, _ := o.Cmd.AppendKeys(nil, o.Args)
+	return len(keys) > 1
 }

@@ -131,14 +131,7 @@ func (c *Command) movable(args [][]byte) bool {
 	if keys, _ := c.AppendKeys(buf[:0], args); len(keys) == 0 {
 		return false // it asks about all keys
 	}
-	if c.Name == "SORT" || c.Name == "SORT_RO" {
-		for _, a := range args[2:] {
-			if isWord(a, "BY") || isWord(a, "GET") {
-				return false
-			}
-		}
-	}
-	return true
+	return c.ByPattern == nil || !c.ByPattern(args)
 }
 
 // Movable reports whether the step only reads, and nothing but the values of its keys: then a ScratchPool can run it.

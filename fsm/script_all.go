@@ -36,9 +36,6 @@ type Answer struct {
 	Names [][]byte
 }
 
-// asksAll are the commands about all keys that scripts can call on a server with several groups.
-var asksAll = map[string]bool{"KEYS": true, "SCAN": true, "DBSIZE": true, "RANDOMKEY": true}
-
 var seenCommand = &Command{Write: hearSeen, binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
 
 // answered is a question with the answers of all groups.

@@ -88,7 +88,7 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	}
 	w := h.wanted()
 	switch flushes := h.cmd.Name == "FLUSHALL" || h.cmd.Name == "FLUSHDB"; {
-	case !flushes && (w != nil || m.inTx && m.Scripting.seen != nil) && asksAll[h.cmd.Name]:
+	case !flushes && (w != nil || m.inTx && m.Scripting.seen != nil) && h.cmd.Reach == SeesAll:
 		return ""
 	case !flushes:
 		return errScriptAllKeys

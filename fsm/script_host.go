@@ -129,7 +129,7 @@ func (h *scriptHost) Cost(args [][]byte) int64 {
 			product = min(product*(n+1), 1<<40)
 		}
 	}
-	if h.cmd.Name == "LCS" {
+	if h.cmd.Quadratic {
 		return product * bytesPerStep
 	}
 	return total
@@ -263,7 +263,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 	call := &h.call
 	*call = WriteCall{ReadCall: ReadCall{Request: Request{&h.reply, args}, DB: h.db, now: c.now, m: c.m,
 		rand: Rand{c.rand.Uint64()}, seen: c.seen, scripted: true, attempt: c.attempt, held: c.held, wanted: h.wanted(), as: c.as}}
-	if asksAll[cmd.Name] && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
+	if cmd.Reach == SeesAll && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
 		h.runAll(&call.ReadCall)
 	} else if cmd.Write == nil {
 		cmd.Read(&call.ReadCall)

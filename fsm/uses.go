@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"slices"
-	"strconv"
-
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -66,11 +63,8 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 
 // commandUses is Uses for a step that is a command. To its keys' values it does no more than most.
 func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use)) (r Reach) {
-	switch o.Cmd.Name {
-	case "FLUSHALL", "FLUSHDB", "SWAPDB", "#FOLLOW", "#STREAM", "#FROM":
-		return ChangesAll
-	case "KEYS", "SCAN", "DBSIZE", "RANDOMKEY":
-		return SeesAll
+	if o.Cmd.Reach != NamedKeys {
+		return o.Cmd.Reach
 	}
 	if o.looksUp() {
 		r = SeesAll
@@ -83,76 +77,43 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 	if !ok && o.Cmd.Extract == nil {
 		return r // the command will say what is wrong with its arguments
 	}
-	other := o.otherDB()
+	other := -1
+	if o.Cmd.TargetDB != nil {
+		other = o.Cmd.TargetDB(o.Args)
+	}
 	changes := o.Cmd.Write != nil || o.Cmd.Logged != nil
 	for i, u := range uses {
 		db := o.DB
 		if other >= 0 && i == 1 { // where COPY puts it
 			db = other
 		}
-		// XREADGROUP changes its group, and its key counts as one that is read, as in Redis.
-		writes := changes && (u.Flags&command.KeyRO == 0 || o.Cmd.Name == "XREADGROUP")
+		writes := changes && (u.Flags&command.KeyRO == 0 || o.Cmd.ChangesReadKeys)
 		visit(db, o.Args[u.Index], Use{writes, o.quiet(), min(o.valueUse(u.Flags), most)})
 	}
-	if other >= 0 && o.Cmd.Name == "MOVE" {
+	if other >= 0 && len(uses) == 1 { // The key keeps its name, as with MOVE.
 		visit(other, o.Args[1], Use{Writes: true, value: ignoresValue})
 	}
 	return r
 }
 
-// quiet reports whether the command only asks about its keys: then it is no access to them.
+// quiet reports whether the command leaves the access time and frequency of its keys unchanged.
 func (o *Op) quiet() bool {
-	switch o.Cmd.Name {
-	case "EXISTS", "TYPE", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
-		return true
-	case "TOUCH":
-		return false
+	if o.Cmd.Touch != UsuallyTouches {
+		return o.Cmd.Touch == NeverTouches
 	}
 	return o.NoTouch || o.Cmd.Bound && o.Cmd.ACL&command.Scripting == 0
 }
 
-// valueUse returns what the command has to do with the value of a key that it uses like that.
+// valueUse returns how the command uses the previous value of a key with the given flags.
 func (o *Op) valueUse(flags command.KeyFlags) valueUse {
-	switch o.Cmd.Name {
-	case "DEL", "UNLINK":
+	switch {
+	case o.Cmd.Overwrites != nil && o.Cmd.Overwrites(o.Args):
 		return replacesValue
-	case "SET": // options may have it fail
-		if len(o.Args) == 3 {
-			return replacesValue
-		}
-	case "MSET":
-		if len(o.Args)%2 == 1 {
-			return replacesValue
-		}
-	case "EXISTS", "TOUCH", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
-		return ignoresValue
-	}
-	if flags&(command.KeyOW|command.KeyRM) != 0 && flags&command.KeyAccess == 0 {
+	case o.Cmd.IgnoresValues, flags&(command.KeyOW|command.KeyRM) != 0 && flags&command.KeyAccess == 0:
 		return ignoresValue
 	}
 	return seesValue
 }
 
-// looksUp reports whether the command is SORT with keys that a pattern names.
-func (o *Op) looksUp() bool {
-	if o.Cmd.Name != "SORT" && o.Cmd.Name != "SORT_RO" {
-		return false
-	}
-	return slices.ContainsFunc(o.Args[2:], func(a []byte) bool { return isWord(a, "BY") || isWord(a, "GET") })
-}
-
-// otherDB returns the database into which MOVE and COPY put a key, or -1.
-func (o *Op) otherDB() int {
-	db := -1
-	switch {
-	case o.Cmd.Name == "MOVE" && len(o.Args) == 3:
-		db, _ = strconv.Atoi(string(o.Args[2]))
-	case o.Cmd.Name == "COPY":
-		for i := 3; i+1 < len(o.Args); i++ {
-			if isWord(o.Args[i], "DB") {
-				db, _ = strconv.Atoi(string(o.Args[i+1]))
-			}
-		}
-	}
-	return db
-}
+// looksUp reports whether the command may read keys that it derives from a pattern.
+func (o *Op) looksUp() bool { return o.Cmd.ByPattern != nil && o.Cmd.ByPattern(o.Args) }

@@ -21,18 +21,6 @@ type Added struct {
 	Count int // 0: that isn't known
 }
 
-func pushAdds(args [][]byte) Added { return Added{keyspace.KindList, len(args) - 2} }
-
-// zaddAdds knows ZADD key score member: of several members two may be one.
-func zaddAdds(args [][]byte) Added {
-	if len(args) == 4 {
-		if _, ok := keyspace.ParseFloat(args[2]); ok {
-			return Added{keyspace.KindZSet, 1}
-		}
-	}
-	return Added{}
-}
-
 // ClaimAhead takes the waiters whom a write of the entry that is being built will serve: their units are to run right
 // behind it. False: who they are isn't known, or they are more than limit, and nothing may follow the write in the entry. In an
 // entry it is asked about every write to a key with waiters whose command has Adds, in their order. Safe beside reads.

@@ -1,0 +1,35 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// everyOther returns the first of each pair.
+func everyOther(pairs [][]byte) (first [][]byte) {
+	for i := 0; i < len(pairs); i += 2 {
+		first = append(first, pairs[i])
+	}
+	return first
+}
+
+// hsetMutations records the fields that HSET, HMSET or HSETNX has set.
+func hsetMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.Put(keyspace.KindHash, everyOther(args[2:])...))
+}
+
+// hdelMutations records the fields that HDEL names.
+func hdelMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.Put(keyspace.KindHash, args[2:]...))
+}
+
+// hpersistMutations records the fields whose expiry HPERSIST has removed.
+func hpersistMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.TimeOf(args[4:]...))
+}
+
+// hpexpireatMutations records the fields whose expiry was set. All commands that do so are
+// propagated as HPEXPIREAT without options.
+func hpexpireatMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.TimeOf(args[5:]...))
+}

@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"math"
+
+	"github.com/quorate/quorate/fsm/cells"
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// In an active-active database, a stream that only one region writes is replicated by repeating its
+// commands. A stream that all regions write is merged instead, so its commands must record which
+// entries and groups they change, and which entries a group has finished with (package converge).
+// Most records are derived from the propagated command. Handlers add those that it does not show.
+
+// sharedStream records the mutations of a stream that all regions write.
+type sharedStream struct {
+	to interface {
+		Record(key []byte, mutation converge.Deed)
+	}
+	key []byte
+}
+
+// sharedStreamAt returns the stream at key. It returns false if the stream has a single writer, or
+// if the command comes from another region.
+func sharedStreamAt(c *WriteCall, key []byte) (sharedStream, bool) {
+	return sharedStream{c, key}, Region{c.m}.shares(key)
+}
+
+// added says that a cell was written. That of the stream itself goes with it, and so stays beside a deletion elsewhere.
+func (s sharedStream) added(name []byte) {
+	s.to.Record(s.key, converge.Put(keyspace.KindStream, nil, name))
+}
+
+func (s sharedStream) removed(id keyspace.StreamID) {
+	s.to.Record(s.key, converge.Put(keyspace.KindStream, cells.EntryName(id)))
+}
+
+// done says that a group is done with an entry.
+func (s sharedStream) done(group []byte, id keyspace.StreamID) {
+	s.to.Record(s.key, converge.Done(group, id))
+}
+
+// idsApart is how far apart the sequence numbers of a region are: the last two digits are its number.
+const idsApart = 100
+
+// ownID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
+func ownID(c *WriteCall, id keyspace.StreamID) keyspace.StreamID {
+	more := (uint64(Region{c.m}.State().Life.Region()) + idsApart - id.Seq%idsApart) % idsApart
+	if id.Seq > math.MaxUint64-more {
+		return keyspace.StreamID{}
+	}
+	return keyspace.StreamID{MS: id.MS, Seq: id.Seq + more}
+}
+
+// hasUnread reports whether a group has passed entries that it is still to read: see converge.Unread.
+func (r Region) hasUnread(s *keyspace.Stream, g *keyspace.StreamGroup) (has bool) {
+	if r.State() != nil {
+		converge.EachUnread(s, g, func(keyspace.StreamID) bool {
+			has = true
+			return false
+		})
+	}
+	return has
+}
+
+// unread is entries for those that a group has passed.
+func (c delivery) unread(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, n int64) int64 {
+	if c.m.region.state == nil || consumer.Name() == converge.Unread {
+		return n
+	}
+	var ids []keyspace.StreamID
+	converge.EachUnread(s, g, func(id keyspace.StreamID) bool {
+		ids = append(ids, id)
+		return n+int64(len(ids)) != c.r.count
+	})
+	for _, id := range ids {
+		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
+			c.deliver(key, g, consumer, e)
+			return false
+		})
+		if c.r.noAck && g.Ack(id) {
+			c.propagate([]byte("XACK"), key, c.r.group, id.Append(nil))
+		}
+	}
+	if keeper := g.Consumer([]byte(converge.Unread)); len(ids) > 0 && keeper.Pending() == 0 {
+		g.DeleteConsumer(keeper)
+		c.propagate([]byte("XGROUP"), []byte("DELCONSUMER"), key, c.r.group, []byte(converge.Unread))
+	}
+	return n + int64(len(ids))
+}
+
+// eachID calls visit for each argument that is a valid entry ID.
+func eachID(args [][]byte, visit func(keyspace.StreamID)) {
+	for _, arg := range args {
+		if id, ok := strictStreamID(arg); ok && !id.IsZero() {
+			visit(id)
+		}
+	}
+}
+
+// xdelMutations records the entries that XDEL names.
+func xdelMutations(e Effect, args [][]byte) {
+	eachID(args[2:], sharedStream{e, args[1]}.removed)
+}
+
+// xackMutations records the entries that XACK names.
+func xackMutations(e Effect, args [][]byte) {
+	eachID(args[3:], func(id keyspace.StreamID) { sharedStream{e, args[1]}.done(args[2], id) })
+}
+
+// xsetidMutations records that the stream's counters were set.
+func xsetidMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.Recount())
+}
+
+// xgroupCreateMutations records the new group.
+func xgroupCreateMutations(e Effect, args [][]byte) {
+	sharedStream{e, args[2]}.added(cells.GroupName(args[3]))
+}
+
+// xgroupDestroyMutations records the deleted group.
+func xgroupDestroyMutations(e Effect, args [][]byte) {
+	e.Record(args[2], converge.Put(keyspace.KindStream, cells.GroupName(args[3])))
+}

@@ -1,0 +1,33 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// setMutations records SET. With KEEPTTL it changes only the value, not the whole key.
+func setMutations(e Effect, args [][]byte) {
+	if slices.ContainsFunc(args[3:], func(a []byte) bool { return isWord(a, "KEEPTTL") }) {
+		e.Record(args[1], converge.Put(keyspace.KindString, nil))
+	} else {
+		e.RecordWritten(converge.Replace())
+	}
+}
+
+// splitMset replicates MSET and MSETNX as one SET for each key.
+func splitMset(e Effect, args [][]byte) {
+	for i := 1; i+1 < len(args); i += 2 {
+		e.Send(wordSet, args[i], args[i+1])
+	}
+}
+
+// recordIncrement records that a counter is about to change. e is nil if the key is missing.
+func recordIncrement(c *WriteCall, e *keyspace.Entry) {
+	var before []byte
+	if e != nil {
+		before = e.Str(nil)
+	}
+	c.Record(c.Args[1], converge.Count(keyspace.KindString, nil, before, e != nil))
+}

@@ -1,0 +1,37 @@
+package fsm
+
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm/cells"
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// zremMutations records the members that ZREM names.
+func zremMutations(e Effect, args [][]byte) {
+	e.Record(args[1], converge.Put(keyspace.KindZSet, args[2:]...))
+}
+
+// recordScore records what ZADD has done to a member. If the member existed, before is its old score.
+func recordScore(c *WriteCall, o *zaddOptions, member []byte, before float64, existed bool, outcome zaddOutcome) {
+	switch {
+	case outcome == zaddRefused, outcome == zaddNaN:
+	case o.incr:
+		c.Record(c.Args[1], converge.Count(keyspace.KindZSet, member, cells.ScoreText(before), existed))
+	default:
+		c.Record(c.Args[1], converge.Put(keyspace.KindZSet, member))
+	}
+}
+
+// recordRemoval records that the members with ranks in [start, end) are about to be removed.
+func recordRemoval(c *WriteCall, key []byte, z *keyspace.ZSet, start, end int) {
+	var members [][]byte
+	z.Range(start, end, false, func(member []byte, _ float64) bool {
+		members = append(members, bytes.Clone(member))
+		return true
+	})
+	if len(members) > 0 {
+		c.Record(key, converge.Put(keyspace.KindZSet, members...))
+	}
+}
