@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/resp"
@@ -136,8 +137,8 @@ func (m *Machine) accessedAt(k *NeededKey, now int64) {
 		return
 	}
 	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil {
-		c := ReadCall{m: m, seen: seenAt(now, m.memory.Load()), rand: Rand{state: uint64(now)}}
-		c.touch(e)
+		env := call.Env{Access: seenAt(now, m.memory.Load()), Random: *NewRand(uint64(now))}
+		env.Touch(e)
 	}
 }
 

@@ -20,7 +20,7 @@ func (o *Op) AnswerableBy(placeOf func(db int, key []byte) int) (places []int, a
 	var buf [16]int
 	for i := range o.Tx {
 		step := &o.Tx[i]
-		if step.Cmd == nil || len(step.Also) > 0 || !step.Cmd.movable(step.Args) {
+		if step.Cmd == nil || len(step.Also) > 0 || !movable(step.Cmd, step.Args) {
 			continue
 		}
 		keys, known := step.Cmd.AppendKeys(buf[:0], step.Args)

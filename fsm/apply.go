@@ -47,7 +47,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	m.setClock()
 	defer m.catch(&err)
 	defer m.tally()
-	defer func() { m.call, m.source = WriteCall{}, Source{} }() // nothing may keep the entry's bytes
+	defer func() { m.call, m.source = frame{}, Source{} }() // nothing may keep the entry's bytes
 	if m.tracker != nil {
 		defer m.tracker.Applied()
 	}
@@ -128,7 +128,7 @@ func (m *Machine) endEntry() {
 // setClock makes the machine's time that of accesses from now on.
 func (m *Machine) setClock() {
 	m.seen = seenAt(m.now, m.memory.Load())
-	m.ks.Fresh = m.seen.fresh()
+	m.ks.Fresh = m.seen.Fresh()
 }
 
 // expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
@@ -311,23 +311,24 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	} else {
 		op.begin()
 	}
-	call := &m.call
+	c := &m.call
 	// Field by field: a literal would be put together on the stack and copied.
-	*call = WriteCall{}
-	call.Writer, call.now, call.m, call.seen, call.waiter = reply, m.now, m, m.seen, w
-	call.begin(op)
+	*c = frame{}
+	c.bind(m, m.now, reply)
+	c.Access, c.waiter = m.seen, w
+	c.begin(op)
 	mark, errors := reply.Mark(), reply.Errors
 	if op.Cmd.Write == nil {
 		// A read draws from its own numbers: replicas that only see the
 		// writes must be at the same place in the entry's.
-		call.rand = Rand{seed.state ^ 0x5bf03635}
+		c.Random = seed.Fork(0x5bf03635)
 		if planted.On(planted.ReadDrawsForWrites) {
-			call.rand = Rand{seed.Uint64()}
+			c.Random = *NewRand(seed.Uint64())
 		}
-		op.Cmd.Read(&call.ReadCall)
+		op.Cmd.Read(&c.ReadCall)
 	} else {
 		m.step++
-		call.rand = Rand{seed.Uint64()}
+		c.Random = *NewRand(seed.Uint64())
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
 			reply.Error(errPoison)
 		} else {
@@ -335,14 +336,14 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 			if m.savepoint != nil {
 				m.savepoint.save(m, op.Cmd, op.Args, op.DB)
 			}
-			m.runWrite(call, op.Cmd)
+			m.runWrite(c, op.Cmd)
 		}
 		m.ks.Settle()
 	}
-	call.wanted.answer(&call.Request, mark, errors)
-	m.Waiting.settle(&call.ReadCall, op.Cmd)
-	m.hits += call.hits
-	m.misses += call.misses
+	c.wanted.answer(&c.Request, mark, errors)
+	m.Waiting.settle(c, op.Cmd)
+	m.hits += c.Hits
+	m.misses += c.Misses
 }
 
 // slot returns the hash slot of the step's keys, or -1. The session has made
@@ -375,11 +376,11 @@ func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.r
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
 	mark := len(u.Reply.Buf)
 	if u.call == nil {
-		u.call = new(ReadCall)
+		u.call = new(frame)
 	}
-	call := u.call
+	c := u.call
 	defer func() {
-		*call = ReadCall{} // it knows the machine, which may be replaced
+		*c = frame{} // it knows the machine, which may be replaced
 		if good {
 			u.held.notify()
 		}
@@ -396,29 +397,30 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			good = true
 		}
 	}()
-	*call = ReadCall{Request: Request{Writer: u.Reply}, now: max(now, m.now), m: m, rand: Rand{seed}, patient: !u.Stale, attempt: a, readonly: u.ReadOnly}
-	call.seen, call.sweep, call.held = seenAt(call.now, m.memory.Load()), u.Sweep, &u.held
-	holder := holderOf(call)
+	c.bind(m, max(now, m.now), u.Reply)
+	c.Random, c.patient, c.attempt, c.readonly = *NewRand(seed), !u.Stale, a, u.ReadOnly
+	c.Access, c.sweep, c.held = seenAt(c.Time, m.memory.Load()), u.Sweep, &u.held
+	holder := c.holder()
 	m.warmOps(u.Ops)
 	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors
 	u.Ran, u.Missing = 0, 0
 	u.Reply.Most, u.Reply.Missing, u.Reply.From = u.Measure, 0, mark
 	for i := range u.Ops {
 		op, from, kept := &u.Ops[i], len(u.Reply.Buf), len(holder.kept)
-		call.later, call.wanted = nil, nil
+		c.later, c.wanted = nil, nil
 		switch {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
 		case op.Tx != nil:
-			m.readTx(call, op, u)
+			m.readTx(c, op, u)
 		default:
-			call.waiter = u.waiterOf(i)
+			c.waiter = u.waiterOf(i)
 			if u.InSteps && a == nil && (u.Room > 0 || i+1 == len(u.Ops)) {
-				call.later = u
+				c.later = u
 			}
-			m.readOne(call, op, u)
+			m.readOne(c, op, u)
 		}
-		if call.wanted.any() {
+		if c.wanted.any() {
 			holder.kept = holder.kept[:kept] // the step runs again
 		}
 		if u.steps != nil {
@@ -442,47 +444,47 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			break
 		}
 	}
-	if call.aged && !planted.On(planted.ExpiredKeyComesBack) || call.stores && !u.Stale && !u.ReadOnly && u.storeReads() {
+	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && u.storeReads() {
 		u.dropSteps()
 		u.Reply.Buf = u.Reply.Buf[:mark]
 		return false
 	}
-	if call.waiter != nil {
-		m.Waiting.settle(call, u.Ops[len(u.Ops)-1].Cmd)
+	if c.waiter != nil {
+		m.Waiting.settle(c, u.Ops[len(u.Ops)-1].Cmd)
 	}
-	if call.hits|call.misses != 0 {
-		m.Stats.Hits.Add(call.hits)
-		m.Stats.Misses.Add(call.misses)
+	if c.Hits|c.Misses != 0 {
+		m.Stats.Hits.Add(c.Hits)
+		m.Stats.Misses.Add(c.Misses)
 	}
 	u.Ran, u.Missing = ran, u.Reply.Missing
 	return true
 }
 
-func (m *Machine) readOne(call *ReadCall, op *Op, u *Unit) {
+func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
 	if slot := m.unserved(op.slot(m), op.Across); slot >= 0 {
-		m.redirect(call.Writer, uint16(slot))
+		m.redirect(c.Writer, uint16(slot))
 		return
 	}
 	if op.Cmd.Read != nil && op.Cmd.Flags.Has(command.DenyOOM) && m.OutOfMemory() {
-		call.Error(errOOM) // a write that only reads is refused by its flag, as in Redis
+		c.Error(errOOM) // a write that only reads is refused by its flag, as in Redis
 		return
 	}
 	if m.lacksRoom(op) {
-		call.Error(errNoMemory)
+		c.Error(errNoMemory)
 		return
 	}
 	op.begin()
-	call.begin(op)
-	mark, errors := call.Mark(), call.Errors
+	c.begin(op)
+	mark, errors := c.Mark(), c.Errors
 	switch {
 	case op.Cmd.Read != nil:
-		op.Cmd.Read(call)
+		op.Cmd.Read(&c.ReadCall)
 	case u.ReadOnly:
-		call.readOnly(op.Cmd, u)
+		c.readOnly(op.Cmd, u)
 	default:
-		op.Cmd.try(call)
+		hooksOf(op.Cmd).try(c)
 	}
-	call.wanted.answer(&call.Request, mark, errors)
+	c.wanted.answer(&c.Request, mark, errors)
 }
 
 func (o *Op) begin() {
@@ -491,33 +493,33 @@ func (o *Op) begin() {
 	}
 }
 
-func (m *Machine) readTx(call *ReadCall, op *Op, u *Unit) {
-	if !m.Waiting.WatchHolds(op.Watch, call.now) {
-		call.NullArray()
+func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
+	if !m.Waiting.WatchHolds(op.Watch, c.Time) {
+		c.NullArray()
 		return
 	}
 	if slot := m.unserved(op.Slot, op.Across); slot >= 0 {
-		m.redirect(call.Writer, uint16(slot))
+		m.redirect(c.Writer, uint16(slot))
 		return
 	}
-	mark, errors := call.Mark(), call.Errors
-	defer func() { call.answers = nil }()
-	call.Array(len(op.Tx))
+	mark, errors := c.Mark(), c.Errors
+	defer func() { c.answers = nil }()
+	c.Array(len(op.Tx))
 	for i := range op.Tx {
 		if o := &op.Tx[i]; o.Raw != nil {
-			call.Raw(o.Raw)
+			c.Raw(o.Raw)
 		} else {
 			if o.Before != nil {
 				o.Before()
 			}
-			call.begin(o)
+			c.begin(o)
 			if o.Cmd.Read == nil {
-				call.readOnly(o.Cmd, u)
+				c.readOnly(o.Cmd, u)
 			} else {
-				o.Cmd.Read(call)
+				o.Cmd.Read(&c.ReadCall)
 			}
-			if call.wanted.any() {
-				call.wanted.answer(&call.Request, mark, errors) // that is the reply of the whole
+			if c.wanted.any() {
+				c.wanted.answer(&c.Request, mark, errors) // that is the reply of the whole
 				return
 			}
 		}

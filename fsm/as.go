@@ -174,13 +174,3 @@ func (h *scriptHost) mayUser(args [][]byte) (security.Denial, *command.Spec) {
 	}
 	return m.rulesOf(h.read.as).Check(spec, args, h.db), spec
 }
-
-// readsAllKeys reports whether the call's user may read whatever key a pattern of
-// SORT leads to.
-func (c *ReadCall) readsAllKeys() bool {
-	if c.as == nil {
-		return true
-	}
-	spec := c.m.commands.Find(c.Args)
-	return spec != nil && c.m.rulesOf(c.as).ReadsAllKeys(spec, c.Args, c.DB)
-}

@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quorate/quorate/fsm/call"
+
 // Integers of 1 to 64 bits within a string, for BITFIELD: two's complement, the
 // highest bit first, beginning at any bit.
 
@@ -20,7 +22,7 @@ type intType struct {
 
 // parseIntType parses a type. As in Redis a zero byte ends it.
 func parseIntType(arg []byte) (t intType, ok bool) {
-	word := cString(arg)
+	word := call.CString(arg)
 	if word == "" || word[0] != 'i' && word[0] != 'u' || len(word) < 2 || len(word) > 3 || word[1] == '0' {
 		return t, false
 	}

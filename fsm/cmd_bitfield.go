@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // fieldOp is one step of BITFIELD.
 type fieldOp struct {
@@ -20,13 +23,13 @@ func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
 		left := len(c.Args) - i - 1
 		op := fieldOp{}
 		switch word := c.Args[i]; {
-		case isWord(word, "GET") && left >= 2:
+		case call.IsWord(word, "GET") && left >= 2:
 			op.what = 'g'
-		case isWord(word, "SET") && left >= 3:
+		case call.IsWord(word, "SET") && left >= 3:
 			op.what = 's'
-		case isWord(word, "INCRBY") && left >= 3:
+		case call.IsWord(word, "INCRBY") && left >= 3:
 			op.what = 'i'
-		case isWord(word, "OVERFLOW") && left >= 1:
+		case call.IsWord(word, "OVERFLOW") && left >= 1:
 			if o, ok = parseOverflow(c.Args[i+1]); !ok {
 				c.Error(errBitfieldOver)
 				return nil, 0, false
@@ -34,7 +37,7 @@ func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
 			i += 2
 			continue
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return nil, 0, false
 		}
 		op.overflow = o
@@ -47,7 +50,7 @@ func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
 		}
 		i += 3
 		if op.what != 'g' {
-			if op.value, ok = c.intArg(i); !ok {
+			if op.value, ok = c.IntArg(i); !ok {
 				return nil, 0, false
 			}
 			last = max(last, op.at+op.kind.bits-1)
@@ -60,11 +63,11 @@ func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
 
 func parseOverflow(arg []byte) (overflow, bool) {
 	switch {
-	case isWord(arg, "WRAP"):
+	case call.IsWord(arg, "WRAP"):
 		return overflowWrap, true
-	case isWord(arg, "SAT"):
+	case call.IsWord(arg, "SAT"):
 		return overflowSat, true
-	case isWord(arg, "FAIL"):
+	case call.IsWord(arg, "FAIL"):
 		return overflowFail, true
 	}
 	return 0, false
@@ -119,12 +122,12 @@ func bitfield(c *WriteCall) {
 	}
 	switch {
 	case changes > 0:
-		c.changed('$', "setbit", key)
-		c.also(changes - 1)
+		c.Changed('$', "setbit", key)
+		c.AddChanges(changes - 1)
 	case grew:
-		c.modified(key) // without an event, as in Redis
-		c.also(-1)
-		c.propagateAlways() // which Redis forgets
+		c.Modified(key) // without an event, as in Redis
+		c.AddChanges(-1)
+		c.PropagateAlways() // which Redis forgets
 	}
 }
 
@@ -132,7 +135,7 @@ func bitfield(c *WriteCall) {
 // may begin a step that writes.
 func readingBitfield(args [][]byte) *Command {
 	for _, a := range args[2:] {
-		if isWord(a, "SET") || isWord(a, "INCRBY") {
+		if call.IsWord(a, "SET") || call.IsWord(a, "INCRBY") {
 			return nil
 		}
 	}
@@ -170,7 +173,7 @@ func bitfieldRO(c *ReadCall) {
 
 // readFields runs steps that are all GET.
 func readFields(c *ReadCall, ops []fieldOp) {
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}

@@ -89,14 +89,14 @@ func bitOffset(c *ReadCall, i int, bits int64) (int64, bool) {
 // to the bit given, and whether it was created or became longer for that. It
 // returns nil after it has written WRONGTYPE.
 func growString(c *WriteCall, key []byte, bit int64) (s []byte, grew bool) {
-	e, ok := c.modifyKind(key, keyspace.KindString)
+	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return nil, false
 	}
 	size := int(bit>>3) + 1
 	if e == nil {
-		c.put(key, keyspace.NewOwnedString(make([]byte, size)))
-		e = c.modify(key)
+		c.Put(key, keyspace.NewOwnedString(make([]byte, size)))
+		e = c.Modify(key)
 		return e.Raw(0), true
 	}
 	grew = e.StrLen() < size
@@ -126,7 +126,7 @@ func setbit(c *WriteCall) {
 	old := int64(*b >> shift & 1)
 	if grew || old != on {
 		*b = *b&^(1<<shift) | byte(on)<<shift
-		c.changed('$', "setbit", key)
+		c.Changed('$', "setbit", key)
 	}
 	c.Int(old)
 }
@@ -137,7 +137,7 @@ func getbit(c *ReadCall) {
 	if !ok {
 		return
 	}
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -32,7 +33,7 @@ func laterBitops() (options []Option) {
 	for _, op := range bitOperations {
 		if op.later {
 			options = append(options, Option{Word: op.name, From: 1, Level: rules.LaterCommands,
-				In: func(args [][]byte) bool { return len(args) > 1 && isWord(args[1], op.name) }})
+				In: func(args [][]byte) bool { return len(args) > 1 && call.IsWord(args[1], op.name) }})
 		}
 	}
 	return options
@@ -45,9 +46,9 @@ func laterBitops() (options []Option) {
 // Shorter sources go on with zero bytes, and a missing key is an empty string.
 // An empty result deletes the destination.
 func bitop(c *WriteCall) {
-	i := slices.IndexFunc(bitOperations, func(op bitOperation) bool { return isWord(c.Args[1], op.name) })
+	i := slices.IndexFunc(bitOperations, func(op bitOperation) bool { return call.IsWord(c.Args[1], op.name) })
 	if i < 0 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	op := &bitOperations[i]
@@ -62,7 +63,7 @@ func bitop(c *WriteCall) {
 	sources := make([][]byte, len(c.Args)-3)
 	length := 0
 	for i, key := range c.Args[3:] {
-		e, ok := c.take(key, keyspace.KindString)
+		e, ok := c.Take(key, keyspace.KindString)
 		if !ok {
 			return
 		}
@@ -73,10 +74,10 @@ func bitop(c *WriteCall) {
 	}
 	dest := c.Args[2]
 	if length == 0 {
-		if c.remove(dest) {
-			c.changed('g', "del", dest)
+		if c.Remove(dest) {
+			c.Changed('g', "del", dest)
 			if op.later {
-				c.propagate(wordDel, dest)
+				c.Propagate(wordDel, dest)
 			}
 		}
 		c.Int(0)
@@ -85,8 +86,8 @@ func bitop(c *WriteCall) {
 	result := make([]byte, length)
 	copy(result, sources[0])
 	op.combine(result, sources[1:])
-	c.put(dest, keyspace.NewOwnedString(result))
-	c.changed('$', "set", dest)
+	c.Put(dest, keyspace.NewOwnedString(result))
+	c.Changed('$', "set", dest)
 	if op.later { // behind the end of a destination that has expired
 		propagateString(c, dest, result, false, 0)
 	}
@@ -95,8 +96,8 @@ func bitop(c *WriteCall) {
 
 // bitopNeeds is copyNeeds, and for some operations as much again for bits that are no result.
 func bitopNeeds(c *ReadCall, cmd *Command) int64 {
-	n := copyNeeds(c, cmd)
-	if cmd.laterOption(c.Args, rules.First) != nil {
+	n := call.CopyNeeds(c, cmd)
+	if cmd.LaterOption(c.Args, rules.First) != nil {
 		n *= 2
 	}
 	return n

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -19,7 +20,7 @@ func bitcount(c *ReadCall) {
 	if !bitRangeMakesSense(c, 2) {
 		return
 	}
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -30,19 +31,19 @@ func bitcount(c *ReadCall) {
 	var buf [20]byte
 	s := e.Str(buf[:])
 	if n := len(c.Args); n > 5 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	} else if n == 2 {
 		c.Int(countBits(s, 0, int64(len(s))*8))
 		return
 	}
-	start, ok := c.intArg(2)
+	start, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
 	end := int64(-1)
 	if len(c.Args) > 3 {
-		if end, ok = c.intArg(3); !ok {
+		if end, ok = c.IntArg(3); !ok {
 			return
 		}
 	}
@@ -63,12 +64,12 @@ func bitcount(c *ReadCall) {
 // bitUnit parses argument i, BIT or BYTE, and returns how many bits that is.
 func bitUnit(c *Request, i int) (int64, bool) {
 	switch {
-	case isWord(c.Args[i], "BIT"):
+	case call.IsWord(c.Args[i], "BIT"):
 		return 1, true
-	case isWord(c.Args[i], "BYTE"):
+	case call.IsWord(c.Args[i], "BYTE"):
 		return 8, true
 	}
-	c.Error(errSyntax)
+	c.Error(call.ErrSyntax)
 	return 0, false
 }
 
@@ -120,7 +121,7 @@ func countBits(s []byte, from, to int64) int64 {
 // Source: Redis 7.0 docs for BITPOS. Reply: -1 if there is none; but a clear bit
 // that is searched without an end is found behind the string.
 func bitpos(c *ReadCall) {
-	bit, ok := c.intArg(2)
+	bit, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -131,7 +132,7 @@ func bitpos(c *ReadCall) {
 	if !bitRangeMakesSense(c, 3) {
 		return
 	}
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -142,12 +143,12 @@ func bitpos(c *ReadCall) {
 	var buf [20]byte
 	s := e.Str(buf[:])
 	if len(c.Args) > 6 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	start, end, unit := int64(0), int64(len(s))-1, int64(8)
 	if len(c.Args) > 3 {
-		if start, ok = c.intArg(3); !ok {
+		if start, ok = c.IntArg(3); !ok {
 			return
 		}
 	}
@@ -157,7 +158,7 @@ func bitpos(c *ReadCall) {
 		}
 	}
 	if len(c.Args) > 4 {
-		if end, ok = c.intArg(4); !ok {
+		if end, ok = c.IntArg(4); !ok {
 			return
 		}
 	}
@@ -199,19 +200,19 @@ func findBit(s []byte, from, to int64, bit byte) int64 {
 // bitRangeMakesSense looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
 // writes the error.
 func bitRangeMakesSense(c *ReadCall, i int) bool {
-	if len(c.Args) <= i || !c.strict() {
+	if len(c.Args) <= i || !c.Strict() {
 		return true
 	}
 	if len(c.Args) > i+3 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return false
 	}
-	_, ok := c.intArg(i)
+	_, ok := c.IntArg(i)
 	if ok && len(c.Args) == i+3 {
 		_, ok = bitUnit(&c.Request, i+2)
 	}
 	if ok && len(c.Args) > i+1 {
-		_, ok = c.intArg(i + 1)
+		_, ok = c.IntArg(i + 1)
 	}
 	return ok
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/rules"
@@ -16,7 +17,7 @@ const restoreSyntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME sec
 
 // dumpCommands carry values from one server to another.
 var dumpCommands = []*Command{
-	{Read: dumpKey, Needs: copyNeeds, Spec: command.Spec{
+	{Read: onRead(dumpKey), Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "DUMP", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value",
@@ -28,7 +29,7 @@ var dumpCommands = []*Command{
 			"all replicas must get the same result.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Write: restoreValue, Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
+	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
 		Name: "RESTORE", Arity: -4, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace | command.Dangerous,
 		Keys:  command.FirstArg(command.KeyOW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value, O(N*log(N)) for a sorted set",
@@ -41,7 +42,7 @@ var dumpCommands = []*Command{
 			"Payloads from Redis up to 8.10 and Valkey up to 9 are accepted, except for " +
 			"unsupported data types.",
 	}},
-	{Write: restoreValue, Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
+	{Write: onWrite(restoreValue), Log: logRestore, Needs: restoreNeeds, Spec: command.Spec{
 		Name: "RESTORE-ASKING", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking, ACL: command.Keyspace | command.Dangerous,
 		Internal: true,
 		Keys:     command.FirstArg(command.KeyOW | command.KeyUpdate),
@@ -55,8 +56,8 @@ var dumpCommands = []*Command{
 //
 // Source: Redis 7.0 docs for DUMP. Reply: the payload, or null if the key is
 // missing.
-func dumpKey(c *ReadCall) {
-	e := c.find(c.Args[1])
+func dumpKey(c *frame) {
+	e := c.Find(c.Args[1])
 	if e == nil {
 		c.Null()
 		return
@@ -65,7 +66,7 @@ func dumpKey(c *ReadCall) {
 	if e.Kind() == keyspace.KindString {
 		room += e.StrLen()
 	}
-	c.Bulk(c.m.dump(make([]byte, 0, room), &e.Value, c.scripted))
+	c.Bulk(c.m.dump(make([]byte, 0, room), &e.Value, c.Scripted))
 }
 
 // dump appends the payload for a value, as the server is configured or, for a script, as every replica does it.
@@ -90,32 +91,32 @@ func parseRestoreOptions(args [][]byte) (o restoreOptions, errText string) {
 	for i := 4; i < len(args); i++ {
 		more := i+1 < len(args)
 		switch a := args[i]; {
-		case isWord(a, "REPLACE"):
+		case call.IsWord(a, "REPLACE"):
 			o.replace = true
-		case isWord(a, "ABSTTL"):
+		case call.IsWord(a, "ABSTTL"):
 			o.absTTL = true
-		case isWord(a, "IDLETIME") && more && o.frequency < 0:
+		case call.IsWord(a, "IDLETIME") && more && o.frequency < 0:
 			i++
 			n, ok := keyspace.ParseInt(args[i])
 			if !ok {
-				return o, errNotInteger
+				return o, call.ErrNotInteger
 			}
 			if n < 0 {
 				return o, errRestoreIdle
 			}
 			o.idle = n
-		case isWord(a, "FREQ") && more && o.idle < 0:
+		case call.IsWord(a, "FREQ") && more && o.idle < 0:
 			i++
 			n, ok := keyspace.ParseInt(args[i])
 			if !ok {
-				return o, errNotInteger
+				return o, call.ErrNotInteger
 			}
 			if n < 0 || n > 255 {
 				return o, errRestoreFreq
 			}
 			o.frequency = n
 		default:
-			return o, errSyntax
+			return o, call.ErrSyntax
 		}
 	}
 	return o, ""
@@ -151,7 +152,7 @@ func logRestore(args [][]byte, now int64) [][]byte {
 // sanitize-dump-payload says.
 //
 // Source: Redis 7.0 docs for RESTORE. Reply: OK.
-func restoreValue(c *WriteCall) {
+func restoreValue(c *frame) {
 	if c.m.Transfer.part != nil {
 		c.m.Transfer.takePart(c)
 		return
@@ -162,11 +163,11 @@ func restoreValue(c *WriteCall) {
 		return
 	}
 	key := c.Args[1]
-	if !o.replace && c.modify(key) != nil {
+	if !o.replace && c.Modify(key) != nil {
 		c.Error(errBusyKey)
 		return
 	}
-	ttl, ok := c.intArg(2)
+	ttl, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -194,22 +195,22 @@ func restoreValue(c *WriteCall) {
 		c.Error(errDumpFormat) // where the payload is wrong is nothing that Redis reports
 		return
 	}
-	replaced := o.replace && c.remove(key)
-	at := restoreTime(ttl, o.absTTL, c.now)
-	if at != 0 && c.passed(at) {
+	replaced := o.replace && c.Remove(key)
+	at := restoreTime(ttl, o.absTTL, c.Time)
+	if at != 0 && c.Passed(at) {
 		if replaced {
-			c.changed('g', "del", key)
-			c.propagate(wordDel, key)
+			c.Changed('g', "del", key)
+			c.Propagate(wordDel, key)
 		}
 		c.OK()
 		return
 	}
-	if c.feeding() && !rdb.Readable70(c.Args[3]) {
+	if c.Propagating() && !rdb.Readable70(c.Args[3]) {
 		c.propagateRestored(key, at, &v, &o)
 	}
-	c.create(c.DB, key, v, at)
+	c.Create(c.DB, key, v, at)
 	c.accessed(key, o.idle, o.frequency)
-	c.changed('g', "restore", key)
+	c.Changed('g', "restore", key)
 	c.OK()
 }
 
@@ -241,7 +242,7 @@ func restoreNeeds(c *ReadCall, _ *Command) int64 {
 }
 
 // propagateRestored notes what RESTORE has made of a payload that Redis 7.0 doesn't read.
-func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
+func (c *frame) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
 	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
 	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}
 	switch {
@@ -250,7 +251,7 @@ func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o
 	case o.frequency >= 0:
 		effect = append(effect, []byte("FREQ"), strconv.AppendInt(nil, o.frequency, 10))
 	}
-	c.propagate(effect...)
+	c.Propagate(effect...)
 	if v.NextFieldExpiry() == 0 {
 		return
 	}
@@ -261,5 +262,5 @@ func (c *WriteCall) propagateRestored(key []byte, at int64, v *keyspace.Value, o
 		}
 		return true
 	})
-	c.propagateExpiries(key, v.Hash(), fields)
+	c.PropagateFieldExpiries(key, v.Hash(), fields)
 }

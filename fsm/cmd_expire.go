@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -39,21 +40,21 @@ var expireCommands = []*Command{
 		Syntax:  "key unix-time-milliseconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a Unix time in milliseconds.",
 	}},
-	{Read: expiretime, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: expiretime, Touch: call.NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "EXPIRETIME", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the Unix time in seconds at which a key expires.",
 	}},
-	{Read: pexpiretime, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: pexpiretime, Touch: call.NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "PEXPIRETIME", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the Unix time in milliseconds at which a key expires.",
 	}},
-	{Read: ttl, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: ttl, Touch: call.NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "TTL", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
@@ -61,7 +62,7 @@ var expireCommands = []*Command{
 		Summary: "Returns the seconds until a key expires.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: pttl, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: pttl, Touch: call.NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "PTTL", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
@@ -79,10 +80,10 @@ var expireCommands = []*Command{
 }
 
 // expire implements EXPIRE key seconds [NX | XX | GT | LT].
-func expire(c *WriteCall) { expireKey(c, "expire", true, c.now) }
+func expire(c *WriteCall) { expireKey(c, "expire", true, c.Now()) }
 
 // pexpire implements PEXPIRE key milliseconds [NX | XX | GT | LT].
-func pexpire(c *WriteCall) { expireKey(c, "pexpire", false, c.now) }
+func pexpire(c *WriteCall) { expireKey(c, "pexpire", false, c.Now()) }
 
 // expireat implements EXPIREAT key unix-time-seconds [NX | XX | GT | LT].
 func expireat(c *WriteCall) { expireKey(c, "expireat", true, 0) }
@@ -106,28 +107,28 @@ func expireKey(c *WriteCall, name string, seconds bool, base int64) {
 		c.Error(errText)
 		return
 	}
-	e := c.modify(key)
+	e := c.Modify(key)
 	if e == nil || !cond.allows(e.ExpireAt(), at) {
 		c.Int(0)
 		return
 	}
-	c.expireOrDelete(key, at, c.Args[3:])
+	expireOrDelete(c, key, at, c.Args[3:])
 	c.Int(1)
 }
 
 // expireOrDelete sets the expiry of a key that exists, or deletes it if the
 // expiry is past. The options are those of an EXPIRE.
-func (c *WriteCall) expireOrDelete(key []byte, at int64, options [][]byte) {
-	if c.passed(at) {
-		c.remove(key)
-		c.changed('g', "del", key)
-		c.propagate(wordDel, key)
+func expireOrDelete(c *WriteCall, key []byte, at int64, options [][]byte) {
+	if c.Passed(at) {
+		c.Remove(key)
+		c.Changed('g', "del", key)
+		c.Propagate(wordDel, key)
 		return
 	}
-	c.expireAt(key, at)
-	c.changed('g', "expire", key)
-	if c.feeding() {
-		c.propagate(append([][]byte{[]byte("PEXPIREAT"), key, strconv.AppendInt(nil, at, 10)}, options...)...)
+	c.ExpireAt(key, at)
+	c.Changed('g', "expire", key)
+	if c.Propagating() {
+		c.Propagate(append([][]byte{[]byte("PEXPIREAT"), key, strconv.AppendInt(nil, at, 10)}, options...)...)
 	}
 }
 
@@ -139,16 +140,16 @@ type expireOptions struct{ nx, xx, gt, lt bool }
 func parseExpireOptions(args [][]byte) (o expireOptions, errText string) {
 	for _, a := range args[3:] {
 		switch {
-		case isWord(a, "NX"):
+		case call.IsWord(a, "NX"):
 			o.nx = true
-		case isWord(a, "XX"):
+		case call.IsWord(a, "XX"):
 			o.xx = true
-		case isWord(a, "GT"):
+		case call.IsWord(a, "GT"):
 			o.gt = true
-		case isWord(a, "LT"):
+		case call.IsWord(a, "LT"):
 			o.lt = true
 		default:
-			return o, errFormat("ERR Unsupported option " + cString(a))
+			return o, call.ErrFormat("ERR Unsupported option " + call.CString(a))
 		}
 	}
 	if o.nx && (o.xx || o.gt || o.lt) {
@@ -179,16 +180,16 @@ func (o expireOptions) allows(old, at int64) bool {
 func expiryTime(arg []byte, seconds bool, base int64, name string) (at int64, errText string) {
 	n, ok := keyspace.ParseInt(arg)
 	if !ok {
-		return 0, errNotInteger
+		return 0, call.ErrNotInteger
 	}
 	if seconds {
 		if n > math.MaxInt64/1000 || n < math.MinInt64/1000 {
-			return 0, errExpireTime(name)
+			return 0, call.ErrExpireTime(name)
 		}
 		n *= 1000
 	}
 	if n > math.MaxInt64-base {
-		return 0, errExpireTime(name)
+		return 0, call.ErrExpireTime(name)
 	}
 	return n + base, ""
 }
@@ -198,7 +199,7 @@ func logExpire(args [][]byte, now int64) [][]byte {
 	if _, errText := parseExpireOptions(args); errText != "" {
 		return args
 	}
-	at, errText := expiryTime(args[2], isWord(args[0], "EXPIRE"), now, "expire")
+	at, errText := expiryTime(args[2], call.IsWord(args[0], "EXPIRE"), now, "expire")
 	if errText != "" {
 		return args
 	}
@@ -207,10 +208,10 @@ func logExpire(args [][]byte, now int64) [][]byte {
 }
 
 // ttl implements TTL key. Reply: seconds, -1 without an expiry, -2 without a key.
-func ttl(c *ReadCall) { replyExpiry(c, c.now, true) }
+func ttl(c *ReadCall) { replyExpiry(c, c.Now(), true) }
 
 // pttl implements PTTL key; see ttl.
-func pttl(c *ReadCall) { replyExpiry(c, c.now, false) }
+func pttl(c *ReadCall) { replyExpiry(c, c.Now(), false) }
 
 // expiretime implements EXPIRETIME key; see ttl.
 func expiretime(c *ReadCall) { replyExpiry(c, 0, true) }
@@ -221,7 +222,7 @@ func pexpiretime(c *ReadCall) { replyExpiry(c, 0, false) }
 // replyExpiry replies how long after base (Unix ms) the key expires. Seconds
 // are rounded to the nearest.
 func replyExpiry(c *ReadCall, base int64, seconds bool) {
-	e := c.look(c.Args[1])
+	e := c.Inspect(c.Args[1])
 	if e == nil {
 		c.Int(-2)
 		return
@@ -241,15 +242,15 @@ func replyExpiry(c *ReadCall, base int64, seconds bool) {
 // persist implements PERSIST key. Reply: 1 if the key had an expiry, else 0.
 func persist(c *WriteCall) {
 	key := c.Args[1]
-	if c.modify(key) == nil || !c.persist(key) {
+	if c.Modify(key) == nil || !c.Persist(key) {
 		c.Int(0)
 		return
 	}
-	c.changed('g', "persist", key)
+	c.Changed('g', "persist", key)
 	c.Int(1)
 }
 
 // expiryMutations records that a command has changed the expiry of its key.
-func expiryMutations(e Effect, args [][]byte) {
+func expiryMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Time())
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/fsm/shebang"
@@ -16,13 +18,13 @@ import (
 // at each call: what a call does to them is gone with it, since it would be
 // lost in a snapshot.
 var functionCommands = []*Command{
-	{Write: fcall, script: fcallFlagsOf, try: fcallTried, wrote: fcallWrote, Spec: command.Spec{
+	{Write: onWrite(fcall), Script: call.FunctionName, Spec: command.Spec{
 		Name: "FCALL", Arity: -3, Flags: evalFlags | command.MayReplicate, ACL: command.Scripting, Keys: scriptKeys(evalRW, evalNotesRW),
 		Group: "scripting", Since: "7.0.0", Complexity: "Depends on the function that is executed.",
 		Syntax:  "function numkeys [key ...] [arg ...]",
 		Summary: "Calls a function.",
 	}},
-	{Read: fcallRO, Bound: true, Spec: command.Spec{
+	{Read: onRead(fcallRO), Bound: true, Spec: command.Spec{
 		Name: "FCALL_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, evalNotesRO),
 		Group: "scripting", Since: "7.0.0", Complexity: "Depends on the function that is executed.",
 		Syntax:  "function numkeys [key ...] [arg ...]",
@@ -34,13 +36,13 @@ var functionCommands = []*Command{
 // fcall implements FCALL function numkeys [key ...] [arg ...].
 //
 // Source: Redis 7.0 docs for FCALL.
-func fcall(c *WriteCall) {
+func fcall(c *frame) {
 	f, nkeys, ok := c.function()
 	if !ok || !c.checkFlags(f.Flags, false) {
 		return
 	}
 	h := c.writeHost(f.Flags, nkeys)
-	defer c.enter(&runningScript{function: true, name: f.Name, command: c.Args, logged: true})()
+	defer c.enter(&local.Script{Function: true, Name: f.Name, Command: c.Args, Logged: true})()
 	mark := c.Mark()
 	c.m.interp.CallFunction(f, c.scriptCall(h, nkeys), c.Writer)
 	distinguish(c.Writer, mark)
@@ -49,7 +51,7 @@ func fcall(c *WriteCall) {
 }
 
 // fcallRO implements FCALL_RO function numkeys [key ...] [arg ...].
-func fcallRO(c *ReadCall) {
+func fcallRO(c *frame) {
 	f, nkeys, ok := c.function()
 	if !ok || !c.checkFlags(f.Flags, true) {
 		return
@@ -58,15 +60,15 @@ func fcallRO(c *ReadCall) {
 }
 
 // readFunction runs a function that may only read, or one that is tried.
-func (c *ReadCall) readFunction(f *script.Function, call *script.Call) (finished bool) {
-	return c.runRead(call, &runningScript{function: true, name: f.Name, command: c.Args}, func(call *script.Call) bool {
+func (c *frame) readFunction(f *script.Function, call *script.Call) (finished bool) {
+	return c.runRead(call, &local.Script{Function: true, Name: f.Name, Command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.CallFunction(f, call, c.Writer)
 	})
 }
 
 // function finds the function and the number of keys of FCALL, or writes the
 // error.
-func (c *ReadCall) function() (*script.Function, int, bool) {
+func (c *frame) function() (*script.Function, int, bool) {
 	f := c.m.libraries.functions[strings.ToLower(string(c.Args[1]))]
 	if f == nil {
 		c.Error("ERR Function not found")
@@ -77,7 +79,7 @@ func (c *ReadCall) function() (*script.Function, int, bool) {
 	case !ok:
 		c.Error("ERR Bad number of keys provided")
 	case n > int64(len(c.Args)-3):
-		c.Error(errNumKeysArgs)
+		c.Error(call.ErrNumKeysArgs)
 	case n < 0:
 		c.Error("ERR Number of keys can't be negative")
 	default:
@@ -87,13 +89,13 @@ func (c *ReadCall) function() (*script.Function, int, bool) {
 }
 
 // functionList implements FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
-func functionList(c *ReadCall) {
+func functionList(c *frame) {
 	withCode, pattern := false, []byte(nil)
 	for i := 2; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
-		case !withCode && isWord(arg, "WITHCODE"):
+		case !withCode && call.IsWord(arg, "WITHCODE"):
 			withCode = true
-		case pattern == nil && isWord(arg, "LIBRARYNAME"):
+		case pattern == nil && call.IsWord(arg, "LIBRARYNAME"):
 			i++
 			if i == len(c.Args) {
 				c.Error("ERR library name argument was not given")
@@ -101,7 +103,7 @@ func functionList(c *ReadCall) {
 			}
 			pattern = append([]byte{}, c.Args[i]...)
 		default:
-			c.Error("ERR Unknown argument " + cString(arg))
+			c.Error("ERR Unknown argument " + call.CString(arg))
 			return
 		}
 	}
@@ -113,11 +115,11 @@ func functionList(c *ReadCall) {
 	}
 	c.Array(len(found))
 	for _, lib := range found {
-		c.describeLibrary(lib, withCode)
+		describeLibrary(&c.Request, lib, withCode)
 	}
 }
 
-func (c *Request) describeLibrary(lib library, withCode bool) {
+func describeLibrary(c *Request, lib library, withCode bool) {
 	if withCode {
 		c.Map(4)
 	} else {
@@ -153,12 +155,12 @@ func (c *Request) describeLibrary(lib library, withCode bool) {
 }
 
 // functionStats implements FUNCTION STATS.
-func functionStats(c *ReadCall) { c.aside(functionStatsAside) }
+func functionStats(c *frame) { c.aside(functionStatsAside) }
 
 func functionStatsAside(c *AsideCall) {
-	s := c.Running.oldest()
-	if s != nil && !s.function {
-		c.Error(errBusyScript)
+	s := c.Running.Oldest()
+	if s != nil && !s.Function {
+		c.Error(local.ErrBusyScript)
 		return
 	}
 	c.Map(2)
@@ -168,14 +170,14 @@ func functionStatsAside(c *AsideCall) {
 	} else {
 		c.Map(3)
 		c.BulkString("name")
-		c.BulkString(s.name)
+		c.BulkString(s.Name)
 		c.BulkString("command")
-		c.Array(len(s.command))
-		for _, arg := range s.command {
+		c.Array(len(s.Command))
+		for _, arg := range s.Command {
 			c.Bulk(arg)
 		}
 		c.BulkString("duration_ms")
-		c.Int(max(c.Now-s.since, 0))
+		c.Int(max(c.Now-s.Since, 0))
 	}
 	c.BulkString("engines")
 	c.Map(1)
@@ -188,13 +190,13 @@ func functionStatsAside(c *AsideCall) {
 }
 
 // functionKill implements FUNCTION KILL; see scriptKill.
-func functionKill(c *ReadCall) { c.aside(functionKillAside) }
+func functionKill(c *frame) { c.aside(functionKillAside) }
 
-func functionKillAside(c *AsideCall) { c.kill(true) }
+func functionKillAside(c *AsideCall) { killScript(c, true) }
 
 // functionHelp implements FUNCTION HELP.
-func functionHelp(c *ReadCall) {
-	c.help("FUNCTION",
+func functionHelp(c *frame) {
+	c.Help("FUNCTION",
 		"LOAD [REPLACE] <FUNCTION CODE>", "Load a library; its first line names it.",
 		"DELETE <LIBRARY NAME>", "Delete a library.",
 		"LIST [LIBRARYNAME PATTERN] [WITHCODE]", "Describe the libraries and their functions.",

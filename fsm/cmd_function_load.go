@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/rules"
 )
@@ -44,24 +45,30 @@ var functionTips = map[string][]string{
 	"STATS":   {"nondeterministic_output", "request_policy:all_shards", "response_policy:special"},
 }
 
-func functionSub(name string, arity int, flags command.Flags, complexity, syntax, summary string, read func(*ReadCall), write func(*WriteCall)) *Command {
+func functionSub(name string, arity int, flags command.Flags, complexity, syntax, summary string, read func(*frame), write func(*frame)) *Command {
 	if name != "HELP" {
 		flags |= command.NoScript
 	}
-	return &Command{Read: read, Write: write, Spec: command.Spec{
+	c := &Command{Spec: command.Spec{
 		Name: name, Arity: arity, Flags: flags, ACL: command.Scripting, Group: "scripting", Since: "7.0.0",
 		Complexity: complexity, Syntax: syntax, Summary: summary, Tips: functionTips[name],
 	}}
+	if write != nil {
+		c.Write = onWrite(write)
+	} else {
+		c.Read = onRead(read)
+	}
+	return c
 }
 
 // functionLoad implements FUNCTION LOAD [REPLACE] function-code. Reply: the
 // library's name.
-func functionLoad(c *WriteCall) {
+func functionLoad(c *frame) {
 	last := len(c.Args) - 1
 	replace := false
 	for _, arg := range c.Args[2:last] {
-		if !isWord(arg, "REPLACE") {
-			c.Error(errFormat("ERR Unknown option given: " + cString(arg)))
+		if !call.IsWord(arg, "REPLACE") {
+			c.Error(call.ErrFormat("ERR Unknown option given: " + call.CString(arg)))
 			return
 		}
 		replace = true
@@ -76,20 +83,20 @@ func functionLoad(c *WriteCall) {
 }
 
 // logScript passes on what a library writes to the log while it is loaded.
-func (c *ReadCall) logScript(level int, text string) {
+func (c *frame) logScript(level int, text string) {
 	if f := c.m.ScriptLog; f != nil && !c.Discard {
 		f(level, text)
 	}
 }
 
 // subcommandArity writes the error for arguments that the arity can't refuse.
-func (c *Request) subcommandArity(container string) {
+func subcommandArity(c *Request, container string) {
 	name := string(c.Args[1])
 	c.Error("ERR unknown subcommand or wrong number of arguments for '" + name[:min(len(name), 128)] + "'. Try " + container + " HELP.")
 }
 
 // functionDelete implements FUNCTION DELETE library-name.
-func functionDelete(c *WriteCall) {
+func functionDelete(c *frame) {
 	if !c.m.libraries.remove(string(c.Args[2])) {
 		c.Error("ERR Library not found")
 		return
@@ -99,12 +106,12 @@ func functionDelete(c *WriteCall) {
 }
 
 // functionFlush implements FUNCTION FLUSH [ASYNC | SYNC].
-func functionFlush(c *WriteCall) {
+func functionFlush(c *frame) {
 	if len(c.Args) > 3 {
-		c.subcommandArity("FUNCTION")
+		subcommandArity(&c.Request, "FUNCTION")
 		return
 	}
-	if len(c.Args) == 3 && !isWord(c.Args[2], "ASYNC") && !isWord(c.Args[2], "SYNC") {
+	if len(c.Args) == 3 && !call.IsWord(c.Args[2], "ASYNC") && !call.IsWord(c.Args[2], "SYNC") {
 		c.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 		return
 	}
@@ -114,13 +121,13 @@ func functionFlush(c *WriteCall) {
 }
 
 // functionDump implements FUNCTION DUMP.
-func functionDump(c *ReadCall) { c.Bulk(rdb.AppendFunctions(nil, c.m.libraries.codes())) }
+func functionDump(c *frame) { c.Bulk(rdb.AppendFunctions(nil, c.m.libraries.codes())) }
 
 // functionRestore implements FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE].
 // Either all libraries of the payload are loaded or none.
-func functionRestore(c *WriteCall) {
+func functionRestore(c *frame) {
 	if len(c.Args) > 4 {
-		c.subcommandArity("FUNCTION")
+		subcommandArity(&c.Request, "FUNCTION")
 		return
 	}
 	policy := "APPEND"

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -19,18 +20,18 @@ func geoadd(c *WriteCall) {
 options:
 	for ; first < len(c.Args); first++ {
 		switch a := c.Args[first]; {
-		case isWord(a, "NX"):
+		case call.IsWord(a, "NX"):
 			nx = true
-		case isWord(a, "XX"):
+		case call.IsWord(a, "XX"):
 			xx = true
-		case isWord(a, "CH"): // ZADD's own
+		case call.IsWord(a, "CH"): // ZADD's own
 		default:
 			break options
 		}
 	}
 	places := c.Args[first:]
 	if len(places)%3 != 0 || nx && xx {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	args := append(make([][]byte, 0, first+len(places)/3*2), c.Args[:first]...)
@@ -54,7 +55,7 @@ func parseGeoPoint(c *Request, i int) (p geo.Point, ok bool) {
 	}
 	switch {
 	case !ok:
-		c.Error(errNotFloat)
+		c.Error(call.ErrNotFloat)
 	case !p.Valid():
 		c.Error(errGeoPoint(p.Longitude, p.Latitude))
 		ok = false
@@ -66,13 +67,13 @@ func parseGeoPoint(c *Request, i int) (p geo.Point, ok bool) {
 // writes the error.
 func geoUnit(c *Request, i int) (metres float64, ok bool) {
 	switch a := c.Args[i]; {
-	case isWord(a, "M"):
+	case call.IsWord(a, "M"):
 		return 1, true
-	case isWord(a, "KM"):
+	case call.IsWord(a, "KM"):
 		return 1000, true
-	case isWord(a, "FT"):
+	case call.IsWord(a, "FT"):
 		return 0.3048, true
-	case isWord(a, "MI"):
+	case call.IsWord(a, "MI"):
 		return 1609.34, true
 	}
 	c.Error(errGeoUnit)
@@ -87,7 +88,7 @@ func geodist(c *ReadCall) {
 	unit := 1.0
 	switch {
 	case len(c.Args) > 5:
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	case len(c.Args) == 5:
 		var ok bool
@@ -192,9 +193,9 @@ func geoStoreKeys(options int) func(args [][]byte) ([]int, bool) {
 		stored := 0
 		for i := options; i < len(args)-1; i++ {
 			switch {
-			case isWord(args[i], "COUNT"):
+			case call.IsWord(args[i], "COUNT"):
 				i++
-			case isWord(args[i], "STORE"), isWord(args[i], "STOREDIST"):
+			case call.IsWord(args[i], "STORE"), call.IsWord(args[i], "STOREDIST"):
 				i++
 				stored = i
 			}

@@ -65,18 +65,18 @@ func storeGeo(c *WriteCall, form geoForm, event string) {
 	z.ConvertToListpackIfNeeded(c.Limits())
 	if q.byPolygon {
 		propagateZSet(c, q.store, z)
-	} else if q.storeDist && len(found.points) > 0 && c.feeding() {
+	} else if q.storeDist && len(found.points) > 0 && c.Propagating() {
 		// As effects: the C library may have another last bit of a distance.
-		c.propagate([]byte("DEL"), q.store)
+		c.Propagate([]byte("DEL"), q.store)
 		effect := [][]byte{[]byte("ZADD"), q.store}
 		for i := range found.points {
 			p := &found.points[i]
 			effect = append(effect, strconv.AppendFloat(nil, found.distance(p)/q.shape.Unit, 'g', -1, 64), found.member(p))
 		}
-		c.propagate(effect...)
+		c.Propagate(effect...)
 	}
 	storeZSet(c, q.store, z, event)
-	c.also(max(z.Len()-1, 0))
+	c.AddChanges(max(z.Len()-1, 0))
 }
 
 // replyFound replies what a search finds.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
@@ -89,21 +90,21 @@ func parseGeoQuery(c *ReadCall, form geoForm) (q geoQuery, ok bool) {
 func geoOption(c *Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
-	case isWord(a, "WITHDIST"):
+	case call.IsWord(a, "WITHDIST"):
 		q.withDist = true
-	case isWord(a, "WITHHASH"):
+	case call.IsWord(a, "WITHHASH"):
 		q.withHash = true
-	case isWord(a, "WITHCOORD"):
+	case call.IsWord(a, "WITHCOORD"):
 		q.withCoord = true
-	case isWord(a, "ANY"):
+	case call.IsWord(a, "ANY"):
 		q.any = true
-	case isWord(a, "ASC"):
+	case call.IsWord(a, "ASC"):
 		q.order = geoNearestFirst
-	case isWord(a, "DESC"):
+	case call.IsWord(a, "DESC"):
 		q.order = geoFarthestFirst
-	case isWord(a, "COUNT") && more >= 1:
+	case call.IsWord(a, "COUNT") && more >= 1:
 		var ok bool
-		if q.count, ok = c.intArg(i + 1); !ok {
+		if q.count, ok = c.IntArg(i + 1); !ok {
 			return 0
 		}
 		if q.count <= 0 {
@@ -111,13 +112,13 @@ func geoOption(c *Request, q *geoQuery, i int) int {
 			return 0
 		}
 		return 2
-	case isWord(a, "STORE") && more >= 1 && q.form.storable():
+	case call.IsWord(a, "STORE") && more >= 1 && q.form.storable():
 		q.store, q.storeDist = c.Args[i+1], false
 		return 2
-	case isWord(a, "STOREDIST") && more >= 1 && q.form.storable():
+	case call.IsWord(a, "STOREDIST") && more >= 1 && q.form.storable():
 		q.store, q.storeDist = c.Args[i+1], true
 		return 2
-	case isWord(a, "STOREDIST") && q.form == geoSearchStore:
+	case call.IsWord(a, "STOREDIST") && q.form == geoSearchStore:
 		q.storeDist = true
 	default:
 		return geoArea(c, q, i)
@@ -130,46 +131,46 @@ func geoArea(c *Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case !q.form.options():
-	case q.byPolygon && !isWord(a, "BYPOLYGON"): // which has a centre of its own
-	case isWord(a, "FROMMEMBER") && more >= 1 && !q.fromPoint:
+	case q.byPolygon && !call.IsWord(a, "BYPOLYGON"): // which has a centre of its own
+	case call.IsWord(a, "FROMMEMBER") && more >= 1 && !q.fromPoint:
 		q.fromMember = true
 		if q.zset != nil && !geoCenter(c, q, i+1) {
 			return 0
 		}
 		return 2
-	case isWord(a, "FROMLONLAT") && more >= 2 && !q.fromMember:
+	case call.IsWord(a, "FROMLONLAT") && more >= 2 && !q.fromMember:
 		q.fromPoint = true
 		var ok bool
 		if q.shape.Center, ok = parseGeoPoint(c, i+1); !ok {
 			return 0
 		}
 		return 3
-	case isWord(a, "BYRADIUS") && more >= 2 && !q.byBox:
+	case call.IsWord(a, "BYRADIUS") && more >= 2 && !q.byBox:
 		q.byRadius = true
 		if !geoRadius(c, &q.shape, i+1) {
 			return 0
 		}
 		return 3
-	case isWord(a, "BYBOX") && more >= 3 && !q.byRadius:
+	case call.IsWord(a, "BYBOX") && more >= 3 && !q.byRadius:
 		q.byBox = true
 		if !geoBox(c, &q.shape, i+1) {
 			return 0
 		}
 		return 4
-	case isWord(a, "BYPOLYGON") && more >= 2 && !q.fromMember && !q.fromPoint && !q.byRadius && !q.byBox:
+	case call.IsWord(a, "BYPOLYGON") && more >= 2 && !q.fromMember && !q.fromPoint && !q.byRadius && !q.byBox:
 		q.byPolygon = true
 		return geoPolygon(c, &q.shape, i+1)
 	}
-	c.Error(errSyntax)
+	c.Error(call.ErrSyntax)
 	return 0
 }
 
 // laterPolygon is BYPOLYGON, which came with Valkey 9.0. A member can have the name.
 var laterPolygon = Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 	for i := 2; i < len(args); i++ {
-		if isWord(args[i], "FROMMEMBER") {
+		if call.IsWord(args[i], "FROMMEMBER") {
 			i++
-		} else if isWord(args[i], "BYPOLYGON") {
+		} else if call.IsWord(args[i], "BYPOLYGON") {
 			return true
 		}
 	}
@@ -249,9 +250,9 @@ func geoCheck(c *Request, q *geoQuery) bool {
 	case q.store != nil && (q.withDist || q.withHash || q.withCoord):
 		c.Error(errGeoStore(q.form == geoSearchStore))
 	case q.form.options() && !q.fromMember && !q.fromPoint && !q.byPolygon:
-		c.Error(errGeoFrom(cString(c.Args[0])))
+		c.Error(errGeoFrom(call.CString(c.Args[0])))
 	case q.form.options() && !q.byRadius && !q.byBox && !q.byPolygon:
-		c.Error(errGeoBy(cString(c.Args[0])))
+		c.Error(errGeoBy(call.CString(c.Args[0])))
 	case q.any && q.count == 0:
 		c.Error(errGeoAny)
 	default:

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/command"
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+)
 
 // geoCommands are the commands on positions, which sorted sets hold.
 var geoCommands = []*Command{
@@ -43,7 +46,7 @@ var geoCommands = []*Command{
 			" [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
 		Summary: "Returns the members inside a circle, a rectangle or a polygon.",
 	}},
-	{Write: geosearchstore, Needs: copyNeeds, Options: []Option{laterPolygon}, Spec: command.Spec{
+	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []Option{laterPolygon}, Spec: command.Spec{
 		Name: "GEOSEARCHSTORE", Arity: -8, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},

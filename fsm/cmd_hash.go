@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -119,7 +120,7 @@ var hashCommands = []*Command{
 		Summary: "Returns random fields of a hash.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: hscan, Options: []Option{loneScanOption("NOVALUES")}, Spec: command.Spec{
+	{Read: hscan, Options: []Option{call.LoneScanOption("NOVALUES")}, Spec: command.Spec{
 		Name: "HSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of fields of the hash",
@@ -134,26 +135,26 @@ var noHash keyspace.Hash
 
 // readHash returns the hash at key, an empty one if the key is missing, or
 // false after it has written WRONGTYPE.
-func readHash(c *ReadCall, key []byte) (living, bool) {
-	e, ok := c.findKind(key, keyspace.KindHash)
+func readHash(c *ReadCall, key []byte) (call.LiveHash, bool) {
+	e, ok := c.FindKind(key, keyspace.KindHash)
 	if e == nil {
-		return living{Hash: &noHash, c: c}, ok
+		return c.LiveHash(&noHash), ok
 	}
-	return c.living(e.Hash()), true
+	return c.LiveHash(e.Hash()), true
 }
 
 // growHash returns the hash at key to put something into. A missing one is
 // created: whoever calls it goes on to set a field. It returns false after it
 // has written WRONGTYPE.
 func growHash(c *WriteCall, key []byte) (*keyspace.Hash, bool) {
-	e, ok := c.modifyKind(key, keyspace.KindHash)
+	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return nil, false
 	}
 	if e != nil {
 		return e.Hash(), true
 	}
-	return c.put(key, keyspace.NewHashValue(&keyspace.Hash{})).Hash(), true
+	return c.Put(key, keyspace.NewHashValue(&keyspace.Hash{})).Hash(), true
 }
 
 // hset implements HSET key field value [field value ...]. Reply: the number of
@@ -177,7 +178,7 @@ func hmset(c *WriteCall) {
 // or writes an error. All arguments together decide about the encoding.
 func setFields(c *WriteCall, name string) (added int, ok bool) {
 	if len(c.Args)%2 != 0 {
-		c.Error(errArity(name))
+		c.Error(call.ErrArity(name))
 		return 0, false
 	}
 	h, ok := growHash(c, c.Args[1])
@@ -190,8 +191,8 @@ func setFields(c *WriteCall, name string) (added int, ok bool) {
 			added++
 		}
 	}
-	c.changed('h', "hset", c.Args[1])
-	c.also((len(c.Args)-2)/2 - 1)
+	c.Changed('h', "hset", c.Args[1])
+	c.AddChanges((len(c.Args)-2)/2 - 1)
 	return added, true
 }
 
@@ -208,7 +209,7 @@ func hsetnx(c *WriteCall) {
 	}
 	h.TryConvert(c.Args[2:4], c.Limits())
 	h.Set(c.Args[2], c.Args[3], c.Limits())
-	c.changed('h', "hset", c.Args[1])
+	c.Changed('h', "hset", c.Args[1])
 	c.Int(1)
 }
 
@@ -216,7 +217,7 @@ func hsetnx(c *WriteCall) {
 // field is missing.
 func hget(c *ReadCall) {
 	if h, ok := readHash(c, c.Args[1]); ok {
-		h.reply(c.Args[2])
+		h.Reply(c.Args[2])
 	}
 }
 
@@ -229,7 +230,7 @@ func hmget(c *ReadCall) {
 	}
 	c.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
-		h.reply(field)
+		h.Reply(field)
 	}
 }
 
@@ -300,7 +301,7 @@ func hexists(c *ReadCall) {
 // were there.
 func hdel(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindHash)
+	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return
 	}
@@ -313,8 +314,8 @@ func hdel(c *WriteCall) {
 			}
 		}
 		if deleted > 0 {
-			c.shrunk('h', "hdel", key, h.Len())
-			c.also(deleted - 1)
+			c.Shrunk('h', "hdel", key, h.Len())
+			c.AddChanges(deleted - 1)
 		}
 	}
 	c.Int(int64(deleted))
@@ -323,7 +324,7 @@ func hdel(c *WriteCall) {
 // hsetInPlace is for commands that give fields values.
 func hsetInPlace(c *ReadCall) bool {
 	var scratch listpack.Scratch
-	h := c.peek(c.Args[1])
+	h := c.Peek(c.Args[1])
 	if h == nil || h.Kind() != keyspace.KindHash {
 		return h != nil // the error needs nothing
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -45,9 +46,9 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 	others := make([][]byte, 0, 4)
 	for i := 0; i < len(args); i++ {
 		switch a := args[i]; {
-		case set && isWord(a, "FNX") && !o.fxx:
+		case set && call.IsWord(a, "FNX") && !o.fxx:
 			o.fnx = true
-		case set && isWord(a, "FXX") && !o.fnx:
+		case set && call.IsWord(a, "FXX") && !o.fnx:
 			o.fxx = true
 		case expiryWord(a) != "" && i+1 < len(args): // its number isn't looked at here
 			others = append(others, a, args[i+1])
@@ -70,7 +71,7 @@ func parseFields(args [][]byte, each int) (fields [][]byte, o fieldOptions, at i
 	if at < len(args)-1 {
 		var ok bool
 		if o, ok = parseFieldOptions(args[2:at], each == 2); !ok {
-			errText = errSyntax
+			errText = call.ErrSyntax
 		}
 	}
 	return fields, o, at, errText
@@ -99,11 +100,11 @@ func hgetex(c *WriteCall) {
 		return
 	}
 	key := c.Args[1]
-	e, ok := c.take(key, keyspace.KindHash)
+	e, ok := c.Take(key, keyspace.KindHash)
 	if !ok {
 		return
 	}
-	at, errText := o.fieldExpiry(c.now, "hgetex")
+	at, errText := o.fieldExpiry(c.Now(), "hgetex")
 	if errText != "" {
 		c.Error(errText)
 		return
@@ -118,12 +119,12 @@ func hgetex(c *WriteCall) {
 	h := e.Hash()
 	var changed [][]byte
 	for _, field := range fields {
-		there := c.living(h)
-		there.reply(field)
+		there := c.LiveHash(h)
+		there.Reply(field)
 		switch {
 		case !h.Has(field), at == 0 && !o.persist, o.persist && h.ExpireAt(field) == 0:
 			continue
-		case at != 0 && c.passed(at):
+		case at != 0 && c.Passed(at):
 			h.Delete(field)
 		default:
 			h.SetExpire(field, at)
@@ -176,7 +177,7 @@ func hsetex(c *WriteCall) {
 		return
 	}
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindHash)
+	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return
 	}
@@ -184,7 +185,7 @@ func hsetex(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	at, errText := o.fieldExpiry(c.now, "hsetex")
+	at, errText := o.fieldExpiry(c.Now(), "hsetex")
 	if errText != "" {
 		c.Error(errText)
 		return
@@ -203,7 +204,7 @@ func hsetex(c *WriteCall) {
 // setExpiring sets fields that expire at a time, 0 for none.
 func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
 	h, _ := growHash(c, key) // the type was looked at
-	past := at != 0 && c.passed(at)
+	past := at != 0 && c.Passed(at)
 	if !past {
 		h.TryConvert(pairs, c.Limits())
 	}
@@ -221,22 +222,22 @@ func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOpt
 		}
 	}
 	if past {
-		c.m.Stats.ExpiredFields.Add(int64(len(pairs) / 2))
-		c.propagate(append([][]byte{[]byte("HDEL"), key}, effect...)...)
+		c.Shard().Stats.ExpiredFields.Add(int64(len(pairs) / 2))
+		c.Propagate(append([][]byte{[]byte("HDEL"), key}, effect...)...)
 	} else {
 		propagateFields(c, key, h, pairs)
 	}
-	c.changed('h', "hset", key)
-	c.also(len(pairs)/2 - 1)
+	c.Changed('h', "hset", key)
+	c.AddChanges(len(pairs)/2 - 1)
 	if at != 0 {
-		c.notify('h', "hexpire", key)
+		c.Notify('h', "hexpire", key)
 	}
 	if past {
-		c.notify('h', "hexpired", key)
+		c.Notify('h', "hexpired", key)
 	}
 	if h.Len() == 0 {
-		c.remove(key)
-		c.notify('g', "del", key)
+		c.Remove(key)
+		c.Notify('g', "del", key)
 	}
 }
 
@@ -254,28 +255,28 @@ func hgetdel(c *WriteCall) {
 			c.Null()
 			continue
 		}
-		there := c.living(e.Hash())
-		there.reply(field)
+		there := c.LiveHash(e.Hash())
+		there.Reply(field)
 		if e.Hash().Delete(field) {
 			deleted = append(deleted, field)
 		}
 	}
 	if n := len(deleted) - 2; n > 0 {
-		c.propagate(deleted...)
-		c.shrunk('h', "hdel", key, e.Hash().Len())
-		c.also(n - 1)
+		c.Propagate(deleted...)
+		c.Shrunk('h', "hdel", key, e.Hash().Len())
+		c.AddChanges(n - 1)
 	}
 }
 
 // propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
 func propagateFields(c *WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
-	if !c.feeding() {
+	if !c.Propagating() {
 		return
 	}
-	c.propagate(append([][]byte{[]byte("HSET"), key}, pairs...)...)
+	c.Propagate(append([][]byte{[]byte("HSET"), key}, pairs...)...)
 	var fields [][]byte
 	for i := 0; i < len(pairs); i += 2 {
 		fields = append(fields, pairs[i])
 	}
-	c.propagateExpiries(key, h, fields)
+	c.PropagateFieldExpiries(key, h, fields)
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -52,7 +53,7 @@ func fieldTime(name, summary string, read func(*ReadCall)) *Command {
 // Options stand between from and there.
 func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText string) {
 	at = from
-	for at < len(args)-1 && !isWord(args[at], "FIELDS") {
+	for at < len(args)-1 && !call.IsWord(args[at], "FIELDS") {
 		at++
 	}
 	if at >= len(args)-1 {
@@ -60,7 +61,7 @@ func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText
 	}
 	n, ok := keyspace.ParseInt(args[at+1])
 	if !ok {
-		return nil, at, errNotInteger
+		return nil, at, call.ErrNotInteger
 	}
 	fields = args[at+2:]
 	if n <= 0 || n > math.MaxInt64/2 || n*int64(each) != int64(len(fields)) {
@@ -70,10 +71,10 @@ func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText
 }
 
 // hexpire implements HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...].
-func hexpire(c *WriteCall) { expireFields(c, "hexpire", true, c.now) }
+func hexpire(c *WriteCall) { expireFields(c, "hexpire", true, c.Now()) }
 
 // hpexpire implements HPEXPIRE, whose time is in milliseconds.
-func hpexpire(c *WriteCall) { expireFields(c, "hpexpire", false, c.now) }
+func hpexpire(c *WriteCall) { expireFields(c, "hpexpire", false, c.Now()) }
 
 // hexpireat implements HEXPIREAT, whose time is a Unix time.
 func hexpireat(c *WriteCall) { expireFields(c, "hexpireat", true, 0) }
@@ -100,7 +101,7 @@ func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields 
 // fieldTimeArg is expiryTime for fields, which takes no time below zero.
 func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, errText string) {
 	if n, ok := keyspace.ParseInt(arg); ok && n < 0 {
-		return 0, errExpireTime(name)
+		return 0, call.ErrExpireTime(name)
 	}
 	return expiryTime(arg, seconds, base, name)
 }
@@ -116,7 +117,7 @@ func expireFields(c *WriteCall, name string, seconds bool, base int64) {
 		return
 	}
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindHash)
+	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return
 	}
@@ -127,7 +128,7 @@ func expireFields(c *WriteCall, name string, seconds bool, base int64) {
 		}
 		return
 	}
-	h, past := e.Hash(), c.passed(at)
+	h, past := e.Hash(), c.Passed(at)
 	var changed [][]byte
 	for _, field := range fields {
 		switch {
@@ -154,30 +155,22 @@ func fieldsExpire(c *WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, 
 	switch {
 	case len(changed) == 0:
 		return
-	case c.passed(at):
-		c.m.Stats.ExpiredFields.Add(int64(len(changed)))
-		c.propagate(append([][]byte{[]byte("HDEL"), key}, changed...)...)
-		c.shrunk('h', "hexpired", key, h.Len())
+	case c.Passed(at):
+		c.Shard().Stats.ExpiredFields.Add(int64(len(changed)))
+		c.Propagate(append([][]byte{[]byte("HDEL"), key}, changed...)...)
+		c.Shrunk('h', "hexpired", key, h.Len())
 	default:
-		c.propagateExpiry(key, at, changed...)
-		c.changed('h', "hexpire", key)
+		c.PropagateFieldExpiry(key, at, changed...)
+		c.Changed('h', "hexpire", key)
 	}
-	c.also(len(changed) - 1)
-}
-
-// propagateExpiry notes as an effect that fields expire at a time.
-func (c *WriteCall) propagateExpiry(key []byte, at int64, fields ...[]byte) {
-	if c.feeding() {
-		effect := [][]byte{[]byte("HPEXPIREAT"), key, strconv.AppendInt(nil, at, 10), wordFields, strconv.AppendInt(nil, int64(len(fields)), 10)}
-		c.propagate(append(effect, fields...)...)
-	}
+	c.AddChanges(len(changed) - 1)
 }
 
 var wordFields = []byte("FIELDS")
 
 // logHexpire turns HEXPIRE and HPEXPIRE into HPEXPIREAT.
 func logHexpire(args [][]byte, now int64) [][]byte {
-	_, _, at, errText := parseHexpire(args, "hexpire", isWord(args[0], "HEXPIRE"), now)
+	_, _, at, errText := parseHexpire(args, "hexpire", call.IsWord(args[0], "HEXPIRE"), now)
 	if errText != "" {
 		return args
 	}
@@ -213,12 +206,12 @@ func fieldsPersist(c *WriteCall, key []byte, changed [][]byte) {
 	if len(changed) == 0 {
 		return
 	}
-	if c.feeding() {
+	if c.Propagating() {
 		effect := [][]byte{[]byte("HPERSIST"), key, wordFields, strconv.AppendInt(nil, int64(len(changed)), 10)}
-		c.propagate(append(effect, changed...)...)
+		c.Propagate(append(effect, changed...)...)
 	}
-	c.changed('h', "hpersist", key)
-	c.also(len(changed) - 1)
+	c.Changed('h', "hpersist", key)
+	c.AddChanges(len(changed) - 1)
 }
 
 // eachField returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
@@ -230,7 +223,7 @@ func eachField(c *WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok
 		return nil, nil, nil, false
 	}
 	key = c.Args[1]
-	if e, ok = c.modifyKind(key, keyspace.KindHash); ok {
+	if e, ok = c.ModifyKind(key, keyspace.KindHash); ok {
 		c.Array(len(fields))
 	}
 	return key, e, fields, ok
@@ -239,12 +232,12 @@ func eachField(c *WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok
 // fieldsBehindKey returns the fields of a command that has no options: "FIELDS numfields" stands behind the key.
 func fieldsBehindKey(c *ReadCall, errNumber string) (fields [][]byte, errText string) {
 	args := c.Args
-	if !isWord(args[2], "FIELDS") && c.m.level.Has(rules.FieldsWord) {
-		return nil, errSyntax
+	if !call.IsWord(args[2], "FIELDS") && c.Level().Has(rules.FieldsWord) {
+		return nil, call.ErrSyntax
 	}
 	n, ok := keyspace.ParseInt(args[3])
 	if !ok {
-		return nil, errNotInteger
+		return nil, call.ErrNotInteger
 	}
 	if fields = args[4:]; n <= 0 || n != int64(len(fields)) {
 		return nil, errNumber
@@ -253,10 +246,10 @@ func fieldsBehindKey(c *ReadCall, errNumber string) (fields [][]byte, errText st
 }
 
 // httl implements HTTL key FIELDS numfields field [field ...]. Reply for each field: seconds, -1 without an expiry, -2 without a field.
-func httl(c *ReadCall) { replyFieldTimes(c, c.now, true) }
+func httl(c *ReadCall) { replyFieldTimes(c, c.Now(), true) }
 
 // hpttl implements HPTTL; see httl.
-func hpttl(c *ReadCall) { replyFieldTimes(c, c.now, false) }
+func hpttl(c *ReadCall) { replyFieldTimes(c, c.Now(), false) }
 
 // hexpiretime implements HEXPIRETIME; see httl.
 func hexpiretime(c *ReadCall) { replyFieldTimes(c, 0, true) }
@@ -266,7 +259,7 @@ func hpexpiretime(c *ReadCall) { replyFieldTimes(c, 0, false) }
 
 // replyFieldTimes replies how long after base (Unix ms) fields expire. Seconds are rounded to the nearest.
 func replyFieldTimes(c *ReadCall, base int64, seconds bool) {
-	fields, errText := fieldsBehindKey(c, errSyntax)
+	fields, errText := fieldsBehindKey(c, call.ErrSyntax)
 	if errText != "" {
 		c.Error(errText)
 		return

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
@@ -15,7 +16,7 @@ import (
 // Source: Redis 7.0 docs for HINCRBY. What makes it fail is in a field that
 // exists, so a hash that growHash created is never left empty.
 func hincrby(c *WriteCall) {
-	n, ok := c.intArg(3)
+	n, ok := c.IntArg(3)
 	if !ok {
 		return
 	}
@@ -33,7 +34,7 @@ func hincrby(c *WriteCall) {
 		}
 	}
 	if n > 0 && old > math.MaxInt64-n || n < 0 && old < math.MinInt64-n {
-		c.Error(errOverflow)
+		c.Error(call.ErrOverflow)
 		return
 	}
 	if c.RecordsMutations() {
@@ -41,7 +42,7 @@ func hincrby(c *WriteCall) {
 	}
 	var buf [20]byte
 	h.SetExpiring(c.Args[2], strconv.AppendInt(buf[:0], old+n, 10), h.ExpireAt(c.Args[2]), c.Limits())
-	c.changed('h', "hincrby", c.Args[1])
+	c.Changed('h', "hincrby", c.Args[1])
 	c.Int(old + n)
 }
 
@@ -53,7 +54,7 @@ func hincrby(c *WriteCall) {
 func hincrbyfloat(c *WriteCall) {
 	incr, ok := keyspace.ParseExtended(c.Args[3])
 	if !ok {
-		c.Error(errNotFloat)
+		c.Error(call.ErrNotFloat)
 		return
 	}
 	if incr.IsInf() {
@@ -76,7 +77,7 @@ func hincrbyfloat(c *WriteCall) {
 	var buf [64]byte
 	sum, ok := keyspace.AppendIncrFloat(buf[:0], &old, &incr)
 	if !ok {
-		c.Error(errNaNOrInf)
+		c.Error(call.ErrNaNOrInf)
 		return
 	}
 	if c.RecordsMutations() {
@@ -84,18 +85,18 @@ func hincrbyfloat(c *WriteCall) {
 	}
 	at := h.ExpireAt(c.Args[2])
 	h.SetExpiring(c.Args[2], sum, at, c.Limits())
-	c.changed('h', "hincrbyfloat", c.Args[1])
-	if c.feeding() {
-		c.propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum)) // a copy, so that buf stays on the stack
+	c.Changed('h', "hincrbyfloat", c.Args[1])
+	if c.Propagating() {
+		c.Propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum)) // a copy, so that buf stays on the stack
 	}
 	if at != 0 {
-		c.propagateExpiry(c.Args[1], at, c.Args[2])
+		c.PropagateFieldExpiry(c.Args[1], at, c.Args[2])
 	}
 	c.Bulk(sum)
 }
 
 // hincrbyInPlace is for commands that change the number in a field.
 func hincrbyInPlace(c *ReadCall) bool {
-	h := c.peek(c.Args[1])
+	h := c.Peek(c.Args[1])
 	return h != nil && (h.Kind() != keyspace.KindHash || h.Hash().Has(c.Args[2]))
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -14,22 +15,22 @@ func everyOther(pairs [][]byte) (first [][]byte) {
 }
 
 // hsetMutations records the fields that HSET, HMSET or HSETNX has set.
-func hsetMutations(e Effect, args [][]byte) {
+func hsetMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindHash, everyOther(args[2:])...))
 }
 
 // hdelMutations records the fields that HDEL names.
-func hdelMutations(e Effect, args [][]byte) {
+func hdelMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindHash, args[2:]...))
 }
 
 // hpersistMutations records the fields whose expiry HPERSIST has removed.
-func hpersistMutations(e Effect, args [][]byte) {
+func hpersistMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.TimeOf(args[4:]...))
 }
 
 // hpexpireatMutations records the fields whose expiry was set. All commands that do so are
 // propagated as HPEXPIREAT without options.
-func hpexpireatMutations(e Effect, args [][]byte) {
+func hpexpireatMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.TimeOf(args[5:]...))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 )
@@ -14,7 +15,7 @@ import (
 // Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and fields and values
 // by turns. The cursor is that of keyspace.Hash.Scan.
 func hscan(c *ReadCall) {
-	cursor, ok := c.scanCursor(2)
+	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return
 	}
@@ -24,24 +25,24 @@ func hscan(c *ReadCall) {
 	}
 	found := resp.Writer{Proto: c.Proto}
 	if h.Len() == 0 {
-		c.replyScan(0, 0, &found)
+		c.ReplyScan(0, 0, &found)
 		return
 	}
-	o, ok := c.scanOptions(3, "NOVALUES")
+	o, ok := c.ScanOptions(3, "NOVALUES")
 	if !ok {
 		return
 	}
 	n := 0
-	next := h.Scan(cursor, o.count, func(field, value []byte) {
-		if o.matches(field) {
+	next := h.Scan(cursor, o.Count, func(field, value []byte) {
+		if o.Matches(field) {
 			found.Bulk(field)
-			if n++; !o.keysOnly {
+			if n++; !o.KeysOnly {
 				found.Bulk(value)
 				n++
 			}
 		}
 	})
-	c.replyScan(next, n, &found)
+	c.ReplyScan(next, n, &found)
 }
 
 // hrandfield implements HRANDFIELD key [count [WITHVALUES]].
@@ -62,24 +63,24 @@ func hrandfield(c *ReadCall) {
 		c.Null()
 	default:
 		var scratch keyspace.HashScratch
-		field, _ := h.At(c.rand.IntN(h.Len()), &scratch)
+		field, _ := h.At(c.Rand().IntN(h.Len()), &scratch)
 		c.Bulk(field)
 	}
 }
 
 // randomFields is hrandfield with a count.
 func randomFields(c *ReadCall) {
-	count, ok := c.intArgIn(2, -math.MaxInt64, math.MaxInt64)
+	count, ok := c.IntArgIn(2, -math.MaxInt64, math.MaxInt64)
 	if !ok {
 		return
 	}
-	withValues := len(c.Args) == 4 && isWord(c.Args[3], "WITHVALUES")
+	withValues := len(c.Args) == 4 && call.IsWord(c.Args[3], "WITHVALUES")
 	switch {
 	case len(c.Args) > 3 && !withValues:
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	case withValues && (count < -(math.MaxInt64/2) || count > math.MaxInt64/2):
-		c.Error(errRange)
+		c.Error(call.ErrRange)
 		return
 	}
 	h, ok := readHash(c, c.Args[1])
@@ -113,16 +114,16 @@ func randomFields(c *ReadCall) {
 	}
 	at := fieldsByPosition(&h)
 	if count < 0 {
-		c.repeat(-count, each, func() { reply(at(c.rand.IntN(h.Len()))) })
+		c.ReplyRepeated(-count, each, func() { reply(at(c.Rand().IntN(h.Len()))) })
 		return
 	}
 	c.Array(each * int(count))
-	c.rand.sample(h.Len(), int(count), func(i int) { reply(at(i)) })
+	c.Rand().Sample(h.Len(), int(count), func(i int) { reply(at(i)) })
 }
 
 // fieldsByPosition returns a function for many draws from h: Hash.At walks a
 // listpack from its beginning, so its fields and values are copied out once.
-func fieldsByPosition(h *living) func(i int) (field, value []byte) {
+func fieldsByPosition(h *call.LiveHash) func(i int) (field, value []byte) {
 	if _, packed := h.Packed(); !packed {
 		var scratch keyspace.HashScratch
 		return func(i int) (field, value []byte) { return h.At(i, &scratch) }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -57,7 +58,7 @@ var pfcountSpec = command.Spec{
 // changed, or nil after it has written an error.
 func sketch(c *Request, e *keyspace.Entry) []byte {
 	if e.Kind() != keyspace.KindString {
-		c.Error(errWrongType)
+		c.Error(call.ErrWrongType)
 		return nil
 	}
 	var buf [20]byte
@@ -80,7 +81,7 @@ func sparseMax(c *ReadCall) int {
 // changed stays, as in Redis.
 func pfadd(c *WriteCall) {
 	key := c.Args[1]
-	e := c.modify(key)
+	e := c.Modify(key)
 	var b []byte
 	changes := 0 // as Redis counts them: the key and each register
 	if e == nil {
@@ -106,19 +107,19 @@ func pfadd(c *WriteCall) {
 		hyperloglog.Invalidate(b)
 	}
 	if e == nil {
-		c.put(key, keyspace.NewOwnedString(b))
+		c.Put(key, keyspace.NewOwnedString(b))
 	} else {
 		e.SetValue(keyspace.NewOwnedString(b))
 	}
 	switch {
 	case err != nil:
 		if changes > 0 {
-			c.modified(key)
+			c.Modified(key)
 		}
 		c.Error(errHLLCorrupt)
 	case changes > 0:
-		c.changed('$', "pfadd", key)
-		c.also(changes - 1)
+		c.Changed('$', "pfadd", key)
+		c.AddChanges(changes - 1)
 		c.Int(1)
 	default:
 		c.Int(0)
@@ -131,10 +132,10 @@ func pfadd(c *WriteCall) {
 // the value: pfcountLogged does, when this asks for it.
 func pfcount(c *ReadCall) {
 	if len(c.Args) > 2 {
-		countUnion(&c.Request, c.find)
+		countUnion(&c.Request, c.Find)
 		return
 	}
-	e := c.find(c.Args[1])
+	e := c.Find(c.Args[1])
 	if e == nil {
 		c.Int(0)
 		return
@@ -154,7 +155,7 @@ func pfcount(c *ReadCall) {
 		return
 	}
 	if n != cached { // an impossible estimate looks like one that is out of date
-		c.stores = true
+		c.RequireLog()
 	}
 	c.Int(int64(n))
 }
@@ -162,11 +163,11 @@ func pfcount(c *ReadCall) {
 // pfcountLogged is PFCOUNT within an entry: it keeps the estimate in the value.
 func pfcountLogged(c *WriteCall) {
 	if len(c.Args) > 2 {
-		countUnion(&c.Request, c.takeAny)
+		countUnion(&c.Request, c.TakeAny)
 		return
 	}
 	key := c.Args[1]
-	e := c.takeAny(key)
+	e := c.TakeAny(key)
 	if e == nil {
 		c.Int(0)
 		return
@@ -184,7 +185,7 @@ func pfcountLogged(c *WriteCall) {
 			return
 		}
 		hyperloglog.Cache(b, n)
-		c.modified(key) // without an event, as in Redis
+		c.Modified(key) // without an event, as in Redis
 	}
 	c.Int(int64(n))
 }
@@ -224,12 +225,12 @@ func mergeSketches(c *Request, all *[hyperloglog.Registers]byte, keys [][]byte, 
 // if one of the HyperLogLogs is, the destination's old value included.
 func pfmerge(c *WriteCall) {
 	var all [hyperloglog.Registers]byte
-	dense, ok := mergeSketches(&c.Request, &all, c.Args[1:], c.takeAny)
+	dense, ok := mergeSketches(&c.Request, &all, c.Args[1:], c.TakeAny)
 	if !ok {
 		return
 	}
 	key := c.Args[1]
-	e := c.modify(key)
+	e := c.Modify(key)
 	var b []byte
 	if e == nil {
 		b = hyperloglog.New()
@@ -248,15 +249,15 @@ func pfmerge(c *WriteCall) {
 		return
 	}
 	if e == nil {
-		c.put(key, keyspace.NewOwnedString(b))
+		c.Put(key, keyspace.NewOwnedString(b))
 	} else {
 		e.SetValue(keyspace.NewOwnedString(b))
 	}
-	c.changed('$', "pfadd", key)
+	c.Changed('$', "pfadd", key)
 	c.OK()
 }
 
 // sketchMutations records an update of each HyperLogLog that a command has written.
-func sketchMutations(e Effect, _ [][]byte) {
+func sketchMutations(e call.Effect, _ [][]byte) {
 	e.RecordWritten(converge.Put(keyspace.KindString, nil))
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -15,7 +16,7 @@ import (
 // Source: what redis-server 7.0.15 replies; the command isn't documented.
 func pfdebug(c *WriteCall) {
 	word, key := c.Args[1], c.Args[2]
-	e := c.modify(key)
+	e := c.Modify(key)
 	if e == nil {
 		c.Error(errHLLNoKey)
 		return
@@ -25,7 +26,7 @@ func pfdebug(c *WriteCall) {
 	}
 	b := e.Raw(0)
 	switch {
-	case isWord(word, "GETREG"):
+	case call.IsWord(word, "GETREG"):
 		if b = toDense(c, e, b); b == nil {
 			return
 		}
@@ -33,26 +34,26 @@ func pfdebug(c *WriteCall) {
 		for i := range hyperloglog.Registers {
 			c.Int(int64(hyperloglog.DenseRegister(b, i)))
 		}
-	case isWord(word, "DECODE"):
+	case call.IsWord(word, "DECODE"):
 		if hyperloglog.EncodingOf(b) != hyperloglog.Sparse {
 			c.Error(errHLLDense)
 			return
 		}
 		text, ok := hyperloglog.AppendRuns(nil, b, c.Limits().ProtoMaxBulkLen)
 		if !ok {
-			c.Error(errReplyLimit)
+			c.Error(call.ErrReplyLimit)
 			return
 		}
 		c.Bulk(text)
-	case isWord(word, "ENCODING"):
+	case call.IsWord(word, "ENCODING"):
 		c.Simple(hyperloglog.EncodingOf(b).String())
-	case isWord(word, "TODENSE"):
+	case call.IsWord(word, "TODENSE"):
 		sparse := hyperloglog.EncodingOf(b) == hyperloglog.Sparse
 		if toDense(c, e, b) != nil {
 			c.Bool(sparse)
 		}
 	default:
-		c.Error(errFormat("ERR Unknown PFDEBUG subcommand '" + cString(word) + "'"))
+		c.Error(call.ErrFormat("ERR Unknown PFDEBUG subcommand '" + call.CString(word) + "'"))
 	}
 }
 
@@ -68,6 +69,6 @@ func toDense(c *WriteCall, e *keyspace.Entry, b []byte) []byte {
 		return nil
 	}
 	e.SetValue(keyspace.NewOwnedString(dense))
-	c.modified(c.Args[2])
+	c.Modified(c.Args[2])
 	return dense
 }

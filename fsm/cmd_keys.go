@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -25,7 +26,7 @@ var keyCommands = []*Command{
 		Summary: "Deletes keys and frees their memory in the background.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: exists, Touch: NeverTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: exists, Touch: call.NeverTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "EXISTS", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRO),
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys",
@@ -33,14 +34,14 @@ var keyCommands = []*Command{
 		Summary: "Counts how many of the given keys exist; a key given twice counts twice.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: typeOf, Touch: NeverTouches, Spec: command.Spec{
+	{Read: typeOf, Touch: call.NeverTouches, Spec: command.Spec{
 		Name: "TYPE", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Returns the type of the value at a key.",
 	}},
-	{Read: touch, Touch: AlwaysTouches, IgnoresValues: true, Spec: command.Spec{
+	{Read: touch, Touch: call.AlwaysTouches, IgnoresValues: true, Spec: command.Spec{
 		Name: "TOUCH", Arity: -2, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRO),
 		Group: "generic", Since: "3.2.1", Complexity: "O(N) where N is the number of keys",
@@ -94,7 +95,7 @@ var keyCommands = []*Command{
 		Syntax:  "key newkey",
 		Summary: "Renames a key unless the destination exists.",
 	}},
-	{Write: copyKey, Needs: copyNeeds, TargetDB: copyTargetDB, Spec: command.Spec{
+	{Write: copyKey, Needs: call.CopyNeeds, TargetDB: copyTargetDB, Spec: command.Spec{
 		Name: "COPY", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRO | command.KeyAccess, Pos: 1, Step: 1},
@@ -169,7 +170,7 @@ const lazyFreeEffort = 64
 func unlink(c *WriteCall) {
 	deleteKeys(c, func(v *keyspace.Value) {
 		if v.FreeEffort() > lazyFreeEffort {
-			c.m.Stats.LazyFreed.Add(1)
+			c.Shard().Stats.LazyFreed.Add(1)
 		}
 	})
 }
@@ -184,12 +185,12 @@ func deleteKeys(c *WriteCall, before func(*keyspace.Value)) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
 		if before != nil {
-			if e := c.peek(key); e != nil {
+			if e := c.Peek(key); e != nil {
 				before(&e.Value)
 			}
 		}
-		if c.remove(key) {
-			c.changed('g', "del", key)
+		if c.Remove(key) {
+			c.Changed('g', "del", key)
 			n++
 		}
 	}
@@ -198,14 +199,14 @@ func deleteKeys(c *WriteCall, before func(*keyspace.Value)) {
 
 // exists implements EXISTS key [key ...]. Reply: how many of the keys are there,
 // one given twice counted twice.
-func exists(c *ReadCall) { countKeys(&c.Request, c.look) }
+func exists(c *ReadCall) { countKeys(&c.Request, c.Inspect) }
 
 // touch implements TOUCH key [key ...], which is EXISTS and an access to the keys, also after CLIENT NO-TOUCH.
 func touch(c *ReadCall) {
-	no := c.seen.no
-	c.seen.no = false
-	countKeys(&c.Request, c.find)
-	c.seen.no = no
+	no := c.AccessPolicy().Skip
+	c.AccessPolicy().Skip = false
+	countKeys(&c.Request, c.Find)
+	c.AccessPolicy().Skip = no
 }
 
 func countKeys(c *Request, lookup func(key []byte) *keyspace.Entry) {
@@ -220,7 +221,7 @@ func countKeys(c *Request, lookup func(key []byte) *keyspace.Entry) {
 
 // typeOf implements TYPE key. Reply: the type, or "none" if the key is missing.
 func typeOf(c *ReadCall) {
-	if e := c.look(c.Args[1]); e != nil {
+	if e := c.Inspect(c.Args[1]); e != nil {
 		c.Simple(e.Kind().String())
 		return
 	}
@@ -233,21 +234,21 @@ const randomTries = 100
 
 // randomkey implements RANDOMKEY. Reply: a key, or null if there is none.
 func randomkey(c *ReadCall) {
-	db := c.db()
+	db := c.Database()
 	n := db.Len()
 	if n == 0 {
 		c.Null()
 		return
 	}
 	for range randomTries {
-		if e := c.alive(db.ByRank(c.rand.IntN(n))); e != nil && c.m.Transfer.shows(e) {
+		if e := c.Alive(db.ByRank(c.Rand().IntN(n))); e != nil && c.Visible(e) {
 			c.BulkString(e.Key())
 			return
 		}
 	}
-	from := c.rand.IntN(n)
+	from := c.Rand().IntN(n)
 	for i := range n {
-		if e := c.alive(db.ByRank((from + i) % n)); e != nil && c.m.Transfer.shows(e) {
+		if e := c.Alive(db.ByRank((from + i) % n)); e != nil && c.Visible(e) {
 			c.BulkString(e.Key())
 			return
 		}
@@ -256,7 +257,7 @@ func randomkey(c *ReadCall) {
 }
 
 // splitDel replicates DEL and UNLINK as one DEL for each key.
-func splitDel(e Effect, args [][]byte) {
+func splitDel(e call.Effect, args [][]byte) {
 	for _, key := range args[1:] {
 		e.Send(wordDel, key)
 	}

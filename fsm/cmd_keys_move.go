@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
-	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -29,10 +29,10 @@ func renamenx(c *WriteCall) {
 // includes the OK for a key that has the name already).
 func renameKey(c *WriteCall, keep bool) bool {
 	from, to := c.Args[1], c.Args[2]
-	e := c.modify(from)
+	e := c.Modify(from)
 	switch {
 	case e == nil:
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 		return false
 	case bytes.Equal(from, to) && keep:
 		c.Int(0)
@@ -41,30 +41,21 @@ func renameKey(c *WriteCall, keep bool) bool {
 		return true
 	}
 	v, at := e.Value, e.ExpireAt()
-	if old := c.modify(to); old != nil {
+	if old := c.Modify(to); old != nil {
 		if keep {
 			c.Int(0)
 			return false
 		}
-		c.m.ks.Delete(c.DB, hashslot.Of(to), to)
+		c.Keyspace().Delete(c.DB, hashslot.Of(to), to)
 	}
-	c.create(c.DB, to, v, at)
-	c.m.ks.Delete(c.DB, hashslot.Of(from), from)
-	c.modified(from)
-	c.modified(to)
-	c.also(-1)
-	c.notify('g', "rename_from", from)
-	c.notify('g', "rename_to", to)
+	c.Create(c.DB, to, v, at)
+	c.Keyspace().Delete(c.DB, hashslot.Of(from), from)
+	c.Modified(from)
+	c.Modified(to)
+	c.AddChanges(-1)
+	c.Notify('g', "rename_from", from)
+	c.Notify('g', "rename_to", to)
 	return true
-}
-
-// create puts a value and its expiry (0: none) under a key of a database that
-// doesn't exist.
-func (c *WriteCall) create(db int, key []byte, v keyspace.Value, at int64) {
-	c.store(db, key, v, false)
-	if at != 0 {
-		c.m.ks.SetExpire(db, hashslot.Of(key), key, at)
-	}
 }
 
 // copyKey implements COPY source destination [DB destination-db] [REPLACE].
@@ -76,16 +67,16 @@ func copyKey(c *WriteCall) {
 	db, replace := c.DB, false
 	for i := 3; i < len(c.Args); i++ {
 		switch a := c.Args[i]; {
-		case isWord(a, "REPLACE"):
+		case call.IsWord(a, "REPLACE"):
 			replace = true
-		case isWord(a, "DB") && i+1 < len(c.Args):
+		case call.IsWord(a, "DB") && i+1 < len(c.Args):
 			i++
 			var ok bool
-			if db, ok = c.dbArg(i); !ok {
+			if db, ok = c.DBArg(i); !ok {
 				return
 			}
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
 	}
@@ -93,31 +84,31 @@ func copyKey(c *WriteCall) {
 		c.Error(errSameObject)
 		return
 	}
-	e := c.counted(from, c.visit(c.DB, hashslot.Of(from), from))
+	e := c.Counted(from, c.Visit(c.DB, hashslot.Of(from), from))
 	if e == nil {
 		c.Int(0)
 		return
 	}
 	slot := hashslot.Of(to)
-	old := c.modifyIn(db, slot, to)
+	old := c.ModifyIn(db, slot, to)
 	if old != nil && !replace {
 		c.Int(0)
 		return
 	}
 	// An expired key that was in the way is gone: entries may lie elsewhere.
-	e = c.m.ks.DB(c.DB).Find(hashslot.Of(from), from)
+	e = c.Keyspace().DB(c.DB).Find(hashslot.Of(from), from)
 	v, at := e.Clone(), e.ExpireAt()
 	if old != nil {
-		c.m.ks.Replace(db, slot, old, v)
+		c.Keyspace().Replace(db, slot, old, v)
 	} else {
-		c.m.ks.Add(db, slot, to, v)
+		c.Keyspace().Add(db, slot, to, v)
 	}
-	c.m.notify('n', "new", db, to)
+	c.NotifyIn('n', "new", db, to)
 	if at != 0 {
-		c.m.ks.SetExpire(db, slot, to, at)
+		c.Keyspace().SetExpire(db, slot, to, at)
 	}
-	c.m.modified(db, to)
-	c.m.notify('g', "copy_to", db, to)
+	c.ModifiedIn(db, to, call.ValueChange)
+	c.NotifyIn('g', "copy_to", db, to)
 	c.Int(1)
 }
 
@@ -125,11 +116,11 @@ func copyKey(c *WriteCall) {
 // or exists there.
 func move(c *WriteCall) {
 	key := c.Args[1]
-	if c.clustered() {
+	if c.Clustered() {
 		c.Error(errMoveCluster)
 		return
 	}
-	db, ok := c.dbArg(2)
+	db, ok := c.DBArg(2)
 	if !ok {
 		return
 	}
@@ -138,23 +129,23 @@ func move(c *WriteCall) {
 		return
 	}
 	slot := hashslot.Of(key)
-	e := c.modify(key)
+	e := c.Modify(key)
 	if e == nil {
 		c.Int(0)
 		return
 	}
 	v, at := e.Value, e.ExpireAt()
-	if c.modifyIn(db, slot, key) != nil {
+	if c.ModifyIn(db, slot, key) != nil {
 		c.Int(0)
 		return
 	}
-	c.create(db, key, v, at)
-	c.m.ks.Delete(c.DB, slot, key)
-	c.modified(key)
-	c.m.modified(db, key)
-	c.also(-1)
-	c.notify('g', "move_from", key)
-	c.m.notify('g', "move_to", db, key)
+	c.Create(db, key, v, at)
+	c.Keyspace().Delete(c.DB, slot, key)
+	c.Modified(key)
+	c.ModifiedIn(db, key, call.ValueChange)
+	c.AddChanges(-1)
+	c.Notify('g', "move_from", key)
+	c.NotifyIn('g', "move_to", db, key)
 	c.Int(1)
 }
 
@@ -171,7 +162,7 @@ func moveTargetDB(args [][]byte) int {
 func copyTargetDB(args [][]byte) int {
 	db := -1
 	for i := 3; i+1 < len(args); i++ {
-		if isWord(args[i], "DB") {
+		if call.IsWord(args[i], "DB") {
 			db, _ = strconv.Atoi(string(args[i+1])) // The handler rejects an invalid number.
 		}
 	}

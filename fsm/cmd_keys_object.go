@@ -5,12 +5,9 @@ import "github.com/quorate/quorate/fsm/keyspace"
 // findObject returns the entry that a subcommand of OBJECT asks about, or nil after
 // it has replied null.
 func findObject(c *ReadCall) *keyspace.Entry {
-	e := c.peek(c.Args[2])
-	if e == nil {
-		c.misses++ // which Redis doesn't announce here
+	e := c.Peek(c.Args[2])
+	if c.CountLookup(e); e == nil { // Redis raises no keymiss event here.
 		c.Null()
-	} else {
-		c.hits++
 	}
 	return e
 }
@@ -55,10 +52,10 @@ func objectIdletime(c *ReadCall) {
 	e := findObject(c)
 	switch {
 	case e == nil:
-	case c.seen.counts:
+	case c.AccessPolicy().LFU:
 		c.Error(errNoIdleTime)
 	default:
-		c.Int(idle(e.Access(), c.seen.clock))
+		c.Int(c.AccessPolicy().Idle(e.Access()))
 	}
 }
 
@@ -68,39 +65,19 @@ func objectFreq(c *ReadCall) {
 	e := findObject(c)
 	switch {
 	case e == nil:
-	case !c.seen.counts:
+	case !c.AccessPolicy().LFU:
 		c.Error(errNoFrequencies)
 	default:
-		c.Int(int64(c.m.memory.Load().frequency(e.Access(), c.seen.clock)))
+		c.Int(int64(c.AccessPolicy().Frequency(e.Access())))
 	}
 }
 
 // objectHelp implements OBJECT HELP.
 func objectHelp(c *ReadCall) {
-	c.help("OBJECT",
+	c.Help("OBJECT",
 		"ENCODING <key>", "How the value is represented in memory.",
 		"FREQ <key>", "How often the key is accessed, on a logarithmic scale. Needs an LFU policy.",
 		"IDLETIME <key>", "Seconds since the key was last accessed. Not with an LFU policy.",
 		"REFCOUNT <key>", "How many references to the value there are.",
 	)
-}
-
-// help replies the lines of a container's HELP: subcommands and what they do,
-// by turns. The first and last lines are the same for every container.
-func (c *Request) help(container string, pairs ...string) {
-	for i := 1; i < len(pairs); i += 2 {
-		pairs[i] = "    " + pairs[i]
-	}
-	c.helpLines(container, pairs...)
-}
-
-// helpLines is help with lines that are indented already.
-func (c *Request) helpLines(container string, lines ...string) {
-	c.Array(len(lines) + 3)
-	c.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
-	for _, line := range lines {
-		c.Simple(line)
-	}
-	c.Simple("HELP")
-	c.Simple("    Prints this help.")
 }

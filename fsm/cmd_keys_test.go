@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -14,7 +15,7 @@ import (
 // a kind and add an element to it, whatever families of commands there are.
 func init() {
 	table.byName["T.MAKE"] = &Command{Write: func(c *WriteCall) {
-		c.put(c.Args[1], map[string]keyspace.Value{
+		c.Put(c.Args[1], map[string]keyspace.Value{
 			"list": keyspace.NewListValue(&keyspace.List{}),
 			"set":  keyspace.NewSetValue(&keyspace.Set{}),
 			"zset": keyspace.NewZSetValue(&keyspace.ZSet{}),
@@ -22,10 +23,10 @@ func init() {
 
 			"stream": keyspace.NewStreamValue(&keyspace.Stream{}),
 		}[string(c.Args[2])])
-		c.modified(c.Args[1])
+		c.Modified(c.Args[1])
 	}}
 	table.byName["T.GROW"] = &Command{Write: func(c *WriteCall) {
-		e, element := c.modify(c.Args[1]), c.Args[2]
+		e, element := c.Modify(c.Args[1]), c.Args[2]
 		switch e.Kind() {
 		case keyspace.KindList:
 			e.List().PushRight(element, c.Limits())
@@ -38,7 +39,7 @@ func init() {
 		case keyspace.KindStream:
 			testStreamGrow(c, e.Stream(), element)
 		}
-		c.modified(c.Args[1])
+		c.Modified(c.Args[1])
 	}}
 }
 
@@ -128,7 +129,7 @@ func TestWrongType(t *testing.T) {
 		p.doTest("T.GROW", "k", "element")
 		before := p.content(0, "k")
 		line := c.Name + " k" + strings.Repeat(" 1", max(c.Arity, -c.Arity)-2)
-		want := "-" + errWrongType + "\r\n"
+		want := "-" + call.ErrWrongType + "\r\n"
 		if replaces[c.Name] {
 			want = "+OK\r\n"
 		} else if w := exists[c.Name]; w != "" {
@@ -142,7 +143,7 @@ func TestWrongType(t *testing.T) {
 	p := newPair(t, Options{})
 	p.doTest("T.MAKE", "k", "list")
 	p.doTest("T.GROW", "k", "element")
-	p.want("SET k v GET", "-"+errWrongType+"\r\n")
+	p.want("SET k v GET", "-"+call.ErrWrongType+"\r\n")
 	p.want("TYPE k", "+list\r\n")
 }
 
@@ -155,7 +156,7 @@ func TestClusterRefusesDatabases(t *testing.T) {
 	p.apply(0, Own(all, 1)...)
 	p.want("SET k v", "+OK\r\n")
 	p.want("MOVE k 1", "-"+errMoveCluster+"\r\n")
-	p.want("COPY k j DB 1", "-"+errDBIndex+"\r\n")
+	p.want("COPY k j DB 1", "-"+call.ErrDBIndex+"\r\n")
 	p.want("COPY k j DB 0", ":1\r\n")
 	p.want("SWAPDB 0 1", "-"+errSwapCluster+"\r\n")
 }

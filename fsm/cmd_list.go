@@ -148,13 +148,13 @@ var moveKeys = []command.KeySpec{
 
 // findList is findKind for a list; it returns nil, true for a missing key.
 func findList(c *ReadCall, key []byte) (*keyspace.List, bool) {
-	return listOf(c.findKind(key, keyspace.KindList))
+	return listOf(c.FindKind(key, keyspace.KindList))
 }
 
 // modifyList is modifyKind for a list. Unlike an entry, the list stays valid
 // while other keys change.
 func modifyList(c *WriteCall, key []byte) (*keyspace.List, bool) {
-	return listOf(c.modifyKind(key, keyspace.KindList))
+	return listOf(c.ModifyKind(key, keyspace.KindList))
 }
 
 func listOf(e *keyspace.Entry, ok bool) (*keyspace.List, bool) {
@@ -167,6 +167,6 @@ func listOf(e *keyspace.Entry, ok bool) (*keyspace.List, bool) {
 // createList puts an empty list at a key. The caller fills it.
 func createList(c *WriteCall, key []byte) *keyspace.List {
 	l := &keyspace.List{}
-	c.put(key, keyspace.NewListValue(l))
+	c.Put(key, keyspace.NewListValue(l))
 	return l
 }

@@ -60,27 +60,6 @@ var listBlockingCommands = []*Command{
 // allButLast are the keys of commands whose last argument is a timeout.
 var allButLast = []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Last: -2, Step: 1}}
 
-// timeoutArg parses argument i as seconds with a fraction, rounded up to ms, or
-// writes the error. What doesn't fit into 64 bits counts as negative, as in
-// Redis 7.0.15, where the conversion overflows.
-func (c *ReadCall) timeoutArg(i int) (ms int64, ok bool) {
-	x, ok := keyspace.ParseExtended(c.Args[i])
-	if !ok {
-		c.Error(errTimeout)
-		return 0, false
-	}
-	ms, fits := x.Thousandfold()
-	if !fits && c.Args[i][0] != '-' && c.strict() {
-		c.Error(errTimeoutRange)
-		return 0, false
-	}
-	if !fits || ms < 0 {
-		c.Error(errTimeoutNegative)
-		return 0, false
-	}
-	return ms, true
-}
-
 func blpopWait(c *ReadCall) (Wait, bool) { return popWait(c, keyspace.KindList) }
 
 // blpop implements BLPOP key [key ...] timeout.
@@ -103,8 +82,8 @@ func blockingPop(c *WriteCall, end listEnd) {
 		c.Array(2)
 		c.Bulk(key)
 		c.Bulk(end.pop(l, buf[:0]))
-		c.shrunk('l', end.popEvent(), key, l.Len())
-		c.propagate(end.popName(), key)
+		c.Shrunk('l', end.popEvent(), key, l.Len())
+		c.Propagate(end.popName(), key)
 		return true
 	})
 }
@@ -122,7 +101,7 @@ func blmoveWait(c *ReadCall) (Wait, bool) {
 }
 
 func moveWait(c *ReadCall, timeoutAt int) (Wait, bool) {
-	timeout, ok := c.timeoutArg(timeoutAt)
+	timeout, ok := c.TimeoutArg(timeoutAt)
 	return Wait{Kind: keyspace.KindList, Keys: c.Args[1:2], Timeout: timeout}, ok
 }
 
@@ -149,16 +128,16 @@ func blmove(c *WriteCall) {
 // Source: Redis 7.0 docs for BLMOVE. What the destination holds matters only
 // when there is an element to move. Reply: as LMOVE.
 func blockingMove(c *WriteCall, w Wait, from, to listEnd) {
-	if src, ok := modifyList(c, c.Args[1]); !ok || src == nil && c.wait(w) {
+	if src, ok := modifyList(c, c.Args[1]); !ok || src == nil && c.Block(w) {
 		return
 	}
 	if !moveElement(c, from, to) {
 		return
 	}
 	if len(c.Args) == 4 {
-		c.propagate(wordRPopLPush, c.Args[1], c.Args[2])
+		c.Propagate(wordRPopLPush, c.Args[1], c.Args[2])
 	} else {
-		c.propagate(wordLMove, c.Args[1], c.Args[2], c.Args[3], c.Args[4])
+		c.Propagate(wordLMove, c.Args[1], c.Args[2], c.Args[3], c.Args[4])
 	}
 }
 

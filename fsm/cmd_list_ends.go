@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -17,12 +18,12 @@ const (
 // endArg parses argument i as LEFT or RIGHT, or writes the error.
 func endArg(c *Request, i int) (end listEnd, ok bool) {
 	switch {
-	case isWord(c.Args[i], "LEFT"):
+	case call.IsWord(c.Args[i], "LEFT"):
 		return leftEnd, true
-	case isWord(c.Args[i], "RIGHT"):
+	case call.IsWord(c.Args[i], "RIGHT"):
 		return rightEnd, true
 	}
-	c.Error(errSyntax)
+	c.Error(call.ErrSyntax)
 	return leftEnd, false
 }
 
@@ -96,8 +97,8 @@ func pushAll(c *WriteCall, end listEnd, create bool) {
 	for _, value := range c.Args[2:] {
 		end.push(l, value, c.Limits())
 	}
-	c.changed('l', end.pushEvent(), key)
-	c.also(len(c.Args) - 2 - 1)
+	c.Changed('l', end.pushEvent(), key)
+	c.AddChanges(len(c.Args) - 2 - 1)
 	c.Int(int64(l.Len()))
 }
 
@@ -114,13 +115,13 @@ func rpop(c *WriteCall) { popEnd(c, rightEnd, "rpop") }
 // takes nothing from a list that is there.
 func popEnd(c *WriteCall, end listEnd, name string) {
 	if len(c.Args) > 3 {
-		c.Error(errArity(name))
+		c.Error(call.ErrArity(name))
 		return
 	}
 	key, counted, count := c.Args[1], len(c.Args) == 3, int64(1)
 	if counted {
 		var ok bool
-		if count, ok = naturalArg(&c.Request, 2, errMustPositive); !ok {
+		if count, ok = naturalArg(&c.Request, 2, call.ErrMustPositive); !ok {
 			return
 		}
 	}
@@ -134,7 +135,7 @@ func popEnd(c *WriteCall, end listEnd, name string) {
 	case !counted:
 		var buf [64]byte
 		c.Bulk(end.pop(l, buf[:0]))
-		c.shrunk('l', end.popEvent(), key, l.Len())
+		c.Shrunk('l', end.popEvent(), key, l.Len())
 	case count == 0:
 		c.Array(0)
 	default:
@@ -173,8 +174,8 @@ func popMany(c *WriteCall, end listEnd, key []byte, l *keyspace.List, count int6
 		})
 		l.Trim(0, -1-n)
 	}
-	c.shrunk('l', end.popEvent(), key, l.Len())
-	c.also(n - 1)
+	c.Shrunk('l', end.popEvent(), key, l.Len())
+	c.AddChanges(n - 1)
 }
 
 // rpoplpush implements RPOPLPUSH source destination.
@@ -218,10 +219,10 @@ func moveElement(c *WriteCall, from, to listEnd) bool {
 	var buf [64]byte
 	value := from.pop(src, buf[:0])
 	to.push(dst, value, c.Limits())
-	c.changed('l', to.pushEvent(), destination)
+	c.Changed('l', to.pushEvent(), destination)
 	c.Bulk(value)
-	c.shrunk('l', from.popEvent(), source, src.Len())
-	c.also(-1) // two were announced
+	c.Shrunk('l', from.popEvent(), source, src.Len())
+	c.AddChanges(-1) // two were announced
 	return true
 }
 
@@ -242,8 +243,8 @@ func takeElements(c *WriteCall, key []byte, p manyPop) bool {
 	c.Bulk(key)
 	end, n := listEnd(p.last), min(p.count, int64(l.Len()))
 	popMany(c, end, key, l, p.count)
-	if c.feeding() {
-		c.propagate(end.popName(), key, strconv.AppendInt(nil, n, 10))
+	if c.Propagating() {
+		c.Propagate(end.popName(), key, strconv.AppendInt(nil, n, 10))
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -30,7 +31,7 @@ func lindex(c *ReadCall) {
 		c.Null()
 		return
 	}
-	index, ok := c.intArg(2)
+	index, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -53,10 +54,10 @@ func lset(c *WriteCall) {
 		return
 	}
 	if l == nil {
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 		return
 	}
-	index, ok := c.intArg(2)
+	index, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -64,7 +65,7 @@ func lset(c *WriteCall) {
 		c.Error(errOutOfRange)
 		return
 	}
-	c.changed('l', "lset", key)
+	c.Changed('l', "lset", key)
 	c.OK()
 }
 
@@ -73,9 +74,9 @@ func lset(c *WriteCall) {
 // Source: Redis 7.0 docs for LINSERT. Reply: the new length, 0 if there is no
 // list, -1 if there is no pivot in it.
 func linsert(c *WriteCall) {
-	after := isWord(c.Args[2], "AFTER")
-	if !after && !isWord(c.Args[2], "BEFORE") {
-		c.Error(errSyntax)
+	after := call.IsWord(c.Args[2], "AFTER")
+	if !after && !call.IsWord(c.Args[2], "BEFORE") {
+		c.Error(call.ErrSyntax)
 		return
 	}
 	key, pivot, value := c.Args[1], c.Args[3], c.Args[4]
@@ -100,7 +101,7 @@ func linsert(c *WriteCall) {
 		c.Int(-1)
 		return
 	}
-	c.changed('l', "linsert", key)
+	c.Changed('l', "linsert", key)
 	c.Int(int64(l.Len()))
 }
 
@@ -109,11 +110,11 @@ func linsert(c *WriteCall) {
 // Source: Redis 7.0 docs for LRANGE. Both ends are inclusive; negative ones
 // count from the end of the list.
 func lrange(c *ReadCall) {
-	start, ok := c.intArg(2)
+	start, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
-	stop, ok := c.intArg(3)
+	stop, ok := c.IntArg(3)
 	if !ok {
 		return
 	}
@@ -158,8 +159,8 @@ func lrem(c *WriteCall) {
 	}
 	removed := l.Remove(int(count), c.Args[3])
 	if removed > 0 {
-		c.shrunk('l', "lrem", key, l.Len())
-		c.also(removed - 1)
+		c.Shrunk('l', "lrem", key, l.Len())
+		c.AddChanges(removed - 1)
 	}
 	c.Int(int64(removed))
 }
@@ -169,11 +170,11 @@ func lrem(c *WriteCall) {
 // Source: Redis 7.0 docs for LTRIM. Reply: OK, even for a missing key. The
 // event comes even if nothing was removed.
 func ltrim(c *WriteCall) {
-	start, ok := c.intArg(2)
+	start, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
-	stop, ok := c.intArg(3)
+	stop, ok := c.IntArg(3)
 	if !ok {
 		return
 	}
@@ -188,8 +189,8 @@ func ltrim(c *WriteCall) {
 		if c.RecordsMutations() {
 			recordTrim(c, before, int(start), l.Len())
 		}
-		c.shrunk('l', "ltrim", key, l.Len())
-		c.also(before - l.Len() - 1)
+		c.Shrunk('l', "ltrim", key, l.Len())
+		c.AddChanges(before - l.Len() - 1)
 	}
 	c.OK()
 }

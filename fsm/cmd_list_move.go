@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -31,15 +32,15 @@ func manyMoveArgs(c *Request, at int) (m manyMove, ok bool) {
 		return m, true
 	}
 	if len(c.Args) != at+3 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return m, false
 	}
-	m.exactly, m.bulk = isWord(c.Args[at], "EXACTLY"), isWord(c.Args[at+2], "BULK")
-	if !m.exactly && !isWord(c.Args[at], "COUNT") || !m.bulk && !isWord(c.Args[at+2], "OBO") {
-		c.Error(errSyntax)
+	m.exactly, m.bulk = call.IsWord(c.Args[at], "EXACTLY"), call.IsWord(c.Args[at+2], "BULK")
+	if !m.exactly && !call.IsWord(c.Args[at], "COUNT") || !m.bulk && !call.IsWord(c.Args[at+2], "OBO") {
+		c.Error(call.ErrSyntax)
 		return m, false
 	}
-	m.count, ok = c.positiveArg(at+1, errCount)
+	m.count, ok = c.PositiveArg(at+1, call.ErrCount)
 	return m, ok
 }
 
@@ -98,14 +99,14 @@ func (m *manyMove) move(c *WriteCall, src *keyspace.List) {
 	for _, value := range moved {
 		m.to.push(dst, value, c.Limits())
 	}
-	c.changed('l', m.to.pushEvent(), destination)
-	c.shrunk('l', m.from.popEvent(), source, src.Len())
-	c.also(len(moved) - 2) // two were announced
-	if c.feeding() {
-		c.propagate(m.from.popName(), source, strconv.AppendInt(nil, int64(len(moved)), 10))
-		c.propagate(append([][]byte{m.to.pushName(), destination}, moved...)...)
-		if e := c.peek(destination); bytes.Equal(source, destination) && e.ExpireAt() != 0 { // lost there if the list was empty in between
-			c.propagate([]byte("PEXPIREAT"), destination, strconv.AppendInt(nil, e.ExpireAt(), 10))
+	c.Changed('l', m.to.pushEvent(), destination)
+	c.Shrunk('l', m.from.popEvent(), source, src.Len())
+	c.AddChanges(len(moved) - 2) // two were announced
+	if c.Propagating() {
+		c.Propagate(m.from.popName(), source, strconv.AppendInt(nil, int64(len(moved)), 10))
+		c.Propagate(append([][]byte{m.to.pushName(), destination}, moved...)...)
+		if e := c.Peek(destination); bytes.Equal(source, destination) && e.ExpireAt() != 0 { // lost there if the list was empty in between
+			c.Propagate([]byte("PEXPIREAT"), destination, strconv.AppendInt(nil, e.ExpireAt(), 10))
 		}
 	}
 }
@@ -143,14 +144,14 @@ func blmovem(c *WriteCall) {
 	case !ok:
 	case src != nil && m.enough(src.Len()):
 		m.move(c, src)
-	case !c.wait(w):
+	case !c.Block(w):
 		c.NullArray()
 	}
 }
 
 // manyMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
 func manyMoveNeeds(c *ReadCall, _ *Command) int64 {
-	e := c.peek(c.Args[1])
+	e := c.Peek(c.Args[1])
 	m, ok := manyMoveArgs(&c.Request, len(c.Args)-3)
 	if !ok || e == nil || e.Kind() != keyspace.KindList || m.count == 1 {
 		return 0

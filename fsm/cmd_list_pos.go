@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"math"
+
+	"github.com/quorate/quorate/fsm/call"
 )
 
 // lposOptions are the options of LPOS.
@@ -63,11 +65,11 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 	o.rank = 1
 	for i := 3; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return o, false
 		}
 		switch option := c.Args[i]; {
-		case isWord(option, "RANK"):
+		case call.IsWord(option, "RANK"):
 			if o.rank, ok = signedArg(c, i+1); !ok {
 				return o, false
 			}
@@ -75,17 +77,17 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 				c.Error(errRankZero)
 				return o, false
 			}
-		case isWord(option, "COUNT"):
+		case call.IsWord(option, "COUNT"):
 			if o.count, ok = naturalArg(&c.Request, i+1, errCountNegative); !ok {
 				return o, false
 			}
 			o.counted = true
-		case isWord(option, "MAXLEN"):
+		case call.IsWord(option, "MAXLEN"):
 			if o.maxLen, ok = naturalArg(&c.Request, i+1, errMaxLenNegative); !ok {
 				return o, false
 			}
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return o, false
 		}
 	}
@@ -94,8 +96,8 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 
 // signedArg is intArg without the smallest integer, which has no opposite.
 func signedArg(c *ReadCall, i int) (int64, bool) {
-	if c.strict() {
-		return c.intArgIn(i, -math.MaxInt64, math.MaxInt64)
+	if c.Strict() {
+		return c.IntArgIn(i, -math.MaxInt64, math.MaxInt64)
 	}
-	return c.intArg(i)
+	return c.IntArg(i)
 }

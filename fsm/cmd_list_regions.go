@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
@@ -58,19 +59,19 @@ func recordTrim(c *WriteCall, before, start, left int) {
 }
 
 // rpushMutations records the elements that RPUSH or RPUSHX has appended.
-func rpushMutations(e Effect, args [][]byte) {
+func rpushMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Splice(converge.End, 0, args[2:]...))
 }
 
 // lpushMutations records the elements that LPUSH or LPUSHX has prepended.
-func lpushMutations(e Effect, args [][]byte) {
+func lpushMutations(e call.Effect, args [][]byte) {
 	values := slices.Clone(args[2:])
 	slices.Reverse(values)
 	e.Record(args[1], converge.Splice(0, 0, values...))
 }
 
 // lsetMutations records the element that LSET has replaced.
-func lsetMutations(e Effect, args [][]byte) {
+func lsetMutations(e call.Effect, args [][]byte) {
 	at, _ := keyspace.ParseInt(args[2]) // The handler has validated it.
 	if at < 0 {
 		at += int64(e.Find(args[1]).List().Len())
@@ -78,11 +79,11 @@ func lsetMutations(e Effect, args [][]byte) {
 	e.Record(args[1], converge.Splice(int(at), 1, args[3]))
 }
 
-func lpopMutations(e Effect, args [][]byte) { recordPop(e, args, true) }
-func rpopMutations(e Effect, args [][]byte) { recordPop(e, args, false) }
+func lpopMutations(e call.Effect, args [][]byte) { recordPop(e, args, true) }
+func rpopMutations(e call.Effect, args [][]byte) { recordPop(e, args, false) }
 
 // recordPop records the elements that LPOP or RPOP has removed.
-func recordPop(e Effect, args [][]byte, left bool) {
+func recordPop(e call.Effect, args [][]byte, left bool) {
 	n := int64(1)
 	if len(args) > 2 {
 		n, _ = keyspace.ParseInt(args[2]) // The handler has validated it.
@@ -90,26 +91,26 @@ func recordPop(e Effect, args [][]byte, left bool) {
 	e.Record(args[1], converge.Splice(endPosition(left), int(n)))
 }
 
-func lmoveMutations(e Effect, args [][]byte) {
-	recordMove(e, args, isWord(args[3], "LEFT"), isWord(args[4], "LEFT"))
+func lmoveMutations(e call.Effect, args [][]byte) {
+	recordMove(e, args, call.IsWord(args[3], "LEFT"), call.IsWord(args[4], "LEFT"))
 }
 
-func rpoplpushMutations(e Effect, args [][]byte) { recordMove(e, args, false, true) }
+func rpoplpushMutations(e call.Effect, args [][]byte) { recordMove(e, args, false, true) }
 
 // recordMove records that an element has moved from the list args[1] to the list args[2].
-func recordMove(e Effect, args [][]byte, fromLeft, toLeft bool) {
+func recordMove(e call.Effect, args [][]byte, fromLeft, toLeft bool) {
 	e.Record(args[1], converge.Splice(endPosition(fromLeft), 1))
 	e.Record(args[2], converge.Splice(endPosition(toLeft), 0, endOf(e.Find(args[2]).List(), toLeft)))
 }
 
-func splitLmove(e Effect, args [][]byte) {
-	splitMove(e, args, isWord(args[3], "LEFT"), isWord(args[4], "LEFT"))
+func splitLmove(e call.Effect, args [][]byte) {
+	splitMove(e, args, call.IsWord(args[3], "LEFT"), call.IsWord(args[4], "LEFT"))
 }
 
-func splitRpoplpush(e Effect, args [][]byte) { splitMove(e, args, false, true) }
+func splitRpoplpush(e call.Effect, args [][]byte) { splitMove(e, args, false, true) }
 
 // splitMove replicates a move as a pop and a push, so that long queues are not sent in full.
-func splitMove(e Effect, args [][]byte, fromLeft, toLeft bool) {
+func splitMove(e call.Effect, args [][]byte, fromLeft, toLeft bool) {
 	pop, push := "RPOP", "RPUSH"
 	if fromLeft {
 		pop = "LPOP"

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 )
 
 // memoryCommands is MEMORY. Of its subcommands only those are here that are
@@ -41,19 +42,19 @@ var memoryCommands = []*Command{
 func memoryUsage(c *ReadCall) {
 	for i := 3; i < len(c.Args); i += 2 {
 		if !strings.EqualFold(string(c.Args[i]), "SAMPLES") || i+1 == len(c.Args) {
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
-		n, ok := c.intArg(i + 1)
+		n, ok := c.IntArg(i + 1)
 		if !ok {
 			return
 		}
 		if n < 0 {
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
 	}
-	if e := c.peek(c.Args[2]); e != nil {
+	if e := c.Peek(c.Args[2]); e != nil {
 		c.Int(int64(e.MemUsage()))
 		return
 	}
@@ -62,7 +63,7 @@ func memoryUsage(c *ReadCall) {
 
 // memoryHelp implements MEMORY HELP.
 func memoryHelp(c *ReadCall) {
-	c.help("MEMORY",
+	c.Help("MEMORY",
 		"USAGE <key> [SAMPLES <count>]", "Estimate of the bytes that a key and its value take. <count> changes nothing.",
 	)
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -28,7 +29,7 @@ import (
 //	ONCE id #proto:ttl:memory:owner command [arg ...]
 //	ONCE id #proto:ttl:memory:owner EXEC n command [arg ...] n command [arg ...]     a transaction; n: words of each command
 var onceCommands = []*Command{
-	{Write: once, Needs: onceNeeds, Level: rules.Once, Spec: command.Spec{
+	{Write: onWrite(once), Needs: onceNeeds, Level: rules.Once, Spec: command.Spec{
 		Name: "ONCE", Arity: -3, Flags: command.Write | command.NoScript | command.MovableKeys, ACL: command.Transaction,
 		Keys:    []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyIncomplete, Pos: 3, Step: 1}},
 		Extract: onceKeys,
@@ -98,7 +99,7 @@ func parseOnce(args [][]byte) (o onced, ok bool) {
 		return o, false
 	}
 	o = onced{id: args[1], proto: int(n[0]), ttl: n[1], memory: n[2], owner: owner}
-	if !isWord(args[3], "EXEC") {
+	if !call.IsWord(args[3], "EXEC") {
 		o.commands = [][][]byte{args[3:]}
 		return o, true
 	}
@@ -131,7 +132,7 @@ func onceKeys(args [][]byte) (keys []int, ok bool) {
 		}
 		return ok
 	}
-	if at == 2 || !isWord(args[at], "EXEC") {
+	if at == 2 || !call.IsWord(args[at], "EXEC") {
 		return keys, next(args[at:], at)
 	}
 	ok = true
@@ -147,12 +148,12 @@ func onceKeys(args [][]byte) (keys []int, ok bool) {
 }
 
 // once implements ONCE id command [arg ...]. Reply: that of the command.
-func once(c *WriteCall) {
-	c.propagateNothing() // the commands do, if they run
+func once(c *frame) {
+	c.PropagateNothing() // the commands do, if they run
 	o, ok := parseOnce(c.Args)
 	keys, known := onceKeys(c.Args)
 	if !ok || !known || len(keys) == 0 || len(o.id) == 0 || len(o.id) > maxOnceID {
-		c.Error(errSyntax) // sessions say more
+		c.Error(call.ErrSyntax) // sessions say more
 		return
 	}
 	for _, k := range keys {
@@ -165,7 +166,7 @@ func once(c *WriteCall) {
 	slot := hashslot.Of(c.Args[keys[0]])
 	name := keptAs(slot, &o)
 	sum := o.sum(c.DB)
-	if e := c.visit(keyspace.Aside, slot, name); e != nil {
+	if e := c.Visit(keyspace.Aside, slot, name); e != nil {
 		o.replyKept(c, e.Str(nil), sum)
 		return
 	}
@@ -194,7 +195,7 @@ func once(c *WriteCall) {
 	if !o.exec && len(reply.Buf) > 0 && reply.Buf[0] == '-' && c.m.changes() == before {
 		return // nothing has happened: what was wrong may be right when it is sent again
 	}
-	keepAside(c, slot, name, append(sum, kept(&o, reply.Buf)...), c.now+max(1, min(o.ttl, math.MaxInt64-c.now)))
+	keepAside(c, slot, name, append(sum, kept(&o, reply.Buf)...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
 }
 
 // keptAs returns the name under which a reply is kept in a slot.
@@ -218,7 +219,7 @@ func onceNeeds(c *ReadCall, _ *Command) (n int64) {
 	o, _ := parseOnce(c.Args)
 	for _, args := range o.commands {
 		if cmd := lookupCommand(args); cmd != nil && cmd.Needs != nil && cmd.ArityOK(len(args)) {
-			n += c.m.needs(cmd, args, c.DB, c.now)
+			n += frameOf(c).m.needs(cmd, args, c.DB, c.Now())
 		}
 	}
 	return n
@@ -282,7 +283,7 @@ func kept(o *onced, reply []byte) []byte {
 }
 
 // replyKept replies what was kept, if it is of the same commands.
-func (o *onced) replyKept(c *WriteCall, b, sum []byte) {
+func (o *onced) replyKept(c *frame, b, sum []byte) {
 	switch {
 	case len(b) <= onceSum || !bytes.Equal(b[:onceSum], sum):
 		c.Error(errOnceOther)
@@ -296,26 +297,27 @@ func (o *onced) replyKept(c *WriteCall, b, sum []byte) {
 }
 
 // runCarried runs a command as a step of its own would, but that it never waits: as in a transaction.
-func runCarried(c *WriteCall, args [][]byte, reply *resp.Writer) {
+func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 	cmd := lookupCommand(args)
 	if cmd = cmd.For(args); cmd.Logged != nil {
 		cmd = cmd.Logged
 	}
-	call := &WriteCall{ReadCall: ReadCall{Request: Request{reply, args}, DB: c.DB, now: c.now, m: c.m, rand: Rand{c.rand.Uint64()}, seen: c.seen, as: c.as}}
+	inner := new(frame)
+	inner.bindWithin(c, c.DB, args, reply)
 	if cmd.Write == nil {
-		cmd.Read(&call.ReadCall)
+		cmd.Read(&inner.ReadCall)
 	} else {
 		if c.m.savepoint != nil {
 			c.m.savepoint.save(c.m, cmd, args, c.DB)
 		}
-		c.m.runWrite(call, cmd)
+		c.m.runWrite(inner, cmd)
 	}
 	c.m.ks.Settle()
-	c.hits, c.misses = c.hits+call.hits, c.misses+call.misses
+	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
 }
 
 // keepAside stores something aside until a time.
-func keepAside(c *WriteCall, slot uint16, name, b []byte, until int64) {
+func keepAside(c *frame, slot uint16, name, b []byte, until int64) {
 	aside := keyspace.Aside
 	if c.m.savepoint != nil {
 		c.m.savepoint.keys.Save(c.m.ks, aside, slot, name)

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/fsm/shebang"
 	"github.com/quorate/quorate/rules"
@@ -30,7 +32,7 @@ const (
 // The read-only variants run on the read path, where nothing can be kept: a
 // script that EVAL_RO brings is not added to the cache (SCRIPT LOAD does that).
 var scriptCommands = []*Command{
-	{Write: eval, script: evalFlagsOf, try: evalTried, wrote: evalWrote, Spec: command.Spec{
+	{Write: onWrite(eval), Script: call.ScriptBody, Spec: command.Spec{
 		Name: "EVAL", Arity: -3, Flags: evalFlags | command.MayReplicate, ACL: command.Scripting, Keys: scriptKeys(evalRW, evalNotesRW),
 		Group: "scripting", Since: "2.6.0", Complexity: scriptComplexity,
 		Syntax:  "script numkeys [key ...] [arg ...]",
@@ -41,20 +43,20 @@ var scriptCommands = []*Command{
 			"`server.SERVER_NAME` is `redis`.\n" +
 			"[Lua](lua.md) lists the limits, and differences such as the order of `pairs`.",
 	}},
-	{Read: evalReadOnly, Spec: command.Spec{
+	{Read: onRead(evalReadOnly), Spec: command.Spec{
 		Name: "EVAL_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, evalNotesRO),
 		Group: "scripting", Since: "7.0.0", Complexity: scriptComplexity,
 		Syntax:  "script numkeys [key ...] [arg ...]",
 		Summary: "Runs a read-only Lua script.",
 		Differs: "The script is not added to the script cache.",
 	}},
-	{Write: evalsha, script: evalshaFlagsOf, try: evalshaTried, wrote: evalshaWrote, Spec: command.Spec{
+	{Write: onWrite(evalsha), Script: call.ScriptDigest, Spec: command.Spec{
 		Name: "EVALSHA", Arity: -3, Flags: evalFlags | command.MayReplicate, ACL: command.Scripting, Keys: scriptKeys(evalRW, ""),
 		Group: "scripting", Since: "2.6.0", Complexity: scriptComplexity,
 		Syntax:  "sha1 numkeys [key ...] [arg ...]",
 		Summary: "Runs a cached Lua script.",
 	}},
-	{Read: evalshaRO, Bound: true, Spec: command.Spec{
+	{Read: onRead(evalshaRO), Bound: true, Spec: command.Spec{
 		Name: "EVALSHA_RO", Arity: -3, Flags: evalFlags | command.ReadOnly, ACL: command.Scripting, Keys: scriptKeys(evalRO, ""),
 		Group: "scripting", Since: "7.0.0", Complexity: scriptComplexity,
 		Syntax:  "sha1 numkeys [key ...] [arg ...]",
@@ -68,8 +70,8 @@ const errNoScript = "NOSCRIPT No matching script. Please use EVAL."
 // eval implements EVAL script numkeys [key ...] [arg ...].
 //
 // Source: Redis 7.0 docs for EVAL.
-func eval(c *WriteCall) {
-	nkeys, ok := c.scriptNumKeys()
+func eval(c *frame) {
+	nkeys, ok := scriptNumKeys(&c.Request)
 	if !ok {
 		return
 	}
@@ -84,7 +86,7 @@ func eval(c *WriteCall) {
 }
 
 // evalsha implements EVALSHA sha1 numkeys [key ...] [arg ...].
-func evalsha(c *WriteCall) {
+func evalsha(c *frame) {
 	if s, nkeys, ok := c.cachedScript(); ok {
 		c.runScript(s, nkeys)
 	} else if m := c.m; !m.inTx && m.owned != nil && !m.owned.All() && m.Scripting.scripts.find(c.Args[1]) == nil {
@@ -93,8 +95,8 @@ func evalsha(c *WriteCall) {
 }
 
 // evalReadOnly implements EVAL_RO script numkeys [key ...] [arg ...].
-func evalReadOnly(c *ReadCall) {
-	nkeys, ok := c.scriptNumKeys()
+func evalReadOnly(c *frame) {
+	nkeys, ok := scriptNumKeys(&c.Request)
 	if !ok {
 		return
 	}
@@ -105,7 +107,7 @@ func evalReadOnly(c *ReadCall) {
 
 // scriptOf returns a script by its text, and whether it is cached. If it does not compile at the
 // given level, scriptOf writes the error and returns nil.
-func (c *ReadCall) scriptOf(body []byte, level rules.Level) (s *script.Script, known bool) {
+func (c *frame) scriptOf(body []byte, level rules.Level) (s *script.Script, known bool) {
 	s = c.m.Scripting.scripts.byBody[string(body)]
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.byBody[string(body)] // it will be cached
@@ -128,7 +130,7 @@ func (c *ReadCall) scriptOf(body []byte, level rules.Level) (s *script.Script, k
 }
 
 // evalshaRO implements EVALSHA_RO sha1 numkeys [key ...] [arg ...].
-func evalshaRO(c *ReadCall) {
+func evalshaRO(c *frame) {
 	if s, nkeys, ok := c.cachedScript(); ok {
 		c.readScript(s, nkeys)
 	}
@@ -136,12 +138,12 @@ func evalshaRO(c *ReadCall) {
 
 // cachedScript finds the script and the number of keys of EVALSHA, or writes
 // the error.
-func (c *ReadCall) cachedScript() (*script.Script, int, bool) {
+func (c *frame) cachedScript() (*script.Script, int, bool) {
 	if len(c.Args[1]) != 40 {
 		c.Error(errNoScript)
 		return nil, 0, false
 	}
-	nkeys, ok := c.scriptNumKeys()
+	nkeys, ok := scriptNumKeys(&c.Request)
 	if !ok {
 		return nil, 0, false
 	}
@@ -155,7 +157,7 @@ func (c *ReadCall) cachedScript() (*script.Script, int, bool) {
 
 // findScript returns a script by its SHA1 in any case, or nil: one that is cached, or
 // that a step in front of this one brings, which isn't in the log yet.
-func (c *ReadCall) findScript(sha []byte) *script.Script {
+func (c *frame) findScript(sha []byte) *script.Script {
 	s := c.m.Scripting.scripts.find(sha)
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.find(sha)
@@ -167,13 +169,13 @@ func (c *ReadCall) findScript(sha []byte) *script.Script {
 }
 
 // scriptNumKeys reads the number of keys, or writes the error.
-func (c *Request) scriptNumKeys() (int, bool) {
-	n, ok := c.intArg(2)
+func scriptNumKeys(c *Request) (int, bool) {
+	n, ok := c.IntArg(2)
 	switch {
 	case !ok:
 		return 0, false
 	case n > int64(len(c.Args)-3):
-		c.Error(errNumKeysArgs)
+		c.Error(call.ErrNumKeysArgs)
 		return 0, false
 	case n < 0:
 		c.Error("ERR Number of keys can't be negative")
@@ -183,7 +185,7 @@ func (c *Request) scriptNumKeys() (int, bool) {
 }
 
 // checkFlags writes an error if a script's flags don't let it run.
-func (c *ReadCall) checkFlags(f shebang.Flags, readOnly bool) bool {
+func (c *frame) checkFlags(f shebang.Flags, readOnly bool) bool {
 	if f.Has(shebang.Compat) {
 		return true
 	}
@@ -199,7 +201,7 @@ func (c *ReadCall) checkFlags(f shebang.Flags, readOnly bool) bool {
 }
 
 // host returns what a script of the given flags runs on.
-func (c *ReadCall) host(f shebang.Flags, nkeys int, readOnly bool) *scriptHost {
+func (c *frame) host(f shebang.Flags, nkeys int, readOnly bool) *scriptHost {
 	h := c.m.Scripting.hosts.take()
 	h.read, h.db, h.slot = c, c.DB, -1
 	h.readOnly = readOnly || !f.Has(shebang.Compat) && f.Has(shebang.NoWrites)
@@ -211,15 +213,15 @@ func (c *ReadCall) host(f shebang.Flags, nkeys int, readOnly bool) *scriptHost {
 }
 
 // writeHost is host for a script from the log.
-func (c *WriteCall) writeHost(f shebang.Flags, nkeys int) *scriptHost {
+func (c *frame) writeHost(f shebang.Flags, nkeys int) *scriptHost {
 	h := c.host(f, nkeys, false)
 	h.write = c
 	h.full = !f.Has(shebang.AllowOOM) && c.m.Full()
 	return h
 }
 
-func (c *ReadCall) scriptCall(h *scriptHost, nkeys int) *script.Call {
-	seed := c.rand.Uint64()
+func (c *frame) scriptCall(h *scriptHost, nkeys int) *script.Call {
+	seed := c.Random.Uint64()
 	if c.m.Scripting.verbatim() {
 		seed = verbatimSeed
 	}
@@ -229,12 +231,12 @@ func (c *ReadCall) scriptCall(h *scriptHost, nkeys int) *script.Call {
 }
 
 // runScript runs a script from the log.
-func (c *WriteCall) runScript(s *script.Script, nkeys int) {
+func (c *frame) runScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, false) {
 		return
 	}
 	h := c.writeHost(s.Flags, nkeys)
-	run := &runningScript{command: c.Args, logged: true}
+	run := &local.Script{Command: c.Args, Logged: true}
 	defer c.enter(run)()
 	mark := c.Mark()
 	c.m.interp.Run(s, c.scriptCall(h, nkeys), c.Writer)
@@ -244,39 +246,39 @@ func (c *WriteCall) runScript(s *script.Script, nkeys int) {
 }
 
 // readScript runs a script that may only read.
-func (c *ReadCall) readScript(s *script.Script, nkeys int) {
+func (c *frame) readScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, true) {
 		return
 	}
-	c.runRead(c.scriptCall(c.host(s.Flags, nkeys, true), nkeys), &runningScript{command: c.Args}, func(call *script.Call) bool {
+	c.runRead(c.scriptCall(c.host(s.Flags, nkeys, true), nkeys), &local.Script{Command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.Run(s, call, c.Writer)
 	})
 }
 
 // runRead runs a script or a function that can be ended.
-func (c *ReadCall) runRead(call *script.Call, s *runningScript, run func(*script.Call) bool) (finished bool) {
+func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Call) bool) (finished bool) {
 	defer c.enter(s)()
-	call.Stop = &s.stop
+	call.Stop = &s.Stop
 	defer c.m.Scripting.inTurn(call, s)()
 	mark := c.Mark()
 	wanted := c.wanted.any()
 	finished = run(call)
-	s.forgetKeysIfKilled(c, mark, wanted)
+	forgetKeysIfKilled(s, c, mark, wanted)
 	distinguish(c.Writer, mark)
 	call.Host.(*scriptHost).free()
 	return finished
 }
 
 // enter enters a script into those that run; what it returns removes it.
-func (c *ReadCall) enter(s *runningScript) (leave func()) {
-	if c.Discard && s.logged {
+func (c *frame) enter(s *local.Script) (leave func()) {
+	if c.Discard && s.Logged {
 		return func() {} // of another replica, or of another time
 	}
-	s.group, s.since = c.m.Stats, c.now
-	s.entered = c.m.Scripting.running.begin(s)
+	s.Shard, s.Since = c.m.Stats, c.Time
+	s.Entered = c.m.Scripting.running.Begin(s)
 	return func() {
-		if s.entered {
-			c.m.Scripting.running.end(s)
+		if s.Entered {
+			c.m.Scripting.running.End(s)
 		}
 	}
 }

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -11,18 +11,18 @@ var scriptContainer = &Command{Spec: command.Spec{
 	Group: "scripting", Since: "2.6.0", Complexity: "That of the subcommand.",
 	Summary: "Manages the script cache.",
 }, Sub: []*Command{
-	{Read: scriptDebug, Spec: command.Spec{
+	{Read: onRead(scriptDebug), Spec: command.Spec{
 		Name: "DEBUG", Arity: 3, Flags: command.NoScript, ACL: command.Scripting,
 		Group: "scripting", Since: "3.2.0", Complexity: "O(1)", Syntax: "<YES | SYNC | NO>",
 		Summary: "Switches the debugger on or off; there is none.",
 	}},
-	{Read: scriptExists, Spec: command.Spec{
+	{Read: onRead(scriptExists), Spec: command.Spec{
 		Name: "EXISTS", Arity: -3, Flags: command.NoScript, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(N), N being the number of names.", Syntax: "sha1 [sha1 ...]",
 		Summary: "Returns which scripts are cached.",
 		Tips:    []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 	}},
-	{Write: scriptFlush, here: scriptFlushHere, Spec: command.Spec{
+	{Write: onWrite(scriptFlush), Local: onRead(scriptFlushHere), Spec: command.Spec{
 		Name: "FLUSH", Arity: -2, Flags: command.NoScript, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(1)", Syntax: "[ASYNC | SYNC]",
 		Summary: "Empties the script cache.",
@@ -30,7 +30,7 @@ var scriptContainer = &Command{Spec: command.Spec{
 			"sent to that replica, not those of the primary.",
 		Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 	}},
-	{Read: scriptKill, Aside: scriptKillAside, Spec: command.Spec{
+	{Read: onRead(scriptKill), Aside: scriptKillAside, Spec: command.Spec{
 		Name: "KILL", Arity: 2, Flags: command.NoScript | command.AllowBusy, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Ends the read-only script that is running.",
@@ -38,19 +38,19 @@ var scriptContainer = &Command{Spec: command.Spec{
 			"`UNKILLABLE` even before the script's first write.",
 		Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 	}},
-	{Write: scriptLoad, here: scriptLoadHere, Spec: command.Spec{
+	{Write: onWrite(scriptLoad), Local: onRead(scriptLoadHere), Spec: command.Spec{
 		Name: "LOAD", Arity: 3, Flags: command.NoScript | command.Stale, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(N), N being the length of the script.", Syntax: "script",
 		Summary: "Puts a script into the cache without running it.",
 		Differs: "The cache is limited to 256 MiB, and each script to 1 MiB.",
 		Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 	}},
-	{Read: scriptShow, Level: rules.LaterCommands, Spec: command.Spec{
+	{Read: onRead(scriptShow), Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SHOW", Arity: 3, Flags: command.NoScript, ACL: command.Scripting,
 		Group: "scripting", Since: "8.0.0", Complexity: "O(1)", Syntax: "sha1",
 		Summary: "Returns the text of a cached script.",
 	}},
-	{Read: scriptHelp, Spec: command.Spec{
+	{Read: onRead(scriptHelp), Spec: command.Spec{
 		Name: "HELP", Arity: 2, Flags: command.Loading | command.Stale, ACL: command.Scripting,
 		Group: "scripting", Since: "5.0.0", Complexity: "O(1)",
 		Summary: "Lists the subcommands.",
@@ -58,7 +58,7 @@ var scriptContainer = &Command{Spec: command.Spec{
 }}
 
 // scriptLoad implements SCRIPT LOAD script. Reply: its SHA1.
-func scriptLoad(c *WriteCall) {
+func scriptLoad(c *frame) {
 	s, known := c.scriptOf(c.Args[2], c.Rules())
 	if s == nil {
 		return
@@ -71,7 +71,7 @@ func scriptLoad(c *WriteCall) {
 }
 
 // scriptExists implements SCRIPT EXISTS sha1 [sha1 ...].
-func scriptExists(c *ReadCall) {
+func scriptExists(c *frame) {
 	c.Array(len(c.Args) - 2)
 	for _, sha := range c.Args[2:] {
 		s := c.findScript(sha)
@@ -80,7 +80,7 @@ func scriptExists(c *ReadCall) {
 }
 
 // scriptShow implements SCRIPT SHOW sha1, which is Valkey's.
-func scriptShow(c *ReadCall) {
+func scriptShow(c *frame) {
 	if s := c.findScript(c.Args[2]); s != nil {
 		c.BulkString(s.Body)
 		return
@@ -89,7 +89,7 @@ func scriptShow(c *ReadCall) {
 }
 
 // scriptFlush implements SCRIPT FLUSH [ASYNC | SYNC].
-func scriptFlush(c *WriteCall) {
+func scriptFlush(c *frame) {
 	if !flushWords(c.Args) {
 		c.Error(errScriptFlush)
 		return
@@ -100,38 +100,26 @@ func scriptFlush(c *WriteCall) {
 
 // flushWords reports whether the arguments of SCRIPT FLUSH are good.
 func flushWords(args [][]byte) bool {
-	return len(args) == 2 || len(args) == 3 && (isWord(args[2], "ASYNC") || isWord(args[2], "SYNC"))
+	return len(args) == 2 || len(args) == 3 && (call.IsWord(args[2], "ASYNC") || call.IsWord(args[2], "SYNC"))
 }
 
 const (
-	errScriptsFull  = "ERR the script cache is full: see SCRIPT FLUSH"
-	errScriptFlush  = "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
-	errBusyScript   = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
-	errBusyFunction = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
-	errNotBusy      = "NOTBUSY No scripts in execution right now."
-	errUnkillable   = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
+	errScriptsFull = "ERR the script cache is full: see SCRIPT FLUSH"
+	errScriptFlush = "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
 )
 
 // scriptKill implements SCRIPT KILL. Scripts in the log can't be ended: they end
 // by themselves, at the same place on all replicas.
-func scriptKill(c *ReadCall) { c.aside(scriptKillAside) }
+func scriptKill(c *frame) { c.aside(scriptKillAside) }
 
-func scriptKillAside(c *AsideCall) { c.kill(false) }
+func scriptKillAside(c *AsideCall) { killScript(c, false) }
 
-// AsideCall is a run of a command that needs no lock: see Command.Aside.
-type AsideCall struct {
-	*resp.Writer
-	Running *Running
-	Stats   *Stats
-	Now     int64 // Unix ms
+func (c *frame) aside(run func(*AsideCall)) {
+	run(&AsideCall{Writer: c.Writer, Running: c.m.Scripting.running, Stats: c.m.Stats, Now: c.Time})
 }
 
-func (c *ReadCall) aside(run func(*AsideCall)) {
-	run(&AsideCall{c.Writer, c.m.Scripting.running, c.m.Stats, c.now})
-}
-
-func (c *AsideCall) kill(function bool) {
-	if problem := c.Running.kill(function); problem != "" {
+func killScript(c *AsideCall, function bool) {
+	if problem := c.Running.Kill(function); problem != "" {
 		c.Error(problem)
 		return
 	}
@@ -140,11 +128,11 @@ func (c *AsideCall) kill(function bool) {
 
 // scriptDebug implements SCRIPT DEBUG YES | SYNC | NO. There is no debugger: a
 // script that waits for someone to look at it would hold up all replicas.
-func scriptDebug(c *ReadCall) {
+func scriptDebug(c *frame) {
 	switch {
-	case isWord(c.Args[2], "NO"):
+	case call.IsWord(c.Args[2], "NO"):
 		c.OK()
-	case isWord(c.Args[2], "YES"), isWord(c.Args[2], "SYNC"):
+	case call.IsWord(c.Args[2], "YES"), call.IsWord(c.Args[2], "SYNC"):
 		c.Error("ERR this server has no debugger for scripts")
 	default:
 		c.Error("ERR Use SCRIPT DEBUG YES/SYNC/NO")
@@ -152,8 +140,8 @@ func scriptDebug(c *ReadCall) {
 }
 
 // scriptHelp implements SCRIPT HELP.
-func scriptHelp(c *ReadCall) {
-	c.help("SCRIPT",
+func scriptHelp(c *frame) {
+	c.Help("SCRIPT",
 		"DEBUG (YES|SYNC|NO)", "There is no debugger: NO is accepted.",
 		"EXISTS <sha1> [<sha1> ...]", "Return which scripts are in the script cache.",
 		"FLUSH [ASYNC|SYNC]", "Empty the script cache. The two modes are the same.",

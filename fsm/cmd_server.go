@@ -5,13 +5,14 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // serverCommands are the commands on whole databases.
 var serverCommands = []*Command{
-	{Read: dbsize, Reach: SeesAll, Spec: command.Spec{
+	{Read: onRead(dbsize), Reach: SeesAll, Spec: command.Spec{
 		Name: "DBSIZE", Arity: 1, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns the number of keys in the database.",
@@ -21,7 +22,7 @@ var serverCommands = []*Command{
 			"NODES`.",
 		Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
 	}},
-	{Write: flushall, Reach: ChangesAll, Spec: command.Spec{
+	{Write: onWrite(flushall), Reach: ChangesAll, Spec: command.Spec{
 		Name: "FLUSHALL", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in all databases",
 		Syntax:  "[ASYNC | SYNC]",
@@ -33,14 +34,14 @@ var serverCommands = []*Command{
 			"files of the other nodes keep the keys until their next save point.",
 		Tips: []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 	}},
-	{Write: flushdb, Reach: ChangesAll, Spec: command.Spec{
+	{Write: onWrite(flushdb), Reach: ChangesAll, Spec: command.Spec{
 		Name: "FLUSHDB", Arity: -1, Flags: command.Write, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in the database",
 		Syntax:  "[ASYNC | SYNC]",
 		Summary: "Deletes all keys of the database.",
 		Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 	}},
-	{Write: swapdb, Reach: ChangesAll, Spec: command.Spec{
+	{Write: onWrite(swapdb), Reach: ChangesAll, Spec: command.Spec{
 		Name: "SWAPDB", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace | command.Dangerous,
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
@@ -51,23 +52,23 @@ var serverCommands = []*Command{
 
 // dbsize implements DBSIZE. Keys count until they are deleted, as in Redis:
 // expired ones may be among them.
-func dbsize(c *ReadCall) { c.Int(int64(c.db().Len() - c.m.Transfer.foreignKeys(c.DB))) }
+func dbsize(c *frame) { c.Int(int64(c.Database().Len() - c.m.Transfer.foreignKeys(c.DB))) }
 
 // flushdb implements FLUSHDB [ASYNC | SYNC].
 //
 // Source: Redis 7.0 docs for FLUSHDB. Memory is the garbage collector's
 // business, so the two modes are the same.
-func flushdb(c *WriteCall) {
+func flushdb(c *frame) {
 	if c.flushMode() {
 		c.flush(c.DB)
 		c.m.notifyReplaced()
-		c.propagateAlways()
+		c.PropagateAlways()
 		c.OK()
 	}
 }
 
 // flushall implements FLUSHALL [ASYNC | SYNC]; see flushdb.
-func flushall(c *WriteCall) {
+func flushall(c *frame) {
 	if !c.flushMode() {
 		return
 	}
@@ -78,22 +79,22 @@ func flushall(c *WriteCall) {
 		*c.m.flushed = true
 	}
 	c.m.notifyReplaced()
-	c.propagateAlways()
+	c.PropagateAlways()
 	c.OK()
 }
 
 // flushMode checks the option, or writes the error.
-func (c *WriteCall) flushMode() bool {
-	if len(c.Args) == 1 || len(c.Args) == 2 && (isWord(c.Args[1], "ASYNC") || isWord(c.Args[1], "SYNC")) {
+func (c *frame) flushMode() bool {
+	if len(c.Args) == 1 || len(c.Args) == 2 && (call.IsWord(c.Args[1], "ASYNC") || call.IsWord(c.Args[1], "SYNC")) {
 		return true
 	}
-	c.Error(errSyntax)
+	c.Error(call.ErrSyntax)
 	return false
 }
 
 // flush empties a database and touches the watches of the keys it held. There
 // are no keyspace events for that.
-func (c *WriteCall) flush(db int) {
+func (c *frame) flush(db int) {
 	old := c.m.ks.DB(db)
 	if old.Len() == 0 {
 		return
@@ -102,9 +103,9 @@ func (c *WriteCall) flush(db int) {
 		c.m.Transfer.outgoing.lose()
 	}
 	Region{c.m}.noteFlush(db)
-	c.m.Waiting.watches.touchDB(db, old, &keyspace.DB{}, c.now)
+	c.m.Waiting.watches.touchDB(db, old, &keyspace.DB{}, c.Time)
 	c.m.changed += int64(old.Len())
-	if len(c.Args) == 2 && isWord(c.Args[1], "ASYNC") {
+	if len(c.Args) == 2 && call.IsWord(c.Args[1], "ASYNC") {
 		c.m.Stats.LazyFreed.Add(int64(old.Len()))
 	}
 	c.m.mix(strconv.AppendInt([]byte("flush "), int64(db)<<32|int64(old.Len()), 10))
@@ -125,7 +126,7 @@ func (c *WriteCall) flush(db int) {
 //
 // Source: Redis 7.0 docs for SWAPDB. Sessions keep the number of their database
 // and see the other's content from now on.
-func swapdb(c *WriteCall) {
+func swapdb(c *frame) {
 	if c.m.slotted {
 		c.Error(errSwapCluster)
 		return
@@ -152,18 +153,18 @@ func SwapArgs(args [][]byte, databases int) (a, b int, problem string) {
 	}
 	for _, i := range n {
 		if i < 0 || i >= int64(databases) {
-			return 0, 0, errDBIndex
+			return 0, 0, call.ErrDBIndex
 		}
 	}
 	return int(n[0]), int(n[1]), ""
 }
 
 // swap exchanges two databases.
-func (c *WriteCall) swap(a, b int) {
+func (c *frame) swap(a, b int) {
 	if a != b {
 		dbA, dbB := c.m.ks.DB(a), c.m.ks.DB(b)
-		c.m.Waiting.watches.touchDB(a, dbA, dbB, c.now)
-		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.now)
+		c.m.Waiting.watches.touchDB(a, dbA, dbB, c.Time)
+		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.Time)
 		c.m.Transfer.callOff() // copies would be those of the other database
 		c.m.ks.Swap(a, b)
 		c.m.Waiting.waiters.touchDB(a, dbB)

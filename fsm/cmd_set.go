@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
@@ -88,7 +89,7 @@ var setCommands = []*Command{
 		Summary: "Iterates over the members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: sinter, Needs: copyNeeds, Spec: command.Spec{
+	{Read: sinter, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SINTER", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
@@ -96,7 +97,7 @@ var setCommands = []*Command{
 		Summary: "Returns the intersection of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Read: sunion, Needs: copyNeeds, Spec: command.Spec{
+	{Read: sunion, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SUNION", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
@@ -104,7 +105,7 @@ var setCommands = []*Command{
 		Summary: "Returns the union of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Read: sdiff, Needs: copyNeeds, Spec: command.Spec{
+	{Read: sdiff, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SDIFF", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
@@ -112,7 +113,7 @@ var setCommands = []*Command{
 		Summary: "Returns the difference between the first set and the other sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: sinterstore, Needs: copyNeeds, Spec: command.Spec{
+	{Write: sinterstore, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SINTERSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -122,7 +123,7 @@ var setCommands = []*Command{
 		Syntax:  "destination key [key ...]",
 		Summary: "Stores the intersection of sets.",
 	}},
-	{Write: sunionstore, Needs: copyNeeds, Spec: command.Spec{
+	{Write: sunionstore, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SUNIONSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -132,7 +133,7 @@ var setCommands = []*Command{
 		Syntax:  "destination key [key ...]",
 		Summary: "Stores the union of sets.",
 	}},
-	{Write: sdiffstore, Needs: copyNeeds, Spec: command.Spec{
+	{Write: sdiffstore, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "SDIFFSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -151,16 +152,16 @@ var setCommands = []*Command{
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
 		Summary: "Counts the members of the intersection of sets, optionally up to a limit.",
 	}},
-	{Read: sunioncard, Needs: copyNeeds, Level: rules.LaterCommands, Spec: command.Spec{
+	{Read: sunioncard, Needs: call.CopyNeeds, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SUNIONCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "8.10.0", Complexity: "O(N) where N is the size of all sets together",
 		Syntax:  "numkeys key [key ...] [APPROX] [LIMIT limit]",
 		Summary: "Counts or estimates the members of the union of sets, optionally up to a limit.",
 	}},
 	{Read: sdiffcard, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SDIFFCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "8.10.0", Complexity: "O(N*M) where N is the size of the first set and M the number of sets",
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
 		Summary: "Counts the members of the difference of sets, optionally up to a limit.",
@@ -173,7 +174,7 @@ var noSet keyspace.Set
 // readSet returns the set at key, an empty one if the key is missing, or false
 // after it has written WRONGTYPE.
 func readSet(c *ReadCall, key []byte) (*keyspace.Set, bool) {
-	e, ok := c.findKind(key, keyspace.KindSet)
+	e, ok := c.FindKind(key, keyspace.KindSet)
 	if e == nil {
 		return &noSet, ok
 	}
@@ -195,7 +196,7 @@ func replySet(c *Request, s *keyspace.Set) {
 // Source: Redis 7.0 docs for SADD.
 func sadd(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindSet)
+	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	if !ok {
 		return
 	}
@@ -203,7 +204,7 @@ func sadd(c *WriteCall) {
 	if e != nil {
 		s = e.Set()
 	} else {
-		c.put(key, keyspace.NewSetValue(s))
+		c.Put(key, keyspace.NewSetValue(s))
 	}
 	added := 0
 	for _, member := range c.Args[2:] {
@@ -215,8 +216,8 @@ func sadd(c *WriteCall) {
 		c.Record(key, converge.Put(keyspace.KindSet, c.Args[2:]...))
 	}
 	if added > 0 {
-		c.changed('s', "sadd", key)
-		c.also(added - 1)
+		c.Changed('s', "sadd", key)
+		c.AddChanges(added - 1)
 	}
 	c.Int(int64(added))
 }
@@ -225,7 +226,7 @@ func sadd(c *WriteCall) {
 // that were there.
 func srem(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindSet)
+	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	if !ok {
 		return
 	}
@@ -238,8 +239,8 @@ func srem(c *WriteCall) {
 			}
 		}
 		if removed > 0 {
-			c.shrunk('s', "srem", key, s.Len())
-			c.also(removed - 1)
+			c.Shrunk('s', "srem", key, s.Len())
+			c.AddChanges(removed - 1)
 		}
 	}
 	c.Int(int64(removed))
@@ -286,16 +287,16 @@ func smembers(c *ReadCall) {
 // has it already; a destination of the wrong type only matters if source exists.
 func smove(c *WriteCall) {
 	from, to, member := c.Args[1], c.Args[2], c.Args[3]
-	e := c.modify(from)
+	e := c.Modify(from)
 	if e == nil {
-		c.modify(to) // deletes it if it has expired
+		c.Modify(to) // deletes it if it has expired
 		c.Int(0)
 		return
 	}
 	v := e.Value // e itself may move when an expired destination is deleted
-	dest := c.modify(to)
+	dest := c.Modify(to)
 	if v.Kind() != keyspace.KindSet || dest != nil && dest.Kind() != keyspace.KindSet {
-		c.Error(errWrongType)
+		c.Error(call.ErrWrongType)
 		return
 	}
 	source, target := v.Set(), &keyspace.Set{}
@@ -310,12 +311,12 @@ func smove(c *WriteCall) {
 		c.Int(0)
 		return
 	}
-	c.shrunk('s', "srem", from, source.Len())
+	c.Shrunk('s', "srem", from, source.Len())
 	if dest == nil {
-		c.put(to, keyspace.NewSetValue(target))
+		c.Put(to, keyspace.NewSetValue(target))
 	}
 	if target.Add(member, c.Limits()) {
-		c.changed('s', "sadd", to)
+		c.Changed('s', "sadd", to)
 	}
 	c.Int(1)
 }
@@ -326,7 +327,7 @@ func smove(c *WriteCall) {
 // Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and members. The
 // cursor is that of keyspace.Set.Scan.
 func sscan(c *ReadCall) {
-	cursor, ok := c.scanCursor(2)
+	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return
 	}
@@ -336,19 +337,19 @@ func sscan(c *ReadCall) {
 	}
 	found := resp.Writer{Proto: c.Proto}
 	if s.Len() == 0 {
-		c.replyScan(0, 0, &found)
+		c.ReplyScan(0, 0, &found)
 		return
 	}
-	o, ok := c.scanOptions(3, "")
+	o, ok := c.ScanOptions(3, "")
 	if !ok {
 		return
 	}
 	n := 0
-	next := s.Scan(cursor, o.count, func(member []byte) {
-		if o.matches(member) {
+	next := s.Scan(cursor, o.Count, func(member []byte) {
+		if o.Matches(member) {
 			found.Bulk(member)
 			n++
 		}
 	})
-	c.replyScan(next, n, &found)
+	c.ReplyScan(next, n, &found)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
@@ -60,24 +61,24 @@ func parseCardQuery(c *ReadCall, approx bool) (q cardQuery, ok bool) {
 	numKeys, ok := keyspace.ParseInt(c.Args[1])
 	switch {
 	case !ok || numKeys < 1:
-		c.Error(errNumKeys)
+		c.Error(call.ErrNumKeys)
 		return q, false
 	case numKeys > int64(len(c.Args)-2):
-		c.Error(errNumKeysArgs)
+		c.Error(call.ErrNumKeysArgs)
 		return q, false
 	}
 	for i := 2 + int(numKeys); i < len(c.Args); i++ {
-		if approx && isWord(c.Args[i], "APPROX") {
+		if approx && call.IsWord(c.Args[i], "APPROX") {
 			q.approx = true
 			continue
 		}
-		if !isWord(c.Args[i], "LIMIT") || i+1 == len(c.Args) {
-			c.Error(errSyntax)
+		if !call.IsWord(c.Args[i], "LIMIT") || i+1 == len(c.Args) {
+			c.Error(call.ErrSyntax)
 			return q, false
 		}
 		i++
 		if q.limit, ok = keyspace.ParseInt(c.Args[i]); !ok || q.limit < 0 {
-			c.Error(errLimit)
+			c.Error(call.ErrLimit)
 			return q, false
 		}
 	}
@@ -191,7 +192,7 @@ func sdiffstore(c *WriteCall) {
 func readSets(c *ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
-		e, ok := c.findKind(key, keyspace.KindSet)
+		e, ok := c.FindKind(key, keyspace.KindSet)
 		if !ok {
 			return nil, false
 		}
@@ -206,7 +207,7 @@ func readSets(c *ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 func takeSets(c *WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
-		e, ok := c.take(key, keyspace.KindSet)
+		e, ok := c.Take(key, keyspace.KindSet)
 		if !ok {
 			return nil, false
 		}
@@ -222,10 +223,10 @@ func takeSets(c *WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 func storeSet(c *WriteCall, event string, result *keyspace.Set) {
 	key := c.Args[1]
 	if result.Len() > 0 {
-		c.put(key, keyspace.NewSetValue(result))
-		c.changed('s', event, key)
-	} else if c.remove(key) {
-		c.changed('g', "del", key)
+		c.Put(key, keyspace.NewSetValue(result))
+		c.Changed('s', event, key)
+	} else if c.Remove(key) {
+		c.Changed('g', "del", key)
 	}
 	c.Int(int64(result.Len()))
 }

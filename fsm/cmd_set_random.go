@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -14,12 +15,12 @@ import (
 // negative one so many draws of any member.
 func srandmember(c *ReadCall) {
 	if len(c.Args) > 3 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	withCount, count, ok := len(c.Args) == 3, int64(0), true
 	if withCount {
-		if count, ok = c.intArgIn(2, -math.MaxInt64, math.MaxInt64); !ok {
+		if count, ok = c.IntArgIn(2, -math.MaxInt64, math.MaxInt64); !ok {
 			return
 		}
 	}
@@ -33,15 +34,15 @@ func srandmember(c *ReadCall) {
 	case !withCount && n == 0:
 		c.Null()
 	case !withCount:
-		c.Bulk(s.At(c.rand.IntN(n), &scratch))
+		c.Bulk(s.At(c.Rand().IntN(n), &scratch))
 	case n == 0 || count == 0:
 		c.Array(0)
 	case count < 0:
-		c.repeat(-count, 1, func() { c.Bulk(s.At(c.rand.IntN(n), &scratch)) })
+		c.ReplyRepeated(-count, 1, func() { c.Bulk(s.At(c.Rand().IntN(n), &scratch)) })
 	default:
 		k := int(min(count, int64(n)))
 		c.Array(k)
-		c.rand.sample(n, k, func(i int) { c.Bulk(s.At(i, &scratch)) })
+		c.Rand().Sample(n, k, func(i int) { c.Bulk(s.At(i, &scratch)) })
 	}
 }
 
@@ -52,19 +53,19 @@ func srandmember(c *ReadCall) {
 // Source: Redis 7.0 docs for SPOP.
 func spop(c *WriteCall) {
 	if len(c.Args) > 3 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	withCount, count := len(c.Args) == 3, int64(1)
 	if withCount {
 		var ok bool
 		if count, ok = keyspace.ParseInt(c.Args[2]); !ok || count < 0 {
-			c.Error(errMustPositive)
+			c.Error(call.ErrMustPositive)
 			return
 		}
 	}
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindSet)
+	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	switch {
 	case !ok:
 		return
@@ -78,7 +79,7 @@ func spop(c *WriteCall) {
 	s := e.Set()
 	out := popped{c: c, key: key}
 	if withCount && count >= int64(s.Len()) {
-		c.propagate(wordDel, key)
+		c.Propagate(wordDel, key)
 		out.c = nil
 	}
 	k := int(min(count, int64(s.Len())))
@@ -93,8 +94,8 @@ func spop(c *WriteCall) {
 		e.SetValue(keyspace.NewSetValue(s))
 	}
 	out.flush()
-	c.shrunk('s', "spop", key, s.Len())
-	c.also(k - 1)
+	c.Shrunk('s', "spop", key, s.Len())
+	c.AddChanges(k - 1)
 }
 
 // popped turns the members that SPOP has removed into SREMs of up to popBatch
@@ -108,7 +109,7 @@ type popped struct {
 const popBatch = 1024
 
 func (p *popped) add(member []byte) {
-	if p.c == nil || !p.c.feeding() {
+	if p.c == nil || !p.c.Propagating() {
 		return
 	}
 	p.members = append(p.members, append([]byte(nil), member...))
@@ -119,7 +120,7 @@ func (p *popped) add(member []byte) {
 
 func (p *popped) flush() {
 	if len(p.members) > 0 {
-		p.c.propagate(append([][]byte{[]byte("SREM"), p.key}, p.members...)...)
+		p.c.Propagate(append([][]byte{[]byte("SREM"), p.key}, p.members...)...)
 		p.members = p.members[:0]
 	}
 }
@@ -147,7 +148,7 @@ func popsEach(s *keyspace.Set, k int) bool {
 func popEach(c *WriteCall, s *keyspace.Set, k int, out *popped) {
 	var scratch listpack.Scratch
 	for range k {
-		member := s.At(c.rand.IntN(s.Len()), &scratch)
+		member := s.At(c.Rand().IntN(s.Len()), &scratch)
 		c.Bulk(member)
 		out.add(member)
 		s.Remove(member)
@@ -157,7 +158,7 @@ func popEach(c *WriteCall, s *keyspace.Set, k int, out *popped) {
 // popMost replies k members and returns a set of the others.
 func popMost(c *WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
 	stays := make([]bool, s.Len())
-	c.rand.sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
+	c.Rand().Sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
 	kept, i := &keyspace.Set{}, 0
 	s.Each(func(member []byte) bool {
 		if stays[i] {

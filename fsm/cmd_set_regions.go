@@ -1,22 +1,23 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // sremMutations records the members that SREM names.
-func sremMutations(e Effect, args [][]byte) {
+func sremMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindSet, args[2:]...))
 }
 
 // smoveMutations records the moved member in both sets.
-func smoveMutations(e Effect, args [][]byte) {
+func smoveMutations(e call.Effect, args [][]byte) {
 	e.RecordWritten(converge.Put(keyspace.KindSet, args[3]))
 }
 
 // splitSmove replicates SMOVE as SREM and SADD.
-func splitSmove(e Effect, args [][]byte) {
+func splitSmove(e call.Effect, args [][]byte) {
 	e.Send([]byte("SREM"), args[1], args[3])
 	e.Send([]byte("SADD"), args[2], args[3])
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 )
 
 const (
@@ -15,7 +16,7 @@ const (
 
 // sortCommands sort the elements of lists, sets and sorted sets.
 var sortCommands = []*Command{
-	{Write: sortStore, Reading: readingSort, Needs: copyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
+	{Write: sortStore, Reading: readingSort, Needs: call.CopyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT", Arity: -2, Flags: command.Write | command.DenyOOM | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -34,7 +35,7 @@ var sortCommands = []*Command{
 			"Other commands continue to run while a large value is sorted. They wait, as in " +
 			"Redis, if you use `STORE`, or if `BY` or `GET` refers to other keys.",
 	}},
-	{Read: sortRO, Needs: copyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
+	{Read: sortRO, Needs: call.CopyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT_RO", Arity: -2, Flags: command.ReadOnly | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -57,12 +58,12 @@ func sortKeys(args [][]byte) ([]int, bool) {
 	stored := 0
 	for i := 2; i < len(args); i++ {
 		switch a, more := args[i], len(args)-i-1; {
-		case isWord(a, "LIMIT") && more >= 2:
+		case call.IsWord(a, "LIMIT") && more >= 2:
 			i += 2
-		case isWord(a, "STORE") && more >= 1:
+		case call.IsWord(a, "STORE") && more >= 1:
 			i++
 			stored = i
-		case isWord(a, "BY") && more >= 1, isWord(a, "GET") && more >= 1:
+		case call.IsWord(a, "BY") && more >= 1, call.IsWord(a, "GET") && more >= 1:
 			i++
 		}
 	}
@@ -108,49 +109,49 @@ func parseSortQuery(c *ReadCall, readOnly bool) (q sortQuery, ok bool) {
 	q.count = -1
 	for i := 2; i < len(c.Args); i++ {
 		switch a, more := c.Args[i], len(c.Args)-i-1; {
-		case isWord(a, "ASC"):
+		case call.IsWord(a, "ASC"):
 			q.desc = false
-		case isWord(a, "DESC"):
+		case call.IsWord(a, "DESC"):
 			q.desc = true
-		case isWord(a, "ALPHA"):
+		case call.IsWord(a, "ALPHA"):
 			q.alpha = true
-		case isWord(a, "LIMIT") && more >= 2:
-			if q.offset, ok = c.intArg(i + 1); !ok {
+		case call.IsWord(a, "LIMIT") && more >= 2:
+			if q.offset, ok = c.IntArg(i + 1); !ok {
 				return q, false
 			}
-			if q.count, ok = c.intArg(i + 2); !ok {
+			if q.count, ok = c.IntArg(i + 2); !ok {
 				return q, false
 			}
 			i += 2
-		case isWord(a, "STORE") && more >= 1 && !readOnly:
+		case call.IsWord(a, "STORE") && more >= 1 && !readOnly:
 			i++
 			q.store = c.Args[i]
-		case isWord(a, "BY") && more >= 1:
+		case call.IsWord(a, "BY") && more >= 1:
 			i++
 			p := newSortPattern(c.Args[i])
 			q.by = &p
 			if p.star < 0 {
 				q.unsorted = true // and stays so, whatever comes
-			} else if c.clustered() {
+			} else if c.Clustered() {
 				c.Error(errSortBy)
 				return q, false
-			} else if !c.readsAllKeys() {
+			} else if !c.MayReadAllKeys() {
 				c.Error(errSortByUser)
 				return q, false
 			}
-		case isWord(a, "GET") && more >= 1:
-			if c.clustered() {
+		case call.IsWord(a, "GET") && more >= 1:
+			if c.Clustered() {
 				c.Error(errSortGet)
 				return q, false
 			}
-			if !c.readsAllKeys() {
+			if !c.MayReadAllKeys() {
 				c.Error(errSortGetUser)
 				return q, false
 			}
 			i++
 			q.gets = append(q.gets, newSortPattern(c.Args[i]))
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return q, false
 		}
 	}
@@ -196,5 +197,5 @@ func (p *sortPattern) field() []byte {
 
 // sortsByPattern reports whether SORT may have a BY or GET pattern.
 func sortsByPattern(args [][]byte) bool {
-	return slices.ContainsFunc(args[2:], func(a []byte) bool { return isWord(a, "BY") || isWord(a, "GET") })
+	return slices.ContainsFunc(args[2:], func(a []byte) bool { return call.IsWord(a, "BY") || call.IsWord(a, "GET") })
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -29,14 +30,14 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	if length < sortedInSteps || q.unsorted && end-first < sortedInSteps {
 		return false
 	}
-	return c.inSteps(e, func(c *ReadCall, f *keyspace.Frozen) stepwise {
+	return c.InSteps(e, func(c *ReadCall, f *keyspace.Frozen) call.Steps {
 		s, part, limit := &sorting{}, &sorting{}, c.Limits().ProtoMaxBulkLen
 		gather := func(from int) int { return part.gather(f, from) }
 		keep := func() {
 			part.each(s.add)
 			part.elements, part.bytes, part.ends = part.elements[:0], part.bytes[:0], part.ends[:0]
 		}
-		return stepwise{gather: gather, keep: keep, finish: func() {
+		return call.Steps{Gather: gather, Keep: keep, Finish: func() {
 			if q.unsorted && f.Kind() != keyspace.KindSet {
 				s.load(q, length, &first, &end, func(from, to int) { s.elements = s.elements[from:to] })
 			}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -22,7 +23,7 @@ func sortStore(c *WriteCall) {
 	if !ok {
 		return
 	}
-	by, e := sorter{&c.ReadCall, q.store != nil}, c.takeAny(c.Args[1])
+	by, e := sorter{&c.ReadCall, q.store != nil}, c.TakeAny(c.Args[1])
 	if e != nil && e.Kind() == keyspace.KindZSet {
 		e.ZSet().Unpack()
 	}
@@ -48,20 +49,20 @@ func sortStore(c *WriteCall) {
 			value, _ := by.lookUp(&q.gets[i], element, s)
 			l.PushRight(value, limits)
 			n++
-			room -= len(value) + emptyBulk
+			room -= len(value) + call.EmptyBulk
 		}
 		return room >= 0
 	})
 	switch {
 	case room < 0:
-		c.Error(errReplyLimit) // see ReadCall.repeat
+		c.Error(call.ErrReplyLimit) // see ReadCall.repeat
 		return
 	case n > 0:
-		c.put(q.store, keyspace.NewListValue(l))
-		c.changed('l', "sortstore", q.store)
-		c.also(n - 1)
-	case c.remove(q.store):
-		c.changed('g', "del", q.store)
+		c.Put(q.store, keyspace.NewListValue(l))
+		c.Changed('l', "sortstore", q.store)
+		c.AddChanges(n - 1)
+	case c.Remove(q.store):
+		c.Changed('g', "del", q.store)
 	}
 	c.Int(int64(n))
 }
@@ -72,10 +73,12 @@ func sortReplied(c *ReadCall) {
 	if !ok {
 		return
 	}
-	e := c.find(c.Args[1])
+	e := c.Find(c.Args[1])
 	if e != nil && e.Kind() == keyspace.KindZSet {
 		_, packed := e.ZSet().Packed()
-		c.stores = c.stores || packed
+		if packed {
+			c.RequireLog()
+		}
 	}
 	sorter{c, false}.read(&q, e)
 }
@@ -83,7 +86,7 @@ func sortReplied(c *ReadCall) {
 // sortRO implements SORT_RO, which is SORT without STORE.
 func sortRO(c *ReadCall) {
 	if q, ok := parseSortQuery(c, true); ok {
-		sorter{c, false}.read(&q, c.find(c.Args[1]))
+		sorter{c, false}.read(&q, c.Find(c.Args[1]))
 	}
 }
 
@@ -125,7 +128,7 @@ func (c sorter) replyElements(q *sortQuery, s *sorting, limit int) {
 		}
 		if len(c.Buf)-mark > limit {
 			c.Buf = slices.Clone(c.Buf[:mark]) // lets go of the rest
-			c.Error(errReplyLimit)             // see ReadCall.repeat
+			c.Error(call.ErrReplyLimit)        // see ReadCall.repeat
 			return false
 		}
 		return true
@@ -185,7 +188,7 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sorting, bool) {
 		length = e.List().Len()
 	case keyspace.KindSet:
 		length = e.Set().Len()
-		if q.unsorted && (q.store != nil || c.scripted) {
+		if q.unsorted && (q.store != nil || c.InScript()) {
 			// What is stored must not depend on the order in a set, nor, as in
 			// Redis, what a script sees.
 			q.unsorted, q.alpha, q.by = false, true, nil
@@ -193,7 +196,7 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sorting, bool) {
 	case keyspace.KindZSet:
 		length = e.ZSet().Len()
 	default:
-		c.Error(errWrongType)
+		c.Error(call.ErrWrongType)
 		return s, false
 	}
 	first, end := q.span(length)
@@ -236,19 +239,16 @@ func (c sorter) order(q *sortQuery, s *sorting, first, end int) bool {
 // elsewhere reports whether SORT can't be because a pattern names a key for an element that is in another group. On a server in plain mode
 // such keys are wanted (wanted.go), and it goes on.
 func (c sorter) elsewhere(p *sortPattern, s *sorting) (found bool) {
-	if c.m.owned == nil && c.m.scratch == nil && !c.m.KeyLoans.busy() || p.self || p.star < 0 {
+	if p.self || p.star < 0 {
 		return false
 	}
-	wanted := lacking(c.ReadCall, c.writes)
+	request := c.KeyRequester(c.writes)
+	if request == nil {
+		return false
+	}
 	s.each(func(element []byte) bool {
 		s.keyRoom = p.appendKey(s.keyRoom[:0], element)
-		switch {
-		case c.m.KeyLoans.here(c.DB, s.keyRoom, false):
-		case wanted != nil && len(wanted.keys) <= maxWanted:
-			wanted.add(c.DB, bytes.Clone(s.keyRoom), Use{})
-		default:
-			found = true
-		}
+		found = !request(s.keyRoom)
 		return !found
 	})
 	return found
@@ -287,7 +287,7 @@ func (s *sorting) load(q *sortQuery, length int, first, end *int, add func(from,
 
 // farKeys returns why SORT can't have keys of other groups: in cluster mode what Redis says.
 func (c sorter) farKeys(clustered string) string {
-	if c.clustered() {
+	if c.Clustered() {
 		return clustered
 	}
 	return errSortFar
@@ -299,7 +299,7 @@ func (c sorter) weigh(q *sortQuery, s *sorting) bool {
 		c.Error(c.farKeys(errSortBy))
 		return false
 	}
-	valid, strict := true, c.strict()
+	valid, strict := true, c.Strict()
 	if q.by != nil && q.alpha {
 		s.texts = make([][]byte, len(s.elements))
 	}
@@ -313,7 +313,7 @@ func (c sorter) weigh(q *sortQuery, s *sorting) bool {
 		case !q.alpha:
 			var ok bool
 			s.elements[i].score, ok = keyspace.ParseWeight(text)
-			valid = valid && ok && !(strict && oddNumber(text))
+			valid = valid && ok && !(strict && call.UnusualNumber(text))
 		case q.by != nil:
 			if len(text) <= 20 {
 				text = append(make([]byte, 0, len(text)), text...) // may be in the scratch room
@@ -337,11 +337,11 @@ func (c sorter) lookUp(p *sortPattern, element []byte, s *sorting) ([]byte, bool
 		return nil, false
 	}
 	s.keyRoom = p.appendKey(s.keyRoom[:0], element)
-	e := c.find(s.keyRoom)
+	e := c.Find(s.keyRoom)
 	switch field := p.field(); {
 	case e == nil:
 	case field != nil && e.Kind() == keyspace.KindHash:
-		h := c.living(e.Hash())
+		h := c.LiveHash(e.Hash())
 		return h.Get(field, &s.scratch)
 	case field == nil && e.Kind() == keyspace.KindString:
 		return e.Str(s.keyRoom[:0]), true

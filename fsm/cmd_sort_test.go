@@ -31,7 +31,8 @@ func TestSortInCluster(t *testing.T) {
 		"SORT k LIMIT 0 1 STORE BY": "",
 	} {
 		m := New(Options{Databases: 1, Cluster: true})
-		c := &ReadCall{Request: Request{&resp.Writer{Proto: 2}, arguments(line)}, m: m}
+		c := &m.probe(0, arguments(line), 0).ReadCall
+		c.Writer = &resp.Writer{Proto: 2}
 		if _, ok := parseSortQuery(c, false); ok != (want == "") || string(c.Buf) != want {
 			t.Errorf("%s: %v, %q, want %q", line, ok, c.Buf, want)
 		}
@@ -50,7 +51,8 @@ func TestSortKeys(t *testing.T) {
 		for range r.IntN(9) {
 			line += " " + words[r.IntN(len(words))]
 		}
-		c := &ReadCall{Request: Request{&resp.Writer{Proto: 2}, arguments(line)}, m: m}
+		c := &m.probe(0, arguments(line), 0).ReadCall
+		c.Writer = &resp.Writer{Proto: 2}
 		q, ok := parseSortQuery(c, false)
 		if !ok {
 			continue

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -273,17 +274,17 @@ func streamsKeys(from int) []command.KeySpec {
 // findStream looks a stream up for reading. It returns nil, true for a missing
 // key, and nil, false after it has written WRONGTYPE.
 func findStream(c *ReadCall, key []byte) (*keyspace.Stream, bool) {
-	return streamOf(c.findKind(key, keyspace.KindStream))
+	return streamOf(c.FindKind(key, keyspace.KindStream))
 }
 
 // modifyStream looks a stream up for a change, like findStream.
 func modifyStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
-	return streamOf(c.modifyKind(key, keyspace.KindStream))
+	return streamOf(c.ModifyKind(key, keyspace.KindStream))
 }
 
 // takeStream is modifyStream, counted in keyspace_hits and keyspace_misses.
 func takeStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
-	return streamOf(c.take(key, keyspace.KindStream))
+	return streamOf(c.Take(key, keyspace.KindStream))
 }
 
 func streamOf(e *keyspace.Entry, ok bool) (*keyspace.Stream, bool) {
@@ -296,16 +297,13 @@ func streamOf(e *keyspace.Entry, ok bool) (*keyspace.Stream, bool) {
 // newStream makes an empty stream.
 func newStream(c *WriteCall, key []byte) *keyspace.Stream {
 	s := &keyspace.Stream{}
-	c.put(key, keyspace.NewStreamValue(s))
+	c.Put(key, keyspace.NewStreamValue(s))
 	return s
 }
 
 // changedQuietly announces a change for INFO's changes counter, the digest and a
 // move of the slot, but not for WATCH, for which in Redis 7.0 what happens to consumer groups and a
 // stream's last ID doesn't count. Nobody who waits for the stream is woken by it.
-func (c *WriteCall) changedQuietly(key []byte) {
-	c.m.mix(key)
-	c.m.changed++
-	c.m.Waiting.watches.touchLooks(c.DB, key, false)
-	c.m.Transfer.copyAgain(c.DB, key)
+func changedQuietly(c *WriteCall, key []byte) {
+	c.ModifiedIn(c.DB, key, call.QuietChange)
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -39,23 +40,23 @@ type addOptions struct {
 // writes the error.
 //
 // Source: Redis 8.2 docs for XADD and XTRIM.
-func parseAddOptions(c *ReadCall, withID bool) (o addOptions, ok bool) {
+func parseAddOptions(c *WriteCall, withID bool) (o addOptions, ok bool) {
 	limitGiven := false
 	i := 2
 options:
 	for ; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		switch arg := c.Args[i]; {
-		case withID && cString(arg) == "*":
+		case withID && call.CString(arg) == "*":
 			o.auto = true
 			break options
-		case more > 0 && (isWord(arg, "MAXLEN") || isWord(arg, "MINID")):
+		case more > 0 && (call.IsWord(arg, "MAXLEN") || call.IsWord(arg, "MINID")):
 			if o.trims {
 				c.Error(errTrimBoth)
 				return o, false
 			}
-			o.trims, o.trim.ByID = true, isWord(arg, "MINID")
-			if operator := cString(c.Args[i+1]); more >= 2 && (operator == "~" || operator == "=") {
+			o.trims, o.trim.ByID = true, call.IsWord(arg, "MINID")
+			if operator := call.CString(c.Args[i+1]); more >= 2 && (operator == "~" || operator == "=") {
 				o.trim.Approx = operator == "~"
 				i++
 			}
@@ -64,9 +65,9 @@ options:
 			if !threshold(&c.Request, i, &o.trim) {
 				return o, false
 			}
-		case more > 0 && isWord(arg, "LIMIT"):
+		case more > 0 && call.IsWord(arg, "LIMIT"):
 			i++
-			if o.trim.Limit, ok = c.intArg(i); !ok {
+			if o.trim.Limit, ok = c.IntArg(i); !ok {
 				return o, false
 			}
 			if o.trim.Limit < 0 {
@@ -77,10 +78,10 @@ options:
 		case !o.policy && isReferencePolicy(arg):
 			o.policy = true
 			o.trim.References, _ = referencePolicy(arg)
-		case withID && isWord(arg, "NOMKSTREAM"):
+		case withID && call.IsWord(arg, "NOMKSTREAM"):
 			o.noMkStream = true
-		case withID && (more > 0 && isWord(arg, "IDMPAUTO") || more > 1 && isWord(arg, "IDMP")):
-			auto := isWord(arg, "IDMPAUTO")
+		case withID && (more > 0 && call.IsWord(arg, "IDMPAUTO") || more > 1 && call.IsWord(arg, "IDMP")):
+			auto := call.IsWord(arg, "IDMPAUTO")
 			switch {
 			case o.produced:
 				c.Error(errProducedTwice)
@@ -106,18 +107,18 @@ options:
 				c.Error(errStreamID)
 				return o, false
 			}
-			if o.produced && !replaysProducers(c.m) {
+			if o.produced && !replaysProducers(c) {
 				c.Error(errProducedOwnID)
 				return o, false
 			}
 			break options
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return o, false
 		}
 	}
 	o.idAt = i
-	return o, checkTrim(c, &o, withID, limitGiven)
+	return o, checkTrim(&c.ReadCall, &o, withID, limitGiven)
 }
 
 // threshold parses argument i as the measure of a trimming, or writes the error.
@@ -126,7 +127,7 @@ func threshold(c *Request, i int, t *keyspace.StreamTrim) (ok bool) {
 		t.MinID, ok = idArg(c, i)
 		return ok
 	}
-	t.MaxLen, ok = c.intArg(i)
+	t.MaxLen, ok = c.IntArg(i)
 	if ok && t.MaxLen < 0 {
 		c.Error(errTrimMaxLen)
 		return false
@@ -164,13 +165,13 @@ func checkTrim(c *ReadCall, o *addOptions, withID, limitGiven bool) bool {
 //
 // Source: Redis 8.6 docs for XADD.
 func xadd(c *WriteCall) {
-	o, ok := parseAddOptions(&c.ReadCall, true)
+	o, ok := parseAddOptions(c, true)
 	if !ok {
 		return
 	}
 	pairs := c.Args[min(o.idAt+1, len(c.Args)):]
 	if len(pairs) < 2 || len(pairs)%2 != 0 {
-		c.Error(errArity("xadd"))
+		c.Error(call.ErrArity("xadd"))
 		return
 	}
 	if !o.auto && !o.id.anySeq && o.id.IsZero() {
@@ -194,7 +195,7 @@ func xadd(c *WriteCall) {
 		if message = o.producedID(pairs); o.auto && repliedBefore(c, s, message) {
 			return
 		}
-		if o.auto && !isNew && replaysProducers(c.m) { // a retry of a message that is not remembered here
+		if o.auto && !isNew && replaysProducers(c) { // a retry of a message that is not remembered here
 			c.Null()
 			return
 		}
@@ -214,7 +215,7 @@ func xadd(c *WriteCall) {
 		return
 	}
 	if isNew {
-		c.put(key, keyspace.NewStreamValue(s))
+		c.Put(key, keyspace.NewStreamValue(s))
 	}
 	if s.Add(id, pairs, c.Limits()); shares {
 		shared.added(cells.EntryName(id))
@@ -222,29 +223,29 @@ func xadd(c *WriteCall) {
 	}
 	if o.produced {
 		p := s.ModifyProducers()
-		p.Remember(message, id, c.now)
+		p.Remember(message, id, c.Now())
 		p.Added++
 	}
 	replyID(&c.Request, id)
-	c.changed('t', "xadd", key)
+	c.Changed('t', "xadd", key)
 	if o.policy || o.produced {
-		if c.feeding() {
-			c.propagate(append([][]byte{c.Args[0], key, id.Append(nil)}, pairs...)...)
+		if c.Propagating() {
+			c.Propagate(append([][]byte{c.Args[0], key, id.Append(nil)}, pairs...)...)
 		}
 		if o.trims && (entryDeletion{c, s, o.trim.References}).trim(o.trim) > 0 {
-			c.notify('t', "xtrim", key)
+			c.Notify('t', "xtrim", key)
 		}
 		return
 	}
 	if o.trims && s.Trim(o.trim) > 0 {
-		c.notify('t', "xtrim", key)
+		c.Notify('t', "xtrim", key)
 	}
-	if c.feeding() {
+	if c.Propagating() {
 		args := trimmedArgs(c, s, &o)
 		if o.auto || o.id.anySeq {
 			args[o.idAt] = id.Append(nil)
 		}
-		c.propagate(args...)
+		c.Propagate(args...)
 	}
 }
 
@@ -272,7 +273,7 @@ func newID(c *WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamI
 	}
 	switch {
 	case o.auto:
-		id, _ = s.NextID(c.now)
+		id, _ = s.NextID(c.Now())
 	case o.id.anySeq && o.id.MS == last.MS:
 		// Wraps around at the end, and is then smaller.
 		id = keyspace.StreamID{MS: last.MS, Seq: last.Seq + 1}
@@ -290,7 +291,7 @@ func newID(c *WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamI
 //
 // Source: Redis 7.0 docs for XTRIM.
 func xtrim(c *WriteCall) {
-	o, ok := parseAddOptions(&c.ReadCall, false)
+	o, ok := parseAddOptions(c, false)
 	if !ok {
 		return
 	}
@@ -305,16 +306,16 @@ func xtrim(c *WriteCall) {
 	switch {
 	case s == nil:
 	case o.policy:
-		c.propagateNothing()
+		c.PropagateNothing()
 		removed = entryDeletion{c, s, o.trim.References}.trim(o.trim)
 	default:
 		removed = s.Trim(o.trim)
 	}
 	if removed > 0 {
-		c.changed('t', "xtrim", c.Args[1])
-		c.also(int(removed) - 1)
-		if c.feeding() && !o.policy {
-			c.propagate(trimmedArgs(c, s, &o)...)
+		c.Changed('t', "xtrim", c.Args[1])
+		c.AddChanges(int(removed) - 1)
+		if c.Propagating() && !o.policy {
+			c.Propagate(trimmedArgs(c, s, &o)...)
 		}
 	}
 	c.Int(removed)
@@ -344,8 +345,8 @@ func xdel(c *WriteCall) {
 		}
 	}
 	if removed > 0 {
-		c.changed('t', "xdel", c.Args[1])
-		c.also(int(removed) - 1)
+		c.Changed('t', "xdel", c.Args[1])
+		c.AddChanges(int(removed) - 1)
 	}
 	c.Int(removed)
 }
@@ -362,15 +363,15 @@ func xsetid(c *WriteCall) {
 	added, maxDeleted := int64(-1), keyspace.StreamID{}
 	for i := 3; i < len(c.Args); i += 2 {
 		switch {
-		case isWord(c.Args[i], "ENTRIESADDED") && i+1 < len(c.Args):
-			if added, ok = c.intArg(i + 1); !ok {
+		case call.IsWord(c.Args[i], "ENTRIESADDED") && i+1 < len(c.Args):
+			if added, ok = c.IntArg(i + 1); !ok {
 				return
 			}
 			if added < 0 {
 				c.Error("ERR entries_added must be positive")
 				return
 			}
-		case isWord(c.Args[i], "MAXDELETEDID") && i+1 < len(c.Args):
+		case call.IsWord(c.Args[i], "MAXDELETEDID") && i+1 < len(c.Args):
 			if maxDeleted, ok = idArg(&c.Request, i+1); !ok {
 				return
 			}
@@ -379,7 +380,7 @@ func xsetid(c *WriteCall) {
 				return
 			}
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
 	}
@@ -388,7 +389,7 @@ func xsetid(c *WriteCall) {
 	case !ok:
 		return
 	case s == nil:
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 		return
 	case s.Len() > 0 && id.Less(s.TopID()):
 		c.Error("ERR The ID specified in XSETID is smaller than the target stream top item")
@@ -405,6 +406,6 @@ func xsetid(c *WriteCall) {
 		s.SetMaxDeletedID(maxDeleted)
 	}
 	c.OK()
-	c.changedQuietly(c.Args[1])
-	c.notify('t', "xsetid", c.Args[1])
+	changedQuietly(c, c.Args[1])
+	c.Notify('t', "xsetid", c.Args[1])
 }

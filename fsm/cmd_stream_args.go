@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -30,7 +31,7 @@ func parseStreamID(arg []byte, missingSeq uint64) (id streamID, ok bool) {
 	if len(arg) > longest {
 		return id, false
 	}
-	text := cString(arg)
+	text := call.CString(arg)
 	switch text {
 	case "-":
 		return streamID{special: true}, true
@@ -197,9 +198,9 @@ func replyOne(c *Request, s *keyspace.Stream, id keyspace.StreamID) (found bool)
 
 // errSubcommand is the reply to a subcommand whose arguments make no sense.
 func errSubcommand(c *Request) {
-	sub := cString(c.Args[1])
+	sub := call.CString(c.Args[1])
 	c.Error("ERR unknown subcommand or wrong number of arguments for '" + sub[:min(len(sub), 128)] +
-		"'. Try " + strings.ToUpper(cString(c.Args[0])) + " HELP.")
+		"'. Try " + strings.ToUpper(call.CString(c.Args[0])) + " HELP.")
 }
 
 // errNoGroup is the reply where a group or its key is missing; where says more.
@@ -208,28 +209,28 @@ func errNoGroup(c *Request, key, group []byte, where string) {
 }
 
 func noGroup(key, group []byte, where string) string {
-	return errFormat("NOGROUP No such key '" + cString(key) + "' or consumer group '" + cString(group) + "'" + where)
+	return call.ErrFormat("NOGROUP No such key '" + call.CString(key) + "' or consumer group '" + call.CString(group) + "'" + where)
 }
 
 // errNoSuchGroup is the reply where a group of a stream that exists is missing.
 func errNoSuchGroup(c *Request, key, group []byte) {
-	c.Error(errFormat("NOGROUP No such consumer group '" + cString(group) + "' for key name '" + cString(key) + "'"))
+	c.Error(call.ErrFormat("NOGROUP No such consumer group '" + call.CString(group) + "' for key name '" + call.CString(key) + "'"))
 }
 
 // idOfXADD returns the argument of XADD with the ID: those behind it are fields and values, which can be any word.
 func idOfXADD(args [][]byte) int {
 	for i := 2; i < len(args); i++ {
 		switch arg := args[i]; {
-		case isWord(arg, "MAXLEN"), isWord(arg, "MINID"):
-			if i+1 < len(args) && (cString(args[i+1]) == "~" || cString(args[i+1]) == "=") {
+		case call.IsWord(arg, "MAXLEN"), call.IsWord(arg, "MINID"):
+			if i+1 < len(args) && (call.CString(args[i+1]) == "~" || call.CString(args[i+1]) == "=") {
 				i++
 			}
 			i++
-		case isWord(arg, "LIMIT"), isWord(arg, "IDMPAUTO"):
+		case call.IsWord(arg, "LIMIT"), call.IsWord(arg, "IDMPAUTO"):
 			i++
-		case isWord(arg, "IDMP"):
+		case call.IsWord(arg, "IDMP"):
 			i += 2
-		case isWord(arg, "NOMKSTREAM"), isReferencePolicy(arg):
+		case call.IsWord(arg, "NOMKSTREAM"), isReferencePolicy(arg):
 		default:
 			return i
 		}

@@ -21,7 +21,7 @@ func xreadgroupBlocks(args [][]byte) bool {
 // awaitStreams lets XREAD or XREADGROUP, which has found nothing, wait for new
 // entries if it says BLOCK. "$" stands for the last ID as it is now.
 func awaitStreams(c *ReadCall, r *streamRead) bool {
-	if r.block == noBlock || c.waiter == nil {
+	if r.block == noBlock || !c.MayBlock() {
 		return false
 	}
 	w := Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped)}
@@ -35,15 +35,15 @@ func awaitStreams(c *ReadCall, r *streamRead) bool {
 			}
 			return noGroup([]byte(key), group, whereReadGroup)
 		}
-		region := Region{c.m}
+		regions := c.Regions()
 		w.Has = func(_ string, e *keyspace.Entry) bool {
 			g := e.Stream().Group(group)
-			return g == nil || g.LastID.Less(e.Stream().LastID()) || region.hasUnread(e.Stream(), g) // nil: an error
+			return g == nil || g.LastID.Less(e.Stream().LastID()) || hasUnread(regions, e.Stream(), g) // nil: an error
 		}
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return idleAt(e.Stream().Group(group), minIdle, now) }
 		}
-		return c.wait(w)
+		return c.Block(w)
 	}
 	type start struct {
 		after keyspace.StreamID
@@ -64,7 +64,7 @@ func awaitStreams(c *ReadCall, r *streamRead) bool {
 		from := starts[key]
 		return from.last && e.Stream().Len() > 0 || !from.last && from.after.Less(e.Stream().LastID())
 	}
-	return c.wait(w)
+	return c.Block(w)
 }
 
 // onlyStream returns what leaves one stream of XREAD's or XREADGROUP's arguments.

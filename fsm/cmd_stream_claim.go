@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -85,14 +86,14 @@ func xclaim(c *WriteCall) {
 	if !ok {
 		return
 	}
-	c.propagateNothing()
+	c.PropagateNothing()
 	further := cl.g.LastID.Less(lastID)
 	if further {
 		cl.g.LastID = lastID
-		c.changedQuietly(c.Args[1])
+		changedQuietly(c, c.Args[1])
 	}
 	cl.takePart(c)
-	mark, n, counted := c.Mark(), 0, c.m.changed
+	mark, n, counted := c.Mark(), 0, c.AddChanges(0)
 	for _, id := range ids {
 		if claimOne(c, &cl, id) {
 			n++
@@ -102,8 +103,8 @@ func xclaim(c *WriteCall) {
 	if further && n == 0 {
 		propagateGroupID(c, c.Args[1], cl.g)
 	}
-	if further && c.m.changed > counted {
-		c.also(-1) // as in Redis a claim stands for it
+	if further && c.AddChanges(0) > counted {
+		c.AddChanges(-1) // as in Redis a claim stands for it
 	}
 	c.InsertArray(mark, n)
 }
@@ -111,45 +112,45 @@ func xclaim(c *WriteCall) {
 // propagateClaim notes that an entry is pending for a consumer, or with one that
 // has been deleted that it isn't pending any more.
 func propagateClaim(c *WriteCall, key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
-	if !c.feeding() {
+	if !c.Propagating() {
 		return
 	}
-	c.propagate([]byte("XCLAIM"), key, []byte(g.Name()), []byte(consumer), []byte("0"), id.Append(nil),
+	c.Propagate([]byte("XCLAIM"), key, []byte(g.Name()), []byte(consumer), []byte("0"), id.Append(nil),
 		[]byte("TIME"), strconv.AppendInt(nil, p.Time, 10), []byte("RETRYCOUNT"), strconv.AppendInt(nil, p.Count, 10),
 		[]byte("FORCE"), []byte("JUSTID"), []byte("LASTID"), g.LastID.Append(nil))
 }
 
 // propagateGroupID notes how far a group has read. A claim alone says the last ID, and leaves who follows without the group's lag.
 func propagateGroupID(c *WriteCall, key []byte, g *keyspace.StreamGroup) {
-	if c.feeding() {
-		c.propagate([]byte("XGROUP"), []byte("SETID"), key, []byte(g.Name()), g.LastID.Append(nil),
+	if c.Propagating() {
+		c.Propagate([]byte("XGROUP"), []byte("SETID"), key, []byte(g.Name()), g.LastID.Append(nil),
 			[]byte("ENTRIESREAD"), strconv.AppendInt(nil, g.Read, 10))
 	}
 }
 
 // claimOptions parses the options of XCLAIM from argument i on, or writes the error.
 func claimOptions(c *WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
-	cl.retries, cl.time = -1, c.now
+	cl.retries, cl.time = -1, c.Now()
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch arg := c.Args[i]; {
-		case isWord(arg, "FORCE"):
+		case call.IsWord(arg, "FORCE"):
 			cl.force = true
 			continue
-		case isWord(arg, "JUSTID"):
+		case call.IsWord(arg, "JUSTID"):
 			cl.justID = true
 			continue
-		case isWord(arg, "IDLE") && more:
+		case call.IsWord(arg, "IDLE") && more:
 			cl.time, ok = numberArg(&c.Request, i+1, errClaimIdleOpt)
-			cl.time = c.now - cl.time
-		case isWord(arg, "TIME") && more:
+			cl.time = c.Now() - cl.time
+		case call.IsWord(arg, "TIME") && more:
 			cl.time, ok = numberArg(&c.Request, i+1, errClaimTime)
-		case isWord(arg, "RETRYCOUNT") && more:
+		case call.IsWord(arg, "RETRYCOUNT") && more:
 			cl.retries, ok = numberArg(&c.Request, i+1, errClaimRetry)
-		case isWord(arg, "LASTID") && more:
+		case call.IsWord(arg, "LASTID") && more:
 			lastID, ok = idArg(&c.Request, i+1)
 		default:
-			c.Error(errFormat("ERR Unrecognized XCLAIM option '" + cString(arg) + "'"))
+			c.Error(call.ErrFormat("ERR Unrecognized XCLAIM option '" + call.CString(arg) + "'"))
 			ok = false
 		}
 		if !ok {
@@ -159,8 +160,8 @@ func claimOptions(c *WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok 
 	}
 	// What can't be is taken as now: clients compute these times by clocks of
 	// their own.
-	if cl.time < 0 || cl.time > c.now {
-		cl.time = c.now
+	if cl.time < 0 || cl.time > c.Now() {
+		cl.time = c.Now()
 	}
 	return lastID, true
 }
@@ -188,14 +189,14 @@ func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
 		if p != nil {
 			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
-			c.changedQuietly(c.Args[1])
+			changedQuietly(c, c.Args[1])
 		}
 		return false
 	}
 	switch {
 	case p == nil && !cl.force:
 		return false
-	case p != nil && cl.minIdle > 0 && c.now-p.Time < cl.minIdle:
+	case p != nil && cl.minIdle > 0 && c.Now()-p.Time < cl.minIdle:
 		return false
 	}
 	if cl.consumer == nil {
@@ -207,7 +208,7 @@ func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
 	} else {
 		p = cl.g.Assign(id, cl.consumer)
 	}
-	p.Time, cl.consumer.Active = cl.time, c.now
+	p.Time, cl.consumer.Active = cl.time, c.Now()
 	cl.g.Backdate(cl.time)
 	switch {
 	case cl.retries >= 0:
@@ -221,7 +222,7 @@ func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
 		replyOne(&c.Request, cl.s, id)
 	}
 	propagateClaim(c, c.Args[1], cl.g, cl.consumer.Name(), id, p)
-	c.changedQuietly(c.Args[1])
+	changedQuietly(c, c.Args[1])
 	return true
 }
 
@@ -244,7 +245,7 @@ func xautoclaim(c *WriteCall) {
 	count, justID := int64(100), false
 	for i := 6; i < len(c.Args); i++ {
 		switch {
-		case isWord(c.Args[i], "COUNT") && i+1 < len(c.Args):
+		case call.IsWord(c.Args[i], "COUNT") && i+1 < len(c.Args):
 			i++
 			const idSize = 16
 			if count, ok = numberArg(&c.Request, i, errAutoClaimCount); !ok {
@@ -254,10 +255,10 @@ func xautoclaim(c *WriteCall) {
 				c.Error(errAutoClaimCount)
 				return
 			}
-		case isWord(c.Args[i], "JUSTID"):
+		case call.IsWord(c.Args[i], "JUSTID"):
 			justID = true
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
 	}
@@ -272,9 +273,9 @@ func xautoclaim(c *WriteCall) {
 		c.Error(errAutoClaimRoom)
 		return
 	}
-	cl.minIdle, cl.justID, cl.retries, cl.time = max(minIdle, 0), justID, -1, c.now
+	cl.minIdle, cl.justID, cl.retries, cl.time = max(minIdle, 0), justID, -1, c.Now()
 
-	c.propagateNothing()
+	c.PropagateNothing()
 	cl.takePart(c)
 	c.Array(3)
 	head, n := c.Mark(), 0
@@ -285,7 +286,7 @@ func xautoclaim(c *WriteCall) {
 		case !cl.s.Has(id):
 			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
-			c.changedQuietly(c.Args[1])
+			changedQuietly(c, c.Args[1])
 			gone = append(gone, id)
 			count--
 		case claimOne(c, &cl, id):

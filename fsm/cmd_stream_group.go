@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -22,11 +23,11 @@ func parseGroupOptions(c *Request, create bool) (o groupOptions, ok bool) {
 	o.read = keyspace.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
 		switch {
-		case create && isWord(c.Args[i], "MKSTREAM"):
+		case create && call.IsWord(c.Args[i], "MKSTREAM"):
 			o.mkStream = true
-		case isWord(c.Args[i], "ENTRIESREAD") && i+1 < len(c.Args):
+		case call.IsWord(c.Args[i], "ENTRIESREAD") && i+1 < len(c.Args):
 			i++
-			if o.read, ok = c.intArg(i); !ok {
+			if o.read, ok = c.IntArg(i); !ok {
 				return o, false
 			}
 			if o.read < 0 && o.read != keyspace.UnknownRead {
@@ -90,7 +91,7 @@ func xgroupCreate(c *WriteCall) {
 		return
 	}
 	id := keyspace.StreamID{}
-	if cString(c.Args[4]) == "$" {
+	if call.CString(c.Args[4]) == "$" {
 		if s != nil {
 			id = s.LastID()
 		}
@@ -99,16 +100,16 @@ func xgroupCreate(c *WriteCall) {
 	}
 	if s == nil {
 		s = newStream(c, key)
-		c.modified(key)
-		c.also(-1) // the group counts
+		c.Modified(key)
+		c.AddChanges(-1) // the group counts
 	}
 	if s.CreateGroup(c.Args[3], id, o.read) == nil {
 		c.Error(errBusyGroup)
 		return
 	}
 	c.OK()
-	c.changedQuietly(key)
-	c.notify('t', "xgroup-create", key)
+	changedQuietly(c, key)
+	c.Notify('t', "xgroup-create", key)
 }
 
 // xgroupSetID implements XGROUP SETID key groupname <id | $> [ENTRIESREAD
@@ -129,7 +130,7 @@ func xgroupSetID(c *WriteCall) {
 		return
 	}
 	id := s.LastID()
-	if cString(c.Args[4]) != "$" {
+	if call.CString(c.Args[4]) != "$" {
 		parsed, ok := parseStreamID(c.Args[4], 0)
 		if !ok || parsed.anySeq {
 			c.Error(errStreamID)
@@ -142,8 +143,8 @@ func xgroupSetID(c *WriteCall) {
 		shared.added(cells.GroupName(c.Args[3]))
 	}
 	c.OK()
-	c.changedQuietly(c.Args[2])
-	c.notify('t', "xgroup-setid", c.Args[2])
+	changedQuietly(c, c.Args[2])
+	c.Notify('t', "xgroup-setid", c.Args[2])
 }
 
 // xgroupDestroy implements XGROUP DESTROY key groupname. Reply: 1, or 0 if there
@@ -158,10 +159,8 @@ func xgroupDestroy(c *WriteCall) {
 	gone := s.DeleteGroup(c.Args[3])
 	c.Bool(gone)
 	if gone {
-		c.m.Waiting.waiters.touch(c.DB, c.Args[2]) // it ends the waits of its consumers
-		c.m.Waiting.watches.touchLooks(c.DB, c.Args[2], true)
-		c.changedQuietly(c.Args[2])
-		c.notify('t', "xgroup-destroy", c.Args[2])
+		c.ModifiedIn(c.DB, c.Args[2], call.WakingChange) // Its blocked consumers get an error.
+		c.Notify('t', "xgroup-destroy", c.Args[2])
 	}
 }
 
@@ -176,8 +175,8 @@ func xgroupCreateConsumer(c *WriteCall) {
 	}
 	made := createConsumer(c, g, c.Args[4]) != nil
 	if made {
-		c.changedQuietly(c.Args[2])
-		c.notify('t', "xgroup-createconsumer", c.Args[2])
+		changedQuietly(c, c.Args[2])
+		c.Notify('t', "xgroup-createconsumer", c.Args[2])
 	}
 	c.Bool(made)
 }
@@ -200,15 +199,15 @@ func xgroupDelConsumer(c *WriteCall) {
 			})
 		}
 		pending = g.DeleteConsumer(consumer)
-		c.changedQuietly(c.Args[2])
-		c.notify('t', "xgroup-delconsumer", c.Args[2])
+		changedQuietly(c, c.Args[2])
+		c.Notify('t', "xgroup-delconsumer", c.Args[2])
 	}
 	c.Int(int64(pending))
 }
 
 // xgroupHelp implements XGROUP HELP.
 func xgroupHelp(c *ReadCall) {
-	c.helpLines("XGROUP",
+	c.HelpLines("XGROUP",
 		"CREATE <key> <groupname> <id|$> [option]",
 		"    Make a consumer group. Options are:",
 		"    * MKSTREAM",
@@ -261,8 +260,8 @@ func xack(c *WriteCall) {
 		}
 	}
 	if acked > 0 {
-		c.changedQuietly(c.Args[1])
-		c.also(int(acked) - 1)
+		changedQuietly(c, c.Args[1])
+		c.AddChanges(int(acked) - 1)
 	}
 	c.Int(acked)
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -13,7 +14,7 @@ import (
 // Source: Redis 7.0 docs for XPENDING.
 func xpending(c *ReadCall) {
 	if len(c.Args) != 3 && (len(c.Args) < 6 || len(c.Args) > 9) {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	q := pendingQuery{}
@@ -48,17 +49,17 @@ type pendingQuery struct {
 // pendingArgs parses the arguments of XPENDING behind the group, or writes the error.
 func pendingArgs(c *Request, q *pendingQuery) (ok bool) {
 	at := 3
-	if isWord(c.Args[3], "IDLE") {
-		if q.minIdle, ok = c.intArg(4); !ok {
+	if call.IsWord(c.Args[3], "IDLE") {
+		if q.minIdle, ok = c.IntArg(4); !ok {
 			return false
 		}
 		if len(c.Args) < 8 {
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return false
 		}
 		at = 5
 	}
-	if q.count, ok = c.intArg(at + 2); !ok {
+	if q.count, ok = c.IntArg(at + 2); !ok {
 		return false
 	}
 	if q.start, ok = boundArg(c, at, false); !ok {
@@ -108,7 +109,7 @@ func replyPending(c *ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 	mark, n := c.Mark(), int64(0)
 	if q.count > 0 {
 		g.Each(q.start, q.end, consumer, func(id keyspace.StreamID, p *keyspace.StreamPending) bool {
-			idle := c.now - p.Time
+			idle := c.Now() - p.Time
 			if q.minIdle != 0 && idle < q.minIdle {
 				return true
 			}
@@ -128,7 +129,7 @@ func replyPending(c *ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 func infoStream(c *ReadCall) (*keyspace.Stream, bool) {
 	s, ok := findStream(c, c.Args[2])
 	if ok && s == nil {
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 	}
 	return s, ok && s != nil
 }
@@ -146,7 +147,7 @@ func xinfoConsumers(c *ReadCall) {
 		errNoSuchGroup(&c.Request, c.Args[2], c.Args[3])
 		return
 	}
-	inactive, fields := c.m.level.Has(rules.StreamConsumers), 3
+	inactive, fields := c.Level().Has(rules.StreamConsumers), 3
 	if inactive {
 		fields++
 	}
@@ -158,13 +159,13 @@ func xinfoConsumers(c *ReadCall) {
 		c.BulkString("pending")
 		c.Int(int64(consumer.Pending()))
 		c.BulkString("idle")
-		c.Int(max(c.now-consumer.Seen, 0))
+		c.Int(max(c.Now()-consumer.Seen, 0))
 		if inactive {
 			c.BulkString("inactive")
 			if consumer.Active == keyspace.NeverActive {
 				c.Int(keyspace.NeverActive)
 			} else {
-				c.Int(max(c.now-consumer.Active, 0))
+				c.Int(max(c.Now()-consumer.Active, 0))
 			}
 		}
 	}
@@ -203,7 +204,7 @@ func replyProgress(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
 	}
 	c.BulkString("lag")
 	count := s.Lag70
-	if c.m.level.Has(rules.StreamConsumers) {
+	if c.Level().Has(rules.StreamConsumers) {
 		count = s.Lag
 	}
 	if lag, ok := count(g); ok {
@@ -223,12 +224,12 @@ func xinfoStream(c *ReadCall) {
 	}
 	full, count := len(c.Args) > 3, int64(10)
 	if full {
-		if len(c.Args) != 4 && len(c.Args) != 6 || !isWord(c.Args[3], "FULL") || len(c.Args) == 6 && !isWord(c.Args[4], "COUNT") {
+		if len(c.Args) != 4 && len(c.Args) != 6 || !call.IsWord(c.Args[3], "FULL") || len(c.Args) == 6 && !call.IsWord(c.Args[4], "COUNT") {
 			errSubcommand(&c.Request)
 			return
 		}
 		if len(c.Args) == 6 {
-			if count, ok = c.intArg(5); !ok {
+			if count, ok = c.IntArg(5); !ok {
 				return
 			}
 			if count < 0 {
@@ -303,7 +304,7 @@ func replyGroup(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count 
 	c.Int(int64(g.Pending()))
 	c.BulkString("pending")
 	replyFirstPending(&c.Request, g, nil, count)
-	active, fields := c.m.level.Has(rules.StreamConsumers), 4
+	active, fields := c.Level().Has(rules.StreamConsumers), 4
 	if active {
 		fields++
 	}
@@ -349,7 +350,7 @@ func replyFirstPending(c *Request, g *keyspace.StreamGroup, consumer *keyspace.S
 
 // xinfoHelp implements XINFO HELP.
 func xinfoHelp(c *ReadCall) {
-	c.help("XINFO",
+	c.Help("XINFO",
 		"CONSUMERS <key> <groupname>", "List the consumers of a group.",
 		"GROUPS <key>", "List the consumer groups of a stream.",
 		"STREAM <key> [FULL [COUNT <count>]]", "Describe a stream.",

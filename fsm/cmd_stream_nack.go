@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -38,7 +39,7 @@ func xnack(c *WriteCall) {
 	if !ok {
 		return
 	}
-	c.propagateNothing()
+	c.PropagateNothing()
 	released := int64(0)
 	for _, id := range o.ids {
 		if cl.g.Find(id) == nil && (!o.force || !cl.s.Has(id)) {
@@ -53,14 +54,14 @@ func xnack(c *WriteCall) {
 		} else if o.silent {
 			count = max(count-1, 0)
 		}
-		cl.g.CreateConsumer(nil, c.now) // unless it exists
+		cl.g.CreateConsumer(nil, c.Now()) // unless it exists
 		p := cl.g.Assign(id, cl.g.ModifyConsumer(nil))
 		p.Time, p.Count = 0, count
 		propagateClaim(c, c.Args[1], cl.g, "", id, p)
 		released++
 	}
 	if released > 0 {
-		c.changedQuietly(c.Args[1])
+		changedQuietly(c, c.Args[1])
 	}
 	c.Int(released)
 }
@@ -69,34 +70,34 @@ func xnack(c *WriteCall) {
 func parseNack(c *WriteCall) (o nackOptions, ok bool) {
 	o.retries = -1
 	switch mode := c.Args[3]; {
-	case isWord(mode, "SILENT"):
+	case call.IsWord(mode, "SILENT"):
 		o.silent = true
-	case isWord(mode, "FATAL"):
+	case call.IsWord(mode, "FATAL"):
 		o.retries = math.MaxInt64
-	case !isWord(mode, "FAIL"):
+	case !call.IsWord(mode, "FAIL"):
 		c.Error(errNackMode)
 		return o, false
 	}
 	for i := 4; i < len(c.Args); i++ {
 		switch arg, more := c.Args[i], i+1 < len(c.Args); {
-		case isWord(arg, "FORCE"):
+		case call.IsWord(arg, "FORCE"):
 			o.force = true
-		case isWord(arg, "RETRYCOUNT") && more:
+		case call.IsWord(arg, "RETRYCOUNT") && more:
 			i++
-			if o.retries, ok = c.intArg(i); !ok {
+			if o.retries, ok = c.IntArg(i); !ok {
 				return o, false
 			}
 			if o.retries < 0 {
 				c.Error(errNackRetries)
 				return o, false
 			}
-		case isWord(arg, "IDS") && more:
+		case call.IsWord(arg, "IDS") && more:
 			if o.ids, ok = parseNackIDs(c, i+1); !ok {
 				return o, false
 			}
 			i += 1 + len(o.ids)
 		default:
-			c.Error(errFormat("ERR Unrecognized XNACK option '" + cString(arg) + "'"))
+			c.Error(call.ErrFormat("ERR Unrecognized XNACK option '" + call.CString(arg) + "'"))
 			return o, false
 		}
 	}

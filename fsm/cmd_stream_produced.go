@@ -3,6 +3,7 @@ package fsm
 import (
 	"strings"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -37,20 +38,20 @@ func repliedBefore(c *WriteCall, s *keyspace.Stream, message keyspace.ProducedID
 	if p == nil {
 		return false
 	}
-	id, known := p.Find(message, c.now)
+	id, known := p.Find(message, c.Now())
 	if !known {
 		return false
 	}
 	s.ModifyProducers().Duplicates++
-	c.m.Transfer.copyAgain(c.DB, c.Args[1])
+	c.ModifiedIn(c.DB, c.Args[1], call.UncountedChange)
 	replyID(&c.Request, id)
 	return true
 }
 
 // replaysProducers reports whether XADD comes from a followed server or an append-only file. Redis
 // writes the ID of each entry that it has added there, and leaves * only in a producer's retry.
-func replaysProducers(m *Machine) bool {
-	return m.Scripting.verbatim() && m.runs.Has(rules.Redis88Streams)
+func replaysProducers(c *WriteCall) bool {
+	return c.Shard().Replaying && c.Rules().Has(rules.Redis88Streams)
 }
 
 // xidmprecord implements XIDMPRECORD key pid iid stream-id. Reply: OK.
@@ -62,7 +63,7 @@ func xidmprecord(c *WriteCall) {
 		return
 	}
 	if s == nil {
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 		return
 	}
 	id, ok := idArg(&c.Request, 4)
@@ -76,14 +77,14 @@ func xidmprecord(c *WriteCall) {
 		c.Error(errRecordNoEntry)
 	default:
 		message, p := keyspace.NewProducedID(c.Args[2], c.Args[3]), s.ModifyProducers()
-		if before, known := p.Find(message, c.now); known && before != id {
+		if before, known := p.Find(message, c.Now()); known && before != id {
 			c.Error(errRecordOther)
 			return
 		} else if !known {
-			p.Remember(message, id, c.now)
+			p.Remember(message, id, c.Now())
 			p.Added++
-			c.propagateNothing() // Redis 7.0 has nothing of the kind
-			c.modified(c.Args[1])
+			c.PropagateNothing() // Redis 7.0 has nothing of the kind
+			c.Modified(c.Args[1])
 		}
 		c.OK()
 	}
@@ -98,16 +99,16 @@ func xcfgset(c *WriteCall) {
 		to, largest, errRange := &seconds, int64(keyspace.MostProducedSeconds), errProducedTime
 		switch {
 		case i+1 == len(c.Args):
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
-		case isWord(c.Args[i], "IDMP-DURATION"):
-		case isWord(c.Args[i], "IDMP-MAXSIZE"):
+		case call.IsWord(c.Args[i], "IDMP-DURATION"):
+		case call.IsWord(c.Args[i], "IDMP-MAXSIZE"):
 			to, largest, errRange = &most, keyspace.MostProduced, errProducedMost
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return
 		}
-		n, ok := c.intArg(i + 1)
+		n, ok := c.IntArg(i + 1)
 		switch {
 		case !ok:
 			return
@@ -129,7 +130,7 @@ func xcfgset(c *WriteCall) {
 	case !ok:
 		return
 	case s == nil:
-		c.Error(errNoSuchKey)
+		c.Error(call.ErrNoSuchKey)
 		return
 	}
 	p := s.ModifyProducers()
@@ -140,14 +141,14 @@ func xcfgset(c *WriteCall) {
 		most = p.Most
 	}
 	p.Limit(seconds, most)
-	c.propagateNothing() // Redis 7.0 has nothing of the kind
-	c.modified(c.Args[1])
+	c.PropagateNothing() // Redis 7.0 has nothing of the kind
+	c.Modified(c.Args[1])
 	c.OK()
 }
 
 // replyProducers replies what a stream remembers of producers, as producerFields pairs of a map.
 func replyProducers(c *ReadCall, p *keyspace.StreamProducers) {
-	messages, producers := p.Count(c.now)
+	messages, producers := p.Count(c.Now())
 	for _, field := range [producerFields]struct {
 		name string
 		n    int64

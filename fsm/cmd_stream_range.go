@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quorate/quorate/fsm/call"
+
 // xlen implements XLEN key. Reply: the number of entries.
 //
 // Source: Redis 7.0 docs for XLEN.
@@ -36,11 +38,11 @@ func streamRange(c *ReadCall, startAt, endAt int, backwards bool) {
 	}
 	count, counted := int64(0), false
 	for i := 4; i < len(c.Args); i += 2 {
-		if !isWord(c.Args[i], "COUNT") || i+1 == len(c.Args) {
-			c.Error(errSyntax)
+		if !call.IsWord(c.Args[i], "COUNT") || i+1 == len(c.Args) {
+			c.Error(call.ErrSyntax)
 			return
 		}
-		if count, ok = c.intArg(i + 1); !ok {
+		if count, ok = c.IntArg(i + 1); !ok {
 			return
 		}
 		counted = true

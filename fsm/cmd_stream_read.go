@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -73,7 +74,7 @@ func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string)
 	for i := 1; i < len(args) && r.keys == nil; i++ {
 		more := len(args) - 1 - i
 		switch arg := args[i]; {
-		case more > 0 && isWord(arg, "BLOCK"):
+		case more > 0 && call.IsWord(arg, "BLOCK"):
 			i++
 			r.mayBlock = true
 			if r.block, ok = keyspace.ParseInt(args[i]); !ok {
@@ -82,44 +83,44 @@ func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string)
 			if r.block < 0 {
 				return r, errTimeoutSign
 			}
-		case more > 0 && isWord(arg, "COUNT"):
+		case more > 0 && call.IsWord(arg, "COUNT"):
 			i++
 			if r.count, ok = keyspace.ParseInt(args[i]); !ok {
-				return r, errNotInteger
+				return r, call.ErrNotInteger
 			}
 			r.count = max(r.count, 0)
-		case more > 0 && isWord(arg, "STREAMS"):
+		case more > 0 && call.IsWord(arg, "STREAMS"):
 			if more%2 != 0 {
 				return r, errReadUnbalanced
 			}
 			r.keys, r.ids = args[i+1:i+1+more/2], args[i+1+more/2:]
-		case more >= 2 && isWord(arg, "GROUP"):
+		case more >= 2 && call.IsWord(arg, "GROUP"):
 			if !grouped {
 				return r, errReadGroupOnly
 			}
 			r.grouped, r.group, r.consumer = true, args[i+1], args[i+2]
 			i += 2
-		case grouped && more > 0 && isWord(arg, "CLAIM"):
+		case grouped && more > 0 && call.IsWord(arg, "CLAIM"):
 			i++
 			r.claims = true
 			if r.minIdle, ok = keyspace.ParseInt(args[i]); !ok {
-				return r, errNotInteger
+				return r, call.ErrNotInteger
 			}
 			if r.minIdle < 0 {
 				return r, errReadIdle
 			}
-		case isWord(arg, "NOACK"):
+		case call.IsWord(arg, "NOACK"):
 			if !grouped {
 				return r, errReadNoAckOnly
 			}
 			r.noAck = true
 		default:
-			return r, errSyntax
+			return r, call.ErrSyntax
 		}
 	}
 	switch {
 	case r.keys == nil:
-		return r, errSyntax
+		return r, call.ErrSyntax
 	case grouped && !r.grouped:
 		return r, errReadNoGroup
 	}
@@ -147,7 +148,7 @@ func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Str
 			}
 			r.groups = append(r.groups, g)
 		}
-		last := cString(r.ids[i]) == "+" && knowsPlus(c, r.grouped)
+		last := call.CString(r.ids[i]) == "+" && knowsPlus(c, r.grouped)
 		after, errText := keyspace.StreamID{}, ""
 		switch {
 		case !last:
@@ -166,11 +167,11 @@ func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Str
 
 // knowsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
 func knowsPlus(c *ReadCall, grouped bool) bool {
-	return !grouped && !c.scripted || c.m.level.Has(rules.LaterCommands)
+	return !grouped && !c.InScript() || c.Level().Has(rules.LaterCommands)
 }
 
 func (r *streamRead) startID(arg []byte, s *keyspace.Stream) (id keyspace.StreamID, errText string) {
-	switch text := cString(arg); {
+	switch text := call.CString(arg); {
 	case text == "$" && r.grouped:
 		return id, errReadDollar
 	case text == "$" && s != nil:
@@ -196,7 +197,7 @@ func (r *streamRead) startID(arg []byte, s *keyspace.Stream) (id keyspace.Stream
 // Source: Redis 7.4 docs for XREAD.
 func xread(c *ReadCall) {
 	r, errText := parseStreamRead(c.Args, false)
-	if c.scripted && r.mayBlock {
+	if c.InScript() && r.mayBlock {
 		errText = errScriptBlock(c.Args)
 	}
 	if errText != "" {
@@ -236,7 +237,7 @@ func replyStreams(c *ReadCall, r *streamRead) bool {
 // waitedFor reports whether a command that has waited for what is behind an ID has its reply: as in
 // Redis also if it was added and is deleted by now.
 func waitedFor(c *ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
-	return c.retried() && id.Less(s.LastID())
+	return c.Retried() && id.Less(s.LastID())
 }
 
 // streamHead begins the reply about one stream: a pair in a map, which RESP2 has

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -12,7 +13,7 @@ import (
 // Source: Redis 8.4 docs for XREADGROUP.
 func xreadgroup(c *WriteCall) {
 	r, errText := parseStreamRead(c.Args, true)
-	if c.scripted && r.mayBlock {
+	if c.InScript() && r.mayBlock {
 		errText = errScriptBlock(c.Args)
 	}
 	if errText != "" {
@@ -34,7 +35,7 @@ type delivery struct {
 // that is nothing.
 func (c delivery) streams() bool {
 	r := c.r
-	c.propagateNothing()
+	c.PropagateNothing()
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
 		g, after := r.groups[i], r.after[i]
@@ -69,7 +70,7 @@ func (c delivery) streams() bool {
 			c.InsertArray(mark, int(c.entries(r.keys[i], s, g, consumer, 0)))
 			propagateGroupID(c.WriteCall, r.keys[i], g)
 		}
-		c.changedQuietly(r.keys[i])
+		changedQuietly(c.WriteCall, r.keys[i])
 	}
 	if served == 0 {
 		return false
@@ -80,7 +81,7 @@ func (c delivery) streams() bool {
 
 // fresh reports whether a group has entries to read.
 func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
-	return s.Len() > 0 && g.LastID.Less(s.TopID()) || Region{c.m}.hasUnread(s, g)
+	return s.Len() > 0 && g.LastID.Less(s.TopID()) || hasUnread(c.Regions(), s, g)
 }
 
 // ensureConsumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
@@ -88,35 +89,35 @@ func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
 func ensureConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
 	consumer := g.ModifyConsumer(name)
 	if consumer == nil {
-		c.changedQuietly(key)
-		c.notify('t', "xgroup-createconsumer", key)
+		changedQuietly(c, key)
+		c.Notify('t', "xgroup-createconsumer", key)
 		consumer = createConsumer(c, g, name)
 		if tell {
 			propagateConsumer(c, g, key, name)
 		}
 		return consumer
 	}
-	consumer.Seen = c.now
+	consumer.Seen = c.Now()
 	if !c.Rules().Has(rules.StreamConsumers) {
-		consumer.Active = c.now
+		consumer.Active = c.Now()
 	}
-	c.m.Transfer.copyAgain(c.DB, key)
+	c.ModifiedIn(c.DB, key, call.UncountedChange)
 	return consumer
 }
 
 // propagateConsumer notes that there is a new consumer.
 func propagateConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte) {
-	if c.feeding() {
-		c.propagate([]byte("XGROUP"), []byte("CREATECONSUMER"), key, []byte(g.Name()), name)
+	if c.Propagating() {
+		c.Propagate([]byte("XGROUP"), []byte("CREATECONSUMER"), key, []byte(g.Name()), name)
 	}
 }
 
 // createConsumer makes a consumer, or returns nil if there is one of that name. Below the level that tells the two times of a
 // consumer apart they are the same.
 func createConsumer(c *WriteCall, g *keyspace.StreamGroup, name []byte) *keyspace.StreamConsumer {
-	consumer := g.CreateConsumer(name, c.now)
+	consumer := g.CreateConsumer(name, c.Now())
 	if consumer != nil && !c.Rules().Has(rules.StreamConsumers) {
-		consumer.Active = c.now
+		consumer.Active = c.Now()
 	}
 	return consumer
 }
@@ -126,7 +127,7 @@ func createConsumer(c *WriteCall, g *keyspace.StreamGroup, name []byte) *keyspac
 func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	r := c.r
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
-	idle := s.Idle(g, c.now-r.minIdle, c.now, r.count)
+	idle := s.Idle(g, c.Now()-r.minIdle, c.Now(), r.count)
 	fresh := c.fresh(s, g)
 	if len(idle) == 0 && !fresh {
 		return false
@@ -136,10 +137,10 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	for _, id := range idle {
 		p := g.Assign(id, consumer)
 		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
-			replyDelivered(&c.Request, e, max(c.now-p.Time, 0), p.Count)
+			replyDelivered(&c.Request, e, max(c.Now()-p.Time, 0), p.Count)
 			return false
 		})
-		p.Time, consumer.Active = c.now, c.now
+		p.Time, consumer.Active = c.Now(), c.Now()
 		p.Count++
 		propagateClaim(c.WriteCall, key, g, consumer.Name(), id, p)
 	}
@@ -148,7 +149,7 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 		propagateGroupID(c.WriteCall, key, g)
 	}
 	c.InsertArray(mark, int(n))
-	c.changedQuietly(key)
+	changedQuietly(c.WriteCall, key)
 	return true
 }
 
@@ -183,7 +184,7 @@ func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspac
 	}
 	if !c.r.noAck {
 		p := g.Assign(e.ID, consumer)
-		p.Time, p.Count, consumer.Active = c.now, 1, c.now
+		p.Time, p.Count, consumer.Active = c.Now(), 1, c.Now()
 		propagateClaim(c.WriteCall, key, g, consumer.Name(), e.ID, p)
 	}
 }
@@ -195,7 +196,7 @@ func (c delivery) history(s *keyspace.Stream, g *keyspace.StreamGroup, consumer 
 	consumer.Each(start, func(id keyspace.StreamID) bool {
 		if replyOne(&c.Request, s, id) {
 			p := g.Assign(id, consumer)
-			p.Time = c.now
+			p.Time = c.Now()
 			p.Count++
 		} else {
 			c.Array(2)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -18,11 +19,11 @@ const (
 // referencePolicy returns which of the three an argument is.
 func referencePolicy(arg []byte) (keyspace.StreamReferences, bool) {
 	switch {
-	case isWord(arg, keepReferences):
+	case call.IsWord(arg, keepReferences):
 		return keyspace.KeepReferences, true
-	case isWord(arg, deleteReferences):
+	case call.IsWord(arg, deleteReferences):
 		return keyspace.DeleteReferences, true
-	case isWord(arg, onlyAcknowledged):
+	case call.IsWord(arg, onlyAcknowledged):
 		return keyspace.OnlyAcknowledged, true
 	}
 	return 0, false
@@ -49,8 +50,8 @@ func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspac
 			p, given = policy, true
 			continue
 		}
-		if !isWord(c.Args[i], "IDS") || from > 0 {
-			c.Error(errSyntax)
+		if !call.IsWord(c.Args[i], "IDS") || from > 0 {
+			c.Error(call.ErrSyntax)
 			return p, nil, false
 		}
 		n := int64(0)
@@ -62,7 +63,7 @@ func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspac
 			c.Error(errNumIDs)
 			return p, nil, false
 		case n > int64(len(c.Args)-i-2):
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return p, nil, false
 		}
 		from = i + 2
@@ -70,7 +71,7 @@ func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspac
 		i = to - 1
 	}
 	if from == 0 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return p, nil, false
 	}
 	for _, arg := range c.Args[from:to] {
@@ -139,7 +140,7 @@ func (c entryDeletion) entries(g *keyspace.StreamGroup, ids []keyspace.StreamID)
 		}
 		return
 	}
-	c.propagateNothing()
+	c.PropagateNothing()
 	key := c.Args[1]
 	var deleted []keyspace.StreamID
 	acked := 0
@@ -172,10 +173,10 @@ func (c entryDeletion) entries(g *keyspace.StreamGroup, ids []keyspace.StreamID)
 	if len(deleted)+acked == 0 {
 		return
 	}
-	c.modified(key)
-	c.also(len(deleted) + acked - 1)
+	c.Modified(key)
+	c.AddChanges(len(deleted) + acked - 1)
 	if len(deleted) > 0 {
-		c.notify('t', "xdel", key)
+		c.Notify('t', "xdel", key)
 		c.propagateDeleted(deleted)
 	}
 }
@@ -191,21 +192,21 @@ func (c entryDeletion) references(id keyspace.StreamID) (were int) {
 
 // propagateAck notes that an entry isn't pending in a group any more.
 func (c entryDeletion) propagateAck(g *keyspace.StreamGroup, id keyspace.StreamID) {
-	if c.feeding() {
-		c.propagate([]byte("XACK"), c.Args[1], []byte(g.Name()), id.Append(nil))
+	if c.Propagating() {
+		c.Propagate([]byte("XACK"), c.Args[1], []byte(g.Name()), id.Append(nil))
 	}
 }
 
 // propagateDeleted notes that entries are gone.
 func (c entryDeletion) propagateDeleted(ids []keyspace.StreamID) {
-	if !c.feeding() {
+	if !c.Propagating() {
 		return
 	}
 	args := [][]byte{[]byte("XDEL"), c.Args[1]}
 	for _, id := range ids {
 		args = append(args, id.Append(nil))
 	}
-	c.propagate(args...)
+	c.Propagate(args...)
 }
 
 // trim trims the stream for XADD or XTRIM with a policy, and returns how many entries are gone.
@@ -217,7 +218,7 @@ func (c entryDeletion) trim(t keyspace.StreamTrim) (removed int64) {
 		removed = c.s.TrimReferred(t, func(id keyspace.StreamID) {
 			if c.policy == keyspace.DeleteReferences {
 				c.references(id)
-			} else if c.feeding() {
+			} else if c.Propagating() {
 				ids = append(ids, id)
 			}
 		})
@@ -226,8 +227,8 @@ func (c entryDeletion) trim(t keyspace.StreamTrim) (removed int64) {
 			return removed
 		}
 	}
-	if removed > 0 && c.feeding() {
-		c.propagate([]byte("XTRIM"), c.Args[1], []byte("MAXLEN"), []byte("="), strconv.AppendInt(nil, int64(c.s.Len()), 10))
+	if removed > 0 && c.Propagating() {
+		c.Propagate([]byte("XTRIM"), c.Args[1], []byte("MAXLEN"), []byte("="), strconv.AppendInt(nil, int64(c.s.Len()), 10))
 	}
 	return removed
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -24,7 +25,7 @@ type sharedStream struct {
 // sharedStreamAt returns the stream at key. It returns false if the stream has a single writer, or
 // if the command comes from another region.
 func sharedStreamAt(c *WriteCall, key []byte) (sharedStream, bool) {
-	return sharedStream{c, key}, Region{c.m}.shares(key)
+	return sharedStream{c, key}, c.Regions().Shares(key)
 }
 
 // added says that a cell was written. That of the stream itself goes with it, and so stays beside a deletion elsewhere.
@@ -46,7 +47,7 @@ const idsApart = 100
 
 // ownID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
 func ownID(c *WriteCall, id keyspace.StreamID) keyspace.StreamID {
-	more := (uint64(Region{c.m}.State().Life.Region()) + idsApart - id.Seq%idsApart) % idsApart
+	more := (uint64(c.Regions().Number()) + idsApart - id.Seq%idsApart) % idsApart
 	if id.Seq > math.MaxUint64-more {
 		return keyspace.StreamID{}
 	}
@@ -54,8 +55,8 @@ func ownID(c *WriteCall, id keyspace.StreamID) keyspace.StreamID {
 }
 
 // hasUnread reports whether a group has passed entries that it is still to read: see converge.Unread.
-func (r Region) hasUnread(s *keyspace.Stream, g *keyspace.StreamGroup) (has bool) {
-	if r.State() != nil {
+func hasUnread(r call.Regions, s *keyspace.Stream, g *keyspace.StreamGroup) (has bool) {
+	if r.Configured() {
 		converge.EachUnread(s, g, func(keyspace.StreamID) bool {
 			has = true
 			return false
@@ -66,7 +67,7 @@ func (r Region) hasUnread(s *keyspace.Stream, g *keyspace.StreamGroup) (has bool
 
 // unread is entries for those that a group has passed.
 func (c delivery) unread(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, n int64) int64 {
-	if c.m.region.state == nil || consumer.Name() == converge.Unread {
+	if !c.Regions().Configured() || consumer.Name() == converge.Unread {
 		return n
 	}
 	var ids []keyspace.StreamID
@@ -80,12 +81,12 @@ func (c delivery) unread(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup
 			return false
 		})
 		if c.r.noAck && g.Ack(id) {
-			c.propagate([]byte("XACK"), key, c.r.group, id.Append(nil))
+			c.Propagate([]byte("XACK"), key, c.r.group, id.Append(nil))
 		}
 	}
 	if keeper := g.Consumer([]byte(converge.Unread)); len(ids) > 0 && keeper.Pending() == 0 {
 		g.DeleteConsumer(keeper)
-		c.propagate([]byte("XGROUP"), []byte("DELCONSUMER"), key, c.r.group, []byte(converge.Unread))
+		c.Propagate([]byte("XGROUP"), []byte("DELCONSUMER"), key, c.r.group, []byte(converge.Unread))
 	}
 	return n + int64(len(ids))
 }
@@ -100,26 +101,26 @@ func eachID(args [][]byte, visit func(keyspace.StreamID)) {
 }
 
 // xdelMutations records the entries that XDEL names.
-func xdelMutations(e Effect, args [][]byte) {
+func xdelMutations(e call.Effect, args [][]byte) {
 	eachID(args[2:], sharedStream{e, args[1]}.removed)
 }
 
 // xackMutations records the entries that XACK names.
-func xackMutations(e Effect, args [][]byte) {
+func xackMutations(e call.Effect, args [][]byte) {
 	eachID(args[3:], func(id keyspace.StreamID) { sharedStream{e, args[1]}.done(args[2], id) })
 }
 
 // xsetidMutations records that the stream's counters were set.
-func xsetidMutations(e Effect, args [][]byte) {
+func xsetidMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Recount())
 }
 
 // xgroupCreateMutations records the new group.
-func xgroupCreateMutations(e Effect, args [][]byte) {
+func xgroupCreateMutations(e call.Effect, args [][]byte) {
 	sharedStream{e, args[2]}.added(cells.GroupName(args[3]))
 }
 
 // xgroupDestroyMutations records the deleted group.
-func xgroupDestroyMutations(e Effect, args [][]byte) {
+func xgroupDestroyMutations(e call.Effect, args [][]byte) {
 	e.Record(args[2], converge.Put(keyspace.KindStream, cells.GroupName(args[3])))
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -222,7 +223,7 @@ var stringCommands = []*Command{
 // Source: Redis 7.0 docs for GET. Reply: bulk string, or null if the key is
 // missing.
 func get(c *ReadCall) {
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -241,7 +242,7 @@ func replyString(c *Request, e *keyspace.Entry) {
 
 // strlen implements STRLEN key. A missing key has length 0.
 func strlen(c *ReadCall) {
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -255,40 +256,40 @@ func strlen(c *ReadCall) {
 // setnx implements SETNX key value. Reply: 1 if it was set, 0 if the key exists.
 func setnx(c *WriteCall) {
 	key := c.Args[1]
-	if c.modify(key) != nil {
+	if c.Modify(key) != nil {
 		c.Int(0)
 		return
 	}
-	c.putString(key, c.Args[2], false)
-	c.changed('$', "set", key)
+	c.PutString(key, c.Args[2], false)
+	c.Changed('$', "set", key)
 	c.Int(1)
 }
 
 // getset implements GETSET key value. Reply: the old string, or null.
 func getset(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.take(key, keyspace.KindString)
+	e, ok := c.Take(key, keyspace.KindString)
 	if !ok {
 		return
 	}
 	replyString(&c.Request, e)
-	c.putString(key, c.Args[2], false)
-	c.changed('$', "set", key)
-	c.propagate(wordSet, key, c.Args[2])
+	c.PutString(key, c.Args[2], false)
+	c.Changed('$', "set", key)
+	c.Propagate(wordSet, key, c.Args[2])
 }
 
 // getdel implements GETDEL key. Reply: the string, or null if the key is missing.
 func getdel(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.take(key, keyspace.KindString)
+	e, ok := c.Take(key, keyspace.KindString)
 	if !ok {
 		return
 	}
 	replyString(&c.Request, e)
 	if e != nil {
-		c.remove(key)
-		c.changed('g', "del", key)
-		c.propagate(wordDel, key)
+		c.Remove(key)
+		c.Changed('g', "del", key)
+		c.Propagate(wordDel, key)
 	}
 }
 
@@ -298,7 +299,7 @@ func mget(c *ReadCall) {
 	c.Array(len(c.Args) - 1)
 	for i, key := range c.Args[1:] {
 		warmKeys(c, 1+i, 1)
-		e := c.find(key)
+		e := c.Find(key)
 		if e != nil && e.Kind() != keyspace.KindString {
 			e = nil
 		}
@@ -321,7 +322,7 @@ func msetnx(c *WriteCall) {
 		return
 	}
 	for i := 1; i < len(c.Args); i += 2 {
-		if c.modify(c.Args[i]) != nil {
+		if c.Modify(c.Args[i]) != nil {
 			c.Int(0)
 			return
 		}
@@ -333,7 +334,7 @@ func msetnx(c *WriteCall) {
 // paired reports whether every key has a value, or writes the error.
 func paired(c *WriteCall, name string) bool {
 	if len(c.Args)%2 == 0 {
-		c.Error(errArity(name))
+		c.Error(call.ErrArity(name))
 		return false
 	}
 	return true
@@ -343,8 +344,8 @@ func paired(c *WriteCall, name string) bool {
 func setAll(c *WriteCall) {
 	for i := 1; i < len(c.Args); i += 2 {
 		warmKeys(&c.ReadCall, i, 2)
-		c.putString(c.Args[i], c.Args[i+1], false)
-		c.changed('$', "set", c.Args[i])
+		c.PutString(c.Args[i], c.Args[i+1], false)
+		c.Changed('$', "set", c.Args[i])
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/xxh3"
 	"github.com/quorate/quorate/rules"
@@ -32,8 +33,8 @@ var conditionOptions = []Option{
 
 // take makes it the condition of a word and what stands behind it, and reports false if the word is none.
 func (w *condition) take(word, want []byte) bool {
-	eq, ne := isWord(word, "IFEQ"), isWord(word, "IFNE")
-	digestEq, digestNe := isWord(word, "IFDEQ"), isWord(word, "IFDNE")
+	eq, ne := call.IsWord(word, "IFEQ"), call.IsWord(word, "IFNE")
+	digestEq, digestNe := call.IsWord(word, "IFDEQ"), call.IsWord(word, "IFDNE")
 	if !eq && !ne && !digestEq && !digestNe {
 		return false
 	}
@@ -51,19 +52,19 @@ func (w *condition) valid(c *WriteCall, key []byte) bool {
 	if _, ok := parseDigest(w.want); ok {
 		return true
 	}
-	e := c.peek(key)
+	e := c.Peek(key)
 	return c.Rules().Has(rules.DigestLater) && (e == nil || e.Kind() != keyspace.KindString)
 }
 
 // met reports whether the string at a key meets the condition. A missing key has no value that could be the same. Not ok: the value is of
 // another type, and the error is written.
 func (w *condition) met(c *WriteCall, key []byte) (met, ok bool) {
-	e := c.visit(c.DB, c.slotOf(key), key)
+	e := c.Visit(c.DB, c.SlotOf(key), key)
 	switch {
 	case e == nil:
 		return w.not, true
 	case e.Kind() != keyspace.KindString:
-		c.Error(errWrongType)
+		c.Error(call.ErrWrongType)
 		return false, false
 	}
 	var buf [20]byte
@@ -90,7 +91,7 @@ func parseDigest(text []byte) (sum uint64, ok bool) {
 // Source: Redis 8.4 docs for DIGEST. Reply: XXH3 of the string in hexadecimal
 // digits, or null if the key is missing.
 func stringDigest(c *ReadCall) {
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	switch {
 	case !ok:
 	case e == nil:
@@ -116,10 +117,10 @@ func delex(c *WriteCall) {
 	switch {
 	case len(c.Args) == 2:
 	case len(c.Args) != 4:
-		c.Error(errArity("delex"))
+		c.Error(call.ErrArity("delex"))
 		return
 	case !w.take(c.Args[2], c.Args[3]):
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	case !w.valid(c, c.Args[1]):
 		c.Error(errDigest)
@@ -139,11 +140,11 @@ func (w *condition) delete(c *WriteCall) {
 			return
 		}
 	}
-	if !c.remove(key) {
+	if !c.Remove(key) {
 		c.Int(0)
 		return
 	}
-	c.changed('g', "del", key)
-	c.propagate(wordDel, key)
+	c.Changed('g', "del", key)
+	c.Propagate(wordDel, key)
 	c.Int(1)
 }

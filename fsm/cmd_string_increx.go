@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -23,23 +24,23 @@ func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 	for i := 2; i < len(args); i++ {
 		a, more := args[i], i+1 < len(args)
 		switch {
-		case isWord(a, "NX") && !o.xx:
+		case call.IsWord(a, "NX") && !o.xx:
 			o.nx = true
-		case isWord(a, "XX") && !o.nx:
+		case call.IsWord(a, "XX") && !o.nx:
 			o.xx = true
-		case isWord(a, "PERSIST") && o.word == "" && !o.enx:
+		case call.IsWord(a, "PERSIST") && o.word == "" && !o.enx:
 			o.persist = true
-		case isWord(a, "ENX") && !o.persist:
+		case call.IsWord(a, "ENX") && !o.persist:
 			o.enx = true
-		case isWord(a, "SATURATE"):
+		case call.IsWord(a, "SATURATE"):
 			o.saturate = true
-		case more && o.by == nil && (isWord(a, "BYINT") || isWord(a, "BYFLOAT")):
+		case more && o.by == nil && (call.IsWord(a, "BYINT") || call.IsWord(a, "BYFLOAT")):
 			i++
-			o.by, o.float = args[i], isWord(a, "BYFLOAT")
-		case more && isWord(a, "LBOUND"):
+			o.by, o.float = args[i], call.IsWord(a, "BYFLOAT")
+		case more && call.IsWord(a, "LBOUND"):
 			i++
 			o.lower = args[i]
-		case more && isWord(a, "UBOUND"):
+		case more && call.IsWord(a, "UBOUND"):
 			i++
 			o.upper = args[i]
 		case o.takeExpiry(args, i):
@@ -60,7 +61,7 @@ func increx(c *WriteCall) {
 	o, ok := parseIncrexOptions(c.Args)
 	switch {
 	case !ok:
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	case o.enx && o.expire == nil:
 		c.Error(errENX)
@@ -69,7 +70,7 @@ func increx(c *WriteCall) {
 	at := int64(0)
 	if o.expire != nil {
 		var errText string
-		if at, errText = o.expiry(c.now, "increx"); errText != "" {
+		if at, errText = o.expiry(c.Now(), "increx"); errText != "" {
 			c.Error(errText)
 			return
 		}
@@ -102,14 +103,14 @@ func (o *increxOptions) addInt(c *WriteCall, at int64) {
 		c.Error(errBounds)
 		return
 	}
-	e, ok := c.modifyKind(c.Args[1], keyspace.KindString)
+	e, ok := c.ModifyKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
 	old := int64(0)
 	if e != nil {
 		if old, ok = stringInt(e); !ok {
-			c.Error(errNotInteger)
+			c.Error(call.ErrNotInteger)
 			return
 		}
 	}
@@ -164,14 +165,14 @@ func (o *increxOptions) addFloat(c *WriteCall, at int64) {
 		c.Error(errBounds)
 		return
 	}
-	e, ok := c.modifyKind(c.Args[1], keyspace.KindString)
+	e, ok := c.ModifyKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}
 	var old keyspace.Extended
 	if e != nil {
 		if old, ok = stringFloat(e); !ok {
-			c.Error(errNotFloat)
+			c.Error(call.ErrNotFloat)
 			return
 		}
 		if old.IsInf() {
@@ -215,11 +216,11 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 	if o.enx && e != nil && e.ExpireAt() != 0 {
 		at = 0
 	}
-	if at != 0 && c.passed(at) {
-		c.propagateNothing()
-		if c.remove(key) {
-			c.changed('g', "del", key)
-			c.propagate(wordDel, key)
+	if at != 0 && c.Passed(at) {
+		c.PropagateNothing()
+		if c.Remove(key) {
+			c.Changed('g', "del", key)
+			c.Propagate(wordDel, key)
 		}
 		return
 	}
@@ -229,21 +230,21 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 		}
 	}
 	if e == nil {
-		e = c.put(key, v)
+		e = c.Put(key, v)
 	} else {
 		e.SetValue(v)
 	}
 	var text []byte
-	if c.feeding() {
+	if c.Propagating() {
 		text = append(text, e.Str(nil)...) // a copy: what follows may move the entry
 	}
-	c.changed('$', event, key)
+	c.Changed('$', event, key)
 	switch {
 	case at != 0:
-		c.expireAt(key, at)
-		c.notify('g', "expire", key)
-	case o.persist && c.persist(key):
-		c.notify('g', "persist", key)
+		c.ExpireAt(key, at)
+		c.Notify('g', "expire", key)
+	case o.persist && c.Persist(key):
+		c.Notify('g', "persist", key)
 	}
 	propagateString(c, key, text, !o.persist, at)
 }

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
@@ -17,7 +20,7 @@ func lcs(c *ReadCall) {
 	var text [2][]byte
 	var buf [2][20]byte
 	for i := range text {
-		e := c.find(c.Args[1+i])
+		e := c.Find(c.Args[1+i])
 		if e == nil {
 			continue
 		}
@@ -57,19 +60,19 @@ func lcs(c *ReadCall) {
 func parseLCSOptions(c *Request) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch a := c.Args[i]; {
-		case isWord(a, "IDX"):
+		case call.IsWord(a, "IDX"):
 			o.ranges = true
-		case isWord(a, "LEN"):
+		case call.IsWord(a, "LEN"):
 			o.length = true
-		case isWord(a, "WITHMATCHLEN"):
+		case call.IsWord(a, "WITHMATCHLEN"):
 			o.withLen = true
-		case isWord(a, "MINMATCHLEN") && i+1 < len(c.Args):
+		case call.IsWord(a, "MINMATCHLEN") && i+1 < len(c.Args):
 			i++
-			if o.minLen, ok = c.intArg(i); !ok {
+			if o.minLen, ok = c.IntArg(i); !ok {
 				return o, false
 			}
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return o, false
 		}
 	}

@@ -3,13 +3,14 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // growthBytes is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
 func growthBytes(c *ReadCall, key []byte, last int64) int64 {
 	old := int64(0)
-	if e := c.peek(key); e != nil && e.Kind() == keyspace.KindString {
+	if e := c.Peek(key); e != nil && e.Kind() == keyspace.KindString {
 		old = int64(e.StrLen())
 	}
 	if last < old || last >= keyspace.MaxString {
@@ -43,7 +44,7 @@ func setrangeNeeds(c *ReadCall, _ *Command) int64 {
 }
 
 func appendNeeds(c *ReadCall, _ *Command) int64 {
-	if e := c.peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
+	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
 		return int64(e.StrLen() + len(c.Args[2]))
 	}
 	return 0
@@ -51,7 +52,7 @@ func appendNeeds(c *ReadCall, _ *Command) int64 {
 
 // valueNeeds is for commands that replace a string and reply it: a reply for which there is no room would be lost.
 func valueNeeds(c *ReadCall, _ *Command) int64 {
-	if e := c.peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
+	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
 		return int64(e.StrLen())
 	}
 	return 0
@@ -59,7 +60,7 @@ func valueNeeds(c *ReadCall, _ *Command) int64 {
 
 func setNeeds(c *ReadCall, cmd *Command) int64 {
 	for _, a := range c.Args[3:] {
-		if isWord(a, "GET") {
+		if call.IsWord(a, "GET") {
 			return valueNeeds(c, cmd)
 		}
 	}
@@ -92,13 +93,13 @@ func writesWithin(needs func(*ReadCall, *Command) int64) func(*ReadCall) bool {
 
 // previousSize returns the size in bytes of a key's value, or -1 if the key is missing.
 func previousSize(c *ReadCall, key []byte) int {
-	e := c.peek(key)
+	e := c.Peek(key)
 	switch {
 	case e == nil:
 		return -1
 	case e.Kind() != keyspace.KindString:
 		return e.MemUsage()
-	case c.m.KeyLoans.step.has(c.DB, key): // Another shard may have sent only the size.
+	case c.Transferred(key): // Another shard may have sent only the size.
 		if n, err := strconv.Atoi(string(e.Str(nil))); err == nil {
 			return n
 		}

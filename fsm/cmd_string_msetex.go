@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -14,7 +15,7 @@ func msetexOptions(args [][]byte) (from int, errText string) {
 	case !ok || n < 1 || n > math.MaxInt32:
 		return 0, errNumKeysRange
 	case n > int64(len(args)-2)/2:
-		return 0, errSyntax
+		return 0, call.ErrSyntax
 	}
 	return 2 + 2*int(n), ""
 }
@@ -33,19 +34,19 @@ func msetex(c *WriteCall) {
 	}
 	o, ok := parseSetOptions(c.Args, end, formMsetex)
 	if !ok {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	at := int64(0)
 	if o.expire != nil {
-		if at, errText = o.expiry(c.now, "msetex"); errText != "" {
+		if at, errText = o.expiry(c.Now(), "msetex"); errText != "" {
 			c.Error(errText)
 			return
 		}
 	}
 	if o.nx || o.xx {
 		for i := 2; i < end; i += 2 {
-			if (c.modify(c.Args[i]) != nil) != o.xx {
+			if (c.Modify(c.Args[i]) != nil) != o.xx {
 				c.Int(0)
 				return
 			}

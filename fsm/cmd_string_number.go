@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -15,14 +16,14 @@ func decr(c *WriteCall) { addInt(c, -1) }
 
 // incrby implements INCRBY key increment.
 func incrby(c *WriteCall) {
-	if n, ok := c.intArg(2); ok {
+	if n, ok := c.IntArg(2); ok {
 		addInt(c, n)
 	}
 }
 
 // decrby implements DECRBY key decrement.
 func decrby(c *WriteCall) {
-	n, ok := c.intArg(2)
+	n, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -37,30 +38,30 @@ func decrby(c *WriteCall) {
 // missing, and replies the sum. The expiry stays.
 func addInt(c *WriteCall, n int64) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindString)
+	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return
 	}
 	old := int64(0)
 	if e != nil {
 		if old, ok = stringInt(e); !ok {
-			c.Error(errNotInteger)
+			c.Error(call.ErrNotInteger)
 			return
 		}
 	}
 	if n > 0 && old > math.MaxInt64-n || n < 0 && old < math.MinInt64-n {
-		c.Error(errOverflow)
+		c.Error(call.ErrOverflow)
 		return
 	}
 	if c.RecordsMutations() {
 		recordIncrement(c, e)
 	}
 	if e == nil {
-		c.put(key, keyspace.NewInt(old+n))
+		c.Put(key, keyspace.NewInt(old+n))
 	} else {
 		e.SetValue(keyspace.NewInt(old + n))
 	}
-	c.changed('$', "incrby", key)
+	c.Changed('$', "incrby", key)
 	c.Int(old + n)
 }
 
@@ -85,39 +86,39 @@ func stringFloat(e *keyspace.Entry) (keyspace.Extended, bool) {
 // Redis on x86 does it (keyspace.Extended), so it is the same on every replica.
 func incrbyfloat(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindString)
+	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return
 	}
 	var old keyspace.Extended
 	if e != nil {
 		if old, ok = stringFloat(e); !ok {
-			c.Error(errNotFloat)
+			c.Error(call.ErrNotFloat)
 			return
 		}
 	}
 	incr, ok := keyspace.ParseExtended(c.Args[2])
 	if !ok {
-		c.Error(errNotFloat)
+		c.Error(call.ErrNotFloat)
 		return
 	}
 	var buf [64]byte
 	sum, ok := keyspace.AppendIncrFloat(buf[:0], &old, &incr)
 	if !ok {
-		c.Error(errNaNOrInf)
+		c.Error(call.ErrNaNOrInf)
 		return
 	}
 	if c.RecordsMutations() {
 		recordIncrement(c, e)
 	}
 	if e == nil {
-		c.put(key, keyspace.NewText(sum))
+		c.Put(key, keyspace.NewText(sum))
 	} else {
 		e.SetValue(keyspace.NewText(sum))
 	}
-	c.changed('$', "incrbyfloat", key)
-	if c.feeding() {
-		c.propagate(wordSet, key, bytes.Clone(sum), []byte("KEEPTTL")) // a copy, so that buf stays on the stack
+	c.Changed('$', "incrbyfloat", key)
+	if c.Propagating() {
+		c.Propagate(wordSet, key, bytes.Clone(sum), []byte("KEEPTTL")) // a copy, so that buf stays on the stack
 	}
 	c.Bulk(sum)
 }

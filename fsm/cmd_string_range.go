@@ -18,20 +18,20 @@ func fitsString(c *ReadCall, length, more int64) bool {
 // Source: Redis 7.0 docs for APPEND. A missing key is set like by SET.
 func appendTo(c *WriteCall) {
 	key, value := c.Args[1], c.Args[2]
-	e, ok := c.modifyKind(key, keyspace.KindString)
+	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return
 	}
 	length := len(value)
 	if e == nil {
-		c.put(key, keyspace.NewString(value))
+		c.Put(key, keyspace.NewString(value))
 	} else {
 		if !fitsString(&c.ReadCall, int64(e.StrLen()), int64(len(value))) {
 			return
 		}
 		length = e.Append(value)
 	}
-	c.changed('$', "append", key)
+	c.Changed('$', "append", key)
 	c.Int(int64(length))
 }
 
@@ -41,7 +41,7 @@ func appendTo(c *WriteCall) {
 // zero bytes. An empty value changes nothing and doesn't create the key.
 func setrange(c *WriteCall) {
 	key, value := c.Args[1], c.Args[3]
-	offset, ok := c.intArg(2)
+	offset, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
@@ -49,7 +49,7 @@ func setrange(c *WriteCall) {
 		c.Error(errOffset)
 		return
 	}
-	e, ok := c.modifyKind(key, keyspace.KindString)
+	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -68,11 +68,11 @@ func setrange(c *WriteCall) {
 	if e == nil {
 		v := keyspace.NewRawString(nil)
 		length = v.SetRange(int(offset), value)
-		c.put(key, v)
+		c.Put(key, v)
 	} else {
 		length = e.SetRange(int(offset), value)
 	}
-	c.changed('$', "setrange", key)
+	c.Changed('$', "setrange", key)
 	c.Int(int64(length))
 }
 
@@ -81,15 +81,15 @@ func setrange(c *WriteCall) {
 // Source: Redis 7.0 docs for GETRANGE. Both ends are inclusive; negative ones
 // count from the end of the string.
 func getrange(c *ReadCall) {
-	start, ok := c.intArg(2)
+	start, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
-	end, ok := c.intArg(3)
+	end, ok := c.IntArg(3)
 	if !ok {
 		return
 	}
-	e, ok := c.findKind(c.Args[1], keyspace.KindString)
+	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
 	}

@@ -3,13 +3,14 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // setMutations records SET. With KEEPTTL it changes only the value, not the whole key.
-func setMutations(e Effect, args [][]byte) {
-	if slices.ContainsFunc(args[3:], func(a []byte) bool { return isWord(a, "KEEPTTL") }) {
+func setMutations(e call.Effect, args [][]byte) {
+	if slices.ContainsFunc(args[3:], func(a []byte) bool { return call.IsWord(a, "KEEPTTL") }) {
 		e.Record(args[1], converge.Put(keyspace.KindString, nil))
 	} else {
 		e.RecordWritten(converge.Replace())
@@ -17,7 +18,7 @@ func setMutations(e Effect, args [][]byte) {
 }
 
 // splitMset replicates MSET and MSETNX as one SET for each key.
-func splitMset(e Effect, args [][]byte) {
+func splitMset(e call.Effect, args [][]byte) {
 	for i := 1; i+1 < len(args); i += 2 {
 		e.Send(wordSet, args[i], args[i+1])
 	}

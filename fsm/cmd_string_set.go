@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -34,15 +35,15 @@ func parseSetOptions(args [][]byte, from int, form setForm) (o setOptions, ok bo
 	for i := from; i < len(args); i++ {
 		a := args[i]
 		switch {
-		case form != formGetex && isWord(a, "NX") && !o.xx && !o.when.asked():
+		case form != formGetex && call.IsWord(a, "NX") && !o.xx && !o.when.asked():
 			o.nx = true
-		case form != formGetex && isWord(a, "XX") && !o.nx && !o.when.asked():
+		case form != formGetex && call.IsWord(a, "XX") && !o.nx && !o.when.asked():
 			o.xx = true
-		case form == formSet && isWord(a, "GET"):
+		case form == formSet && call.IsWord(a, "GET"):
 			o.get = true
-		case form != formGetex && isWord(a, "KEEPTTL") && o.word == "":
+		case form != formGetex && call.IsWord(a, "KEEPTTL") && o.word == "":
 			o.keepTTL = true
-		case form == formGetex && isWord(a, "PERSIST") && o.word == "":
+		case form == formGetex && call.IsWord(a, "PERSIST") && o.word == "":
 			o.persist = true
 		case o.takeExpiry(args, i):
 			i++
@@ -70,7 +71,7 @@ func (o *setOptions) takeExpiry(args [][]byte, i int) bool {
 // expiryWord returns which of the words for an expiry a is, or "".
 func expiryWord(a []byte) string {
 	for _, word := range [...]string{"EX", "PX", "EXAT", "PXAT"} {
-		if isWord(a, word) {
+		if call.IsWord(a, word) {
 			return word
 		}
 	}
@@ -82,17 +83,17 @@ func expiryWord(a []byte) string {
 func (o *setOptions) expiry(now int64, name string) (at int64, errText string) {
 	n, ok := keyspace.ParseInt(o.expire)
 	if !ok {
-		return 0, errNotInteger
+		return 0, call.ErrNotInteger
 	}
 	if n <= 0 || o.seconds && n > math.MaxInt64/1000 {
-		return 0, errExpireTime(name)
+		return 0, call.ErrExpireTime(name)
 	}
 	if o.seconds {
 		n *= 1000
 	}
 	if o.relative {
 		if n > math.MaxInt64-now {
-			return 0, errExpireTime(name)
+			return 0, call.ErrExpireTime(name)
 		}
 		n += now
 	}
@@ -106,14 +107,14 @@ func (o *setOptions) expiry(now int64, name string) (at int64, errText string) {
 // was set or not.
 func set(c *WriteCall) {
 	if len(c.Args) == 3 { // most are like that
-		c.putString(c.Args[1], c.Args[2], false)
-		c.changed('$', "set", c.Args[1])
+		c.PutString(c.Args[1], c.Args[2], false)
+		c.Changed('$', "set", c.Args[1])
 		c.OK()
 		return
 	}
 	o, ok := parseSetOptions(c.Args, 3, formSet)
 	if !ok {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	if !o.when.valid(c, c.Args[1]) {
@@ -138,19 +139,19 @@ func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 	at := int64(0)
 	if o.expire != nil {
 		var errText string
-		if at, errText = o.expiry(c.now, name); errText != "" {
+		if at, errText = o.expiry(c.Now(), name); errText != "" {
 			c.Error(errText)
 			return
 		}
 	}
 	if o.get {
-		e, ok := c.take(key, keyspace.KindString)
+		e, ok := c.Take(key, keyspace.KindString)
 		if !ok {
 			return
 		}
 		replyString(&c.Request, e)
 	}
-	if (o.nx || o.xx) && (c.modify(key) != nil) != o.xx {
+	if (o.nx || o.xx) && (c.Modify(key) != nil) != o.xx {
 		if !o.get {
 			c.Null()
 		}
@@ -175,41 +176,41 @@ func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 
 // assign gives a key a string, and an expiry unless at is 0.
 func assign(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
-	c.putString(key, value, keepTTL || at != 0) // a new expiry takes the old one's place below
-	c.changed('$', "set", key)
+	c.PutString(key, value, keepTTL || at != 0) // a new expiry takes the old one's place below
+	c.Changed('$', "set", key)
 	if at != 0 {
-		c.expireAt(key, at)
-		c.notify('g', "expire", key)
+		c.ExpireAt(key, at)
+		c.Notify('g', "expire", key)
 	}
 }
 
 // propagateSet notes what a SET has done: what its conditions were doesn't matter.
 func propagateSet(c *WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
-	case !c.feeding():
+	case !c.Propagating():
 	case at != 0 || o.when.asked():
 		propagateString(c, key, value, o.keepTTL, at)
 	case o.get: // then it is SET itself
 		args := make([][]byte, 0, len(c.Args))
 		for i, a := range c.Args {
-			if i < 3 || !isWord(a, "GET") {
+			if i < 3 || !call.IsWord(a, "GET") {
 				args = append(args, a)
 			}
 		}
-		c.propagate(args...)
+		c.Propagate(args...)
 	}
 }
 
 // propagateString notes that a key has got a string: a new expiry, the one that it had, or none.
 func propagateString(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
 	switch {
-	case !c.feeding():
+	case !c.Propagating():
 	case at != 0:
-		c.propagate(wordSet, key, value, wordPXAT, strconv.AppendInt(nil, at, 10))
+		c.Propagate(wordSet, key, value, wordPXAT, strconv.AppendInt(nil, at, 10))
 	case keepTTL:
-		c.propagate(wordSet, key, value, []byte("KEEPTTL"))
+		c.Propagate(wordSet, key, value, []byte("KEEPTTL"))
 	default:
-		c.propagate(wordSet, key, value)
+		c.Propagate(wordSet, key, value)
 	}
 }
 
@@ -247,7 +248,7 @@ func logSet(args [][]byte, now int64) [][]byte {
 
 // logSetex turns SETEX and PSETEX into SET with an absolute expiry.
 func logSetex(args [][]byte, now int64) [][]byte {
-	o := setOptions{expire: args[2], seconds: isWord(args[0], "SETEX"), relative: true}
+	o := setOptions{expire: args[2], seconds: call.IsWord(args[0], "SETEX"), relative: true}
 	at, errText := o.expiry(now, "setex")
 	if errText != "" {
 		return args
@@ -264,10 +265,10 @@ func getex(c *WriteCall) {
 	key := c.Args[1]
 	o, ok := parseSetOptions(c.Args, 2, formGetex)
 	if !ok {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
-	e, ok := c.take(key, keyspace.KindString)
+	e, ok := c.Take(key, keyspace.KindString)
 	if !ok {
 		return
 	}
@@ -278,7 +279,7 @@ func getex(c *WriteCall) {
 	at := int64(0)
 	if o.expire != nil {
 		var errText string
-		if at, errText = o.expiry(c.now, "getex"); errText != "" {
+		if at, errText = o.expiry(c.Now(), "getex"); errText != "" {
 			c.Error(errText)
 			return
 		}
@@ -286,10 +287,10 @@ func getex(c *WriteCall) {
 	replyString(&c.Request, e)
 	switch {
 	case at != 0:
-		c.expireOrDelete(key, at, nil)
-	case o.persist && c.persist(key):
-		c.changed('g', "persist", key)
-		c.propagate(wordPersist, key)
+		expireOrDelete(c, key, at, nil)
+	case o.persist && c.Persist(key):
+		c.Changed('g', "persist", key)
+		c.Propagate(wordPersist, key)
 	}
 }
 

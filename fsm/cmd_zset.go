@@ -1,11 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/command"
-
-// countedKeys finds keys behind their number, which is the first argument.
-func countedKeys(f command.KeyFlags) []command.KeySpec {
-	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
-}
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+)
 
 // storedCountedKeys are a destination, a number, and so many keys that are read.
 var storedCountedKeys = []command.KeySpec{
@@ -93,7 +91,7 @@ var zsetCommands = []*Command{
 		Syntax:  "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
 		Summary: "Returns a range of members of a sorted set, by rank, score or lexicographical order.",
 	}},
-	{Write: zrangestore, Needs: copyNeeds, Spec: command.Spec{
+	{Write: zrangestore, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "ZRANGESTORE", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.SortedSet,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -182,7 +180,7 @@ var zsetCommands = []*Command{
 	}},
 	{Write: zmpop, Spec: command.Spec{
 		Name: "ZMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.SortedSet,
-		Keys:  countedKeys(command.KeyRW | command.KeyAccess | command.KeyDelete),
+		Keys:  call.CountedKeys(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(K+M*log(N)) where K is the number of keys, N the size of the sorted set and M the number of members removed",
 		Syntax:  "numkeys key [key ...] <MIN | MAX> [COUNT count]",
 		Summary: "Pops members from the first non-empty sorted set.",
@@ -197,7 +195,7 @@ var zsetCommands = []*Command{
 			"64 MiB, which can happen with a large negative count.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Read: zscan, Options: []Option{loneScanOption("NOSCORES")}, Spec: command.Spec{
+	{Read: zscan, Options: []Option{call.LoneScanOption("NOSCORES")}, Spec: command.Spec{
 		Name: "ZSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the size of the sorted set",
@@ -205,42 +203,42 @@ var zsetCommands = []*Command{
 		Summary: "Iterates over the members and scores of a sorted set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: zunion, Needs: copyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zunion, Needs: call.CopyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZUNION", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the union of sorted sets or sets.",
 	}},
-	{Read: zinter, Needs: copyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zinter, Needs: call.CopyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZINTER", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the intersection of sorted sets or sets.",
 	}},
-	{Read: zdiff, Needs: copyNeeds, Spec: command.Spec{
+	{Read: zdiff, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "ZDIFF", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the first input, K the number of inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WITHSCORES]",
 		Summary: "Returns the difference between the first sorted set or set and the others.",
 	}},
-	{Write: zunionstore, Needs: copyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zunionstore, Needs: call.CopyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZUNIONSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the union of sorted sets or sets.",
 	}},
-	{Write: zinterstore, Needs: copyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zinterstore, Needs: call.CopyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZINTERSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the intersection of sorted sets or sets.",
 	}},
-	{Write: zdiffstore, Needs: copyNeeds, Spec: command.Spec{
+	{Write: zdiffstore, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "ZDIFFSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the first input, K the number of inputs and M the size of the result",
@@ -249,7 +247,7 @@ var zsetCommands = []*Command{
 	}},
 	{Read: zintercard, Spec: command.Spec{
 		Name: "ZINTERCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
-		Keys:  countedKeys(command.KeyRO | command.KeyAccess),
+		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(N*K) where N is the size of the smallest input and K the number of inputs",
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
 		Summary: "Counts the members of the intersection of sorted sets or sets, optionally up to a limit.",

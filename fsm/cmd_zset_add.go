@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -31,7 +32,7 @@ func parseZaddOptions(c *Request, o *zaddOptions) (first int, ok bool) {
 options:
 	for ; first < len(c.Args); first++ {
 		for i := range words {
-			if isWord(c.Args[first], words[i].name) {
+			if call.IsWord(c.Args[first], words[i].name) {
 				*words[i].set = true
 				continue options
 			}
@@ -41,7 +42,7 @@ options:
 	n := len(c.Args) - first
 	switch {
 	case n == 0 || n%2 != 0:
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 	case o.nx && o.xx:
 		c.Error(errZaddNXXX)
 	case o.gt && o.nx || o.lt && o.nx || o.gt && o.lt:
@@ -65,7 +66,7 @@ func setScores(c *WriteCall, o zaddOptions) {
 	scores := make([]float64, len(pairs)/2)
 	for i := range scores {
 		if scores[i], ok = keyspace.ParseFloat(pairs[2*i]); !ok {
-			c.Error(errNotFloat)
+			c.Error(call.ErrNotFloat)
 			return
 		}
 	}
@@ -77,7 +78,7 @@ func setScores(c *WriteCall, o zaddOptions) {
 	if z == nil && !o.xx {
 		z = new(keyspace.ZSet)
 		z.Reserve(pairs, c.Limits())
-		z = c.put(key, keyspace.NewZSetValue(z)).ZSet() // any option but XX adds at least one member
+		z = c.Put(key, keyspace.NewZSetValue(z)).ZSet() // any option but XX adds at least one member
 	}
 	var done [zaddOutcomes]int64
 	var score float64
@@ -99,8 +100,8 @@ func setScores(c *WriteCall, o zaddOptions) {
 	if o.incr {
 		event = "zincr"
 	}
-	c.changed('z', event, key)
-	c.also(int(done[zaddAdded]+done[zaddUpdated]) - 1)
+	c.Changed('z', event, key)
+	c.AddChanges(int(done[zaddAdded]+done[zaddUpdated]) - 1)
 }
 
 // replyScores replies what setScores has done, score being the last result.
@@ -165,7 +166,7 @@ func zincrbyInPlace(c *ReadCall) bool { return hasMembers(c, 3) }
 
 // hasMembers reports whether every other argument from the first on is a member of the sorted set.
 func hasMembers(c *ReadCall, first int) bool {
-	z := c.peek(c.Args[1])
+	z := c.Peek(c.Args[1])
 	if z == nil || z.Kind() != keyspace.KindZSet {
 		return z != nil
 	}

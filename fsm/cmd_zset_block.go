@@ -53,7 +53,7 @@ func blockingPopOne(c *WriteCall, highest bool) {
 		c.Array(3)
 		c.Bulk(key)
 		popMembers(c, key, z, 1, highest, false)
-		c.propagate(zpopName(highest), key)
+		c.Propagate(zpopName(highest), key)
 		return true
 	})
 }

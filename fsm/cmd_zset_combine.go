@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -96,7 +97,7 @@ func aggregateCount(numKeys int) Option {
 			return false
 		}
 		for i := numKeys + int(n) + 2; i < len(args); i++ {
-			if isWord(args[i], "COUNT") && isWord(args[i-1], "AGGREGATE") {
+			if call.IsWord(args[i], "COUNT") && call.IsWord(args[i-1], "AGGREGATE") {
 				return true
 			}
 		}
@@ -145,7 +146,7 @@ const (
 // parseCombination parses a combination, the number of keys being argument i, or
 // writes the error. name is the command's in lower case; find looks a key up.
 func parseCombination(c *Request, name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
-	numKeys, ok := c.intArg(i)
+	numKeys, ok := c.IntArg(i)
 	if !ok {
 		return nil, false
 	}
@@ -155,7 +156,7 @@ func parseCombination(c *Request, name string, i int, op zoperation, form zform,
 		c.Error(errNoInput(name))
 		return nil, false
 	case numKeys > int64(len(keys)):
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return nil, false
 	}
 	keys = keys[:numKeys]
@@ -172,7 +173,7 @@ func parseCombination(c *Request, name string, i int, op zoperation, form zform,
 		case e.Kind() == keyspace.KindSet:
 			in.set = e.Set()
 		default:
-			c.Error(errWrongType)
+			c.Error(call.ErrWrongType)
 			return nil, false
 		}
 	}
@@ -192,7 +193,7 @@ func combinationOptions(c *Request, z *zcombination, i int, form zform) bool {
 	for i < len(c.Args) {
 		a, left := c.Args[i], len(c.Args)-i-1
 		switch {
-		case scored && left >= len(z.inputs) && isWord(a, "WEIGHTS"):
+		case scored && left >= len(z.inputs) && call.IsWord(a, "WEIGHTS"):
 			for n := range z.inputs {
 				i++
 				var ok bool
@@ -201,14 +202,14 @@ func combinationOptions(c *Request, z *zcombination, i int, form zform) bool {
 					return false
 				}
 			}
-		case scored && left >= 1 && isWord(a, "AGGREGATE"):
+		case scored && left >= 1 && call.IsWord(a, "AGGREGATE"):
 			i++
 			n := 0
-			for n < len(aggregates) && !isWord(c.Args[i], aggregates[n].name) {
+			for n < len(aggregates) && !call.IsWord(c.Args[i], aggregates[n].name) {
 				n++
 			}
 			if n == len(aggregates) {
-				c.Error(errSyntax)
+				c.Error(call.ErrSyntax)
 				return false
 			}
 			z.aggregate, z.counts = aggregates[n].of, aggregates[n].of == nil
@@ -218,18 +219,18 @@ func combinationOptions(c *Request, z *zcombination, i int, form zform) bool {
 			for i := range z.inputs {
 				z.inputs[i].alike = z.counts
 			}
-		case form == zReply && isWord(a, "WITHSCORES"):
+		case form == zReply && call.IsWord(a, "WITHSCORES"):
 			z.withScores = true
-		case form == zCount && left >= 1 && isWord(a, "LIMIT"):
+		case form == zCount && left >= 1 && call.IsWord(a, "LIMIT"):
 			i++
 			n, ok := keyspace.ParseInt(c.Args[i])
 			if !ok || n < 0 {
-				c.Error(errLimit)
+				c.Error(call.ErrLimit)
 				return false
 			}
 			z.limit = n
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return false
 		}
 		i++
@@ -327,7 +328,7 @@ func zinter(c *ReadCall) { replyCombination(c, "zinter", zInter) }
 func zdiff(c *ReadCall) { replyCombination(c, "zdiff", zDiff) }
 
 func replyCombination(c *ReadCall, name string, op zoperation) {
-	z, ok := parseCombination(&c.Request, name, 1, op, zReply, c.find)
+	z, ok := parseCombination(&c.Request, name, 1, op, zReply, c.Find)
 	if !ok {
 		return
 	}
@@ -342,7 +343,7 @@ func replyCombination(c *ReadCall, name string, op zoperation) {
 // zintercard implements ZINTERCARD numkeys key [key ...] [LIMIT limit]. Reply:
 // the size of the intersection, or the limit if that is less and not 0.
 func zintercard(c *ReadCall) {
-	z, ok := parseCombination(&c.Request, "zintercard", 1, zInter, zCount, c.find)
+	z, ok := parseCombination(&c.Request, "zintercard", 1, zInter, zCount, c.Find)
 	if !ok {
 		return
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -17,14 +18,14 @@ func zpopmax(c *WriteCall) { popOne(c, true) }
 
 func popOne(c *WriteCall, highest bool) {
 	if len(c.Args) > 3 {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	count, counted := int64(1), len(c.Args) == 3
 	if counted {
 		n, ok := keyspace.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Error(errMustPositive)
+			c.Error(call.ErrMustPositive)
 			return
 		}
 		count = n
@@ -65,8 +66,8 @@ func popMembers(c *WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPa
 		recordRemoval(c, key, z, start, start+n)
 	}
 	z.RemoveSpan(start, start+n)
-	c.shrunk('z', event, key, z.Len())
-	c.also(n - 1)
+	c.Shrunk('z', event, key, z.Len())
+	c.AddChanges(n - 1)
 }
 
 func zpopName(highest bool) []byte {
@@ -94,18 +95,8 @@ func takeMembers(c *WriteCall, key []byte, p manyPop) bool {
 	c.Bulk(key)
 	c.Array(n)
 	popMembers(c, key, z, n, p.last, true)
-	if c.feeding() {
-		c.propagate(zpopName(p.last), key, strconv.AppendInt(nil, int64(n), 10))
+	if c.Propagating() {
+		c.Propagate(zpopName(p.last), key, strconv.AppendInt(nil, int64(n), 10))
 	}
 	return true
-}
-
-// positiveArg parses argument i as a number from 1 on, or writes errText.
-func (c *Request) positiveArg(i int, errText string) (int64, bool) {
-	n, ok := keyspace.ParseInt(c.Args[i])
-	if !ok || n < 1 {
-		c.Error(errText)
-		return 0, false
-	}
-	return n, true
 }

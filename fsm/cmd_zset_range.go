@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -93,7 +94,7 @@ func zrangestore(c *WriteCall) {
 	if !ok {
 		return
 	}
-	e, ok := c.take(c.Args[2], keyspace.KindZSet)
+	e, ok := c.Take(c.Args[2], keyspace.KindZSet)
 	if !ok {
 		return
 	}
@@ -118,24 +119,24 @@ func parseZrangeQuery(c *ReadCall, i int, kind zrangeKind, order zrangeOrder, st
 	min, max := i+1, i+2
 	for i += 3; i < len(c.Args); i++ {
 		switch a := c.Args[i]; {
-		case !store && isWord(a, "WITHSCORES"):
+		case !store && call.IsWord(a, "WITHSCORES"):
 			q.withScores = true
-		case isWord(a, "LIMIT") && i+2 < len(c.Args):
-			if q.offset, ok = c.intArg(i + 1); !ok {
+		case call.IsWord(a, "LIMIT") && i+2 < len(c.Args):
+			if q.offset, ok = c.IntArg(i + 1); !ok {
 				return q, false
 			}
-			if q.limit, ok = c.intArg(i + 2); !ok {
+			if q.limit, ok = c.IntArg(i + 2); !ok {
 				return q, false
 			}
 			i += 2
-		case order == anyOrder && isWord(a, "REV"):
+		case order == anyOrder && call.IsWord(a, "REV"):
 			order = descending
-		case kind == byAny && isWord(a, "BYLEX"):
+		case kind == byAny && call.IsWord(a, "BYLEX"):
 			kind = byLex
-		case kind == byAny && isWord(a, "BYSCORE"):
+		case kind == byAny && call.IsWord(a, "BYSCORE"):
 			kind = byScore
 		default:
-			c.Error(errSyntax)
+			c.Error(call.ErrSyntax)
 			return q, false
 		}
 	}
@@ -167,10 +168,10 @@ func zrangeBounds(c *ReadCall, q *zrangeQuery, min, max int) (ok bool) {
 	case byLex:
 		q.lex, err = keyspace.ParseLexRange(c.Args[min], c.Args[max])
 	default:
-		if q.first, ok = c.intArg(min); !ok {
+		if q.first, ok = c.IntArg(min); !ok {
 			return false
 		}
-		q.last, ok = c.intArg(max)
+		q.last, ok = c.IntArg(max)
 		return ok
 	}
 	if err != nil {
@@ -228,7 +229,7 @@ func (q *zrangeQuery) rankSpan(size int) (start, end int) {
 
 // scoreRange reads the bounds of a range of scores.
 func scoreRange(c *ReadCall, low, high []byte) (keyspace.ScoreRange, error) {
-	if c.strict() && (oddNumber(bytes.TrimPrefix(low, []byte("("))) || oddNumber(bytes.TrimPrefix(high, []byte("(")))) {
+	if c.Strict() && (call.UnusualNumber(bytes.TrimPrefix(low, []byte("("))) || call.UnusualNumber(bytes.TrimPrefix(high, []byte("(")))) {
 		return keyspace.ScoreRange{}, keyspace.ErrScoreRange
 	}
 	return keyspace.ParseScoreRange(low, high)

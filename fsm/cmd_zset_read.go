@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -9,7 +10,7 @@ import (
 // findZSet returns the sorted set at key. It returns nil, true for a missing key,
 // and nil, false after it has written WRONGTYPE.
 func findZSet(c *ReadCall, key []byte) (*keyspace.ZSet, bool) {
-	e, ok := c.findKind(key, keyspace.KindZSet)
+	e, ok := c.FindKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
 	}
@@ -18,7 +19,7 @@ func findZSet(c *ReadCall, key []byte) (*keyspace.ZSet, bool) {
 
 // modifyZSet returns the sorted set at key, ready to be changed; see zset.
 func modifyZSet(c *WriteCall, key []byte) (*keyspace.ZSet, bool) {
-	e, ok := c.modifyKind(key, keyspace.KindZSet)
+	e, ok := c.ModifyKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
 	}
@@ -33,7 +34,7 @@ func replyScore(c *ReadCall, score float64) {
 
 // appendDouble appends a double as replies have it. The level is the state's, as scripts see it and ONCE keeps it.
 func appendDouble(c *ReadCall, dst []byte, f float64) []byte {
-	if c.m.level.Has(rules.ShortNumbers) {
+	if c.Level().Has(rules.ShortNumbers) {
 		return resp.AppendDouble(dst, f)
 	}
 	return keyspace.AppendFloat(dst, f)
@@ -120,8 +121,8 @@ func zrevrank(c *ReadCall) { replyRank(c, true) }
 
 func replyRank(c *ReadCall, reverse bool) {
 	withScore := len(c.Args) > 3
-	if withScore && !isWord(c.Args[3], "WITHSCORE") {
-		c.Error(errSyntax)
+	if withScore && !call.IsWord(c.Args[3], "WITHSCORE") {
+		c.Error(call.ErrSyntax)
 		return
 	}
 	z, ok := findZSet(c, c.Args[1])

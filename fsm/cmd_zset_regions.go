@@ -3,13 +3,14 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // zremMutations records the members that ZREM names.
-func zremMutations(e Effect, args [][]byte) {
+func zremMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindZSet, args[2:]...))
 }
 

@@ -57,8 +57,8 @@ func removeRange(c *WriteCall, kind zrangeKind, event string) {
 // sorted set at the first key or nil. A set without members is no key.
 func replyRemoved(c *WriteCall, z *keyspace.ZSet, n int, event string) {
 	if n > 0 {
-		c.shrunk('z', event, c.Args[1], z.Len())
-		c.also(n - 1)
+		c.Shrunk('z', event, c.Args[1], z.Len())
+		c.AddChanges(n - 1)
 	}
 	c.Int(int64(n))
 }

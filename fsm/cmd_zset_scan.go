@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 )
@@ -14,7 +15,7 @@ import (
 // for NOSCORES, scores by turns, all of them strings in RESP3 too. The cursor is that of
 // keyspace.ZSet.Scan. As in Redis the options of a missing key don't matter.
 func zscan(c *ReadCall) {
-	cursor, ok := c.scanCursor(2)
+	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return
 	}
@@ -24,26 +25,26 @@ func zscan(c *ReadCall) {
 	}
 	found := resp.Writer{Proto: c.Proto}
 	if z == nil {
-		c.replyScan(0, 0, &found)
+		c.ReplyScan(0, 0, &found)
 		return
 	}
-	o, ok := c.scanOptions(3, "NOSCORES")
+	o, ok := c.ScanOptions(3, "NOSCORES")
 	if !ok {
 		return
 	}
 	n := 0
 	small := z.Encoding() == "listpack"
 	var buf [32]byte
-	next := z.Scan(cursor, o.count, func(member []byte, score float64) {
-		if o.matches(member) {
+	next := z.Scan(cursor, o.Count, func(member []byte, score float64) {
+		if o.Matches(member) {
 			found.Bulk(member)
-			if n++; !o.keysOnly {
+			if n++; !o.KeysOnly {
 				found.Bulk(appendScanScore(c, buf[:0], score, small))
 				n++
 			}
 		}
 	})
-	c.replyScan(next, n, &found)
+	c.ReplyScan(next, n, &found)
 }
 
 // appendScanScore appends a score as ZSCAN shows it. Of a small set Redis shows
@@ -69,24 +70,24 @@ const maxRandomReply = 64 << 20
 func zrandmember(c *ReadCall) {
 	if len(c.Args) == 2 {
 		if z, ok := findZSet(c, c.Args[1]); z != nil {
-			member, _ := z.ByRank(c.rand.IntN(z.Len()))
+			member, _ := z.ByRank(c.Rand().IntN(z.Len()))
 			c.Bulk(member)
 		} else if ok {
 			c.Null()
 		}
 		return
 	}
-	count, ok := c.intArgIn(2, -math.MaxInt64, math.MaxInt64)
+	count, ok := c.IntArgIn(2, -math.MaxInt64, math.MaxInt64)
 	if !ok {
 		return
 	}
 	withScores := len(c.Args) == 4
 	switch {
-	case len(c.Args) > 4 || withScores && !isWord(c.Args[3], "WITHSCORES"):
-		c.Error(errSyntax)
+	case len(c.Args) > 4 || withScores && !call.IsWord(c.Args[3], "WITHSCORES"):
+		c.Error(call.ErrSyntax)
 		return
 	case withScores && (count < -math.MaxInt64/2 || count > math.MaxInt64/2):
-		c.Error(errRange)
+		c.Error(call.ErrRange)
 		return
 	}
 	z, ok := findZSet(c, c.Args[1])
@@ -111,17 +112,17 @@ func zrandmember(c *ReadCall) {
 func randomRepeating(c *ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
 	const least = 6 // bytes that the shortest bulk string takes
 	if count > maxRandomReply/least {
-		c.Error(errRange)
+		c.Error(call.ErrRange)
 		return
 	}
 	mark := c.Mark()
 	memberArray(&c.Request, int(count), withScores)
 	size := 0
 	for range count {
-		member, score := z.ByRank(c.rand.IntN(z.Len()))
+		member, score := z.ByRank(c.Rand().IntN(z.Len()))
 		if size += least + len(member); size > maxRandomReply {
 			c.Buf = c.Buf[:mark]
-			c.Error(errRange)
+			c.Error(call.ErrRange)
 			return
 		}
 		replyMember(c, member, score, withScores)
@@ -141,7 +142,7 @@ func randomDistinct(c *ReadCall, z *keyspace.ZSet, count int, withScores bool) {
 		return i
 	}
 	for i := range count {
-		j := i + c.rand.IntN(z.Len()-i)
+		j := i + c.Rand().IntN(z.Len()-i)
 		rank := at(j)
 		moved[j] = at(i)
 		member, score := z.ByRank(rank)

@@ -21,7 +21,7 @@ func zinterstore(c *WriteCall) { storeCombination(c, "zinterstore", zInter) }
 func zdiffstore(c *WriteCall) { storeCombination(c, "zdiffstore", zDiff) }
 
 func storeCombination(c *WriteCall, name string, op zoperation) {
-	z, ok := parseCombination(&c.Request, name, 2, op, zStore, c.takeAny)
+	z, ok := parseCombination(&c.Request, name, 2, op, zStore, c.TakeAny)
 	if !ok {
 		return
 	}
@@ -35,10 +35,10 @@ func storeCombination(c *WriteCall, name string, op zoperation) {
 
 // propagateZSet notes that key gets a sorted set, or is deleted if that has no members.
 func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
-	if !c.feeding() {
+	if !c.Propagating() {
 		return
 	}
-	c.propagate([]byte("DEL"), key)
+	c.Propagate([]byte("DEL"), key)
 	if z.Len() == 0 {
 		return
 	}
@@ -47,7 +47,7 @@ func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
 		effect = append(effect, strconv.AppendFloat(nil, score, 'g', -1, 64), bytes.Clone(member))
 		return true
 	})
-	c.propagate(effect...)
+	c.Propagate(effect...)
 }
 
 // storeZSet puts z, which the keyspace takes over, under key and replies its
@@ -55,10 +55,10 @@ func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
 func storeZSet(c *WriteCall, key []byte, z *keyspace.ZSet, event string) {
 	switch {
 	case z.Len() > 0:
-		c.put(key, keyspace.NewZSetValue(z))
-		c.changed('z', event, key)
-	case c.remove(key):
-		c.changed('g', "del", key)
+		c.Put(key, keyspace.NewZSetValue(z))
+		c.Changed('z', event, key)
+	case c.Remove(key):
+		c.Changed('g', "del", key)
 	}
 	c.Int(int64(z.Len()))
 }

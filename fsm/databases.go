@@ -56,7 +56,7 @@ func (d *Databases) Hidden(ks *keyspace.Keyspace) int {
 }
 
 // databases implements #databases number.
-func databases(c *WriteCall) {
+func databases(c *frame) {
 	if n, err := parseDatabases(string(c.Args[1])); err == nil {
 		c.m.Databases.said = n
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -17,7 +18,7 @@ func TestLeaderSaysDatabases(t *testing.T) {
 		p.events = [2][]string{}
 		p.leader.Events = nil
 		p.level = rules.DatabaseCount
-		outside := "-" + errDBIndex + "\r\n"
+		outside := "-" + call.ErrDBIndex + "\r\n"
 		for _, step := range []struct {
 			line string
 			from int // the fewest databases with which it works
@@ -83,7 +84,7 @@ func TestEarlyEntriesGoByTheConfiguration(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{Options{Databases: 2}, "-" + errDBIndex + "\r\n"},
+		{Options{Databases: 2}, "-" + call.ErrDBIndex + "\r\n"},
 		{Options{Databases: 6}, ":1\r\n"},
 		{Options{Databases: 6, Cluster: true}, "-" + errMoveCluster + "\r\n"},
 	} {
@@ -111,7 +112,7 @@ func TestClusterHasDatabases(t *testing.T) {
 	p.want("SET k v", "+OK\r\n")
 	p.want("COPY k k DB 3", ":1\r\n")
 	p.want("MOVE k 3", ":0\r\n")
-	p.want("MOVE k 4", "-"+errDBIndex+"\r\n")
+	p.want("MOVE k 4", "-"+call.ErrDBIndex+"\r\n")
 	p.want("MOVE k 1", ":1\r\n")
 	p.want("SWAPDB 0 1", "-"+errSwapCluster+"\r\n")
 	if got, want := dumpKeys(p.follower), " 1:k=v  3:k=v "; got != want {

@@ -143,7 +143,7 @@ func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused stri
 	return true, ""
 }
 
-var peekCommand = &Command{Read: peekKey, Level: rules.KeyDiscovery,
+var peekCommand = &Command{Read: onRead(peekKey), Level: rules.KeyDiscovery,
 	Forwardable: true, Spec: command.Spec{Name: "#PEEK", Arity: 3, Keys: command.FirstArg(command.KeyRO)}}
 
 // Peek returns the step that replies a copy of a key, unless its value takes more than most bytes of
@@ -154,12 +154,12 @@ func Peek(db int, key []byte, most int64) Op {
 
 // peekKey implements #peek key bytes. Reply: null for a missing key, else a string with the size in
 // memory and, if that is within the limit, the expiry and the value.
-func peekKey(c *ReadCall) {
-	most, ok := c.intArg(2)
+func peekKey(c *frame) {
+	most, ok := c.IntArg(2)
 	if !ok {
 		return
 	}
-	e := c.peek(c.Args[1])
+	e := c.Peek(c.Args[1])
 	if e == nil {
 		c.Null()
 		return

@@ -136,7 +136,7 @@ func appendOp(dst []byte, op *Op, db int, now int64) ([]byte, int) {
 	if op.Cmd == nil || op.Cmd.Write == nil {
 		return dst, db
 	}
-	if op.Cmd != evictCommand && op.Args[0][0] == '#' && !op.Cmd.binary {
+	if op.Cmd != evictCommand && op.Args[0][0] == '#' && !op.Cmd.Binary {
 		dst = append(dst, bytes.Join(op.Args, []byte(" "))...)
 		return append(dst, '\r', '\n'), db
 	}

@@ -3,49 +3,33 @@ package fsm
 import (
 	"math"
 	"strconv"
-	"strings"
+
+	"github.com/quorate/quorate/fsm/call"
 )
 
 // Error replies of data commands. The texts are those of redis-server 7.0.15,
 // or of the version that introduced the command.
 const (
-	errWrongType    = "WRONGTYPE Operation against a key holding the wrong kind of value"
-	errNotInteger   = "ERR value is not an integer or out of range"
-	errNotFloat     = "ERR value is not a valid float"
-	errSyntax       = "ERR syntax error"
-	errNoSuchKey    = "ERR no such key"
-	errOutOfRange   = "ERR index out of range"
-	errMustPositive = "ERR value is out of range, must be positive"
-	errStringLimit  = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
-	errOverflow     = "ERR increment or decrement would overflow"
-	errDecrement    = "ERR decrement would overflow"
-	errNaNOrInf     = "ERR increment would produce NaN or Infinity"
-	errOffset       = "ERR offset is out of range"
-	errDBIndex      = "ERR DB index is out of range"
-	errSameObject   = "ERR source and destination objects are the same"
-	errCursor       = "ERR invalid cursor"
+	errOutOfRange  = "ERR index out of range"
+	errStringLimit = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+	errDecrement   = "ERR decrement would overflow"
+	errOffset      = "ERR offset is out of range"
+	errSameObject  = "ERR source and destination objects are the same"
 
 	errNumFields = "ERR numfields should be greater than 0 and match the provided number of fields"
 
 	errExpireNX   = "ERR NX and XX, GT or LT options at the same time are not compatible"
 	errExpireGTLT = "ERR GT and LT options at the same time are not compatible"
 
-	errScoreNaN        = "ERR resulting score is not a number (NaN)"
-	errZaddNXXX        = "ERR XX and NX options at the same time are not compatible"
-	errZaddGTLTNX      = "ERR GT, LT, and/or NX options at the same time are not compatible"
-	errZaddIncr        = "ERR INCR option supports a single increment-element pair"
-	errRangeLimit      = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
-	errRangeScores     = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
-	errWeight          = "ERR weight value is not a float"
-	errTimeout         = "ERR timeout is not a float or out of range"
-	errTimeoutNegative = "ERR timeout is negative"
-	errTimeoutRange    = "ERR timeout is out of range"
-	errLimit           = "ERR LIMIT can't be negative"
-	errNumKeys         = "ERR numkeys should be greater than 0"
-	errCount           = "ERR count should be greater than 0"
-	errRange           = "ERR value is out of range"
-	errNumKeysRange    = "ERR invalid numkeys value or out of range"
-	errDigest          = "ERR must be exactly 16 hexadecimal characters"
+	errScoreNaN     = "ERR resulting score is not a number (NaN)"
+	errZaddNXXX     = "ERR XX and NX options at the same time are not compatible"
+	errZaddGTLTNX   = "ERR GT, LT, and/or NX options at the same time are not compatible"
+	errZaddIncr     = "ERR INCR option supports a single increment-element pair"
+	errRangeLimit   = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
+	errRangeScores  = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
+	errWeight       = "ERR weight value is not a float"
+	errNumKeysRange = "ERR invalid numkeys value or out of range"
+	errDigest       = "ERR must be exactly 16 hexadecimal characters"
 
 	errENX             = "ERR ENX flag requires an expiration"
 	errBounds          = "ERR LBOUND can't be greater than UBOUND"
@@ -65,10 +49,6 @@ const (
 	errHashNotInteger = "ERR hash value is not an integer"
 	errHashNotFloat   = "ERR hash value is not a float"
 	errInfinite       = "ERR value is NaN or Infinity"
-	errNumKeysArgs    = "ERR Number of keys can't be greater than number of args"
-
-	// errReplyLimit has no counterpart in Redis: see ReadCall.repeat.
-	errReplyLimit = "ERR the reply would exceed proto-max-bulk-len"
 
 	errBit          = "ERR bit is not an integer or out of range"
 	errBitOffset    = "ERR bit offset is not an integer or out of range"
@@ -135,25 +115,11 @@ func HasStrayed(reply []byte) bool {
 	return len(reply) == len(Strayed)+3 && reply[0] == '-' && string(reply[1:len(Strayed)+1]) == Strayed
 }
 
-// errExpireTime is the reply to an expiry that overflows or must not be
-// negative; name is the command's in lower case.
-func errExpireTime(name string) string { return "ERR invalid expire time in '" + name + "' command" }
-
-// errArity is the reply to a wrong number of arguments where the arity of the
-// table can't say it (MSET); name is the command's in lower case.
-func errArity(name string) string {
-	return "ERR wrong number of arguments for '" + name + "' command"
-}
-
 // errNoInput is the reply to a number of keys below one; name is the command's
 // in lower case.
 func errNoInput(name string) string {
 	return "ERR at least 1 input key is needed for '" + name + "' command"
 }
-
-// errFormat finishes the text of an error that ends in a client's argument:
-// Redis cuts line breaks off its end.
-func errFormat(text string) string { return strings.TrimRight(text, "\r\n") }
 
 // errGeoPoint is the reply to a position that can't be stored.
 func errGeoPoint(longitude, latitude float64) string {
@@ -183,10 +149,10 @@ func errGeoStore(search bool) string {
 // errGeoFrom is the reply to a search without a centre; name is the command's
 // as the client wrote it.
 func errGeoFrom(name string) string {
-	return errFormat("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name)
+	return call.ErrFormat("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name)
 }
 
 // errGeoBy is the reply to a search without a shape.
 func errGeoBy(name string) string {
-	return errFormat("ERR exactly one of BYRADIUS and BYBOX can be specified for " + name)
+	return call.ErrFormat("ERR exactly one of BYRADIUS and BYBOX can be specified for " + name)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -16,22 +17,22 @@ import (
 // a line "#evict", so that it means the same to Redis and shows replicas what
 // event to announce.
 
-var evictCommand = &Command{Write: evicted, Spec: command.Spec{Name: "#EVICTED", Arity: -2}}
+var evictCommand = &Command{Write: onWrite(evicted), Spec: command.Spec{Name: "#EVICTED", Arity: -2}}
 
 // evictLine marks a DEL of the log as an eviction.
 const evictLine = "#evict"
 
 // evicted implements the DEL behind #evict. A key that is gone meanwhile, by its
 // expiry, is no matter.
-func evicted(c *WriteCall) {
+func evicted(c *frame) {
 	for _, key := range c.Args[1:] {
 		if c.Rules().Has(rules.OwnerExpires) && !c.m.serves(int(hashslot.Of(key))) {
 			continue
 		}
-		if (Region{c.m}).evicts(c.DB, key) && c.remove(key) {
+		if (Region{c.m}).evicts(c.DB, key) && c.Remove(key) {
 			c.m.Stats.Evicted.Add(1)
-			c.changed('e', "evicted", key)
-			c.propagate(wordDel, key)
+			c.Changed('e', "evicted", key)
+			c.Propagate(wordDel, key)
 			c.m.endStep()
 		}
 	}
@@ -50,7 +51,7 @@ func denyAbove(limit int64) Op {
 func DenyMemory() Op { return denyAbove(noMemory) }
 
 // maxmemory implements #maxmemory bytes.
-func maxmemory(c *WriteCall) {
+func maxmemory(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
 		c.m.deny = n
 	}
@@ -105,7 +106,7 @@ type candidate struct {
 const poolSize = 16
 
 // NewEvictor returns an evictor that draws from seed.
-func NewEvictor(seed uint64) *Evictor { return &Evictor{rand: Rand{seed}} }
+func NewEvictor(seed uint64) *Evictor { return &Evictor{rand: *NewRand(seed)} }
 
 // Eviction is what has to happen before an entry's commands.
 type Eviction struct {
@@ -301,12 +302,12 @@ func (v *Evictor) add(c candidate) {
 
 // score returns how well a key suits a policy: the longest idle, the most seldom
 // used, the first to expire.
-func (l *MemoryLimit) score(k *keyspace.Entry, at seen, now int64) uint64 {
+func (l *MemoryLimit) score(k *keyspace.Entry, at call.Access, now int64) uint64 {
 	switch {
 	case l.Policy == VolatileTTL:
 		return ^uint64(0) - uint64(max(k.ExpireAt(), 0))
 	case l.Policy.lfu():
-		return uint64(255 - l.frequency(k.Access(), at.clock))
+		return uint64(255 - at.Frequency(k.Access()))
 	}
-	return uint64(idle(k.Access(), at.clock))
+	return uint64(at.Idle(k.Access()))
 }

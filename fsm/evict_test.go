@@ -209,7 +209,8 @@ func TestAccessed(t *testing.T) {
 	b.do("SET k v")
 	set := func(idle, freq int64) {
 		b.m.setClock()
-		c := WriteCall{ReadCall: ReadCall{m: b.m, now: b.now, seen: seenAt(b.now, b.memory.Load())}}
+		c := b.m.probe(0, nil, b.now)
+		c.Access = seenAt(b.now, b.memory.Load())
 		c.accessed([]byte("k"), idle, freq)
 	}
 	set(1000, 77)

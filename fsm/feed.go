@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/call"
 )
 
 // feed collects what the entries that are applied did, as the commands that a
@@ -143,10 +143,6 @@ func (m *Machine) endStep() {
 // expired, which are effects of their own.
 func (m *Machine) changes() int64 { return m.Stats.Changes.Load() + m.changed }
 
-// feeding reports whether the effects of the command are wanted: handlers ask
-// before they compute them.
-func (c *WriteCall) feeding() bool { return c.m.feed != nil }
-
 // Words of effects. What is given to propagate is on the heap, also while nobody listens, as the tap may see it: so handlers use these,
 // or ask feeding first.
 var (
@@ -156,34 +152,15 @@ var (
 	wordZPopMin, wordZPopMax         = []byte("ZPOPMIN"), []byte("ZPOPMAX")
 )
 
-// propagate notes an effect in place of the command itself.
-func (c *WriteCall) propagate(args ...[]byte) {
-	if c.m.feed != nil {
-		c.m.feed.add(c.DB, args...)
-		c.fed = true
-	}
-}
-
-// propagateNothing says that the command itself is no effect, whatever it changed.
-func (c *WriteCall) propagateNothing() { c.fed = true }
-
-// propagateAlways says that the command is an effect even if it changed nothing.
-func (c *WriteCall) propagateAlways() {
-	if c.m.feed != nil {
-		c.m.feed.add(c.DB, c.Args...)
-		c.fed = true
-	}
-}
-
 // runWrite runs a write command and notes its effects: the command as the log
 // has it if it has changed anything and its handler hasn't said something else.
-func (m *Machine) runWrite(c *WriteCall, cmd *Command) {
-	if cmd.Options != nil && cmd.laterOption(c.Args, m.runs) != nil {
-		c.Error(errSyntax)
+func (m *Machine) runWrite(c *frame, cmd *Command) {
+	if cmd.Options != nil && cmd.LaterOption(c.Args, m.runs) != nil {
+		c.Error(call.ErrSyntax)
 		return
 	}
 	if m.feed == nil {
-		cmd.Write(c)
+		cmd.Write(&c.WriteCall)
 		return
 	}
 	if m.KeyLoans.mixes(cmd, c.Args, c.DB) && !m.KeyLoans.step.noting {
@@ -194,7 +171,7 @@ func (m *Machine) runWrite(c *WriteCall, cmd *Command) {
 }
 
 // runFed is runWrite while there is a feed.
-func runFed(c *WriteCall, cmd *Command) {
+func runFed(c *frame, cmd *Command) {
 	m := c.m
 	if m.region.state.Merges() && !m.streaming {
 		if (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
@@ -207,12 +184,12 @@ func runFed(c *WriteCall, cmd *Command) {
 	before, effects := m.changes(), m.feed.effects
 	// The effects of a script are those of its commands; internal commands are
 	// none of Redis's.
-	c.fed = cmd.script != nil || isInternal(cmd)
-	cmd.Write(c)
-	if !c.fed && m.changes() != before {
+	c.Propagated = cmd.RunsScript() || isInternal(cmd)
+	cmd.Write(&c.WriteCall)
+	if !c.Propagated && m.changes() != before {
 		args := c.Args
 		if cmd.Log != nil {
-			args = cmd.Log(args, c.now)
+			args = cmd.Log(args, c.Time)
 		}
 		m.feed.add(c.DB, args...)
 	}
@@ -223,20 +200,6 @@ func runFed(c *WriteCall, cmd *Command) {
 
 // What others can't read as it came is noted in words of Redis 7.0, and what that doesn't have, fields that expire, in those of 7.4, which Valkey
 // has, too: HSETEX came later, and neither of them restores what the other has dumped.
-
-// propagateExpiries notes when fields of a hash expire, if they do.
-func (c *WriteCall) propagateExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
-	for from := 0; from < len(fields); {
-		at, to := h.ExpireAt(fields[from]), from+1
-		for to < len(fields) && h.ExpireAt(fields[to]) == at {
-			to++
-		}
-		if at != 0 {
-			c.propagateExpiry(key, at, fields[from:to]...)
-		}
-		from = to
-	}
-}
 
 func appendSelect(dst []byte, db int) []byte {
 	dst = redcon.AppendArray(dst, 2)

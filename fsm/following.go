@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
-	"github.com/quorate/quorate/rules"
 )
 
 // A state can follow another server: it takes what that server's stream of replication says, until it is asked to go on
@@ -131,7 +131,7 @@ func StreamStep(args [][]byte, db int, names command.Names) (op Op, known bool) 
 func (m *Machine) Following() *Following { return m.following }
 
 // follow implements #follow.
-func follow(c *WriteCall) {
+func follow(c *frame) {
 	host := string(c.Args[1])
 	if len(c.Args) == 2 && host == noHost {
 		if c.m.following.Loading() { // half of another server's data is nobody's
@@ -150,7 +150,7 @@ func follow(c *WriteCall) {
 	}
 	port, err := strconv.Atoi(string(c.Args[len(c.Args)-1]))
 	if len(c.Args) != 3 || err != nil {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return
 	}
 	now := Following{Loaded: -1}
@@ -198,7 +198,7 @@ func (m *Machine) runStream(tx []Op, reply *resp.Writer, seed *Rand) {
 }
 
 // streamed implements #stream, whose work runStream does. Elsewhere than in front of its transaction it does nothing.
-func streamed(c *WriteCall) { c.OK() }
+func streamed(c *frame) { c.OK() }
 
 // standing returns why clients may not write whatever the leader says.
 func (m *Machine) standing() WriteRefusal {
@@ -209,12 +209,6 @@ func (m *Machine) standing() WriteRefusal {
 		return Elsewhere
 	}
 	return NoRefusal
-}
-
-// passed reports whether an expiry is over. To commands of a stream none is: the other server sends a DEL. Nor is it to keys that another group brings:
-// they expire once this group serves them. Below rules.OwnerExpires that holds only where there are regions.
-func (c *ReadCall) passed(at int64) bool {
-	return at <= c.now && !c.m.streaming && (!c.m.Transfer.bringing || !c.m.region.state.Has() && !c.m.runs.Has(rules.OwnerExpires))
 }
 
 func (f *Following) format() string {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -23,7 +22,7 @@ func (m *Machine) inPlace(op *Op) bool {
 	if m.deny != noMemory || op.Cmd.InPlace == nil || !m.runs.Has(rules.ReplacesWhenFull) || !op.Cmd.ArityOK(len(op.Args)) {
 		return false
 	}
-	return op.Cmd.InPlace(&ReadCall{Request: Request{&resp.Writer{Discard: true}, op.Args}, DB: op.DB, now: m.now, m: m})
+	return op.Cmd.InPlace(&m.probe(op.DB, op.Args, m.now).ReadCall)
 }
 
 // standIn returns the value with which a key goes to a transaction that needs none: a string that says how many bytes it has.

@@ -13,27 +13,27 @@ import (
 // internalCommands are annotation lines of an entry: decisions of the leader
 // that are no Redis commands. No client can send them.
 var internalCommands = []*Command{
-	{Write: own, Spec: command.Spec{Name: "#OWN", Arity: -3}},
-	{Write: limit, Spec: command.Spec{Name: "#LIMIT", Arity: 3}},
-	{Write: maxmemory, Spec: command.Spec{Name: "#MAXMEMORY", Arity: 2}},
-	{Write: letScripts, Spec: command.Spec{Name: "#LETSCRIPTS", Arity: 1}},
-	{Write: renamed, Level: rules.ScriptNames, Spec: command.Spec{Name: "#RENAMED", Arity: -2}},
-	{Write: budget, Level: rules.ScriptBudget, Spec: command.Spec{Name: "#BUDGET", Arity: 3}},
-	{Write: databases, Level: rules.DatabaseCount, Spec: command.Spec{Name: "#DATABASES", Arity: 2}},
-	{Write: refuseWrites(FewReplicas), Spec: command.Spec{Name: "#FEWREPLICAS", Arity: 1}},
-	{Write: refuseWrites(NotSaved), Spec: command.Spec{Name: "#NOTSAVED", Arity: 1}},
-	{Write: follow, Level: rules.FollowServer, Forwardable: true, Reach: ChangesAll, Spec: command.Spec{Name: "#FOLLOW", Arity: -2}},
-	{Write: streamed, Level: rules.FollowServer, Reach: ChangesAll, Spec: command.Spec{Name: "#STREAM", Arity: 7}},
-	{Write: seal, Level: rules.MovesSlots, Spec: command.Spec{Name: "#SEAL", Arity: -2}},
-	{Write: purge, Level: rules.MovesSlots, Spec: command.Spec{Name: "#PURGE", Arity: -3}},
-	{Write: take, Level: rules.MovesSlots, Spec: command.Spec{Name: "#TAKE", Arity: -3}},
-	{Write: clearTaken, Level: rules.MovesSlots, Spec: command.Spec{Name: "#CLEAR", Arity: 3}},
-	{Write: into, Level: rules.MovesSlots, Spec: command.Spec{Name: "#INTO", Arity: 3}},
-	{Write: notePart(false), Level: rules.MovesInParts, Spec: command.Spec{Name: "#SOME", Arity: 2}},
-	{Write: notePart(true), Level: rules.MovesInParts, Spec: command.Spec{Name: "#REST", Arity: 2}},
-	{Write: drop, Level: rules.MovesSlots, Spec: command.Spec{Name: "#DROP", Arity: 2}},
-	{Write: swapOnce, Level: rules.Shards, Spec: command.Spec{Name: "#SWAPDB", Arity: 4}},
-	{Write: anyKey, Level: rules.ScriptKeys, Spec: command.Spec{Name: "#ANYKEY", Arity: 1}},
+	{Write: onWrite(own), Spec: command.Spec{Name: "#OWN", Arity: -3}},
+	{Write: onWrite(limit), Spec: command.Spec{Name: "#LIMIT", Arity: 3}},
+	{Write: onWrite(maxmemory), Spec: command.Spec{Name: "#MAXMEMORY", Arity: 2}},
+	{Write: onWrite(letScripts), Spec: command.Spec{Name: "#LETSCRIPTS", Arity: 1}},
+	{Write: onWrite(renamed), Level: rules.ScriptNames, Spec: command.Spec{Name: "#RENAMED", Arity: -2}},
+	{Write: onWrite(budget), Level: rules.ScriptBudget, Spec: command.Spec{Name: "#BUDGET", Arity: 3}},
+	{Write: onWrite(databases), Level: rules.DatabaseCount, Spec: command.Spec{Name: "#DATABASES", Arity: 2}},
+	{Write: onWrite(refuseWrites(FewReplicas)), Spec: command.Spec{Name: "#FEWREPLICAS", Arity: 1}},
+	{Write: onWrite(refuseWrites(NotSaved)), Spec: command.Spec{Name: "#NOTSAVED", Arity: 1}},
+	{Write: onWrite(follow), Level: rules.FollowServer, Forwardable: true, Reach: ChangesAll, Spec: command.Spec{Name: "#FOLLOW", Arity: -2}},
+	{Write: onWrite(streamed), Level: rules.FollowServer, Reach: ChangesAll, Spec: command.Spec{Name: "#STREAM", Arity: 7}},
+	{Write: onWrite(seal), Level: rules.MovesSlots, Spec: command.Spec{Name: "#SEAL", Arity: -2}},
+	{Write: onWrite(purge), Level: rules.MovesSlots, Spec: command.Spec{Name: "#PURGE", Arity: -3}},
+	{Write: onWrite(take), Level: rules.MovesSlots, Spec: command.Spec{Name: "#TAKE", Arity: -3}},
+	{Write: onWrite(clearTaken), Level: rules.MovesSlots, Spec: command.Spec{Name: "#CLEAR", Arity: 3}},
+	{Write: onWrite(into), Level: rules.MovesSlots, Spec: command.Spec{Name: "#INTO", Arity: 3}},
+	{Write: onWrite(notePart(false)), Level: rules.MovesInParts, Spec: command.Spec{Name: "#SOME", Arity: 2}},
+	{Write: onWrite(notePart(true)), Level: rules.MovesInParts, Spec: command.Spec{Name: "#REST", Arity: 2}},
+	{Write: onWrite(drop), Level: rules.MovesSlots, Spec: command.Spec{Name: "#DROP", Arity: 2}},
+	{Write: onWrite(swapOnce), Level: rules.Shards, Spec: command.Spec{Name: "#SWAPDB", Arity: 4}},
+	{Write: onWrite(anyKey), Level: rules.ScriptKeys, Spec: command.Spec{Name: "#ANYKEY", Arity: 1}},
 	everywhereCommand,
 	seenCommand,
 	clockCommand,
@@ -41,7 +41,7 @@ var internalCommands = []*Command{
 	orderedCommand,
 	pinCommand,
 	answerCommand,
-	{Write: panicNow, Spec: command.Spec{Name: "#PANIC", Arity: 1}},
+	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 
 	// These are reads, which other nodes send and no entry contains.
 	servedCommand, flushedCommand, scriptCommand, publishCommand, peekCommand, readAnswerCommand,
@@ -88,7 +88,7 @@ func owning(slots *SlotSet, epoch uint64, how string) []Op {
 // own implements #own epoch =[seal]|+ first-last ...: the group serves these slots, and with
 // "=" no others. An older epoch than the one in force changes nothing. With the index of the last seal
 // that seal is lifted.
-func own(c *WriteCall) {
+func own(c *frame) {
 	m := c.m
 	epoch, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	if err != nil || epoch < m.epoch {
@@ -162,7 +162,7 @@ func Limit(name string, value int) Op {
 		Args: [][]byte{[]byte("#limit"), []byte(name), strconv.AppendInt(nil, int64(value), 10)}}
 }
 
-func limit(c *WriteCall) {
+func limit(c *frame) {
 	n, err := strconv.Atoi(string(c.Args[2]))
 	if p := c.m.Transfer.LimitNamed(string(c.Args[1])); p != nil && err == nil {
 		*p = n
@@ -204,3 +204,6 @@ func (tr *Transfer) LimitNamed(name string) *int {
 	}
 	return nil
 }
+
+// replyOK is the handler of an internal command that only the transaction around it interprets.
+func replyOK(c *WriteCall) { c.OK() }

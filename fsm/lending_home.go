@@ -345,7 +345,7 @@ func (l *KeyLoans) mixes(cmd *Command, args [][]byte, db int) bool {
 
 // runMixed runs a command that uses borrowed keys while somebody wants the effects of entries: that are the new values of home's own keys.
 // Who gets them doesn't have the others, or gets those from their lender.
-func (l *KeyLoans) runMixed(c *WriteCall, cmd *Command) {
+func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	m, b := l.m, l.step
 	f := m.feed
 	m.feed, b.noting, b.noted = nil, true, nil
@@ -354,7 +354,7 @@ func (l *KeyLoans) runMixed(c *WriteCall, cmd *Command) {
 		runFed(c, cmd)
 		defer deeds{Region{m}}.unheard()()
 	} else {
-		cmd.Write(c)
+		cmd.Write(&c.WriteCall)
 	}
 	m.feed, b.noting = f, false
 	var buf [16]command.KeyUse

@@ -22,7 +22,7 @@ import (
 // Parts are counted, as two may bring the same value back at a time. Snapshots have the values behind all keys, as keys of a database that nobody has: in
 // the field for lent keys they would be in memory once more, while the group waits.
 
-var growCommand = &Command{Write: func(c *WriteCall) { c.OK() }, Level: rules.LendsInParts, Spec: command.Spec{Name: "#GROW", Arity: 7}}
+var growCommand = &Command{Write: replyOK, Level: rules.LendsInParts, Spec: command.Spec{Name: "#GROW", Arity: 7}}
 
 // grown is a value of a transaction that grows, or waits for it.
 type grown struct {

@@ -49,7 +49,7 @@ var (
 	togetherCommand = lendingCommand("#TOGETHER", 2, nil)
 	joinCommand     = lendingCommand("#JOIN", 2, nil)
 	runCommand      = lendingCommand("#RUN", 1, nil)
-	neverCommand    = lendingCommand("#NEVER", 5, func(c *WriteCall) {
+	neverCommand    = lendingCommand("#NEVER", 5, func(c *frame) {
 		if tx, err := parseTx(c.Args[1:]); err == nil && !c.m.KeyLoans.Over(&tx) {
 			c.m.KeyLoans.remember(&tx)
 			c.m.KeyLoans.forgetApart(func(a *grown) bool { return a.id == tx.ID && a.group != 0 })
@@ -58,23 +58,23 @@ var (
 		}
 		c.Int(0)
 	})
-	paidCommand = lendingCommand("#PAID", 3, func(c *WriteCall) {
+	paidCommand = lendingCommand("#PAID", 3, func(c *frame) {
 		id, _ := unescapeAs(string(c.Args[1]))
 		lender, _ := strconv.ParseUint(string(c.Args[2]), 10, 32)
 		c.m.KeyLoans.paid(id, uint32(lender))
 	})
-	tickCommand = lendingCommand("#TICK", 1, func(c *WriteCall) { c.m.KeyLoans.tick() })
+	tickCommand = lendingCommand("#TICK", 1, func(c *frame) { c.m.KeyLoans.tick() })
 )
 
 var lendingCommands = []*Command{lendCommand, readsCommand, writesCommand, backCommand, partCommand, borrowCommand, loanCommand, homeCommand, togetherCommand, joinCommand,
 	runCommand, neverCommand, paidCommand, tickCommand, growCommand}
 
 // lendingCommand returns an internal command. One that is a part of a transaction's beginning does nothing elsewhere.
-func lendingCommand(name string, arity int, write func(*WriteCall)) *Command {
+func lendingCommand(name string, arity int, write func(*frame)) *Command {
 	if write == nil {
-		write = func(c *WriteCall) { c.OK() }
+		write = func(c *frame) { c.OK() }
 	}
-	return &Command{Write: write, Level: rules.LendsKeys, Spec: command.Spec{Name: name, Arity: arity}}
+	return &Command{Write: onWrite(write), Level: rules.LendsKeys, Spec: command.Spec{Name: name, Arity: arity}}
 }
 
 func lendingOp(c *Command, words ...string) Op {

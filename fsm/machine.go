@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/script"
@@ -32,11 +33,11 @@ type Machine struct {
 	level        rules.Level     // the highest of any applied entry
 	runs         rules.Level     // that of the running entry
 	steps        stepReader      // of the entry that is applied
-	call         WriteCall       // of the step that runs; commands of a script have their own
+	call         frame           // of the step that runs; commands of a script have their own
 	step         int             // write commands of the running entry so far
 	deny         int64           // bytes above which the running entry's commands are refused memory; 0: never
 	writeRefusal WriteRefusal    // for which the running entry's writes are refused
-	seen         seen            // left behind at the keys of the running entry
+	seen         call.Access     // left behind at the keys of the running entry
 	skip         map[Poison]bool // steps that are left out: see poison.go
 
 	following *Following // nil: the state stands alone
@@ -110,24 +111,6 @@ type Machine struct {
 	Waiting   WaitingClients
 	Scripting Scripting
 	KeyLoans  KeyLoans
-}
-
-// Stats are counters of this process, not part of the replicated state.
-type Stats struct {
-	Hits, Misses, Expired, ExpiredFields, Evicted, Changes, Panics atomic.Int64
-
-	// LoggedHits and LoggedMisses are the part of Hits and Misses from log entries and cross-shard
-	// commands. Other replicas may count the same lookups, so they must not be added across replicas.
-	LoggedHits, LoggedMisses atomic.Int64
-
-	// LazyFreed counts the values that UNLINK and the ASYNC forms of FLUSHALL and
-	// FLUSHDB have left to be freed later, as far as Redis would free them in the
-	// background. The collector frees those of DEL no earlier.
-	LazyFreed atomic.Int64
-
-	// Libraries and Functions are how many there are: FUNCTION STATS returns it
-	// also while a script holds the lock.
-	Libraries, Functions atomic.Int64
 }
 
 // Options configure a machine.

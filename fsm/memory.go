@@ -4,8 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/fsm/call"
 )
 
 // Policy is what is evicted when memory is short: maxmemory-policy.
@@ -99,98 +98,19 @@ const StartupMemory = 1 << 20
 // have applied the same entries agree on it.
 func (m *Machine) Used() int64 { return StartupMemory + m.ks.Used() }
 
-// maxClock is where the clock in seconds begins anew.
-const maxClock = 1<<24 - 1
-
-// seen is what a command leaves behind at the keys that it looks up. It is part
-// of every call, so it is small.
-type seen struct {
-	clock  uint32 // in seconds, or in minutes if accesses are counted
-	counts bool   // an LFU policy is in force
-	no     bool   // nothing: see Op.NoTouch
-}
-
-func seenAt(now int64, l *MemoryLimit) seen {
+func seenAt(now int64, l *MemoryLimit) call.Access {
 	if l.Policy.lfu() {
-		return seen{clock: uint32(now/60000) & 0xffff, counts: true}
+		return call.Access{Clock: uint32(now/60000) & 0xffff, LFU: true, LogFactor: uint32(l.LogFactor), DecayTime: uint32(l.DecayTime)}
 	}
-	return seen{clock: uint32(now/1000) & maxClock}
+	return call.Access{Clock: uint32(now/1000) & call.MaxClock}
 }
-
-// lfuInit is the counter of a key that is new, so that it isn't the first to go.
-const lfuInit = 5
-
-// fresh is what is known about the accesses to a key that is new.
-func (s seen) fresh() uint32 {
-	if s.counts {
-		return s.clock<<8 | lfuInit
-	}
-	return s.clock
-}
-
-// touch notes that a key was accessed. Reads run beside each other: one of two
-// accesses at the same time may be lost.
-func (c *ReadCall) touch(e *keyspace.Entry) {
-	switch {
-	case c.seen.no:
-	case c.seen.counts:
-		c.count(e)
-	default:
-		e.SetAccess(c.seen.clock)
-	}
-}
-
-// count lets the counter of a key grow, by chance the less often the higher it
-// is. Replicas needn't agree on that: it takes none of the numbers that the
-// command draws.
-func (c *ReadCall) count(e *keyspace.Entry) {
-	l := c.m.memory.Load()
-	counter := l.frequency(e.Access(), c.seen.clock)
-	if counter < 255 {
-		luck := Rand{c.rand.state ^ uint64(c.hits)<<32 ^ uint64(hashslot.Of([]byte(e.Key()))) ^ 0x6c62272e07bb0142}
-		above := max(int(counter)-lfuInit, 0)
-		// The chance is one in above*factor+1.
-		if luck.Uint64()>>32*(uint64(above)*uint64(l.LogFactor)+1) < 1<<32 {
-			counter++
-		}
-	}
-	e.SetAccess(c.seen.clock<<8 | counter)
-}
-
-// frequency returns the counter of an access word, less what it has lost by the
-// passing of time. minute is the clock in minutes.
-//
-// Source: "Using Redis as an LRU cache" in the Redis 7.0 docs, and evict.c.
-func (l *MemoryLimit) frequency(word, minute uint32) uint32 {
-	counter := word & 255
-	if l.DecayTime == 0 {
-		return counter
-	}
-	passed := (minute - word>>8) & 0xffff
-	return counter - min(counter, passed/uint32(l.DecayTime))
-}
-
-// idle returns the seconds since the last access of an access word.
-func idle(word, clock uint32) int64 { return int64((clock - word) & maxClock) }
 
 // accessed sets what is known about the accesses to a key, for RESTORE: with an
 // LRU policy the seconds since the last one, with an LFU policy the counter.
 // A negative number is none. Redis 7.0's objectSetLRUOrLFU.
-func (c *WriteCall) accessed(key []byte, idleSeconds, frequency int64) {
-	if e := c.peek(key); e != nil {
-		c.seen.put(e, idleSeconds, frequency)
-	}
-}
-
-// put is accessed for an entry.
-func (s seen) put(e *keyspace.Entry, idleSeconds, frequency int64) {
-	switch {
-	case s.counts:
-		if frequency >= 0 {
-			e.SetAccess(s.clock<<8 | uint32(min(frequency, 255)))
-		}
-	case idleSeconds >= 0:
-		e.SetAccess(s.clock - uint32(min(idleSeconds, maxClock)))
+func (c *frame) accessed(key []byte, idleSeconds, frequency int64) {
+	if e := c.Peek(key); e != nil {
+		c.Access.Restore(e, idleSeconds, frequency)
 	}
 }
 
@@ -207,7 +127,7 @@ func (m *Machine) needsMemory(op *Op) bool {
 	if op.Cmd == nil || op.Cmd.Write == nil {
 		return false
 	}
-	return op.Cmd.Flags.Has(command.DenyOOM) || op.Cmd.script != nil && m.Scripting.scriptNeedsMemory(op)
+	return op.Cmd.Flags.Has(command.DenyOOM) || op.Cmd.RunsScript() && m.Scripting.scriptNeedsMemory(op)
 }
 
 // refusesTx reports whether a transaction must not run because one of its

@@ -74,7 +74,7 @@ func (o outlet) message(holder *attempt, shard bool, channel, payload []byte) {
 
 // publishCommand stands for PUBLISH and SPUBLISH in a transaction that writes. It is a read, so it
 // is not logged, and runs at its place among the writes on the replica that answers.
-var publishCommand = &Command{Read: publishInTx, Level: rules.OrderedMessages, Forwardable: true, Spec: command.Spec{Name: "#PUBLISH", Arity: 4}}
+var publishCommand = &Command{Read: onRead(publishInTx), Level: rules.OrderedMessages, Forwardable: true, Spec: command.Spec{Name: "#PUBLISH", Arity: 4}}
 
 // PublishStep returns the step of a transaction that publishes a message when it commits. It
 // replies OK.
@@ -83,9 +83,9 @@ func PublishStep(shard bool, channel, payload []byte) Op {
 }
 
 // publishInTx implements #publish shard channel payload.
-func publishInTx(c *ReadCall) {
+func publishInTx(c *frame) {
 	o := outletOf(c.m)
 	o.from = Source{} // the other replicas do not see it
-	o.message(holderOf(c), string(c.Args[1]) == "\x01", c.Args[2], c.Args[3])
+	o.message(c.holder(), string(c.Args[1]) == "\x01", c.Args[2], c.Args[3])
 	c.OK()
 }

@@ -160,8 +160,8 @@ type valuePart struct {
 }
 
 // notePart returns the implementation of #some and #rest. Outside of a move they do nothing.
-func notePart(last bool) func(*WriteCall) {
-	return func(c *WriteCall) {
+func notePart(last bool) func(*frame) {
+	return func(c *frame) {
 		room, err := strconv.Atoi(string(c.Args[1]))
 		if c.m.Transfer.bringing && err == nil {
 			c.m.Transfer.part = &valuePart{room, last}
@@ -183,7 +183,7 @@ func (tr *Transfer) forgetParts(slot uint16) {
 }
 
 // takePart is RESTORE for a part of a value.
-func (tr *Transfer) takePart(c *WriteCall) {
+func (tr *Transfer) takePart(c *frame) {
 	part, ks, key := tr.part, tr.m.ks, c.Args[1]
 	tr.part = nil
 	slot := hashslot.Of(key)
@@ -208,14 +208,14 @@ func (tr *Transfer) takePart(c *WriteCall) {
 	}
 	if part.last {
 		v := e.Value
-		c.remove(key)
+		c.Remove(key)
 		at, _ := keyspace.ParseInt(c.Args[2])
-		c.create(c.DB, key, v, at)
+		c.Create(c.DB, key, v, at)
 		if o, errText := parseRestoreOptions(c.Args); errText == "" {
 			c.accessed(key, o.idle, o.frequency)
 		}
 		ks.Delete(keyspace.Aside, slot, name)
-		c.changed('g', "restore", key)
+		c.Changed('g', "restore", key)
 	}
 	c.OK()
 }

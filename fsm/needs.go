@@ -33,7 +33,7 @@ func (m *Machine) Needs(op *Op) int64 {
 }
 
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
-	return cmd.Needs(&ReadCall{Request: Request{&resp.Writer{Discard: true}, args}, DB: db, now: now, m: m}, cmd)
+	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 
 // Unaffordable puts the error in the place of a step for which the process has no room.
@@ -66,16 +66,4 @@ func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
 	if n := m.needs(cmd, args, db, m.now); n > 0 {
 		m.room(n)
 	}
-}
-
-// copyNeeds is for commands that make a value of others: no more than all of these together.
-func copyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
-	var buf [16]int
-	keys, _ := cmd.AppendKeys(buf[:0], c.Args)
-	for _, k := range keys {
-		if e := c.peek(c.Args[k]); e != nil {
-			bytes += int64(e.MemUsage())
-		}
-	}
-	return bytes
 }

@@ -66,7 +66,7 @@ func errorText(reply []byte) []byte {
 
 // announce says that a data command is about to run.
 func (h *scriptHost) announce(args [][]byte) {
-	n, a := h.read.nested, holderOf(h.read)
+	n, a := h.read.nested, h.read.holder()
 	switch {
 	case n == nil:
 	case a == nil:
@@ -82,7 +82,7 @@ func (h *scriptHost) announce(args [][]byte) {
 }
 
 func (h *scriptHost) after(args [][]byte, end NestedEnd, failure []byte) {
-	n, a := h.read.nested, holderOf(h.read)
+	n, a := h.read.nested, h.read.holder()
 	if a == nil {
 		n.After(args, end, failure)
 		return

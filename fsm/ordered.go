@@ -43,7 +43,7 @@ type ordering struct {
 // stop skips the rest of the running unit if its order asks for that.
 func (o *ordering) stop(least Order) { o.stopped = o.stopped || o.order >= least }
 
-var orderedCommand = &Command{Write: beginOrdered, Level: rules.OrderedUnits, Spec: command.Spec{Name: "#ORDERED", Arity: 2}}
+var orderedCommand = &Command{Write: onWrite(beginOrdered), Level: rules.OrderedUnits, Spec: command.Spec{Name: "#ORDERED", Arity: 2}}
 
 // Ordered returns the step that precedes the steps of a unit with that order in an entry.
 // Ordered(Unordered) follows them.
@@ -52,7 +52,7 @@ func Ordered(order Order) Op {
 }
 
 // beginOrdered implements #ordered.
-func beginOrdered(c *WriteCall) {
+func beginOrdered(c *frame) {
 	c.m.ordering = ordering{}
 	if len(c.Args[1]) == 1 {
 		c.m.ordering.order = Order(c.Args[1][0] - '0')

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -42,7 +43,7 @@ func findCommand(args [][]byte) (*Command, string) {
 		}
 	}
 	if !n.Spec.ArityOK(len(args)) || n.IsContainer() {
-		return nil, errArity(n.Spec.FullName())
+		return nil, call.ErrArity(n.Spec.FullName())
 	}
 	return n.Item, ""
 }

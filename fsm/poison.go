@@ -68,7 +68,7 @@ func (m *Machine) catch(err *error) {
 }
 
 // panicNow is an internal command for tests of what happens then.
-func panicNow(*WriteCall) { panic(panics.Provoked("a write")) }
+func panicNow(*frame) { panic(panics.Provoked("a write")) }
 
 // Panic returns a step whose handler panics: tests only.
 func Panic() Op {

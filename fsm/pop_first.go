@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // Lists and sorted sets have the same commands that take something from the first of several keys that has anything: LMPOP and ZMPOP, and
 // those that wait until there is something, such as BLPOP and BZPOPMIN. What they share is here.
@@ -15,34 +18,34 @@ type manyPop struct {
 // manyPopArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
 // begin at argument at, or writes the error. For sorted sets the ends are MIN and MAX.
 func manyPopArgs(c *Request, at int, kind keyspace.Kind) (p manyPop, ok bool) {
-	numKeys, ok := c.positiveArg(at, errNumKeys)
+	numKeys, ok := c.PositiveArg(at, call.ErrNumKeys)
 	if !ok {
 		return p, false
 	}
 	if numKeys > int64(len(c.Args)-at-2) {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return p, false
 	}
 	where := at + 1 + int(numKeys)
 	p.keys, p.count = c.Args[at+1:where], 1
 	if kind == keyspace.KindZSet {
-		p.last, ok = isWord(c.Args[where], "MAX"), isWord(c.Args[where], "MIN")
+		p.last, ok = call.IsWord(c.Args[where], "MAX"), call.IsWord(c.Args[where], "MIN")
 	} else {
-		p.last, ok = isWord(c.Args[where], "RIGHT"), isWord(c.Args[where], "LEFT")
+		p.last, ok = call.IsWord(c.Args[where], "RIGHT"), call.IsWord(c.Args[where], "LEFT")
 	}
 	if !p.last && !ok {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return p, false
 	}
 	next := where + 1
-	if next+1 < len(c.Args) && isWord(c.Args[next], "COUNT") {
-		if p.count, ok = c.positiveArg(next+1, errCount); !ok {
+	if next+1 < len(c.Args) && call.IsWord(c.Args[next], "COUNT") {
+		if p.count, ok = c.PositiveArg(next+1, call.ErrCount); !ok {
 			return p, false
 		}
 		next += 2
 	}
 	if next < len(c.Args) {
-		c.Error(errSyntax)
+		c.Error(call.ErrSyntax)
 		return p, false
 	}
 	return p, true
@@ -74,7 +77,7 @@ func manyPopWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
 	if !ok {
 		return Wait{}, false
 	}
-	timeout, ok := c.timeoutArg(1)
+	timeout, ok := c.TimeoutArg(1)
 	return Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: manyPopOnly, One: p.count == 1}, ok
 }
 
@@ -90,7 +93,7 @@ func popFirstOrWait(c *WriteCall, kind keyspace.Kind, take manyTake) {
 	if !ok {
 		return
 	}
-	if p, _ := manyPopArgs(&c.Request, 2, kind); !p.first(c, take) && !c.wait(w) {
+	if p, _ := manyPopArgs(&c.Request, 2, kind); !p.first(c, take) && !c.Block(w) {
 		c.NullArray()
 	}
 }
@@ -98,7 +101,7 @@ func popFirstOrWait(c *WriteCall, kind keyspace.Kind, take manyTake) {
 // popWait is what BLPOP and its like wait for.
 func popWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
 	last := len(c.Args) - 1
-	timeout, ok := c.timeoutArg(last)
+	timeout, ok := c.TimeoutArg(last)
 	return Wait{Kind: kind, Keys: c.Args[1:last], Timeout: timeout, Only: popOnly, One: true}, ok
 }
 
@@ -115,7 +118,7 @@ func popOneOrWait(c *WriteCall, kind keyspace.Kind, take func(key []byte) bool) 
 			return
 		}
 	}
-	if !c.wait(w) {
+	if !c.Block(w) {
 		c.NullArray()
 	}
 }

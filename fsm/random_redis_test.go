@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/seeds"
@@ -57,24 +58,24 @@ func comparable(c *Command) bool {
 
 // waits reports whether Redis could block on a command.
 func waits(op *Op) bool {
-	return op.Cmd.Flags.Has(command.Blocking) && slices.ContainsFunc(op.Args, func(a []byte) bool { return isWord(a, "BLOCK") })
+	return op.Cmd.Flags.Has(command.Blocking) && slices.ContainsFunc(op.Args, func(a []byte) bool { return call.IsWord(a, "BLOCK") })
 }
 
 // isLater reports whether a command has an option that redis-server 7.0 doesn't know.
 func isLater(op *Op) bool {
-	return op.Cmd.laterOption(op.Args, rules.LaterCommands-1) != nil || readsLast(op)
+	return op.Cmd.LaterOption(op.Args, rules.LaterCommands-1) != nil || readsLast(op)
 }
 
 // byBytes reports whether a command asks for a range by bytes. Sorted sets here have
 // different scores, for which such a range isn't specified: Redis looks where its
 // skiplist leads it.
 func byBytes(op *Op) bool {
-	return strings.Contains(op.Cmd.Name, "LEX") || slices.ContainsFunc(op.Args, func(a []byte) bool { return isWord(a, "BYLEX") })
+	return strings.Contains(op.Cmd.Name, "LEX") || slices.ContainsFunc(op.Args, func(a []byte) bool { return call.IsWord(a, "BYLEX") })
 }
 
 // readsLast reports whether a command asks for the last entry of a stream by an ID that Redis 7.0 doesn't have.
 func readsLast(op *Op) bool {
-	return op.Cmd.Name == "XREAD" && slices.ContainsFunc(op.Args, func(a []byte) bool { return cString(a) == "+" })
+	return op.Cmd.Name == "XREAD" && slices.ContainsFunc(op.Args, func(a []byte) bool { return call.CString(a) == "+" })
 }
 
 // TestRandomCommandsOnRedis sends the same random commands with hostile

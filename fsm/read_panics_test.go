@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
@@ -27,10 +28,10 @@ func TestPanicInSteppedRead(t *testing.T) {
 			}
 		}
 		read := &Command{Spec: command.Spec{Name: "STEPS", Arity: 1}, Read: func(c *ReadCall) {
-			c.inSteps(list, func(_ *ReadCall, f *keyspace.Frozen) stepwise {
+			c.InSteps(list, func(_ *ReadCall, f *keyspace.Frozen) call.Steps {
 				reach("begin")
-				return stepwise{gather: func(int) int { reach("gather"); return f.Len() },
-					keep: func() { reach("keep") }, finish: func() { reach("finish") }}
+				return call.Steps{Gather: func(int) int { reach("gather"); return f.Len() },
+					Keep: func() { reach("keep") }, Finish: func() { reach("finish") }}
 			})
 		}}
 		u := &Unit{Ops: []Op{{Cmd: read, Args: [][]byte{[]byte("STEPS")}, Slot: -1}},

@@ -3,6 +3,7 @@ package fsm
 import (
 	"sync"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/panics"
 )
@@ -14,21 +15,20 @@ import (
 
 // stepwise is what is left to do of a step of a unit.
 type stepwise struct {
-	value  *keyspace.Frozen
-	gather func(from int) (next int) // looks at elements from a position on, or list nodes, up to some dozens
-	keep   func()                    // puts them to those from before, for which memory may have to be found
-	finish func()                    // writes the reply
-	call   *ReadCall
-	at     int // the step
+	call.Steps
+	value *keyspace.Frozen
+	call  *frame
+	at    int // the step
 }
 
 // gathered is how many calls of gather are made under one hold of the lock.
 const gathered = 16
 
-// inSteps has a read go on in Unit.Finish, or says that it has to be done at once. The call that gather and finish may
-// use is a copy: that of the handler is over then. finish must not look at the state.
-func (c *ReadCall) inSteps(e *keyspace.Entry, begin func(c *ReadCall, f *keyspace.Frozen) stepwise) bool {
-	if c.later == nil || c.scripted || !e.Large() {
+// InSteps leaves the rest of a read to Unit.Finish. The steps get a copy of the frame, because the
+// original is reused as soon as the handler returns.
+func (h callHost) InSteps(e *keyspace.Entry, begin func(*ReadCall, *keyspace.Frozen) call.Steps) bool {
+	c := h.f
+	if c.later == nil || c.Scripted || !e.Large() {
 		return false
 	}
 	f, begun := freezeValue(e), false
@@ -39,9 +39,9 @@ func (c *ReadCall) inSteps(e *keyspace.Entry, begin func(c *ReadCall, f *keyspac
 	}()
 	own := *c
 	own.later = nil
-	s := begin(&own, f)
-	s.value, s.call = f, &own
-	c.later.steps, begun = &s, true
+	own.bind(c.m, c.Time, c.Writer)
+	c.later.steps = &stepwise{Steps: begin(&own.ReadCall, f), value: f, call: &own}
+	begun = true
 	return true
 }
 
@@ -79,7 +79,7 @@ func (u *Unit) Finish(rlock sync.Locker) {
 	}()
 	u.gatherSteps(rlock)
 	u.Reply.Most, u.Reply.From = u.Measure, mark
-	s.finish()
+	s.Finish()
 	if u.Reply.Full {
 		u.Reply.Refuse(mark, errNoReply)
 	}
@@ -102,11 +102,11 @@ func (u *Unit) gatherSteps(rlock sync.Locker) {
 		rlock.Lock()
 		locked = true
 		for i := 0; i < gathered && next < n; i++ {
-			next = s.gather(next)
+			next = s.Gather(next)
 		}
 		locked = false
 		rlock.Unlock()
-		s.keep()
+		s.Keep()
 	}
 }
 

@@ -4,21 +4,21 @@ package fsm
 // in Redis. So they run as reads: nothing of them gets into the log, and a script needs no trial first.
 
 // readOnly runs a command without a read for a client that may not write: a script.
-func (c *ReadCall) readOnly(cmd *Command, u *Unit) {
-	if cmd.here != nil && u.Stale {
-		cmd.here(c)
+func (c *frame) readOnly(cmd *Command, u *Unit) {
+	if cmd.Local != nil && u.Stale {
+		cmd.Local(&c.ReadCall)
 		return
 	}
-	if cmd.try == nil {
+	if !cmd.RunsScript() {
 		c.Error(errFollows)
 		return
 	}
 	a := &attempt{}
 	c.attempt = a
-	cmd.try(c)
+	hooksOf(cmd).try(c)
 	c.attempt = nil
 	if !c.wanted.any() {
-		holderOf(c).keep(a.notify)
+		c.holder().keep(a.notify)
 	}
 	if u.Stale {
 		c.m.brought.add(a.loads.order...)
@@ -26,9 +26,6 @@ func (c *ReadCall) readOnly(cmd *Command, u *Unit) {
 	}
 	u.loads = append(u.loads, a.load()...)
 }
-
-// RunsHere reports whether the command is a write that a replica of a cluster runs for itself.
-func (c *Command) RunsHere() bool { return c.here != nil }
 
 // Loads returns the steps that the leader should commit after a unit with ReadOnly: scripts for the cache.
 func (u *Unit) Loads() []Op {

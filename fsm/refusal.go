@@ -41,7 +41,7 @@ func (b WriteRefusal) Reply() string { return refusals[b].reply }
 
 // replyTo returns the text of the error that a step gets. A replica of Redis names scripts that might write.
 func (b WriteRefusal) replyTo(op *Op) string {
-	if b == Follows && op.Cmd.script != nil {
+	if b == Follows && op.Cmd.RunsScript() {
 		return refusals[b].script
 	}
 	return refusals[b].reply
@@ -51,8 +51,8 @@ func (b WriteRefusal) replyTo(op *Op) string {
 func (b WriteRefusal) replyInTx() string { return refusals[b].script }
 
 // refuseWrites returns the handler of a refusal's line.
-func refuseWrites(b WriteRefusal) func(*WriteCall) {
-	return func(c *WriteCall) { c.m.writeRefusal = b }
+func refuseWrites(b WriteRefusal) func(*frame) {
+	return func(c *frame) { c.m.writeRefusal = b }
 }
 
 // refusesWrite reports whether a step is a write, or runs a script whose flags

@@ -126,17 +126,17 @@ func (r Region) evicts(db int, key []byte) bool {
 // regionCommands are the lines of entries about regions, and the reads by which a group is asked.
 var regionCommands = []*Command{
 	forwardableRegionLine("#ROSTER", 2), forwardableRegionLine("#TEXT", 2),
-	{Write: func(c *WriteCall) { c.OK() }, Reach: ChangesAll, Level: rules.Regions, Spec: command.Spec{Name: "#FROM", Arity: 4}},
+	{Write: replyOK, Reach: ChangesAll, Level: rules.Regions, Spec: command.Spec{Name: "#FROM", Arity: 4}},
 	regionLine("#PIECE", 5), regionLine("#MERGE", 6), regionLine("#STAGE", 3), regionLine("#EMPTY", 2), regionLine("#FUNCTIONS", 1),
 	regionLine("#DELTAS", 1), regionLine("#BLEND", 4), regionLine("#TIDY", 2), forwardableRegionLine("#BUNDLE", 2),
-	{Write: func(c *WriteCall) { c.OK() }, Level: rules.DeferredExpiry, Spec: command.Spec{Name: "#SETTLE", Arity: 2}},
+	{Write: replyOK, Level: rules.DeferredExpiry, Spec: command.Spec{Name: "#SETTLE", Arity: 2}},
 	askCommand,
-	{Read: readRoster, Level: rules.Regions, Forwardable: true, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
+	{Read: onRead(readRoster), Level: rules.Regions, Forwardable: true, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
 
 // regionLine is a line of a transaction that Region.run reads. Elsewhere it does nothing.
 func regionLine(name string, arity int) *Command {
-	return &Command{Write: func(c *WriteCall) { c.OK() }, Level: rules.Regions, Spec: command.Spec{Name: name, Arity: arity}}
+	return &Command{Write: replyOK, Level: rules.Regions, Spec: command.Spec{Name: name, Arity: arity}}
 }
 
 // forwardableRegionLine is regionLine for a line that other nodes may forward to the primary.
@@ -168,7 +168,7 @@ func ReadRoster() Op {
 	return Op{Cmd: CommandOf("#READROSTER"), Args: [][]byte{[]byte("#readroster")}, Slot: -1}
 }
 
-func readRoster(c *ReadCall) {
+func readRoster(c *frame) {
 	text := ""
 	if s := c.m.region.state; s != nil {
 		text = s.format()

@@ -16,7 +16,7 @@ import (
 // What a group is asked about regions is a read with a key, which only says the slot. So it finds the leader of whichever group has that slot, from any node,
 // as the reads of clients do, and sees all that was acknowledged.
 
-var askCommand = &Command{Read: answerRegion, Forwardable: true, Level: rules.Regions,
+var askCommand = &Command{Read: onRead(answerRegion), Forwardable: true, Level: rules.Regions,
 	Spec: command.Spec{Name: "#ASK", Arity: 3, Flags: command.ReadOnly, Keys: command.FirstArg(command.KeyRO)}}
 
 // answerBytes is the size behind which nothing more is put into an answer.
@@ -136,7 +136,7 @@ func (r Region) held(a *pieces.Answer, q *pieces.Question) {
 }
 
 // answerRegion implements #ask key question.
-func answerRegion(c *ReadCall) {
+func answerRegion(c *frame) {
 	q, err := pieces.ParseQuestion(c.Args[2])
 	if err != nil {
 		c.Error("ERR " + err.Error())

@@ -37,14 +37,14 @@ func (d deeds) add(slot uint16, db int, key []byte, deed converge.Deed, borrowed
 }
 
 // before notes what a command may change of which its effects don't say how it was.
-func (d deeds) before(c *WriteCall, cmd *Command) {
+func (d deeds) before(c *frame, cmd *Command) {
 	if d.m.region.said = false; cmd.Group != "list" {
 		return
 	}
 	var buf [16]int
 	keys, _ := cmd.AppendKeys(buf[:0], c.Args)
 	for _, i := range keys {
-		if e := c.db().Find(hashslot.Of(c.Args[i]), c.Args[i]); e != nil && e.Kind() == keyspace.KindList {
+		if e := c.Database().Find(hashslot.Of(c.Args[i]), c.Args[i]); e != nil && e.Kind() == keyspace.KindList {
 			d.did(c.DB, c.Args[i], converge.See(e.List().Len()))
 		}
 	}
@@ -91,21 +91,6 @@ func (e *effect) recordMutations(key []byte) {
 // shares reports whether all regions may write a stream, and the running command is this region's.
 func (r Region) shares(key []byte) bool {
 	return r.State().Merges() && !r.m.streaming && r.State().Homes.writer(key) == Everybody
-}
-
-// RecordsMutations reports whether the handler must record its mutations with Record.
-func (c *WriteCall) RecordsMutations() bool {
-	m := c.m
-	if !m.region.state.Merges() || m.streaming {
-		return false
-	}
-	m.region.said = true
-	return true
-}
-
-// Record adds a mutation record for a key.
-func (c *WriteCall) Record(key []byte, mutation converge.Deed) {
-	deeds{Region{c.m}}.did(c.DB, key, mutation)
 }
 
 // Deeds about borrowed keys go back with them, as a note. Else a count in a transaction over several groups would be a

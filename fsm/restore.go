@@ -160,7 +160,7 @@ func (m restorer) restoreKey(rec *rdb.Record) error {
 		m.ks.Add(rec.DB, slot, rec.Key, rec.Value)
 	}
 	m.ks.Settle()
-	m.seen.put(m.ks.DB(rec.DB).Find(slot, rec.Key), rec.Idle, rec.Freq)
+	m.seen.Restore(m.ks.DB(rec.DB).Find(slot, rec.Key), rec.Idle, rec.Freq)
 	if rec.ExpireAt != 0 {
 		m.ks.SetExpire(rec.DB, slot, rec.Key, rec.ExpireAt)
 	}

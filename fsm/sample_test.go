@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -14,7 +15,7 @@ func TestSample(t *testing.T) {
 	r := NewRand(seed)
 	for _, c := range []struct{ n, k int }{{0, 0}, {1, 0}, {1, 1}, {5, 5}, {64, 64}, {65, 30}, {1000, 1}, {1000, 3}, {1000, 999}, {100000, 7}} {
 		seen := map[int]bool{}
-		r.sample(c.n, c.k, func(i int) {
+		r.Sample(c.n, c.k, func(i int) {
 			if i < 0 || i >= c.n || seen[i] {
 				t.Errorf("%d of %d: %d, after %d others", c.k, c.n, i, len(seen))
 			}
@@ -28,7 +29,7 @@ func TestSample(t *testing.T) {
 		const rounds = 30000
 		count := make([]int, c.n)
 		for range rounds {
-			r.sample(c.n, c.k, func(i int) { count[i]++ })
+			r.Sample(c.n, c.k, func(i int) { count[i]++ })
 		}
 		want := float64(rounds*c.k) / float64(c.n)
 		for i, n := range count {
@@ -48,7 +49,7 @@ func TestRepeatedDraws(t *testing.T) {
 	p.doWords("SADD i 1 2 3")
 	p.doWords("HSET h a 1 b 2 c 3")
 	p.doWords("HSET t a 1 b 2 c " + strings.Repeat("x", 65))
-	refused := "-" + errReplyLimit + "\r\n"
+	refused := "-" + call.ErrReplyLimit + "\r\n"
 	for _, count := range []string{"-9223372036854775807", "-4611686018427387904", "-4611686018427387903", "-89478486"} {
 		for _, line := range []string{"SRANDMEMBER s ", "SRANDMEMBER i ", "HRANDFIELD h ", "HRANDFIELD t "} {
 			if got := p.doWords(line + count); got != refused {

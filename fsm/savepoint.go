@@ -112,7 +112,7 @@ func (r rollback) begin() *savepoint {
 
 // save saves the keys that a command is about to change.
 func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
-	if cmd.script != nil || cmd.Name == "ONCE" || !cmd.ArityOK(len(args)) {
+	if cmd.RunsScript() || cmd.Name == "ONCE" || !cmd.ArityOK(len(args)) {
 		return // its commands are saved one by one
 	}
 	op := Op{Cmd: cmd, Args: args, DB: db}

@@ -92,7 +92,7 @@ func (s *scratch) clear() {
 	}
 	s.ks.Settle()
 	clear(s.keys)
-	s.keys, s.given, s.now, s.call = s.keys[:0], nil, 0, WriteCall{}
+	s.keys, s.given, s.now, s.call = s.keys[:0], nil, 0, frame{}
 }
 
 // has reports whether the machine was given a key, or was told that there is none.
@@ -109,7 +109,7 @@ func (s *scratch) has(db int, key []byte) bool {
 
 // lacks reports whether a command that a script calls may look at more than the machine was given.
 func (s *scratch) lacks(cmd *Command, args [][]byte, db int) bool {
-	if !cmd.movable(args) {
+	if !movable(cmd, args) {
 		return true
 	}
 	var buf [16]int
@@ -123,7 +123,7 @@ func (s *scratch) lacks(cmd *Command, args [][]byte, db int) bool {
 }
 
 // movable reports whether a command can run wherever the values of its keys are.
-func (c *Command) movable(args [][]byte) bool {
+func movable(c *Command, args [][]byte) bool {
 	if c.Read == nil || c.Bound {
 		return false
 	}
@@ -137,10 +137,10 @@ func (c *Command) movable(args [][]byte) bool {
 // Movable reports whether the step only reads, and nothing but the values of its keys: then a ScratchPool can run it.
 func (o *Op) Movable() bool {
 	if o.Cmd != nil {
-		return o.Cmd.movable(o.Args) || o.Cmd.Read != nil && o.looksUp() && len(o.Also) > 0
+		return movable(o.Cmd, o.Args) || o.Cmd.Read != nil && o.looksUp() && len(o.Also) > 0
 	}
 	for i := range o.Tx {
-		if c := o.Tx[i].Cmd; c != nil && !c.movable(o.Tx[i].Args) {
+		if c := o.Tx[i].Cmd; c != nil && !movable(c, o.Tx[i].Args) {
 			return false
 		}
 	}
@@ -198,7 +198,7 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	reply := &resp.Writer{Proto: 2}
 	if waited != nil {
 		for _, key := range waited.Keys {
-			if text := waited.wait.ending(string(key), s.ks.DB(o.DB).Find(hashslot.Of(key), key)); text != "" {
+			if text := waitError(&waited.wait, string(key), s.ks.DB(o.DB).Find(hashslot.Of(key), key)); text != "" {
 				reply.Error(text)
 				return nil, reply.Buf, nil
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
@@ -36,7 +37,7 @@ type Answer struct {
 	Names [][]byte
 }
 
-var seenCommand = &Command{Write: hearSeen, binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
+var seenCommand = &Command{Write: onWrite(hearSeen), Binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
 
 // answered is a question with the answers of all groups.
 type answered struct {
@@ -57,7 +58,7 @@ func SeenSteps(q *Question, answers []Answer) (steps []Op) {
 }
 
 // hearSeen implements #seen.
-func hearSeen(c *WriteCall) {
+func hearSeen(c *frame) {
 	words := 0
 	n := func(i int) int {
 		if i < len(c.Args) {
@@ -67,7 +68,7 @@ func hearSeen(c *WriteCall) {
 		return 0
 	}
 	if words = n(2); words < 1 || words > len(c.Args)-5 {
-		c.Error(errSyntax) // no group has written that
+		c.Error(call.ErrSyntax) // no group has written that
 		return
 	}
 	q := Question{DB: n(1), Args: c.Args[3 : 3+words]}
@@ -107,30 +108,30 @@ func (h *scriptHost) ask(args [][]byte) []Answer {
 }
 
 // runAll runs a command about all keys, of which other groups have some.
-func (h *scriptHost) runAll(call *ReadCall) {
-	groups := slices.DeleteFunc(slices.Clone(h.ask(call.Args)), func(a Answer) bool { return call.m.owned.Has(a.Slot) })
-	o := scanOptions{}
+func (h *scriptHost) runAll(c *frame) {
+	groups := slices.DeleteFunc(slices.Clone(h.ask(c.Args)), func(a Answer) bool { return c.m.owned.Has(a.Slot) })
+	o := call.ScanOptions{}
 	switch h.cmd.Name {
 	case "SCAN":
-		_, ok := call.scanCursor(1)
+		_, ok := c.ScanCursor(1)
 		if !ok {
 			return
 		}
-		if o, ok = call.scanOptions(2, "TYPE"); !ok {
+		if o, ok = c.ScanOptions(2, "TYPE"); !ok {
 			return
 		}
 	case "KEYS":
-		o.match = call.Args[1]
+		o.Match = c.Args[1]
 	}
-	all := allKeys{call}
+	all := allKeys{c}
 	own, lent := all.own(&o), all.lent(&o, true)
-	total := len(own) + len(lent) - len(all.lent(&scanOptions{}, false))
+	total := len(own) + len(lent) - len(all.lent(&call.ScanOptions{}, false))
 	for i := range groups {
 		total += groups[i].Keys
 	}
 	switch h.cmd.Name {
 	case "DBSIZE":
-		call.Int(int64(max(total, 0)))
+		c.Int(int64(max(total, 0)))
 		return
 	case "RANDOMKEY":
 		all.random(own, lent, groups, total)
@@ -139,29 +140,29 @@ func (h *scriptHost) runAll(call *ReadCall) {
 	found := slices.Concat(own, lent)
 	for i := range groups {
 		for _, name := range groups[i].Names {
-			if !call.m.KeyLoans.step.has(call.DB, name) {
+			if !c.m.KeyLoans.step.has(c.DB, name) {
 				found = append(found, name)
 			}
 		}
 	}
 	if h.cmd.Name == "SCAN" {
-		call.Array(2)
-		call.BulkString("0")
+		c.Array(2)
+		c.BulkString("0")
 	}
-	call.Array(len(found))
+	c.Array(len(found))
 	for _, name := range found {
-		call.Bulk(name)
+		c.Bulk(name)
 	}
 }
 
 // allKeys is a command about all keys of a server with several groups.
-type allKeys struct{ *ReadCall }
+type allKeys struct{ *frame }
 
 // own returns the keys that the group itself has and that pass.
-func (c allKeys) own(o *scanOptions) (names [][]byte) {
-	c.db().Scan(0, math.MaxInt, func(e *keyspace.Entry) {
+func (c allKeys) own(o *call.ScanOptions) (names [][]byte) {
+	c.Database().Scan(0, math.MaxInt, func(e *keyspace.Entry) {
 		name := []byte(e.Key())
-		if c.alive(e) != nil && c.m.owned.Has(hashslot.Of(name)) && o.passes(name, e) {
+		if c.Alive(e) != nil && c.m.owned.Has(hashslot.Of(name)) && passesScan(o, name, e) {
 			names = append(names, name)
 		}
 	})
@@ -169,7 +170,7 @@ func (c allKeys) own(o *scanOptions) (names [][]byte) {
 }
 
 // lent returns the keys that other groups have lent, that pass, and that exist: now, or when they were lent.
-func (c allKeys) lent(o *scanOptions, now bool) (names [][]byte) {
+func (c allKeys) lent(o *call.ScanOptions, now bool) (names [][]byte) {
 	if c.m.KeyLoans.step == nil {
 		return nil
 	}
@@ -180,15 +181,15 @@ func (c allKeys) lent(o *scanOptions, now bool) (names [][]byte) {
 		if !now && k.Value != nil {
 			names = append(names, k.Key)
 		}
-		if e := c.peek(k.Key); now && e != nil && o.passes(k.Key, e) {
+		if e := c.Peek(k.Key); now && e != nil && passesScan(o, k.Key, e) {
 			names = append(names, k.Key)
 		}
 	}
 	return names
 }
 
-func (o *scanOptions) passes(name []byte, e *keyspace.Entry) bool {
-	return o.matches(name) && (o.kind == nil || strings.EqualFold(string(o.kind), e.Kind().String()))
+func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
+	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.Kind().String()))
 }
 
 // random replies one of the keys of all groups, of which each that isn't here has named one.
@@ -196,7 +197,7 @@ func (c allKeys) random(own, lent [][]byte, groups []Answer, total int) {
 	here := slices.Concat(own, lent)
 	at := 0
 	if total > 0 {
-		at = c.rand.IntN(total)
+		at = c.Random.IntN(total)
 	}
 	for at -= len(here); at >= 0 && len(groups) > 0; groups = groups[1:] {
 		if at -= groups[0].Keys; at < 0 && len(groups[0].Names) > 0 && !c.m.KeyLoans.step.has(c.DB, groups[0].Names[0]) {
@@ -208,7 +209,7 @@ func (c allKeys) random(own, lent [][]byte, groups []Answer, total int) {
 		c.Null()
 		return
 	}
-	c.Bulk(here[c.rand.IntN(len(here))])
+	c.Bulk(here[c.Random.IntN(len(here))])
 }
 
 func appendQuestions(dst []byte, all []Question) []byte {

@@ -38,7 +38,7 @@ func (b *BroughtScripts) withBody(body []byte) *script.Script {
 }
 
 // scriptLoadHere is SCRIPT LOAD on a replica.
-func scriptLoadHere(c *ReadCall) {
+func scriptLoadHere(c *frame) {
 	s, known := c.scriptOf(c.Args[2], c.m.level)
 	if s == nil {
 		return
@@ -51,7 +51,7 @@ func scriptLoadHere(c *ReadCall) {
 }
 
 // scriptFlushHere is SCRIPT FLUSH on a replica. The scripts of the log stay.
-func scriptFlushHere(c *ReadCall) {
+func scriptFlushHere(c *frame) {
 	if !flushWords(c.Args) {
 		c.Error(errScriptFlush)
 		return

@@ -2,8 +2,8 @@ package fsm
 
 import (
 	"strconv"
-	"sync/atomic"
 
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
 )
 
@@ -30,7 +30,7 @@ func (sc *Scripting) Budget(most int64) []Op {
 type scriptBudget struct{ steps, bytes int64 }
 
 // budget implements #budget steps bytes.
-func budget(c *WriteCall) {
+func budget(c *frame) {
 	steps, err1 := strconv.ParseInt(string(c.Args[1]), 10, 64)
 	bytes, err2 := strconv.ParseInt(string(c.Args[2]), 10, 64)
 	if err1 == nil && err2 == nil && steps >= 0 && bytes >= 0 {
@@ -56,58 +56,19 @@ func (h *scriptHost) give(call *script.Call) {
 const smallScript, smallestScript = 256 << 20, 32 << 20
 
 // inTurn has a script on the read path allocate more than others when it is its turn. end must be called after it.
-func (sc *Scripting) inTurn(call *script.Call, s *runningScript) (end func()) {
+func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 	mine := false
 	call.First = smallScript
 	if sc.m.room != nil {
 		call.First = smallestScript
 	}
 	call.More = func() bool {
-		mine = s.entered && sc.running.large.take(s)
+		mine = s.Entered && sc.running.Large.Take(s)
 		return mine && (sc.m.room == nil || sc.m.room(2*call.Bytes))
 	}
 	return func() {
 		if mine {
-			sc.running.large.give()
+			sc.running.Large.Give()
 		}
-	}
-}
-
-// turn belongs to the one script on the read path that may allocate more than smallScript. The others wait, and hold up none: who has the
-// turn waits for nothing. The zero value is ready. Safe for concurrent use.
-type turn struct {
-	taken   atomic.Bool
-	changed atomic.Pointer[chan struct{}] // closed when those who wait should look again; nil: nobody waits
-}
-
-// take waits for the turn. False: the script was ended before.
-func (t *turn) take(s *runningScript) bool {
-	for {
-		changed := t.changed.Load()
-		if changed == nil {
-			next := make(chan struct{})
-			t.changed.CompareAndSwap(nil, &next)
-			continue
-		}
-		if s.stop.Load() {
-			return false
-		}
-		if t.taken.CompareAndSwap(false, true) {
-			return true
-		}
-		<-*changed
-	}
-}
-
-// give returns the turn.
-func (t *turn) give() {
-	t.taken.Store(false)
-	t.look()
-}
-
-// look has those who wait look again.
-func (t *turn) look() {
-	if changed := t.changed.Swap(nil); changed != nil {
-		close(*changed)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -64,18 +65,18 @@ func TestScriptBudget(t *testing.T) {
 
 // TestLargeScriptsTakeTurns makes sure that a script waits while another allocates much, and can be ended meanwhile.
 func TestLargeScriptsTakeTurns(t *testing.T) {
-	r, first, second, third := &Running{}, &runningScript{}, &runningScript{}, &runningScript{}
-	if !r.large.take(first) {
+	r, first, second, third := &Running{}, &local.Script{}, &local.Script{}, &local.Script{}
+	if !r.Large.Take(first) {
 		t.Fatal("nobody has the turn, and it can't be taken")
 	}
 	got := make(chan bool)
-	go func() { got <- r.large.take(second) }()
-	second.end(r)
+	go func() { got <- r.Large.Take(second) }()
+	second.Abort(r)
 	if <-got {
 		t.Error("two have the turn")
 	}
-	go func() { got <- r.large.take(third) }()
-	r.large.give()
+	go func() { got <- r.Large.Take(third) }()
+	r.Large.Give()
 	if !<-got {
 		t.Error("the turn was given back, and can't be taken")
 	}

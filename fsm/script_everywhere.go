@@ -20,9 +20,9 @@ const (
 )
 
 var (
-	everywhereCommand = &Command{Write: everywhere, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#EVERYWHERE", Arity: 1}}
-	flushedCommand    = &Command{Read: flushedEverywhere, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#FLUSHED", Arity: 1}}
-	scriptCommand     = &Command{Read: scriptText, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
+	everywhereCommand = &Command{Write: onWrite(everywhere), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#EVERYWHERE", Arity: 1}}
+	flushedCommand    = &Command{Read: onRead(flushedEverywhere), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#FLUSHED", Arity: 1}}
+	scriptCommand     = &Command{Read: onRead(scriptText), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
 )
 
 // NeedsHold reports whether a script has ended because it needs all groups.
@@ -48,13 +48,13 @@ func Everywhere(script Op) Op {
 }
 
 // everywhere implements #everywhere.
-func everywhere(c *WriteCall) {
+func everywhere(c *frame) {
 	c.m.Scripting.everywhere, c.m.Scripting.flushed = true, nil
 	c.OK()
 }
 
 // flushedEverywhere implements #flushed.
-func flushedEverywhere(c *ReadCall) {
+func flushedEverywhere(c *frame) {
 	all := c.m.Scripting.flushed
 	c.Array(len(all))
 	for _, op := range all {
@@ -72,7 +72,7 @@ func ScriptText(sha []byte) Op {
 }
 
 // scriptText implements #script sha1.
-func scriptText(c *ReadCall) {
+func scriptText(c *frame) {
 	if s := c.m.Scripting.scripts.find(c.Args[1]); s != nil {
 		c.BulkString(s.Body)
 	} else {

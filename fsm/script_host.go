@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -16,8 +17,8 @@ import (
 // scriptHost runs the commands of one run of a script. In a read of the group
 // write is nil and only reads can run.
 type scriptHost struct {
-	read  *ReadCall  // of the command that runs the script
-	write *WriteCall // the same, if it is a write
+	read  *frame // of the command that runs the script
+	write *frame // the same, if it is a write
 
 	readOnly  bool // writes are refused although the command could do them
 	crossSlot bool // keys of several slots are allowed in cluster mode
@@ -26,9 +27,9 @@ type scriptHost struct {
 	slot      int // of the keys so far in cluster mode; -1: none
 	db        int
 	reply     resp.Writer
-	call      WriteCall // of the command that runs
-	left      int64     // bytes that the script may still allocate
-	micros    int64     // what TIME replies; 0 until the script calls it
+	call      frame // of the command that runs
+	left      int64 // bytes that the script may still allocate
+	micros    int64 // what TIME replies; 0 until the script calls it
 	script    script.Call
 
 	// Of the command that is about to run.
@@ -146,7 +147,7 @@ func (h *scriptHost) Needs(args [][]byte) int64 {
 	if h.write == nil || h.cmd == nil || h.cmd.Needs == nil || !h.cmd.ArityOK(len(args)) || !h.rules().Has(rules.ScriptBudget) || !h.Permitted(args) {
 		return 0
 	}
-	return h.read.m.needs(h.cmd, args, h.db, h.read.now)
+	return h.read.m.needs(h.cmd, args, h.db, h.read.Time)
 }
 
 // affords reports whether the script may allocate as much as its reply needs. It is asked only when the room for replies has to grow, and so
@@ -188,8 +189,8 @@ func (h *scriptHost) Log(level int, text string) {
 	f := h.read.m.ScriptLog
 	switch {
 	case f == nil || h.read.Discard:
-	case holderOf(h.read) != nil:
-		holderOf(h.read).hold(len(text), func() { f(level, text) })
+	case h.read.holder() != nil:
+		h.read.holder().hold(len(text), func() { f(level, text) })
 	default:
 		f(level, text)
 	}
@@ -253,21 +254,22 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 // the command would have had something to store.
 func (h *scriptHost) run(args [][]byte) bool {
 	cmd, c := h.cmd.For(args), h.read
-	if cmd.Options != nil && cmd.laterOption(args, h.rules()) != nil {
-		h.reply.Error(errSyntax)
+	if cmd.Options != nil && cmd.LaterOption(args, h.rules()) != nil {
+		h.reply.Error(call.ErrSyntax)
 		return true
 	}
 	if cmd.Logged != nil && c.attempt == nil {
 		cmd = cmd.Logged
 	}
-	call := &h.call
-	*call = WriteCall{ReadCall: ReadCall{Request: Request{&h.reply, args}, DB: h.db, now: c.now, m: c.m,
-		rand: Rand{c.rand.Uint64()}, seen: c.seen, scripted: true, attempt: c.attempt, held: c.held, wanted: h.wanted(), as: c.as}}
+	inner := &h.call
+	*inner = frame{}
+	inner.bindWithin(c, h.db, args, &h.reply)
+	inner.Scripted, inner.attempt, inner.held, inner.wanted = true, c.attempt, c.held, h.wanted()
 	if cmd.Reach == SeesAll && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
-		h.runAll(&call.ReadCall)
+		h.runAll(inner)
 	} else if cmd.Write == nil {
-		cmd.Read(&call.ReadCall)
-		c.aged = c.aged || call.aged
+		cmd.Read(&inner.ReadCall)
+		c.aged = c.aged || inner.aged
 		if c.m.Scripting.verbatim() && sortedForScripts[cmd.Name] {
 			sortReply(&h.reply)
 		}
@@ -275,11 +277,11 @@ func (h *scriptHost) run(args [][]byte) bool {
 		if c.m.savepoint != nil {
 			c.m.savepoint.save(c.m, h.cmd, args, h.db)
 		}
-		c.m.runWrite(call, cmd)
+		c.m.runWrite(inner, cmd)
 		c.m.ks.Settle()
 	}
-	c.hits, c.misses = c.hits+call.hits, c.misses+call.misses
-	return c.attempt == nil || c.readonly || !call.stores
+	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
+	return c.attempt == nil || c.readonly || !inner.NeedsLog
 }
 
 // checkSlots makes sure that a command's keys are the group's, or notes that they are wanted.
@@ -387,7 +389,7 @@ var sessionCommands = map[string]*sessionCommand{
 		case 2:
 			h.reply.Bulk(args[1])
 		default:
-			h.reply.Error(errArity("ping"))
+			h.reply.Error(call.ErrArity("ping"))
 		}
 	}},
 	"ECHO": {arity: 2, run: func(h *scriptHost, args [][]byte) { h.reply.Bulk(args[1]) }},
@@ -405,7 +407,7 @@ var sessionCommands = map[string]*sessionCommand{
 		case h.read.m.slotted && n != 0 && h.databases() == 1:
 			h.reply.Error("ERR SELECT is not allowed in cluster mode")
 		case n < 0 || n >= int64(h.databases()):
-			h.reply.Error(errDBIndex)
+			h.reply.Error(call.ErrDBIndex)
 		default:
 			h.db = int(n)
 			h.reply.OK()

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quorate/quorate/command"
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+)
 
 // DEBUG SET-DISABLE-DENY-SCRIPTS lets scripts call commands that are not for
 // scripts. It is a switch of this process, but what a script does must not
@@ -21,7 +24,7 @@ func (sc *Scripting) Let() []Op {
 }
 
 // letScripts implements #letscripts.
-func letScripts(c *WriteCall) { c.m.Scripting.letAll = true }
+func letScripts(c *frame) { c.m.Scripting.letAll = true }
 
 // denies reports whether the command is not for scripts. Scripts never run
 // scripts, whatever the switch says: Redis crashes then.
@@ -38,9 +41,9 @@ func (h *scriptHost) denies(flags command.Flags, group string) bool {
 // replicas. Time stands still in scripts: SLEEP has nothing to wait for.
 func debugInScript(h *scriptHost, args [][]byte) {
 	switch {
-	case len(args) == 3 && isWord(args[1], "PROTOCOL"):
+	case len(args) == 3 && call.IsWord(args[1], "PROTOCOL"):
 		h.reply.Example(string(args[2]))
-	case len(args) == 3 && isWord(args[1], "SLEEP"):
+	case len(args) == 3 && call.IsWord(args[1], "SLEEP"):
 		h.reply.OK()
 	default:
 		h.reply.Error("ERR of DEBUG only PROTOCOL and SLEEP can be called from scripts")

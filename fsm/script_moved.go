@@ -13,11 +13,11 @@ import (
 // movedScriptKind is followed by a script's source instead of a key.
 const movedScriptKind byte = 9
 
-var cacheCommand = &Command{Write: cacheMovedScript, binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}
+var cacheCommand = &Command{Write: onWrite(cacheMovedScript), Binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}
 
 // cacheMovedScript implements #cache source. Unlike SCRIPT LOAD it never fails, because a full
 // script cache must not stop a migration. Reply: whether the script is cached.
-func cacheMovedScript(c *WriteCall) {
+func cacheMovedScript(c *frame) {
 	cache := &c.m.Scripting.scripts
 	s := cache.byBody[string(c.Args[1])]
 	if s == nil {

@@ -17,7 +17,7 @@ import (
 // The time is later than every shard's script time, and no other script runs during the hold, so TIME
 // still rises.
 
-var pinCommand = &Command{Write: pin, Level: rules.KeyDiscovery, Forwardable: true, Spec: command.Spec{Name: "#PIN", Arity: 3}}
+var pinCommand = &Command{Write: onWrite(pin), Level: rules.KeyDiscovery, Forwardable: true, Spec: command.Spec{Name: "#PIN", Arity: 3}}
 
 // Pin returns the step that fixes the random numbers and the script time of a transaction's later steps.
 func Pin(seed uint64, micros int64) Op {
@@ -25,7 +25,7 @@ func Pin(seed uint64, micros int64) Op {
 }
 
 // pin implements #pin.
-func pin(c *WriteCall) {
+func pin(c *frame) {
 	seed, err1 := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	micros, err2 := strconv.ParseInt(string(c.Args[2]), 10, 64)
 	if tx := &c.m.Scripting.tx; c.m.inTx && err1 == nil && err2 == nil {

@@ -8,7 +8,7 @@ import "github.com/quorate/quorate/slots/hashslot"
 // publish implements PUBLISH and SPUBLISH in a script.
 func (h *scriptHost) publish(shard bool, channel, payload []byte) {
 	h.reply.Int(0)
-	outletOf(h.read.m).message(holderOf(h.read), shard, channel, payload)
+	outletOf(h.read.m).message(h.read.holder(), shard, channel, payload)
 }
 
 // publishShard is SPUBLISH in a script: the channel's slot must be the group's.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
@@ -60,9 +61,9 @@ func (w *Wants) Queries() (queries []Query) {
 
 // The two forms of #answer: for a step that may write, and for one that must stay a read.
 var (
-	answerCommand = &Command{Write: func(c *WriteCall) { takeAnswer(&c.ReadCall) }, binary: true, Level: rules.ServerQueries,
+	answerCommand = &Command{Write: onWrite(takeAnswer), Binary: true, Level: rules.ServerQueries,
 		Forwardable: true, Spec: command.Spec{Name: "#ANSWER", Arity: 3}}
-	readAnswerCommand = &Command{Read: takeAnswer, Level: rules.ServerQueries, Forwardable: true, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
+	readAnswerCommand = &Command{Read: onRead(takeAnswer), Level: rules.ServerQueries, Forwardable: true, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
 )
 
 // Answer returns the step that gives the query's reply to the later steps of a transaction. writes
@@ -76,7 +77,7 @@ func (q *Query) Answer(reply []byte, writes bool) Op {
 }
 
 // takeAnswer implements #answer.
-func takeAnswer(c *ReadCall) {
+func takeAnswer(c *frame) {
 	answers := answersOf(c)
 	if *answers == nil {
 		*answers = map[string][]byte{}
@@ -87,7 +88,7 @@ func takeAnswer(c *ReadCall) {
 
 // answersOf returns where the answers for a call's transaction are. Reads run beside each other, so
 // each has its own.
-func answersOf(c *ReadCall) *map[string][]byte {
+func answersOf(c *frame) *map[string][]byte {
 	if c.m.inTx {
 		return &c.m.Scripting.tx.answers
 	}
@@ -139,7 +140,7 @@ func query(h *scriptHost, args [][]byte) {
 		w.questions = append(w.questions, Question{Args: [][]byte{[]byte(queryWord), key}})
 	}
 	// A plausible reply lets the script reach its other queries in the same run.
-	if len(args) < 2 || !isWord(args[1], "NUMSUB") && !isWord(args[1], "SHARDNUMSUB") {
+	if len(args) < 2 || !call.IsWord(args[1], "NUMSUB") && !call.IsWord(args[1], "SHARDNUMSUB") {
 		h.reply.Array(0)
 		return
 	}

@@ -52,7 +52,7 @@ func renamedSteps(names command.Names) []Op {
 }
 
 // renamed implements #renamed.
-func renamed(c *WriteCall) {
+func renamed(c *frame) {
 	called, err := unescapeAs(string(c.Args[1]))
 	if err != nil {
 		return // no name that a command could be called by

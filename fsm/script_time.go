@@ -21,7 +21,7 @@ import (
 // The alternative was microseconds in the entry's header. That changes the form of every entry, and
 // would still need the counter for the scripts within one entry.
 
-var clockCommand = &Command{Write: raiseScriptTime, Level: rules.ScriptMicros, Forwardable: true, Spec: command.Spec{Name: "#CLOCK", Arity: 2}}
+var clockCommand = &Command{Write: onWrite(raiseScriptTime), Level: rules.ScriptMicros, Forwardable: true, Spec: command.Spec{Name: "#CLOCK", Arity: 2}}
 
 // ScriptTime returns the step after which logged scripts see a later time than micros.
 func ScriptTime(micros int64) Op {
@@ -29,7 +29,7 @@ func ScriptTime(micros int64) Op {
 }
 
 // raiseScriptTime implements #clock. Reply: the script time.
-func raiseScriptTime(c *WriteCall) {
+func raiseScriptTime(c *frame) {
 	if micros, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil && micros < math.MaxInt64/2 {
 		c.m.Scripting.lastMicros = max(c.m.Scripting.lastMicros, micros)
 	}
@@ -41,7 +41,7 @@ func (h *scriptHost) time() int64 {
 	if h.micros != 0 {
 		return h.micros
 	}
-	sc, now := &h.read.m.Scripting, h.read.now*1000
+	sc, now := &h.read.m.Scripting, h.read.Time*1000
 	switch {
 	case !h.rules().Has(rules.ScriptMicros):
 		h.micros = now

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
 )
 
@@ -66,7 +67,7 @@ func (u *Unit) Tries() bool {
 		case op.Tx != nil:
 			return false
 		case op.Cmd == nil || op.Cmd.Write == nil:
-		case !op.Try || op.Cmd.try == nil:
+		case !op.Try || !op.Cmd.RunsScript():
 			return false
 		default:
 			tries = true
@@ -79,11 +80,8 @@ func (u *Unit) Tries() bool {
 // time. Where memory is short the log decides what may run. The number of
 // arguments must fit the command.
 func (sc *Scripting) WorthTrying(cmd *Command, args [][]byte) bool {
-	return cmd.try != nil && !cmd.wrote(sc.m, args) && !sc.m.OutOfMemory()
+	return cmd.RunsScript() && !hooksOf(cmd).wrote(sc.m, args) && !sc.m.OutOfMemory()
 }
-
-// RunsScript reports whether the command runs a script that may write.
-func (c *Command) RunsScript() bool { return c.try != nil }
 
 // Tried is what came of an attempt.
 type Tried int
@@ -112,15 +110,15 @@ func (sc *Scripting) Try(u *Unit, now int64, seed uint64) (Tried, []Op) {
 // storesReads reports whether a read of the unit has become a write.
 func (u *Unit) storesReads() bool {
 	for i := range u.Ops {
-		if c := u.Ops[i].Cmd; c != nil && c.Write != nil && c.try == nil {
+		if c := u.Ops[i].Cmd; c != nil && c.Write != nil && !c.RunsScript() {
 			return true
 		}
 	}
 	return false
 }
 
-func evalTried(c *ReadCall) {
-	nkeys, ok := c.scriptNumKeys()
+func evalTried(c *frame) {
+	nkeys, ok := scriptNumKeys(&c.Request)
 	if !ok {
 		return
 	}
@@ -134,17 +132,17 @@ func evalTried(c *ReadCall) {
 	c.tryScript(s, nkeys)
 }
 
-func evalshaTried(c *ReadCall) {
+func evalshaTried(c *frame) {
 	if s, nkeys, ok := c.cachedScript(); ok {
 		c.tryScript(s, nkeys)
 	}
 }
 
-func (c *ReadCall) tryScript(s *script.Script, nkeys int) {
+func (c *frame) tryScript(s *script.Script, nkeys int) {
 	if !c.checkFlags(s.Flags, false) {
 		return
 	}
-	finished := c.runRead(c.scriptCall(c.host(s.Flags, nkeys, false), nkeys), &runningScript{command: c.Args}, func(call *script.Call) bool {
+	finished := c.runRead(c.scriptCall(c.host(s.Flags, nkeys, false), nkeys), &local.Script{Command: c.Args}, func(call *script.Call) bool {
 		return c.m.interp.Run(s, call, c.Writer)
 	})
 	if !finished {
@@ -152,7 +150,7 @@ func (c *ReadCall) tryScript(s *script.Script, nkeys int) {
 	}
 }
 
-func fcallTried(c *ReadCall) {
+func fcallTried(c *frame) {
 	f, nkeys, ok := c.function()
 	if !ok || !c.checkFlags(f.Flags, false) {
 		return

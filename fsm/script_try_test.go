@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -176,9 +177,9 @@ func TestKill(t *testing.T) {
 		function bool
 		busy     string
 	}{
-		{op: []string{"EVAL", "while true do pcall(function() while true do end end) end", "0"}, busy: errBusyScript},
-		{op: []string{"EVAL_RO", "while true do end", "0"}, busy: errBusyScript},
-		{op: []string{"FCALL", "f", "0"}, function: true, busy: errBusyFunction},
+		{op: []string{"EVAL", "while true do pcall(function() while true do end end) end", "0"}, busy: local.ErrBusyScript},
+		{op: []string{"EVAL_RO", "while true do end", "0"}, busy: local.ErrBusyScript},
+		{op: []string{"FCALL", "f", "0"}, function: true, busy: local.ErrBusyFunction},
 	} {
 		p := newPair(t, Options{})
 		p.apply(0, p.op("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() while true do end end)"))
@@ -208,27 +209,27 @@ func TestKill(t *testing.T) {
 		if got := running.Busy(p.now+9, 10); got != "" {
 			t.Errorf("%q: others get %q too early", test.op, got)
 		}
-		if got := running.kill(!test.function); got != test.busy {
+		if got := running.Kill(!test.function); got != test.busy {
 			t.Errorf("%q: the wrong KILL says %q", test.op, got)
 		}
-		if got := running.kill(test.function); got != "" {
+		if got := running.Kill(test.function); got != "" {
 			t.Errorf("%q: KILL says %q", test.op, got)
 		}
 		if reply := <-done; !strings.HasPrefix(reply, "-ERR Script killed by user with SCRIPT KILL... script: ") {
 			t.Errorf("%q replied %q", test.op, reply)
 		}
-		if got := running.kill(test.function); got != errNotBusy {
+		if got := running.Kill(test.function); got != local.ErrNotBusy {
 			t.Errorf("%q: after its end KILL says %q", test.op, got)
 		}
 	}
 	r := &Running{}
-	r.begin(&runningScript{logged: true})
-	if got := r.kill(false); got != errUnkillable {
+	r.Begin(&local.Script{Logged: true})
+	if got := r.Kill(false); got != local.ErrUnkillable {
 		t.Errorf("KILL of a script from the log says %q", got)
 	}
-	later := &runningScript{since: 1}
-	r.begin(later)
-	if got := r.kill(false); got != "" || !later.stop.Load() {
+	later := &local.Script{Since: 1}
+	r.Begin(later)
+	if got := r.Kill(false); got != "" || !later.Stop.Load() {
 		t.Errorf("KILL of a read beside an older logged script says %q", got)
 	}
 }

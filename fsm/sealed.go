@@ -119,7 +119,7 @@ func parseSlots(set *SlotSet, args [][]byte) {
 }
 
 // seal implements #seal.
-func seal(c *WriteCall) {
+func seal(c *frame) {
 	m := c.m
 	if m.owned == nil {
 		return
@@ -144,7 +144,7 @@ func seal(c *WriteCall) {
 }
 
 // take implements #take.
-func take(c *WriteCall) {
+func take(c *frame) {
 	m := c.m
 	if m.owned == nil {
 		return
@@ -199,7 +199,7 @@ func (tr *Transfer) takingOf(ticket string) *taking {
 }
 
 // clearTaken implements #clear.
-func clearTaken(c *WriteCall) {
+func clearTaken(c *frame) {
 	budget, err := strconv.Atoi(string(c.Args[2]))
 	t := c.m.Transfer.takingOf(string(c.Args[1]))
 	if err != nil || t == nil || t.pieces > 0 {
@@ -210,7 +210,7 @@ func clearTaken(c *WriteCall) {
 }
 
 // drop implements #drop.
-func drop(c *WriteCall) {
+func drop(c *frame) {
 	c.m.Transfer.taking = slices.DeleteFunc(c.m.Transfer.taking, func(t *taking) bool { return t.ticket == string(c.Args[1]) })
 	c.OK()
 }
@@ -265,10 +265,10 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 }
 
 // into implements #into, whose work runInto does. Elsewhere than in front of its transaction it does nothing.
-func into(c *WriteCall) { c.OK() }
+func into(c *frame) { c.OK() }
 
 // purge implements #purge.
-func purge(c *WriteCall) {
+func purge(c *frame) {
 	m := c.m
 	budget, err := strconv.Atoi(string(c.Args[1]))
 	if err != nil || m.owned == nil {

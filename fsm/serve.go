@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -19,24 +20,9 @@ type WaitingClients struct {
 // Waiters returns the blocking commands that wait.
 func (wt *WaitingClients) Waiters() *Waiters { return wt.waiters }
 
-// wait is called by the handler of a blocking command that has found nothing.
-// False means that it may not wait, inside a transaction or a script or on
-// a replica that only follows: the handler then replies what it would when its
-// time is up. True: it replies nothing.
-func (c *ReadCall) wait(w Wait) bool {
-	if c.waiter == nil {
-		return false
-	}
-	c.wants = &w
-	return true
-}
-
-// retried reports whether a blocking command that waited is being run again.
-func (c *ReadCall) retried() bool { return c.waiter != nil && c.waiter.set != nil }
-
 // settle registers the command if it wants to wait. One that has waited before
 // keeps its place: its key has lost again what it had.
-func (wt *WaitingClients) settle(c *ReadCall, cmd *Command) {
+func (wt *WaitingClients) settle(c *frame, cmd *Command) {
 	w := c.waiter
 	if w == nil {
 		return
@@ -61,13 +47,15 @@ func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 	}
 	reply := *u.Reply
 	reply.Discard = true // what is wrong with the arguments, its handler says
-	c := ReadCall{Request: Request{&reply, op.Args}, DB: op.DB, across: op.Across, now: max(now, wt.m.now), m: wt.m, waiter: u.Waiter}
-	w, ok := op.Cmd.Wait(&c)
+	var c frame
+	c.bind(wt.m, max(now, wt.m.now), &reply)
+	c.Args, c.DB, c.across, c.waiter = op.Args, op.DB, op.Across, u.Waiter
+	w, ok := op.Cmd.Wait(&c.ReadCall)
 	if !ok {
 		return false
 	}
 	for _, key := range w.Keys {
-		if c.peek(key) != nil || c.aged {
+		if c.Peek(key) != nil || c.aged {
 			return false
 		}
 	}
@@ -133,30 +121,30 @@ func concerns(queue *list.List, key string, e *keyspace.Entry, now int64) bool {
 		return false
 	}
 	for el := queue.Front(); el != nil; el = el.Next() {
-		if w := &el.Value.(*Waiter).wait; w.has(key, e, now) || w.lost(e) {
+		if w := &el.Value.(*Waiter).wait; canServe(w, key, e, now) || endsWait(w, e) {
 			return true
 		}
 	}
 	return false
 }
 
-// has reports whether the value at a key, nil for none, has something for the command now.
-func (w *Wait) has(key string, e *keyspace.Entry, now int64) bool {
+// canServe reports whether the value at a key, nil for none, has something for the command now.
+func canServe(w *Wait, key string, e *keyspace.Entry, now int64) bool {
 	return e != nil && e.Kind() == w.Kind && (w.Has == nil || w.Has(key, e) || w.Due != nil && w.Due(e, now) <= now)
 }
 
-// lost reports whether the command can't go on waiting with this at one of its keys.
-func (w *Wait) lost(e *keyspace.Entry) bool {
+// endsWait reports whether the command can't go on waiting with this at one of its keys.
+func endsWait(w *Wait, e *keyspace.Entry) bool {
 	return w.Gone != nil && (e == nil || e.Kind() != w.Kind)
 }
 
-// ending returns the error reply with which the command would end at this key if it came now, or "".
-func (w *Wait) ending(key string, e *keyspace.Entry) string {
+// waitError returns the error reply with which the command would end at this key if it came now, or "".
+func waitError(w *Wait, key string, e *keyspace.Entry) string {
 	switch {
 	case w.Gone == nil:
 		return ""
 	case e != nil && e.Kind() != w.Kind:
-		return errWrongType
+		return call.ErrWrongType
 	}
 	return w.Gone(key, e)
 }
@@ -201,15 +189,15 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 			}
 		case w.state != stateWaiting:
 			w.missed = append(w.missed, k)
-		case w.wait.lost(e):
+		case endsWait(&w.wait, e):
 			for _, k := range w.keys { // the first in the client's order counts, also if it isn't the one that is lost
-				if text := w.wait.ending(k.key, wt.valueAt(k, now)); text != "" {
+				if text := waitError(&w.wait, k.key, wt.valueAt(k, now)); text != "" {
 					w.reply.Error(text)
 					break
 				}
 			}
 			s.finish(w, Served, nil)
-		case !w.wait.has(k.key, e, now):
+		case !canServe(&w.wait, k.key, e, now):
 		case len(units) == limit:
 			s.mark(k)
 			return units

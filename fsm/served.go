@@ -18,7 +18,7 @@ import (
 // once.
 
 // servedCommand is an internal read: it isn't in the log, and no client can send it.
-var servedCommand = &Command{Read: served, Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SERVED", Arity: 1}}
+var servedCommand = &Command{Read: onRead(served), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SERVED", Arity: 1}}
 
 // ServedSlots returns the step that replies which slots the group serves.
 func ServedSlots() Op {
@@ -26,7 +26,7 @@ func ServedSlots() Op {
 }
 
 // served implements #served. Reply: the epoch since which it is so, and the slots.
-func served(c *ReadCall) {
+func served(c *frame) {
 	owned, epoch := c.m.Owned()
 	c.BulkString(strconv.FormatUint(epoch, 10) + " " + formatOwned(owned))
 }

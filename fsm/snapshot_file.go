@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -155,14 +156,14 @@ func (m *Machine) usageAt(now int64, always bool) func(*keyspace.Entry) rdb.Usag
 	limit := m.memory.Load()
 	at := seenAt(now, limit)
 	switch {
-	case at.counts:
+	case at.LFU:
 		return func(e *keyspace.Entry) rdb.Usage {
-			return rdb.Usage{Idle: -1, Frequency: int64(limit.frequency(e.Access(), at.clock))}
+			return rdb.Usage{Idle: -1, Frequency: int64(at.Frequency(e.Access()))}
 		}
 	case always || limit.Policy == AllKeysLRU || limit.Policy == VolatileLRU:
 		return func(e *keyspace.Entry) rdb.Usage {
-			n := idle(e.Access(), at.clock)
-			if n > maxClock/2 { // a read with a clock that was ahead
+			n := at.Idle(e.Access())
+			if n > call.MaxClock/2 { // a read with a clock that was ahead
 				n = 0
 			}
 			return rdb.Usage{Idle: n, Frequency: -1}

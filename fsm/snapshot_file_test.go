@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
@@ -172,7 +173,7 @@ func TestFileLikeRedis(t *testing.T) {
 func (r *redisServer) waitForLRUClock(ms int64) {
 	r.t.Helper()
 	r.setTime(ms)
-	want := fmt.Sprintf("lru_clock:%d\r\n", ms/1000&maxClock)
+	want := fmt.Sprintf("lru_clock:%d\r\n", ms/1000&call.MaxClock)
 	for deadline := time.Now().Add(10 * time.Second); !strings.Contains(string(r.must("INFO", "server")), want); {
 		if time.Now().After(deadline) {
 			r.t.Fatalf("redis-server doesn't come to %s", want)

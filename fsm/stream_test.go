@@ -64,7 +64,7 @@ func testStreamAdd(c *WriteCall) {
 	name := []byte{'a' + byte(c.Rand().IntN(3))}
 	consumer := g.Consumer(name)
 	if consumer == nil {
-		consumer = g.CreateConsumer(name, c.now)
+		consumer = g.CreateConsumer(name, c.Now())
 	}
 	var ids []keyspace.StreamID
 	next, _ := g.LastID.Next()
@@ -75,7 +75,7 @@ func testStreamAdd(c *WriteCall) {
 	for _, id := range ids {
 		s.Advance(g, id)
 		p := g.Assign(id, consumer)
-		p.Time, p.Count = c.now, 1
+		p.Time, p.Count = c.Now(), 1
 	}
 	if id, _, ok := g.Next(keyspace.StreamID{}); ok && c.Rand().IntN(2) == 0 {
 		g.Assign(id, consumer)
@@ -91,10 +91,10 @@ func testStreamGrow(c *WriteCall, s *keyspace.Stream, element []byte) {
 	if c.Rand().IntN(4) == 0 {
 		pairs = [][]byte{element, element, []byte("17"), []byte("x")}
 	}
-	id, _ := s.NextID(c.now)
+	id, _ := s.NextID(c.Now())
 	s.Add(id, pairs, c.Limits())
 	if c.Rand().IntN(4) == 0 {
-		s.ModifyProducers().Remember(keyspace.ContentID([]byte{'a' + byte(c.Rand().IntN(3))}, pairs), id, c.now)
+		s.ModifyProducers().Remember(keyspace.ContentID([]byte{'a' + byte(c.Rand().IntN(3))}, pairs), id, c.Now())
 	}
 }
 

@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -15,7 +16,7 @@ func Swap(number uint64, a, b int) Op {
 }
 
 // swapOnce implements #swapdb number index1 index2.
-func swapOnce(c *WriteCall) {
+func swapOnce(c *frame) {
 	number, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	all := c.m.Databases.early
 	if c.m.Databases.said > 0 {
@@ -23,13 +24,13 @@ func swapOnce(c *WriteCall) {
 	}
 	a, b, problem := SwapArgs(c.Args[1:], all)
 	if err != nil || problem != "" {
-		c.Error(errDBIndex)
+		c.Error(call.ErrDBIndex)
 		return
 	}
 	if number > c.m.swapped {
 		c.m.swapped = number
 		c.swap(a, b)
-		c.propagate(wordSwapDB, c.Args[2], c.Args[3])
+		c.Propagate(wordSwapDB, c.Args[2], c.Args[3])
 	}
 	c.OK()
 }

@@ -78,7 +78,7 @@ type Unit struct {
 	InSteps bool
 
 	steps *stepwise // what Finish has to do
-	call  *ReadCall // of Machine.Read, kept for the next
+	call  *frame    // of Machine.Read, kept for the next
 	held  attempt   // events of Machine.Read that are held back
 	loads []Op      // see Loads
 }

@@ -2,17 +2,8 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
-)
-
-// Reach says whether a step is also about keys that it doesn't name.
-type Reach uint8
-
-// The reaches, the widest last.
-const (
-	NamedKeys  Reach = iota
-	SeesAll          // it looks which keys there are: KEYS, DBSIZE
-	ChangesAll       // FLUSHALL and the like
 )
 
 // Use is what a step does with a key.
@@ -98,8 +89,8 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 
 // quiet reports whether the command leaves the access time and frequency of its keys unchanged.
 func (o *Op) quiet() bool {
-	if o.Cmd.Touch != UsuallyTouches {
-		return o.Cmd.Touch == NeverTouches
+	if o.Cmd.Touch != call.UsuallyTouches {
+		return o.Cmd.Touch == call.NeverTouches
 	}
 	return o.NoTouch || o.Cmd.Bound && o.Cmd.ACL&command.Scripting == 0
 }

@@ -11,31 +11,6 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Wait is what a blocking command waits for when it has found nothing.
-type Wait struct {
-	Kind    keyspace.Kind // a value of this kind
-	Keys    [][]byte      // at any of these keys
-	Timeout int64         // ms; 0: for ever
-
-	// Args is the command to run again when there is something; nil: the
-	// arguments it came with.
-	Args [][]byte
-	// Only returns the arguments (from Args, which it doesn't change) with which
-	// the command looks at one of its keys only; nil: Args as they are.
-	Only func(args [][]byte, key []byte) [][]byte
-	// Has reports whether a value of the kind at one of the keys has something for
-	// the command; nil: every value has.
-	Has func(key string, e *keyspace.Entry) bool
-	// Due returns when a value of the kind will have something for the command if nobody changes it, Unix ms, or a time before; nil:
-	// never.
-	Due func(e *keyspace.Entry, now int64) int64
-	// One says that the command takes one element, whatever there is, and changes nothing else.
-	One bool
-	// Gone returns the error reply that ends the wait with this at a key, nil or a value of the kind, or "" if the command can go on
-	// with it; another type is WRONGTYPE. nil: the command goes on waiting whatever is deleted.
-	Gone func(key string, e *keyspace.Entry) string
-}
-
 // Waiters are the sessions of this node whose blocking commands wait. Like the
 // watches they are not part of the replicated state: the node that leads keeps
 // them, and what it logs is the pop itself. If the state had them, consumers that poll an idle
@@ -278,8 +253,8 @@ func (s *Waiters) all() []*Waiter {
 }
 
 // add registers a waiter behind the others. Everything it keeps is a copy.
-func (s *Waiters) add(w *Waiter, c *ReadCall, cmd *Command, wait *Wait) {
-	w.cmd, w.db, w.wait, w.set, w.at = cmd, c.DB, *wait, s, c.now
+func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
+	w.cmd, w.db, w.wait, w.set, w.at = cmd, c.DB, *wait, s, c.Time
 	w.slot, w.slots = int(hashslot.Of(wait.Keys[0])), slices.Clone(c.across)
 	w.reply = resp.Writer{Proto: c.Proto, TLS: c.TLS}
 	args := wait.Args
@@ -403,7 +378,7 @@ func (s *Waiters) touchDB(n int, db *keyspace.DB) {
 	for _, gone := range []bool{true, false} {
 		for _, w := range s.all() {
 			for _, k := range w.keys {
-				if key := []byte(k.key); k.db == n && w.wait.lost(db.Find(hashslot.Of(key), key)) == gone {
+				if key := []byte(k.key); k.db == n && endsWait(&w.wait, db.Find(hashslot.Of(key), key)) == gone {
 					s.mark(k)
 				}
 			}

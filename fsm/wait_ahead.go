@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"container/list"
-
-	"github.com/quorate/quorate/fsm/keyspace"
-)
+import "container/list"
 
 // Waiters that are served in the entry of the push. An entry that ends behind each push to a key with waiters,
 // so that the next can begin with theirs, serves one waiter a round of the log: with thousands in BLPOP and as
@@ -14,12 +10,6 @@ import (
 // is missing before, and each of the first waiters takes one element and nothing else. All others go the long way. The other design,
 // a step with which every replica serves waiters that the entry names, would foresee nothing; but it
 // would be a second place where blocking commands run, and a new form of entries.
-
-// Added is what a write surely puts at its only key if that is missing before.
-type Added struct {
-	Kind  keyspace.Kind
-	Count int // 0: that isn't known
-}
 
 // ClaimAhead takes the waiters whom a write of the entry that is being built will serve: their units are to run right
 // behind it. False: who they are isn't known, or they are more than limit, and nothing may follow the write in the entry. In an

@@ -53,7 +53,7 @@ func (s *Waiters) lineUp(w *Watch) {
 
 // called reports whether it is the turn of a command that runs elsewhere and stands first among the waiters for a key, and says so to it.
 func (w *Waiter) called(k watchedKey, e *keyspace.Entry, now int64) bool {
-	if w.state == stateWaiting && w.wait.has(k.key, e, now) {
+	if w.state == stateWaiting && canServe(&w.wait, k.key, e, now) {
 		w.state = stateServing
 		w.turn(k.key)
 	}

@@ -48,7 +48,7 @@ func (sc *Scripting) AnyKey() []Op {
 }
 
 // anyKey implements #anykey.
-func anyKey(c *WriteCall) { c.m.Scripting.anyKey = true }
+func anyKey(c *frame) { c.m.Scripting.anyKey = true }
 
 // spread reports whether scripts can find keys that they haven't declared elsewhere: in other groups, or lent to a transaction. writes says that they are in the log.
 func (sc *Scripting) spread(writes bool) bool {
@@ -61,7 +61,7 @@ func (sc *Scripting) spread(writes bool) bool {
 
 // lacking returns where keys are noted that the call needs and the group doesn't have; nil: it has to do with what is here. writes says that it is in the
 // log. What only reads is there on one replica alone, so that a transaction which writes can't be undone because of it.
-func lacking(c *ReadCall, writes bool) *wantedKeys {
+func lacking(c *frame, writes bool) *wantedKeys {
 	m := c.m
 	switch {
 	case c.wanted != nil:

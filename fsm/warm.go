@@ -36,7 +36,7 @@ func warmKeys(c *ReadCall, at, step int) {
 	var w keyspace.Warmer
 	for i := range min(left, keyspace.WarmBatch) {
 		key := c.Args[at+i*step]
-		w.Add(c.db(), c.slotOf(key), key)
+		w.Add(c.Database(), c.SlotOf(key), key)
 	}
 	w.Finish()
 }

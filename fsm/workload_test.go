@@ -23,11 +23,11 @@ import (
 // entries only.
 func init() {
 	for name, write := range map[string]func(*WriteCall){
-		"T.SET":    func(c *WriteCall) { c.put(c.Args[1], keyspace.NewString(c.Args[2])) },
+		"T.SET":    func(c *WriteCall) { c.Put(c.Args[1], keyspace.NewString(c.Args[2])) },
 		"T.APPEND": testAppend,
-		"T.DEL":    func(c *WriteCall) { c.remove(c.Args[1]) },
+		"T.DEL":    func(c *WriteCall) { c.Remove(c.Args[1]) },
 		"T.EXPIRE": testExpire,
-		"T.FLUSH":  func(c *WriteCall) { c.m.ks.Flush(c.DB) },
+		"T.FLUSH":  func(c *WriteCall) { c.Keyspace().Flush(c.DB) },
 		"T.SWAP":   testSwap,
 		"T.PUSH":   testPush,
 		"T.LSET":   testListSet,
@@ -39,39 +39,39 @@ func init() {
 	} {
 		table.byName[name] = &Command{Write: func(c *WriteCall) {
 			write(c)
-			c.modified(c.Args[len(c.Args)-1])
+			c.Modified(c.Args[len(c.Args)-1])
 		}}
 	}
 }
 
 func testAppend(c *WriteCall) {
-	e := c.modify(c.Args[1])
+	e := c.Modify(c.Args[1])
 	if e == nil {
-		c.put(c.Args[1], keyspace.NewRawString(c.Args[2]))
+		c.Put(c.Args[1], keyspace.NewRawString(c.Args[2]))
 	} else if e.Kind() == keyspace.KindString {
 		e.Append(c.Args[2])
 	}
 }
 
 func testExpire(c *WriteCall) {
-	if c.modify(c.Args[1]) != nil {
+	if c.Modify(c.Args[1]) != nil {
 		n, _ := strconv.ParseInt(string(c.Args[2]), 10, 64)
-		c.expireAt(c.Args[1], n)
+		c.ExpireAt(c.Args[1], n)
 	}
 }
 
 func testSwap(c *WriteCall) {
 	n, _ := strconv.Atoi(string(c.Args[1]))
-	c.m.ks.Swap(c.DB, n)
+	c.Keyspace().Swap(c.DB, n)
 }
 
 // testValue returns the value of the key to be changed: of a new one, or of
 // one that has the kind; or nil.
 func testValue(c *WriteCall, kind keyspace.Kind, empty keyspace.Value) *keyspace.Value {
-	e := c.modify(c.Args[1])
+	e := c.Modify(c.Args[1])
 	if e == nil {
-		c.put(c.Args[1], empty)
-		e = c.modify(c.Args[1])
+		c.Put(c.Args[1], empty)
+		e = c.Modify(c.Args[1])
 	}
 	if e.Kind() != kind {
 		return nil
@@ -90,7 +90,7 @@ func testPush(c *WriteCall) {
 }
 
 func testListSet(c *WriteCall) {
-	if e := c.modify(c.Args[1]); e != nil && e.Kind() == keyspace.KindList {
+	if e := c.Modify(c.Args[1]); e != nil && e.Kind() == keyspace.KindList {
 		e.List().Set(c.Rand().IntN(e.List().Len()), c.Args[2], c.Limits())
 	}
 }
@@ -120,7 +120,7 @@ func testHashSet(c *WriteCall) {
 
 // testDrop deletes the element at a random position, whatever it is.
 func testDrop(c *WriteCall) {
-	e := c.modify(c.Args[1])
+	e := c.Modify(c.Args[1])
 	if e == nil {
 		return
 	}
@@ -131,25 +131,25 @@ func testDrop(c *WriteCall) {
 		left = e.List().Len()
 	case keyspace.KindSet:
 		member := e.Set().At(c.Rand().IntN(e.Set().Len()), new(listpack.Scratch))
-		c.m.mix(member)
+		frameOf(&c.ReadCall).m.mix(member)
 		e.Set().Remove(bytes.Clone(member))
 		left = e.Set().Len()
 	case keyspace.KindZSet:
 		rank := c.Rand().IntN(e.ZSet().Len())
 		member, _ := e.ZSet().ByRank(rank)
-		c.m.mix(member)
+		frameOf(&c.ReadCall).m.mix(member)
 		e.ZSet().RemoveSpan(rank, rank+1)
 		left = e.ZSet().Len()
 	case keyspace.KindHash:
 		field, value := e.Hash().At(c.Rand().IntN(e.Hash().Len()), new(keyspace.HashScratch))
-		c.m.mix(value)
+		frameOf(&c.ReadCall).m.mix(value)
 		e.Hash().Delete(bytes.Clone(field))
 		left = e.Hash().Len()
 	case keyspace.KindStream:
 		testStreamDrop(c, e.Stream())
 	}
 	if left == 0 {
-		c.remove(c.Args[1])
+		c.Remove(c.Args[1])
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -90,7 +91,7 @@ func TestZrandmemberIsBounded(t *testing.T) {
 		args := bytes.Fields([]byte("ZRANDMEMBER " + words))
 		u := &Unit{Ops: []Op{{Cmd: sessionTable().Find(args[0]).Item, Args: args, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}
 		p.leader.Read(u, p.now, 1)
-		refused := string(u.Reply.Buf) == "-"+errRange+"\r\n"
+		refused := string(u.Reply.Buf) == "-"+call.ErrRange+"\r\n"
 		if refused != (want == 0) || !refused && len(u.Reply.Buf) < want {
 			t.Errorf("%s: %d bytes: %.80q", words, len(u.Reply.Buf), u.Reply.Buf)
 		}

@@ -15,7 +15,7 @@ import (
 // command of its own so that these tests need nothing but sorted sets.
 var testSadd = &Command{Write: func(c *WriteCall) {
 	key := c.Args[1]
-	e, ok := c.modifyKind(key, keyspace.KindSet)
+	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	if !ok {
 		return
 	}
@@ -23,7 +23,7 @@ var testSadd = &Command{Write: func(c *WriteCall) {
 	if e != nil {
 		s = e.Set()
 	} else {
-		c.put(key, keyspace.NewSetValue(s))
+		c.Put(key, keyspace.NewSetValue(s))
 	}
 	n := int64(0)
 	for _, member := range c.Args[2:] {
@@ -31,7 +31,7 @@ var testSadd = &Command{Write: func(c *WriteCall) {
 			n++
 		}
 	}
-	c.modified(key)
+	c.Modified(key)
 	c.Int(n)
 }}
 

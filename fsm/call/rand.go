@@ -1,12 +1,41 @@
-package fsm
+package call
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+)
 
-// sample calls visit with k different numbers from [0, n), 0 <= k <= n. Every
+// Rand draws numbers from the seed of an entry: the same on every replica.
+// The generator is splitmix64. It is for choosing elements, not for secrets.
+type Rand struct{ state uint64 }
+
+// NewRand returns a generator that starts at seed.
+func NewRand(seed uint64) *Rand { return &Rand{seed} }
+
+// Fork returns a generator that is derived from r and salt, without consuming a number of r.
+func (r *Rand) Fork(salt uint64) Rand { return Rand{r.state ^ salt} }
+
+// Uint64 returns 64 random bits.
+func (r *Rand) Uint64() uint64 {
+	r.state += 0x9e3779b97f4a7c15
+	z := r.state
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return z ^ z>>31
+}
+
+// IntN returns a number in [0, n), n > 0. The bias of a 64-bit multiplication
+// is below one in 2^31 for every n that is a count of elements.
+func (r *Rand) IntN(n int) int {
+	hi, _ := bits.Mul64(r.Uint64(), uint64(n))
+	return int(hi)
+}
+
+// Sample calls visit with k different numbers from [0, n), 0 <= k <= n. Every
 // choice of k numbers is equally likely, not every order of them. It draws k
 // times (Robert Floyd's algorithm) and takes memory for k numbers or n bits,
 // whichever is less.
-func (r *Rand) sample(n, k int, visit func(i int)) {
+func (r *Rand) Sample(n, k int, visit func(i int)) {
 	has, add := chosen(n, k)
 	for i := n - k; i < n; i++ {
 		pick := r.IntN(i + 1)
@@ -31,20 +60,20 @@ func chosen(n, k int) (has func(i int) bool, add func(i int)) {
 	return func(i int) bool { return bits[i/64]>>(i%64)&1 != 0 }, func(i int) { bits[i/64] |= 1 << (i % 64) }
 }
 
-// emptyBulk is the size in bytes of the shortest bulk string in a reply.
-const emptyBulk = len("$0\r\n\r\n")
+// EmptyBulk is the size in bytes of the shortest bulk string in a reply.
+const EmptyBulk = len("$0\r\n\r\n")
 
-// repeat replies an array of count draws with repetition, count > 0: one writes
+// ReplyRepeated replies an array of count draws with repetition, count > 0: one writes
 // a draw, which adds each elements to the array.
 //
 // A count with repetition is the one place where a few bytes from a client ask
 // for a reply of any size. Redis begins to write it and runs out of memory; here
 // a reply of more than proto-max-bulk-len bytes (512 MiB by default), which no
 // single value may exceed either, is refused with an error and nothing else.
-func (c *ReadCall) repeat(count int64, each int, one func()) {
+func (c *ReadCall) ReplyRepeated(count int64, each int, one func()) {
 	limit := c.Limits().ProtoMaxBulkLen
-	if count > int64(limit/(each*emptyBulk)) {
-		c.Error(errReplyLimit)
+	if count > int64(limit/(each*EmptyBulk)) {
+		c.Error(ErrReplyLimit)
 		return
 	}
 	mark := c.Mark()
@@ -53,7 +82,7 @@ func (c *ReadCall) repeat(count int64, each int, one func()) {
 		one()
 		if len(c.Buf)-mark > limit {
 			c.Buf = slices.Clone(c.Buf[:mark]) // lets go of the rest
-			c.Error(errReplyLimit)
+			c.Error(ErrReplyLimit)
 			return
 		}
 	}

@@ -1,0 +1,169 @@
+package call
+
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/internal/local"
+	"github.com/quorate/quorate/rules"
+)
+
+// Command is the table entry of a data command. Exactly one of Read and Write is set, unless the
+// command is a container of subcommands. Most commands need only Spec, Level and the handler.
+type Command struct {
+	command.Spec
+
+	// Level is the feature level from which all nodes know the command. It is zero for the commands of
+	// the first release. Options lists the options that were added later than the command.
+	Level   rules.Level
+	Options []Option
+
+	Read  func(*ReadCall)
+	Write func(*WriteCall)
+	Sub   []*Command
+
+	// Logging.
+
+	// Log returns the arguments to log in place of the client's, for example with a relative time made
+	// absolute. They must have exactly the effect that args have at the time now (Unix ms). If there is
+	// nothing to change, or args are invalid, Log returns args.
+	Log func(args [][]byte, now int64) [][]byte
+	// Reading returns a read that replaces this write if args change nothing, as with a BITFIELD that
+	// only has GET, and otherwise nil. The read needs no log entry.
+	Reading func(args [][]byte) *Command
+	// Logged is the write that replaces this read inside a log entry. It is for a read that may store
+	// something, as PFCOUNT does. See ReadCall.RequireLog.
+	Logged *Command
+
+	// Memory and cost.
+
+	// Needs returns how many bytes the command allocates at once. Set it if that may far exceed the
+	// size of the arguments, because a replica cannot refuse a command once it is committed.
+	Needs func(*ReadCall, *Command) int64
+	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the
+	// process is out of memory. It does not affect maxmemory.
+	InPlace func(*ReadCall) bool
+	// Quadratic means that a script is charged for the product of the values' sizes, not their sum.
+	Quadratic bool
+
+	// Blocking.
+
+	// Blocks reports whether a blocking command may block with these arguments. Nil means always.
+	Blocks func(args [][]byte) bool
+	// Wait returns what the command waits for if all its keys are missing, or false if the arguments are
+	// invalid. It lets the command block without a log entry. Leave it nil if other state matters.
+	Wait func(*ReadCall) (Wait, bool)
+	// Adds returns what a write is certain to add, so that blocked clients can be served in its entry.
+	Adds func(args [][]byte) Added
+
+	// Use of keys, beyond what Spec.Keys says. Cross-shard transactions and rollback rely on these.
+
+	Reach Reach
+	Touch Touch
+	// Bound means that a read must run at the shard of its keys, not on copies of their values. It
+	// reports how a value is stored, for example, or needs a cached script.
+	Bound bool
+	// IgnoresValues means that the command only asks whether its keys exist and when they expire.
+	IgnoresValues bool
+	// ChangesReadKeys means that the command changes keys that Spec.Keys marks as read-only.
+	ChangesReadKeys bool
+	// Overwrites reports whether the command is certain to delete or replace its keys unread.
+	Overwrites func(args [][]byte) bool
+	// ByPattern reports whether the command may read keys that it derives from a pattern.
+	ByPattern func(args [][]byte) bool
+	// TargetDB returns the database of the destination key if the arguments name one, or -1.
+	TargetDB func(args [][]byte) int
+
+	// Regions. The functions get the command as it was propagated.
+
+	// Mutations records which elements the command has changed, in an active-active database. If it
+	// is nil, the command counts as replacing its keys.
+	Mutations func(e Effect, args [][]byte)
+	// Patches means that other active regions may repeat the command instead of receiving the value.
+	Patches bool
+	// Split sends a command with keys in several slots to secondary regions as single-key commands.
+	// If it is nil, the changed keys are sent in full.
+	Split func(e Effect, args [][]byte)
+
+	// The remaining fields are for the commands that package fsm implements itself.
+
+	// Script says how the arguments name a script that may write.
+	Script ScriptKind
+	// Local runs a write on a replica, where it changes only what that node keeps for itself.
+	Local func(*ReadCall)
+	// Aside runs a command without the shard's lock, which a running script may hold.
+	Aside func(*local.AsideCall)
+	// Binary marks an internal command whose arguments may hold any bytes. It is logged as a RESP
+	// array, because an annotation line is split at white space.
+	Binary bool
+	// Forwardable marks an internal command that other nodes may forward to the primary.
+	Forwardable bool
+}
+
+// For returns the command to run for these arguments: c, or a form of it that only reads. The caller
+// must have checked the arity.
+func (c *Command) For(args [][]byte) *Command {
+	if c.Reading != nil {
+		if r := c.Reading(args); r != nil {
+			return r
+		}
+	}
+	return c
+}
+
+// MayWait reports whether the command may block with these arguments.
+func (c *Command) MayWait(args [][]byte) bool {
+	return c.Flags.Has(command.Blocking) && (c.Blocks == nil || c.Blocks(args))
+}
+
+// RunsScript reports whether the command runs a script that may write.
+func (c *Command) RunsScript() bool { return c.Script != NoScript }
+
+// RunsHere reports whether the command is a write that a replica in a cluster runs for itself.
+func (c *Command) RunsHere() bool { return c.Local != nil }
+
+// Reach says whether a command also concerns keys that it does not name.
+type Reach uint8
+
+// The values of Reach, from the narrowest to the widest.
+const (
+	NamedKeys  Reach = iota
+	SeesAll          // It lists or counts keys, as KEYS and DBSIZE do.
+	ChangesAll       // It may change any key, as FLUSHALL does.
+)
+
+// ScriptKind says what the first argument of a scripting command is.
+type ScriptKind uint8
+
+// The values of ScriptKind.
+const (
+	NoScript ScriptKind = iota
+	ScriptBody
+	ScriptDigest
+	FunctionName
+)
+
+// Touch says whether a command counts as an access to its keys for LRU and LFU eviction.
+type Touch uint8
+
+// The values of Touch.
+const (
+	UsuallyTouches Touch = iota // Unless the client has sent CLIENT NO-TOUCH.
+	NeverTouches
+	AlwaysTouches
+)
+
+// CopyNeeds is for commands that make a value of others: no more than all of these together.
+func CopyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
+	var buf [16]int
+	keys, _ := cmd.AppendKeys(buf[:0], c.Args)
+	for _, k := range keys {
+		if e := c.Peek(c.Args[k]); e != nil {
+			bytes += int64(e.MemUsage())
+		}
+	}
+	return bytes
+}
+
+// CountedKeys finds keys behind their number, which is the first argument.
+func CountedKeys(f command.KeyFlags) []command.KeySpec {
+	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
+}

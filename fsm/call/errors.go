@@ -1,0 +1,40 @@
+package call
+
+import "strings"
+
+const (
+	ErrWrongType       = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	ErrNotInteger      = "ERR value is not an integer or out of range"
+	ErrNotFloat        = "ERR value is not a valid float"
+	ErrSyntax          = "ERR syntax error"
+	ErrNoSuchKey       = "ERR no such key"
+	ErrMustPositive    = "ERR value is out of range, must be positive"
+	ErrOverflow        = "ERR increment or decrement would overflow"
+	ErrNaNOrInf        = "ERR increment would produce NaN or Infinity"
+	ErrDBIndex         = "ERR DB index is out of range"
+	ErrCursor          = "ERR invalid cursor"
+	ErrTimeout         = "ERR timeout is not a float or out of range"
+	ErrTimeoutNegative = "ERR timeout is negative"
+	ErrTimeoutRange    = "ERR timeout is out of range"
+	ErrLimit           = "ERR LIMIT can't be negative"
+	ErrNumKeys         = "ERR numkeys should be greater than 0"
+	ErrCount           = "ERR count should be greater than 0"
+	ErrRange           = "ERR value is out of range"
+	ErrNumKeysArgs     = "ERR Number of keys can't be greater than number of args"
+	// ErrReplyLimit has no counterpart in Redis: see ReadCall.repeat.
+	ErrReplyLimit = "ERR the reply would exceed proto-max-bulk-len"
+)
+
+// ErrExpireTime is the reply to an expiry that overflows or must not be
+// negative; name is the command's in lower case.
+func ErrExpireTime(name string) string { return "ERR invalid expire time in '" + name + "' command" }
+
+// ErrArity is the reply to a wrong number of arguments where the arity of the
+// table can't say it (MSET); name is the command's in lower case.
+func ErrArity(name string) string {
+	return "ERR wrong number of arguments for '" + name + "' command"
+}
+
+// ErrFormat finishes the text of an error that ends in a client's argument:
+// Redis cuts line breaks off its end.
+func ErrFormat(text string) string { return strings.TrimRight(text, "\r\n") }

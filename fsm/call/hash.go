@@ -1,0 +1,116 @@
+package call
+
+import (
+	"sort"
+	"strconv"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/listpack"
+)
+
+// LiveHash is a hash as a read sees it.
+type LiveHash struct {
+	*keyspace.Hash
+	c          *ReadCall
+	hasExpired bool // fields that are there don't count any more
+
+	due    []int // their positions, if looked is true
+	looked bool
+}
+
+func (c *ReadCall) LiveHash(h *keyspace.Hash) LiveHash {
+	at := h.NextExpiry()
+	return LiveHash{Hash: h, c: c, hasExpired: at != 0 && c.Passed(at)}
+}
+
+// allExpired reports whether all fields are due: the key is gone then.
+func (l *LiveHash) allExpired() bool {
+	if !l.hasExpired || l.Volatile() < l.Hash.Len() {
+		return false
+	}
+	n, last := l.CountDue(l.c.Now())
+	return n == l.Hash.Len() && l.c.Expired(last)
+}
+
+// Len returns the number of fields.
+func (l *LiveHash) Len() int {
+	if !l.hasExpired {
+		return l.Hash.Len()
+	}
+	n, last := l.CountDue(l.c.Now())
+	l.c.Expired(last)
+	return l.Hash.Len() - n
+}
+
+// Get returns the value of a field.
+func (l *LiveHash) Get(field []byte, scratch *listpack.Scratch) (value []byte, ok bool) {
+	if l.hasExpired && l.c.Expired(l.ExpireAt(field)) {
+		return nil, false
+	}
+	return l.Hash.Get(field, scratch)
+}
+
+// Has reports whether a field is there.
+func (l *LiveHash) Has(field []byte) bool {
+	return l.Hash.Has(field) && (!l.hasExpired || !l.c.Expired(l.ExpireAt(field)))
+}
+
+// Reply replies the value of a field, or null.
+func (l *LiveHash) Reply(field []byte) {
+	var scratch listpack.Scratch
+	if value, ok := l.Get(field, &scratch); ok {
+		l.c.Bulk(value)
+	} else {
+		l.c.Null()
+	}
+}
+
+// At returns the field and value at position i of those that are left.
+func (l *LiveHash) At(i int, scratch *keyspace.HashScratch) (field, value []byte) {
+	if l.hasExpired && !l.looked {
+		l.due, l.looked = l.Due(l.c.Now()), true
+	}
+	// The due fields up to there push it back: their number is the first for which as many fields are left in front of the next due one.
+	i += sort.Search(len(l.due), func(n int) bool { return l.due[n]-n > i })
+	return l.Hash.At(i, scratch)
+}
+
+// Each calls fn with every field and value until it returns false.
+func (l *LiveHash) Each(fn func(field, value []byte) bool) {
+	if !l.hasExpired {
+		l.Hash.Each(fn)
+		return
+	}
+	l.EachTimed(func(field, value []byte, at int64) bool { return l.c.Expired(at) || fn(field, value) })
+}
+
+// Scan is keyspace.Hash.Scan.
+func (l *LiveHash) Scan(cursor uint64, count int, fn func(field, value []byte)) uint64 {
+	return l.Hash.Scan(cursor, count, func(field, value []byte) {
+		if !l.hasExpired || !l.c.Expired(l.ExpireAt(field)) {
+			fn(field, value)
+		}
+	})
+}
+
+// PropagateFieldExpiry notes as an effect that fields expire at a time.
+func (c *WriteCall) PropagateFieldExpiry(key []byte, at int64, fields ...[]byte) {
+	if c.Propagating() {
+		effect := [][]byte{[]byte("HPEXPIREAT"), key, strconv.AppendInt(nil, at, 10), []byte("FIELDS"), strconv.AppendInt(nil, int64(len(fields)), 10)}
+		c.Propagate(append(effect, fields...)...)
+	}
+}
+
+// PropagateFieldExpiries notes when fields of a hash expire, if they do.
+func (c *WriteCall) PropagateFieldExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
+	for from := 0; from < len(fields); {
+		at, to := h.ExpireAt(fields[from]), from+1
+		for to < len(fields) && h.ExpireAt(fields[to]) == at {
+			to++
+		}
+		if at != 0 {
+			c.PropagateFieldExpiry(key, at, fields[from:to]...)
+		}
+		from = to
+	}
+}

@@ -1,0 +1,148 @@
+package fsm
+
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// callHost implements call.Host, which documents the methods. It is all that a handler can reach of
+// the machine.
+type callHost struct{ f *frame }
+
+func (h callHost) Shard() call.Shard {
+	m := h.f.m
+	return call.Shard{
+		Databases: m.Databases.number(), Cluster: m.slotted, Replaying: m.Scripting.verbatim(), Stats: m.Stats,
+	}
+}
+
+func (h callHost) Regions() call.Regions { return callRegions{h.f.m} }
+
+// KeepsExpired is true for the commands of a followed server, which sends a DEL when a key expires.
+// It is also true for migrating keys, which expire once this shard serves them. Below
+// rules.OwnerExpires, the latter applies only if there are regions.
+func (h callHost) KeepsExpired() bool {
+	m := h.f.m
+	return m.streaming || m.Transfer.bringing && (m.region.state.Has() || m.runs.Has(rules.OwnerExpires))
+}
+
+func (h callHost) SawExpired(at int64) {
+	if f := h.f; at > f.m.now || f.sweep {
+		f.aged = true
+	}
+}
+
+func (h callHost) Expire(db int, slot uint16, key []byte, e *keyspace.Entry) *keyspace.Entry {
+	m := h.f.m
+	if at := e.ExpireAt(); at != 0 && h.f.Passed(at) {
+		m.expire(db, slot, key)
+		return nil
+	}
+	m.expireFields(db, slot, e, e.Hash().Len())
+	return m.ks.DB(db).Find(slot, key)
+}
+
+func (h callHost) Changed(db int, key []byte, change call.Change) {
+	m := h.f.m
+	switch change {
+	case call.ValueChange:
+		m.modified(db, key)
+		return
+	case call.WakingChange:
+		m.Waiting.waiters.touch(db, key)
+		fallthrough
+	case call.QuietChange:
+		m.mix(key)
+		m.changed++
+		m.Waiting.watches.touchLooks(db, key, change == call.WakingChange)
+	}
+	m.Transfer.copyAgain(db, key)
+}
+
+func (h callHost) AddChanges(n int) int64 {
+	h.f.m.changed += int64(n)
+	return h.f.m.changed
+}
+
+func (h callHost) Missed(key []byte) {
+	// A read that is aged or lacks keys of other shards runs again, and raises the event then.
+	if f := h.f; !f.aged && !f.wanted.any() && listened(f.m) && (f.m.scratch == nil || f.attempt != nil) {
+		outletOf(f.m).event(f.holder(), 'm', "keymiss", f.DB, key)
+	}
+}
+
+func (h callHost) Notify(class byte, event string, db int, key []byte) {
+	h.f.m.notify(class, event, db, key)
+}
+
+func (h callHost) Propagating() bool { return h.f.m.feed != nil }
+
+func (h callHost) Propagate(args [][]byte) { h.f.m.feed.add(h.f.DB, args...) }
+
+func (h callHost) Blocking() (may, retried bool) {
+	w := h.f.waiter
+	return w != nil, w != nil && w.set != nil
+}
+
+func (h callHost) Block(w Wait) { h.f.wants = &w }
+
+func (h callHost) Visible(e *keyspace.Entry) bool { return h.f.m.Transfer.shows(e) }
+
+func (h callHost) Transferred(key []byte) bool { return h.f.m.KeyLoans.step.has(h.f.DB, key) }
+
+func (h callHost) MayReadAllKeys() bool {
+	f := h.f
+	if f.as == nil {
+		return true
+	}
+	spec := f.m.commands.Find(f.Args)
+	return spec != nil && f.m.rulesOf(f.as).ReadsAllKeys(spec, f.Args, f.DB)
+}
+
+func (h callHost) KeyRequester(logged bool) func(key []byte) bool {
+	m, db := h.f.m, h.f.DB
+	if m.owned == nil && m.scratch == nil && !m.KeyLoans.busy() {
+		return nil
+	}
+	wanted := lacking(h.f, logged)
+	return func(key []byte) bool {
+		switch {
+		case m.KeyLoans.here(db, key, false):
+		case wanted != nil && len(wanted.keys) <= maxWanted:
+			wanted.add(db, bytes.Clone(key), Use{})
+		default:
+			return false
+		}
+		return true
+	}
+}
+
+// callRegions implements call.Regions.
+type callRegions struct{ m *Machine }
+
+func (r callRegions) Configured() bool { return r.m.region.state != nil }
+
+func (r callRegions) Number() int { return int(r.m.region.state.Life.Region()) }
+
+func (r callRegions) Shares(key []byte) bool { return Region(r).shares(key) }
+
+func (r callRegions) ClaimMutations() bool {
+	if !r.m.region.state.Merges() || r.m.streaming {
+		return false
+	}
+	r.m.region.said = true
+	return true
+}
+
+func (r callRegions) Record(db int, key, record []byte, writes bool) {
+	slot, e := hashslot.Of(key), &r.m.region.effects
+	if borrowed := r.m.KeyLoans.step.has(db, key); borrowed || Region(r).stamps(db, slot, key) {
+		from := len(e.text)
+		e.text = append(e.text, record...)
+		e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed, looks: !writes})
+	}
+}
