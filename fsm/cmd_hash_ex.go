@@ -37,7 +37,7 @@ var fieldCommands = []*Command{
 
 // fieldOptions are the options of HGETEX and HSETEX: those of SET, and two about fields.
 type fieldOptions struct {
-	setOptions
+	expiryOptions
 	fnx, fxx bool
 }
 
@@ -61,7 +61,7 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 	if set {
 		form = formMsetex
 	}
-	o.setOptions, ok = parseSetOptions(others, 0, form)
+	o.expiryOptions, ok = parseExpiryOptions(others, form)
 	return o, ok
 }
 

@@ -11,7 +11,7 @@ import (
 
 // increxOptions are the options of INCREX. Of setOptions it has NX, XX, PERSIST and the expiry.
 type increxOptions struct {
-	setOptions
+	expiryOptions
 	enx, saturate bool
 
 	by           []byte // nil: 1
@@ -208,7 +208,9 @@ func (o *increxOptions) addFloat(c *WriteCall, at int64) {
 }
 
 // allows reports whether NX and XX let a command change a key; e is nil for a missing one.
-func (o *setOptions) allows(e *keyspace.Entry) bool { return !(o.nx && e != nil || o.xx && e == nil) }
+func (o *expiryOptions) allows(e *keyspace.Entry) bool {
+	return !(o.nx && e != nil || o.xx && e == nil)
+}
 
 // store gives the key its new value, and an expiry that is at unless that is 0. One that is past deletes it.
 func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value, event string, at int64) {

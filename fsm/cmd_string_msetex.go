@@ -32,7 +32,7 @@ func msetex(c *WriteCall) {
 		c.Error(errText)
 		return
 	}
-	o, ok := parseSetOptions(c.Args, end, formMsetex)
+	o, ok := parseExpiryOptions(c.Args[end:], formMsetex)
 	if !ok {
 		c.Error(call.ErrSyntax)
 		return
@@ -65,7 +65,7 @@ func logMsetex(args [][]byte, now int64) [][]byte {
 	if errText != "" {
 		return args
 	}
-	o, ok := parseSetOptions(args, end, formMsetex)
+	o, ok := parseExpiryOptions(args[end:], formMsetex)
 	if !ok || o.expire == nil || !o.relative {
 		return args
 	}

@@ -8,56 +8,85 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// setOptions are the options of SET, MSETEX and GETEX.
+// setOptions are the options of SET.
 type setOptions struct {
-	nx, xx, get, keepTTL, persist bool
-	when                          condition
-
-	expire   []byte // the number after EX, PX, EXAT or PXAT; nil: none of them
-	seconds  bool   // its unit; milliseconds otherwise
-	relative bool   // it counts from now
-	word     string // which of the four it was
+	expiryOptions
+	get  bool
+	when condition
 }
 
-// setForm says which of the options there are.
+// expiryOptions are the options that SET, MSETEX, GETEX, HSETEX and HGETEX have in common.
+type expiryOptions struct {
+	nx, xx, keepTTL, persist bool
+
+	expire   []byte // The number after EX, PX, EXAT or PXAT, or nil.
+	seconds  bool   // The number is in seconds, not milliseconds.
+	relative bool   // The number counts from now.
+	word     string // Which of the four options was given.
+}
+
+// setForm selects the options that a command accepts besides an expiry.
 type setForm uint8
 
+// The values of Form.
 const (
-	formSet    setForm = iota
-	formMsetex         // neither GET nor a condition on the value
-	formGetex          // PERSIST, and nothing else but an expiry
+	formMsetex setForm = iota // NX, XX and KEEPTTL
+	formGetex                 // PERSIST
 )
 
-// parseSetOptions reads the options from args[from:] and reports false on a
-// syntax error. As in Redis, an option may be repeated and a repeated expiry
-// overrides the first; a condition on the value may not.
-func parseSetOptions(args [][]byte, from int, form setForm) (o setOptions, ok bool) {
-	for i := from; i < len(args); i++ {
-		a := args[i]
-		switch {
-		case form != formGetex && call.IsWord(a, "NX") && !o.xx && !o.when.asked():
-			o.nx = true
-		case form != formGetex && call.IsWord(a, "XX") && !o.nx && !o.when.asked():
-			o.xx = true
-		case form == formSet && call.IsWord(a, "GET"):
-			o.get = true
-		case form != formGetex && call.IsWord(a, "KEEPTTL") && o.word == "":
-			o.keepTTL = true
-		case form == formGetex && call.IsWord(a, "PERSIST") && o.word == "":
-			o.persist = true
-		case o.takeExpiry(args, i):
-			i++
-		case form == formSet && !o.nx && !o.xx && !o.when.asked() && i+1 < len(args) && o.when.take(a, args[i+1]):
-			i++
-		default:
+// parseExpiryOptions parses all of args, and returns false on a syntax error.
+func parseExpiryOptions(args [][]byte, form setForm) (o expiryOptions, ok bool) {
+	for i := 0; i < len(args); {
+		n := o.take(args, i, form)
+		if n == 0 {
 			return o, false
 		}
+		i += n
 	}
 	return o, true
 }
 
+// take parses the option at args[i]. It returns the number of arguments consumed, or 0 if the option
+// is unknown or conflicts with an earlier one. As in Redis, an option may be repeated.
+func (o *expiryOptions) take(args [][]byte, i int, form setForm) int {
+	switch a := args[i]; {
+	case form == formMsetex && call.IsWord(a, "NX") && !o.xx:
+		o.nx = true
+	case form == formMsetex && call.IsWord(a, "XX") && !o.nx:
+		o.xx = true
+	case form == formMsetex && call.IsWord(a, "KEEPTTL") && o.word == "":
+		o.keepTTL = true
+	case form == formGetex && call.IsWord(a, "PERSIST") && o.word == "":
+		o.persist = true
+	case o.takeExpiry(args, i):
+		return 2
+	default:
+		return 0
+	}
+	return 1
+}
+
+// parseSetOptions parses the options of SET, and returns false on a syntax error. A condition on the
+// value cannot be repeated, or combined with NX or XX.
+func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
+	for i := 3; i < len(args); {
+		switch n := o.take(args, i, formMsetex); {
+		case n > 0:
+			i += n
+		case call.IsWord(args[i], "GET"):
+			o.get = true
+			i++
+		case !o.when.asked() && i+1 < len(args) && o.when.take(args[i], args[i+1]):
+			i += 2
+		default:
+			return o, false
+		}
+	}
+	return o, !o.when.asked() || !o.nx && !o.xx
+}
+
 // takeExpiry reads the expiry whose word is argument i, and reports false if there is none or it can't be there.
-func (o *setOptions) takeExpiry(args [][]byte, i int) bool {
+func (o *expiryOptions) takeExpiry(args [][]byte, i int) bool {
 	word := expiryWord(args[i])
 	if word == "" || o.word != "" && o.word != word || o.keepTTL || o.persist || i+1 == len(args) {
 		return false
@@ -80,7 +109,7 @@ func expiryWord(a []byte) string {
 
 // expiry returns the expiry in Unix milliseconds at the time now, or the text
 // of the error that the command of this name replies.
-func (o *setOptions) expiry(now int64, name string) (at int64, errText string) {
+func (o *expiryOptions) expiry(now int64, name string) (at int64, errText string) {
 	n, ok := keyspace.ParseInt(o.expire)
 	if !ok {
 		return 0, call.ErrNotInteger
@@ -112,7 +141,7 @@ func set(c *WriteCall) {
 		c.OK()
 		return
 	}
-	o, ok := parseSetOptions(c.Args, 3, formSet)
+	o, ok := parseSetOptions(c.Args)
 	if !ok {
 		c.Error(call.ErrSyntax)
 		return
@@ -126,12 +155,12 @@ func set(c *WriteCall) {
 
 // setex implements SETEX key seconds value.
 func setex(c *WriteCall) {
-	setString(c, c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], seconds: true, relative: true}, "setex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{expiryOptions: expiryOptions{expire: c.Args[2], seconds: true, relative: true}}, "setex")
 }
 
 // psetex implements PSETEX key milliseconds value.
 func psetex(c *WriteCall) {
-	setString(c, c.Args[1], c.Args[3], &setOptions{expire: c.Args[2], relative: true}, "psetex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{expiryOptions: expiryOptions{expire: c.Args[2], relative: true}}, "psetex")
 }
 
 // setString is what SET, SETEX and PSETEX share.
@@ -222,7 +251,7 @@ func logSet(args [][]byte, now int64) [][]byte {
 	if len(args) == 3 {
 		return args
 	}
-	o, ok := parseSetOptions(args, 3, formSet)
+	o, ok := parseSetOptions(args)
 	if !ok || o.expire == nil || !o.relative {
 		return args
 	}
@@ -248,7 +277,7 @@ func logSet(args [][]byte, now int64) [][]byte {
 
 // logSetex turns SETEX and PSETEX into SET with an absolute expiry.
 func logSetex(args [][]byte, now int64) [][]byte {
-	o := setOptions{expire: args[2], seconds: call.IsWord(args[0], "SETEX"), relative: true}
+	o := expiryOptions{expire: args[2], seconds: call.IsWord(args[0], "SETEX"), relative: true}
 	at, errText := o.expiry(now, "setex")
 	if errText != "" {
 		return args
@@ -263,7 +292,7 @@ func logSetex(args [][]byte, now int64) [][]byte {
 // missing. An absolute expiry that is past deletes the key.
 func getex(c *WriteCall) {
 	key := c.Args[1]
-	o, ok := parseSetOptions(c.Args, 2, formGetex)
+	o, ok := parseExpiryOptions(c.Args[2:], formGetex)
 	if !ok {
 		c.Error(call.ErrSyntax)
 		return
@@ -296,7 +325,7 @@ func getex(c *WriteCall) {
 
 // logGetex makes the expiry of a GETEX absolute.
 func logGetex(args [][]byte, now int64) [][]byte {
-	o, ok := parseSetOptions(args, 2, formGetex)
+	o, ok := parseExpiryOptions(args[2:], formGetex)
 	if !ok || o.expire == nil || !o.relative {
 		return args
 	}
