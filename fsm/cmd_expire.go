@@ -1,39 +1,37 @@
 package fsm
 
 import (
-	"math"
 	"strconv"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
-	"github.com/quorate/quorate/fsm/converge"
-	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 )
 
 // expireCommands are the commands on expiries.
 var expireCommands = []*Command{
-	{Write: expire, Log: logExpire, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: expire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "EXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of seconds from now.",
 	}},
-	{Write: expireat, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: expireat, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "EXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.2.0", Complexity: "O(1)",
 		Syntax:  "key unix-time-seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a Unix time in seconds.",
 	}},
-	{Write: pexpire, Log: logExpire, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: pexpire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "PEXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
 		Syntax:  "key milliseconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of milliseconds from now.",
 	}},
-	{Write: pexpireat, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: pexpireat, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "PEXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
@@ -70,7 +68,7 @@ var expireCommands = []*Command{
 		Summary: "Returns the milliseconds until a key expires.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: persist, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: persist, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "PERSIST", Arity: 2, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.2.0", Complexity: "O(1)",
@@ -97,109 +95,31 @@ func pexpireat(c *WriteCall) { expireKey(c, "pexpireat", false, 0) }
 // deletes the key if it is past; 0 if the key is missing or an option forbade it.
 func expireKey(c *WriteCall, name string, seconds bool, base int64) {
 	key := c.Args[1]
-	cond, errText := parseExpireOptions(c.Args)
+	cond, errText := expiry.ParseCondition(c.Args)
 	if errText != "" {
 		c.Error(errText)
 		return
 	}
-	at, errText := expiryTime(c.Args[2], seconds, base, name)
+	at, errText := expiry.Time(c.Args[2], seconds, base, name)
 	if errText != "" {
 		c.Error(errText)
 		return
 	}
 	e := c.Modify(key)
-	if e == nil || !cond.allows(e.ExpireAt(), at) {
+	if e == nil || !cond.Allows(e.ExpireAt(), at) {
 		c.Int(0)
 		return
 	}
-	expireOrDelete(c, key, at, c.Args[3:])
+	expiry.SetOrDelete(c, key, at, c.Args[3:])
 	c.Int(1)
-}
-
-// expireOrDelete sets the expiry of a key that exists, or deletes it if the
-// expiry is past. The options are those of an EXPIRE.
-func expireOrDelete(c *WriteCall, key []byte, at int64, options [][]byte) {
-	if c.Passed(at) {
-		c.Remove(key)
-		c.Changed('g', "del", key)
-		c.Propagate(wordDel, key)
-		return
-	}
-	c.ExpireAt(key, at)
-	c.Changed('g', "expire", key)
-	if c.Propagating() {
-		c.Propagate(append([][]byte{[]byte("PEXPIREAT"), key, strconv.AppendInt(nil, at, 10)}, options...)...)
-	}
-}
-
-// expireOptions are conditions on the expiry that a key has already.
-type expireOptions struct{ nx, xx, gt, lt bool }
-
-// parseExpireOptions reads the options behind key and time, or returns the
-// text of the error.
-func parseExpireOptions(args [][]byte) (o expireOptions, errText string) {
-	for _, a := range args[3:] {
-		switch {
-		case call.IsWord(a, "NX"):
-			o.nx = true
-		case call.IsWord(a, "XX"):
-			o.xx = true
-		case call.IsWord(a, "GT"):
-			o.gt = true
-		case call.IsWord(a, "LT"):
-			o.lt = true
-		default:
-			return o, call.ErrFormat("ERR Unsupported option " + call.CString(a))
-		}
-	}
-	if o.nx && (o.xx || o.gt || o.lt) {
-		return o, errExpireNX
-	}
-	if o.gt && o.lt {
-		return o, errExpireGTLT
-	}
-	return o, ""
-}
-
-// allows reports whether a key whose expiry is old (0: none, which counts as
-// later than any) may get the expiry at.
-func (o expireOptions) allows(old, at int64) bool {
-	switch {
-	case o.nx && old != 0, o.xx && old == 0:
-		return false
-	case o.gt && (old == 0 || at <= old):
-		return false
-	case o.lt && old != 0 && at >= old:
-		return false
-	}
-	return true
-}
-
-// expiryTime returns the Unix time in milliseconds that arg means, counted from
-// base, or the text of the error that the command of this name replies.
-func expiryTime(arg []byte, seconds bool, base int64, name string) (at int64, errText string) {
-	n, ok := keyspace.ParseInt(arg)
-	if !ok {
-		return 0, call.ErrNotInteger
-	}
-	if seconds {
-		if n > math.MaxInt64/1000 || n < math.MinInt64/1000 {
-			return 0, call.ErrExpireTime(name)
-		}
-		n *= 1000
-	}
-	if n > math.MaxInt64-base {
-		return 0, call.ErrExpireTime(name)
-	}
-	return n + base, ""
 }
 
 // logExpire turns EXPIRE and PEXPIRE into PEXPIREAT.
 func logExpire(args [][]byte, now int64) [][]byte {
-	if _, errText := parseExpireOptions(args); errText != "" {
+	if _, errText := expiry.ParseCondition(args); errText != "" {
 		return args
 	}
-	at, errText := expiryTime(args[2], call.IsWord(args[0], "EXPIRE"), now, "expire")
+	at, errText := expiry.Time(args[2], call.IsWord(args[0], "EXPIRE"), now, "expire")
 	if errText != "" {
 		return args
 	}
@@ -248,9 +168,4 @@ func persist(c *WriteCall) {
 	}
 	c.Changed('g', "persist", key)
 	c.Int(1)
-}
-
-// expiryMutations records that a command has changed the expiry of its key.
-func expiryMutations(e call.Effect, args [][]byte) {
-	e.Record(args[1], converge.Time())
 }

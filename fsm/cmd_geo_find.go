@@ -1,11 +1,11 @@
 package fsm
 
 import (
-	"strconv"
-
 	"cmp"
 	"slices"
+	"strconv"
 
+	"github.com/quorate/quorate/fsm/commands/internal/partialsort"
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -181,7 +181,7 @@ func (q *geoQuery) sort(f *geoFound) {
 	switch {
 	case q.order == geoUnsorted:
 	case keep < len(f.points):
-		partialSort(f.points, 0, keep-1, compare)
+		partialsort.Sort(f.points, 0, keep-1, compare)
 	default:
 		for i := range f.points {
 			f.distance(&f.points[i]) // once for all, as what is sorted are copies

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -37,7 +38,7 @@ var fieldCommands = []*Command{
 
 // fieldOptions are the options of HGETEX and HSETEX: those of SET, and two about fields.
 type fieldOptions struct {
-	expiryOptions
+	expiry.Options
 	fnx, fxx bool
 }
 
@@ -50,18 +51,18 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 			o.fnx = true
 		case set && call.IsWord(a, "FXX") && !o.fnx:
 			o.fxx = true
-		case expiryWord(a) != "" && i+1 < len(args): // its number isn't looked at here
+		case expiry.Word(a) != "" && i+1 < len(args): // its number isn't looked at here
 			others = append(others, a, args[i+1])
 			i++
 		default:
 			others = append(others, a)
 		}
 	}
-	form := formGetex
+	form := expiry.GetForm
 	if set {
-		form = formMsetex
+		form = expiry.SetForm
 	}
-	o.expiryOptions, ok = parseExpiryOptions(others, form)
+	o.Options, ok = expiry.Parse(others, form)
 	return o, ok
 }
 
@@ -79,14 +80,14 @@ func parseFields(args [][]byte, each int) (fields [][]byte, o fieldOptions, at i
 
 // fieldExpiry returns the expiry that options ask for in Unix milliseconds, 0 for none.
 func (o *fieldOptions) fieldExpiry(now int64, name string) (at int64, errText string) {
-	if o.expire == nil {
+	if o.Number == nil {
 		return 0, ""
 	}
 	base := int64(0)
-	if o.relative {
+	if o.Relative {
 		base = now
 	}
-	at, errText = fieldTimeArg(o.expire, name, o.seconds, base)
+	at, errText = fieldTimeArg(o.Number, name, o.Seconds, base)
 	return max(at, 1), errText
 }
 
@@ -122,7 +123,7 @@ func hgetex(c *WriteCall) {
 		there := c.LiveHash(h)
 		there.Reply(field)
 		switch {
-		case !h.Has(field), at == 0 && !o.persist, o.persist && h.ExpireAt(field) == 0:
+		case !h.Has(field), at == 0 && !o.Persist, o.Persist && h.ExpireAt(field) == 0:
 			continue
 		case at != 0 && c.Passed(at):
 			h.Delete(field)
@@ -131,7 +132,7 @@ func hgetex(c *WriteCall) {
 		}
 		changed = append(changed, field)
 	}
-	if o.persist {
+	if o.Persist {
 		fieldsPersist(c, key, changed)
 	} else {
 		fieldsExpire(c, key, h, changed, at)
@@ -147,7 +148,7 @@ func logHsetex(args [][]byte, now int64) [][]byte { return absoluteField(args, n
 // absoluteField makes the expiry absolute of a command that has each arguments for a field.
 func absoluteField(args [][]byte, now int64, each int) [][]byte {
 	_, o, end, errText := parseFields(args, each)
-	if errText != "" || o.expire == nil || !o.relative {
+	if errText != "" || o.Number == nil || !o.Relative {
 		return args
 	}
 	at, errText := o.fieldExpiry(now, "")
@@ -156,7 +157,7 @@ func absoluteField(args [][]byte, now int64, each int) [][]byte {
 	}
 	out := append(make([][]byte, 0, len(args)), args[:2]...)
 	for i := 2; i < end; i++ {
-		if expiryWord(args[i]) != "" {
+		if expiry.Word(args[i]) != "" {
 			i++ // the last one counts
 			continue
 		}
@@ -181,7 +182,7 @@ func hsetex(c *WriteCall) {
 	if !ok {
 		return
 	}
-	if o.nx && e != nil || o.xx && e == nil {
+	if o.NX && e != nil || o.XX && e == nil {
 		c.Int(0)
 		return
 	}
@@ -215,7 +216,7 @@ func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOpt
 		case past:
 			h.Delete(field)
 			effect = append(effect, field)
-		case o.keepTTL:
+		case o.KeepTTL:
 			h.SetExpiring(field, pairs[i+1], h.ExpireAt(field), c.Limits())
 		default:
 			h.SetExpiring(field, pairs[i+1], at, c.Limits())

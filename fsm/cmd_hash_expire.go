@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -83,11 +84,11 @@ func hexpireat(c *WriteCall) { expireFields(c, "hexpireat", true, 0) }
 func hpexpireat(c *WriteCall) { expireFields(c, "hpexpireat", false, 0) }
 
 // parseHexpire reads the arguments of the four commands: the time counts from base.
-func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expireOptions, at int64, errText string) {
+func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expiry.Condition, at int64, errText string) {
 	fields, end, errText := fieldsFrom(args, 3, 1)
 	if end < len(args)-1 {
 		var wrong string
-		if cond, wrong = parseExpireOptions(args[:end]); wrong != "" {
+		if cond, wrong = expiry.ParseCondition(args[:end]); wrong != "" {
 			return nil, cond, 0, wrong
 		}
 	}
@@ -103,7 +104,7 @@ func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, 
 	if n, ok := keyspace.ParseInt(arg); ok && n < 0 {
 		return 0, call.ErrExpireTime(name)
 	}
-	return expiryTime(arg, seconds, base, name)
+	return expiry.Time(arg, seconds, base, name)
 }
 
 // expireFields is what the four share.
@@ -135,7 +136,7 @@ func expireFields(c *WriteCall, name string, seconds bool, base int64) {
 		case !h.Has(field):
 			c.Int(-2)
 			continue
-		case !cond.allows(h.ExpireAt(field), at):
+		case !cond.Allows(h.ExpireAt(field), at):
 			c.Int(0)
 			continue
 		case past:

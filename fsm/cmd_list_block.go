@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -13,14 +14,14 @@ import (
 var listBlockingCommands = []*Command{
 	{Write: blpop, Wait: blpopWait, Spec: command.Spec{
 		Name: "BLPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
-		Keys:  allButLast,
+		Keys:  pop.KeysBeforeTimeout,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the first element of the first non-empty list, blocking until one is available.",
 	}},
 	{Write: brpop, Wait: blpopWait, Spec: command.Spec{
 		Name: "BRPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
-		Keys:  allButLast,
+		Keys:  pop.KeysBeforeTimeout,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the last element of the first non-empty list, blocking until one is available.",
@@ -57,10 +58,7 @@ var listBlockingCommands = []*Command{
 	}},
 }
 
-// allButLast are the keys of commands whose last argument is a timeout.
-var allButLast = []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Last: -2, Step: 1}}
-
-func blpopWait(c *ReadCall) (Wait, bool) { return popWait(c, keyspace.KindList) }
+func blpopWait(c *ReadCall) (Wait, bool) { return pop.OneWait(c, keyspace.KindList) }
 
 // blpop implements BLPOP key [key ...] timeout.
 func blpop(c *WriteCall) { blockingPop(c, leftEnd) }
@@ -73,7 +71,7 @@ func brpop(c *WriteCall) { blockingPop(c, rightEnd) }
 // Source: Redis 7.0 docs for BLPOP. Reply: the key and the element, or a null
 // array. A key of another type is an error, unless a list stands before it.
 func blockingPop(c *WriteCall, end listEnd) {
-	popOneOrWait(c, keyspace.KindList, func(key []byte) bool {
+	pop.OneOrBlock(c, keyspace.KindList, func(key []byte) bool {
 		l, ok := modifyList(c, key)
 		if !ok || l == nil {
 			return !ok
@@ -141,9 +139,9 @@ func blockingMove(c *WriteCall, w Wait, from, to listEnd) {
 	}
 }
 
-func blmpopWait(c *ReadCall) (Wait, bool) { return manyPopWait(c, keyspace.KindList) }
+func blmpopWait(c *ReadCall) (Wait, bool) { return pop.ManyWait(c, keyspace.KindList) }
 
 // blmpop implements BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count].
 //
 // Source: Redis 7.0 docs for BLMPOP. Reply: as LMPOP.
-func blmpop(c *WriteCall) { popFirstOrWait(c, keyspace.KindList, takeElements) }
+func blmpop(c *WriteCall) { pop.FirstOrBlock(c, keyspace.KindList, takeElements) }

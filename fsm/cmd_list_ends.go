@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -231,18 +232,18 @@ func moveElement(c *WriteCall, from, to listEnd) bool {
 // Source: Redis 7.0 docs for LMPOP. Reply: the key of the first list that is
 // there and an array of its elements, or a null array. A key of another type
 // is an error, unless a list stands before it.
-func lmpop(c *WriteCall) { popFirst(c, keyspace.KindList, takeElements) }
+func lmpop(c *WriteCall) { pop.First(c, keyspace.KindList, takeElements) }
 
 // takeElements is the manyTake of lists.
-func takeElements(c *WriteCall, key []byte, p manyPop) bool {
+func takeElements(c *WriteCall, key []byte, p pop.Args) bool {
 	l, ok := modifyList(c, key)
 	if !ok || l == nil {
 		return !ok
 	}
 	c.Array(2)
 	c.Bulk(key)
-	end, n := listEnd(p.last), min(p.count, int64(l.Len()))
-	popMany(c, end, key, l, p.count)
+	end, n := listEnd(p.Last), min(p.Count, int64(l.Len()))
+	popMany(c, end, key, l, p.Count)
 	if c.Propagating() {
 		c.Propagate(end.popName(), key, strconv.AppendInt(nil, n, 10))
 	}

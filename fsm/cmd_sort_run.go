@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/partialsort"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
@@ -375,7 +376,7 @@ func (s *sorting) sort(q *sortQuery, first, end int) {
 		return sign * collate(x, y, q)
 	}
 	if q.by != nil && (first != 0 || end != len(s.elements)) {
-		partialSort(s.elements, first, end-1, compare)
+		partialsort.Sort(s.elements, first, end-1, compare)
 		return
 	}
 	slices.SortFunc(s.elements, func(a, b sortElement) int {

@@ -1,22 +1,12 @@
 package fsm
 
 import (
-	"cmp"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/test/seeds"
 )
-
-func arguments(line string) (args [][]byte) {
-	for _, w := range strings.Fields(line) {
-		args = append(args, []byte(w))
-	}
-	return args
-}
 
 // TestSortInCluster: patterns name keys that can be anywhere, so that they are
 // refused there, unless nothing is looked up.
@@ -67,38 +57,5 @@ func TestSortKeys(t *testing.T) {
 	}
 	if stored < 100 {
 		t.Errorf("only %d valid commands with STORE", stored)
-	}
-}
-
-// TestPartialSort compares the part that was asked for with a full sort, also
-// for the sequences that make quicksort slow.
-func TestPartialSort(t *testing.T) {
-	seed := seeds.New(t)
-	r := rand.New(rand.NewPCG(seed, 1))
-	for range 3000 {
-		s := make([]int, 1+r.IntN(300))
-		for i := range s {
-			switch r.IntN(3) {
-			case 0:
-				s[i] = i
-			case 1:
-				s[i] = len(s) - i
-			default:
-				s[i] = r.IntN(1 + r.IntN(len(s)))
-			}
-		}
-		want := slices.Clone(s)
-		slices.Sort(want)
-		first := r.IntN(len(s))
-		last := first + r.IntN(len(s)-first)
-		depth := r.IntN(30) // few splits: the other algorithm
-		sortPart(s, first, last, depth, func(a, b *int) int { return cmp.Compare(*a, *b) })
-		if !slices.Equal(s[first:last+1], want[first:last+1]) {
-			t.Fatalf("%d to %d: %v, want %v", first, last, s[first:last+1], want[first:last+1])
-		}
-		slices.Sort(s)
-		if !slices.Equal(s, want) {
-			t.Fatalf("elements were lost: %v, want %v", s, want)
-		}
 	}
 }

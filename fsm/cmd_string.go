@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 )
@@ -65,7 +66,7 @@ var stringCommands = []*Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key and deletes the key.",
 	}},
-	{Write: getex, Log: logGetex, Mutations: expiryMutations, Spec: command.Spec{
+	{Write: getex, Log: logGetex, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "GETEX", Arity: -2, Flags: command.Write | command.Fast, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate, Notes: "the expiry may change", Pos: 1, Step: 1},
@@ -351,3 +352,18 @@ func setAll(c *WriteCall) {
 
 // msetOverwrites reports whether MSET has a value for each key, and is thus certain to succeed.
 func msetOverwrites(args [][]byte) bool { return len(args)%2 == 1 }
+
+// warmKeys prefetches entries into the CPU caches for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
+func warmKeys(c *ReadCall, at, step int) {
+	const warmFrom = 4 // Prefetching does not pay for fewer keys.
+	left := (len(c.Args) - at + step - 1) / step
+	if at/step%keyspace.WarmBatch != 0 && at > step || left < warmFrom {
+		return
+	}
+	var w keyspace.Warmer
+	for i := range min(left, keyspace.WarmBatch) {
+		key := c.Args[at+i*step]
+		w.Add(c.Database(), c.SlotOf(key), key)
+	}
+	w.Finish()
+}

@@ -5,13 +5,14 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // increxOptions are the options of INCREX. Of setOptions it has NX, XX, PERSIST and the expiry.
 type increxOptions struct {
-	expiryOptions
+	expiry.Options
 	enx, saturate bool
 
 	by           []byte // nil: 1
@@ -24,13 +25,13 @@ func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 	for i := 2; i < len(args); i++ {
 		a, more := args[i], i+1 < len(args)
 		switch {
-		case call.IsWord(a, "NX") && !o.xx:
-			o.nx = true
-		case call.IsWord(a, "XX") && !o.nx:
-			o.xx = true
-		case call.IsWord(a, "PERSIST") && o.word == "" && !o.enx:
-			o.persist = true
-		case call.IsWord(a, "ENX") && !o.persist:
+		case call.IsWord(a, "NX") && !o.XX:
+			o.NX = true
+		case call.IsWord(a, "XX") && !o.NX:
+			o.XX = true
+		case call.IsWord(a, "PERSIST") && o.Word == "" && !o.enx:
+			o.Persist = true
+		case call.IsWord(a, "ENX") && !o.Persist:
 			o.enx = true
 		case call.IsWord(a, "SATURATE"):
 			o.saturate = true
@@ -43,7 +44,7 @@ func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 		case more && call.IsWord(a, "UBOUND"):
 			i++
 			o.upper = args[i]
-		case o.takeExpiry(args, i):
+		case o.TakeExpiry(args, i):
 			i++
 		default:
 			return o, false
@@ -63,14 +64,14 @@ func increx(c *WriteCall) {
 	case !ok:
 		c.Error(call.ErrSyntax)
 		return
-	case o.enx && o.expire == nil:
+	case o.enx && o.Number == nil:
 		c.Error(errENX)
 		return
 	}
 	at := int64(0)
-	if o.expire != nil {
+	if o.Number != nil {
 		var errText string
-		if at, errText = o.expiry(c.Now(), "increx"); errText != "" {
+		if at, errText = o.At(c.Now(), "increx"); errText != "" {
 			c.Error(errText)
 			return
 		}
@@ -122,7 +123,7 @@ func (o *increxOptions) addInt(c *WriteCall, at int64) {
 		sum = math.MinInt64
 	}
 	inside := min(max(sum, lower), upper)
-	if !o.allows(e) || (overflow || inside != sum) && !o.saturate {
+	if !o.Allows(e) || (overflow || inside != sum) && !o.saturate {
 		c.Array(2)
 		c.Int(old)
 		c.Int(0)
@@ -189,7 +190,7 @@ func (o *increxOptions) addFloat(c *WriteCall, at int64) {
 		sum, within = upper, false
 	}
 	var buf [64]byte
-	if !o.allows(e) || !within && !o.saturate {
+	if !o.Allows(e) || !within && !o.saturate {
 		c.Array(2)
 		c.Double(old.Append(buf[:0]))
 		c.Double([]byte("0"))
@@ -207,11 +208,6 @@ func (o *increxOptions) addFloat(c *WriteCall, at int64) {
 	c.Double(applied.Append(buf[:0]))
 }
 
-// allows reports whether NX and XX let a command change a key; e is nil for a missing one.
-func (o *expiryOptions) allows(e *keyspace.Entry) bool {
-	return !(o.nx && e != nil || o.xx && e == nil)
-}
-
 // store gives the key its new value, and an expiry that is at unless that is 0. One that is past deletes it.
 func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value, event string, at int64) {
 	key := c.Args[1]
@@ -227,7 +223,7 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 		return
 	}
 	if c.RecordsMutations() {
-		if recordIncrement(c, e); at != 0 || o.persist && e != nil && e.ExpireAt() != 0 {
+		if recordIncrement(c, e); at != 0 || o.Persist && e != nil && e.ExpireAt() != 0 {
 			c.Record(key, converge.Time())
 		}
 	}
@@ -245,19 +241,19 @@ func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value,
 	case at != 0:
 		c.ExpireAt(key, at)
 		c.Notify('g', "expire", key)
-	case o.persist && c.Persist(key):
+	case o.Persist && c.Persist(key):
 		c.Notify('g', "persist", key)
 	}
-	propagateString(c, key, text, !o.persist, at)
+	propagateString(c, key, text, !o.Persist, at)
 }
 
 // logIncrex makes the expiry of an INCREX absolute.
 func logIncrex(args [][]byte, now int64) [][]byte {
 	o, ok := parseIncrexOptions(args)
-	if !ok || o.expire == nil || !o.relative {
+	if !ok || o.Number == nil || !o.Relative {
 		return args
 	}
-	at, errText := o.expiry(now, "increx")
+	at, errText := o.At(now, "increx")
 	if errText != "" {
 		return args
 	}
@@ -265,7 +261,7 @@ func logIncrex(args [][]byte, now int64) [][]byte {
 	for _, word := range []struct {
 		set  bool
 		name string
-	}{{o.nx, "NX"}, {o.xx, "XX"}, {o.enx, "ENX"}, {o.saturate, "SATURATE"}} {
+	}{{o.NX, "NX"}, {o.XX, "XX"}, {o.enx, "ENX"}, {o.saturate, "SATURATE"}} {
 		if word.set {
 			out = append(out, []byte(word.name))
 		}

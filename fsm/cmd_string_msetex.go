@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -32,29 +33,29 @@ func msetex(c *WriteCall) {
 		c.Error(errText)
 		return
 	}
-	o, ok := parseExpiryOptions(c.Args[end:], formMsetex)
+	o, ok := expiry.Parse(c.Args[end:], expiry.SetForm)
 	if !ok {
 		c.Error(call.ErrSyntax)
 		return
 	}
 	at := int64(0)
-	if o.expire != nil {
-		if at, errText = o.expiry(c.Now(), "msetex"); errText != "" {
+	if o.Number != nil {
+		if at, errText = o.At(c.Now(), "msetex"); errText != "" {
 			c.Error(errText)
 			return
 		}
 	}
-	if o.nx || o.xx {
+	if o.NX || o.XX {
 		for i := 2; i < end; i += 2 {
-			if (c.Modify(c.Args[i]) != nil) != o.xx {
+			if (c.Modify(c.Args[i]) != nil) != o.XX {
 				c.Int(0)
 				return
 			}
 		}
 	}
 	for i := 2; i < end; i += 2 {
-		assign(c, c.Args[i], c.Args[i+1], o.keepTTL, at)
-		propagateString(c, c.Args[i], c.Args[i+1], o.keepTTL, at)
+		assign(c, c.Args[i], c.Args[i+1], o.KeepTTL, at)
+		propagateString(c, c.Args[i], c.Args[i+1], o.KeepTTL, at)
 	}
 	c.Int(1)
 }
@@ -65,19 +66,19 @@ func logMsetex(args [][]byte, now int64) [][]byte {
 	if errText != "" {
 		return args
 	}
-	o, ok := parseExpiryOptions(args[end:], formMsetex)
-	if !ok || o.expire == nil || !o.relative {
+	o, ok := expiry.Parse(args[end:], expiry.SetForm)
+	if !ok || o.Number == nil || !o.Relative {
 		return args
 	}
-	at, errText := o.expiry(now, "msetex")
+	at, errText := o.At(now, "msetex")
 	if errText != "" {
 		return args
 	}
 	out := append(make([][]byte, 0, end+3), args[:end]...)
-	if o.nx {
+	if o.NX {
 		out = append(out, []byte("NX"))
 	}
-	if o.xx {
+	if o.XX {
 		out = append(out, []byte("XX"))
 	}
 	return append(out, wordPXAT, strconv.AppendInt(nil, at, 10))

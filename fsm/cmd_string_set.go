@@ -1,76 +1,25 @@
 package fsm
 
 import (
-	"math"
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // setOptions are the options of SET.
 type setOptions struct {
-	expiryOptions
+	expiry.Options
 	get  bool
 	when condition
-}
-
-// expiryOptions are the options that SET, MSETEX, GETEX, HSETEX and HGETEX have in common.
-type expiryOptions struct {
-	nx, xx, keepTTL, persist bool
-
-	expire   []byte // The number after EX, PX, EXAT or PXAT, or nil.
-	seconds  bool   // The number is in seconds, not milliseconds.
-	relative bool   // The number counts from now.
-	word     string // Which of the four options was given.
-}
-
-// setForm selects the options that a command accepts besides an expiry.
-type setForm uint8
-
-// The values of Form.
-const (
-	formMsetex setForm = iota // NX, XX and KEEPTTL
-	formGetex                 // PERSIST
-)
-
-// parseExpiryOptions parses all of args, and returns false on a syntax error.
-func parseExpiryOptions(args [][]byte, form setForm) (o expiryOptions, ok bool) {
-	for i := 0; i < len(args); {
-		n := o.take(args, i, form)
-		if n == 0 {
-			return o, false
-		}
-		i += n
-	}
-	return o, true
-}
-
-// take parses the option at args[i]. It returns the number of arguments consumed, or 0 if the option
-// is unknown or conflicts with an earlier one. As in Redis, an option may be repeated.
-func (o *expiryOptions) take(args [][]byte, i int, form setForm) int {
-	switch a := args[i]; {
-	case form == formMsetex && call.IsWord(a, "NX") && !o.xx:
-		o.nx = true
-	case form == formMsetex && call.IsWord(a, "XX") && !o.nx:
-		o.xx = true
-	case form == formMsetex && call.IsWord(a, "KEEPTTL") && o.word == "":
-		o.keepTTL = true
-	case form == formGetex && call.IsWord(a, "PERSIST") && o.word == "":
-		o.persist = true
-	case o.takeExpiry(args, i):
-		return 2
-	default:
-		return 0
-	}
-	return 1
 }
 
 // parseSetOptions parses the options of SET, and returns false on a syntax error. A condition on the
 // value cannot be repeated, or combined with NX or XX.
 func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 	for i := 3; i < len(args); {
-		switch n := o.take(args, i, formMsetex); {
+		switch n := o.Take(args, i, expiry.SetForm); {
 		case n > 0:
 			i += n
 		case call.IsWord(args[i], "GET"):
@@ -82,51 +31,7 @@ func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 			return o, false
 		}
 	}
-	return o, !o.when.asked() || !o.nx && !o.xx
-}
-
-// takeExpiry reads the expiry whose word is argument i, and reports false if there is none or it can't be there.
-func (o *expiryOptions) takeExpiry(args [][]byte, i int) bool {
-	word := expiryWord(args[i])
-	if word == "" || o.word != "" && o.word != word || o.keepTTL || o.persist || i+1 == len(args) {
-		return false
-	}
-	o.word, o.expire = word, args[i+1]
-	o.seconds = word == "EX" || word == "EXAT"
-	o.relative = word == "EX" || word == "PX"
-	return true
-}
-
-// expiryWord returns which of the words for an expiry a is, or "".
-func expiryWord(a []byte) string {
-	for _, word := range [...]string{"EX", "PX", "EXAT", "PXAT"} {
-		if call.IsWord(a, word) {
-			return word
-		}
-	}
-	return ""
-}
-
-// expiry returns the expiry in Unix milliseconds at the time now, or the text
-// of the error that the command of this name replies.
-func (o *expiryOptions) expiry(now int64, name string) (at int64, errText string) {
-	n, ok := keyspace.ParseInt(o.expire)
-	if !ok {
-		return 0, call.ErrNotInteger
-	}
-	if n <= 0 || o.seconds && n > math.MaxInt64/1000 {
-		return 0, call.ErrExpireTime(name)
-	}
-	if o.seconds {
-		n *= 1000
-	}
-	if o.relative {
-		if n > math.MaxInt64-now {
-			return 0, call.ErrExpireTime(name)
-		}
-		n += now
-	}
-	return n, ""
+	return o, !o.when.asked() || !o.NX && !o.XX
 }
 
 // set implements SET; its syntax stands in the table.
@@ -155,20 +60,20 @@ func set(c *WriteCall) {
 
 // setex implements SETEX key seconds value.
 func setex(c *WriteCall) {
-	setString(c, c.Args[1], c.Args[3], &setOptions{expiryOptions: expiryOptions{expire: c.Args[2], seconds: true, relative: true}}, "setex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{Options: expiry.Options{Number: c.Args[2], Seconds: true, Relative: true}}, "setex")
 }
 
 // psetex implements PSETEX key milliseconds value.
 func psetex(c *WriteCall) {
-	setString(c, c.Args[1], c.Args[3], &setOptions{expiryOptions: expiryOptions{expire: c.Args[2], relative: true}}, "psetex")
+	setString(c, c.Args[1], c.Args[3], &setOptions{Options: expiry.Options{Number: c.Args[2], Relative: true}}, "psetex")
 }
 
 // setString is what SET, SETEX and PSETEX share.
 func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 	at := int64(0)
-	if o.expire != nil {
+	if o.Number != nil {
 		var errText string
-		if at, errText = o.expiry(c.Now(), name); errText != "" {
+		if at, errText = o.At(c.Now(), name); errText != "" {
 			c.Error(errText)
 			return
 		}
@@ -180,7 +85,7 @@ func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 		}
 		replyString(&c.Request, e)
 	}
-	if (o.nx || o.xx) && (c.Modify(key) != nil) != o.xx {
+	if (o.NX || o.XX) && (c.Modify(key) != nil) != o.XX {
 		if !o.get {
 			c.Null()
 		}
@@ -196,7 +101,7 @@ func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 			return
 		}
 	}
-	assign(c, key, value, o.keepTTL, at)
+	assign(c, key, value, o.KeepTTL, at)
 	propagateSet(c, key, value, o, at)
 	if !o.get {
 		c.OK()
@@ -218,7 +123,7 @@ func propagateSet(c *WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
 	case !c.Propagating():
 	case at != 0 || o.when.asked():
-		propagateString(c, key, value, o.keepTTL, at)
+		propagateString(c, key, value, o.KeepTTL, at)
 	case o.get: // then it is SET itself
 		args := make([][]byte, 0, len(c.Args))
 		for i, a := range c.Args {
@@ -252,10 +157,10 @@ func logSet(args [][]byte, now int64) [][]byte {
 		return args
 	}
 	o, ok := parseSetOptions(args)
-	if !ok || o.expire == nil || !o.relative {
+	if !ok || o.Number == nil || !o.Relative {
 		return args
 	}
-	at, errText := o.expiry(now, "set")
+	at, errText := o.At(now, "set")
 	if errText != "" {
 		return args
 	}
@@ -263,10 +168,10 @@ func logSet(args [][]byte, now int64) [][]byte {
 	if o.when.asked() {
 		out = append(out, o.when.word, o.when.want)
 	}
-	if o.nx {
+	if o.NX {
 		out = append(out, []byte("NX"))
 	}
-	if o.xx {
+	if o.XX {
 		out = append(out, []byte("XX"))
 	}
 	if o.get {
@@ -277,8 +182,8 @@ func logSet(args [][]byte, now int64) [][]byte {
 
 // logSetex turns SETEX and PSETEX into SET with an absolute expiry.
 func logSetex(args [][]byte, now int64) [][]byte {
-	o := expiryOptions{expire: args[2], seconds: call.IsWord(args[0], "SETEX"), relative: true}
-	at, errText := o.expiry(now, "setex")
+	o := expiry.Options{Number: args[2], Seconds: call.IsWord(args[0], "SETEX"), Relative: true}
+	at, errText := o.At(now, "setex")
 	if errText != "" {
 		return args
 	}
@@ -292,7 +197,7 @@ func logSetex(args [][]byte, now int64) [][]byte {
 // missing. An absolute expiry that is past deletes the key.
 func getex(c *WriteCall) {
 	key := c.Args[1]
-	o, ok := parseExpiryOptions(c.Args[2:], formGetex)
+	o, ok := expiry.Parse(c.Args[2:], expiry.GetForm)
 	if !ok {
 		c.Error(call.ErrSyntax)
 		return
@@ -306,9 +211,9 @@ func getex(c *WriteCall) {
 		return
 	}
 	at := int64(0)
-	if o.expire != nil {
+	if o.Number != nil {
 		var errText string
-		if at, errText = o.expiry(c.Now(), "getex"); errText != "" {
+		if at, errText = o.At(c.Now(), "getex"); errText != "" {
 			c.Error(errText)
 			return
 		}
@@ -316,8 +221,8 @@ func getex(c *WriteCall) {
 	replyString(&c.Request, e)
 	switch {
 	case at != 0:
-		expireOrDelete(c, key, at, nil)
-	case o.persist && c.Persist(key):
+		expiry.SetOrDelete(c, key, at, nil)
+	case o.Persist && c.Persist(key):
 		c.Changed('g', "persist", key)
 		c.Propagate(wordPersist, key)
 	}
@@ -325,11 +230,11 @@ func getex(c *WriteCall) {
 
 // logGetex makes the expiry of a GETEX absolute.
 func logGetex(args [][]byte, now int64) [][]byte {
-	o, ok := parseExpiryOptions(args[2:], formGetex)
-	if !ok || o.expire == nil || !o.relative {
+	o, ok := expiry.Parse(args[2:], expiry.GetForm)
+	if !ok || o.Number == nil || !o.Relative {
 		return args
 	}
-	at, errText := o.expiry(now, "getex")
+	at, errText := o.At(now, "getex")
 	if errText != "" {
 		return args
 	}

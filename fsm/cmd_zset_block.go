@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -10,14 +11,14 @@ import (
 var zsetBlockingCommands = []*Command{
 	{Write: bzpopmin, Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMIN", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
-		Keys:  allButLast,
+		Keys:  pop.KeysBeforeTimeout,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the lowest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
 	{Write: bzpopmax, Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMAX", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
-		Keys:  allButLast,
+		Keys:  pop.KeysBeforeTimeout,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the highest-scoring member of the first non-empty sorted set, blocking until one is available.",
@@ -32,7 +33,7 @@ var zsetBlockingCommands = []*Command{
 	}},
 }
 
-func bzpopWait(c *ReadCall) (Wait, bool) { return popWait(c, keyspace.KindZSet) }
+func bzpopWait(c *ReadCall) (Wait, bool) { return pop.OneWait(c, keyspace.KindZSet) }
 
 // bzpopmin implements BZPOPMIN key [key ...] timeout.
 func bzpopmin(c *WriteCall) { blockingPopOne(c, false) }
@@ -45,7 +46,7 @@ func bzpopmax(c *WriteCall) { blockingPopOne(c, true) }
 // Source: Redis 7.0 docs for BZPOPMIN. Reply: the key, the member and its
 // score, or a null array.
 func blockingPopOne(c *WriteCall, highest bool) {
-	popOneOrWait(c, keyspace.KindZSet, func(key []byte) bool {
+	pop.OneOrBlock(c, keyspace.KindZSet, func(key []byte) bool {
 		z, ok := modifyZSet(c, key)
 		if !ok || z == nil {
 			return !ok
@@ -58,9 +59,9 @@ func blockingPopOne(c *WriteCall, highest bool) {
 	})
 }
 
-func bzmpopWait(c *ReadCall) (Wait, bool) { return manyPopWait(c, keyspace.KindZSet) }
+func bzmpopWait(c *ReadCall) (Wait, bool) { return pop.ManyWait(c, keyspace.KindZSet) }
 
 // bzmpop implements BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count].
 //
 // Source: Redis 7.0 docs for BZMPOP. Reply: as ZMPOP.
-func bzmpop(c *WriteCall) { popFirstOrWait(c, keyspace.KindZSet, takeMembers) }
+func bzmpop(c *WriteCall) { pop.FirstOrBlock(c, keyspace.KindZSet, takeMembers) }

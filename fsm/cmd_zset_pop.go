@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -82,21 +83,21 @@ func zpopName(highest bool) []byte {
 // their scores, or a null array.
 //
 // Source: Redis 7.0 docs for ZMPOP.
-func zmpop(c *WriteCall) { popFirst(c, keyspace.KindZSet, takeMembers) }
+func zmpop(c *WriteCall) { pop.First(c, keyspace.KindZSet, takeMembers) }
 
 // takeMembers is the manyTake of sorted sets.
-func takeMembers(c *WriteCall, key []byte, p manyPop) bool {
+func takeMembers(c *WriteCall, key []byte, p pop.Args) bool {
 	z, ok := modifyZSet(c, key)
 	if !ok || z == nil {
 		return !ok
 	}
-	n := int(min(p.count, int64(z.Len())))
+	n := int(min(p.Count, int64(z.Len())))
 	c.Array(2)
 	c.Bulk(key)
 	c.Array(n)
-	popMembers(c, key, z, n, p.last, true)
+	popMembers(c, key, z, n, p.Last, true)
 	if c.Propagating() {
-		c.Propagate(zpopName(p.last), key, strconv.AppendInt(nil, int64(n), 10))
+		c.Propagate(zpopName(p.Last), key, strconv.AppendInt(nil, int64(n), 10))
 	}
 	return true
 }

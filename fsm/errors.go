@@ -18,9 +18,6 @@ const (
 
 	errNumFields = "ERR numfields should be greater than 0 and match the provided number of fields"
 
-	errExpireNX   = "ERR NX and XX, GT or LT options at the same time are not compatible"
-	errExpireGTLT = "ERR GT and LT options at the same time are not compatible"
-
 	errScoreNaN     = "ERR resulting score is not a number (NaN)"
 	errZaddNXXX     = "ERR XX and NX options at the same time are not compatible"
 	errZaddGTLTNX   = "ERR GT, LT, and/or NX options at the same time are not compatible"

@@ -251,3 +251,10 @@ func hasTip(c *Command, tip string) bool {
 	}
 	return false
 }
+
+func arguments(line string) (args [][]byte) {
+	for _, w := range strings.Fields(line) {
+		args = append(args, []byte(w))
+	}
+	return args
+}

@@ -27,20 +27,6 @@ func (m *Machine) warm(w *keyspace.Warmer, op *Op) {
 	}
 }
 
-// warmKeys is the same for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
-func warmKeys(c *ReadCall, at, step int) {
-	left := (len(c.Args) - at + step - 1) / step
-	if at/step%keyspace.WarmBatch != 0 && at > step || left < warmFrom {
-		return
-	}
-	var w keyspace.Warmer
-	for i := range min(left, keyspace.WarmBatch) {
-		key := c.Args[at+i*step]
-		w.Add(c.Database(), c.SlotOf(key), key)
-	}
-	w.Finish()
-}
-
 // warmOps warms up for the first steps of ops.
 func (m *Machine) warmOps(ops []Op) {
 	if len(ops) < warmFrom {

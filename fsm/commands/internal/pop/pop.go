@@ -1,6 +1,7 @@
-package fsm
+package pop
 
 import (
+	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -8,16 +9,16 @@ import (
 // Lists and sorted sets have the same commands that take something from the first of several keys that has anything: LMPOP and ZMPOP, and
 // those that wait until there is something, such as BLPOP and BZPOPMIN. What they share is here.
 
-// manyPop are the arguments of LMPOP, BLMPOP, ZMPOP and BZMPOP.
-type manyPop struct {
+// Args are the arguments of LMPOP, BLMPOP, ZMPOP and BZMPOP.
+type Args struct {
 	keys  [][]byte
-	last  bool // RIGHT or MAX, not LEFT or MIN
-	count int64
+	Last  bool // RIGHT or MAX, not LEFT or MIN
+	Count int64
 }
 
 // manyPopArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
 // begin at argument at, or writes the error. For sorted sets the ends are MIN and MAX.
-func manyPopArgs(c *Request, at int, kind keyspace.Kind) (p manyPop, ok bool) {
+func manyPopArgs(c *call.Request, at int, kind keyspace.Kind) (p Args, ok bool) {
 	numKeys, ok := c.PositiveArg(at, call.ErrNumKeys)
 	if !ok {
 		return p, false
@@ -27,19 +28,19 @@ func manyPopArgs(c *Request, at int, kind keyspace.Kind) (p manyPop, ok bool) {
 		return p, false
 	}
 	where := at + 1 + int(numKeys)
-	p.keys, p.count = c.Args[at+1:where], 1
+	p.keys, p.Count = c.Args[at+1:where], 1
 	if kind == keyspace.KindZSet {
-		p.last, ok = call.IsWord(c.Args[where], "MAX"), call.IsWord(c.Args[where], "MIN")
+		p.Last, ok = call.IsWord(c.Args[where], "MAX"), call.IsWord(c.Args[where], "MIN")
 	} else {
-		p.last, ok = call.IsWord(c.Args[where], "RIGHT"), call.IsWord(c.Args[where], "LEFT")
+		p.Last, ok = call.IsWord(c.Args[where], "RIGHT"), call.IsWord(c.Args[where], "LEFT")
 	}
-	if !p.last && !ok {
+	if !p.Last && !ok {
 		c.Error(call.ErrSyntax)
 		return p, false
 	}
 	next := where + 1
 	if next+1 < len(c.Args) && call.IsWord(c.Args[next], "COUNT") {
-		if p.count, ok = c.PositiveArg(next+1, call.ErrCount); !ok {
+		if p.Count, ok = c.PositiveArg(next+1, call.ErrCount); !ok {
 			return p, false
 		}
 		next += 2
@@ -51,11 +52,11 @@ func manyPopArgs(c *Request, at int, kind keyspace.Kind) (p manyPop, ok bool) {
 	return p, true
 }
 
-// manyTake takes and replies what there is at a key, or an error. False: there is nothing.
-type manyTake func(c *WriteCall, key []byte, p manyPop) bool
+// TakeFunc takes and replies what there is at a key, or an error. False: there is nothing.
+type TakeFunc func(c *call.WriteCall, key []byte, p Args) bool
 
 // first takes from the first key that has something. False: none has.
-func (p manyPop) first(c *WriteCall, take manyTake) bool {
+func (p Args) first(c *call.WriteCall, take TakeFunc) bool {
 	for _, key := range p.keys {
 		if take(c, key, p) {
 			return true
@@ -64,21 +65,21 @@ func (p manyPop) first(c *WriteCall, take manyTake) bool {
 	return false
 }
 
-// popFirst is LMPOP and ZMPOP.
-func popFirst(c *WriteCall, kind keyspace.Kind, take manyTake) {
+// First is LMPOP and ZMPOP.
+func First(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
 	if p, ok := manyPopArgs(&c.Request, 1, kind); ok && !p.first(c, take) {
 		c.NullArray()
 	}
 }
 
-// manyPopWait is what BLMPOP and BZMPOP wait for.
-func manyPopWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
+// ManyWait is what BLMPOP and BZMPOP wait for.
+func ManyWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 	p, ok := manyPopArgs(&c.Request, 2, kind)
 	if !ok {
-		return Wait{}, false
+		return call.Wait{}, false
 	}
 	timeout, ok := c.TimeoutArg(1)
-	return Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: manyPopOnly, One: p.count == 1}, ok
+	return call.Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: manyPopOnly, One: p.Count == 1}, ok
 }
 
 // manyPopOnly leaves one key of BLMPOP or BZMPOP.
@@ -87,9 +88,9 @@ func manyPopOnly(args [][]byte, key []byte) [][]byte {
 	return append([][]byte{args[0], args[1], []byte("1"), key}, args[3+n:]...)
 }
 
-// popFirstOrWait is BLMPOP and BZMPOP.
-func popFirstOrWait(c *WriteCall, kind keyspace.Kind, take manyTake) {
-	w, ok := manyPopWait(&c.ReadCall, kind)
+// FirstOrBlock is BLMPOP and BZMPOP.
+func FirstOrBlock(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
+	w, ok := ManyWait(&c.ReadCall, kind)
 	if !ok {
 		return
 	}
@@ -98,18 +99,18 @@ func popFirstOrWait(c *WriteCall, kind keyspace.Kind, take manyTake) {
 	}
 }
 
-// popWait is what BLPOP and its like wait for.
-func popWait(c *ReadCall, kind keyspace.Kind) (Wait, bool) {
+// OneWait is what BLPOP and its like wait for.
+func OneWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 	last := len(c.Args) - 1
 	timeout, ok := c.TimeoutArg(last)
-	return Wait{Kind: kind, Keys: c.Args[1:last], Timeout: timeout, Only: popOnly, One: true}, ok
+	return call.Wait{Kind: kind, Keys: c.Args[1:last], Timeout: timeout, Only: popOnly, One: true}, ok
 }
 
 func popOnly(args [][]byte, key []byte) [][]byte { return [][]byte{args[0], key, args[len(args)-1]} }
 
-// popOneOrWait is BLPOP and its like. take does what manyTake says.
-func popOneOrWait(c *WriteCall, kind keyspace.Kind, take func(key []byte) bool) {
-	w, ok := popWait(&c.ReadCall, kind)
+// OneOrBlock is BLPOP and its like. take does what manyTake says.
+func OneOrBlock(c *call.WriteCall, kind keyspace.Kind, take func(key []byte) bool) {
+	w, ok := OneWait(&c.ReadCall, kind)
 	if !ok {
 		return
 	}
@@ -122,3 +123,6 @@ func popOneOrWait(c *WriteCall, kind keyspace.Kind, take func(key []byte) bool) 
 		c.NullArray()
 	}
 }
+
+// KeysBeforeTimeout are the keys of commands whose last argument is a timeout.
+var KeysBeforeTimeout = []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Last: -2, Step: 1}}

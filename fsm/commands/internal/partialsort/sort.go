@@ -1,11 +1,11 @@
-package fsm
+package partialsort
 
 import (
 	"math/bits"
 	"slices"
 )
 
-// partialSort brings the elements that belong at positions from first to last
+// Sort brings the elements that belong at positions from first to last
 // (included) there, in order, and leaves the others in some order.
 //
 // It is the quicksort of Bentley and McIlroy ("Engineering a Sort Function",
@@ -16,7 +16,7 @@ import (
 // way in which elements are exchanged follow the paper. A sequence made to
 // defeat that choice doesn't make it slow: too many bad splits end in another
 // algorithm.
-func partialSort[E any](s []E, first, last int, compare func(a, b *E) int) {
+func Sort[E any](s []E, first, last int, compare func(a, b *E) int) {
 	sortPart(s, first, last, 4*bits.Len(uint(len(s))), compare)
 }
 
