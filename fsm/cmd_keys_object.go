@@ -20,13 +20,6 @@ func objectEncoding(c *ReadCall) {
 	}
 }
 
-// sharedInts and sharedRefs: Redis holds the integers from 0 up to sharedInts
-// once for all keys and reports this number of references for them.
-const (
-	sharedInts = 10000
-	sharedRefs = 1<<31 - 1
-)
-
 // objectRefcount implements OBJECT REFCOUNT key. Nothing is shared here; the
 // reply is what a client of Redis sees.
 func objectRefcount(c *ReadCall) {
@@ -34,15 +27,7 @@ func objectRefcount(c *ReadCall) {
 	if e == nil {
 		return
 	}
-	c.Int(refcount(e))
-}
-
-// refcount returns the number of references to a value that Redis would report.
-func refcount(e *keyspace.Entry) int64 {
-	if n, ok := e.Int(); ok && n >= 0 && n < sharedInts {
-		return sharedRefs
-	}
-	return 1
+	c.Int(e.Refcount())
 }
 
 // objectIdletime implements OBJECT IDLETIME key. Reply: the seconds since the

@@ -120,7 +120,10 @@ func TestKeysOfEveryKind(t *testing.T) {
 func TestWrongType(t *testing.T) {
 	replaces := map[string]bool{"SET": true, "SETEX": true, "PSETEX": true, "MSET": true}
 	exists := map[string]string{"SETNX": ":0\r\n", "MSETNX": ":0\r\n", "MGET": "*1\r\n$-1\r\n", "LCS": "-" + errLCSStrings + "\r\n"}
-	for _, c := range stringCommands {
+	for _, c := range Commands() {
+		if c.Group != "string" {
+			continue
+		}
 		if c.Name == "DELEX" || c.Name == "MSETEX" { // without a condition it deletes anything; keys stand behind their number
 			continue
 		}

@@ -1,12 +1,31 @@
 package fsm
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/seeds"
 )
+
+// parserHost provides as much of a machine as parsing needs.
+type parserHost struct {
+	call.Host
+	cluster bool
+}
+
+func (h parserHost) Shard() call.Shard  { return call.Shard{Databases: 1, Cluster: h.cluster} }
+func (parserHost) MayReadAllKeys() bool { return true }
+
+// newCall returns a call with the words of line as its arguments.
+func newCall(line string, cluster bool) *ReadCall {
+	c := &ReadCall{Request: Request{Writer: &resp.Writer{Proto: 2}, Args: bytes.Fields([]byte(line))}}
+	call.Bind(c, &call.Env{Host: parserHost{cluster: cluster}, ShardLevel: rules.First})
+	return c
+}
 
 // TestSortInCluster: patterns name keys that can be anywhere, so that they are
 // refused there, unless nothing is looked up.
@@ -20,9 +39,7 @@ func TestSortInCluster(t *testing.T) {
 		"SORT k ALPHA FOO GET x":    "-ERR syntax error\r\n",
 		"SORT k LIMIT 0 1 STORE BY": "",
 	} {
-		m := New(Options{Databases: 1, Cluster: true})
-		c := &m.probe(0, arguments(line), 0).ReadCall
-		c.Writer = &resp.Writer{Proto: 2}
+		c := newCall(line, true)
 		if _, ok := parseSortQuery(c, false); ok != (want == "") || string(c.Buf) != want {
 			t.Errorf("%s: %v, %q, want %q", line, ok, c.Buf, want)
 		}
@@ -35,14 +52,13 @@ func TestSortKeys(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	words := []string{"STORE", "store", "BY", "GET", "LIMIT", "0", "1", "ALPHA", "x", "#"}
-	stored, m := 0, New(Options{Databases: 1})
+	stored := 0
 	for range 20000 {
 		line := "SORT k"
 		for range r.IntN(9) {
 			line += " " + words[r.IntN(len(words))]
 		}
-		c := &m.probe(0, arguments(line), 0).ReadCall
-		c.Writer = &resp.Writer{Proto: 2}
+		c := newCall(line, false)
 		q, ok := parseSortQuery(c, false)
 		if !ok {
 			continue

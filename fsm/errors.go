@@ -55,10 +55,6 @@ const (
 	errBitfieldOver = "ERR Invalid OVERFLOW type specified"
 	errBitfieldRO   = "ERR BITFIELD_RO only supports the GET subcommand"
 
-	errHLLType           = "WRONGTYPE Key is not a valid HyperLogLog string value."
-	errHLLCorrupt        = "INVALIDOBJ Corrupted HLL object detected"
-	errHLLDense          = "ERR HLL encoding is not sparse"
-	errHLLNoKey          = "ERR The specified key does not exist"
 	errGeoUnit           = "ERR unsupported unit provided. please use M, KM, FT, MI"
 	errGeoMember         = "ERR could not decode requested zset member"
 	errGeoRadius         = "ERR need numeric radius"

@@ -146,7 +146,7 @@ func (g *generator) sentence(c *Command) [][]byte {
 	if numVertices > 0 {
 		args[numVertices] = strconv.AppendInt(nil, int64(vertices), 10)
 	}
-	if at := idOfXADD(args); c.Name == "XADD" && at < len(args) && slices.ContainsFunc(args[:at], func(a []byte) bool { return call.IsWord(a, "IDMP") || call.IsWord(a, "IDMPAUTO") }) {
+	if at := CommandOf("XADD").Options[0].End(args); c.Name == "XADD" && at < len(args) && slices.ContainsFunc(args[:at], func(a []byte) bool { return call.IsWord(a, "IDMP") || call.IsWord(a, "IDMPAUTO") }) {
 		args[at] = []byte("*")
 	}
 	if numIDs > 0 {

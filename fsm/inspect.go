@@ -33,7 +33,7 @@ func (m *Machine) Inspect(db int, key []byte) (Inspection, bool) {
 	const typeAndFooter = 1 + 2 + 8
 	o := Inspection{
 		Address:          fmt.Sprintf("%p", e),
-		Refcount:         refcount(e),
+		Refcount:         e.Refcount(),
 		Encoding:         e.Encoding(),
 		SerializedLength: len(m.dump(nil, &e.Value, false)) - typeAndFooter,
 	}

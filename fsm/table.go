@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/commands"
 	"github.com/quorate/quorate/security"
 )
 
@@ -58,6 +59,7 @@ func (t *commandTable) find(args [][]byte) *Command {
 func Commands() []*Command {
 	var all []*Command
 	for _, family := range [][]*Command{
+		commands.All(),
 		stringCommands,
 		listCommands,
 		listBlockingCommands,
@@ -76,7 +78,6 @@ func Commands() []*Command {
 		serverCommands,
 		onceCommands,
 		bitCommands,
-		hyperloglogCommands,
 		memoryCommands,
 		scriptCommands,
 		functionCommands,

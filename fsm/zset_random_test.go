@@ -83,7 +83,7 @@ func TestZrandmemberIsFair(t *testing.T) {
 // TestZrandmemberIsBounded: a count that no reply has room for is refused
 // whatever the size of the members, and leaves nothing of the reply behind.
 func TestZrandmemberIsBounded(t *testing.T) {
-	const large = maxRandomReply / 2
+	const large = 32 << 20 // Half of the largest reply of ZRANDMEMBER.
 	p := newPair(t, Options{})
 	p.doWords("ZADD small 1 a")
 	p.do(0, [][]byte{[]byte("ZADD"), []byte("large"), []byte("1"), make([]byte, large)})

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"math"
 	"strconv"
 	"unsafe"
 )
@@ -224,4 +225,13 @@ func ParseInt(b []byte) (int64, bool) {
 		return int64(n), true
 	}
 	return 0, false
+}
+
+// Refcount returns the number of references to the value that Redis would report. Redis shares the
+// integers below 10000 between all keys.
+func (v *Value) Refcount() int64 {
+	if n, ok := v.Int(); ok && n >= 0 && n < 10000 {
+		return math.MaxInt32
+	}
+	return 1
 }

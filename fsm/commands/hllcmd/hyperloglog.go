@@ -1,4 +1,4 @@
-package fsm
+package hllcmd
 
 import (
 	"github.com/quorate/quorate/command"
@@ -8,8 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: hyperloglogCommands}
+
 // hyperloglogCommands are the commands on strings as HyperLogLogs.
-var hyperloglogCommands = []*Command{
+var hyperloglogCommands = []*call.Command{
 	{Write: pfadd, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFADD", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.HyperLogLog,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
@@ -20,7 +23,7 @@ var hyperloglogCommands = []*Command{
 			"with `INVALIDOBJ`, whereas Redis overwrites it. Registers that were changed " +
 			"before the error count as a modification for `WATCH`.",
 	}},
-	{Read: pfcount, Logged: &Command{Write: pfcountLogged, Mutations: sketchMutations, Spec: pfcountSpec}, Spec: pfcountSpec},
+	{Read: pfcount, Logged: &call.Command{Write: pfcountLogged, Mutations: sketchMutations, Spec: pfcountSpec}, Spec: pfcountSpec},
 	{Write: pfmerge, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFMERGE", Arity: -2, Flags: command.Write | command.DenyOOM, ACL: command.HyperLogLog,
 		Keys: []command.KeySpec{
@@ -56,7 +59,7 @@ var pfcountSpec = command.Spec{
 
 // sketch returns the bytes of the HyperLogLog that e is, which must not be
 // changed, or nil after it has written an error.
-func sketch(c *Request, e *keyspace.Entry) []byte {
+func sketch(c *call.Request, e *keyspace.Entry) []byte {
 	if e.Kind() != keyspace.KindString {
 		c.Error(call.ErrWrongType)
 		return nil
@@ -70,7 +73,7 @@ func sketch(c *Request, e *keyspace.Entry) []byte {
 }
 
 // sparseMax is the length in bytes up to which a sparse HyperLogLog may grow.
-func sparseMax(c *ReadCall) int {
+func sparseMax(c *call.ReadCall) int {
 	return min(c.Limits().HLLSparseMaxBytes, keyspace.MaxString)
 }
 
@@ -79,7 +82,7 @@ func sparseMax(c *ReadCall) int {
 //
 // Source: Redis 7.0 docs for PFADD. What the elements before a corrupt place
 // changed stays, as in Redis.
-func pfadd(c *WriteCall) {
+func pfadd(c *call.WriteCall) {
 	key := c.Args[1]
 	e := c.Modify(key)
 	var b []byte
@@ -130,7 +133,7 @@ func pfadd(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for PFCOUNT. With one key Redis keeps the estimate in
 // the value: pfcountLogged does, when this asks for it.
-func pfcount(c *ReadCall) {
+func pfcount(c *call.ReadCall) {
 	if len(c.Args) > 2 {
 		countUnion(&c.Request, c.Find)
 		return
@@ -161,7 +164,7 @@ func pfcount(c *ReadCall) {
 }
 
 // pfcountLogged is PFCOUNT within an entry: it keeps the estimate in the value.
-func pfcountLogged(c *WriteCall) {
+func pfcountLogged(c *call.WriteCall) {
 	if len(c.Args) > 2 {
 		countUnion(&c.Request, c.TakeAny)
 		return
@@ -191,7 +194,7 @@ func pfcountLogged(c *WriteCall) {
 }
 
 // countUnion replies the estimate for all keys together.
-func countUnion(c *Request, find func(key []byte) *keyspace.Entry) {
+func countUnion(c *call.Request, find func(key []byte) *keyspace.Entry) {
 	var all [hyperloglog.Registers]byte
 	if _, ok := mergeSketches(c, &all, c.Args[1:], find); ok {
 		c.Int(int64(hyperloglog.CountAll(&all)))
@@ -200,7 +203,7 @@ func countUnion(c *Request, find func(key []byte) *keyspace.Entry) {
 
 // mergeSketches merges the HyperLogLogs at keys and reports whether one is dense. It
 // returns false at the end after it has written an error.
-func mergeSketches(c *Request, all *[hyperloglog.Registers]byte, keys [][]byte, find func(key []byte) *keyspace.Entry) (dense, ok bool) {
+func mergeSketches(c *call.Request, all *[hyperloglog.Registers]byte, keys [][]byte, find func(key []byte) *keyspace.Entry) (dense, ok bool) {
 	for _, key := range keys {
 		e := find(key)
 		if e == nil {
@@ -223,7 +226,7 @@ func mergeSketches(c *Request, all *[hyperloglog.Registers]byte, keys [][]byte, 
 //
 // Source: Redis 7.0 docs for PFMERGE. The event is PFADD's. The result is dense
 // if one of the HyperLogLogs is, the destination's old value included.
-func pfmerge(c *WriteCall) {
+func pfmerge(c *call.WriteCall) {
 	var all [hyperloglog.Registers]byte
 	dense, ok := mergeSketches(&c.Request, &all, c.Args[1:], c.TakeAny)
 	if !ok {

@@ -1,4 +1,4 @@
-package fsm
+package hllcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -14,7 +14,7 @@ import (
 //	TODENSE   makes a sparse value dense; 1 if it did
 //
 // Source: what redis-server 7.0.15 replies; the command isn't documented.
-func pfdebug(c *WriteCall) {
+func pfdebug(c *call.WriteCall) {
 	word, key := c.Args[1], c.Args[2]
 	e := c.Modify(key)
 	if e == nil {
@@ -59,7 +59,7 @@ func pfdebug(c *WriteCall) {
 
 // toDense makes the HyperLogLog b at e dense and returns it, or nil after it has
 // written an error.
-func toDense(c *WriteCall, e *keyspace.Entry, b []byte) []byte {
+func toDense(c *call.WriteCall, e *keyspace.Entry, b []byte) []byte {
 	if hyperloglog.EncodingOf(b) == hyperloglog.Dense {
 		return b
 	}

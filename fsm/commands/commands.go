@@ -1,0 +1,20 @@
+package commands
+
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/hllcmd"
+)
+
+// families lists the built-in command families.
+var families = []call.Family{
+	hllcmd.Family,
+}
+
+// All returns the commands of all families.
+func All() []*call.Command {
+	var all []*call.Command
+	for _, family := range families {
+		all = append(all, family.Commands...)
+	}
+	return all
+}

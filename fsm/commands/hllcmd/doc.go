@@ -1,0 +1,2 @@
+// Package hllcmd implements the HyperLogLog commands.
+package hllcmd
