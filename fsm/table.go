@@ -66,7 +66,6 @@ func Commands() []*Command {
 		hashCommands,
 		fieldExpiryCommands,
 		fieldCommands,
-		setCommands,
 		zsetCommands,
 		streamCommands,
 		geoCommands,

@@ -3,11 +3,13 @@ package commands
 import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
+	"github.com/quorate/quorate/fsm/commands/setcmd"
 )
 
 // families lists the built-in command families.
 var families = []call.Family{
 	hllcmd.Family,
+	setcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package setcmd
 
 import (
 	"math"
@@ -13,7 +13,7 @@ import (
 // Source: Redis 7.0 docs for SRANDMEMBER. Reply: without a count one member or
 // null; with a positive one so many different members, at most all; with a
 // negative one so many draws of any member.
-func srandmember(c *ReadCall) {
+func srandmember(c *call.ReadCall) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrSyntax)
 		return
@@ -51,7 +51,7 @@ func srandmember(c *ReadCall) {
 // choice, so that every replica removes the same.
 //
 // Source: Redis 7.0 docs for SPOP.
-func spop(c *WriteCall) {
+func spop(c *call.WriteCall) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrSyntax)
 		return
@@ -101,7 +101,7 @@ func spop(c *WriteCall) {
 // popped turns the members that SPOP has removed into SREMs of up to popBatch
 // members each.
 type popped struct {
-	c       *WriteCall // nil: nothing is noted
+	c       *call.WriteCall // nil: nothing is noted
 	key     []byte
 	members [][]byte
 }
@@ -145,7 +145,7 @@ func popsEach(s *keyspace.Set, k int) bool {
 }
 
 // popEach removes and replies k members, one by one.
-func popEach(c *WriteCall, s *keyspace.Set, k int, out *popped) {
+func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *popped) {
 	var scratch listpack.Scratch
 	for range k {
 		member := s.At(c.Rand().IntN(s.Len()), &scratch)
@@ -156,7 +156,7 @@ func popEach(c *WriteCall, s *keyspace.Set, k int, out *popped) {
 }
 
 // popMost replies k members and returns a set of the others.
-func popMost(c *WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
+func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
 	stays := make([]bool, s.Len())
 	c.Rand().Sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
 	kept, i := &keyspace.Set{}, 0

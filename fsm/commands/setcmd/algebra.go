@@ -1,4 +1,4 @@
-package fsm
+package setcmd
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 // sinter implements SINTER key [key ...].
 //
 // Source: Redis 7.0 docs for SINTER. Reply: a set, which RESP2 has as an array.
-func sinter(c *ReadCall) {
+func sinter(c *call.ReadCall) {
 	sets, ok := readSets(c, c.Args[1:])
 	if !ok {
 		return
@@ -35,14 +35,14 @@ func sinter(c *ReadCall) {
 }
 
 // sunion implements SUNION key [key ...].
-func sunion(c *ReadCall) {
+func sunion(c *call.ReadCall) {
 	if sets, ok := readSets(c, c.Args[1:]); ok {
 		replySet(&c.Request, union(sets, c.Limits()))
 	}
 }
 
 // sdiff implements SDIFF key [key ...].
-func sdiff(c *ReadCall) {
+func sdiff(c *call.ReadCall) {
 	if sets, ok := readSets(c, c.Args[1:]); ok {
 		replySet(&c.Request, difference(sets, c.Limits()))
 	}
@@ -57,7 +57,7 @@ type cardQuery struct {
 
 // parseCardQuery parses numkeys key [key ...] [LIMIT limit], and, if there is such an
 // option, APPROX, or writes the error. A limit of 0 is none.
-func parseCardQuery(c *ReadCall, approx bool) (q cardQuery, ok bool) {
+func parseCardQuery(c *call.ReadCall, approx bool) (q cardQuery, ok bool) {
 	numKeys, ok := keyspace.ParseInt(c.Args[1])
 	switch {
 	case !ok || numKeys < 1:
@@ -92,7 +92,7 @@ func parseCardQuery(c *ReadCall, approx bool) (q cardQuery, ok bool) {
 // sintercard implements SINTERCARD numkeys key [key ...] [LIMIT limit].
 //
 // Source: Redis 7.0 docs for SINTERCARD.
-func sintercard(c *ReadCall) {
+func sintercard(c *call.ReadCall) {
 	q, ok := parseCardQuery(c, false)
 	if !ok {
 		return
@@ -109,7 +109,7 @@ func sintercard(c *ReadCall) {
 //
 // Source: Redis 8.10 docs for SUNIONCARD. With APPROX it estimates as PFCOUNT
 // does, which needs no memory for the members.
-func sunioncard(c *ReadCall) {
+func sunioncard(c *call.ReadCall) {
 	q, ok := parseCardQuery(c, true)
 	if !ok {
 		return
@@ -145,7 +145,7 @@ func sunioncard(c *ReadCall) {
 // sdiffcard implements SDIFFCARD numkeys key [key ...] [LIMIT limit].
 //
 // Source: Redis 8.10 docs for SDIFFCARD.
-func sdiffcard(c *ReadCall) {
+func sdiffcard(c *call.ReadCall) {
 	q, ok := parseCardQuery(c, false)
 	if !ok {
 		return
@@ -160,7 +160,7 @@ func sdiffcard(c *ReadCall) {
 
 // sinterstore implements SINTERSTORE destination key [key ...]. Reply: the size
 // of the result. An empty one deletes destination.
-func sinterstore(c *WriteCall) {
+func sinterstore(c *call.WriteCall) {
 	sets, ok := takeSets(c, c.Args[2:])
 	if !ok {
 		return
@@ -174,14 +174,14 @@ func sinterstore(c *WriteCall) {
 }
 
 // sunionstore implements SUNIONSTORE destination key [key ...]; see sinterstore.
-func sunionstore(c *WriteCall) {
+func sunionstore(c *call.WriteCall) {
 	if sets, ok := takeSets(c, c.Args[2:]); ok {
 		storeSet(c, "sunionstore", union(sets, c.Limits()))
 	}
 }
 
 // sdiffstore implements SDIFFSTORE destination key [key ...]; see sinterstore.
-func sdiffstore(c *WriteCall) {
+func sdiffstore(c *call.WriteCall) {
 	if sets, ok := takeSets(c, c.Args[2:]); ok {
 		storeSet(c, "sdiffstore", difference(sets, c.Limits()))
 	}
@@ -189,7 +189,7 @@ func sdiffstore(c *WriteCall) {
 
 // readSets returns the sets at keys, nil for a missing key, or false after it
 // has written WRONGTYPE.
-func readSets(c *ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
+func readSets(c *call.ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
 		e, ok := c.FindKind(key, keyspace.KindSet)
@@ -204,7 +204,7 @@ func readSets(c *ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 }
 
 // takeSets is readSets in a write, where expired keys are deleted.
-func takeSets(c *WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
+func takeSets(c *call.WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
 		e, ok := c.Take(key, keyspace.KindSet)
@@ -220,7 +220,7 @@ func takeSets(c *WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 
 // storeSet puts a result under the first key, without an expiry, and replies its
 // size.
-func storeSet(c *WriteCall, event string, result *keyspace.Set) {
+func storeSet(c *call.WriteCall, event string, result *keyspace.Set) {
 	key := c.Args[1]
 	if result.Len() > 0 {
 		c.Put(key, keyspace.NewSetValue(result))

@@ -1,4 +1,4 @@
-package fsm
+package setcmd
 
 import (
 	"github.com/quorate/quorate/command"
@@ -9,9 +9,17 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: setCommands}
+
+// Constant words of logged and propagated commands.
+var (
+	wordDel = []byte("DEL")
+)
+
 // setCommands are the commands on sets. Random choice stands in
 // cmd_set_random.go, operations on several sets in cmd_set_algebra.go.
-var setCommands = []*Command{
+var setCommands = []*call.Command{
 	{Write: sadd, Spec: command.Spec{
 		Name: "SADD", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
@@ -173,7 +181,7 @@ var noSet keyspace.Set
 
 // readSet returns the set at key, an empty one if the key is missing, or false
 // after it has written WRONGTYPE.
-func readSet(c *ReadCall, key []byte) (*keyspace.Set, bool) {
+func readSet(c *call.ReadCall, key []byte) (*keyspace.Set, bool) {
 	e, ok := c.FindKind(key, keyspace.KindSet)
 	if e == nil {
 		return &noSet, ok
@@ -182,7 +190,7 @@ func readSet(c *ReadCall, key []byte) (*keyspace.Set, bool) {
 }
 
 // replySet replies all members: a set, which RESP2 has as an array.
-func replySet(c *Request, s *keyspace.Set) {
+func replySet(c *call.Request, s *keyspace.Set) {
 	c.Set(s.Len())
 	s.Each(func(member []byte) bool {
 		c.Bulk(member)
@@ -194,7 +202,7 @@ func replySet(c *Request, s *keyspace.Set) {
 // that are new.
 //
 // Source: Redis 7.0 docs for SADD.
-func sadd(c *WriteCall) {
+func sadd(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	if !ok {
@@ -224,7 +232,7 @@ func sadd(c *WriteCall) {
 
 // srem implements SREM key member [member ...]. Reply: the number of members
 // that were there.
-func srem(c *WriteCall) {
+func srem(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindSet)
 	if !ok {
@@ -247,7 +255,7 @@ func srem(c *WriteCall) {
 }
 
 // sismember implements SISMEMBER key member.
-func sismember(c *ReadCall) {
+func sismember(c *call.ReadCall) {
 	if s, ok := readSet(c, c.Args[1]); ok {
 		c.Bool(s.Contains(c.Args[2]))
 	}
@@ -255,7 +263,7 @@ func sismember(c *ReadCall) {
 
 // smismember implements SMISMEMBER key member [member ...]. Reply: 1 or 0 for
 // each.
-func smismember(c *ReadCall) {
+func smismember(c *call.ReadCall) {
 	s, ok := readSet(c, c.Args[1])
 	if !ok {
 		return
@@ -267,14 +275,14 @@ func smismember(c *ReadCall) {
 }
 
 // scard implements SCARD key. A missing key has no members.
-func scard(c *ReadCall) {
+func scard(c *call.ReadCall) {
 	if s, ok := readSet(c, c.Args[1]); ok {
 		c.Int(int64(s.Len()))
 	}
 }
 
 // smembers implements SMEMBERS key.
-func smembers(c *ReadCall) {
+func smembers(c *call.ReadCall) {
 	if s, ok := readSet(c, c.Args[1]); ok {
 		replySet(&c.Request, s)
 	}
@@ -285,7 +293,7 @@ func smembers(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for SMOVE. The member leaves source even if destination
 // has it already; a destination of the wrong type only matters if source exists.
-func smove(c *WriteCall) {
+func smove(c *call.WriteCall) {
 	from, to, member := c.Args[1], c.Args[2], c.Args[3]
 	e := c.Modify(from)
 	if e == nil {
@@ -326,7 +334,7 @@ func smove(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and members. The
 // cursor is that of keyspace.Set.Scan.
-func sscan(c *ReadCall) {
+func sscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return

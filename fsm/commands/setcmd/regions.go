@@ -1,4 +1,4 @@
-package fsm
+package setcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"

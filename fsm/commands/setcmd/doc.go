@@ -1,0 +1,2 @@
+// Package setcmd implements the set commands.
+package setcmd
