@@ -10,7 +10,6 @@ import (
 // Error replies of data commands. The texts are those of redis-server 7.0.15,
 // or of the version that introduced the command.
 const (
-	errOutOfRange  = "ERR index out of range"
 	errStringLimit = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	errDecrement   = "ERR decrement would overflow"
 	errOffset      = "ERR offset is out of range"
@@ -38,10 +37,6 @@ const (
 	errLCSStrings = "ERR The specified keys must contain string values"
 	errLCSBoth    = "ERR If you want both the length and indexes, please just use IDX."
 	errLCSMemory  = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
-
-	errRankZero       = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
-	errCountNegative  = "ERR COUNT can't be negative"
-	errMaxLenNegative = "ERR MAXLEN can't be negative"
 
 	errHashNotInteger = "ERR hash value is not an integer"
 	errHashNotFloat   = "ERR hash value is not a float"

@@ -61,8 +61,6 @@ func Commands() []*Command {
 	for _, family := range [][]*Command{
 		commands.All(),
 		stringCommands,
-		listCommands,
-		listBlockingCommands,
 		hashCommands,
 		fieldExpiryCommands,
 		fieldCommands,

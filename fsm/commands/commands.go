@@ -3,6 +3,7 @@ package commands
 import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
+	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
 )
 
@@ -10,6 +11,7 @@ import (
 var families = []call.Family{
 	hllcmd.Family,
 	setcmd.Family,
+	listcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,15 +1,29 @@
-package fsm
+package listcmd
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
+)
+
+// Family contains the commands of this package.
+var Family = call.Family{Commands: slices.Concat(listCommands, listBlockingCommands)}
+
+// Constant words of logged and propagated commands.
+var (
+	wordLMove     = []byte("LMOVE")
+	wordLPop      = []byte("LPOP")
+	wordRPop      = []byte("RPOP")
+	wordRPopLPush = []byte("RPOPLPUSH")
 )
 
 // listCommands are the commands on lists that don't wait for elements. The
 // handlers stand in the other cmd_list files: cmd_list_ends.go has what works
 // on the ends of a list, cmd_list_inside.go and cmd_list_pos.go the rest.
-var listCommands = []*Command{
+var listCommands = []*call.Command{
 	{Write: lpush, Adds: pushAdds, Mutations: lpushMutations, Spec: command.Spec{
 		Name: "LPUSH", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
@@ -147,13 +161,13 @@ var moveKeys = []command.KeySpec{
 }
 
 // findList is findKind for a list; it returns nil, true for a missing key.
-func findList(c *ReadCall, key []byte) (*keyspace.List, bool) {
+func findList(c *call.ReadCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.FindKind(key, keyspace.KindList))
 }
 
 // modifyList is modifyKind for a list. Unlike an entry, the list stays valid
 // while other keys change.
-func modifyList(c *WriteCall, key []byte) (*keyspace.List, bool) {
+func modifyList(c *call.WriteCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.ModifyKind(key, keyspace.KindList))
 }
 
@@ -165,7 +179,7 @@ func listOf(e *keyspace.Entry, ok bool) (*keyspace.List, bool) {
 }
 
 // createList puts an empty list at a key. The caller fills it.
-func createList(c *WriteCall, key []byte) *keyspace.List {
+func createList(c *call.WriteCall, key []byte) *keyspace.List {
 	l := &keyspace.List{}
 	c.Put(key, keyspace.NewListValue(l))
 	return l

@@ -1,4 +1,4 @@
-package fsm
+package listcmd
 
 import (
 	"strconv"
@@ -17,7 +17,7 @@ const (
 )
 
 // endArg parses argument i as LEFT or RIGHT, or writes the error.
-func endArg(c *Request, i int) (end listEnd, ok bool) {
+func endArg(c *call.Request, i int) (end listEnd, ok bool) {
 	switch {
 	case call.IsWord(c.Args[i], "LEFT"):
 		return leftEnd, true
@@ -69,20 +69,20 @@ func (e listEnd) popName() []byte {
 
 // lpush implements LPUSH key element [element ...]: the last one given ends up
 // first. Reply: the new length.
-func lpush(c *WriteCall) { pushAll(c, leftEnd, true) }
+func lpush(c *call.WriteCall) { pushAll(c, leftEnd, true) }
 
 // rpush implements RPUSH key element [element ...]. Reply: the new length.
-func rpush(c *WriteCall) { pushAll(c, rightEnd, true) }
+func rpush(c *call.WriteCall) { pushAll(c, rightEnd, true) }
 
 // lpushx implements LPUSHX key element [element ...]. Reply: the new length, 0
 // if there is no list.
-func lpushx(c *WriteCall) { pushAll(c, leftEnd, false) }
+func lpushx(c *call.WriteCall) { pushAll(c, leftEnd, false) }
 
 // rpushx implements RPUSHX key element [element ...]. Reply: as LPUSHX.
-func rpushx(c *WriteCall) { pushAll(c, rightEnd, false) }
+func rpushx(c *call.WriteCall) { pushAll(c, rightEnd, false) }
 
 // pushAll is what the four have in common. Source: Redis 7.0 docs for LPUSH.
-func pushAll(c *WriteCall, end listEnd, create bool) {
+func pushAll(c *call.WriteCall, end listEnd, create bool) {
 	key := c.Args[1]
 	l, ok := modifyList(c, key)
 	if !ok {
@@ -104,17 +104,17 @@ func pushAll(c *WriteCall, end listEnd, create bool) {
 }
 
 // lpop implements LPOP key [count].
-func lpop(c *WriteCall) { popEnd(c, leftEnd, "lpop") }
+func lpop(c *call.WriteCall) { popEnd(c, leftEnd, "lpop") }
 
 // rpop implements RPOP key [count].
-func rpop(c *WriteCall) { popEnd(c, rightEnd, "rpop") }
+func rpop(c *call.WriteCall) { popEnd(c, rightEnd, "rpop") }
 
 // popEnd is what the two have in common.
 //
 // Source: Redis 7.0 docs for LPOP. Reply: one element, or with a count, even
 // of 1, an array; for a missing key the null of the same kind. A count of 0
 // takes nothing from a list that is there.
-func popEnd(c *WriteCall, end listEnd, name string) {
+func popEnd(c *call.WriteCall, end listEnd, name string) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrArity(name))
 		return
@@ -146,7 +146,7 @@ func popEnd(c *WriteCall, end listEnd, name string) {
 
 // naturalArg parses argument i as a number from 0 on, or writes errText, also
 // for something that is no integer.
-func naturalArg(c *Request, i int, errText string) (int64, bool) {
+func naturalArg(c *call.Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Error(errText)
@@ -157,7 +157,7 @@ func naturalArg(c *Request, i int, errText string) (int64, bool) {
 
 // popMany takes up to count elements, at least one, from the end of a list and
 // replies them as an array, the outermost first.
-func popMany(c *WriteCall, end listEnd, key []byte, l *keyspace.List, count int64) {
+func popMany(c *call.WriteCall, end listEnd, key []byte, l *keyspace.List, count int64) {
 	n := int(min(count, int64(l.Len())))
 	c.Array(n)
 	if end == leftEnd {
@@ -180,10 +180,10 @@ func popMany(c *WriteCall, end listEnd, key []byte, l *keyspace.List, count int6
 }
 
 // rpoplpush implements RPOPLPUSH source destination.
-func rpoplpush(c *WriteCall) { moveElement(c, rightEnd, leftEnd) }
+func rpoplpush(c *call.WriteCall) { moveElement(c, rightEnd, leftEnd) }
 
 // lmove implements LMOVE source destination LEFT|RIGHT LEFT|RIGHT.
-func lmove(c *WriteCall) {
+func lmove(c *call.WriteCall) {
 	from, ok := endArg(&c.Request, 3)
 	if !ok {
 		return
@@ -200,7 +200,7 @@ func lmove(c *WriteCall) {
 // Source: Redis 7.0 docs for LMOVE. Source and destination may be the same
 // list, which it rotates. Reply: the element, or null if there is no source. It
 // reports whether there was something to move.
-func moveElement(c *WriteCall, from, to listEnd) bool {
+func moveElement(c *call.WriteCall, from, to listEnd) bool {
 	source, destination := c.Args[1], c.Args[2]
 	src, ok := modifyList(c, source)
 	if !ok {
@@ -232,10 +232,10 @@ func moveElement(c *WriteCall, from, to listEnd) bool {
 // Source: Redis 7.0 docs for LMPOP. Reply: the key of the first list that is
 // there and an array of its elements, or a null array. A key of another type
 // is an error, unless a list stands before it.
-func lmpop(c *WriteCall) { pop.First(c, keyspace.KindList, takeElements) }
+func lmpop(c *call.WriteCall) { pop.First(c, keyspace.KindList, takeElements) }
 
 // takeElements is the manyTake of lists.
-func takeElements(c *WriteCall, key []byte, p pop.Args) bool {
+func takeElements(c *call.WriteCall, key []byte, p pop.Args) bool {
 	l, ok := modifyList(c, key)
 	if !ok || l == nil {
 		return !ok
@@ -250,4 +250,4 @@ func takeElements(c *WriteCall, key []byte, p pop.Args) bool {
 	return true
 }
 
-func pushAdds(args [][]byte) Added { return Added{keyspace.KindList, len(args) - 2} }
+func pushAdds(args [][]byte) call.Added { return call.Added{keyspace.KindList, len(args) - 2} }

@@ -1,4 +1,4 @@
-package fsm
+package listcmd
 
 import (
 	"bytes"
@@ -46,7 +46,7 @@ func endPosition(left bool) int {
 
 // recordTrim records that LTRIM has kept left elements of a list of length before. The first of
 // them was at index start, which counts from the tail if it is negative.
-func recordTrim(c *WriteCall, before, start, left int) {
+func recordTrim(c *call.WriteCall, before, start, left int) {
 	if start < 0 {
 		start = max(before+start, 0)
 	}

@@ -1,7 +1,8 @@
-package fsm
+package listcmd
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
@@ -11,7 +12,7 @@ import (
 // is logged is the command itself: on every replica it takes what there is when
 // its place in the log has come, and nothing if there is nothing. That it waits
 // then is the affair of the node that leads: see wait.go.
-var listBlockingCommands = []*Command{
+var listBlockingCommands = []*call.Command{
 	{Write: blpop, Wait: blpopWait, Spec: command.Spec{
 		Name: "BLPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  pop.KeysBeforeTimeout,
@@ -58,19 +59,19 @@ var listBlockingCommands = []*Command{
 	}},
 }
 
-func blpopWait(c *ReadCall) (Wait, bool) { return pop.OneWait(c, keyspace.KindList) }
+func blpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.OneWait(c, keyspace.KindList) }
 
 // blpop implements BLPOP key [key ...] timeout.
-func blpop(c *WriteCall) { blockingPop(c, leftEnd) }
+func blpop(c *call.WriteCall) { blockingPop(c, leftEnd) }
 
 // brpop implements BRPOP key [key ...] timeout.
-func brpop(c *WriteCall) { blockingPop(c, rightEnd) }
+func brpop(c *call.WriteCall) { blockingPop(c, rightEnd) }
 
 // blockingPop is what the two have in common.
 //
 // Source: Redis 7.0 docs for BLPOP. Reply: the key and the element, or a null
 // array. A key of another type is an error, unless a list stands before it.
-func blockingPop(c *WriteCall, end listEnd) {
+func blockingPop(c *call.WriteCall, end listEnd) {
 	pop.OneOrBlock(c, keyspace.KindList, func(key []byte) bool {
 		l, ok := modifyList(c, key)
 		if !ok || l == nil {
@@ -86,32 +87,32 @@ func blockingPop(c *WriteCall, end listEnd) {
 	})
 }
 
-func brpoplpushWait(c *ReadCall) (Wait, bool) { return moveWait(c, 3) }
+func brpoplpushWait(c *call.ReadCall) (call.Wait, bool) { return moveWait(c, 3) }
 
-func blmoveWait(c *ReadCall) (Wait, bool) {
+func blmoveWait(c *call.ReadCall) (call.Wait, bool) {
 	if _, ok := endArg(&c.Request, 3); !ok {
-		return Wait{}, false
+		return call.Wait{}, false
 	}
 	if _, ok := endArg(&c.Request, 4); !ok {
-		return Wait{}, false
+		return call.Wait{}, false
 	}
 	return moveWait(c, 5)
 }
 
-func moveWait(c *ReadCall, timeoutAt int) (Wait, bool) {
+func moveWait(c *call.ReadCall, timeoutAt int) (call.Wait, bool) {
 	timeout, ok := c.TimeoutArg(timeoutAt)
-	return Wait{Kind: keyspace.KindList, Keys: c.Args[1:2], Timeout: timeout}, ok
+	return call.Wait{Kind: keyspace.KindList, Keys: c.Args[1:2], Timeout: timeout}, ok
 }
 
 // brpoplpush implements BRPOPLPUSH source destination timeout.
-func brpoplpush(c *WriteCall) {
+func brpoplpush(c *call.WriteCall) {
 	if w, ok := brpoplpushWait(&c.ReadCall); ok {
 		blockingMove(c, w, rightEnd, leftEnd)
 	}
 }
 
 // blmove implements BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout.
-func blmove(c *WriteCall) {
+func blmove(c *call.WriteCall) {
 	w, ok := blmoveWait(&c.ReadCall)
 	if !ok {
 		return
@@ -125,7 +126,7 @@ func blmove(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for BLMOVE. What the destination holds matters only
 // when there is an element to move. Reply: as LMOVE.
-func blockingMove(c *WriteCall, w Wait, from, to listEnd) {
+func blockingMove(c *call.WriteCall, w call.Wait, from, to listEnd) {
 	if src, ok := modifyList(c, c.Args[1]); !ok || src == nil && c.Block(w) {
 		return
 	}
@@ -139,9 +140,9 @@ func blockingMove(c *WriteCall, w Wait, from, to listEnd) {
 	}
 }
 
-func blmpopWait(c *ReadCall) (Wait, bool) { return pop.ManyWait(c, keyspace.KindList) }
+func blmpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.ManyWait(c, keyspace.KindList) }
 
 // blmpop implements BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count].
 //
 // Source: Redis 7.0 docs for BLMPOP. Reply: as LMPOP.
-func blmpop(c *WriteCall) { pop.FirstOrBlock(c, keyspace.KindList, takeElements) }
+func blmpop(c *call.WriteCall) { pop.FirstOrBlock(c, keyspace.KindList, takeElements) }

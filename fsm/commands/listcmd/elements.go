@@ -1,4 +1,4 @@
-package fsm
+package listcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -7,7 +7,7 @@ import (
 )
 
 // llen implements LLEN key. A missing key has length 0.
-func llen(c *ReadCall) {
+func llen(c *call.ReadCall) {
 	l, ok := findList(c, c.Args[1])
 	switch {
 	case !ok:
@@ -22,7 +22,7 @@ func llen(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for LINDEX. Negative indexes count from the end.
 // Reply: the element, or null. The index of a missing key isn't looked at.
-func lindex(c *ReadCall) {
+func lindex(c *call.ReadCall) {
 	l, ok := findList(c, c.Args[1])
 	if !ok {
 		return
@@ -47,7 +47,7 @@ func lindex(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for LSET. Reply: OK, or an error if there is no such
 // key or index.
-func lset(c *WriteCall) {
+func lset(c *call.WriteCall) {
 	key := c.Args[1]
 	l, ok := modifyList(c, key)
 	if !ok {
@@ -73,7 +73,7 @@ func lset(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for LINSERT. Reply: the new length, 0 if there is no
 // list, -1 if there is no pivot in it.
-func linsert(c *WriteCall) {
+func linsert(c *call.WriteCall) {
 	after := call.IsWord(c.Args[2], "AFTER")
 	if !after && !call.IsWord(c.Args[2], "BEFORE") {
 		c.Error(call.ErrSyntax)
@@ -109,7 +109,7 @@ func linsert(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for LRANGE. Both ends are inclusive; negative ones
 // count from the end of the list.
-func lrange(c *ReadCall) {
+func lrange(c *call.ReadCall) {
 	start, ok := c.IntArg(2)
 	if !ok {
 		return
@@ -138,7 +138,7 @@ func lrange(c *ReadCall) {
 // lrem implements LREM key count element.
 //
 // Source: Redis 7.0 docs for LREM. Reply: how many elements were removed.
-func lrem(c *WriteCall) {
+func lrem(c *call.WriteCall) {
 	count, ok := signedArg(&c.ReadCall, 2)
 	if !ok {
 		return
@@ -169,7 +169,7 @@ func lrem(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for LTRIM. Reply: OK, even for a missing key. The
 // event comes even if nothing was removed.
-func ltrim(c *WriteCall) {
+func ltrim(c *call.WriteCall) {
 	start, ok := c.IntArg(2)
 	if !ok {
 		return

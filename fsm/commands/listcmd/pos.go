@@ -1,4 +1,4 @@
-package fsm
+package listcmd
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ type lposOptions struct {
 //
 // Source: Redis 7.0 docs for LPOS. Reply: the index of the match, or null; with
 // COUNT an array of indexes.
-func lpos(c *ReadCall) {
+func lpos(c *call.ReadCall) {
 	o, ok := parseLposOptions(c)
 	if !ok {
 		return
@@ -61,7 +61,7 @@ func lpos(c *ReadCall) {
 	}
 }
 
-func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
+func parseLposOptions(c *call.ReadCall) (o lposOptions, ok bool) {
 	o.rank = 1
 	for i := 3; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
@@ -95,7 +95,7 @@ func parseLposOptions(c *ReadCall) (o lposOptions, ok bool) {
 }
 
 // signedArg is intArg without the smallest integer, which has no opposite.
-func signedArg(c *ReadCall, i int) (int64, bool) {
+func signedArg(c *call.ReadCall, i int) (int64, bool) {
 	if c.Strict() {
 		return c.IntArgIn(i, -math.MaxInt64, math.MaxInt64)
 	}

@@ -1,4 +1,4 @@
-package fsm
+package listcmd
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ type manyMove struct {
 
 // manyMoveArgs parses LEFT|RIGHT LEFT|RIGHT, and [COUNT count|EXACTLY count
 // OBO|BULK] from argument at on, or writes the error.
-func manyMoveArgs(c *Request, at int) (m manyMove, ok bool) {
+func manyMoveArgs(c *call.Request, at int) (m manyMove, ok bool) {
 	if m.from, ok = endArg(c, 3); !ok {
 		return m, false
 	}
@@ -54,7 +54,7 @@ func (m *manyMove) enough(length int) bool {
 //
 // Source: Redis 8.10 docs for LMOVEM. Reply: the elements in the order in which
 // the destination has them, or null if there are none, or fewer than EXACTLY so many.
-func lmovem(c *WriteCall) {
+func lmovem(c *call.WriteCall) {
 	m, ok := manyMoveArgs(&c.Request, 5)
 	if !ok {
 		return
@@ -72,7 +72,7 @@ func lmovem(c *WriteCall) {
 }
 
 // move takes the elements out of the first key's list, and then puts them into the second one's, which may be the same.
-func (m *manyMove) move(c *WriteCall, src *keyspace.List) {
+func (m *manyMove) move(c *call.WriteCall, src *keyspace.List) {
 	source, destination := c.Args[1], c.Args[2]
 	dst, ok := modifyList(c, destination)
 	if !ok {
@@ -118,10 +118,10 @@ func (e listEnd) pushName() []byte {
 	return []byte("RPUSH")
 }
 
-func blmovemWait(c *ReadCall) (Wait, bool) {
+func blmovemWait(c *call.ReadCall) (call.Wait, bool) {
 	m, ok := manyMoveArgs(&c.Request, 6)
 	if !ok {
-		return Wait{}, false
+		return call.Wait{}, false
 	}
 	w, ok := moveWait(c, 5)
 	w.Has = func(_ string, e *keyspace.Entry) bool { return m.enough(e.List().Len()) }
@@ -133,7 +133,7 @@ func blmovemWait(c *ReadCall) (Wait, bool) {
 //
 // Source: Redis 8.10 docs for BLMOVEM. Reply: as LMOVEM, but null if there was
 // nothing to move.
-func blmovem(c *WriteCall) {
+func blmovem(c *call.WriteCall) {
 	w, ok := blmovemWait(&c.ReadCall)
 	if !ok {
 		return
@@ -150,7 +150,7 @@ func blmovem(c *WriteCall) {
 }
 
 // manyMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
-func manyMoveNeeds(c *ReadCall, _ *Command) int64 {
+func manyMoveNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	e := c.Peek(c.Args[1])
 	m, ok := manyMoveArgs(&c.Request, len(c.Args)-3)
 	if !ok || e == nil || e.Kind() != keyspace.KindList || m.count == 1 {

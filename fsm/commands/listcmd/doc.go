@@ -1,0 +1,2 @@
+// Package listcmd implements the list commands.
+package listcmd
