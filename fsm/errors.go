@@ -1,12 +1,5 @@
 package fsm
 
-import (
-	"math"
-	"strconv"
-
-	"github.com/quorate/quorate/fsm/call"
-)
-
 // Error replies of data commands. The texts are those of redis-server 7.0.15,
 // or of the version that introduced the command.
 const (
@@ -17,13 +10,6 @@ const (
 
 	errNumFields = "ERR numfields should be greater than 0 and match the provided number of fields"
 
-	errScoreNaN     = "ERR resulting score is not a number (NaN)"
-	errZaddNXXX     = "ERR XX and NX options at the same time are not compatible"
-	errZaddGTLTNX   = "ERR GT, LT, and/or NX options at the same time are not compatible"
-	errZaddIncr     = "ERR INCR option supports a single increment-element pair"
-	errRangeLimit   = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
-	errRangeScores  = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
-	errWeight       = "ERR weight value is not a float"
 	errNumKeysRange = "ERR invalid numkeys value or out of range"
 	errDigest       = "ERR must be exactly 16 hexadecimal characters"
 
@@ -49,18 +35,6 @@ const (
 	errBitfieldType = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
 	errBitfieldOver = "ERR Invalid OVERFLOW type specified"
 	errBitfieldRO   = "ERR BITFIELD_RO only supports the GET subcommand"
-
-	errGeoUnit           = "ERR unsupported unit provided. please use M, KM, FT, MI"
-	errGeoMember         = "ERR could not decode requested zset member"
-	errGeoRadius         = "ERR need numeric radius"
-	errGeoRadiusNegative = "ERR radius cannot be negative"
-	errGeoWidth          = "ERR need numeric width"
-	errGeoHeight         = "ERR need numeric height"
-	errGeoBoxNegative    = "ERR height or width cannot be negative"
-	errGeoCount          = "ERR COUNT must be > 0"
-	errGeoVertices       = "ERR invalid number of vertices"
-	errGeoPolygon        = "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"
-	errGeoAny            = "ERR the ANY argument requires COUNT argument"
 
 	errSortBy      = "ERR BY option of SORT denied in Cluster mode."
 	errSortGet     = "ERR GET option of SORT denied in Cluster mode."
@@ -101,46 +75,4 @@ const Strayed = "TRYAGAIN The slot is changing its group"
 // HasStrayed reports whether a reply is that error.
 func HasStrayed(reply []byte) bool {
 	return len(reply) == len(Strayed)+3 && reply[0] == '-' && string(reply[1:len(Strayed)+1]) == Strayed
-}
-
-// errNoInput is the reply to a number of keys below one; name is the command's
-// in lower case.
-func errNoInput(name string) string {
-	return "ERR at least 1 input key is needed for '" + name + "' command"
-}
-
-// errGeoPoint is the reply to a position that can't be stored.
-func errGeoPoint(longitude, latitude float64) string {
-	return "ERR invalid longitude,latitude pair " + cFloat(longitude) + "," + cFloat(latitude)
-}
-
-// cFloat returns a number as Redis prints it with %f.
-func cFloat(f float64) string {
-	switch {
-	case math.IsInf(f, 1):
-		return "inf"
-	case math.IsInf(f, -1):
-		return "-inf"
-	}
-	return strconv.FormatFloat(f, 'f', 6, 64)
-}
-
-// errGeoStore is the reply to storing what can only be replied.
-func errGeoStore(search bool) string {
-	what := "STORE option in GEORADIUS"
-	if search {
-		what = "GEOSEARCHSTORE"
-	}
-	return "ERR " + what + " is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
-}
-
-// errGeoFrom is the reply to a search without a centre; name is the command's
-// as the client wrote it.
-func errGeoFrom(name string) string {
-	return call.ErrFormat("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name)
-}
-
-// errGeoBy is the reply to a search without a shape.
-func errGeoBy(name string) string {
-	return call.ErrFormat("ERR exactly one of BYRADIUS and BYBOX can be specified for " + name)
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
+	"github.com/quorate/quorate/fsm/commands/zsetcmd"
 )
 
 // families lists the built-in command families.
@@ -12,6 +13,7 @@ var families = []call.Family{
 	hllcmd.Family,
 	setcmd.Family,
 	listcmd.Family,
+	zsetcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -52,7 +52,7 @@ func (f geoForm) storable() bool { return f == geoAroundStore || f == geoByMembe
 
 // parseGeoQuery reads a command, or writes the error. Errors come in the order in
 // which Redis finds them.
-func parseGeoQuery(c *ReadCall, form geoForm) (q geoQuery, ok bool) {
+func parseGeoQuery(c *call.ReadCall, form geoForm) (q geoQuery, ok bool) {
 	q.form = form
 	source, first := 1, 2
 	if form == geoSearchStore {
@@ -87,7 +87,7 @@ func parseGeoQuery(c *ReadCall, form geoForm) (q geoQuery, ok bool) {
 
 // geoOption reads the option at argument i and returns how many arguments it
 // has taken, or writes the error and returns 0.
-func geoOption(c *Request, q *geoQuery, i int) int {
+func geoOption(c *call.Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case call.IsWord(a, "WITHDIST"):
@@ -127,7 +127,7 @@ func geoOption(c *Request, q *geoQuery, i int) int {
 }
 
 // geoArea is geoOption for those that GEOSEARCH alone has.
-func geoArea(c *Request, q *geoQuery, i int) int {
+func geoArea(c *call.Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case !q.form.options():
@@ -166,7 +166,7 @@ func geoArea(c *Request, q *geoQuery, i int) int {
 }
 
 // laterPolygon is BYPOLYGON, which came with Valkey 9.0. A member can have the name.
-var laterPolygon = Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
+var laterPolygon = call.Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 	for i := 2; i < len(args); i++ {
 		if call.IsWord(args[i], "FROMMEMBER") {
 			i++
@@ -179,7 +179,7 @@ var laterPolygon = Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands
 
 // geoPolygon reads the number of vertices at argument i and their positions, and returns how many arguments the option has, or writes the
 // error and returns 0.
-func geoPolygon(c *Request, s *geo.Shape, i int) int {
+func geoPolygon(c *call.Request, s *geo.Shape, i int) int {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	switch {
 	case !ok:
@@ -200,7 +200,7 @@ func geoPolygon(c *Request, s *geo.Shape, i int) int {
 }
 
 // geoCenter makes the member at argument i the centre, or writes the error.
-func geoCenter(c *Request, q *geoQuery, i int) bool {
+func geoCenter(c *call.Request, q *geoQuery, i int) bool {
 	score, ok := q.zset.Score(c.Args[i])
 	if !ok {
 		c.Error(errGeoMember)
@@ -212,7 +212,7 @@ func geoCenter(c *Request, q *geoQuery, i int) bool {
 
 // geoRadius reads a radius at argument i and a unit behind it, or writes the
 // error.
-func geoRadius(c *Request, s *geo.Shape, i int) (ok bool) {
+func geoRadius(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	if s.Radius, ok = keyspace.ParseFloat(c.Args[i]); !ok {
 		c.Error(errGeoRadius)
 		return false
@@ -226,7 +226,7 @@ func geoRadius(c *Request, s *geo.Shape, i int) (ok bool) {
 }
 
 // geoBox reads width, height and unit from argument i on, or writes the error.
-func geoBox(c *Request, s *geo.Shape, i int) (ok bool) {
+func geoBox(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	s.Box = true
 	if s.Width, ok = keyspace.ParseFloat(c.Args[i]); !ok {
 		c.Error(errGeoWidth)
@@ -245,7 +245,7 @@ func geoBox(c *Request, s *geo.Shape, i int) (ok bool) {
 }
 
 // geoCheck looks for what is missing and for what doesn't go together.
-func geoCheck(c *Request, q *geoQuery) bool {
+func geoCheck(c *call.Request, q *geoQuery) bool {
 	switch {
 	case q.store != nil && (q.withDist || q.withHash || q.withCoord):
 		c.Error(errGeoStore(q.form == geoSearchStore))

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ func zremMutations(e call.Effect, args [][]byte) {
 }
 
 // recordScore records what ZADD has done to a member. If the member existed, before is its old score.
-func recordScore(c *WriteCall, o *zaddOptions, member []byte, before float64, existed bool, outcome zaddOutcome) {
+func recordScore(c *call.WriteCall, o *zaddOptions, member []byte, before float64, existed bool, outcome zaddOutcome) {
 	switch {
 	case outcome == zaddRefused, outcome == zaddNaN:
 	case o.incr:
@@ -26,7 +26,7 @@ func recordScore(c *WriteCall, o *zaddOptions, member []byte, before float64, ex
 }
 
 // recordRemoval records that the members with ranks in [start, end) are about to be removed.
-func recordRemoval(c *WriteCall, key []byte, z *keyspace.ZSet, start, end int) {
+func recordRemoval(c *call.WriteCall, key []byte, z *keyspace.ZSet, start, end int) {
 	var members [][]byte
 	z.Range(start, end, false, func(member []byte, _ float64) bool {
 		members = append(members, bytes.Clone(member))

@@ -1,11 +1,14 @@
-package fsm
+package zsetcmd
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // zrem implements ZREM key member [member ...]. Reply: how many were there.
 //
 // Source: Redis 7.0 docs for ZREM.
-func zrem(c *WriteCall) {
+func zrem(c *call.WriteCall) {
 	z, ok := modifyZSet(c, c.Args[1])
 	if !ok {
 		return
@@ -23,17 +26,17 @@ func zrem(c *WriteCall) {
 
 // zremrangebyrank implements ZREMRANGEBYRANK key start stop. Reply: how many
 // members were removed.
-func zremrangebyrank(c *WriteCall) { removeRange(c, byRank, "zremrangebyrank") }
+func zremrangebyrank(c *call.WriteCall) { removeRange(c, byRank, "zremrangebyrank") }
 
 // zremrangebyscore implements ZREMRANGEBYSCORE key min max. Reply: how many
 // members were removed.
-func zremrangebyscore(c *WriteCall) { removeRange(c, byScore, "zremrangebyscore") }
+func zremrangebyscore(c *call.WriteCall) { removeRange(c, byScore, "zremrangebyscore") }
 
 // zremrangebylex implements ZREMRANGEBYLEX key min max. Reply: how many members
 // were removed.
-func zremrangebylex(c *WriteCall) { removeRange(c, byLex, "zremrangebylex") }
+func zremrangebylex(c *call.WriteCall) { removeRange(c, byLex, "zremrangebylex") }
 
-func removeRange(c *WriteCall, kind zrangeKind, event string) {
+func removeRange(c *call.WriteCall, kind zrangeKind, event string) {
 	q := zrangeQuery{kind: kind, limit: -1}
 	if !zrangeBounds(&c.ReadCall, &q, 2, 3) {
 		return
@@ -55,7 +58,7 @@ func removeRange(c *WriteCall, kind zrangeKind, event string) {
 
 // replyRemoved announces and replies that n members were removed from z, the
 // sorted set at the first key or nil. A set without members is no key.
-func replyRemoved(c *WriteCall, z *keyspace.ZSet, n int, event string) {
+func replyRemoved(c *call.WriteCall, z *keyspace.ZSet, n int, event string) {
 	if n > 0 {
 		c.Shrunk('z', event, c.Args[1], z.Len())
 		c.AddChanges(n - 1)

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"bytes"
@@ -44,26 +44,26 @@ type zrangeQuery struct {
 //
 // Source: Redis 7.0 docs for ZRANGE. Reply: members in order, with scores on
 // request; an empty array for a missing key.
-func zrange(c *ReadCall) { replyRange(c, byAny, anyOrder) }
+func zrange(c *call.ReadCall) { replyRange(c, byAny, anyOrder) }
 
 // zrevrange implements ZREVRANGE key start stop [WITHSCORES].
-func zrevrange(c *ReadCall) { replyRange(c, byRank, descending) }
+func zrevrange(c *call.ReadCall) { replyRange(c, byRank, descending) }
 
 // zrangebyscore implements ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset
 // count].
-func zrangebyscore(c *ReadCall) { replyRange(c, byScore, ascending) }
+func zrangebyscore(c *call.ReadCall) { replyRange(c, byScore, ascending) }
 
 // zrevrangebyscore implements ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT
 // offset count].
-func zrevrangebyscore(c *ReadCall) { replyRange(c, byScore, descending) }
+func zrevrangebyscore(c *call.ReadCall) { replyRange(c, byScore, descending) }
 
 // zrangebylex implements ZRANGEBYLEX key min max [LIMIT offset count].
-func zrangebylex(c *ReadCall) { replyRange(c, byLex, ascending) }
+func zrangebylex(c *call.ReadCall) { replyRange(c, byLex, ascending) }
 
 // zrevrangebylex implements ZREVRANGEBYLEX key max min [LIMIT offset count].
-func zrevrangebylex(c *ReadCall) { replyRange(c, byLex, descending) }
+func zrevrangebylex(c *call.ReadCall) { replyRange(c, byLex, descending) }
 
-func replyRange(c *ReadCall, kind zrangeKind, order zrangeOrder) {
+func replyRange(c *call.ReadCall, kind zrangeKind, order zrangeOrder) {
 	q, ok := parseZrangeQuery(c, 1, kind, order, false)
 	if !ok {
 		return
@@ -89,7 +89,7 @@ func replyRange(c *ReadCall, kind zrangeKind, order zrangeOrder) {
 //
 // Source: Redis 7.0 docs for ZRANGESTORE. The result begins as small and grows,
 // unless a range of ranks is known to be too long.
-func zrangestore(c *WriteCall) {
+func zrangestore(c *call.WriteCall) {
 	q, ok := parseZrangeQuery(&c.ReadCall, 2, byAny, anyOrder, true)
 	if !ok {
 		return
@@ -114,7 +114,7 @@ func zrangestore(c *WriteCall) {
 
 // parseZrangeQuery parses a range and its options, or writes the error. The key is
 // argument i; kind and order are those of the command's name.
-func parseZrangeQuery(c *ReadCall, i int, kind zrangeKind, order zrangeOrder, store bool) (q zrangeQuery, ok bool) {
+func parseZrangeQuery(c *call.ReadCall, i int, kind zrangeKind, order zrangeOrder, store bool) (q zrangeQuery, ok bool) {
 	q.limit = -1
 	min, max := i+1, i+2
 	for i += 3; i < len(c.Args); i++ {
@@ -160,7 +160,7 @@ func parseZrangeQuery(c *ReadCall, i int, kind zrangeKind, order zrangeOrder, st
 
 // zrangeBounds parses arguments min and max as bounds of q's kind, or writes
 // the error.
-func zrangeBounds(c *ReadCall, q *zrangeQuery, min, max int) (ok bool) {
+func zrangeBounds(c *call.ReadCall, q *zrangeQuery, min, max int) (ok bool) {
 	var err error
 	switch q.kind {
 	case byScore:
@@ -228,7 +228,7 @@ func (q *zrangeQuery) rankSpan(size int) (start, end int) {
 }
 
 // scoreRange reads the bounds of a range of scores.
-func scoreRange(c *ReadCall, low, high []byte) (keyspace.ScoreRange, error) {
+func scoreRange(c *call.ReadCall, low, high []byte) (keyspace.ScoreRange, error) {
 	if c.Strict() && (call.UnusualNumber(bytes.TrimPrefix(low, []byte("("))) || call.UnusualNumber(bytes.TrimPrefix(high, []byte("(")))) {
 		return keyspace.ScoreRange{}, keyspace.ErrScoreRange
 	}

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"math"
@@ -14,7 +14,7 @@ import (
 // Source: Redis 7.0 docs for ZSCAN. Reply: the next cursor, and members and, but
 // for NOSCORES, scores by turns, all of them strings in RESP3 too. The cursor is that of
 // keyspace.ZSet.Scan. As in Redis the options of a missing key don't matter.
-func zscan(c *ReadCall) {
+func zscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return
@@ -49,7 +49,7 @@ func zscan(c *ReadCall) {
 
 // appendScanScore appends a score as ZSCAN shows it. Of a small set Redis shows
 // the text it holds, in which an integral score up to 2^62 has all its digits.
-func appendScanScore(c *ReadCall, dst []byte, score float64, small bool) []byte {
+func appendScanScore(c *call.ReadCall, dst []byte, score float64, small bool) []byte {
 	if small && math.Abs(score) <= 1<<62 && score == math.Trunc(score) {
 		return strconv.AppendInt(dst, int64(score), 10)
 	}
@@ -67,7 +67,7 @@ const maxRandomReply = 64 << 20
 //
 // Source: Redis 7.0 docs for ZRANDMEMBER. Redis goes on without end for a huge
 // negative count; here a reply above maxRandomReply is an error.
-func zrandmember(c *ReadCall) {
+func zrandmember(c *call.ReadCall) {
 	if len(c.Args) == 2 {
 		if z, ok := findZSet(c, c.Args[1]); z != nil {
 			member, _ := z.ByRank(c.Rand().IntN(z.Len()))
@@ -109,7 +109,7 @@ func zrandmember(c *ReadCall) {
 }
 
 // randomRepeating replies count members drawn independently of each other.
-func randomRepeating(c *ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
+func randomRepeating(c *call.ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
 	const least = 6 // bytes that the shortest bulk string takes
 	if count > maxRandomReply/least {
 		c.Error(call.ErrRange)
@@ -132,7 +132,7 @@ func randomRepeating(c *ReadCall, z *keyspace.ZSet, count int64, withScores bool
 // randomDistinct replies count different members, fewer than z has. They are
 // the first ones of a shuffle of the ranks, of which only those that have
 // changed places are kept.
-func randomDistinct(c *ReadCall, z *keyspace.ZSet, count int, withScores bool) {
+func randomDistinct(c *call.ReadCall, z *keyspace.ZSet, count int, withScores bool) {
 	memberArray(&c.Request, count, withScores)
 	moved := map[int]int{}
 	at := func(i int) int {

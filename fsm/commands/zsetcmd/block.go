@@ -1,14 +1,15 @@
-package fsm
+package zsetcmd
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/internal/pop"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // zsetBlockingCommands are the commands on sorted sets that wait for members:
 // see listBlockingCommands.
-var zsetBlockingCommands = []*Command{
+var zsetBlockingCommands = []*call.Command{
 	{Write: bzpopmin, Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMIN", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
 		Keys:  pop.KeysBeforeTimeout,
@@ -33,19 +34,19 @@ var zsetBlockingCommands = []*Command{
 	}},
 }
 
-func bzpopWait(c *ReadCall) (Wait, bool) { return pop.OneWait(c, keyspace.KindZSet) }
+func bzpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.OneWait(c, keyspace.KindZSet) }
 
 // bzpopmin implements BZPOPMIN key [key ...] timeout.
-func bzpopmin(c *WriteCall) { blockingPopOne(c, false) }
+func bzpopmin(c *call.WriteCall) { blockingPopOne(c, false) }
 
 // bzpopmax implements BZPOPMAX key [key ...] timeout.
-func bzpopmax(c *WriteCall) { blockingPopOne(c, true) }
+func bzpopmax(c *call.WriteCall) { blockingPopOne(c, true) }
 
 // blockingPopOne is what the two have in common.
 //
 // Source: Redis 7.0 docs for BZPOPMIN. Reply: the key, the member and its
 // score, or a null array.
-func blockingPopOne(c *WriteCall, highest bool) {
+func blockingPopOne(c *call.WriteCall, highest bool) {
 	pop.OneOrBlock(c, keyspace.KindZSet, func(key []byte) bool {
 		z, ok := modifyZSet(c, key)
 		if !ok || z == nil {
@@ -59,9 +60,9 @@ func blockingPopOne(c *WriteCall, highest bool) {
 	})
 }
 
-func bzmpopWait(c *ReadCall) (Wait, bool) { return pop.ManyWait(c, keyspace.KindZSet) }
+func bzmpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.ManyWait(c, keyspace.KindZSet) }
 
 // bzmpop implements BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count].
 //
 // Source: Redis 7.0 docs for BZMPOP. Reply: as ZMPOP.
-func bzmpop(c *WriteCall) { pop.FirstOrBlock(c, keyspace.KindZSet, takeMembers) }
+func bzmpop(c *call.WriteCall) { pop.FirstOrBlock(c, keyspace.KindZSet, takeMembers) }

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"strconv"
@@ -12,12 +12,12 @@ import (
 // scores, which are pairs in RESP3 if there is a count.
 //
 // Source: Redis 7.0 docs for ZPOPMIN.
-func zpopmin(c *WriteCall) { popOne(c, false) }
+func zpopmin(c *call.WriteCall) { popOne(c, false) }
 
 // zpopmax implements ZPOPMAX key [count]: ZPOPMIN from the other end.
-func zpopmax(c *WriteCall) { popOne(c, true) }
+func zpopmax(c *call.WriteCall) { popOne(c, true) }
 
-func popOne(c *WriteCall, highest bool) {
+func popOne(c *call.WriteCall, highest bool) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrSyntax)
 		return
@@ -50,7 +50,7 @@ func popOne(c *WriteCall, highest bool) {
 
 // popMembers removes n members of z, at least one and at most all, from one end
 // and replies them, with their scores behind them or in pairs.
-func popMembers(c *WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPairs bool) {
+func popMembers(c *call.WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPairs bool) {
 	start, event := 0, "zpopmin"
 	if highest {
 		start, event = z.Len()-n, "zpopmax"
@@ -83,10 +83,10 @@ func zpopName(highest bool) []byte {
 // their scores, or a null array.
 //
 // Source: Redis 7.0 docs for ZMPOP.
-func zmpop(c *WriteCall) { pop.First(c, keyspace.KindZSet, takeMembers) }
+func zmpop(c *call.WriteCall) { pop.First(c, keyspace.KindZSet, takeMembers) }
 
 // takeMembers is the manyTake of sorted sets.
-func takeMembers(c *WriteCall, key []byte, p pop.Args) bool {
+func takeMembers(c *call.WriteCall, key []byte, p pop.Args) bool {
 	z, ok := modifyZSet(c, key)
 	if !ok || z == nil {
 		return !ok

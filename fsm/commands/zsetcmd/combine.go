@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"cmp"
@@ -87,8 +87,8 @@ type zcombination struct {
 }
 
 // aggregateCount is AGGREGATE COUNT, which Redis has had since 8.8, of a combination that has the number of keys at an argument.
-func aggregateCount(numKeys int) Option {
-	return Option{Word: "COUNT", From: numKeys + 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
+func aggregateCount(numKeys int) call.Option {
+	return call.Option{Word: "COUNT", From: numKeys + 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 		if len(args) <= numKeys {
 			return false
 		}
@@ -145,7 +145,7 @@ const (
 
 // parseCombination parses a combination, the number of keys being argument i, or
 // writes the error. name is the command's in lower case; find looks a key up.
-func parseCombination(c *Request, name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
+func parseCombination(c *call.Request, name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
 	numKeys, ok := c.IntArg(i)
 	if !ok {
 		return nil, false
@@ -188,7 +188,7 @@ func parseCombination(c *Request, name string, i int, op zoperation, form zform,
 }
 
 // combinationOptions parses the options from argument i on, or writes the error.
-func combinationOptions(c *Request, z *zcombination, i int, form zform) bool {
+func combinationOptions(c *call.Request, z *zcombination, i int, form zform) bool {
 	scored := z.op != zDiff && form != zCount // scores are computed
 	for i < len(c.Args) {
 		a, left := c.Args[i], len(c.Args)-i-1
@@ -318,16 +318,16 @@ func (z *zcombination) diff(add func(member []byte, score float64)) {
 //
 // Source: Redis 7.0 docs for ZUNION. Reply: the members in order, with scores on
 // request.
-func zunion(c *ReadCall) { replyCombination(c, "zunion", zUnion) }
+func zunion(c *call.ReadCall) { replyCombination(c, "zunion", zUnion) }
 
 // zinter implements ZINTER, with the arguments of ZUNION.
-func zinter(c *ReadCall) { replyCombination(c, "zinter", zInter) }
+func zinter(c *call.ReadCall) { replyCombination(c, "zinter", zInter) }
 
 // zdiff implements ZDIFF numkeys key [key ...] [WITHSCORES]. The scores are
 // those of the first input.
-func zdiff(c *ReadCall) { replyCombination(c, "zdiff", zDiff) }
+func zdiff(c *call.ReadCall) { replyCombination(c, "zdiff", zDiff) }
 
-func replyCombination(c *ReadCall, name string, op zoperation) {
+func replyCombination(c *call.ReadCall, name string, op zoperation) {
 	z, ok := parseCombination(&c.Request, name, 1, op, zReply, c.Find)
 	if !ok {
 		return
@@ -342,7 +342,7 @@ func replyCombination(c *ReadCall, name string, op zoperation) {
 
 // zintercard implements ZINTERCARD numkeys key [key ...] [LIMIT limit]. Reply:
 // the size of the intersection, or the limit if that is less and not 0.
-func zintercard(c *ReadCall) {
+func zintercard(c *call.ReadCall) {
 	z, ok := parseCombination(&c.Request, "zintercard", 1, zInter, zCount, c.Find)
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"math"
@@ -15,7 +15,7 @@ import (
 // scores.
 //
 // Source: Redis 7.0 docs for GEOADD. Reply: that of ZADD.
-func geoadd(c *WriteCall) {
+func geoadd(c *call.WriteCall) {
 	first, nx, xx := 2, false, false
 options:
 	for ; first < len(c.Args); first++ {
@@ -49,7 +49,7 @@ options:
 
 // parseGeoPoint reads a longitude at argument i and a latitude behind it, or writes
 // the error.
-func parseGeoPoint(c *Request, i int) (p geo.Point, ok bool) {
+func parseGeoPoint(c *call.Request, i int) (p geo.Point, ok bool) {
 	if p.Longitude, ok = keyspace.ParseFloat(c.Args[i]); ok {
 		p.Latitude, ok = keyspace.ParseFloat(c.Args[i+1])
 	}
@@ -65,7 +65,7 @@ func parseGeoPoint(c *Request, i int) (p geo.Point, ok bool) {
 
 // geoUnit reads argument i as a unit of length and returns its metres, or
 // writes the error.
-func geoUnit(c *Request, i int) (metres float64, ok bool) {
+func geoUnit(c *call.Request, i int) (metres float64, ok bool) {
 	switch a := c.Args[i]; {
 	case call.IsWord(a, "M"):
 		return 1, true
@@ -84,7 +84,7 @@ func geoUnit(c *Request, i int) (metres float64, ok bool) {
 //
 // Source: Redis 7.0 docs for GEODIST. Reply: the distance with four decimals, or
 // null if the key or a member is missing.
-func geodist(c *ReadCall) {
+func geodist(c *call.ReadCall) {
 	unit := 1.0
 	switch {
 	case len(c.Args) > 5:
@@ -112,7 +112,7 @@ func geodist(c *ReadCall) {
 }
 
 // replyDistance replies a distance with four decimals.
-func replyDistance(c *Request, d float64) {
+func replyDistance(c *call.Request, d float64) {
 	var room [32]byte
 	n := int64(math.RoundToEven(float64(d * 10000))) // never near the end of the range
 	b := strconv.AppendInt(room[:0], n/10000, 10)
@@ -124,7 +124,7 @@ func replyDistance(c *Request, d float64) {
 }
 
 // replyDegrees replies a coordinate with up to 17 decimals.
-func replyDegrees(c *Request, f float64) {
+func replyDegrees(c *call.Request, f float64) {
 	var room [32]byte
 	b := strconv.AppendFloat(room[:0], f, 'f', 17, 64)
 	for b[len(b)-1] == '0' {
@@ -137,7 +137,7 @@ func replyDegrees(c *Request, f float64) {
 }
 
 // replyPoint replies longitude and latitude.
-func replyPoint(c *Request, p geo.Point) {
+func replyPoint(c *call.Request, p geo.Point) {
 	c.Array(2)
 	replyDegrees(c, p.Longitude)
 	replyDegrees(c, p.Latitude)
@@ -147,7 +147,7 @@ func replyPoint(c *Request, p geo.Point) {
 //
 // Source: Redis 7.0 docs for GEOHASH. Reply: eleven letters for each member, null
 // for one that is missing.
-func geohash(c *ReadCall) {
+func geohash(c *call.ReadCall) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
@@ -169,7 +169,7 @@ func geohash(c *ReadCall) {
 //
 // Source: Redis 7.0 docs for GEOPOS. Reply: longitude and latitude for each
 // member, a null array for one that is missing.
-func geopos(c *ReadCall) {
+func geopos(c *call.ReadCall) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
@@ -218,8 +218,8 @@ func geoStoreSpecs(options int) []command.KeySpec {
 
 // readingGeo returns the Command.Reading of GEORADIUS or GEORADIUSBYMEMBER: without
 // STORE they only read.
-func readingGeo(reads *Command, keys func(args [][]byte) ([]int, bool)) func(args [][]byte) *Command {
-	return func(args [][]byte) *Command {
+func readingGeo(reads *call.Command, keys func(args [][]byte) ([]int, bool)) func(args [][]byte) *call.Command {
+	return func(args [][]byte) *call.Command {
 		if found, _ := keys(args); len(found) > 1 {
 			return nil
 		}
@@ -229,8 +229,8 @@ func readingGeo(reads *Command, keys func(args [][]byte) ([]int, bool)) func(arg
 
 // The forms of GEORADIUS and GEORADIUSBYMEMBER that only read.
 var (
-	georadiusReads         = &Command{Read: func(c *ReadCall) { replyGeo(c, geoAroundStore) }}
-	georadiusbymemberReads = &Command{Read: func(c *ReadCall) { replyGeo(c, geoByMemberStore) }}
+	georadiusReads         = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoAroundStore) }}
+	georadiusbymemberReads = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoByMemberStore) }}
 )
 
 func init() {

@@ -1,8 +1,19 @@
-package fsm
+package zsetcmd
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+)
+
+// Family contains the commands of this package.
+var Family = call.Family{Commands: slices.Concat(zsetCommands, geoCommands, zsetBlockingCommands)}
+
+// Constant words of logged and propagated commands.
+var (
+	wordZPopMax = []byte("ZPOPMAX")
+	wordZPopMin = []byte("ZPOPMIN")
 )
 
 // storedCountedKeys are a destination, a number, and so many keys that are read.
@@ -13,7 +24,7 @@ var storedCountedKeys = []command.KeySpec{
 
 // zsetCommands are the commands on sorted sets. The handlers stand in the other
 // cmd_zset files, by theme.
-var zsetCommands = []*Command{
+var zsetCommands = []*call.Command{
 	{Write: zadd, Adds: zaddAdds, InPlace: zaddInPlace, Spec: command.Spec{
 		Name: "ZADD", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -56,14 +67,14 @@ var zsetCommands = []*Command{
 		Syntax:  "key member [member ...]",
 		Summary: "Returns the scores of several members of a sorted set.",
 	}},
-	{Read: zrank, Options: []Option{rankWithScore}, Spec: command.Spec{
+	{Read: zrank, Options: []call.Option{rankWithScore}, Spec: command.Spec{
 		Name: "ZRANK", Arity: 3, Also: 4, Flags: command.ReadOnly | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key member [WITHSCORE]",
 		Summary: "Returns the rank of a member of a sorted set, counted from the lowest score, and optionally its score.",
 	}},
-	{Read: zrevrank, Options: []Option{rankWithScore}, Spec: command.Spec{
+	{Read: zrevrank, Options: []call.Option{rankWithScore}, Spec: command.Spec{
 		Name: "ZREVRANK", Arity: 3, Also: 4, Flags: command.ReadOnly | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
@@ -195,7 +206,7 @@ var zsetCommands = []*Command{
 			"64 MiB, which can happen with a large negative count.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Read: zscan, Options: []Option{call.LoneScanOption("NOSCORES")}, Spec: command.Spec{
+	{Read: zscan, Options: []call.Option{call.LoneScanOption("NOSCORES")}, Spec: command.Spec{
 		Name: "ZSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the size of the sorted set",
@@ -203,14 +214,14 @@ var zsetCommands = []*Command{
 		Summary: "Iterates over the members and scores of a sorted set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: zunion, Needs: call.CopyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zunion, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZUNION", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the union of sorted sets or sets.",
 	}},
-	{Read: zinter, Needs: call.CopyNeeds, Options: []Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zinter, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZINTER", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
@@ -224,14 +235,14 @@ var zsetCommands = []*Command{
 		Syntax:  "numkeys key [key ...] [WITHSCORES]",
 		Summary: "Returns the difference between the first sorted set or set and the others.",
 	}},
-	{Write: zunionstore, Needs: call.CopyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zunionstore, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZUNIONSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the union of sorted sets or sets.",
 	}},
-	{Write: zinterstore, Needs: call.CopyNeeds, Options: []Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zinterstore, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZINTERSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",

@@ -1,10 +1,11 @@
-package fsm
+package zsetcmd
 
 import (
 	"cmp"
 	"slices"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/internal/partialsort"
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -14,15 +15,15 @@ import (
 //
 // Source: Redis 7.0 docs for GEOSEARCH. Reply: members, or arrays of a member and
 // what the WITH options ask for: distance, geohash, position.
-func geosearch(c *ReadCall) { replyGeo(c, geoSearch) }
+func geosearch(c *call.ReadCall) { replyGeo(c, geoSearch) }
 
 // georadiusRO implements GEORADIUS_RO; see geosearch.
-func georadiusRO(c *ReadCall) { replyGeo(c, geoAround) }
+func georadiusRO(c *call.ReadCall) { replyGeo(c, geoAround) }
 
 // georadiusbymemberRO implements GEORADIUSBYMEMBER_RO; see geosearch.
-func georadiusbymemberRO(c *ReadCall) { replyGeo(c, geoByMember) }
+func georadiusbymemberRO(c *call.ReadCall) { replyGeo(c, geoByMember) }
 
-func replyGeo(c *ReadCall, form geoForm) {
+func replyGeo(c *call.ReadCall, form geoForm) {
 	if q, ok := parseGeoQuery(c, form); ok {
 		replyFound(&c.Request, &q)
 	}
@@ -32,16 +33,16 @@ func replyGeo(c *ReadCall, form geoForm) {
 //
 // Source: Redis 7.0 docs for GEOSEARCHSTORE. Reply: how many members were stored;
 // their scores are geohashes, or with STOREDIST distances.
-func geosearchstore(c *WriteCall) { storeGeo(c, geoSearchStore, "geosearchstore") }
+func geosearchstore(c *call.WriteCall) { storeGeo(c, geoSearchStore, "geosearchstore") }
 
 // georadius implements GEORADIUS. Reply: as GEOSEARCH, or with STORE or
 // STOREDIST as GEOSEARCHSTORE.
-func georadius(c *WriteCall) { storeGeo(c, geoAroundStore, "georadiusstore") }
+func georadius(c *call.WriteCall) { storeGeo(c, geoAroundStore, "georadiusstore") }
 
 // georadiusbymember implements GEORADIUSBYMEMBER; see georadius.
-func georadiusbymember(c *WriteCall) { storeGeo(c, geoByMemberStore, "georadiusstore") }
+func georadiusbymember(c *call.WriteCall) { storeGeo(c, geoByMemberStore, "georadiusstore") }
 
-func storeGeo(c *WriteCall, form geoForm, event string) {
+func storeGeo(c *call.WriteCall, form geoForm, event string) {
 	q, ok := parseGeoQuery(&c.ReadCall, form)
 	switch {
 	case !ok:
@@ -80,7 +81,7 @@ func storeGeo(c *WriteCall, form geoForm, event string) {
 }
 
 // replyFound replies what a search finds.
-func replyFound(c *Request, q *geoQuery) {
+func replyFound(c *call.Request, q *geoQuery) {
 	found := q.find()
 	c.Array(len(found.points))
 	parts := 1

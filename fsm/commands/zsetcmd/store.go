@@ -1,9 +1,10 @@
-package fsm
+package zsetcmd
 
 import (
 	"bytes"
 	"strconv"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -12,15 +13,15 @@ import (
 //
 // Source: Redis 7.0 docs for ZUNIONSTORE. Reply: the size of the result, which
 // replaces whatever the destination holds; an empty one deletes it.
-func zunionstore(c *WriteCall) { storeCombination(c, "zunionstore", zUnion) }
+func zunionstore(c *call.WriteCall) { storeCombination(c, "zunionstore", zUnion) }
 
 // zinterstore implements ZINTERSTORE, with the arguments of ZUNIONSTORE.
-func zinterstore(c *WriteCall) { storeCombination(c, "zinterstore", zInter) }
+func zinterstore(c *call.WriteCall) { storeCombination(c, "zinterstore", zInter) }
 
 // zdiffstore implements ZDIFFSTORE destination numkeys key [key ...].
-func zdiffstore(c *WriteCall) { storeCombination(c, "zdiffstore", zDiff) }
+func zdiffstore(c *call.WriteCall) { storeCombination(c, "zdiffstore", zDiff) }
 
-func storeCombination(c *WriteCall, name string, op zoperation) {
+func storeCombination(c *call.WriteCall, name string, op zoperation) {
 	z, ok := parseCombination(&c.Request, name, 2, op, zStore, c.TakeAny)
 	if !ok {
 		return
@@ -34,7 +35,7 @@ func storeCombination(c *WriteCall, name string, op zoperation) {
 }
 
 // propagateZSet notes that key gets a sorted set, or is deleted if that has no members.
-func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
+func propagateZSet(c *call.WriteCall, key []byte, z *keyspace.ZSet) {
 	if !c.Propagating() {
 		return
 	}
@@ -52,7 +53,7 @@ func propagateZSet(c *WriteCall, key []byte, z *keyspace.ZSet) {
 
 // storeZSet puts z, which the keyspace takes over, under key and replies its
 // size. Without members it is no key: the old one is deleted.
-func storeZSet(c *WriteCall, key []byte, z *keyspace.ZSet, event string) {
+func storeZSet(c *call.WriteCall, key []byte, z *keyspace.ZSet, event string) {
 	switch {
 	case z.Len() > 0:
 		c.Put(key, keyspace.NewZSetValue(z))

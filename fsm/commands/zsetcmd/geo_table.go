@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"github.com/quorate/quorate/command"
@@ -6,7 +6,7 @@ import (
 )
 
 // geoCommands are the commands on positions, which sorted sets hold.
-var geoCommands = []*Command{
+var geoCommands = []*call.Command{
 	{Write: geoadd, Spec: command.Spec{
 		Name: "GEOADD", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -37,7 +37,7 @@ var geoCommands = []*Command{
 		Syntax:  "key [member [member ...]]",
 		Summary: "Returns the longitudes and latitudes of members.",
 	}},
-	{Read: geosearch, Options: []Option{laterPolygon}, Spec: command.Spec{
+	{Read: geosearch, Options: []call.Option{laterPolygon}, Spec: command.Spec{
 		Name: "GEOSEARCH", Arity: -7, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "6.2.0", Complexity: geoComplexity,
@@ -46,7 +46,7 @@ var geoCommands = []*Command{
 			" [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
 		Summary: "Returns the members inside a circle, a rectangle or a polygon.",
 	}},
-	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []Option{laterPolygon}, Spec: command.Spec{
+	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []call.Option{laterPolygon}, Spec: command.Spec{
 		Name: "GEOSEARCHSTORE", Arity: -8, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -9,7 +9,7 @@ import (
 
 // findZSet returns the sorted set at key. It returns nil, true for a missing key,
 // and nil, false after it has written WRONGTYPE.
-func findZSet(c *ReadCall, key []byte) (*keyspace.ZSet, bool) {
+func findZSet(c *call.ReadCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.FindKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
@@ -18,7 +18,7 @@ func findZSet(c *ReadCall, key []byte) (*keyspace.ZSet, bool) {
 }
 
 // modifyZSet returns the sorted set at key, ready to be changed; see zset.
-func modifyZSet(c *WriteCall, key []byte) (*keyspace.ZSet, bool) {
+func modifyZSet(c *call.WriteCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindZSet)
 	if e == nil {
 		return nil, ok
@@ -27,13 +27,13 @@ func modifyZSet(c *WriteCall, key []byte) (*keyspace.ZSet, bool) {
 }
 
 // replyScore replies a score: a double in RESP3, its text in RESP2.
-func replyScore(c *ReadCall, score float64) {
+func replyScore(c *call.ReadCall, score float64) {
 	var buf [32]byte
 	c.Double(appendDouble(c, buf[:0], score))
 }
 
 // appendDouble appends a double as replies have it. The level is the state's, as scripts see it and ONCE keeps it.
-func appendDouble(c *ReadCall, dst []byte, f float64) []byte {
+func appendDouble(c *call.ReadCall, dst []byte, f float64) []byte {
 	if c.Level().Has(rules.ShortNumbers) {
 		return resp.AppendDouble(dst, f)
 	}
@@ -42,7 +42,7 @@ func appendDouble(c *ReadCall, dst []byte, f float64) []byte {
 
 // memberArray begins an array of n members, which replyMember adds. Members and
 // scores take turns in RESP2; in RESP3 they are pairs.
-func memberArray(c *Request, n int, withScores bool) {
+func memberArray(c *call.Request, n int, withScores bool) {
 	if withScores && c.Proto < 3 {
 		n *= 2
 	}
@@ -50,7 +50,7 @@ func memberArray(c *Request, n int, withScores bool) {
 }
 
 // replyMember adds a member to what memberArray has begun.
-func replyMember(c *ReadCall, member []byte, score float64, withScore bool) {
+func replyMember(c *call.ReadCall, member []byte, score float64, withScore bool) {
 	if withScore && c.Proto >= 3 {
 		c.Array(2)
 	}
@@ -61,7 +61,7 @@ func replyMember(c *ReadCall, member []byte, score float64, withScore bool) {
 }
 
 // zcard implements ZCARD key. A missing key has no members.
-func zcard(c *ReadCall) {
+func zcard(c *call.ReadCall) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
@@ -75,7 +75,7 @@ func zcard(c *ReadCall) {
 
 // zscore implements ZSCORE key member. Reply: the score, or null if the key or
 // the member is missing.
-func zscore(c *ReadCall) {
+func zscore(c *call.ReadCall) {
 	if z, ok := findZSet(c, c.Args[1]); ok {
 		replyScoreOf(c, z, c.Args[2])
 	}
@@ -83,7 +83,7 @@ func zscore(c *ReadCall) {
 
 // zmscore implements ZMSCORE key member [member ...]. Reply: what ZSCORE replies
 // for each.
-func zmscore(c *ReadCall) {
+func zmscore(c *call.ReadCall) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return
@@ -95,7 +95,7 @@ func zmscore(c *ReadCall) {
 }
 
 // replyScoreOf replies the score of member, or null if it is missing or z nil.
-func replyScoreOf(c *ReadCall, z *keyspace.ZSet, member []byte) {
+func replyScoreOf(c *call.ReadCall, z *keyspace.ZSet, member []byte) {
 	if z != nil {
 		if score, ok := z.Score(member); ok {
 			replyScore(c, score)
@@ -106,20 +106,20 @@ func replyScoreOf(c *ReadCall, z *keyspace.ZSet, member []byte) {
 }
 
 // rankWithScore is what ZRANK and ZREVRANK have had since Redis 7.2: a fourth argument.
-var rankWithScore = Option{Word: "WITHSCORE", From: 3, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) > 3 }}
+var rankWithScore = call.Option{Word: "WITHSCORE", From: 3, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) > 3 }}
 
 // zrank implements ZRANK key member [WITHSCORE]. Reply: the position from the
 // lowest score on, from 0, or null if the member is missing; with its score an
 // array.
 //
 // Source: Redis 7.2 docs for ZRANK.
-func zrank(c *ReadCall) { replyRank(c, false) }
+func zrank(c *call.ReadCall) { replyRank(c, false) }
 
 // zrevrank implements ZREVRANK key member [WITHSCORE]: ZRANK from the highest
 // score on.
-func zrevrank(c *ReadCall) { replyRank(c, true) }
+func zrevrank(c *call.ReadCall) { replyRank(c, true) }
 
-func replyRank(c *ReadCall, reverse bool) {
+func replyRank(c *call.ReadCall, reverse bool) {
 	withScore := len(c.Args) > 3
 	if withScore && !call.IsWord(c.Args[3], "WITHSCORE") {
 		c.Error(call.ErrSyntax)
@@ -154,7 +154,7 @@ func replyRank(c *ReadCall, reverse bool) {
 }
 
 // zcount implements ZCOUNT key min max. Reply: how many scores lie in the range.
-func zcount(c *ReadCall) {
+func zcount(c *call.ReadCall) {
 	r, err := scoreRange(c, c.Args[2], c.Args[3])
 	if err != nil {
 		c.Error(rangeError(err))
@@ -165,7 +165,7 @@ func zcount(c *ReadCall) {
 
 // zlexcount implements ZLEXCOUNT key min max. Reply: how many members lie in the
 // range.
-func zlexcount(c *ReadCall) {
+func zlexcount(c *call.ReadCall) {
 	r, err := keyspace.ParseLexRange(c.Args[2], c.Args[3])
 	if err != nil {
 		c.Error(rangeError(err))
@@ -175,7 +175,7 @@ func zlexcount(c *ReadCall) {
 }
 
 // replySpan replies the length of a span of the sorted set at the first key.
-func replySpan(c *ReadCall, span func(*keyspace.ZSet) (start, end int)) {
+func replySpan(c *call.ReadCall, span func(*keyspace.ZSet) (start, end int)) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package fsm
+package zsetcmd
 
 import (
 	"math"
@@ -13,17 +13,17 @@ import (
 // Source: Redis 7.0 docs for ZADD. Reply: how many members are new, with CH how
 // many are new or have another score than before; with INCR the new score, or
 // null if a condition has ruled the operation out.
-func zadd(c *WriteCall) { setScores(c, zaddOptions{}) }
+func zadd(c *call.WriteCall) { setScores(c, zaddOptions{}) }
 
 // zincrby implements ZINCRBY key increment member. Reply: the new score. As in
 // Redis it is ZADD with INCR and takes an option for what it is.
-func zincrby(c *WriteCall) { setScores(c, zaddOptions{incr: true}) }
+func zincrby(c *call.WriteCall) { setScores(c, zaddOptions{incr: true}) }
 
 type zaddOptions struct{ nx, xx, gt, lt, ch, incr bool }
 
 // parseZaddOptions parses the options into o and returns the index of the first
 // score, or writes the error.
-func parseZaddOptions(c *Request, o *zaddOptions) (first int, ok bool) {
+func parseZaddOptions(c *call.Request, o *zaddOptions) (first int, ok bool) {
 	words := []struct {
 		name string
 		set  *bool
@@ -57,7 +57,7 @@ options:
 
 // setScores sets or raises scores. Nothing is changed unless all scores are
 // numbers.
-func setScores(c *WriteCall, o zaddOptions) {
+func setScores(c *call.WriteCall, o zaddOptions) {
 	first, ok := parseZaddOptions(&c.Request, &o)
 	if !ok {
 		return
@@ -105,7 +105,7 @@ func setScores(c *WriteCall, o zaddOptions) {
 }
 
 // replyScores replies what setScores has done, score being the last result.
-func replyScores(c *WriteCall, o *zaddOptions, done *[zaddOutcomes]int64, score float64) {
+func replyScores(c *call.WriteCall, o *zaddOptions, done *[zaddOutcomes]int64, score float64) {
 	switch {
 	case done[zaddNaN] > 0:
 		c.Error(errScoreNaN)
@@ -156,16 +156,16 @@ func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, old float64, exists
 }
 
 // zaddInPlace is for ZADD: a member's score is as long as any other.
-func zaddInPlace(c *ReadCall) bool {
+func zaddInPlace(c *call.ReadCall) bool {
 	first, ok := parseZaddOptions(&c.Request, &zaddOptions{})
 	return !ok || hasMembers(c, first+1)
 }
 
 // zincrbyInPlace is for ZINCRBY.
-func zincrbyInPlace(c *ReadCall) bool { return hasMembers(c, 3) }
+func zincrbyInPlace(c *call.ReadCall) bool { return hasMembers(c, 3) }
 
 // hasMembers reports whether every other argument from the first on is a member of the sorted set.
-func hasMembers(c *ReadCall, first int) bool {
+func hasMembers(c *call.ReadCall, first int) bool {
 	z := c.Peek(c.Args[1])
 	if z == nil || z.Kind() != keyspace.KindZSet {
 		return z != nil
@@ -179,11 +179,11 @@ func hasMembers(c *ReadCall, first int) bool {
 }
 
 // zaddAdds knows ZADD key score member: of several members two may be one.
-func zaddAdds(args [][]byte) Added {
+func zaddAdds(args [][]byte) call.Added {
 	if len(args) == 4 {
 		if _, ok := keyspace.ParseFloat(args[2]); ok {
-			return Added{keyspace.KindZSet, 1}
+			return call.Added{keyspace.KindZSet, 1}
 		}
 	}
-	return Added{}
+	return call.Added{}
 }

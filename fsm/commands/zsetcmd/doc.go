@@ -1,0 +1,2 @@
+// Package zsetcmd implements the sorted set and geo commands.
+package zsetcmd
