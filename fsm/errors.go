@@ -8,8 +8,6 @@ const (
 	errOffset      = "ERR offset is out of range"
 	errSameObject  = "ERR source and destination objects are the same"
 
-	errNumFields = "ERR numfields should be greater than 0 and match the provided number of fields"
-
 	errNumKeysRange = "ERR invalid numkeys value or out of range"
 	errDigest       = "ERR must be exactly 16 hexadecimal characters"
 
@@ -23,10 +21,6 @@ const (
 	errLCSStrings = "ERR The specified keys must contain string values"
 	errLCSBoth    = "ERR If you want both the length and indexes, please just use IDX."
 	errLCSMemory  = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
-
-	errHashNotInteger = "ERR hash value is not an integer"
-	errHashNotFloat   = "ERR hash value is not a float"
-	errInfinite       = "ERR value is NaN or Infinity"
 
 	errBit          = "ERR bit is not an integer or out of range"
 	errBitOffset    = "ERR bit offset is not an integer or out of range"

@@ -61,9 +61,6 @@ func Commands() []*Command {
 	for _, family := range [][]*Command{
 		commands.All(),
 		stringCommands,
-		hashCommands,
-		fieldExpiryCommands,
-		fieldCommands,
 		streamCommands,
 		sortCommands,
 		dumpCommands,

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/hashcmd"
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
@@ -14,6 +15,7 @@ var families = []call.Family{
 	setcmd.Family,
 	listcmd.Family,
 	zsetcmd.Family,
+	hashcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package hashcmd
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 //
 // Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and fields and values
 // by turns. The cursor is that of keyspace.Hash.Scan.
-func hscan(c *ReadCall) {
+func hscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {
 		return
@@ -51,7 +51,7 @@ func hscan(c *ReadCall) {
 // null; with a positive one so many different fields, at most all; with a
 // negative one so many draws of any field. WITHVALUES puts the value behind
 // each field, in RESP3 in an array of the two.
-func hrandfield(c *ReadCall) {
+func hrandfield(c *call.ReadCall) {
 	if len(c.Args) > 2 {
 		randomFields(c)
 		return
@@ -69,7 +69,7 @@ func hrandfield(c *ReadCall) {
 }
 
 // randomFields is hrandfield with a count.
-func randomFields(c *ReadCall) {
+func randomFields(c *call.ReadCall) {
 	count, ok := c.IntArgIn(2, -math.MaxInt64, math.MaxInt64)
 	if !ok {
 		return

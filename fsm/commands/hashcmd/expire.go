@@ -1,4 +1,4 @@
-package fsm
+package hashcmd
 
 import (
 	"math"
@@ -12,7 +12,7 @@ import (
 )
 
 // fieldExpiryCommands are the commands on the expiries of fields. Where Redis 7.4 and Valkey 9.0 differ it is Valkey's way.
-var fieldExpiryCommands = []*Command{
+var fieldExpiryCommands = []*call.Command{
 	fieldExpiry("HEXPIRE", "seconds", "Sets the expiry of fields of a hash to a number of seconds from now.", hexpire, logHexpire),
 	fieldExpiry("HPEXPIRE", "milliseconds", "Sets the expiry of fields of a hash to a number of milliseconds from now.", hpexpire, logHexpire),
 	fieldExpiry("HEXPIREAT", "unix-time-seconds", "Sets the expiry of fields of a hash to a Unix time in seconds.", hexpireat, nil),
@@ -30,8 +30,8 @@ var fieldExpiryCommands = []*Command{
 	}},
 }
 
-func fieldExpiry(name, unit, summary string, write func(*WriteCall), log func([][]byte, int64) [][]byte) *Command {
-	return &Command{Write: write, Log: log, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
+func fieldExpiry(name, unit, summary string, write func(*call.WriteCall), log func([][]byte, int64) [][]byte) *call.Command {
+	return &call.Command{Write: write, Log: log, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -6, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
@@ -40,8 +40,8 @@ func fieldExpiry(name, unit, summary string, write func(*WriteCall), log func([]
 	}}
 }
 
-func fieldTime(name, summary string, read func(*ReadCall)) *Command {
-	return &Command{Read: read, Level: rules.FieldExpiry, Spec: command.Spec{
+func fieldTime(name, summary string, read func(*call.ReadCall)) *call.Command {
+	return &call.Command{Read: read, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -5, Flags: command.ReadOnly | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",
@@ -72,16 +72,16 @@ func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText
 }
 
 // hexpire implements HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...].
-func hexpire(c *WriteCall) { expireFields(c, "hexpire", true, c.Now()) }
+func hexpire(c *call.WriteCall) { expireFields(c, "hexpire", true, c.Now()) }
 
 // hpexpire implements HPEXPIRE, whose time is in milliseconds.
-func hpexpire(c *WriteCall) { expireFields(c, "hpexpire", false, c.Now()) }
+func hpexpire(c *call.WriteCall) { expireFields(c, "hpexpire", false, c.Now()) }
 
 // hexpireat implements HEXPIREAT, whose time is a Unix time.
-func hexpireat(c *WriteCall) { expireFields(c, "hexpireat", true, 0) }
+func hexpireat(c *call.WriteCall) { expireFields(c, "hexpireat", true, 0) }
 
 // hpexpireat implements HPEXPIREAT, whose time is a Unix time in milliseconds.
-func hpexpireat(c *WriteCall) { expireFields(c, "hpexpireat", false, 0) }
+func hpexpireat(c *call.WriteCall) { expireFields(c, "hpexpireat", false, 0) }
 
 // parseHexpire reads the arguments of the four commands: the time counts from base.
 func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expiry.Condition, at int64, errText string) {
@@ -111,7 +111,7 @@ func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, 
 //
 // Source: Valkey 9.0 docs for HEXPIRE. Reply for each field: 1 if the expiry was set, 2 if it is past and the field was deleted, 0 if an
 // option forbade it, -2 if there is no such field.
-func expireFields(c *WriteCall, name string, seconds bool, base int64) {
+func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
 	fields, cond, at, errText := parseHexpire(c.Args, name, seconds, base)
 	if errText != "" {
 		c.Error(errText)
@@ -152,7 +152,7 @@ func expireFields(c *WriteCall, name string, seconds bool, base int64) {
 }
 
 // fieldsExpire announces that fields of a hash have got an expiry, or are deleted because that is past.
-func fieldsExpire(c *WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
+func fieldsExpire(c *call.WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
 	switch {
 	case len(changed) == 0:
 		return
@@ -181,7 +181,7 @@ func logHexpire(args [][]byte, now int64) [][]byte {
 
 // hpersist implements HPERSIST key FIELDS numfields field [field ...]. Reply for each field: 1 if it had an expiry, -1 if it hadn't, -2 if
 // there is none.
-func hpersist(c *WriteCall) {
+func hpersist(c *call.WriteCall) {
 	key, e, fields, ok := eachField(c)
 	if !ok {
 		return
@@ -203,7 +203,7 @@ func hpersist(c *WriteCall) {
 }
 
 // fieldsPersist announces that fields of a hash don't expire any more.
-func fieldsPersist(c *WriteCall, key []byte, changed [][]byte) {
+func fieldsPersist(c *call.WriteCall, key []byte, changed [][]byte) {
 	if len(changed) == 0 {
 		return
 	}
@@ -217,7 +217,7 @@ func fieldsPersist(c *WriteCall, key []byte, changed [][]byte) {
 
 // eachField returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
 // reply for each of these. False: the reply is an error.
-func eachField(c *WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
+func eachField(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
 	fields, errText := fieldsBehindKey(&c.ReadCall, errNumFields)
 	if errText != "" {
 		c.Error(errText)
@@ -231,7 +231,7 @@ func eachField(c *WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok
 }
 
 // fieldsBehindKey returns the fields of a command that has no options: "FIELDS numfields" stands behind the key.
-func fieldsBehindKey(c *ReadCall, errNumber string) (fields [][]byte, errText string) {
+func fieldsBehindKey(c *call.ReadCall, errNumber string) (fields [][]byte, errText string) {
 	args := c.Args
 	if !call.IsWord(args[2], "FIELDS") && c.Level().Has(rules.FieldsWord) {
 		return nil, call.ErrSyntax
@@ -247,19 +247,19 @@ func fieldsBehindKey(c *ReadCall, errNumber string) (fields [][]byte, errText st
 }
 
 // httl implements HTTL key FIELDS numfields field [field ...]. Reply for each field: seconds, -1 without an expiry, -2 without a field.
-func httl(c *ReadCall) { replyFieldTimes(c, c.Now(), true) }
+func httl(c *call.ReadCall) { replyFieldTimes(c, c.Now(), true) }
 
 // hpttl implements HPTTL; see httl.
-func hpttl(c *ReadCall) { replyFieldTimes(c, c.Now(), false) }
+func hpttl(c *call.ReadCall) { replyFieldTimes(c, c.Now(), false) }
 
 // hexpiretime implements HEXPIRETIME; see httl.
-func hexpiretime(c *ReadCall) { replyFieldTimes(c, 0, true) }
+func hexpiretime(c *call.ReadCall) { replyFieldTimes(c, 0, true) }
 
 // hpexpiretime implements HPEXPIRETIME; see httl.
-func hpexpiretime(c *ReadCall) { replyFieldTimes(c, 0, false) }
+func hpexpiretime(c *call.ReadCall) { replyFieldTimes(c, 0, false) }
 
 // replyFieldTimes replies how long after base (Unix ms) fields expire. Seconds are rounded to the nearest.
-func replyFieldTimes(c *ReadCall, base int64, seconds bool) {
+func replyFieldTimes(c *call.ReadCall, base int64, seconds bool) {
 	fields, errText := fieldsBehindKey(c, call.ErrSyntax)
 	if errText != "" {
 		c.Error(errText)

@@ -1,4 +1,4 @@
-package fsm
+package hashcmd
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 //
 // Source: Redis 7.0 docs for HINCRBY. What makes it fail is in a field that
 // exists, so a hash that growHash created is never left empty.
-func hincrby(c *WriteCall) {
+func hincrby(c *call.WriteCall) {
 	n, ok := c.IntArg(3)
 	if !ok {
 		return
@@ -51,7 +51,7 @@ func hincrby(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for HINCRBYFLOAT; see incrbyfloat for the arithmetic
 // and hincrby for when it fails.
-func hincrbyfloat(c *WriteCall) {
+func hincrbyfloat(c *call.WriteCall) {
 	incr, ok := keyspace.ParseExtended(c.Args[3])
 	if !ok {
 		c.Error(call.ErrNotFloat)
@@ -96,7 +96,7 @@ func hincrbyfloat(c *WriteCall) {
 }
 
 // hincrbyInPlace is for commands that change the number in a field.
-func hincrbyInPlace(c *ReadCall) bool {
+func hincrbyInPlace(c *call.ReadCall) bool {
 	h := c.Peek(c.Args[1])
 	return h != nil && (h.Kind() != keyspace.KindHash || h.Hash().Has(c.Args[2]))
 }

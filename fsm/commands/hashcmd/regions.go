@@ -1,4 +1,4 @@
-package fsm
+package hashcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"

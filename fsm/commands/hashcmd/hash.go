@@ -1,15 +1,25 @@
-package fsm
+package hashcmd
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: slices.Concat(hashCommands, fieldExpiryCommands, fieldCommands)}
+
+// Constant words of logged and propagated commands.
+var (
+	wordPXAT = []byte("PXAT")
+)
+
 // hashCommands are the commands on hashes. Handlers that need room of their own
 // stand in the other cmd_hash files.
-var hashCommands = []*Command{
+var hashCommands = []*call.Command{
 	{Write: hset, InPlace: hsetInPlace, Mutations: hsetMutations, Spec: command.Spec{
 		Name: "HSET", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -120,7 +130,7 @@ var hashCommands = []*Command{
 		Summary: "Returns random fields of a hash.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: hscan, Options: []Option{call.LoneScanOption("NOVALUES")}, Spec: command.Spec{
+	{Read: hscan, Options: []call.Option{call.LoneScanOption("NOVALUES")}, Spec: command.Spec{
 		Name: "HSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of fields of the hash",
@@ -135,7 +145,7 @@ var noHash keyspace.Hash
 
 // readHash returns the hash at key, an empty one if the key is missing, or
 // false after it has written WRONGTYPE.
-func readHash(c *ReadCall, key []byte) (call.LiveHash, bool) {
+func readHash(c *call.ReadCall, key []byte) (call.LiveHash, bool) {
 	e, ok := c.FindKind(key, keyspace.KindHash)
 	if e == nil {
 		return c.LiveHash(&noHash), ok
@@ -146,7 +156,7 @@ func readHash(c *ReadCall, key []byte) (call.LiveHash, bool) {
 // growHash returns the hash at key to put something into. A missing one is
 // created: whoever calls it goes on to set a field. It returns false after it
 // has written WRONGTYPE.
-func growHash(c *WriteCall, key []byte) (*keyspace.Hash, bool) {
+func growHash(c *call.WriteCall, key []byte) (*keyspace.Hash, bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return nil, false
@@ -161,14 +171,14 @@ func growHash(c *WriteCall, key []byte) (*keyspace.Hash, bool) {
 // fields that are new.
 //
 // Source: Redis 7.0 docs for HSET.
-func hset(c *WriteCall) {
+func hset(c *call.WriteCall) {
 	if added, ok := setFields(c, "hset"); ok {
 		c.Int(int64(added))
 	}
 }
 
 // hmset implements HMSET key field value [field value ...].
-func hmset(c *WriteCall) {
+func hmset(c *call.WriteCall) {
 	if _, ok := setFields(c, "hmset"); ok {
 		c.OK()
 	}
@@ -176,7 +186,7 @@ func hmset(c *WriteCall) {
 
 // setFields sets the fields that the arguments name and counts the new ones,
 // or writes an error. All arguments together decide about the encoding.
-func setFields(c *WriteCall, name string) (added int, ok bool) {
+func setFields(c *call.WriteCall, name string) (added int, ok bool) {
 	if len(c.Args)%2 != 0 {
 		c.Error(call.ErrArity(name))
 		return 0, false
@@ -198,7 +208,7 @@ func setFields(c *WriteCall, name string) (added int, ok bool) {
 
 // hsetnx implements HSETNX key field value. Reply: 1 if it was set, 0 if the
 // field exists.
-func hsetnx(c *WriteCall) {
+func hsetnx(c *call.WriteCall) {
 	h, ok := growHash(c, c.Args[1])
 	if !ok {
 		return
@@ -215,7 +225,7 @@ func hsetnx(c *WriteCall) {
 
 // hget implements HGET key field. Reply: the value, or null if the key or the
 // field is missing.
-func hget(c *ReadCall) {
+func hget(c *call.ReadCall) {
 	if h, ok := readHash(c, c.Args[1]); ok {
 		h.Reply(c.Args[2])
 	}
@@ -223,7 +233,7 @@ func hget(c *ReadCall) {
 
 // hmget implements HMGET key field [field ...]. A missing field replies null in
 // its place.
-func hmget(c *ReadCall) {
+func hmget(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
@@ -235,7 +245,7 @@ func hmget(c *ReadCall) {
 }
 
 // hgetall implements HGETALL key. Reply: a map, which RESP2 has flat.
-func hgetall(c *ReadCall) {
+func hgetall(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
@@ -249,7 +259,7 @@ func hgetall(c *ReadCall) {
 }
 
 // hkeys implements HKEYS key.
-func hkeys(c *ReadCall) {
+func hkeys(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
@@ -262,7 +272,7 @@ func hkeys(c *ReadCall) {
 }
 
 // hvals implements HVALS key.
-func hvals(c *ReadCall) {
+func hvals(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
 		return
@@ -275,14 +285,14 @@ func hvals(c *ReadCall) {
 }
 
 // hlen implements HLEN key. A missing key has no fields.
-func hlen(c *ReadCall) {
+func hlen(c *call.ReadCall) {
 	if h, ok := readHash(c, c.Args[1]); ok {
 		c.Int(int64(h.Len()))
 	}
 }
 
 // hstrlen implements HSTRLEN key field. A missing field has length 0.
-func hstrlen(c *ReadCall) {
+func hstrlen(c *call.ReadCall) {
 	if h, ok := readHash(c, c.Args[1]); ok {
 		var scratch listpack.Scratch
 		value, _ := h.Get(c.Args[2], &scratch)
@@ -291,7 +301,7 @@ func hstrlen(c *ReadCall) {
 }
 
 // hexists implements HEXISTS key field.
-func hexists(c *ReadCall) {
+func hexists(c *call.ReadCall) {
 	if h, ok := readHash(c, c.Args[1]); ok {
 		c.Bool(h.Has(c.Args[2]))
 	}
@@ -299,7 +309,7 @@ func hexists(c *ReadCall) {
 
 // hdel implements HDEL key field [field ...]. Reply: the number of fields that
 // were there.
-func hdel(c *WriteCall) {
+func hdel(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
@@ -322,7 +332,7 @@ func hdel(c *WriteCall) {
 }
 
 // hsetInPlace is for commands that give fields values.
-func hsetInPlace(c *ReadCall) bool {
+func hsetInPlace(c *call.ReadCall) bool {
 	var scratch listpack.Scratch
 	h := c.Peek(c.Args[1])
 	if h == nil || h.Kind() != keyspace.KindHash {

@@ -1,4 +1,4 @@
-package fsm
+package hashcmd
 
 import (
 	"strconv"
@@ -11,7 +11,7 @@ import (
 )
 
 // fieldCommands get and set fields together with their expiry, or take them out.
-var fieldCommands = []*Command{
+var fieldCommands = []*call.Command{
 	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: "HGETEX", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
@@ -94,7 +94,7 @@ func (o *fieldOptions) fieldExpiry(now int64, name string) (at int64, errText st
 // hgetex implements HGETEX. Reply: the value of each field, or null.
 //
 // Source: Valkey 9.0 docs for HGETEX.
-func hgetex(c *WriteCall) {
+func hgetex(c *call.WriteCall) {
 	fields, o, _, errText := parseFields(c.Args, 1)
 	if errText != "" {
 		c.Error(errText)
@@ -171,7 +171,7 @@ func absoluteField(args [][]byte, now int64, each int) [][]byte {
 // deleted.
 //
 // Source: Valkey 9.0 docs for HSETEX.
-func hsetex(c *WriteCall) {
+func hsetex(c *call.WriteCall) {
 	pairs, o, _, errText := parseFields(c.Args, 2)
 	if errText != "" {
 		c.Error(errText)
@@ -203,7 +203,7 @@ func hsetex(c *WriteCall) {
 }
 
 // setExpiring sets fields that expire at a time, 0 for none.
-func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
+func setExpiring(c *call.WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
 	h, _ := growHash(c, key) // the type was looked at
 	past := at != 0 && c.Passed(at)
 	if !past {
@@ -245,7 +245,7 @@ func setExpiring(c *WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOpt
 // hgetdel implements HGETDEL key FIELDS numfields field [field ...]. Reply: the value of each field, or null.
 //
 // Source: Valkey 9.1 docs for HGETDEL.
-func hgetdel(c *WriteCall) {
+func hgetdel(c *call.WriteCall) {
 	key, e, fields, ok := eachField(c)
 	if !ok {
 		return
@@ -270,7 +270,7 @@ func hgetdel(c *WriteCall) {
 }
 
 // propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
-func propagateFields(c *WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
+func propagateFields(c *call.WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
 	if !c.Propagating() {
 		return
 	}

@@ -1,0 +1,2 @@
+// Package hashcmd implements the hash commands.
+package hashcmd
