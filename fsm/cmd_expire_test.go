@@ -131,10 +131,10 @@ func TestHits(t *testing.T) {
 func TestStringLimit(t *testing.T) {
 	p := newPair(t, Options{})
 	p.apply(0, Limit("proto-max-bulk-len", math.MaxInt))
-	p.want("SETRANGE k 1073741824 x", "-"+errStringLimit+"\r\n") // 1 GiB is the most in any case
-	p.want("SETRANGE k 9223372036854775807 xx", "-"+errStringLimit+"\r\n")
+	p.want("SETRANGE k 1073741824 x", "-"+"ERR string exceeds maximum allowed size (proto-max-bulk-len)"+"\r\n") // 1 GiB is the most in any case
+	p.want("SETRANGE k 9223372036854775807 xx", "-"+"ERR string exceeds maximum allowed size (proto-max-bulk-len)"+"\r\n")
 	p.apply(0, Limit("proto-max-bulk-len", 10))
 	p.want("SETRANGE k 9 x", ":10\r\n")
-	p.want("SETRANGE k 10 x", "-"+errStringLimit+"\r\n")
-	p.want("APPEND k x", "-"+errStringLimit+"\r\n")
+	p.want("SETRANGE k 10 x", "-"+"ERR string exceeds maximum allowed size (proto-max-bulk-len)"+"\r\n")
+	p.want("APPEND k x", "-"+"ERR string exceeds maximum allowed size (proto-max-bulk-len)"+"\r\n")
 }

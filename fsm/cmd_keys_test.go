@@ -119,7 +119,7 @@ func TestKeysOfEveryKind(t *testing.T) {
 // value whatever it is must do that; all others must refuse and change nothing.
 func TestWrongType(t *testing.T) {
 	replaces := map[string]bool{"SET": true, "SETEX": true, "PSETEX": true, "MSET": true}
-	exists := map[string]string{"SETNX": ":0\r\n", "MSETNX": ":0\r\n", "MGET": "*1\r\n$-1\r\n", "LCS": "-" + errLCSStrings + "\r\n"}
+	exists := map[string]string{"SETNX": ":0\r\n", "MSETNX": ":0\r\n", "MGET": "*1\r\n$-1\r\n", "LCS": "-" + "ERR The specified keys must contain string values" + "\r\n"}
 	for _, c := range Commands() {
 		if c.Group != "string" {
 			continue

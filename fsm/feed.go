@@ -147,6 +147,7 @@ func (m *Machine) changes() int64 { return m.Stats.Changes.Load() + m.changed }
 // or ask feeding first.
 var (
 	wordDel, wordPersist, wordSwapDB = []byte("DEL"), []byte("PERSIST"), []byte("SWAPDB")
+	wordSet                          = []byte("SET")
 	wordLPop, wordRPop               = []byte("LPOP"), []byte("RPOP")
 	wordLMove, wordRPopLPush         = []byte("LMOVE"), []byte("RPOPLPUSH")
 	wordZPopMin, wordZPopMax         = []byte("ZPOPMIN"), []byte("ZPOPMAX")

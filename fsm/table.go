@@ -60,7 +60,6 @@ func Commands() []*Command {
 	var all []*Command
 	for _, family := range [][]*Command{
 		commands.All(),
-		stringCommands,
 		streamCommands,
 		sortCommands,
 		dumpCommands,
@@ -68,7 +67,6 @@ func Commands() []*Command {
 		expireCommands,
 		serverCommands,
 		onceCommands,
-		bitCommands,
 		memoryCommands,
 		scriptCommands,
 		functionCommands,

@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
+	"github.com/quorate/quorate/fsm/commands/stringcmd"
 	"github.com/quorate/quorate/fsm/commands/zsetcmd"
 )
 
@@ -16,6 +17,7 @@ var families = []call.Family{
 	listcmd.Family,
 	zsetcmd.Family,
 	hashcmd.Family,
+	stringcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"math"
@@ -27,7 +27,7 @@ func msetexOptions(args [][]byte) (from int, errText string) {
 //
 // Source: Redis 8.4 docs for MSETEX. Reply: 1 if all keys were set, 0 if none was
 // because one exists (NX) or is missing (XX).
-func msetex(c *WriteCall) {
+func msetex(c *call.WriteCall) {
 	end, errText := msetexOptions(c.Args)
 	if errText != "" {
 		c.Error(errText)

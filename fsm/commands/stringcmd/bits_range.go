@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"encoding/binary"
@@ -10,13 +10,13 @@ import (
 )
 
 // bitcountStart is a BITCOUNT with a start alone, which came later.
-var bitcountStart = Option{Word: "START", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) == 3 }}
+var bitcountStart = call.Option{Word: "START", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) == 3 }}
 
 // bitcount implements BITCOUNT key [start [end [BYTE | BIT]]].
 //
 // Source: Redis 7.0 docs for BITCOUNT, and Valkey 8.0 for a start without an
 // end. A missing key has no bits, whatever the other arguments are.
-func bitcount(c *ReadCall) {
+func bitcount(c *call.ReadCall) {
 	if !bitRangeMakesSense(c, 2) {
 		return
 	}
@@ -62,7 +62,7 @@ func bitcount(c *ReadCall) {
 }
 
 // bitUnit parses argument i, BIT or BYTE, and returns how many bits that is.
-func bitUnit(c *Request, i int) (int64, bool) {
+func bitUnit(c *call.Request, i int) (int64, bool) {
 	switch {
 	case call.IsWord(c.Args[i], "BIT"):
 		return 1, true
@@ -120,7 +120,7 @@ func countBits(s []byte, from, to int64) int64 {
 //
 // Source: Redis 7.0 docs for BITPOS. Reply: -1 if there is none; but a clear bit
 // that is searched without an end is found behind the string.
-func bitpos(c *ReadCall) {
+func bitpos(c *call.ReadCall) {
 	bit, ok := c.IntArg(2)
 	if !ok {
 		return
@@ -199,7 +199,7 @@ func findBit(s []byte, from, to int64, bit byte) int64 {
 
 // bitRangeMakesSense looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
 // writes the error.
-func bitRangeMakesSense(c *ReadCall, i int) bool {
+func bitRangeMakesSense(c *call.ReadCall, i int) bool {
 	if len(c.Args) <= i || !c.Strict() {
 		return true
 	}

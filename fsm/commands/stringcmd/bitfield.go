@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -16,7 +16,7 @@ type fieldOp struct {
 
 // fieldOps parses the steps of BITFIELD and returns the last bit that they write
 // to, -1 if they only read. It reports false after it has written an error.
-func fieldOps(c *ReadCall) (ops []fieldOp, last int64, ok bool) {
+func fieldOps(c *call.ReadCall) (ops []fieldOp, last int64, ok bool) {
 	last = -1
 	o := overflowWrap
 	for i := 2; i < len(c.Args); {
@@ -80,7 +80,7 @@ func parseOverflow(arg []byte) (overflow, bool) {
 //
 // Source: Redis 7.0 docs for BITFIELD. The string grows first for all steps
 // that write, also for those that fail.
-func bitfield(c *WriteCall) {
+func bitfield(c *call.WriteCall) {
 	ops, last, ok := fieldOps(&c.ReadCall)
 	if !ok {
 		return
@@ -133,7 +133,7 @@ func bitfield(c *WriteCall) {
 
 // readingBitfield returns BITFIELD's form that only reads, unless an argument
 // may begin a step that writes.
-func readingBitfield(args [][]byte) *Command {
+func readingBitfield(args [][]byte) *call.Command {
 	for _, a := range args[2:] {
 		if call.IsWord(a, "SET") || call.IsWord(a, "INCRBY") {
 			return nil
@@ -143,7 +143,7 @@ func readingBitfield(args [][]byte) *Command {
 }
 
 // bitfieldReads is BITFIELD where it only reads.
-var bitfieldReads = &Command{Read: bitfieldGets}
+var bitfieldReads = &call.Command{Read: bitfieldGets}
 
 func init() {
 	for _, c := range bitCommands {
@@ -153,14 +153,14 @@ func init() {
 	}
 }
 
-func bitfieldGets(c *ReadCall) {
+func bitfieldGets(c *call.ReadCall) {
 	if ops, _, ok := fieldOps(c); ok {
 		readFields(c, ops)
 	}
 }
 
 // bitfieldRO implements BITFIELD_RO key [GET encoding offset ...].
-func bitfieldRO(c *ReadCall) {
+func bitfieldRO(c *call.ReadCall) {
 	ops, last, ok := fieldOps(c)
 	switch {
 	case !ok:
@@ -172,7 +172,7 @@ func bitfieldRO(c *ReadCall) {
 }
 
 // readFields runs steps that are all GET.
-func readFields(c *ReadCall, ops []fieldOp) {
+func readFields(c *call.ReadCall, ops []fieldOp) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return

@@ -1,13 +1,14 @@
-package fsm
+package stringcmd
 
 import (
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // bitCommands are the commands on strings as bitmaps. Bit 0 is the highest of
 // the first byte.
-var bitCommands = []*Command{
+var bitCommands = []*call.Command{
 	{Write: setbit, Needs: setbitNeeds, InPlace: writesWithin(setbitNeeds), Patches: true, Spec: command.Spec{
 		Name: "SETBIT", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
@@ -24,7 +25,7 @@ var bitCommands = []*Command{
 		Syntax:  "key offset",
 		Summary: "Returns one bit of the string at a key.",
 	}},
-	{Read: bitcount, Options: []Option{bitcountStart}, Spec: command.Spec{
+	{Read: bitcount, Options: []call.Option{bitcountStart}, Spec: command.Spec{
 		Name: "BITCOUNT", Arity: -2, Flags: command.ReadOnly, ACL: command.Bitmap,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "bitmap", Since: "2.6.0", Complexity: "O(N) where N is the length of the range",
@@ -70,7 +71,7 @@ var bitCommands = []*Command{
 // bitOffset parses argument i as the offset of a bit. If bits isn't 0, it can be
 // "#n", which means n integers of so many bits. The product isn't checked for
 // overflow, as in Redis: it wraps, and what comes out counts.
-func bitOffset(c *ReadCall, i int, bits int64) (int64, bool) {
+func bitOffset(c *call.ReadCall, i int, bits int64) (int64, bool) {
 	arg := c.Args[i]
 	unit := int64(1)
 	if bits > 0 && len(arg) > 0 && arg[0] == '#' {
@@ -88,7 +89,7 @@ func bitOffset(c *ReadCall, i int, bits int64) (int64, bool) {
 // growString returns the bytes of the string at key, ready to be changed, with room up
 // to the bit given, and whether it was created or became longer for that. It
 // returns nil after it has written WRONGTYPE.
-func growString(c *WriteCall, key []byte, bit int64) (s []byte, grew bool) {
+func growString(c *call.WriteCall, key []byte, bit int64) (s []byte, grew bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
 		return nil, false
@@ -107,7 +108,7 @@ func growString(c *WriteCall, key []byte, bit int64) (s []byte, grew bool) {
 //
 // Source: Redis 7.0 docs for SETBIT. A bit that stays the same in a string that
 // stays as long is no change.
-func setbit(c *WriteCall) {
+func setbit(c *call.WriteCall) {
 	key := c.Args[1]
 	offset, ok := bitOffset(&c.ReadCall, 2, 0)
 	if !ok {
@@ -132,7 +133,7 @@ func setbit(c *WriteCall) {
 }
 
 // getbit implements GETBIT key offset. Bits behind the end are 0.
-func getbit(c *ReadCall) {
+func getbit(c *call.ReadCall) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"slices"
@@ -25,7 +25,7 @@ func splitMset(e call.Effect, args [][]byte) {
 }
 
 // recordIncrement records that a counter is about to change. e is nil if the key is missing.
-func recordIncrement(c *WriteCall, e *keyspace.Entry) {
+func recordIncrement(c *call.WriteCall, e *keyspace.Entry) {
 	var before []byte
 	if e != nil {
 		before = e.Str(nil)

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"strconv"
@@ -39,7 +39,7 @@ func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 // Source: Redis 7.0 docs for SET, and 8.4 for conditions on the value. Reply: OK,
 // or null if a condition forbade it; with GET the old string or null, whether it
 // was set or not.
-func set(c *WriteCall) {
+func set(c *call.WriteCall) {
 	if len(c.Args) == 3 { // most are like that
 		c.PutString(c.Args[1], c.Args[2], false)
 		c.Changed('$', "set", c.Args[1])
@@ -59,17 +59,17 @@ func set(c *WriteCall) {
 }
 
 // setex implements SETEX key seconds value.
-func setex(c *WriteCall) {
+func setex(c *call.WriteCall) {
 	setString(c, c.Args[1], c.Args[3], &setOptions{Options: expiry.Options{Number: c.Args[2], Seconds: true, Relative: true}}, "setex")
 }
 
 // psetex implements PSETEX key milliseconds value.
-func psetex(c *WriteCall) {
+func psetex(c *call.WriteCall) {
 	setString(c, c.Args[1], c.Args[3], &setOptions{Options: expiry.Options{Number: c.Args[2], Relative: true}}, "psetex")
 }
 
 // setString is what SET, SETEX and PSETEX share.
-func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
+func setString(c *call.WriteCall, key, value []byte, o *setOptions, name string) {
 	at := int64(0)
 	if o.Number != nil {
 		var errText string
@@ -109,7 +109,7 @@ func setString(c *WriteCall, key, value []byte, o *setOptions, name string) {
 }
 
 // assign gives a key a string, and an expiry unless at is 0.
-func assign(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
+func assign(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
 	c.PutString(key, value, keepTTL || at != 0) // a new expiry takes the old one's place below
 	c.Changed('$', "set", key)
 	if at != 0 {
@@ -119,7 +119,7 @@ func assign(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
 }
 
 // propagateSet notes what a SET has done: what its conditions were doesn't matter.
-func propagateSet(c *WriteCall, key, value []byte, o *setOptions, at int64) {
+func propagateSet(c *call.WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
 	case !c.Propagating():
 	case at != 0 || o.when.asked():
@@ -136,7 +136,7 @@ func propagateSet(c *WriteCall, key, value []byte, o *setOptions, at int64) {
 }
 
 // propagateString notes that a key has got a string: a new expiry, the one that it had, or none.
-func propagateString(c *WriteCall, key, value []byte, keepTTL bool, at int64) {
+func propagateString(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
 	switch {
 	case !c.Propagating():
 	case at != 0:
@@ -195,7 +195,7 @@ func logSetex(args [][]byte, now int64) [][]byte {
 //
 // Source: Redis 7.0 docs for GETEX. Reply: the string, or null if the key is
 // missing. An absolute expiry that is past deletes the key.
-func getex(c *WriteCall) {
+func getex(c *call.WriteCall) {
 	key := c.Args[1]
 	o, ok := expiry.Parse(c.Args[2:], expiry.GetForm)
 	if !ok {

@@ -1,6 +1,8 @@
-package fsm
+package stringcmd
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/internal/expiry"
@@ -8,9 +10,18 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: slices.Concat(stringCommands, bitCommands)}
+
+// Constant words of logged and propagated commands.
+var (
+	wordDel     = []byte("DEL")
+	wordPersist = []byte("PERSIST")
+)
+
 // stringCommands are the commands on strings. Handlers that need room of their
 // own stand in the other cmd_string files.
-var stringCommands = []*Command{
+var stringCommands = []*call.Command{
 	{Read: get, Spec: command.Spec{
 		Name: "GET", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -223,7 +234,7 @@ var stringCommands = []*Command{
 //
 // Source: Redis 7.0 docs for GET. Reply: bulk string, or null if the key is
 // missing.
-func get(c *ReadCall) {
+func get(c *call.ReadCall) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
@@ -232,7 +243,7 @@ func get(c *ReadCall) {
 }
 
 // replyString replies the string of an entry, or null for none.
-func replyString(c *Request, e *keyspace.Entry) {
+func replyString(c *call.Request, e *keyspace.Entry) {
 	if e == nil {
 		c.Null()
 		return
@@ -242,7 +253,7 @@ func replyString(c *Request, e *keyspace.Entry) {
 }
 
 // strlen implements STRLEN key. A missing key has length 0.
-func strlen(c *ReadCall) {
+func strlen(c *call.ReadCall) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
 		return
@@ -255,7 +266,7 @@ func strlen(c *ReadCall) {
 }
 
 // setnx implements SETNX key value. Reply: 1 if it was set, 0 if the key exists.
-func setnx(c *WriteCall) {
+func setnx(c *call.WriteCall) {
 	key := c.Args[1]
 	if c.Modify(key) != nil {
 		c.Int(0)
@@ -267,7 +278,7 @@ func setnx(c *WriteCall) {
 }
 
 // getset implements GETSET key value. Reply: the old string, or null.
-func getset(c *WriteCall) {
+func getset(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.Take(key, keyspace.KindString)
 	if !ok {
@@ -280,7 +291,7 @@ func getset(c *WriteCall) {
 }
 
 // getdel implements GETDEL key. Reply: the string, or null if the key is missing.
-func getdel(c *WriteCall) {
+func getdel(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.Take(key, keyspace.KindString)
 	if !ok {
@@ -296,7 +307,7 @@ func getdel(c *WriteCall) {
 
 // mget implements MGET key [key ...]. A key that is missing or no string
 // replies null in its place.
-func mget(c *ReadCall) {
+func mget(c *call.ReadCall) {
 	c.Array(len(c.Args) - 1)
 	for i, key := range c.Args[1:] {
 		warmKeys(c, 1+i, 1)
@@ -309,7 +320,7 @@ func mget(c *ReadCall) {
 }
 
 // mset implements MSET key value [key value ...].
-func mset(c *WriteCall) {
+func mset(c *call.WriteCall) {
 	if paired(c, "mset") {
 		setAll(c)
 		c.OK()
@@ -318,7 +329,7 @@ func mset(c *WriteCall) {
 
 // msetnx implements MSETNX key value [key value ...]. Reply: 1 if all were set,
 // 0 if none was because a key exists.
-func msetnx(c *WriteCall) {
+func msetnx(c *call.WriteCall) {
 	if !paired(c, "msetnx") {
 		return
 	}
@@ -333,7 +344,7 @@ func msetnx(c *WriteCall) {
 }
 
 // paired reports whether every key has a value, or writes the error.
-func paired(c *WriteCall, name string) bool {
+func paired(c *call.WriteCall, name string) bool {
 	if len(c.Args)%2 == 0 {
 		c.Error(call.ErrArity(name))
 		return false
@@ -342,7 +353,7 @@ func paired(c *WriteCall, name string) bool {
 }
 
 // setAll sets each key to the value behind it.
-func setAll(c *WriteCall) {
+func setAll(c *call.WriteCall) {
 	for i := 1; i < len(c.Args); i += 2 {
 		warmKeys(&c.ReadCall, i, 2)
 		c.PutString(c.Args[i], c.Args[i+1], false)
@@ -354,7 +365,7 @@ func setAll(c *WriteCall) {
 func msetOverwrites(args [][]byte) bool { return len(args)%2 == 1 }
 
 // warmKeys prefetches entries into the CPU caches for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
-func warmKeys(c *ReadCall, at, step int) {
+func warmKeys(c *call.ReadCall, at, step int) {
 	const warmFrom = 4 // Prefetching does not pay for fewer keys.
 	left := (len(c.Args) - at + step - 1) / step
 	if at/step%keyspace.WarmBatch != 0 && at > step || left < warmFrom {

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"math"
@@ -58,7 +58,7 @@ func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 // Source: Redis 8.8 and Valkey 9.2 docs for INCREX. Reply: the value and by how
 // much it has changed, which is 0 where a bound or a condition forbade it: then
 // the expiry stays, too.
-func increx(c *WriteCall) {
+func increx(c *call.WriteCall) {
 	o, ok := parseIncrexOptions(c.Args)
 	switch {
 	case !ok:
@@ -84,7 +84,7 @@ func increx(c *WriteCall) {
 }
 
 // addInt is INCREX for integers.
-func (o *increxOptions) addInt(c *WriteCall, at int64) {
+func (o *increxOptions) addInt(c *call.WriteCall, at int64) {
 	by, lower, upper := int64(1), int64(math.MinInt64), int64(math.MaxInt64)
 	for _, arg := range []struct {
 		text []byte
@@ -141,7 +141,7 @@ func (o *increxOptions) addInt(c *WriteCall, at int64) {
 }
 
 // addFloat is INCREX with BYFLOAT. It computes as INCRBYFLOAT does.
-func (o *increxOptions) addFloat(c *WriteCall, at int64) {
+func (o *increxOptions) addFloat(c *call.WriteCall, at int64) {
 	var by keyspace.Extended
 	lower, upper := keyspace.MaxExtended(true), keyspace.MaxExtended(false)
 	for _, arg := range []struct {
@@ -209,7 +209,7 @@ func (o *increxOptions) addFloat(c *WriteCall, at int64) {
 }
 
 // store gives the key its new value, and an expiry that is at unless that is 0. One that is past deletes it.
-func (o *increxOptions) store(c *WriteCall, e *keyspace.Entry, v keyspace.Value, event string, at int64) {
+func (o *increxOptions) store(c *call.WriteCall, e *keyspace.Entry, v keyspace.Value, event string, at int64) {
 	key := c.Args[1]
 	if o.enx && e != nil && e.ExpireAt() != 0 {
 		at = 0

@@ -1,10 +1,13 @@
-package fsm
+package stringcmd
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // fitsString reports whether a string of length bytes may grow by more, or
 // writes the error.
-func fitsString(c *ReadCall, length, more int64) bool {
+func fitsString(c *call.ReadCall, length, more int64) bool {
 	limit := min(int64(c.Limits().ProtoMaxBulkLen), keyspace.MaxString)
 	if length > limit || more > limit-length {
 		c.Error(errStringLimit)
@@ -16,7 +19,7 @@ func fitsString(c *ReadCall, length, more int64) bool {
 // appendTo implements APPEND key value. Reply: the new length.
 //
 // Source: Redis 7.0 docs for APPEND. A missing key is set like by SET.
-func appendTo(c *WriteCall) {
+func appendTo(c *call.WriteCall) {
 	key, value := c.Args[1], c.Args[2]
 	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
@@ -39,7 +42,7 @@ func appendTo(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for SETRANGE. The gap before the offset is filled with
 // zero bytes. An empty value changes nothing and doesn't create the key.
-func setrange(c *WriteCall) {
+func setrange(c *call.WriteCall) {
 	key, value := c.Args[1], c.Args[3]
 	offset, ok := c.IntArg(2)
 	if !ok {
@@ -80,7 +83,7 @@ func setrange(c *WriteCall) {
 //
 // Source: Redis 7.0 docs for GETRANGE. Both ends are inclusive; negative ones
 // count from the end of the string.
-func getrange(c *ReadCall) {
+func getrange(c *call.ReadCall) {
 	start, ok := c.IntArg(2)
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"bytes"
@@ -24,7 +24,7 @@ type condition struct {
 }
 
 // conditionOptions are the conditions as options of SET, where they came later than the command.
-var conditionOptions = []Option{
+var conditionOptions = []call.Option{
 	{Word: "IFEQ", From: 3, Level: rules.LaterCommands},
 	{Word: "IFNE", From: 3, Level: rules.LaterCommands},
 	{Word: "IFDEQ", From: 3, Level: rules.LaterCommands},
@@ -45,7 +45,7 @@ func (w *condition) take(word, want []byte) bool {
 func (w *condition) asked() bool { return w.word != nil }
 
 // valid reports whether what should be a digest is one. Where the key has no string it doesn't matter.
-func (w *condition) valid(c *WriteCall, key []byte) bool {
+func (w *condition) valid(c *call.WriteCall, key []byte) bool {
 	if !w.digest {
 		return true
 	}
@@ -58,7 +58,7 @@ func (w *condition) valid(c *WriteCall, key []byte) bool {
 
 // met reports whether the string at a key meets the condition. A missing key has no value that could be the same. Not ok: the value is of
 // another type, and the error is written.
-func (w *condition) met(c *WriteCall, key []byte) (met, ok bool) {
+func (w *condition) met(c *call.WriteCall, key []byte) (met, ok bool) {
 	e := c.Visit(c.DB, c.SlotOf(key), key)
 	switch {
 	case e == nil:
@@ -90,7 +90,7 @@ func parseDigest(text []byte) (sum uint64, ok bool) {
 //
 // Source: Redis 8.4 docs for DIGEST. Reply: XXH3 of the string in hexadecimal
 // digits, or null if the key is missing.
-func stringDigest(c *ReadCall) {
+func stringDigest(c *call.ReadCall) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	switch {
 	case !ok:
@@ -106,13 +106,13 @@ func stringDigest(c *ReadCall) {
 // delifeq implements DELIFEQ key value.
 //
 // Source: Valkey 9.0 docs for DELIFEQ. Reply: whether the key was deleted, 1 or 0.
-func delifeq(c *WriteCall) { (&condition{word: c.Args[0], want: c.Args[2]}).delete(c) }
+func delifeq(c *call.WriteCall) { (&condition{word: c.Args[0], want: c.Args[2]}).delete(c) }
 
 // delex implements DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest].
 //
 // Source: Redis 8.4 docs for DELEX. Reply: as DELIFEQ. Without a condition the
 // value may be of any type.
-func delex(c *WriteCall) {
+func delex(c *call.WriteCall) {
 	var w condition
 	switch {
 	case len(c.Args) == 2:
@@ -130,7 +130,7 @@ func delex(c *WriteCall) {
 }
 
 // delete deletes the first key if it meets the condition.
-func (w *condition) delete(c *WriteCall) {
+func (w *condition) delete(c *call.WriteCall) {
 	key := c.Args[1]
 	if w.asked() {
 		if met, ok := w.met(c, key); !ok {

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"bytes"
@@ -9,20 +9,20 @@ import (
 )
 
 // incr implements INCR key.
-func incr(c *WriteCall) { addInt(c, 1) }
+func incr(c *call.WriteCall) { addInt(c, 1) }
 
 // decr implements DECR key.
-func decr(c *WriteCall) { addInt(c, -1) }
+func decr(c *call.WriteCall) { addInt(c, -1) }
 
 // incrby implements INCRBY key increment.
-func incrby(c *WriteCall) {
+func incrby(c *call.WriteCall) {
 	if n, ok := c.IntArg(2); ok {
 		addInt(c, n)
 	}
 }
 
 // decrby implements DECRBY key decrement.
-func decrby(c *WriteCall) {
+func decrby(c *call.WriteCall) {
 	n, ok := c.IntArg(2)
 	if !ok {
 		return
@@ -36,7 +36,7 @@ func decrby(c *WriteCall) {
 
 // addInt adds n to the integer at the first key, which counts as 0 if it is
 // missing, and replies the sum. The expiry stays.
-func addInt(c *WriteCall, n int64) {
+func addInt(c *call.WriteCall, n int64) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
@@ -84,7 +84,7 @@ func stringFloat(e *keyspace.Entry) (keyspace.Extended, bool) {
 //
 // Source: Redis 7.0 docs for INCRBYFLOAT. The sum is computed and printed as
 // Redis on x86 does it (keyspace.Extended), so it is the same on every replica.
-func incrbyfloat(c *WriteCall) {
+func incrbyfloat(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"math/big"

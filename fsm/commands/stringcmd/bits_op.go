@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"encoding/binary"
@@ -29,10 +29,10 @@ var bitOperations = []bitOperation{
 }
 
 // laterBitops are the operations that came later as options of BITOP. Only the first argument can be one: the others are keys.
-func laterBitops() (options []Option) {
+func laterBitops() (options []call.Option) {
 	for _, op := range bitOperations {
 		if op.later {
-			options = append(options, Option{Word: op.name, From: 1, Level: rules.LaterCommands,
+			options = append(options, call.Option{Word: op.name, From: 1, Level: rules.LaterCommands,
 				In: func(args [][]byte) bool { return len(args) > 1 && call.IsWord(args[1], op.name) }})
 		}
 	}
@@ -45,7 +45,7 @@ func laterBitops() (options []Option) {
 // Source: Redis 7.0 docs for BITOP, and 8.2 for the operations from DIFF on.
 // Shorter sources go on with zero bytes, and a missing key is an empty string.
 // An empty result deletes the destination.
-func bitop(c *WriteCall) {
+func bitop(c *call.WriteCall) {
 	i := slices.IndexFunc(bitOperations, func(op bitOperation) bool { return call.IsWord(c.Args[1], op.name) })
 	if i < 0 {
 		c.Error(call.ErrSyntax)
@@ -95,7 +95,7 @@ func bitop(c *WriteCall) {
 }
 
 // bitopNeeds is copyNeeds, and for some operations as much again for bits that are no result.
-func bitopNeeds(c *ReadCall, cmd *Command) int64 {
+func bitopNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	n := call.CopyNeeds(c, cmd)
 	if cmd.LaterOption(c.Args, rules.First) != nil {
 		n *= 2

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -16,7 +16,7 @@ type lcsOptions struct {
 // Source: Redis 7.0 docs for LCS. A missing key is an empty string. Reply: the
 // subsequence, or with LEN its length, or with IDX the ranges it is made of,
 // last first, and its length.
-func lcs(c *ReadCall) {
+func lcs(c *call.ReadCall) {
 	var text [2][]byte
 	var buf [2][20]byte
 	for i := range text {
@@ -57,7 +57,7 @@ func lcs(c *ReadCall) {
 	}
 }
 
-func parseLCSOptions(c *Request) (o lcsOptions, ok bool) {
+func parseLCSOptions(c *call.Request) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch a := c.Args[i]; {
 		case call.IsWord(a, "IDX"):
@@ -80,7 +80,7 @@ func parseLCSOptions(c *Request) (o lcsOptions, ok bool) {
 }
 
 // replyRanges replies the runs of matches that are contiguous in both strings.
-func replyRanges(c *Request, t *lcsTable, o *lcsOptions) {
+func replyRanges(c *call.Request, t *lcsTable, o *lcsOptions) {
 	c.Map(2)
 	c.BulkString("matches")
 	mark, n := c.Mark(), 0

@@ -1,4 +1,4 @@
-package fsm
+package stringcmd
 
 import (
 	"strconv"
@@ -8,7 +8,7 @@ import (
 )
 
 // growthBytes is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
-func growthBytes(c *ReadCall, key []byte, last int64) int64 {
+func growthBytes(c *call.ReadCall, key []byte, last int64) int64 {
 	old := int64(0)
 	if e := c.Peek(key); e != nil && e.Kind() == keyspace.KindString {
 		old = int64(e.StrLen())
@@ -19,7 +19,7 @@ func growthBytes(c *ReadCall, key []byte, last int64) int64 {
 	return last + 1
 }
 
-func setbitNeeds(c *ReadCall, _ *Command) int64 {
+func setbitNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	bit, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return 0
@@ -27,7 +27,7 @@ func setbitNeeds(c *ReadCall, _ *Command) int64 {
 	return growthBytes(c, c.Args[1], bit>>3)
 }
 
-func bitfieldNeeds(c *ReadCall, _ *Command) int64 {
+func bitfieldNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	_, last, ok := fieldOps(c)
 	if !ok || last < 0 {
 		return 0
@@ -35,7 +35,7 @@ func bitfieldNeeds(c *ReadCall, _ *Command) int64 {
 	return growthBytes(c, c.Args[1], last>>3)
 }
 
-func setrangeNeeds(c *ReadCall, _ *Command) int64 {
+func setrangeNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	offset, ok := keyspace.ParseInt(c.Args[2])
 	if !ok || offset < 0 || offset >= keyspace.MaxString || len(c.Args) < 4 || len(c.Args[3]) == 0 {
 		return 0
@@ -43,7 +43,7 @@ func setrangeNeeds(c *ReadCall, _ *Command) int64 {
 	return growthBytes(c, c.Args[1], offset+int64(len(c.Args[3]))-1)
 }
 
-func appendNeeds(c *ReadCall, _ *Command) int64 {
+func appendNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
 		return int64(e.StrLen() + len(c.Args[2]))
 	}
@@ -51,14 +51,14 @@ func appendNeeds(c *ReadCall, _ *Command) int64 {
 }
 
 // valueNeeds is for commands that replace a string and reply it: a reply for which there is no room would be lost.
-func valueNeeds(c *ReadCall, _ *Command) int64 {
+func valueNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
 		return int64(e.StrLen())
 	}
 	return 0
 }
 
-func setNeeds(c *ReadCall, cmd *Command) int64 {
+func setNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	for _, a := range c.Args[3:] {
 		if call.IsWord(a, "GET") {
 			return valueNeeds(c, cmd)
@@ -69,8 +69,8 @@ func setNeeds(c *ReadCall, cmd *Command) int64 {
 
 // replaces returns the InPlace of a command that gives keys a string: pairs of both begin at the argument first, and the value is so far
 // behind its key.
-func replaces(first, apart int) func(*ReadCall) bool {
-	return func(c *ReadCall) bool {
+func replaces(first, apart int) func(*call.ReadCall) bool {
+	return func(c *call.ReadCall) bool {
 		for i := first; i+apart < len(c.Args); i += apart + 1 {
 			if previousSize(c, c.Args[i]) < len(c.Args[i+apart]) {
 				return false
@@ -81,18 +81,18 @@ func replaces(first, apart int) func(*ReadCall) bool {
 }
 
 // setInPlace is for SET, behind whose value are options.
-func setInPlace(c *ReadCall) bool { return previousSize(c, c.Args[1]) >= len(c.Args[2]) }
+func setInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= len(c.Args[2]) }
 
 // countsInPlace is for commands that change the number in a string.
-func countsInPlace(c *ReadCall) bool { return previousSize(c, c.Args[1]) >= 0 }
+func countsInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= 0 }
 
 // writesWithin returns the InPlace of a command that changes a part of a string. needs is its Needs: 0 if the string is long enough.
-func writesWithin(needs func(*ReadCall, *Command) int64) func(*ReadCall) bool {
-	return func(c *ReadCall) bool { return needs(c, nil) == 0 }
+func writesWithin(needs func(*call.ReadCall, *call.Command) int64) func(*call.ReadCall) bool {
+	return func(c *call.ReadCall) bool { return needs(c, nil) == 0 }
 }
 
 // previousSize returns the size in bytes of a key's value, or -1 if the key is missing.
-func previousSize(c *ReadCall, key []byte) int {
+func previousSize(c *call.ReadCall, key []byte) int {
 	e := c.Peek(key)
 	switch {
 	case e == nil:

@@ -1,0 +1,2 @@
+// Package stringcmd implements the string and bitmap commands.
+package stringcmd
