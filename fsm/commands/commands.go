@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
+	"github.com/quorate/quorate/fsm/commands/streamcmd"
 	"github.com/quorate/quorate/fsm/commands/stringcmd"
 	"github.com/quorate/quorate/fsm/commands/zsetcmd"
 )
@@ -18,6 +19,7 @@ var families = []call.Family{
 	zsetcmd.Family,
 	hashcmd.Family,
 	stringcmd.Family,
+	streamcmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"math"
@@ -81,7 +81,7 @@ func parseUnsigned(s string) (uint64, bool) {
 }
 
 // idArg parses argument i as an ID of an entry, or writes the error.
-func idArg(c *Request, i int) (keyspace.StreamID, bool) {
+func idArg(c *call.Request, i int) (keyspace.StreamID, bool) {
 	id, ok := strictStreamID(c.Args[i])
 	if !ok {
 		c.Error(errStreamID)
@@ -96,7 +96,7 @@ func strictStreamID(arg []byte) (keyspace.StreamID, bool) {
 }
 
 // idArgs parses the arguments from i on as IDs of entries, or writes the error.
-func idArgs(c *Request, i int) ([]keyspace.StreamID, bool) {
+func idArgs(c *call.Request, i int) ([]keyspace.StreamID, bool) {
 	ids := make([]keyspace.StreamID, 0, len(c.Args)-i)
 	for ; i < len(c.Args); i++ {
 		id, ok := idArg(c, i)
@@ -110,7 +110,7 @@ func idArgs(c *Request, i int) ([]keyspace.StreamID, bool) {
 
 // boundArg parses argument i as one end of a range of IDs, "(" leaving out the ID
 // itself, or writes the error.
-func boundArg(c *Request, i int, end bool) (keyspace.StreamID, bool) {
+func boundArg(c *call.Request, i int, end bool) (keyspace.StreamID, bool) {
 	missingSeq := uint64(0)
 	if end {
 		missingSeq = math.MaxUint64
@@ -140,13 +140,13 @@ func boundArg(c *Request, i int, end bool) (keyspace.StreamID, bool) {
 }
 
 // replyID replies an ID.
-func replyID(c *Request, id keyspace.StreamID) {
+func replyID(c *call.Request, id keyspace.StreamID) {
 	var room [41]byte
 	c.Bulk(id.Append(room[:0]))
 }
 
 // replyEntry replies an entry: its ID and its fields and values.
-func replyEntry(c *Request, e *keyspace.StreamEntry) {
+func replyEntry(c *call.Request, e *keyspace.StreamEntry) {
 	if c.Discard {
 		return
 	}
@@ -155,7 +155,7 @@ func replyEntry(c *Request, e *keyspace.StreamEntry) {
 }
 
 // replyContent replies the ID of an entry, and its fields and values.
-func replyContent(c *Request, e *keyspace.StreamEntry) {
+func replyContent(c *call.Request, e *keyspace.StreamEntry) {
 	replyID(c, e.ID)
 	c.Array(2 * e.Fields)
 	e.Each(func(field, value []byte) {
@@ -165,7 +165,7 @@ func replyContent(c *Request, e *keyspace.StreamEntry) {
 }
 
 // replyDelivered is replyEntry that also says how long ago the entry was delivered before (ms) and how often.
-func replyDelivered(c *Request, e *keyspace.StreamEntry, idle, count int64) {
+func replyDelivered(c *call.Request, e *keyspace.StreamEntry, idle, count int64) {
 	if c.Discard {
 		return
 	}
@@ -176,7 +176,7 @@ func replyDelivered(c *Request, e *keyspace.StreamEntry, idle, count int64) {
 }
 
 // replyEntries replies entries as an array, at most count of them; 0: all.
-func replyEntries(c *Request, s *keyspace.Stream, start, end keyspace.StreamID, backwards bool, count int64) {
+func replyEntries(c *call.Request, s *keyspace.Stream, start, end keyspace.StreamID, backwards bool, count int64) {
 	mark, n := c.Mark(), int64(0)
 	s.Walk(start, end, backwards, func(e *keyspace.StreamEntry) bool {
 		replyEntry(c, e)
@@ -187,7 +187,7 @@ func replyEntries(c *Request, s *keyspace.Stream, start, end keyspace.StreamID, 
 }
 
 // replyOne replies the entry id and reports whether there is one.
-func replyOne(c *Request, s *keyspace.Stream, id keyspace.StreamID) (found bool) {
+func replyOne(c *call.Request, s *keyspace.Stream, id keyspace.StreamID) (found bool) {
 	s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
 		replyEntry(c, e)
 		found = true
@@ -197,14 +197,14 @@ func replyOne(c *Request, s *keyspace.Stream, id keyspace.StreamID) (found bool)
 }
 
 // errSubcommand is the reply to a subcommand whose arguments make no sense.
-func errSubcommand(c *Request) {
+func errSubcommand(c *call.Request) {
 	sub := call.CString(c.Args[1])
 	c.Error("ERR unknown subcommand or wrong number of arguments for '" + sub[:min(len(sub), 128)] +
 		"'. Try " + strings.ToUpper(call.CString(c.Args[0])) + " HELP.")
 }
 
 // errNoGroup is the reply where a group or its key is missing; where says more.
-func errNoGroup(c *Request, key, group []byte, where string) {
+func errNoGroup(c *call.Request, key, group []byte, where string) {
 	c.Error(noGroup(key, group, where))
 }
 
@@ -213,7 +213,7 @@ func noGroup(key, group []byte, where string) string {
 }
 
 // errNoSuchGroup is the reply where a group of a stream that exists is missing.
-func errNoSuchGroup(c *Request, key, group []byte) {
+func errNoSuchGroup(c *call.Request, key, group []byte) {
 	c.Error(call.ErrFormat("NOGROUP No such consumer group '" + call.CString(group) + "' for key name '" + call.CString(key) + "'"))
 }
 

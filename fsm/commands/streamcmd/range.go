@@ -1,11 +1,11 @@
-package fsm
+package streamcmd
 
 import "github.com/quorate/quorate/fsm/call"
 
 // xlen implements XLEN key. Reply: the number of entries.
 //
 // Source: Redis 7.0 docs for XLEN.
-func xlen(c *ReadCall) {
+func xlen(c *call.ReadCall) {
 	s, ok := findStream(c, c.Args[1])
 	if !ok {
 		return
@@ -21,13 +21,13 @@ func xlen(c *ReadCall) {
 // its ID and its fields and values; null if count is 0 or less.
 //
 // Source: Redis 7.0 docs for XRANGE.
-func xrange(c *ReadCall) { streamRange(c, 2, 3, false) }
+func xrange(c *call.ReadCall) { streamRange(c, 2, 3, false) }
 
 // xrevrange implements XREVRANGE key end start [COUNT count]: XRANGE from the end.
-func xrevrange(c *ReadCall) { streamRange(c, 3, 2, true) }
+func xrevrange(c *call.ReadCall) { streamRange(c, 3, 2, true) }
 
 // streamRange is XRANGE with the arguments startAt and endAt as ends.
-func streamRange(c *ReadCall, startAt, endAt int, backwards bool) {
+func streamRange(c *call.ReadCall, startAt, endAt int, backwards bool) {
 	start, ok := boundArg(&c.Request, startAt, false)
 	if !ok {
 		return

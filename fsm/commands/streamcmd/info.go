@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -12,7 +12,7 @@ import (
 // ms since it was delivered and number of deliveries.
 //
 // Source: Redis 7.0 docs for XPENDING.
-func xpending(c *ReadCall) {
+func xpending(c *call.ReadCall) {
 	if len(c.Args) != 3 && (len(c.Args) < 6 || len(c.Args) > 9) {
 		c.Error(call.ErrSyntax)
 		return
@@ -47,7 +47,7 @@ type pendingQuery struct {
 }
 
 // pendingArgs parses the arguments of XPENDING behind the group, or writes the error.
-func pendingArgs(c *Request, q *pendingQuery) (ok bool) {
+func pendingArgs(c *call.Request, q *pendingQuery) (ok bool) {
 	at := 3
 	if call.IsWord(c.Args[3], "IDLE") {
 		if q.minIdle, ok = c.IntArg(4); !ok {
@@ -74,7 +74,7 @@ func pendingArgs(c *Request, q *pendingQuery) (ok bool) {
 	return true
 }
 
-func replyPendingSummary(c *Request, g *keyspace.StreamGroup) {
+func replyPendingSummary(c *call.Request, g *keyspace.StreamGroup) {
 	c.Array(4)
 	c.Int(int64(g.Pending()))
 	if g.Pending() == 0 {
@@ -98,7 +98,7 @@ func replyPendingSummary(c *Request, g *keyspace.StreamGroup) {
 	c.InsertArray(mark, n)
 }
 
-func replyPending(c *ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
+func replyPending(c *call.ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 	var consumer *keyspace.StreamConsumer
 	if q.consumer != nil {
 		if consumer = g.Consumer(q.consumer); consumer == nil {
@@ -126,7 +126,7 @@ func replyPending(c *ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 }
 
 // infoStream finds the stream that a subcommand of XINFO is about, or writes the error.
-func infoStream(c *ReadCall) (*keyspace.Stream, bool) {
+func infoStream(c *call.ReadCall) (*keyspace.Stream, bool) {
 	s, ok := findStream(c, c.Args[2])
 	if ok && s == nil {
 		c.Error(call.ErrNoSuchKey)
@@ -137,7 +137,7 @@ func infoStream(c *ReadCall) (*keyspace.Stream, bool) {
 // xinfoConsumers implements XINFO CONSUMERS key groupname.
 //
 // Source: Redis 7.2 docs for XINFO CONSUMERS.
-func xinfoConsumers(c *ReadCall) {
+func xinfoConsumers(c *call.ReadCall) {
 	s, ok := infoStream(c)
 	if !ok {
 		return
@@ -174,7 +174,7 @@ func xinfoConsumers(c *ReadCall) {
 // xinfoGroups implements XINFO GROUPS key.
 //
 // Source: Redis 7.0 docs for XINFO GROUPS.
-func xinfoGroups(c *ReadCall) {
+func xinfoGroups(c *call.ReadCall) {
 	s, ok := infoStream(c)
 	if !ok {
 		return
@@ -193,7 +193,7 @@ func xinfoGroups(c *ReadCall) {
 }
 
 // replyProgress replies how far a group has read, as three pairs of a map.
-func replyProgress(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
+func replyProgress(c *call.ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
 	c.BulkString("last-delivered-id")
 	replyID(&c.Request, g.LastID)
 	c.BulkString("entries-read")
@@ -217,7 +217,7 @@ func replyProgress(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
 // xinfoStream implements XINFO STREAM key [FULL [COUNT count]].
 //
 // Source: Redis 8.6 docs for XINFO STREAM.
-func xinfoStream(c *ReadCall) {
+func xinfoStream(c *call.ReadCall) {
 	s, ok := infoStream(c)
 	if !ok {
 		return
@@ -282,7 +282,7 @@ func xinfoStream(c *ReadCall) {
 }
 
 // replyEdge replies the first or last entry, or null.
-func replyEdge(c *Request, s *keyspace.Stream, last bool) {
+func replyEdge(c *call.Request, s *keyspace.Stream, last bool) {
 	found := false
 	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, last, func(e *keyspace.StreamEntry) bool {
 		replyEntry(c, e)
@@ -295,7 +295,7 @@ func replyEdge(c *Request, s *keyspace.Stream, last bool) {
 }
 
 // replyGroup replies all about a group; of pending entries at most count, 0: all.
-func replyGroup(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count int64) {
+func replyGroup(c *call.ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")
 	c.BulkString(g.Name())
@@ -329,7 +329,7 @@ func replyGroup(c *ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count 
 
 // replyFirstPending replies the first pending entries of a group, with their
 // consumers, or of one consumer.
-func replyFirstPending(c *Request, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, count int64) {
+func replyFirstPending(c *call.Request, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, count int64) {
 	mark, n := c.Mark(), int64(0)
 	g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, consumer, func(id keyspace.StreamID, p *keyspace.StreamPending) bool {
 		if consumer == nil {
@@ -349,7 +349,7 @@ func replyFirstPending(c *Request, g *keyspace.StreamGroup, consumer *keyspace.S
 }
 
 // xinfoHelp implements XINFO HELP.
-func xinfoHelp(c *ReadCall) {
+func xinfoHelp(c *call.ReadCall) {
 	c.Help("XINFO",
 		"CONSUMERS <key> <groupname>", "List the consumers of a group.",
 		"GROUPS <key>", "List the consumer groups of a stream.",

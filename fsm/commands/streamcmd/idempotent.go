@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"strings"
@@ -33,7 +33,7 @@ func (o *addOptions) producedID(pairs [][]byte) keyspace.ProducedID {
 
 // repliedBefore replies the ID of the entry that the message of a producer has become already, or reports false if it hasn't as far as
 // the stream remembers.
-func repliedBefore(c *WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
+func repliedBefore(c *call.WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
 	p := s.Producers()
 	if p == nil {
 		return false
@@ -50,14 +50,14 @@ func repliedBefore(c *WriteCall, s *keyspace.Stream, message keyspace.ProducedID
 
 // replaysProducers reports whether XADD comes from a followed server or an append-only file. Redis
 // writes the ID of each entry that it has added there, and leaves * only in a producer's retry.
-func replaysProducers(c *WriteCall) bool {
+func replaysProducers(c *call.WriteCall) bool {
 	return c.Shard().Replaying && c.Rules().Has(rules.Redis88Streams)
 }
 
 // xidmprecord implements XIDMPRECORD key pid iid stream-id. Reply: OK.
 //
 // Source: the behaviour of Redis 8.8.0.
-func xidmprecord(c *WriteCall) {
+func xidmprecord(c *call.WriteCall) {
 	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
@@ -93,7 +93,7 @@ func xidmprecord(c *WriteCall) {
 // xcfgset implements XCFGSET key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]. Reply: OK.
 //
 // Source: Redis 8.6 docs for XCFGSET.
-func xcfgset(c *WriteCall) {
+func xcfgset(c *call.WriteCall) {
 	seconds, most := int64(0), int64(0) // 0: as it is
 	for i := 2; i < len(c.Args); i += 2 {
 		to, largest, errRange := &seconds, int64(keyspace.MostProducedSeconds), errProducedTime
@@ -147,7 +147,7 @@ func xcfgset(c *WriteCall) {
 }
 
 // replyProducers replies what a stream remembers of producers, as producerFields pairs of a map.
-func replyProducers(c *ReadCall, p *keyspace.StreamProducers) {
+func replyProducers(c *call.ReadCall, p *keyspace.StreamProducers) {
 	messages, producers := p.Count(c.Now())
 	for _, field := range [producerFields]struct {
 		name string

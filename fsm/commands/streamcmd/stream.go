@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"github.com/quorate/quorate/command"
@@ -7,13 +7,16 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: streamCommands}
+
 // streamCommands are the commands on streams. The handlers stand in the other
 // cmd_stream files.
 //
 // An ID that the server gives an entry comes from the time of the log entry and
 // the stream's last ID, and so do the times of deliveries: every replica has
 // the same.
-var streamCommands = []*Command{
+var streamCommands = []*call.Command{
 	{Write: xadd, Options: addedOptions, Spec: command.Spec{
 		Name: "XADD", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, "UPDATE instead of INSERT because of the optional trimming feature"),
@@ -107,7 +110,7 @@ var streamCommands = []*Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, ChangesReadKeys: true, Spec: command.Spec{
+	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, ChangesReadKeys: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -171,7 +174,7 @@ var streamCommands = []*Command{
 	}, Sub: xinfoCommands},
 }
 
-var xgroupCommands = []*Command{
+var xgroupCommands = []*call.Command{
 	{Write: xgroupCreate, Mutations: xgroupCreateMutations, Spec: command.Spec{
 		Name: "CREATE", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyInsert),
@@ -214,7 +217,7 @@ var xgroupCommands = []*Command{
 	}},
 }
 
-var xinfoCommands = []*Command{
+var xinfoCommands = []*call.Command{
 	{Read: xinfoConsumers, Spec: command.Spec{
 		Name: "CONSUMERS", Arity: 4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRO | command.KeyAccess),
@@ -246,13 +249,13 @@ var xinfoCommands = []*Command{
 
 // addedOptions are those of XADD that came later than it.
 var addedOptions = append(referenceOptions(idOfXADD),
-	Option{Word: "IDMP", From: 2, Level: rules.StreamConsumers, End: idOfXADD},
-	Option{Word: "IDMPAUTO", From: 2, Level: rules.StreamConsumers, End: idOfXADD})
+	call.Option{Word: "IDMP", From: 2, Level: rules.StreamConsumers, End: idOfXADD},
+	call.Option{Word: "IDMPAUTO", From: 2, Level: rules.StreamConsumers, End: idOfXADD})
 
 // referenceOptions are the options that say what trimming does about consumer groups.
-func referenceOptions(end func(args [][]byte) int) (all []Option) {
+func referenceOptions(end func(args [][]byte) int) (all []call.Option) {
 	for _, word := range []string{keepReferences, deleteReferences, onlyAcknowledged} {
-		all = append(all, Option{Word: word, From: 2, Level: rules.LaterCommands, End: end})
+		all = append(all, call.Option{Word: word, From: 2, Level: rules.LaterCommands, End: end})
 	}
 	return all
 }
@@ -273,17 +276,17 @@ func streamsKeys(from int) []command.KeySpec {
 
 // findStream looks a stream up for reading. It returns nil, true for a missing
 // key, and nil, false after it has written WRONGTYPE.
-func findStream(c *ReadCall, key []byte) (*keyspace.Stream, bool) {
+func findStream(c *call.ReadCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.FindKind(key, keyspace.KindStream))
 }
 
 // modifyStream looks a stream up for a change, like findStream.
-func modifyStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
+func modifyStream(c *call.WriteCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.ModifyKind(key, keyspace.KindStream))
 }
 
 // takeStream is modifyStream, counted in keyspace_hits and keyspace_misses.
-func takeStream(c *WriteCall, key []byte) (*keyspace.Stream, bool) {
+func takeStream(c *call.WriteCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.Take(key, keyspace.KindStream))
 }
 
@@ -295,7 +298,7 @@ func streamOf(e *keyspace.Entry, ok bool) (*keyspace.Stream, bool) {
 }
 
 // newStream makes an empty stream.
-func newStream(c *WriteCall, key []byte) *keyspace.Stream {
+func newStream(c *call.WriteCall, key []byte) *keyspace.Stream {
 	s := &keyspace.Stream{}
 	c.Put(key, keyspace.NewStreamValue(s))
 	return s
@@ -304,6 +307,6 @@ func newStream(c *WriteCall, key []byte) *keyspace.Stream {
 // changedQuietly announces a change for INFO's changes counter, the digest and a
 // move of the slot, but not for WATCH, for which in Redis 7.0 what happens to consumer groups and a
 // stream's last ID doesn't count. Nobody who waits for the stream is woken by it.
-func changedQuietly(c *WriteCall, key []byte) {
+func changedQuietly(c *call.WriteCall, key []byte) {
 	c.ModifiedIn(c.DB, key, call.QuietChange)
 }

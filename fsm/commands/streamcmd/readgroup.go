@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -11,7 +11,7 @@ import (
 // the history of a consumer comes also if it is empty.
 //
 // Source: Redis 8.4 docs for XREADGROUP.
-func xreadgroup(c *WriteCall) {
+func xreadgroup(c *call.WriteCall) {
 	r, errText := parseStreamRead(c.Args, true)
 	if c.InScript() && r.mayBlock {
 		errText = errScriptBlock(c.Args)
@@ -27,7 +27,7 @@ func xreadgroup(c *WriteCall) {
 
 // delivery gives a consumer what XREADGROUP asks for.
 type delivery struct {
-	*WriteCall
+	*call.WriteCall
 	r *streamRead
 }
 
@@ -86,7 +86,7 @@ func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
 
 // ensureConsumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
 // says it, tell has others hear of a new one.
-func ensureConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
+func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
 	consumer := g.ModifyConsumer(name)
 	if consumer == nil {
 		changedQuietly(c, key)
@@ -106,7 +106,7 @@ func ensureConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte, tel
 }
 
 // propagateConsumer notes that there is a new consumer.
-func propagateConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte) {
+func propagateConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte) {
 	if c.Propagating() {
 		c.Propagate([]byte("XGROUP"), []byte("CREATECONSUMER"), key, []byte(g.Name()), name)
 	}
@@ -114,7 +114,7 @@ func propagateConsumer(c *WriteCall, g *keyspace.StreamGroup, key, name []byte) 
 
 // createConsumer makes a consumer, or returns nil if there is one of that name. Below the level that tells the two times of a
 // consumer apart they are the same.
-func createConsumer(c *WriteCall, g *keyspace.StreamGroup, name []byte) *keyspace.StreamConsumer {
+func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *keyspace.StreamConsumer {
 	consumer := g.CreateConsumer(name, c.Now())
 	if consumer != nil && !c.Rules().Has(rules.StreamConsumers) {
 		consumer.Active = c.Now()

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"math"
@@ -35,7 +35,7 @@ type claim struct {
 }
 
 // claimGroup finds the group that XCLAIM and XAUTOCLAIM name, or writes the error.
-func claimGroup(c *WriteCall) (cl claim, ok bool) {
+func claimGroup(c *call.WriteCall) (cl claim, ok bool) {
 	cl.s, ok = takeStream(c, c.Args[1])
 	if !ok {
 		return cl, false
@@ -50,7 +50,7 @@ func claimGroup(c *WriteCall) (cl claim, ok bool) {
 }
 
 // numberArg parses argument i as an integer, or writes errText.
-func numberArg(c *Request, i int, errText string) (int64, bool) {
+func numberArg(c *call.Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok {
 		c.Error(errText)
@@ -64,7 +64,7 @@ func numberArg(c *Request, i int, errText string) (int64, bool) {
 // no longer in the stream are no longer pending either.
 //
 // Source: Redis 7.0 docs for XCLAIM.
-func xclaim(c *WriteCall) {
+func xclaim(c *call.WriteCall) {
 	cl, ok := claimGroup(c)
 	if !ok {
 		return
@@ -111,7 +111,7 @@ func xclaim(c *WriteCall) {
 
 // propagateClaim notes that an entry is pending for a consumer, or with one that
 // has been deleted that it isn't pending any more.
-func propagateClaim(c *WriteCall, key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
+func propagateClaim(c *call.WriteCall, key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
 	if !c.Propagating() {
 		return
 	}
@@ -121,7 +121,7 @@ func propagateClaim(c *WriteCall, key []byte, g *keyspace.StreamGroup, consumer 
 }
 
 // propagateGroupID notes how far a group has read. A claim alone says the last ID, and leaves who follows without the group's lag.
-func propagateGroupID(c *WriteCall, key []byte, g *keyspace.StreamGroup) {
+func propagateGroupID(c *call.WriteCall, key []byte, g *keyspace.StreamGroup) {
 	if c.Propagating() {
 		c.Propagate([]byte("XGROUP"), []byte("SETID"), key, []byte(g.Name()), g.LastID.Append(nil),
 			[]byte("ENTRIESREAD"), strconv.AppendInt(nil, g.Read, 10))
@@ -129,7 +129,7 @@ func propagateGroupID(c *WriteCall, key []byte, g *keyspace.StreamGroup) {
 }
 
 // claimOptions parses the options of XCLAIM from argument i on, or writes the error.
-func claimOptions(c *WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
+func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
 	cl.retries, cl.time = -1, c.Now()
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -167,7 +167,7 @@ func claimOptions(c *WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok 
 }
 
 // takePart notes that the consumer takes part, whether there is anything for it or not.
-func (cl *claim) takePart(c *WriteCall) {
+func (cl *claim) takePart(c *call.WriteCall) {
 	if c.Rules().Has(rules.StreamConsumers) {
 		cl.isNew = cl.g.Consumer(c.Args[3]) == nil
 		cl.consumer = ensureConsumer(c, cl.g, c.Args[1], c.Args[3], false)
@@ -175,7 +175,7 @@ func (cl *claim) takePart(c *WriteCall) {
 }
 
 // propagateNew notes that the consumer is new, if nothing that it has claimed says so.
-func (cl *claim) propagateNew(c *WriteCall, claimed int) {
+func (cl *claim) propagateNew(c *call.WriteCall, claimed int) {
 	if cl.isNew && claimed == 0 {
 		propagateConsumer(c, cl.g, c.Args[1], c.Args[3])
 	}
@@ -183,7 +183,7 @@ func (cl *claim) propagateNew(c *WriteCall, claimed int) {
 
 // claimOne hands one entry to the consumer, replies it and reports true, or reports
 // false if there is nothing to hand over.
-func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
+func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	p := cl.g.Find(id)
 	if !cl.s.Has(id) {
 		if p != nil {
@@ -232,7 +232,7 @@ func claimOne(c *WriteCall, cl *claim, id keyspace.StreamID) bool {
 // longer in the stream.
 //
 // Source: Redis 7.0 docs for XAUTOCLAIM.
-func xautoclaim(c *WriteCall) {
+func xautoclaim(c *call.WriteCall) {
 	minIdle, ok := numberArg(&c.Request, 4, errAutoClaimIdle)
 	if !ok {
 		return
@@ -310,7 +310,7 @@ func xautoclaim(c *WriteCall) {
 }
 
 // insertID replies an ID in front of what was written since the mark.
-func insertID(c *Request, mark int, id keyspace.StreamID) {
+func insertID(c *call.Request, mark int, id keyspace.StreamID) {
 	if c.Discard {
 		return
 	}

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"math"
@@ -24,7 +24,7 @@ type sharedStream struct {
 
 // sharedStreamAt returns the stream at key. It returns false if the stream has a single writer, or
 // if the command comes from another region.
-func sharedStreamAt(c *WriteCall, key []byte) (sharedStream, bool) {
+func sharedStreamAt(c *call.WriteCall, key []byte) (sharedStream, bool) {
 	return sharedStream{c, key}, c.Regions().Shares(key)
 }
 
@@ -46,7 +46,7 @@ func (s sharedStream) done(group []byte, id keyspace.StreamID) {
 const idsApart = 100
 
 // ownID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
-func ownID(c *WriteCall, id keyspace.StreamID) keyspace.StreamID {
+func ownID(c *call.WriteCall, id keyspace.StreamID) keyspace.StreamID {
 	more := (uint64(c.Regions().Number()) + idsApart - id.Seq%idsApart) % idsApart
 	if id.Seq > math.MaxUint64-more {
 		return keyspace.StreamID{}

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -130,7 +130,7 @@ func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string)
 // resolve finds the streams, the groups and the IDs behind which to read, with "$"
 // as the last ID now, or writes the error and reports false. lookup finds a
 // stream as findStream does.
-func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Stream, bool)) bool {
+func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspace.Stream, bool)) bool {
 	for i, key := range r.keys {
 		s, ok := lookup(key)
 		if !ok {
@@ -166,7 +166,7 @@ func (r *streamRead) resolve(c *ReadCall, lookup func(key []byte) (*keyspace.Str
 }
 
 // knowsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
-func knowsPlus(c *ReadCall, grouped bool) bool {
+func knowsPlus(c *call.ReadCall, grouped bool) bool {
 	return !grouped && !c.InScript() || c.Level().Has(rules.LaterCommands)
 }
 
@@ -195,7 +195,7 @@ func (r *streamRead) startID(arg []byte, s *keyspace.Stream) (id keyspace.Stream
 // these; null if there is none. The ID "+" stands for the last entry that is there.
 //
 // Source: Redis 7.4 docs for XREAD.
-func xread(c *ReadCall) {
+func xread(c *call.ReadCall) {
 	r, errText := parseStreamRead(c.Args, false)
 	if c.InScript() && r.mayBlock {
 		errText = errScriptBlock(c.Args)
@@ -210,7 +210,7 @@ func xread(c *ReadCall) {
 }
 
 // replyStreams replies what XREAD finds, or reports false if that is nothing.
-func replyStreams(c *ReadCall, r *streamRead) bool {
+func replyStreams(c *call.ReadCall, r *streamRead) bool {
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
 		if s != nil && r.last[i] && s.Len() > 0 {
@@ -236,13 +236,13 @@ func replyStreams(c *ReadCall, r *streamRead) bool {
 
 // waitedFor reports whether a command that has waited for what is behind an ID has its reply: as in
 // Redis also if it was added and is deleted by now.
-func waitedFor(c *ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
+func waitedFor(c *call.ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
 	return c.Retried() && id.Less(s.LastID())
 }
 
 // streamHead begins the reply about one stream: a pair in a map, which RESP2 has
 // as an array of two.
-func streamHead(c *Request, key []byte) {
+func streamHead(c *call.Request, key []byte) {
 	if c.Proto < 3 {
 		c.Array(2)
 	}
@@ -250,7 +250,7 @@ func streamHead(c *Request, key []byte) {
 }
 
 // insertStreams puts the header of the reply about n streams in front of it.
-func insertStreams(c *Request, mark, n int) {
+func insertStreams(c *call.Request, mark, n int) {
 	if c.Proto >= 3 {
 		c.InsertMap(mark, n)
 	} else {

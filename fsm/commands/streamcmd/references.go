@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"strconv"
@@ -43,7 +43,7 @@ const (
 
 // policyAndIDs parses [KEEPREF | DELREF | ACKED] IDS numids id [id ...] from argument i on, the policy in front of the IDs or behind
 // them, or writes the error.
-func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspace.StreamID, ok bool) {
+func policyAndIDs(c *call.Request, i int) (p keyspace.StreamReferences, ids []keyspace.StreamID, ok bool) {
 	given, from, to := false, 0, 0
 	for ; i < len(c.Args); i++ {
 		if policy, is := referencePolicy(c.Args[i]); is && !given {
@@ -89,7 +89,7 @@ func policyAndIDs(c *Request, i int) (p keyspace.StreamReferences, ids []keyspac
 // was removed, 2 if a group still refers to it, -1 if there is none.
 //
 // Source: Redis 8.2 docs for XDELEX, and xdelexCommand of Valkey 9.2.
-func xdelex(c *WriteCall) {
+func xdelex(c *call.WriteCall) {
 	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
@@ -105,7 +105,7 @@ func xdelex(c *WriteCall) {
 // what isn't pending in the group.
 //
 // Source: Redis 8.2 docs for XACKDEL, and xackdelCommand of Valkey 9.2.
-func xackdel(c *WriteCall) {
+func xackdel(c *call.WriteCall) {
 	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
@@ -126,7 +126,7 @@ func xackdel(c *WriteCall) {
 
 // entryDeletion deletes entries of a stream, nil for none, by one of the policies.
 type entryDeletion struct {
-	*WriteCall
+	*call.WriteCall
 	s      *keyspace.Stream
 	policy keyspace.StreamReferences
 }

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"strconv"
@@ -40,7 +40,7 @@ type addOptions struct {
 // writes the error.
 //
 // Source: Redis 8.2 docs for XADD and XTRIM.
-func parseAddOptions(c *WriteCall, withID bool) (o addOptions, ok bool) {
+func parseAddOptions(c *call.WriteCall, withID bool) (o addOptions, ok bool) {
 	limitGiven := false
 	i := 2
 options:
@@ -122,7 +122,7 @@ options:
 }
 
 // threshold parses argument i as the measure of a trimming, or writes the error.
-func threshold(c *Request, i int, t *keyspace.StreamTrim) (ok bool) {
+func threshold(c *call.Request, i int, t *keyspace.StreamTrim) (ok bool) {
 	if t.ByID {
 		t.MinID, ok = idArg(c, i)
 		return ok
@@ -137,7 +137,7 @@ func threshold(c *Request, i int, t *keyspace.StreamTrim) (ok bool) {
 
 // checkTrim checks that the options of a trimming go together and chooses the
 // limit of an approximate one that has none: a hundred full nodes.
-func checkTrim(c *ReadCall, o *addOptions, withID, limitGiven bool) bool {
+func checkTrim(c *call.ReadCall, o *addOptions, withID, limitGiven bool) bool {
 	switch {
 	case o.trim.Limit != 0 && !o.trims:
 		c.Error(errTrimNoStrategy)
@@ -164,7 +164,7 @@ func checkTrim(c *ReadCall, o *addOptions, withID, limitGiven bool) bool {
 // entry, or null with NOMKSTREAM if there is no stream.
 //
 // Source: Redis 8.6 docs for XADD.
-func xadd(c *WriteCall) {
+func xadd(c *call.WriteCall) {
 	o, ok := parseAddOptions(c, true)
 	if !ok {
 		return
@@ -252,7 +252,7 @@ func xadd(c *WriteCall) {
 // trimmedArgs returns a copy of the arguments of XADD or XTRIM in which an
 // approximate trimming, which depends on how a stream lies in memory, is the exact one
 // that it came to.
-func trimmedArgs(c *WriteCall, s *keyspace.Stream, o *addOptions) [][]byte {
+func trimmedArgs(c *call.WriteCall, s *keyspace.Stream, o *addOptions) [][]byte {
 	args := append([][]byte(nil), c.Args...)
 	if o.trims && o.trim.Approx {
 		args[o.trimAt-1] = []byte("=")
@@ -266,7 +266,7 @@ func trimmedArgs(c *WriteCall, s *keyspace.Stream, o *addOptions) [][]byte {
 }
 
 // newID returns the ID of the entry that XADD adds, or the text of an error.
-func newID(c *WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamID, errText string) {
+func newID(c *call.WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamID, errText string) {
 	last := s.LastID()
 	if last == keyspace.MaxStreamID {
 		return id, errStreamExhausted
@@ -290,7 +290,7 @@ func newID(c *WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamI
 // Reply: how many entries were removed.
 //
 // Source: Redis 7.0 docs for XTRIM.
-func xtrim(c *WriteCall) {
+func xtrim(c *call.WriteCall) {
 	o, ok := parseAddOptions(c, false)
 	if !ok {
 		return
@@ -325,7 +325,7 @@ func xtrim(c *WriteCall) {
 // The key stays when the last one goes.
 //
 // Source: Redis 7.0 docs for XDEL.
-func xdel(c *WriteCall) {
+func xdel(c *call.WriteCall) {
 	s, ok := modifyStream(c, c.Args[1])
 	if !ok {
 		return
@@ -355,7 +355,7 @@ func xdel(c *WriteCall) {
 // [MAXDELETEDID max_deleted_entry_id].
 //
 // Source: Redis 7.0 docs for XSETID.
-func xsetid(c *WriteCall) {
+func xsetid(c *call.WriteCall) {
 	id, ok := idArg(&c.Request, 2)
 	if !ok {
 		return

@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"github.com/quorate/quorate/fsm/call"
@@ -19,7 +19,7 @@ type groupOptions struct {
 }
 
 // parseGroupOptions parses the options from the sixth argument on, or writes the error.
-func parseGroupOptions(c *Request, create bool) (o groupOptions, ok bool) {
+func parseGroupOptions(c *call.Request, create bool) (o groupOptions, ok bool) {
 	o.read = keyspace.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
 		switch {
@@ -44,7 +44,7 @@ func parseGroupOptions(c *Request, create bool) (o groupOptions, ok bool) {
 
 // groupKey returns the stream that a subcommand of XGROUP is about, or writes
 // the error if there is none.
-func groupKey(c *WriteCall) (*keyspace.Stream, bool) {
+func groupKey(c *call.WriteCall) (*keyspace.Stream, bool) {
 	s, ok := modifyStream(c, c.Args[2])
 	if ok && s == nil {
 		c.Error(errGroupNoKey)
@@ -55,7 +55,7 @@ func groupKey(c *WriteCall) (*keyspace.Stream, bool) {
 
 // modifyGroup returns the stream and group that a subcommand of XGROUP is about, or
 // writes the error.
-func modifyGroup(c *WriteCall) (*keyspace.Stream, *keyspace.StreamGroup, bool) {
+func modifyGroup(c *call.WriteCall) (*keyspace.Stream, *keyspace.StreamGroup, bool) {
 	s, ok := groupKey(c)
 	if !ok {
 		return nil, nil, false
@@ -71,7 +71,7 @@ func modifyGroup(c *WriteCall) (*keyspace.Stream, *keyspace.StreamGroup, bool) {
 // [ENTRIESREAD entries_read].
 //
 // Source: Redis 7.0 docs for XGROUP CREATE.
-func xgroupCreate(c *WriteCall) {
+func xgroupCreate(c *call.WriteCall) {
 	o, ok := parseGroupOptions(&c.Request, true)
 	if !ok {
 		return
@@ -116,7 +116,7 @@ func xgroupCreate(c *WriteCall) {
 // entries_read].
 //
 // Source: Redis 7.0 docs for XGROUP SETID.
-func xgroupSetID(c *WriteCall) {
+func xgroupSetID(c *call.WriteCall) {
 	o, ok := parseGroupOptions(&c.Request, false)
 	if !ok {
 		return
@@ -151,7 +151,7 @@ func xgroupSetID(c *WriteCall) {
 // is no such group.
 //
 // Source: Redis 7.0 docs for XGROUP DESTROY.
-func xgroupDestroy(c *WriteCall) {
+func xgroupDestroy(c *call.WriteCall) {
 	s, ok := groupKey(c)
 	if !ok {
 		return
@@ -168,7 +168,7 @@ func xgroupDestroy(c *WriteCall) {
 // consumername. Reply: 1, or 0 if there is such a consumer.
 //
 // Source: Redis 7.0 docs for XGROUP CREATECONSUMER.
-func xgroupCreateConsumer(c *WriteCall) {
+func xgroupCreateConsumer(c *call.WriteCall) {
 	_, g, ok := modifyGroup(c)
 	if !ok {
 		return
@@ -185,7 +185,7 @@ func xgroupCreateConsumer(c *WriteCall) {
 // Reply: how many entries were pending for the consumer.
 //
 // Source: Redis 7.0 docs for XGROUP DELCONSUMER.
-func xgroupDelConsumer(c *WriteCall) {
+func xgroupDelConsumer(c *call.WriteCall) {
 	_, g, ok := modifyGroup(c)
 	if !ok {
 		return
@@ -206,7 +206,7 @@ func xgroupDelConsumer(c *WriteCall) {
 }
 
 // xgroupHelp implements XGROUP HELP.
-func xgroupHelp(c *ReadCall) {
+func xgroupHelp(c *call.ReadCall) {
 	c.HelpLines("XGROUP",
 		"CREATE <key> <groupname> <id|$> [option]",
 		"    Make a consumer group. Options are:",
@@ -229,7 +229,7 @@ func xgroupHelp(c *ReadCall) {
 // were pending.
 //
 // Source: Redis 7.0 docs for XACK.
-func xack(c *WriteCall) {
+func xack(c *call.WriteCall) {
 	s, ok := takeStream(c, c.Args[1])
 	if !ok {
 		return

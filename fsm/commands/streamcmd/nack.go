@@ -1,4 +1,4 @@
-package fsm
+package streamcmd
 
 import (
 	"math"
@@ -30,7 +30,7 @@ type nackOptions struct {
 // has the delivery time 0, as after loading an RDB file, so any consumer can claim it at once.
 //
 // Source: the behaviour of Redis 8.8.0.
-func xnack(c *WriteCall) {
+func xnack(c *call.WriteCall) {
 	cl, ok := claimGroup(c)
 	if !ok {
 		return
@@ -67,7 +67,7 @@ func xnack(c *WriteCall) {
 }
 
 // parseNack parses the arguments of XNACK, or writes the error.
-func parseNack(c *WriteCall) (o nackOptions, ok bool) {
+func parseNack(c *call.WriteCall) (o nackOptions, ok bool) {
 	o.retries = -1
 	switch mode := c.Args[3]; {
 	case call.IsWord(mode, "SILENT"):
@@ -108,7 +108,7 @@ func parseNack(c *WriteCall) (o nackOptions, ok bool) {
 }
 
 // parseNackIDs parses a count at argument i and that many IDs, or writes the error.
-func parseNackIDs(c *WriteCall, i int) (ids []keyspace.StreamID, ok bool) {
+func parseNackIDs(c *call.WriteCall, i int) (ids []keyspace.StreamID, ok bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	switch {
 	case !ok || n < 1:

@@ -1,9 +1,10 @@
-package fsm
+package streamcmd
 
 import (
 	"bytes"
 	"math"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
@@ -20,11 +21,11 @@ func xreadgroupBlocks(args [][]byte) bool {
 
 // awaitStreams lets XREAD or XREADGROUP, which has found nothing, wait for new
 // entries if it says BLOCK. "$" stands for the last ID as it is now.
-func awaitStreams(c *ReadCall, r *streamRead) bool {
+func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 	if r.block == noBlock || !c.MayBlock() {
 		return false
 	}
-	w := Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped)}
+	w := call.Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped)}
 	w.Args = append(w.Args, c.Args[:len(c.Args)-len(r.ids)]...)
 	if r.grouped {
 		w.Args = append(w.Args, r.ids...) // all are ">": what is history is there

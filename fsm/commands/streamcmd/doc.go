@@ -1,0 +1,2 @@
+// Package streamcmd implements the stream commands.
+package streamcmd
