@@ -31,8 +31,8 @@ func TestScriptsRunAsUsers(t *testing.T) {
 		{"redis.pcall('set','read%','x') return redis.call('get','read%')", "$-1\r\n", "key read%"},
 		{"return {redis.acl_check_cmd('get','read%'), redis.acl_check_cmd('set','read%','x'), redis.acl_check_cmd('del','k')}", "*3\r\n:1\r\n$-1\r\n$-1\r\n", ""},
 		{"return redis.pcall('ping')", "-ERR " + errScriptUserCommand + "\r\n", ""},
-		{"redis.call('lpush','k4','1') return redis.pcall('sort','k4','by','x*')", "-" + errSortByUser + "\r\n", ""},
-		{"return redis.pcall('sort','k4','get','x*')", "-" + errSortGetUser + "\r\n", ""},
+		{"redis.call('lpush','k4','1') return redis.pcall('sort','k4','by','x*')", "-" + "ERR BY option of SORT denied due to insufficient ACL permissions." + "\r\n", ""},
+		{"return redis.pcall('sort','k4','get','x*')", "-" + "ERR GET option of SORT denied due to insufficient ACL permissions." + "\r\n", ""},
 	} {
 		denied = nil
 		got := string(p.apply(0, limited(p.script(c.script, "0"), may, &denied)))
@@ -49,7 +49,7 @@ func TestScriptsRunAsUsers(t *testing.T) {
 	}
 	// SORT with STORE is a write of its own.
 	denied = nil
-	if got := string(p.apply(0, limited(p.op("SORT", "k4", "BY", "x*", "STORE", "k5"), may, &denied))); got != "-"+errSortByUser+"\r\n" {
+	if got := string(p.apply(0, limited(p.op("SORT", "k4", "BY", "x*", "STORE", "k5"), may, &denied))); got != "-"+"ERR BY option of SORT denied due to insufficient ACL permissions."+"\r\n" {
 		t.Errorf("SORT: %q", got)
 	}
 	if got := string(p.apply(0, limited(p.op("SORT", "k4", "BY", "x*", "STORE", "k5"), "~* resetchannels -@all +sort", &denied))); got != ":2\r\n" {

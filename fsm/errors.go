@@ -5,13 +5,6 @@ package fsm
 const (
 	errSameObject = "ERR source and destination objects are the same"
 
-	errSortBy      = "ERR BY option of SORT denied in Cluster mode."
-	errSortGet     = "ERR GET option of SORT denied in Cluster mode."
-	errSortFar     = "ERR SORT needs keys by BY or GET that another shard has"
-	errSortByUser  = "ERR BY option of SORT denied due to insufficient ACL permissions."
-	errSortGetUser = "ERR GET option of SORT denied due to insufficient ACL permissions."
-	errSortDouble  = "ERR One or more scores can't be converted into double"
-
 	errBusyKey     = "BUSYKEY Target key name already exists."
 	errRestoreTTL  = "ERR Invalid TTL value, must be >= 0"
 	errRestoreIdle = "ERR Invalid IDLETIME value, must be >= 0"

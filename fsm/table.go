@@ -60,7 +60,6 @@ func Commands() []*Command {
 	var all []*Command
 	for _, family := range [][]*Command{
 		commands.All(),
-		sortCommands,
 		dumpCommands,
 		keyCommands,
 		expireCommands,

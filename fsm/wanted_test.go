@@ -152,7 +152,7 @@ func TestSortWantsKeys(t *testing.T) {
 		if p.leader.Read(u, p.now, 1); wantedNames(u.Reply.Buf) != c.want {
 			t.Errorf("%s as a read: %q wants %q, not %q", c.line, u.Reply.Buf, wantedNames(u.Reply.Buf), c.want)
 		}
-		if r := p.apply(0, Op{Tx: []Op{writeOp("INCR {b}n"), op}, Slot: 3300}); c.want != "" && !strings.Contains(string(r), errSortFar) {
+		if r := p.apply(0, Op{Tx: []Op{writeOp("INCR {b}n"), op}, Slot: 3300}); c.want != "" && !strings.Contains(string(r), "ERR SORT needs keys by BY or GET that another shard has") {
 			t.Errorf("%s in a transaction: %q", c.line, r)
 		}
 	}

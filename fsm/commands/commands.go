@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
+	"github.com/quorate/quorate/fsm/commands/sortcmd"
 	"github.com/quorate/quorate/fsm/commands/streamcmd"
 	"github.com/quorate/quorate/fsm/commands/stringcmd"
 	"github.com/quorate/quorate/fsm/commands/zsetcmd"
@@ -20,6 +21,7 @@ var families = []call.Family{
 	hashcmd.Family,
 	stringcmd.Family,
 	streamcmd.Family,
+	sortcmd.Family,
 }
 
 // All returns the commands of all families.

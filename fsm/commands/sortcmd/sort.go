@@ -1,4 +1,4 @@
-package fsm
+package sortcmd
 
 import (
 	"bytes"
@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: sortCommands}
+
 const (
 	sortComplexity = "O(N+M*log(M)) where N is the number of elements and M the number returned"
 	sortPatterns   = "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort"
@@ -15,7 +18,7 @@ const (
 )
 
 // sortCommands sort the elements of lists, sets and sorted sets.
-var sortCommands = []*Command{
+var sortCommands = []*call.Command{
 	{Write: sortStore, Reading: readingSort, Needs: call.CopyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT", Arity: -2, Flags: command.Write | command.DenyOOM | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
@@ -75,9 +78,9 @@ func sortKeys(args [][]byte) ([]int, bool) {
 
 // sortReading is SORT without STORE, which only reads. A small sorted set takes
 // its large form when it is sorted: then the command becomes an entry (logged.go).
-var sortReading = &Command{
+var sortReading = &call.Command{
 	Read: sortReplied, ByPattern: sortsByPattern,
-	Logged: &Command{Write: sortStore, ByPattern: sortsByPattern},
+	Logged: &call.Command{Write: sortStore, ByPattern: sortsByPattern},
 }
 
 func init() {
@@ -86,7 +89,7 @@ func init() {
 }
 
 // readingSort finds that SORT stores nothing; see Command.Reading.
-func readingSort(args [][]byte) *Command {
+func readingSort(args [][]byte) *call.Command {
 	if keys, _ := sortKeys(args); len(keys) > 1 {
 		return nil
 	}
@@ -105,7 +108,7 @@ type sortQuery struct {
 }
 
 // parseSortQuery reads the options, or writes the error.
-func parseSortQuery(c *ReadCall, readOnly bool) (q sortQuery, ok bool) {
+func parseSortQuery(c *call.ReadCall, readOnly bool) (q sortQuery, ok bool) {
 	q.count = -1
 	for i := 2; i < len(c.Args); i++ {
 		switch a, more := c.Args[i], len(c.Args)-i-1; {

@@ -1,4 +1,4 @@
-package fsm
+package sortcmd
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 //
 // Nothing depends on the locale: ALPHA compares bytes. As in Redis a sorted set
 // that was sorted stays in its large form.
-func sortStore(c *WriteCall) {
+func sortStore(c *call.WriteCall) {
 	q, ok := parseSortQuery(&c.ReadCall, false)
 	if !ok {
 		return
@@ -69,7 +69,7 @@ func sortStore(c *WriteCall) {
 }
 
 // sortReplied is SORT without STORE.
-func sortReplied(c *ReadCall) {
+func sortReplied(c *call.ReadCall) {
 	q, ok := parseSortQuery(c, false)
 	if !ok {
 		return
@@ -85,7 +85,7 @@ func sortReplied(c *ReadCall) {
 }
 
 // sortRO implements SORT_RO, which is SORT without STORE.
-func sortRO(c *ReadCall) {
+func sortRO(c *call.ReadCall) {
 	if q, ok := parseSortQuery(c, true); ok {
 		sorter{c, false}.read(&q, c.Find(c.Args[1]))
 	}
@@ -93,7 +93,7 @@ func sortRO(c *ReadCall) {
 
 // sorter is a command that sorts a value.
 type sorter struct {
-	*ReadCall
+	*call.ReadCall
 	writes bool // it is in the log, as it stores what it finds
 }
 

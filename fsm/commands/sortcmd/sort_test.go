@@ -1,4 +1,4 @@
-package fsm
+package sortcmd
 
 import (
 	"bytes"
@@ -21,8 +21,8 @@ func (h parserHost) Shard() call.Shard  { return call.Shard{Databases: 1, Cluste
 func (parserHost) MayReadAllKeys() bool { return true }
 
 // newCall returns a call with the words of line as its arguments.
-func newCall(line string, cluster bool) *ReadCall {
-	c := &ReadCall{Request: Request{Writer: &resp.Writer{Proto: 2}, Args: bytes.Fields([]byte(line))}}
+func newCall(line string, cluster bool) *call.ReadCall {
+	c := &call.ReadCall{Request: call.Request{Writer: &resp.Writer{Proto: 2}, Args: bytes.Fields([]byte(line))}}
 	call.Bind(c, &call.Env{Host: parserHost{cluster: cluster}, ShardLevel: rules.First})
 	return c
 }

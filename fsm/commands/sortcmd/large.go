@@ -1,4 +1,4 @@
-package fsm
+package sortcmd
 
 import (
 	"slices"
@@ -30,7 +30,7 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	if length < sortedInSteps || q.unsorted && end-first < sortedInSteps {
 		return false
 	}
-	return c.InSteps(e, func(c *ReadCall, f *keyspace.Frozen) call.Steps {
+	return c.InSteps(e, func(c *call.ReadCall, f *keyspace.Frozen) call.Steps {
 		s, part, limit := &sorting{}, &sorting{}, c.Limits().ProtoMaxBulkLen
 		gather := func(from int) int { return part.gather(f, from) }
 		keep := func() {

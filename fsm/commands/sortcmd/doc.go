@@ -1,0 +1,2 @@
+// Package sortcmd implements the SORT commands.
+package sortcmd
