@@ -158,7 +158,7 @@ func TestClusterRefusesDatabases(t *testing.T) {
 	all.Add(0, hashslot.Count-1)
 	p.apply(0, Own(all, 1)...)
 	p.want("SET k v", "+OK\r\n")
-	p.want("MOVE k 1", "-"+errMoveCluster+"\r\n")
+	p.want("MOVE k 1", "-"+"ERR MOVE is not allowed in cluster mode"+"\r\n")
 	p.want("COPY k j DB 1", "-"+call.ErrDBIndex+"\r\n")
 	p.want("COPY k j DB 0", ":1\r\n")
 	p.want("SWAPDB 0 1", "-"+errSwapCluster+"\r\n")

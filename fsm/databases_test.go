@@ -86,7 +86,7 @@ func TestEarlyEntriesGoByTheConfiguration(t *testing.T) {
 	}{
 		{Options{Databases: 2}, "-" + call.ErrDBIndex + "\r\n"},
 		{Options{Databases: 6}, ":1\r\n"},
-		{Options{Databases: 6, Cluster: true}, "-" + errMoveCluster + "\r\n"},
+		{Options{Databases: 6, Cluster: true}, "-" + "ERR MOVE is not allowed in cluster mode" + "\r\n"},
 	} {
 		p := newPair(t, c.o)
 		if c.o.Cluster {

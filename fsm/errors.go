@@ -3,8 +3,6 @@ package fsm
 // Error replies of data commands. The texts are those of redis-server 7.0.15,
 // or of the version that introduced the command.
 const (
-	errSameObject = "ERR source and destination objects are the same"
-
 	errBusyKey     = "BUSYKEY Target key name already exists."
 	errRestoreTTL  = "ERR Invalid TTL value, must be >= 0"
 	errRestoreIdle = "ERR Invalid IDLETIME value, must be >= 0"
@@ -12,12 +10,9 @@ const (
 	errDumpFooter  = "ERR DUMP payload version or checksum are wrong"
 	errDumpFormat  = "ERR Bad data format"
 
-	errMoveCluster   = "ERR MOVE is not allowed in cluster mode"
-	errSwapCluster   = "ERR SWAPDB is not allowed in cluster mode"
-	errSwapFirst     = "ERR invalid first DB index"
-	errSwapSecond    = "ERR invalid second DB index"
-	errNoFrequencies = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
-	errNoIdleTime    = "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
+	errSwapCluster = "ERR SWAPDB is not allowed in cluster mode"
+	errSwapFirst   = "ERR invalid first DB index"
+	errSwapSecond  = "ERR invalid second DB index"
 
 	errOOM     = "OOM command not allowed when used memory > 'maxmemory'."
 	errExecOOM = "EXECABORT Transaction discarded because of: " + errOOM

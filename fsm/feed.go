@@ -143,14 +143,11 @@ func (m *Machine) endStep() {
 // expired, which are effects of their own.
 func (m *Machine) changes() int64 { return m.Stats.Changes.Load() + m.changed }
 
-// Words of effects. What is given to propagate is on the heap, also while nobody listens, as the tap may see it: so handlers use these,
-// or ask feeding first.
+// Constant words of propagated commands.
 var (
-	wordDel, wordPersist, wordSwapDB = []byte("DEL"), []byte("PERSIST"), []byte("SWAPDB")
-	wordSet                          = []byte("SET")
-	wordLPop, wordRPop               = []byte("LPOP"), []byte("RPOP")
-	wordLMove, wordRPopLPush         = []byte("LMOVE"), []byte("RPOPLPUSH")
-	wordZPopMin, wordZPopMax         = []byte("ZPOPMIN"), []byte("ZPOPMAX")
+	wordDel    = []byte("DEL")
+	wordSet    = []byte("SET")
+	wordSwapDB = []byte("SWAPDB")
 )
 
 // runWrite runs a write command and notes its effects: the command as the log

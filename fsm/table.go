@@ -55,23 +55,10 @@ func (t *commandTable) find(args [][]byte) *Command {
 	return c
 }
 
-// Commands returns all data commands. The order is that of the families.
+// Commands returns all data commands that clients can call: those of the families, and those that
+// belong to the machine itself.
 func Commands() []*Command {
-	var all []*Command
-	for _, family := range [][]*Command{
-		commands.All(),
-		dumpCommands,
-		keyCommands,
-		expireCommands,
-		serverCommands,
-		onceCommands,
-		memoryCommands,
-		scriptCommands,
-		functionCommands,
-	} {
-		all = append(all, family...)
-	}
-	return all
+	return slices.Concat(commands.All(), dumpCommands, serverCommands, onceCommands, scriptCommands, functionCommands)
 }
 
 // isInternal reports whether c is an internal command, which no client or script can call.

@@ -4,6 +4,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/hashcmd"
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
+	"github.com/quorate/quorate/fsm/commands/keycmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
 	"github.com/quorate/quorate/fsm/commands/sortcmd"
@@ -22,6 +23,7 @@ var families = []call.Family{
 	stringcmd.Family,
 	streamcmd.Family,
 	sortcmd.Family,
+	keycmd.Family,
 }
 
 // All returns the commands of all families.

@@ -1,4 +1,4 @@
-package fsm
+package keycmd
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 // rename implements RENAME key newkey. The expiry goes with the value.
 //
 // Source: Redis 7.0 docs for RENAME. Reply: OK, or an error if key is missing.
-func rename(c *WriteCall) {
+func rename(c *call.WriteCall) {
 	if renameKey(c, false) {
 		c.OK()
 	}
@@ -19,7 +19,7 @@ func rename(c *WriteCall) {
 
 // renamenx implements RENAMENX key newkey. Reply: 1 if it was renamed, 0 if
 // newkey exists, or an error if key is missing.
-func renamenx(c *WriteCall) {
+func renamenx(c *call.WriteCall) {
 	if renameKey(c, true) {
 		c.Int(1)
 	}
@@ -27,7 +27,7 @@ func renamenx(c *WriteCall) {
 
 // renameKey renames and reports true, or replies why not (which for RENAME
 // includes the OK for a key that has the name already).
-func renameKey(c *WriteCall, keep bool) bool {
+func renameKey(c *call.WriteCall, keep bool) bool {
 	from, to := c.Args[1], c.Args[2]
 	e := c.Modify(from)
 	switch {
@@ -62,7 +62,7 @@ func renameKey(c *WriteCall, keep bool) bool {
 //
 // Source: Redis 7.0 docs for COPY. Reply: 1 if it was copied, 0 if source is
 // missing or destination exists.
-func copyKey(c *WriteCall) {
+func copyKey(c *call.WriteCall) {
 	from, to := c.Args[1], c.Args[2]
 	db, replace := c.DB, false
 	for i := 3; i < len(c.Args); i++ {
@@ -114,7 +114,7 @@ func copyKey(c *WriteCall) {
 
 // move implements MOVE key db. Reply: 1 if it was moved, 0 if it is missing here
 // or exists there.
-func move(c *WriteCall) {
+func move(c *call.WriteCall) {
 	key := c.Args[1]
 	if c.Clustered() {
 		c.Error(errMoveCluster)

@@ -1,4 +1,4 @@
-package fsm
+package keycmd
 
 import (
 	"strconv"
@@ -9,7 +9,7 @@ import (
 )
 
 // expireCommands are the commands on expiries.
-var expireCommands = []*Command{
+var expireCommands = []*call.Command{
 	{Write: expire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "EXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -78,22 +78,22 @@ var expireCommands = []*Command{
 }
 
 // expire implements EXPIRE key seconds [NX | XX | GT | LT].
-func expire(c *WriteCall) { expireKey(c, "expire", true, c.Now()) }
+func expire(c *call.WriteCall) { expireKey(c, "expire", true, c.Now()) }
 
 // pexpire implements PEXPIRE key milliseconds [NX | XX | GT | LT].
-func pexpire(c *WriteCall) { expireKey(c, "pexpire", false, c.Now()) }
+func pexpire(c *call.WriteCall) { expireKey(c, "pexpire", false, c.Now()) }
 
 // expireat implements EXPIREAT key unix-time-seconds [NX | XX | GT | LT].
-func expireat(c *WriteCall) { expireKey(c, "expireat", true, 0) }
+func expireat(c *call.WriteCall) { expireKey(c, "expireat", true, 0) }
 
 // pexpireat implements PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT].
-func pexpireat(c *WriteCall) { expireKey(c, "pexpireat", false, 0) }
+func pexpireat(c *call.WriteCall) { expireKey(c, "pexpireat", false, 0) }
 
 // expireKey is what the four share: the number counts from base (Unix ms).
 //
 // Source: Redis 7.0 docs for EXPIRE. Reply: 1 if the expiry was set, which
 // deletes the key if it is past; 0 if the key is missing or an option forbade it.
-func expireKey(c *WriteCall, name string, seconds bool, base int64) {
+func expireKey(c *call.WriteCall, name string, seconds bool, base int64) {
 	key := c.Args[1]
 	cond, errText := expiry.ParseCondition(c.Args)
 	if errText != "" {
@@ -128,20 +128,20 @@ func logExpire(args [][]byte, now int64) [][]byte {
 }
 
 // ttl implements TTL key. Reply: seconds, -1 without an expiry, -2 without a key.
-func ttl(c *ReadCall) { replyExpiry(c, c.Now(), true) }
+func ttl(c *call.ReadCall) { replyExpiry(c, c.Now(), true) }
 
 // pttl implements PTTL key; see ttl.
-func pttl(c *ReadCall) { replyExpiry(c, c.Now(), false) }
+func pttl(c *call.ReadCall) { replyExpiry(c, c.Now(), false) }
 
 // expiretime implements EXPIRETIME key; see ttl.
-func expiretime(c *ReadCall) { replyExpiry(c, 0, true) }
+func expiretime(c *call.ReadCall) { replyExpiry(c, 0, true) }
 
 // pexpiretime implements PEXPIRETIME key; see ttl.
-func pexpiretime(c *ReadCall) { replyExpiry(c, 0, false) }
+func pexpiretime(c *call.ReadCall) { replyExpiry(c, 0, false) }
 
 // replyExpiry replies how long after base (Unix ms) the key expires. Seconds
 // are rounded to the nearest.
-func replyExpiry(c *ReadCall, base int64, seconds bool) {
+func replyExpiry(c *call.ReadCall, base int64, seconds bool) {
 	e := c.Inspect(c.Args[1])
 	if e == nil {
 		c.Int(-2)
@@ -160,7 +160,7 @@ func replyExpiry(c *ReadCall, base int64, seconds bool) {
 }
 
 // persist implements PERSIST key. Reply: 1 if the key had an expiry, else 0.
-func persist(c *WriteCall) {
+func persist(c *call.WriteCall) {
 	key := c.Args[1]
 	if c.Modify(key) == nil || !c.Persist(key) {
 		c.Int(0)

@@ -1,9 +1,10 @@
-package fsm
+package keycmd
 
 import (
 	"math"
 	"strings"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/glob"
 	"github.com/quorate/quorate/resp"
@@ -14,7 +15,7 @@ import (
 //
 // Source: Redis 7.0 docs for KEYS. Reply: the keys that match, in the order of
 // the dictionaries.
-func keys(c *ReadCall) {
+func keys(c *call.ReadCall) {
 	all := string(c.Args[1]) == "*"
 	mark, n := c.Mark(), 0
 	var buf []byte
@@ -41,7 +42,7 @@ const (
 //
 // Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and keys. The cursor
 // is that of keyspace.DB.Scan.
-func scan(c *ReadCall) {
+func scan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(1)
 	if !ok {
 		return

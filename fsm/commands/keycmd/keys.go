@@ -1,15 +1,25 @@
-package fsm
+package keycmd
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// Family contains the commands of this package.
+var Family = call.Family{Commands: slices.Concat(keyCommands, expireCommands, memoryCommands)}
+
+// Constant words of logged and propagated commands.
+var (
+	wordDel = []byte("DEL")
+)
+
 // keyCommands are the commands that work on a key whatever its value is.
 // Handlers that need room of their own stand in the other cmd_keys files and
 // in cmd_scan.go.
-var keyCommands = []*Command{
+var keyCommands = []*call.Command{
 	{Write: del, Overwrites: func([][]byte) bool { return true }, Split: splitDel, Spec: command.Spec{
 		Name: "DEL", Arity: -2, Flags: command.Write, ACL: command.Keyspace,
 		Keys:  command.AllArgs(command.KeyRM | command.KeyDelete),
@@ -49,14 +59,14 @@ var keyCommands = []*Command{
 		Summary: "Updates the last access time of keys and returns how many of them exist.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: keys, Reach: SeesAll, Spec: command.Spec{
+	{Read: keys, Reach: call.SeesAll, Spec: command.Spec{
 		Name: "KEYS", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace | command.Dangerous,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in the database",
 		Syntax:  "pattern",
 		Summary: "Returns all keys of the database that match a pattern.",
 		Tips:    []string{"request_policy:all_shards", "nondeterministic_output_order"},
 	}},
-	{Read: scan, Reach: SeesAll, Spec: command.Spec{
+	{Read: scan, Reach: call.SeesAll, Spec: command.Spec{
 		Name: "SCAN", Arity: -2, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of keys in the database",
 		Syntax:  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
@@ -69,7 +79,7 @@ var keyCommands = []*Command{
 			"these slots have no primary. The same applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
 		Tips: []string{"nondeterministic_output", "request_policy:special"},
 	}},
-	{Read: randomkey, Reach: SeesAll, Spec: command.Spec{
+	{Read: randomkey, Reach: call.SeesAll, Spec: command.Spec{
 		Name: "RANDOMKEY", Arity: 1, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns a random key of the database.",
@@ -118,7 +128,7 @@ var keyCommands = []*Command{
 		Summary: "Inspects how the value at a key is stored.",
 		Differs: "`IDLETIME`, `FREQ`: Each node tracks its own accesses. A new primary " +
 			"therefore knows only about earlier writes, not earlier reads.",
-	}, Sub: []*Command{
+	}, Sub: []*call.Command{
 		{Read: objectIdletime, Bound: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
@@ -167,7 +177,7 @@ const lazyFreeEffort = 64
 // in the background.
 //
 // Source: Redis 7.0 docs for UNLINK.
-func unlink(c *WriteCall) {
+func unlink(c *call.WriteCall) {
 	deleteKeys(c, func(v *keyspace.Value) {
 		if v.FreeEffort() > lazyFreeEffort {
 			c.Shard().Stats.LazyFreed.Add(1)
@@ -178,10 +188,10 @@ func unlink(c *WriteCall) {
 // del implements DEL key [key ...]. Reply: how many keys were there.
 //
 // Source: Redis 7.0 docs for DEL.
-func del(c *WriteCall) { deleteKeys(c, nil) }
+func del(c *call.WriteCall) { deleteKeys(c, nil) }
 
 // deleteKeys deletes the keys of the arguments; before, if set, sees each value.
-func deleteKeys(c *WriteCall, before func(*keyspace.Value)) {
+func deleteKeys(c *call.WriteCall, before func(*keyspace.Value)) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
 		if before != nil {
@@ -199,17 +209,17 @@ func deleteKeys(c *WriteCall, before func(*keyspace.Value)) {
 
 // exists implements EXISTS key [key ...]. Reply: how many of the keys are there,
 // one given twice counted twice.
-func exists(c *ReadCall) { countKeys(&c.Request, c.Inspect) }
+func exists(c *call.ReadCall) { countKeys(&c.Request, c.Inspect) }
 
 // touch implements TOUCH key [key ...], which is EXISTS and an access to the keys, also after CLIENT NO-TOUCH.
-func touch(c *ReadCall) {
+func touch(c *call.ReadCall) {
 	no := c.AccessPolicy().Skip
 	c.AccessPolicy().Skip = false
 	countKeys(&c.Request, c.Find)
 	c.AccessPolicy().Skip = no
 }
 
-func countKeys(c *Request, lookup func(key []byte) *keyspace.Entry) {
+func countKeys(c *call.Request, lookup func(key []byte) *keyspace.Entry) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
 		if lookup(key) != nil {
@@ -220,7 +230,7 @@ func countKeys(c *Request, lookup func(key []byte) *keyspace.Entry) {
 }
 
 // typeOf implements TYPE key. Reply: the type, or "none" if the key is missing.
-func typeOf(c *ReadCall) {
+func typeOf(c *call.ReadCall) {
 	if e := c.Inspect(c.Args[1]); e != nil {
 		c.Simple(e.Kind().String())
 		return
@@ -233,7 +243,7 @@ func typeOf(c *ReadCall) {
 const randomTries = 100
 
 // randomkey implements RANDOMKEY. Reply: a key, or null if there is none.
-func randomkey(c *ReadCall) {
+func randomkey(c *call.ReadCall) {
 	db := c.Database()
 	n := db.Len()
 	if n == 0 {

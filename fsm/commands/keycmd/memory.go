@@ -1,4 +1,4 @@
-package fsm
+package keycmd
 
 import (
 	"strings"
@@ -9,7 +9,7 @@ import (
 
 // memoryCommands is MEMORY. Of its subcommands only those are here that are
 // about one key; the others describe an allocator that this server doesn't have.
-var memoryCommands = []*Command{
+var memoryCommands = []*call.Command{
 	{Spec: command.Spec{
 		Name: "MEMORY", Arity: -2,
 		Group: "server", Since: "4.0.0", Complexity: "That of the subcommand.",
@@ -17,7 +17,7 @@ var memoryCommands = []*Command{
 		Differs: "`STATS` describes the whole process. Fields for Redis's internal " +
 			"structures are 0.\n" +
 			"`DOCTOR` and `MALLOC-STATS` return different text than in Redis.",
-	}, Sub: []*Command{
+	}, Sub: []*call.Command{
 		{Read: memoryUsage, Bound: true, Spec: command.Spec{
 			Name: "USAGE", Arity: -3, Flags: command.ReadOnly,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
@@ -39,7 +39,7 @@ var memoryCommands = []*Command{
 // and count only has to be valid.
 //
 // Source: Redis 7.0 docs for MEMORY USAGE.
-func memoryUsage(c *ReadCall) {
+func memoryUsage(c *call.ReadCall) {
 	for i := 3; i < len(c.Args); i += 2 {
 		if !strings.EqualFold(string(c.Args[i]), "SAMPLES") || i+1 == len(c.Args) {
 			c.Error(call.ErrSyntax)
@@ -62,7 +62,7 @@ func memoryUsage(c *ReadCall) {
 }
 
 // memoryHelp implements MEMORY HELP.
-func memoryHelp(c *ReadCall) {
+func memoryHelp(c *call.ReadCall) {
 	c.Help("MEMORY",
 		"USAGE <key> [SAMPLES <count>]", "Estimate of the bytes that a key and its value take. <count> changes nothing.",
 	)

@@ -1,10 +1,13 @@
-package fsm
+package keycmd
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // findObject returns the entry that a subcommand of OBJECT asks about, or nil after
 // it has replied null.
-func findObject(c *ReadCall) *keyspace.Entry {
+func findObject(c *call.ReadCall) *keyspace.Entry {
 	e := c.Peek(c.Args[2])
 	if c.CountLookup(e); e == nil { // Redis raises no keymiss event here.
 		c.Null()
@@ -14,7 +17,7 @@ func findObject(c *ReadCall) *keyspace.Entry {
 
 // objectEncoding implements OBJECT ENCODING key. Reply: the name that Redis has
 // for the representation, or null if the key is missing.
-func objectEncoding(c *ReadCall) {
+func objectEncoding(c *call.ReadCall) {
 	if e := findObject(c); e != nil {
 		c.BulkString(e.Encoding())
 	}
@@ -22,7 +25,7 @@ func objectEncoding(c *ReadCall) {
 
 // objectRefcount implements OBJECT REFCOUNT key. Nothing is shared here; the
 // reply is what a client of Redis sees.
-func objectRefcount(c *ReadCall) {
+func objectRefcount(c *call.ReadCall) {
 	e := findObject(c)
 	if e == nil {
 		return
@@ -33,7 +36,7 @@ func objectRefcount(c *ReadCall) {
 // objectIdletime implements OBJECT IDLETIME key. Reply: the seconds since the
 // last access to the key, as far as this node knows (a replica knows of no
 // reads but its own), or null if the key is missing.
-func objectIdletime(c *ReadCall) {
+func objectIdletime(c *call.ReadCall) {
 	e := findObject(c)
 	switch {
 	case e == nil:
@@ -46,7 +49,7 @@ func objectIdletime(c *ReadCall) {
 
 // objectFreq implements OBJECT FREQ key. Reply: how often the key is accessed,
 // on a logarithmic scale from 0 to 255, or null if the key is missing.
-func objectFreq(c *ReadCall) {
+func objectFreq(c *call.ReadCall) {
 	e := findObject(c)
 	switch {
 	case e == nil:
@@ -58,7 +61,7 @@ func objectFreq(c *ReadCall) {
 }
 
 // objectHelp implements OBJECT HELP.
-func objectHelp(c *ReadCall) {
+func objectHelp(c *call.ReadCall) {
 	c.Help("OBJECT",
 		"ENCODING <key>", "How the value is represented in memory.",
 		"FREQ <key>", "How often the key is accessed, on a logarithmic scale. Needs an LFU policy.",

@@ -1,0 +1,2 @@
+// Package keycmd implements the generic key commands.
+package keycmd
