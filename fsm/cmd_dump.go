@@ -195,6 +195,15 @@ func restoreValue(c *frame) {
 		c.Error(errDumpFormat) // where the payload is wrong is nothing that Redis reports
 		return
 	}
+	if t := v.ObjectType(); t != nil && !c.m.Transfer.bringing {
+		if !c.Rules().Has(rules.Level(t.Level)) {
+			c.Error(errDumpFormat) // This is the reply of a node that does not know the type.
+			return
+		}
+		if !c.Accepts(t) {
+			return
+		}
+	}
 	replaced := o.replace && c.Remove(key)
 	at := restoreTime(ttl, o.absTTL, c.Time)
 	if at != 0 && c.Passed(at) {

@@ -103,7 +103,7 @@ func (m *Machine) DigestValue(db int, key []byte) [20]byte {
 // redisTypes are the numbers of Redis's object types.
 var redisTypes = map[keyspace.Kind]uint32{
 	keyspace.KindString: 0, keyspace.KindList: 1, keyspace.KindSet: 2, keyspace.KindZSet: 3, keyspace.KindHash: 4,
-	keyspace.KindStream: 6,
+	keyspace.KindObject: 5, keyspace.KindStream: 6,
 }
 
 func (d *digest) entry(e *keyspace.Entry) {
@@ -145,6 +145,12 @@ func (d *digest) entry(e *keyspace.Entry) {
 			})
 			return true
 		})
+	case keyspace.KindObject:
+		sum := sha1.New()
+		for chunk := range e.Object().Encode(64 << 10) {
+			sum.Write(chunk)
+		}
+		d.mix(sum.Sum([]byte(e.TypeName())))
 	}
 	if e.ExpireAt() != 0 {
 		d.xor([]byte("!!expire!!"))

@@ -126,12 +126,14 @@ type callRegions struct{ m *Machine }
 
 func (r callRegions) Configured() bool { return r.m.region.state != nil }
 
+func (r callRegions) ActiveActive() bool { return r.m.region.state.Merges() && !r.m.streaming }
+
 func (r callRegions) Number() int { return int(r.m.region.state.Life.Region()) }
 
 func (r callRegions) Shares(key []byte) bool { return Region(r).shares(key) }
 
 func (r callRegions) ClaimMutations() bool {
-	if !r.m.region.state.Merges() || r.m.streaming {
+	if !r.ActiveActive() {
 		return false
 	}
 	r.m.region.said = true

@@ -47,3 +47,6 @@ func (m *Machine) Inspect(db int, key []byte) (Inspection, bool) {
 	}
 	return o, true
 }
+
+// IsTypeName reports whether name is the name of a value type, ignoring case.
+func IsTypeName(name string) bool { return keyspace.IsTypeName(name) }

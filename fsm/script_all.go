@@ -189,7 +189,7 @@ func (c allKeys) lent(o *call.ScanOptions, now bool) (names [][]byte) {
 }
 
 func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
-	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.Kind().String()))
+	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.TypeName()))
 }
 
 // random replies one of the keys of all groups, of which each that isn't here has named one.

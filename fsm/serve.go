@@ -271,6 +271,7 @@ func supply(e *keyspace.Entry) int {
 			return e.List().Len()
 		case keyspace.KindZSet:
 			return e.ZSet().Len()
+		default: // Any number of waiters may be served.
 		}
 	}
 	return int(^uint(0) >> 1) // what is read there stays there

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/security"
 )
 
@@ -17,15 +19,35 @@ type commandTable struct {
 	// as in "XGROUP CREATE".
 	byName map[string]*Command
 	names  map[*Command]string
+
+	clients []*Command // The top-level client commands, in the order of registration.
 }
 
-// table contains the client commands and the internal ones. It does not change after init.
+// table contains the client commands and the internal ones. Only initialization changes it.
 var table = commandTable{byName: map[string]*Command{}, names: map[*Command]string{}}
 
 // The table is filled here, not in its declaration, because some handlers look up commands.
 func init() {
-	for _, c := range slices.Concat(Commands(), internalCommands, lendingCommands, regionCommands) {
+	for _, family := range commands.Families() {
+		Register(family)
+	}
+	Register(call.Family{Commands: slices.Concat(
+		dumpCommands, serverCommands, onceCommands, scriptCommands, functionCommands)})
+	for _, c := range slices.Concat(internalCommands, lendingCommands, regionCommands) {
 		table.add(c.Name, c)
+	}
+}
+
+// Register adds the commands and value types of a family. The built-in families are already
+// registered. It must be called before any machine or server is created, and identically on all
+// nodes. It panics if a name is taken.
+func Register(family call.Family) {
+	for _, t := range family.Types {
+		keyspace.RegisterObjectType(t)
+	}
+	for _, c := range family.Commands {
+		table.add(c.Name, c)
+		table.clients = append(table.clients, c)
 	}
 }
 
@@ -55,11 +77,8 @@ func (t *commandTable) find(args [][]byte) *Command {
 	return c
 }
 
-// Commands returns all data commands that clients can call: those of the families, and those that
-// belong to the machine itself.
-func Commands() []*Command {
-	return slices.Concat(commands.All(), dumpCommands, serverCommands, onceCommands, scriptCommands, functionCommands)
-}
+// Commands returns all data commands that clients can call.
+func Commands() []*Command { return slices.Clone(table.clients) }
 
 // isInternal reports whether c is an internal command, which no client or script can call.
 func isInternal(c *Command) bool { return strings.HasPrefix(c.Name, "#") }

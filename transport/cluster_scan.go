@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -139,7 +139,7 @@ func (w *clusterWalk) scanOption(name, value []byte) (problem string) {
 			return errSyntax
 		}
 	case equalFold(name, "TYPE"):
-		if !slices.Contains([]string{"string", "list", "set", "zset", "hash", "stream"}, strings.ToLower(string(value))) {
+		if !fsm.IsTypeName(string(value)) {
 			return "ERR unknown type name '" + string(value[:min(len(value), 128)]) + "'"
 		}
 	default:

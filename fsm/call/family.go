@@ -1,7 +1,10 @@
 package call
 
+import "github.com/quorate/quorate/fsm/keyspace"
+
 // A Family is a set of related commands, usually those of one data type. Each family is a package
 // below fsm/commands.
 type Family struct {
 	Commands []*Command
+	Types    []*keyspace.ObjectType // The value types that the family adds.
 }

@@ -86,6 +86,8 @@ type Shard struct {
 type Regions interface {
 	// Configured reports whether the shard has ever been part of a multi-region database.
 	Configured() bool
+	// ActiveActive reports whether several regions write, and the command is this region's own.
+	ActiveActive() bool
 	// Number returns the number of this region. Configured must be true.
 	Number() int
 	// Shares reports whether all regions may write a stream, and the command is this region's own.

@@ -166,14 +166,15 @@ func (r *Reader) Key() (k Key) {
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		c := Cell{Kind: keyspace.Kind(min(r.Number(), math.MaxUint8)), Name: r.Bytes()}
 		switch c.Kind {
-		case keyspace.KindString:
+		case keyspace.KindString, keyspace.KindObject:
 			r.check(len(c.Name) == 0)
 		case keyspace.KindStream:
 			r.check(isOfStream(c.Name))
 		case keyspace.KindList:
 			r.check(isPlace(c.Name))
+		case keyspace.KindSet, keyspace.KindZSet, keyspace.KindHash: // Any name is valid.
 		default:
-			r.check(c.Kind < keyspace.KindStream)
+			r.check(false)
 		}
 		r.State(&c)
 		r.check(len(k.Cells) == 0 || Compare(k.Cells[len(k.Cells)-1], c) < 0)

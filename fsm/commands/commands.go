@@ -13,24 +13,17 @@ import (
 	"github.com/quorate/quorate/fsm/commands/zsetcmd"
 )
 
-// families lists the built-in command families.
-var families = []call.Family{
-	hllcmd.Family,
-	setcmd.Family,
-	listcmd.Family,
-	zsetcmd.Family,
-	hashcmd.Family,
-	stringcmd.Family,
-	streamcmd.Family,
-	sortcmd.Family,
-	keycmd.Family,
-}
-
-// All returns the commands of all families.
-func All() []*call.Command {
-	var all []*call.Command
-	for _, family := range families {
-		all = append(all, family.Commands...)
+// Families returns the built-in command families.
+func Families() []call.Family {
+	return []call.Family{
+		hllcmd.Family,
+		setcmd.Family,
+		listcmd.Family,
+		zsetcmd.Family,
+		hashcmd.Family,
+		stringcmd.Family,
+		streamcmd.Family,
+		sortcmd.Family,
+		keycmd.Family,
 	}
-	return all
 }

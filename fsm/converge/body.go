@@ -184,6 +184,8 @@ func (rec *record) canShow(own stamp.Vector) bool {
 			case own.Has(v.At):
 			case c.Kind == keyspace.KindZSet && !cells.IsScore(v.Value):
 				return false
+			case c.Kind == keyspace.KindObject && typeOfDump(v.Value) == nil:
+				return false
 			case c.Kind == keyspace.KindStream:
 				if _, entry := cells.EntryOf(c.Name); entry && pairsOf(v.Value) == nil {
 					return false
@@ -192,4 +194,13 @@ func (rec *record) canShow(own stamp.Vector) bool {
 		}
 	}
 	return true
+}
+
+// typeOfDump returns the registered type of the object in a payload, or nil if it is invalid.
+func typeOfDump(dump []byte) *keyspace.ObjectType {
+	v, err := rdb.ParseDump(dump, nil)
+	if err != nil || v.Kind() != keyspace.KindObject {
+		return nil
+	}
+	return keyspace.ObjectTypeByID(v.ObjectType().ID)
 }

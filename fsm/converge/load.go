@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/cells"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
@@ -35,6 +36,7 @@ func (k *key) length() int {
 		return v.Hash().Len()
 	case keyspace.KindStream:
 		return 1 + v.Stream().Len() + len(v.Stream().Groups())
+	case keyspace.KindString, keyspace.KindObject:
 	}
 	return 1
 }
@@ -47,6 +49,9 @@ func (k *key) shownCell(kind keyspace.Kind, name []byte) (s shown) {
 	switch v := k.value; kind {
 	case keyspace.KindString:
 		return shown{value: v.Str(nil), there: true}
+	case keyspace.KindObject: // The whole object is one element, so the latest write wins.
+		return shown{value: rdb.AppendWholeDump(nil, v), there: true}
+	case keyspace.KindList: // Its elements have no names.
 	case keyspace.KindStream:
 		return streamCell(v.Stream(), name)
 	case keyspace.KindSet:
@@ -84,7 +89,7 @@ func (k *key) eachShown(visit func(name []byte, s shown)) {
 		v.Hash().EachTimed(one)
 	case keyspace.KindStream:
 		eachStreamCell(v.Stream(), visit)
-	default:
+	case keyspace.KindString, keyspace.KindObject:
 		visit(nil, k.shownCell(v.Kind(), nil))
 	}
 }

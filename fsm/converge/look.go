@@ -67,7 +67,13 @@ func (s *Slot) Conflicts(visit func(pieces.Conflict)) {
 				if c.Kind == keyspace.KindStream {
 					v.Value = bytes.Join(pairsOf(v.Value), []byte(" "))
 				}
-				visit(pieces.Conflict{DB: k.db, Key: k.name, Type: c.Kind.String(), Name: c.Name, Value: v.Value, Stamp: v.Made})
+				typeName := c.Kind.String()
+				if c.Kind == keyspace.KindObject {
+					if t := typeOfDump(v.Value); t != nil {
+						typeName = t.Name
+					}
+				}
+				visit(pieces.Conflict{DB: k.db, Key: k.name, Type: typeName, Name: c.Name, Value: v.Value, Stamp: v.Made})
 			}
 		}
 	})

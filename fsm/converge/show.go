@@ -31,14 +31,19 @@ func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
 	for from >= 0 && to < len(some) && some[to].Kind == kind {
 		to++
 	}
-	switch some = some[max(from, 0):max(to, 0)]; {
-	case len(some) == 0:
-	case kind == keyspace.KindString:
-		k.showValue(&some[0])
-	case kind == keyspace.KindList:
-		k.showList(some)
-	default:
-		k.showMembers(kind, some)
+	if some = some[max(from, 0):max(to, 0)]; len(some) > 0 {
+		switch kind {
+		case keyspace.KindString:
+			k.showValue(&some[0])
+		case keyspace.KindObject:
+			k.showObject(&some[0])
+		case keyspace.KindList:
+			k.showList(some)
+		case keyspace.KindSet, keyspace.KindZSet, keyspace.KindHash:
+			k.showMembers(kind, some)
+		case keyspace.KindStream:
+			panic("converge: a stream needs showStream")
+		}
 	}
 	k.showTime()
 }
@@ -61,6 +66,13 @@ func (k *key) showValue(c *cells.Cell) {
 		k.run("SET", value, []byte("PXAT"), number(until))
 	default:
 		k.run("SET", value)
+	}
+}
+
+// showObject replaces the key's object with the winning version, if that differs.
+func (k *key) showObject(c *cells.Cell) {
+	if dump, _ := c.Value(); !bytes.Equal(k.shownCell(c.Kind, nil).value, dump) {
+		k.run("RESTORE", number(k.head.times.Until()), dump, []byte("REPLACE"), []byte("ABSTTL"))
 	}
 }
 

@@ -136,6 +136,7 @@ func (t *taking) deadline(k *key, rec *record) bool {
 func (t *taking) some(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
 	if k.value == nil || k.head.is(mixed) || t.isOver(times) && !t.showsExpired(k.value.Kind()) || k.shows(keyspace.KindString) || rec.state != nil ||
+		k.shows(keyspace.KindObject) ||
 		slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return !k.shows(c.Kind) }) {
 		return false
 	}

@@ -27,6 +27,7 @@ func (v *Value) FreeEffort() int {
 			n += len(groups) * (1 + groups[0].Pending())
 		}
 		return n
+	case KindString, KindObject:
 	}
 	return 1
 }

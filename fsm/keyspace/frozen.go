@@ -27,6 +27,7 @@ type Frozen struct {
 	root   *treeNode // of zset
 	stream *Stream
 	at     idPos // the next node of stream
+	object Object
 	size   int
 }
 
@@ -53,6 +54,8 @@ func (v *Value) Large() bool {
 		return z != nil && (z.dict.large != nil || z.memberBytes >= largeBytes)
 	case KindStream:
 		return v.Stream().MemUsage() >= largeBytes
+	case KindObject:
+		return v.Object().MemUsage() >= largeBytes
 	}
 	return false
 }
@@ -81,6 +84,8 @@ func (v *Value) Freeze() *Frozen {
 	case KindStream:
 		f.stream = v.Stream().Clone()
 		f.size = len(f.stream.nodes.chunks) * int(unsafe.Sizeof(idRun[streamNode]{}))
+	case KindObject:
+		f.object = v.Object().Clone()
 	}
 	return f
 }
@@ -127,7 +132,7 @@ func viewSize[E named](v *denseView[E]) int {
 	return len(v.chunks)*24 + v.kept*int(unsafe.Sizeof(e))
 }
 
-// Len returns how many elements there are; of a list or stream, nodes; of a string, one.
+// Len returns how many elements there are; of a list or stream, nodes; of a string or object, one.
 func (f *Frozen) Len() int {
 	switch f.kind {
 	case KindList:
@@ -140,6 +145,7 @@ func (f *Frozen) Len() int {
 		return f.zset.n
 	case KindStream:
 		return f.stream.Nodes()
+	case KindString, KindObject:
 	}
 	return 1
 }
@@ -186,6 +192,9 @@ func (f *Frozen) NextNode() (id StreamID, lp []byte) {
 
 // Stream returns a stream, of which only what is said about nodes may be left out.
 func (f *Frozen) Stream() *Stream { return f.stream }
+
+// Object returns the object, if that is the kind of the value.
+func (f *Frozen) Object() Object { return f.object }
 
 // share returns a list of the same nodes, which both copy before they change them.
 func (l *List) share() *List {

@@ -151,6 +151,7 @@ func (v *Value) journaled() (table *hashTable, set *Set, zset *bigZSet) {
 		if z := v.ZSet().big(); z != nil && z.dict.large != nil {
 			return nil, nil, z
 		}
+	case KindString, KindList, KindStream, KindObject: // A savepoint clones these.
 	}
 	return nil, nil, nil
 }

@@ -107,6 +107,7 @@ func (v *Value) isBytes() bool {
 		return v.enc != encInt
 	case KindHash, KindZSet:
 		return v.cap != 0
+	case KindList, KindSet, KindStream, KindObject:
 	}
 	return false
 }

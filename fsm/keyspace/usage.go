@@ -58,6 +58,9 @@ func (v *Value) MemUsage() int {
 		return v.Hash().MemUsage()
 	case KindStream:
 		return v.Stream().MemUsage()
+	case KindObject:
+		return v.Object().MemUsage()
+	case KindString:
 	}
 	if _, ok := v.Int(); ok {
 		return 0

@@ -17,15 +17,16 @@ const (
 	KindZSet
 	KindHash
 	KindStream
+	KindObject // Any other type. See Object.
 )
 
-// String returns the name that TYPE replies.
+// String returns the name of the kind. For the reply of TYPE, use Value.TypeName.
 func (k Kind) String() string {
-	return [...]string{"string", "list", "set", "zset", "hash", "stream"}[k]
+	return [...]string{"string", "list", "set", "zset", "hash", "stream", "object"}[k]
 }
 
 // Value is one value of the keyspace: a string, held in one allocation or, if
-// it is the decimal text of an int64, in none; or a List, Set, ZSet, Hash or Stream. The
+// it is the decimal text of an int64, in none; or a List, Set, ZSet, Hash, Stream or Object. The
 // zero value is the empty string.
 //
 // A Value that is copied shares its content with the original: only Clone

@@ -71,6 +71,9 @@ func (v *Value) Clone() Value {
 		return NewHashValue(v.Hash().Clone())
 	case KindStream:
 		return NewStreamValue(v.Stream().Clone())
+	case KindObject:
+		return NewObjectValue(v.Object().Clone())
+	case KindString:
 	}
 	if v.enc == encInt {
 		return *v
@@ -93,6 +96,9 @@ func (v *Value) Encoding() string {
 		return v.Hash().Encoding()
 	case KindStream:
 		return v.Stream().Encoding()
+	case KindObject:
+		return "raw" // Redis reports this for the values of modules.
+	case KindString:
 	}
 	return v.StringEncoding()
 }

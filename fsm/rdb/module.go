@@ -2,8 +2,8 @@ package rdb
 
 import "strings"
 
-// Values of modules. There are no modules here, so what one has written can't be
-// read; the error names the one that is missing, as Redis does.
+// Data of Redis modules. A value can be read if its type is registered (value_object.go). Otherwise
+// the error names the missing type, as Redis does.
 
 // moduleAlphabet are the characters of a module type's name; an ID has nine of them,
 // six bits each, above ten bits for the version of its encoding.
@@ -19,12 +19,16 @@ func moduleName(id uint64) string {
 	return string(name[:])
 }
 
-// moduleValue reads the beginning of a module's value and says that it can't be loaded.
+// moduleValue rejects a module's value in the old format, whose items have no tags.
 func (d *Decoder) moduleValue() error {
 	id, err := d.src.count()
 	if err != nil {
 		return err
 	}
+	return d.unknownModule(id)
+}
+
+func (d *Decoder) unknownModule(id uint64) error {
 	return d.unsupported("The RDB file contains module data I can't load: no matching module type '%s'", moduleName(id))
 }
 

@@ -30,6 +30,10 @@ func (p *Parts) Release() { p.pieces.Release() }
 func (p *Parts) Next(dst []byte, size int) (_ []byte, more bool) {
 	start := len(dst)
 	e, v := Encoder{buf: append(dst, p.pieces.form), Uncompressed: true}, p.pieces.value
+	if v.Kind() == keyspace.KindObject {
+		more = p.nextOfObject(&e, size)
+		return e.footed(start), more
+	}
 	if p.pieces.IsString() {
 		b := v.Str()[p.pieces.next:]
 		b = b[:min(len(b), size)]
@@ -75,6 +79,8 @@ func seedOf(valueType byte, room int) keyspace.Value {
 		return keyspace.NewHashValue(keyspace.NewHashTable(0))
 	case typeStream2, typeStream3, typeStreamOwn:
 		return keyspace.NewStreamValue(&keyspace.Stream{})
+	case typeModule2:
+		return keyspace.NewObjectValue(&incoming{})
 	}
 	return keyspace.NewOwnedString(make([]byte, 0, min(room, keyspace.MaxString)))
 }
@@ -95,6 +101,8 @@ func (d *Decoder) grow(valueType byte) error {
 			v.Append(b)
 		}
 		return err
+	case typeModule2:
+		return d.growObject(v)
 	case typeListQuick2, typeSet, typeZSet2, typeHash, typeHashTimed, typeStream2, typeStream3, typeStreamOwn:
 		_, err := d.value(valueType)
 		return err

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"fmt"
+	"iter"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -13,6 +14,11 @@ type Pieces struct {
 	next   int          // element, node, or byte of a string
 	form   byte         // the value's type
 	groups *groupPieces // of a stream whose nodes are written
+
+	// These iterate over the encoding of an object, once that has begun.
+	nextChunk func() ([]byte, bool)
+	stop      func()
+	chunk     []byte // What is left of the current chunk.
 }
 
 // BeginKey writes the beginning of a key: what comes before the first element of its value.
@@ -23,7 +29,9 @@ func (e *Encoder) BeginKey(key string, expireAt int64, u Usage, value *keyspace.
 	if form == typeHashMetadata {
 		e.firstExpiry(value.NextExpiry())
 	}
-	if value.Kind() != keyspace.KindString {
+	if form == typeModule2 {
+		e.length(value.Object().Type().ID)
+	} else if value.Kind() != keyspace.KindString {
 		e.length(uint64(value.Len()))
 	}
 	return &Pieces{value: value, form: form}
@@ -43,6 +51,8 @@ func (e *Encoder) frozenType(value *keyspace.Frozen) byte {
 		return e.hashForm(value.NextExpiry())
 	case keyspace.KindStream:
 		return e.streamForm(value.Stream())
+	case keyspace.KindObject:
+		return typeModule2
 	default:
 		panic(fmt.Sprintf("rdb: value of unknown kind %d", k))
 	}
@@ -53,7 +63,12 @@ func (e *Encoder) frozenType(value *keyspace.Frozen) byte {
 func (p *Pieces) IsString() bool { return p.value.Kind() == keyspace.KindString }
 
 // Release gives the value back. It may be called at any time, and must be at the end.
-func (p *Pieces) Release() { p.value.Thaw() }
+func (p *Pieces) Release() {
+	if p.stop != nil {
+		p.stop()
+	}
+	p.value.Thaw()
+}
 
 // Copied estimates the bytes that are in memory for the value's sake.
 func (p *Pieces) Copied() int { return p.value.Size() }
@@ -67,6 +82,12 @@ func (p *Pieces) Write(e *Encoder, size int) (more bool) {
 	v := p.value
 	if v.Kind() == keyspace.KindString {
 		return p.writeString(e)
+	}
+	if v.Kind() == keyspace.KindObject {
+		if more = p.writeItems(e, size); !more {
+			e.length(moduleEnd)
+		}
+		return more
 	}
 	for n := v.Len(); p.next < n; p.next++ {
 		if e.Len() >= size {
@@ -90,6 +111,7 @@ func (p *Pieces) Write(e *Encoder, size int) (more bool) {
 			}
 		case keyspace.KindStream:
 			e.streamNode(v.NextNode())
+		case keyspace.KindString, keyspace.KindObject: // Written above.
 		}
 	}
 	if v.Kind() != keyspace.KindStream {
@@ -100,6 +122,25 @@ func (p *Pieces) Write(e *Encoder, size int) (more bool) {
 		p.groups = newGroupPieces(v.Stream(), p.form)
 	}
 	return p.groups.write(e, size)
+}
+
+// writeItems writes an object's items until e holds size bytes, and reports whether there are more.
+// Where it stops does not depend on how the type divides its chunks, so all replicas produce the same
+// parts, and a new primary can continue a transfer.
+func (p *Pieces) writeItems(e *Encoder, size int) (more bool) {
+	if p.nextChunk == nil {
+		p.nextChunk, p.stop = iter.Pull(p.value.Object().Encode(objectChunk))
+	}
+	for {
+		n := min(len(p.chunk), max(size-e.Len(), 0))
+		e.Append(p.chunk[:n])
+		if p.chunk = p.chunk[n:]; len(p.chunk) > 0 {
+			return true
+		}
+		if p.chunk, more = p.nextChunk(); !more {
+			return false
+		}
+	}
 }
 
 // stringPiece is how much of a string is written at once if it isn't compressed.

@@ -47,6 +47,8 @@ func (e *Encoder) value(v *keyspace.Value) byte {
 		return e.hashValue(v.Hash())
 	case keyspace.KindStream:
 		return e.streamValue(v.Stream())
+	case keyspace.KindObject:
+		return e.objectValue(v.Object())
 	}
 	panic(fmt.Sprintf("rdb: value of unknown kind %d", v.Kind()))
 }
@@ -88,7 +90,9 @@ func (d *Decoder) value(valueType byte) (keyspace.Value, error) {
 		return d.hashPacked(d.blob())
 	case typeStream1, typeStream2, typeStream3:
 		return d.stream(valueType)
-	case typeModule1, typeModule2:
+	case typeModule2:
+		return d.objectValue()
+	case typeModule1:
 		return keyspace.Value{}, d.moduleValue()
 	}
 	if d.takesTimed(valueType) {

@@ -45,6 +45,11 @@ func digestOf(v *keyspace.Value, nowMs int64) (d digest) {
 		})
 	case keyspace.KindStream:
 		s.stream(v.Stream())
+	case keyspace.KindObject:
+		s.bytes([]byte(v.TypeName()))
+		for chunk := range v.Object().Encode(pieceBytes) {
+			s.h.Write(chunk)
+		}
 	}
 	s.bytes(s.any[:])
 	s.h.Sum(d[:0])

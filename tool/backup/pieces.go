@@ -48,6 +48,13 @@ func pieces(key []byte, v *keyspace.Value, send func(p piece) error) error {
 		})
 	case keyspace.KindStream:
 		p.stream(v.Stream())
+	case keyspace.KindObject:
+		for command := range v.ObjectType().Rebuild(key, v.Object()) {
+			// Each is a piece of its own, because only a single command may be repeated.
+			if err := send(piece{commands: [][][]byte{command}}); err != nil {
+				return err
+			}
+		}
 	}
 	p.flush()
 	return p.err

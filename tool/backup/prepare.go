@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,8 @@ import (
 type needs struct {
 	memory [hashslot.Count]int64 // about what the keys of each slot will take
 	large  map[keyspace.Kind]bool
+	// rebuilds has one example, by name, of each command that builds a large object.
+	rebuilds map[string][]string
 }
 
 // measure is a visitor that adds a key's needs.
@@ -35,8 +38,26 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	r.needs.memory[hashslot.Of(rec.Key)] += int64(keyspace.KeyCost(len(rec.Key)) + rec.Value.MemUsage())
 	if size >= r.o.LargeFrom {
 		r.needs.large[rec.Value.Kind()] = true
+		r.noteRebuild(&rec.Value)
 	}
 	return nil
+}
+
+// rebuildKey stands for the key in the examples of needs.rebuilds.
+const rebuildKey = "\x00key"
+
+// noteRebuild collects the commands that build v if it is an object, so that mayBuild can try them.
+func (r *restoring) noteRebuild(v *keyspace.Value) {
+	if v.Kind() != keyspace.KindObject {
+		return
+	}
+	for command := range v.ObjectType().Rebuild([]byte(rebuildKey), v.Object()) {
+		if name := string(command[0]); r.needs.rebuilds[name] == nil {
+			for _, arg := range command {
+				r.needs.rebuilds[name] = append(r.needs.rebuilds[name], string(arg))
+			}
+		}
+	}
 }
 
 // prepare returns what would stop the restore.
@@ -133,11 +154,24 @@ func (r *restoring) mayBuild(c *conn) error {
 	}
 	commands := "EXISTS @, PEXPIRE @ 1, PERSIST @, PEXPIREAT @ 1, RENAME @ @, RENAMENX @ @, UNLINK @"
 	for kind := range r.needs.large {
-		commands += ", " + builders[kind]
+		if kind != keyspace.KindObject {
+			commands += ", " + builders[kind]
+		}
 	}
 	key := string(asideOf(r.top.slotOf(c.addr)))
 	if _, err := c.do("MULTI"); err != nil {
 		return err
+	}
+	for _, example := range r.needs.rebuilds {
+		command := slices.Clone(example)
+		for i, arg := range command {
+			if arg == rebuildKey {
+				command[i] = key
+			}
+		}
+		if _, err := c.do(command...); err != nil {
+			return err
+		}
 	}
 	for command := range strings.SplitSeq(commands, ", ") {
 		if _, err := c.do(strings.Fields(strings.ReplaceAll(command, "@", key))...); err != nil {

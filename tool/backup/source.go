@@ -298,7 +298,7 @@ func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 		if rec.ExpireAt != 0 {
 			c.Expires++
 		}
-		c.ByType[rec.Value.Kind().String()]++
+		c.ByType[rec.Value.TypeName()]++
 		if !slices.Contains(c.Databases, rec.DB) {
 			c.Databases = append(c.Databases, rec.DB)
 		}

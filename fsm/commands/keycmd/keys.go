@@ -232,7 +232,7 @@ func countKeys(c *call.Request, lookup func(key []byte) *keyspace.Entry) {
 // typeOf implements TYPE key. Reply: the type, or "none" if the key is missing.
 func typeOf(c *call.ReadCall) {
 	if e := c.Inspect(c.Args[1]); e != nil {
-		c.Simple(e.Kind().String())
+		c.Simple(e.TypeName())
 		return
 	}
 	c.Simple("none")

@@ -58,7 +58,7 @@ func scan(c *call.ReadCall) {
 	n := 0
 	var buf []byte
 	next := c.Database().Scan(cursor, o.Count, func(e *keyspace.Entry) {
-		if c.Alive(e) == nil || !c.Visible(e) || o.Type != nil && !strings.EqualFold(string(o.Type), e.Kind().String()) {
+		if c.Alive(e) == nil || !c.Visible(e) || o.Type != nil && !strings.EqualFold(string(o.Type), e.TypeName()) {
 			return
 		}
 		buf = append(buf[:0], e.Key()...)

@@ -1,0 +1,38 @@
+package call
+
+import "github.com/quorate/quorate/fsm/keyspace"
+
+// FindObject is FindKind for an object of type t. It returns the zero T for a missing key.
+func FindObject[T keyspace.Object](c *ReadCall, key []byte, t *keyspace.ObjectType) (T, bool) {
+	return objectOf[T](c, c.Find(key), t)
+}
+
+// ModifyObject is ModifyKind for an object of type t. It returns the zero T for a missing key, which
+// the handler can then create with Put and keyspace.NewObjectValue. It includes the check of
+// WriteCall.Accepts.
+func ModifyObject[T keyspace.Object](c *WriteCall, key []byte, t *keyspace.ObjectType) (o T, ok bool) {
+	if !c.Accepts(t) {
+		return o, false
+	}
+	return objectOf[T](&c.ReadCall, c.Modify(key), t)
+}
+
+// Accepts reports whether the database accepts writes of type t. If not, it writes the error.
+func (c *WriteCall) Accepts(t *keyspace.ObjectType) bool {
+	if !t.Merges && c.Regions().ActiveActive() {
+		c.Error("ERR values of type " + t.Name + " cannot be written in an active-active database")
+		return false
+	}
+	return true
+}
+
+func objectOf[T keyspace.Object](c *ReadCall, e *keyspace.Entry, t *keyspace.ObjectType) (o T, ok bool) {
+	switch {
+	case e == nil:
+		return o, true
+	case e.ObjectType() != t:
+		c.Error(ErrWrongType)
+		return o, false
+	}
+	return e.Object().(T), true
+}
