@@ -96,8 +96,7 @@ func (b *browser) ofDatabase(all []*machine, secret string) {
 	b.agree("Reset slow log")
 	b.says("The slow log is empty.")
 	b.press("Overview")
-	b.fill("Action", "Fail over to another replica")
-	b.press("Fail over")
+	b.says("The primaries of a sharded database are balanced automatically")
 	b.ofBackups(all)
 	b.ofRegions(all)
 

@@ -44,6 +44,7 @@ func TestConsole(t *testing.T) {
 	b.reads("db-1 is as it was at 2026-12-23 07:59:58 UTC, since 08:31 UTC.", "db-1 is as it was at 23 Dec, 07:59, since 08:31.")
 	b.surviveBrokenBody()
 	port, secret := b.create(all)
+	b.failOver(all)
 	b.grow(all, port, secret)
 	b.allow(all, port)
 	b.clean("406", "create_cluster") // of what can't be, and where a broken connection had the cluster be made twice
@@ -124,6 +125,41 @@ func (b *browser) create(all []*machine) (port, secret string) {
 		b.t.Fatal(err)
 	}
 	return "12000", lines[1]
+}
+
+// failOver starts a manual failover of db-1, which must still have one shard, and waits until
+// another machine is its primary.
+func (b *browser) failOver(all []*machine) {
+	b.t.Helper()
+	// awaitPrimary returns the ID of the primary's machine once that differs from old.
+	awaitPrimary := func(old string) (id string) {
+		b.wait("db-1 has a primary", func() error {
+			var replicas []struct {
+				Role    string `json:"role"`
+				Machine string `json:"node_uid"`
+			}
+			answer := b.ask(all[0], http.MethodGet, "/v1/bdbs/1/shards", "")
+			if err := json.Unmarshal([]byte(answer), &replicas); err != nil {
+				return err
+			}
+			for _, r := range replicas {
+				if r.Role == "master" && r.Machine != old {
+					id = r.Machine
+					return nil
+				}
+			}
+			return errors.New(answer)
+		})
+		return id
+	}
+	old := awaitPrimary("")
+	b.press("Databases", "db-1")
+	b.fill("Action", "Fail over to another replica")
+	b.press("Fail over")
+	awaitPrimary(old)
+	b.answers(all[0], "/v1/bdbs/1?fields=status", `"status":"active"`)
+	b.press("Databases")
+	b.says("Create database")
 }
 
 // grow has a database use all machines while clients go on (exercise E25).
