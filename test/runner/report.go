@@ -106,7 +106,10 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 			switch top, _, _ := strings.Cut(t.name, "/"); {
 			case t.status == passed:
 				t.output = nil
-			case t.status == failed && !t.topLevel():
+			case t.status == failed && t.topLevel():
+				// Name the test at once, because an interrupted run never prints its summary.
+				fmt.Fprintf(out, "%7s  %s  %s\n", time.Since(started).Round(time.Second), t.status, t)
+			case t.status == failed:
 				parent := get(t.pkg, top)
 				parent.output = append(parent.output, t.output...)
 			}
