@@ -28,8 +28,10 @@ if [ "$1" = recover ]; then
 	echo '{"keys": 3}'
 	exit
 fi
-echo $$ > "$(sed -n 's/^pidfile //p' "$1")"
-if grep -q broken "$1"; then echo "it is broken"; exit 1; fi
+while read -r name value; do
+	if [ "$name" = pidfile ]; then echo $$ > "$value"; fi
+done < "$1"
+case $(cat "$1") in *broken*) echo "it is broken"; exit 1; esac
 trap 'exit 0' TERM
 while :; do sleep 0.05; done
 `
