@@ -1,10 +1,13 @@
 // Package manager runs many databases on a set of machines. Each database is a Quorate server with
-// as many nodes as it needs. It is an operator like any other: it starts servers with a
-// configuration file and sends them commands, and imports nothing of what they are made of. What it
-// can't do that way an operator couldn't either; then the server gets a command.
+// as many nodes as it needs. [Run] starts the manager of one machine.
 //
-// A manager runs on each machine. They are reached over HTTPS (package rest), and keep what is wanted in a database of their own, which is a
-// server of Quorate as well (package system).
+// The manager acts like a human operator: it starts servers with a configuration file and sends
+// them commands, and imports none of their implementation. If it needs something that an operator
+// cannot do, the server gets a new command.
+//
+// Every machine runs a manager, which serves the REST API (package rest). The managers store the
+// desired state in the system database, which is itself a Quorate server (package system). One of
+// them, the leading manager, moves the databases toward that state (package control).
 package manager
 
 import (

@@ -1,8 +1,10 @@
-// Package access defines roles and checks permissions. Each request has a principal, and each route
-// declares the permission that it requires. Nothing else decides by who somebody is.
+// Package access defines roles and checks permissions. Each request has a [Principal], and each
+// route declares the permission ([Right]) that it requires. No other code makes decisions based on
+// the caller's identity.
 //
-// A route could have asked for a role. But roles are made by people, and what a route needs is known when it is written: so there are rights, with the
-// names that Redis Enterprise has for its permissions, and a role is a set of them (roles.go).
+// Routes require permissions instead of roles, because administrators define roles at run time,
+// while a route's needs are known when it is written. A role is a set of permissions, which have
+// the same names as in Redis Enterprise.
 package access
 
 import (

@@ -1,10 +1,12 @@
-// Package actions runs one-off jobs such as backups on a machine of the cluster. They are in the
-// list of what takes a while (state.Action), beside what the managers do by themselves.
+// Package actions runs one-off jobs such as backups on a machine of the cluster. Jobs appear in the
+// list of long-running operations (state.Action), beside those that the managers start
+// automatically.
 //
-//   - kinds.go: what there is; places.go: those with a place that only the managers know how to get into
-//   - location.go: imports that select a backup or a log archive in a backup location
-//   - restoretest.go: the job that tests whether backups can be restored
-//   - begin.go: one is wanted, or called off
-//   - runner.go: a machine has those run that the cluster's state puts there
-//   - away.go: what becomes of them when it doesn't come back
+// A [Kind] defines a job's command line. [Begin] records a job in the cluster's state, and the
+// [Runner] of the assigned machine starts it with package jobs. The credentials of backup locations
+// are passed in private files, because other users can see command lines.
+//
+// A job never moves to another machine: an unreachable machine may still be running it, and it must
+// not run twice at once. Depending on its kind, the job either waits for the machine or fails
+// ([Away]).
 package actions

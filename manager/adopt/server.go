@@ -1,9 +1,6 @@
-// Package adopt prepares a manually started server for adoption. It inspects the server and checks
-// whether a managed database can replace it. How the database does it is for the leading manager:
-// see package control.
-//
-//   - server.go: the server, its nodes and users
-//   - tls.go: the certificates that it needs and shows
+// Package adopt prepares a manually started server for adoption. [Examine] reads the server's
+// nodes, users and TLS settings without changing them, and checks whether a managed database can
+// replace it. The leading manager then performs the replacement (see package control).
 package adopt
 
 import (

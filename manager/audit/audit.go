@@ -1,6 +1,8 @@
-// Package audit writes the audit log of changes and denied requests, as JSON lines in a file on
-// each machine, for use by other systems. The event log of the cluster has the changes, too, and
-// the same from where (Request.Changes). Nothing here ever sees a request's body: there are
+// Package audit writes the audit log of changes and denied requests. Each machine has a [Log] of
+// JSON lines, for use by other systems.
+//
+// A [Request] travels in the context and collects the changes that it causes, which also appear in
+// the cluster's event log. The package never sees the body of a request, because it may contain
 // passwords.
 package audit
 

@@ -1,24 +1,25 @@
-// Package backups takes scheduled backups of databases, to a configured backup location.
+// Package backups takes scheduled backups of databases. It also configures log archives, schedules
+// the weekly restore tests, and restores backups into new databases.
 //
-// The leading manager looks what is due, and has a job take the backup on a machine with a copy (package actions). A backup counts when the job has read it
-// back and checked it. What is wanted and what has come of it is in the state (package plan), so any manager goes on where another one has stopped, and a job
-// and the note that it runs are stored in one step: nothing runs twice.
+// The leading manager runs [Task], which starts a job (package actions) on a machine with a replica
+// when a backup is due. A backup counts only after the job has read it back and verified it.
+// Settings and results are in the cluster's state (package plan), so any manager can take over. A
+// job and the record that it is running are stored in one change, so no backup starts twice.
 //
-//   - wish.go: settings in requests about databases; shown.go: how answers have them
-//   - task.go: what the leading manager does; policy.go: what holds for all backups
-//   - places.go: machines look at places for backups
-//   - archive.go: databases write every moment there, too
-//   - restoretest.go: the weekly test that backups can be restored
-//   - location.go: listing and restoring a backup location without its database
-//   - routes.go: the API; restore.go: backups become a new database
+// # API
 //
-// # The API
+// The database object at /v1/bdbs/{uid} shows settings and status in the fields of Redis Enterprise
+// ([Shown]). PUT and POST accept the fields of plan.Settings, of which only backup_location is
+// required. [Routes] adds these below that path:
 //
-// GET /v1/bdbs/{uid} has what is wanted and how it goes, in the words of Redis Enterprise (see Shown). PUT and POST take the fields of plan.Settings, of which
-// backup_location alone is enough. GET /v1/bdbs/{uid}/backups has all for a page in one answer (see Overview), and never waits for a place. GET
-// /v1/bdbs/{uid}/backups/stored asks the place what there is to restore from. POST /v1/bdbs/{uid}/backups takes a backup now, POST .../actions/export and
-// .../actions/import copy data to and from elsewhere, and POST .../actions/restore makes a new database of a backup.
+//	GET  backups               an Overview; never waits for the backup location
+//	GET  backups/stored        lists what the location holds
+//	POST backups               takes a backup now
+//	POST backups/restore_test  starts a restore test
+//	POST actions/export        copies the data to a location
+//	POST actions/import        loads data from a location
+//	POST actions/restore       creates a new database from a backup
 //
-// POST /v1/bdbs/{uid}/backups/restore_test starts a restore test. POST /v1/backups/list lists any
-// backup location, and the fields backup, archive and time of .../actions/import select from it.
+// POST /v1/backups/list lists any backup location, even if its database no longer exists. The
+// fields backup, archive and time of an import select from that list.
 package backups

@@ -1,17 +1,14 @@
-// Package cluster holds one machine's view of the cluster's state. It reads the state from the
-// system database, caches it in a file for use while that database is unavailable, and records an
-// event for each change.
+// Package cluster holds one machine's view of the cluster's state. A [Cluster] follows the system
+// database, and caches the state in a file for use while that database is unavailable.
 //
-//   - cluster.go: what is known
-//   - follow.go: how it stays as new as the system database has it
-//   - fresh.go: whether it can be old when somebody logs in
-//   - change.go: how it is changed
-//   - precondition.go: changes that are refused if a resource has changed
-//   - events.go: what is said of that, and where
-//   - addresses.go: where the machines are now
+// [Cluster.Change] commits a change together with its events. [WithPrecondition] makes it fail if a
+// resource has changed since the caller read it. An [AddressBook] tracks the machines' current
+// addresses outside the state, because the system database has no majority if they all change at
+// once.
 //
-// What the state means for this machine is for its Host, and what has to be done about it for package control. Neither is known here, so that all of
-// this works with a system database in memory (clustertest).
+// A [Host] applies the state to this machine, and package control acts on it for the whole cluster.
+// This package imports neither implementation, so it also works with an in-memory database (package
+// clustertest).
 package cluster
 
 import (

@@ -1,12 +1,14 @@
-// Package control runs the tasks of the leading manager. Each task checks whether there is work to
-// do, and does it one step at a time.
+// Package control runs the tasks of the leading manager, which move the cluster toward its desired
+// state.
 //
-//   - task.go: what a task is
-//   - lead.go: who leads, and works at the tasks
-//   - databases.go: databases are brought to what is wanted; members.go, divide.go, upgrade.go, failover.go: where their members are, among how many
-//     shards their keys are divided, which release they run, and who leads them
-//   - rights.go: a database that was away knows who may do what before it serves
-//   - adoption.go, giveback.go: a database takes the place of a server that was started by hand, or gives it back
-//   - machines.go: machines that are away, leave or have other addresses, and what their managers know
-//   - authority.go: the certificate authority is replaced
+// Every manager has a [Leader], which is active while the system database's primary is on its
+// machine. It checks whether each [Task] is due, and runs it one step at a time. Different
+// databases are handled independently, so none waits for another.
+//
+// Leadership can change in the middle of any step. Each step therefore starts by inspecting the
+// actual state, and must be safe to repeat.
+//
+// [Databases] places and upgrades the nodes of databases, changes their shards and primaries, and
+// adopts manually started servers. [Authority] replaces the certificate authority. Other tasks
+// track machines that are unreachable, are leaving or have new addresses.
 package control

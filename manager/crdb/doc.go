@@ -1,18 +1,15 @@
 // Package crdb implements Redis Enterprise's API for Active-Active databases (/v1/crdbs), which
-// accept writes in several clusters. Such a database has an instance in each cluster: a database of
-// its manager that is a region. The servers know all about regions. This package makes, changes and
-// deletes the instances together.
+// accept writes in several clusters. Such a database has an instance in each cluster: a managed
+// database that is one region. The servers handle replication themselves. A [Service] only creates,
+// changes and deletes the instances together.
 //
-// No cluster is above the others, as any may be lost. Each keeps the whole description, with a version, and the one that is asked for a change has a task
-// that sends orders to all. Each order can be repeated, and the task is in the cluster's state: so another leading manager goes on with it.
+// All clusters are equal, because any of them may be lost. Each stores the whole versioned
+// description. The cluster that receives a change runs a task, which first checks with all clusters
+// and then sends them its instructions. Every instruction can be repeated, and the task is in the
+// cluster's state, so a new leading manager can resume it.
 //
-// Redis Enterprise gives each cluster the passwords of all others. Then who may add an instance learns them, by naming a server of his own. Here a password
-// stays in the cluster that was asked, until its task ends. Later orders have the database's key, which is good for that database alone.
-//
-//   - crdb.go: the description, and what a cluster keeps
-//   - request.go: what people may ask for
-//   - routes.go, shown.go: the API; health.go: the report on all instances
-//   - plan.go: the steps of each task; task.go: how they are taken, and taken back
-//   - client.go: how an order gets to another cluster, and who that is
-//   - instance.go: how it is followed there; admission.go: how removed clusters are kept out
+// Redis Enterprise gives each cluster the passwords of all others, so a user who may add an
+// instance can obtain them by naming a server under their control. Here, a password stays in the
+// cluster that received the request, and only until the task ends. Later instructions use a key
+// that is valid for that one database.
 package crdb

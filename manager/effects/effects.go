@@ -1,7 +1,9 @@
 // Package effects previews the effects of a change to a database: which machines need memory, what
-// moves, and what clients notice. Whether a change can be made is decided where it is made
-// (packages requests and place), and the reason against it has the number that is missing. So
-// nobody who asks with ?dry_run has to know how memory is counted.
+// moves, and what clients notice. A caller that uses ?dry_run therefore need not know how memory is
+// counted.
+//
+// Packages requests and place decide whether the change is possible, and their errors state how
+// much is missing.
 package effects
 
 import (

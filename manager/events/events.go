@@ -1,12 +1,9 @@
-// Package events declares the event types of a cluster, each with its severity and message. The log
-// of the cluster, the journal of the machine, the API and the command line have all of it from
-// here.
+// Package events declares the event types of a cluster. Each [Type] defines the severity and
+// message that the event log, the machine's journal, the API and the command line all use.
 //
-//   - events.go: what a type is
-//   - types.go: the types
-//
-// An event could have been a Go type of its own, with fields. But the log keeps events for years, earlier managers read what later ones write, and most
-// have nothing to say but a name: so an event is a word and a sentence. The sentence is made when it happens, and stays as it was in the log.
+// An event is a type name and a sentence, which is composed when the event occurs and never
+// changes. A Go struct for each type would fit poorly: the log keeps events for years, older
+// managers must read those of newer ones, and most events carry only a name.
 package events
 
 import (

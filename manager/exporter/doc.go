@@ -2,8 +2,6 @@
 // uses the names, labels and units of Redis Enterprise, so that existing dashboards and rules work
 // unchanged.
 //
-//   - exporter.go: the pages
-//   - v1.go: metrics that are rates already; v2.go: counters
-//   - names.go: which there are
-//   - settings.go: who sees names of databases, and whether with a login
+// [Handler] serves precomputed rates at /metrics, and counters at /v2. Cluster settings control
+// whether a scrape needs a login and whether it shows the names of databases.
 package exporter

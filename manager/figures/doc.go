@@ -1,11 +1,11 @@
 // Package figures collects metrics of machines and databases, and retains them for a year.
 //
-//   - last.go: how all are now, for other packages of the manager
-//   - keeper.go: what is measured when; server.go, machine.go: how
-//   - objects.go: of what there are figures
-//   - columns.go, series.go, file.go: values, how longer ones are made of them, and how they are kept
-//   - exchange.go, join.go: machines tell each other what they have measured, and add it up
-//   - shards.go: attributes requests to the shards that serve them
-//   - present.go: how all are now, for Prometheus
-//   - history.go, routes.go, fields.go, usage.go: what the REST API answers
+// On each machine, a [Keeper] measures the machine and its servers. Every ten seconds it fetches
+// the measurements of the other machines, and aggregates them for each database and for the
+// cluster. [Last] gives other packages the latest values without a network request, [Present]
+// supplies the Prometheus exporter, and [Routes] serves the statistics API.
+//
+// History is kept in ring buffers ([Ring]) of decreasing resolution. Their files have a fixed size
+// from the start, so a full disk does not stop the recording. A database's history is stored on
+// every machine that hosts one of its nodes, and so survives the loss of a machine.
 package figures

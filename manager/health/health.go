@@ -1,14 +1,11 @@
 // Package health assesses the health of a cluster, and describes it in sentences: what is
 // unavailable, which single failure would cause an outage, and what administrators still need to
-// do. It is a function of what is known and asks nobody, so that a page, the command line, alerts
-// and exit statuses all say the same.
+// do.
 //
-//   - health.go: what is known, and what follows from it
-//   - databases.go: what is said of a database
-//   - regions.go: and of its regions
-//   - machines.go: what is said of machines
-//   - measures.go: what figures say of both, and what concerns the whole cluster
-//   - alerts.go: what of that people can be told of, and from which values on
+// The caller describes the current situation in a [Cluster], and gets a [Finding] with a [Level]
+// for each problem. The assessment is a pure function, so the console, the command line, alerts and
+// exit statuses always agree. The package also defines each [Alert] and its threshold; package
+// alerts tracks and delivers them.
 package health
 
 import (

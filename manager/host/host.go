@@ -1,15 +1,12 @@
 // Package host manages the processes on the local machine: the servers that the cluster's state
-// assigns to it, with their configuration and certificates, and the relay for databases that have
-// no node on it.
+// assigns to it, and the relay for databases that have no node on it.
 //
-//   - host.go: what a state means for the machine
-//   - config.go: the configuration of a server
-//   - archive.go: how a server reaches its log archive
-//   - certificates.go: what the machine proves with who it is, and what the servers show
-//   - admission.go: servers that start serve clients when their users are as they should be
-//   - relay.go: where databases answer that have no member here
-//   - operate.go: what the leading manager has the servers do
-//   - report.go, platform.go, memory_*.go: how the machine is
+// [Host.Apply] derives their configuration and certificates from the state, and package servers
+// runs the processes. A [Host] also executes the leading manager's commands ([Operation]) on local
+// servers, and describes the machine in a [Report].
+//
+// Users can lose their permissions while a machine is down. A starting server therefore waits for
+// the leading manager to update its users before it admits clients (see admission.go).
 package host
 
 import (

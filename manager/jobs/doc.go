@@ -1,9 +1,9 @@
-// Package jobs runs one-off processes such as recoveries and backups. They work beside the servers,
-// and can take memory, hang and crash alone. A change of managers doesn't touch them. What they are
-// for package servers knows, and package actions.
+// Package jobs runs one-off processes such as recoveries and backups. As separate processes, jobs
+// can use memory, hang or crash without taking down a server or the manager. Packages actions and
+// servers decide what to run.
 //
-//   - process.go: a process with a directory: it begins once, and is looked at and ended by whoever manages the machine
-//   - supervise.go: the supervisor beside it, which outlives managers and keeps the result
-//   - log.go: what it says, as much as there is room for
-//   - child_linux.go, child_other.go: it ends with its supervisor
+// Each job has a directory. [Start] launches a supervisor ([Supervise]), which runs the job and
+// stores its [Outcome] and a log of limited size there. The supervisor outlives the manager, so a
+// restarted manager finds the result with [Look]. All processes of a job inherit the lock on its
+// directory, which shows whether the job is running and keeps it from running twice.
 package jobs

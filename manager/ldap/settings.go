@@ -1,13 +1,13 @@
 // Package ldap authenticates LDAP users for the manager and its databases, and maps their directory
 // groups to the cluster's roles.
 //
-//   - settings.go: what is configured, as the state has it
-//   - editor.go: who changes it; routes.go: by which requests
-//   - people.go: logins to the managers
-//   - databases.go: what databases are told, which ask the directory themselves
+// An [Editor] changes the [Settings] and each [Mapping]. [People] checks logins to the manager.
+// Databases query the directory themselves, so that clients can log in while no manager runs; a
+// [Teller] sends them the configuration.
 //
-// The settings and each mapping are objects of their own in the state. Managers of earlier releases keep them and don't know what they mean, so that
-// nobody of the directory can log in at these until they are upgraded.
+// The settings and mappings are separate objects in the cluster's state. Managers of earlier
+// releases preserve but ignore them, so LDAP users cannot log in there until those managers are
+// upgraded.
 package ldap
 
 import (

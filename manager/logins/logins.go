@@ -1,10 +1,10 @@
-// Package logins collects the logins and access denials of databases.
+// Package logins collects the logins and access denials of databases. [Refused] merges the denials
+// from all servers of a database, and a [Watcher] on each machine writes the activity of its
+// servers to audit.log.
 //
-// Each server keeps that of its own clients, as ACL LOG has it: what looks alike is one entry. So a client that fails a thousand times a second takes no
-// more room than one that fails once.
-//
-//   - logins.go: what a database has refused, from all its servers
-//   - watch.go: each machine writes what has happened at its servers into audit.log
+// Each server records its own clients, and combines similar events into one entry as ACL LOG does.
+// A client that fails a thousand times per second therefore takes no more space than one that fails
+// once.
 package logins
 
 import (

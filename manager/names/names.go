@@ -1,9 +1,9 @@
 // Package names answers DNS queries for databases. For example, redis-12000.cluster.local resolves
-// to the addresses for clients of the database on port 12000. A machine that doesn't answer is left
-// out within seconds, so clients that ask again find the others.
+// to the client addresses of the database on port 12000. An unreachable machine is omitted within
+// seconds, so clients that resolve the name again find the others.
 //
-//   - names.go: the answers
-//   - listen.go: the addresses where queries come in
+// A [Server] answers for one domain, with addresses from a [Lookup] function. It refuses all other
+// queries, so it cannot be used as a resolver.
 package names
 
 import (

@@ -1,8 +1,9 @@
-// Package news notifies browsers and programs of changes, as a stream of server-sent events. A page
-// that asked again and again would either be late or ask for nothing most of the time.
+// Package news notifies browsers and programs of changes, as a stream of server-sent events.
+// Polling would either be late or mostly find nothing.
 //
-// What a reader is told isn't put into a queue for him: his own connection looks at how things are, and writes what is different from what it wrote
-// last. So a slow reader misses what is over, costs no memory, and holds up nobody; and each is told what he may see now, not when he came.
+// Readers have no queues. Each [Stream] compares the current state with what it last sent, and
+// sends the difference. A slow reader thus skips intermediate states, and neither accumulates
+// memory nor delays others. Every update reflects the reader's current permissions.
 package news
 
 import (

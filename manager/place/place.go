@@ -1,6 +1,7 @@
-// Package place chooses the machines for the nodes of a database. It is a pure function of the
-// state: memory is counted as it was promised, not as it is used, so a database can always fill
-// what it was given, and two managers come to the same result.
+// Package place chooses the machines and the port for a database.
+//
+// Placement is a pure function of the cluster's state, so all managers reach the same result. It
+// counts reserved memory instead of used memory, so a database can always grow to its limit.
 package place
 
 import (

@@ -1,6 +1,9 @@
 // Package regions handles API requests about the regions of a database: their status, and which one
-// is the primary region. The servers do the work, and know all about it (REGIONS): a manager only
-// knows its own cluster, and is asked for a promotion just when the other one is gone.
+// is the primary region. A [Watch] collects that status for health reports and metrics.
+//
+// The servers keep the membership and do the work, through the REGIONS command. A manager knows
+// only its own cluster, and cannot rely on other managers, because a promotion is needed precisely
+// when another cluster is lost.
 package regions
 
 import (

@@ -1,8 +1,9 @@
 // Package relay forwards client connections from machines that have no node of a database, to a
-// machine that has one. It runs as a process of its own, so a manager can be restarted without a
-// client noticing.
+// machine that has one. It runs as a separate process, so restarting a manager does not affect
+// clients.
 //
-// It knows nothing of what is said, so TLS and passwords are between the client and the database. The database sees the relay's address.
+// The relay copies bytes without interpreting them, so TLS and authentication are end to end. The
+// database sees the relay's address instead of the client's.
 package relay
 
 import (

@@ -1,12 +1,11 @@
-// Package remote is a client for the manager's REST API, and formats the responses as tables. It is
-// what the commands of "quorate manager" and rladmin do, and knows no more of a manager than any
-// other program could.
+// Package remote is a client for the manager's REST API. It implements the commands of "quorate
+// manager" and rladmin, using only the API that is open to any program.
 //
-//   - client.go: how to reach a manager, and whom to trust
-//   - refusal.go: errors, with what to do about them
-//   - view.go: how a cluster is
-//   - status.go: the tables of that; table.go: how a table is written
-//   - crdbs.go: Active-Active databases and their tasks, as crdb-cli shows them
-//   - log.go: what has happened
-//   - membership.go, databases.go, shards.go, adopt.go, nodes.go, users.go: requests; wait.go: until they are done
+// [Open] returns a [Client], which reaches the local manager through its Unix socket and others
+// over HTTPS. A [Refusal] is an error that the manager returned; after [Unreached], it is unknown
+// whether the request arrived. Long operations run in the cluster and the client only waits for
+// them, so interrupting it does not cancel them.
+//
+// A [View] is the status of a cluster. A [Table] formats responses in Redis Enterprise's layout,
+// which scripts parse by column position.
 package remote

@@ -1,12 +1,9 @@
-// Package requests validates and records requests to change a cluster, such as changing databases,
-// removing machines and moving shards. Each request is decided at once, with the reason if it can't
-// be met. What is accepted is stored, and the leading manager brings it about: see package control.
+// Package requests validates and records requests to change a cluster, such as changing, upgrading
+// or adopting databases, removing machines and moving shards.
 //
-//   - databases.go: databases; changed.go: how the log describes a change
-//   - upgrade.go: they get the release of the managers
-//   - move.go: their shards are to be elsewhere, or to be led from elsewhere
-//   - adopt.go, reach.go: servers that were started by hand (package adopt) become databases
-//   - machines.go: machines; zones.go: their zones
+// [Requests] accepts each request immediately, or rejects it with the reason. An accepted request
+// is stored as desired state, which the leading manager then implements (see package control). Its
+// completion therefore depends neither on the caller nor on the manager that accepted it.
 package requests
 
 import (

@@ -1,25 +1,15 @@
 // Package rest serves the manager's REST API, over HTTPS on port 9443. It uses the routes, fields
-// and errors of Redis Enterprise where they exist, as agents and scripts expect. Any machine
-// answers for the whole cluster.
+// and errors of Redis Enterprise where they exist, so that existing agents and scripts work. Any
+// machine answers for the whole cluster.
 //
-//   - rest.go: routes, and how errors are answered
-//   - etag.go: ETag and If-Match
-//   - door.go: what no route takes
-//   - bootstrap.go: how a machine comes to a cluster
-//   - recover.go: how it goes on when most machines are gone for good
-//   - authority.go: its certificate authority
-//   - databases.go, adopt.go, database.go, fields.go: databases, and how they are written in JSON
-//   - directives.go: settings that clients may also change; hashing.go: the hashing policy
-//   - crdbs.go: those that are in several clusters, and what these ask each other
-//   - notices.go: what they get that somebody may not have in mind
-//   - shown.go: the certificates that their clients see
-//   - machines.go: machines, shards and the cluster; zone.go: changing a machine's zone
-//   - shards.go: shards that are to be elsewhere
-//   - login.go: who sends a request, and whether he may; session.go, sso.go: how browsers log in
-//   - users.go, password.go: people and their passwords; grants.go: their roles in a database
-//   - accounts.go: users that only one database has
-//   - actions.go: how far changes are; news.go: who is told of them
-//   - metrics.go: who may see those for Prometheus; policy.go: settings for the whole cluster
+// [Handler] authenticates each request, passes it to a route (see package route), and writes the
+// response or error. [Owner] serves the same API without a login, for the local socket. This
+// package defines the routes for databases, machines, shards, users and cluster setup. Features
+// such as backups and alerts define theirs in their own packages.
+//
+// Clients often send back an object that they have read, so read-only fields are ignored. A null
+// field counts as absent, because its zero value could remove a password or replicas. A request for
+// an unsupported feature is rejected. ETag and If-Match protect against concurrent changes.
 package rest
 
 import (

@@ -1,6 +1,8 @@
-// Package route defines API routes: the requests that a feature handles, the permission that each
-// requires, and its handler. Whether somebody may is decided here, in one place, and package rest
-// has the rest: who has sent a request, and how an answer is written.
+// Package route defines API routes. A [Route] combines a request pattern, the required permission
+// and a handler.
+//
+// Authorization happens here, in one place. Package rest authenticates the caller and writes the
+// response, so a feature can declare and test its routes without importing the HTTP server.
 package route
 
 import (

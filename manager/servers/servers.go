@@ -1,11 +1,9 @@
-// Package servers runs the server processes of one machine. They don't depend on the manager's own process: when that ends they go on, and
-// the next one finds them by the file with their process ID.
+// Package servers runs the server processes of one machine. The servers outlive the manager's
+// process, and the next manager finds them by their pidfiles.
 //
-//   - servers.go: which there are
-//   - process.go: one of them: started, started again when it has crashed, left when it crashes again and again
-//   - recover.go: one whose others are gone for good goes on alone
-//   - programs.go: the releases that servers run
-//   - process_linux.go, process_other.go: whether a process that somebody else has started is the one
+// A [Set] starts the servers and restarts them after a crash, unless they crash repeatedly. It also
+// runs the recovery of a server whose peers are permanently lost. Releases are stored side by side,
+// so a restarted server keeps its release until its database is upgraded.
 package servers
 
 import (

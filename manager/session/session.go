@@ -1,16 +1,15 @@
 // Package session manages login sessions, which let users and programs authenticate without their
-// password for a limited time.
+// password for a limited time. Browsers use a cookie ([Sessions]), and programs a token
+// ([NewToken]).
 //
-//   - session.go: browsers, by a cookie
-//   - token.go: programs, by a token that they have asked for
-//   - ticket.go: what both are made of; idle.go: how long browsers may be silent
-//   - who.go: who somebody is, and what he may do now
+// Both contain a ticket that identifies the user, signed with a key derived from that of the
+// cluster's certificate authority. Active sessions are not stored. Every machine can therefore
+// verify a ticket, even without a majority, and logins cannot exhaust a manager's memory. Sessions
+// in the cluster's state would need a write for each request to stay alive.
 //
-// Nothing is stored for somebody who is logged in. A ticket says who he is, signed with a key that follows from that of the cluster's authority, which
-// all machines have: so every machine takes it, also without a majority, and nobody can fill the managers. Sessions in the state were turned down: each
-// request would have to write there that they are still used. What somebody may do isn't in the ticket, but is looked up with each request. So a
-// session ends when its user is removed, his passwords change, or his roles are taken away. Only those that somebody has ended are in the state, for
-// as long as a copy of their cookie could be good for anything.
+// Permissions are looked up for each request, so a change of roles takes effect immediately. A
+// session ends when its user is removed or changes passwords. Only explicitly ended sessions are
+// stored, for as long as a copy of their cookie could be valid.
 package session
 
 import (

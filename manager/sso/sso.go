@@ -1,16 +1,11 @@
-// Package sso implements single sign-on with OpenID Connect. A user authenticates at the provider
-// and returns with a code, which the manager exchanges for the user's name and groups. Which roles
-// follow from groups isn't decided here.
+// Package sso implements single sign-on with OpenID Connect. A user authenticates at the [Provider]
+// and returns with a code, which the manager exchanges for the user's name and groups ([Person]).
+// Groups are mapped to roles elsewhere.
 //
-//   - sso.go: the way there and back; person.go: who has come; client.go: how the provider is asked
-//   - userinfo.go: claims that the ID token lacks
-//   - settings.go: what is configured, as the state has it; routes.go: by which requests; test.go: whether that is right
-//   - logins.go: the provider of a cluster; page.go: what browsers show meanwhile
-//
-// The flow is that of OpenID Connect Core 3.1 with PKCE (RFC 7636). What has to be known when somebody comes back is in a cookie
-// that is sealed with a key of the cluster: he may come back to another machine, and managers that remembered everybody who has gone to the
-// provider could be filled by strangers. The cookie also shows that it is the same browser, so that nobody can be logged in as somebody else by
-// a link.
+// The flow follows section 3.1 of OpenID Connect Core, with PKCE (RFC 7636). The state of a pending
+// login is kept in a cookie that is sealed with a cluster-wide key. The user can therefore return
+// to any machine, and unauthenticated clients cannot exhaust a manager's memory. The cookie also
+// binds the login to one browser, so a link cannot log a victim in as another user.
 package sso
 
 import (

@@ -1,18 +1,12 @@
-// Package state defines the current and desired state of a cluster: its machines, its databases,
-// and the changes in progress. It is plain data with pure functions.
+// Package state defines the current and desired state of a cluster. A [State] is plain data: every
+// [Machine], [Database], [User] and [Role], and an [Action] for each long-running operation. The
+// package also validates these objects, and reports an invalid request as a [Problem].
 //
-// All of it is one value with one revision. Who changes it says which revision the change was made from, so two changes never mix:
-// of a hundred databases that are created at once none gets the port or the memory of another. Each object could have had a revision
-// of its own, for more changes a second; but a place for a database depends on all others, and people make few changes.
+// The whole state has one revision, and each change names the revision on which it is based.
+// Concurrent changes therefore never mix: two databases cannot get the same port or memory. A
+// revision per object would allow more changes per second, but the placement of a database depends
+// on all others, and changes are rare.
 //
-//   - state.go: the objects
-//   - database.go: what may be wanted of a database, and what is wrong with a request
-//   - ports.go: which a database can have, and machines with one address
-//   - names.go: the names of machines and zones
-//   - identity.go: certificates that people hand in
-//   - adoption.go: a server whose place a database takes, and the ports that both need
-//   - roles.go, users.go: who may do what; lockout.go: when names of users are locked
-//   - action.go: the list of what takes a while
-//   - recovery.go: what changes when most machines or members are gone for good
-//   - file.go: the copy that each machine keeps
+// Package system stores the state. Each machine also keeps it in a file ([Load]), so that it can
+// start its servers without a majority, and so that a lost system database can be rebuilt.
 package state

@@ -1,5 +1,6 @@
-// Package survey collects the status of all machines and of the shards on them. It asks all
-// machines when somebody wants to know.
+// Package survey collects the status of all machines and of the shards on them. A [Surveyor]
+// queries the machines on demand, and caches the resulting [Survey] briefly, because dashboards
+// send many requests at once.
 package survey
 
 import (

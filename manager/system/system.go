@@ -1,8 +1,9 @@
 // Package system stores the cluster's state in the system database, a Quorate server with a node on
-// every machine. A manager speaks to the one beside it, through its operator's socket.
+// every machine. A [DB] connects to the local node through its operator socket.
 //
-// The state is a hash, with a field for each object, so that a change writes what it changes (fields.go). All changes are a stream: entry N-0
-// made revision N, and has what happened in words. It wakes managers up, and is the event log.
+// The state is a hash with a field per object, so a change writes only the objects that it affects.
+// A stream records all changes: entry N-0 describes the one that produced revision N. The stream
+// both wakes the other managers and serves as the event log.
 package system
 
 import (

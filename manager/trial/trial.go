@@ -1,5 +1,5 @@
-// Package trial tests whether an ACL allows a command, before the ACL is assigned to anyone. A
-// server judges it: what people read here is what their programs would get.
+// Package trial tests whether an ACL allows a command, before the ACL is assigned to anyone. [Try]
+// has a real server evaluate the ACL, so the result is the one that an application would get.
 package trial
 
 import (

@@ -1,5 +1,12 @@
-// Package trust manages certificates and passwords: certificates from the cluster's own CA, and
-// passwords that never need to be sent or stored.
+// Package trust manages certificates and passwords.
+//
+// Each cluster has its own certificate authority ([NewAuthority]), which issues the certificates of
+// its machines ([Machine]). It is replaced in steps ([Next]), so that no machine presents a
+// certificate that another does not trust yet.
+//
+// Login passwords are stored as SCRAM-SHA-256 verifiers ([NewLogin]). [Passwords] checks those that
+// arrive with requests, while [Prove] and [Verify] check a password without sending it. [Lockout]
+// limits guessing.
 package trust
 
 import (

@@ -1,13 +1,10 @@
-// Package plan models the backup settings and results of a database. From these, it computes when
-// the next backup is due and how overdue the last good one is. It is a function of what the
-// managers know: it asks nobody, and starts nothing.
+// Package plan models the backup settings and results of a database. It only computes from the
+// cluster's state, and neither contacts a machine nor starts a job.
 //
-//   - plan.go: what is wanted, as the state has it
-//   - edit.go: how requests change it
-//   - location.go: places for backups, in the forms of Redis Enterprise and as URLs; place.go: how the program is told of one
-//   - record.go: what has come of backups
-//   - due.go: when one is due
-//   - restoretest.go: the results and the schedule of restore tests
+// [Settings] hold the schedule and the [Location]. A [Record] holds the results of backups, and
+// [Tests] those of restore tests. [Next] returns when the next backup is due, and [Late] how
+// overdue it is. Schedules are counted in UTC from 1970, so all managers agree on them. Any number
+// of missed backups is made up for with one.
 package plan
 
 import (

@@ -1,4 +1,4 @@
-// Package clustertest has a cluster whose system database is in memory, for tests of what works with one.
+// Package clustertest provides a cluster with an in-memory system database for tests.
 package clustertest
 
 import (

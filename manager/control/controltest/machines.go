@@ -1,4 +1,5 @@
-// Package controltest has the machines of a cluster in memory, for tests of what asks them and operates databases on them.
+// Package controltest simulates the machines of a cluster in memory, for tests of code that queries
+// them or operates their databases.
 package controltest
 
 import (

@@ -1,4 +1,4 @@
-// Package jobstest lets a test's own program be what jobs need.
+// Package jobstest lets a test binary act as a job and as its supervisor.
 package jobstest
 
 import (

@@ -1,4 +1,4 @@
-// Package routetest asks routes as a client would, without a manager.
+// Package routetest sends requests to routes in tests, without a running manager.
 package routetest
 
 import (

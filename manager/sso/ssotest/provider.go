@@ -1,4 +1,4 @@
-// Package ssotest has a provider of OpenID Connect for tests.
+// Package ssotest runs an OpenID Connect provider for tests.
 package ssotest
 
 import (
