@@ -1,14 +1,20 @@
-// Package cells defines the CRDT model of active-active keys, so that all regions converge
-// regardless of the order in which they receive writes.
+// Package cells defines the conflict-free replicated data types (CRDTs) of active-active keys, so
+// that all regions converge regardless of the order in which they receive writes.
 //
-// A string, field, member or element is a cell. A write replaces the versions of it that its region has seen; others stay beside it until the next write, and
-// the latest is shown. On a counter each life has a share, of which others take away what they have seen. What is deleted leaves nothing behind: what one
-// region lacks although its vector covers it, it has deleted.
+// A [Key] consists of elements. Each [Cell] is one element, such as a string, a hash field or a set
+// member. A write replaces the versions ([Version]) that its region has seen. Concurrent versions
+// remain until the next write, and clients see the latest. In a counter, each incarnation of a
+// region has its own [Share], and a reset subtracts only the amounts that it has seen.
 //
-// Regions tell each other the whole state of the cells that a write has touched, and not what it has done to them. So Key.Merge is all that decides conflicts,
-// for a piece as for a whole slot. A piece then needs what its writer had seen, which it needs anyway.
+// Deletions need no tombstones. If a region lacks a version that its version vector covers, it has
+// deleted that version.
 //
-// The package is pure, and knows nothing of where keys are kept: see converge.
+// Regions exchange the full state of the elements that a write changed, not the operation.
+// [Key.Merge] therefore resolves all conflicts, for deltas and whole slots alike. In return, a
+// delta can be merged only after the writes that its region had seen, which causal order requires
+// anyway.
+//
+// The package does not store keys. Package converge connects it to the keyspace.
 package cells
 
 import (

@@ -1,6 +1,6 @@
-// Package crc64 computes 64-bit cyclic redundancy checks, of any polynomial,
-// faster than the standard library does: the machine's digest covers every byte
-// of every entry.
+// Package crc64 computes 64-bit cyclic redundancy checks for any polynomial. It is faster than the
+// standard library, which matters because the state machine's digest covers every byte of every log
+// entry.
 package crc64
 
 import "encoding/binary"

@@ -1,10 +1,12 @@
 // Package geo implements the mathematics of the geospatial commands: positions as 52-bit geohashes,
-// the cells around a search area, and distances on a sphere. It knows nothing of keys, replies or
+// the cells around a search area, and distances on a sphere. It is independent of keys, replies and
 // sorted sets.
 //
-// All results are the same on every processor, because replicas store them:
-// sums of products are rounded step by step, and the functions of
-// trigonometry are the package's own (see exact.go).
+// A search covers a [Shape]. The caller scans the ranges of scores ([Span]) around it, and a
+// [Finder] tests each [Point] in them.
+//
+// Replicas store the results, so these must be identical on every processor. The package therefore
+// rounds sums of products at each step, and has its own trigonometric functions.
 package geo
 
 import "math"

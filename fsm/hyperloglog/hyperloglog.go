@@ -1,18 +1,18 @@
 // Package hyperloglog implements Redis's HyperLogLog, with the same algorithm and byte layouts, so
 // that values can move between Redis and Quorate.
 //
-// A value is a header of 16 bytes and the registers. The header is "HYLL", the
-// encoding (0 dense, 1 sparse), three bytes without meaning, and the cached
-// estimate in 8 bytes, little endian; its highest bit set says that it is out
-// of date. There are 16384 registers of 6 bits. Dense, they follow each other,
-// the lowest bit of a byte first. Sparse, they are runs (see sparse.go).
+// A value is a 16-byte header followed by 16384 registers of 6 bits. The header contains "HYLL",
+// the encoding (0 for dense, 1 for sparse), three unused bytes, and the cached estimate in 8
+// little-endian bytes. The estimate's highest bit marks it as stale. The dense encoding packs the
+// registers, starting at the lowest bit of each byte. The sparse encoding stores runs (see
+// sparse.go).
 //
-// Values come from clients, who can write any bytes with SETRANGE: nothing here
-// trusts a length. Functions don't keep or change what they are given unless
-// they say so. Not safe for concurrent use of one value.
+// Clients can write arbitrary bytes into a value with SETRANGE, so no length is trusted. Functions
+// neither retain nor modify their arguments unless documented. A value is not safe for concurrent
+// use.
 //
-// Source: the layout as the Redis 7.0 docs for PFADD link to it, and the bytes
-// that redis-server 7.0.15 writes.
+// Source: the layout that the Redis 7.0 docs for PFADD link to, and the bytes that redis-server
+// 7.0.15 writes.
 package hyperloglog
 
 import (

@@ -1,7 +1,27 @@
 // Package keyspace implements the stored data types and their data structures. Its API takes and
-// returns Go values. It knows nothing of RESP, of Raft, of connections or of the clock; "now" is an
-// argument wherever it matters.
+// returns Go values. It is independent of RESP, Raft and the clock; the current time is always an
+// argument.
 //
-// Everything here belongs to the apply goroutine of one group. Readers may run
-// beside each other, never beside a writer.
+// A [Keyspace] holds the data of one shard: its numbered databases and an index of expiry times.
+// Each [DB] has a dictionary per hash slot, whose entries ([Entry]) combine a key, its expiry and a
+// [Value]. Values include strings and the collections [List], [Set], [ZSet], [Hash] and [Stream].
+// Small collections use Redis's compact encodings until they exceed the [Limits]. The hidden
+// database [Aside] stores the server's own metadata in the slots of the keys that it describes.
+//
+// # Determinism
+//
+// Replicas must agree on iteration order and memory use, because both affect the results of
+// commands. The order of a [Dense] dictionary therefore depends only on the operations applied to
+// it, never on its hash function. Memory estimates depend only on content and encoding, and the
+// Limits are part of the replicated state.
+//
+// # Making changes
+//
+// Readers may run concurrently with each other, but a writer needs exclusive access. Call
+// [Keyspace.Modify] before changing a value in place, so that a running snapshot can preserve the
+// old content. Call [Keyspace.Settle] after a change, to update the memory accounting. A
+// [Savepoint] allows changes to be undone.
+//
+// Keys and small values are stored outside the Go heap, to shorten garbage collection. Returned
+// pointers and slices are valid only until the next change; copy anything that you keep.
 package keyspace

@@ -1,18 +1,18 @@
-// Package listpack implements Redis's listpack: a sequence of strings in one
-// flat piece of memory, readable from either end.
+// Package listpack implements Redis's listpack: a sequence of strings in one contiguous buffer,
+// which can be traversed from either end. Create an [LP] with [New], or check untrusted bytes with
+// [Valid] before converting them.
 //
 //	<total bytes u32> <number of elements u16> <entry>... <0xFF>
 //	entry: <encoding and data> <back length>
 //
-// Numbers in the header are little-endian. A string that is the canonical
-// decimal form of an int64 is stored as an integer of 7, 13, 16, 24, 32 or 64
-// bits, any other string behind a length of 6, 12 or 32 bits. The back length
-// is the size of the encoding and data, written so that it can be read from
-// its end. The element count saturates at 65535, which means "count them".
+// Numbers in the header are little-endian. A string that is the canonical decimal form of an int64
+// is stored as an integer of 7, 13, 16, 24, 32 or 64 bits. Any other string is prefixed with a
+// length of 6, 12 or 32 bits. The back length is the size of the encoding and data, written so that
+// it can be read backwards. The element count saturates at 65535, which means that the elements
+// must be counted.
 //
-// The bytes are those that Redis 7.0 produces for the same operations (its
-// listpack.c describes the format), so that they can go into an RDB file as
-// they are.
+// The same operations produce the same bytes as in Redis 7.0, whose listpack.c describes the
+// format, so a listpack can be written to an RDB file unchanged.
 package listpack
 
 import (

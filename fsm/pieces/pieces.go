@@ -1,11 +1,21 @@
-// Package pieces defines the deltas that regions replicate to each other, and holds the most recent
-// deltas of a shard.
+// Package pieces defines the deltas that regions replicate to each other, and buffers the most
+// recent deltas of a shard.
 //
-// A piece is what one log entry has done to one hash slot. A copy is a whole slot. Both have a body: commands with plain values, each as
+// A delta ([Piece]) is the effect of one log entry on one hash slot. Regions fetch deltas with a
+// [Question], and a shard answers from its [Recent] buffer. A region that has missed some fetches a
+// [Copy] of the whole slot instead.
 //
-//	uvarint database, uvarint words, and their bytes
+// The deltas of a transaction share a tag ([Bond]) that says how many there are. [Cut] selects the
+// deltas that can be applied without splitting a transaction or skipping a write.
 //
-// Where several regions write, bodies have the form of package converge instead. A command without words empties the slot in its database. Bytes have their length, a uvarint, in front; stamps take eight bytes.
+// With one primary region, the body of a delta or copy is a sequence of commands with literal
+// values:
+//
+//	uvarint database, uvarint number of words, the words
+//
+// A command without words empties the slot in that database. Byte strings are prefixed with their
+// length as a uvarint, and timestamps take eight bytes. In an active-active database, bodies use
+// the format of package converge instead.
 package pieces
 
 import (

@@ -1,11 +1,9 @@
 // Package rdb reads and writes Redis's RDB snapshot format, and the payloads of DUMP and RESTORE,
 // which contain a single RDB value.
 //
-// Written is version 10, that of Redis 7.0: redis-check-rdb accepts it and a
-// stock redis-server loads it. Only a snapshot of our own has newer types, for
-// streams that know more than those of Redis 7.0. Read are the versions 1 to 12, and with Decoder.Lenient those of Redis up to
-// 8.10 and Valkey 9.0, as far as the plain data types, streams and functions go; what modules and newer
-// types have written is refused by name.
+// An [Encoder] builds parts of a file in memory, and a [Writer] writes them and adds the checksum.
+// A [Decoder] reads a file one [Record] at a time. [AppendDump] and [ParseDump] handle payloads. A
+// file has this layout:
 //
 //	"REDIS0010"
 //	AUX <name> <value>                        any number
@@ -14,7 +12,19 @@
 //	[EXPIRETIME_MS <8 bytes>] [IDLE <seconds>] [FREQ <1 byte>] <type> <key> <value>
 //	EOF <CRC-64 of everything before it, 8 bytes>
 //
-// Input is not trusted. Memory grows with the bytes that were really read,
-// never with a length or count that they claim, and every value is checked
-// before it becomes one: order, duplicates, NaN, counts.
+// # Versions
+//
+// By default the package writes version 10, which Redis 7.0 loads and redis-check-rdb accepts.
+// Hashes with expiring fields need the format of a later Redis or Valkey (see [Form]). Quorate's
+// own snapshots also use newer types for stream state that Redis 7.0 lacks.
+//
+// The package reads versions 1 to 12 and, with Decoder.Lenient, the files of Redis up to 8.10 and
+// Valkey 9.0. It supports the core data types, streams and functions. An unsupported type causes an
+// error that names it.
+//
+// # Untrusted input
+//
+// Memory use grows with the bytes actually read, never with a length or count that the input
+// claims. Every value is checked for wrong order, duplicates, NaN and wrong counts before it is
+// returned.
 package rdb

@@ -1,5 +1,9 @@
-// Package stamp defines timestamps for multi-region databases. They record when and where a write
-// happened, and which writes a hash slot has received.
+// Package stamp defines timestamps and version vectors for multi-region databases.
+//
+// A [Life] is an incarnation of a region, which ends when the region is restored or removed. A
+// [Stamp] combines a time, a counter and the incarnation that wrote. [Next] returns a timestamp
+// above all that a slot has seen, so a wrong clock cannot order a write before its cause. A
+// [Vector] records which writes a hash slot has received from each incarnation.
 package stamp
 
 import (

@@ -1,9 +1,8 @@
 // Package lualib implements the Lua libraries of Redis 7.0 for the engine below feature level 7:
-// string, table, math, bit, cjson, cmsgpack and struct. They are written for a state machine: every
-// function draws on a Budget, so that no call runs for long or takes much memory, and gives the
-// same result on every replica.
+// string, table, math, bit, cjson, cmsgpack and struct. They run inside the state machine, so every
+// function returns the same result on every replica, and charges its steps and memory to a
+// [Budget].
 //
-// math.random and math.randomseed are not here: they belong to the
-// interpreter, which knows the seed. Nor are the base functions (pairs, pcall,
-// tostring ...), except unpack, which is bounded here.
+// Package lua provides math.random and math.randomseed, because it knows the seed. It also provides
+// the base functions, such as pairs and pcall, except for unpack, whose bounded version is here.
 package lualib
