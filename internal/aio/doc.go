@@ -1,3 +1,3 @@
-// Package aio hands reads and writes to Linux without a system call for each, or without waiting for their end: io_submit, which
-// containers allow where they forbid io_uring.
+// Package aio submits batched or asynchronous reads and writes to Linux. It uses io_submit, which
+// is available in containers that forbid io_uring.
 package aio

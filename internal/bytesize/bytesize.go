@@ -1,5 +1,5 @@
-// Package bytesize writes numbers of bytes as Redis Enterprise's tools do: what a manager says of memory, and the tables of its clients, look the
-// same.
+// Package bytesize formats byte counts as Redis Enterprise's tools do. The manager and its clients
+// share it, so that their messages and tables agree.
 package bytesize
 
 import "strconv"

@@ -1,8 +1,10 @@
-// Package descriptors keeps file descriptors for what a node can't do without: the next segment of
-// its log, a snapshot, a link to another node. Without them it would have to stop.
+// Package descriptors reserves file descriptors for a node's essential work: log segments,
+// snapshots and connections to other nodes. Without the reserve, too many clients could force the
+// node to stop.
 //
-// The kernel hands out the lowest free number. So it's enough that clients don't keep numbers near the
-// limit: all that are free there are the node's, whoever opens and closes what below.
+// The kernel always assigns the lowest free number. It is therefore enough to reject clients whose
+// descriptor is near the limit ([ForClient]); nothing has to count the open files. [Open] and the
+// other wrappers of package os wait during a shortage instead of failing.
 package descriptors
 
 import (

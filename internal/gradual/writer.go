@@ -1,5 +1,6 @@
-// Package gradual writes large files bit by bit. What is synced only at the end goes to
-// the disk in one flood, and everybody else's syncs wait behind it.
+// Package gradual flushes large files to disk while they are being written. A file that is flushed
+// only at the end reaches the disk in one burst, which delays all other syncs. The caller must
+// still sync the file to make it durable.
 package gradual
 
 import "os"

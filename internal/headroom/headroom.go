@@ -1,7 +1,9 @@
-// Package headroom knows how much memory the process may still take, where it has a limit: ulimit -v, or that of its container.
+// Package headroom tracks how much memory the process can still allocate, under ulimit -v or a
+// container's limit.
 //
-// Go's runtime ends a process that is refused memory, and nothing can be done about it then. So whoever is about to need
-// much asks first, and refuses what there is no room for. Nobody asks for small pieces: a reserve is kept for these.
+// The Go runtime ends the process when an allocation fails. Code that needs a lot of memory
+// therefore asks first, with [Fits] or [Take], and rejects the request if there is not enough. A
+// reserve covers small allocations, which are not checked.
 package headroom
 
 import (

@@ -1,4 +1,4 @@
-// Package journal has systemd's journal know how bad each line of a log is.
+// Package journal marks log lines with their severity for the systemd journal.
 package journal
 
 import (

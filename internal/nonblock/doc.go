@@ -1,10 +1,13 @@
-// Package nonblock gives connections whose reads and writes cost the Go scheduler
-// nothing. A socket in Go never blocks: a call that can't go on returns at once and the
-// goroutine waits in the poller. But the runtime is notified of each that it might block,
-// and where one takes 20 us (on a virtual machine most do, which wake another process) its
-// monitor takes the processor away and wakes a thread to use it, for nothing, and
-// never comes to rest itself.
+// Package nonblock reduces the scheduling and system call overhead of socket I/O.
 //
-// Connections stay net.Conn, with their deadlines and the runtime's poller. A poller of our own for all sockets
-// would have neither, nor TLS.
+// Go's sockets never block: a call that cannot proceed returns immediately, and the goroutine waits
+// in the poller. The runtime nevertheless treats each call as possibly blocking. If one takes 20
+// µs, as is common on a virtual machine when it wakes another process, the runtime's monitor hands
+// the processor to another thread, for no benefit, and never goes idle itself.
+//
+// On Linux, [Conn] makes these calls without notifying the scheduler. [Together] also combines the
+// calls of many connections, and [Park] lets an idle connection wait without a goroutine.
+//
+// The connections remain net.Conn values and use the runtime's poller. A custom poller for all
+// sockets would lose deadlines and TLS.
 package nonblock

@@ -1,9 +1,10 @@
-// Package planted names bugs that a build with the tag "hooks" can have, one at a time: the one that QUORATE_PLANTED names.
-// They show whether the tests would find such a bug (test/catch). In an ordinary build On is false, a constant that the compiler
-// removes together with what depends on it.
+// Package planted defines deliberate bugs that the tests must detect (see test/catch).
 //
-// Each bug breaks an invariant of docs/architecture.md or of a package's documentation, or takes away what guards against a bug of a
-// library. The place of a bug is one condition in the product's code.
+// A build with the tag "hooks" enables the one [Bug] that QUORATE_PLANTED names. In an ordinary
+// build, [On] is constantly false, so the compiler removes the code that depends on it.
+//
+// Each bug is one condition in the product's code. It either violates an invariant of
+// docs/architecture.md or of a package comment, or disables the workaround for a bug in a library.
 package planted
 
 // Bug is the name of a planted bug: a sentence that says what the program does wrong.

@@ -1,4 +1,9 @@
-// Package process fits a process to its system: daemon, service manager, logs, pidfile, limits of files and memory.
+// Package process integrates a server process with the operating system. It handles daemon mode,
+// the service manager, logging, the pidfile, and the limits on files and memory. [Run] wraps the
+// life of the process.
+//
+// The package also tunes the Go runtime: it returns unused memory to the system, and uses fewer
+// processors while other programs keep them busy.
 package process
 
 import (

@@ -1,4 +1,5 @@
-// Package scratch makes room for bytes that are about to be written.
+// Package scratch allocates buffers without zeroing them, for callers that are about to overwrite
+// the content.
 package scratch
 
 import (

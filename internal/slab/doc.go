@@ -1,14 +1,14 @@
-// Package slab holds many small pieces of memory outside of the heap of Go's runtime.
+// Package slab allocates small blocks of memory outside the Go heap.
 //
-// A collection of garbage looks at each object on the heap. Ten million keys with their
-// values are twenty million of them, none of which leads anywhere, and looking at them takes the
-// processors away from clients for seconds. What lies here it doesn't see, and room
-// that is free here isn't left for garbage. In exchange whoever allocates must free.
+// The garbage collector visits every object on the heap. Ten million keys and their values are
+// twenty million objects, and visiting them takes processors away from clients for seconds. The
+// collector neither sees the blocks of an [Arena] nor lets garbage grow in proportion to them. In
+// return, the caller must free what it allocates.
 //
-// Keys, strings and the listpacks of small hashes and sorted sets lie here (fsm/keyspace/memory.go). Larger collections are Go
-// structures with pointers and stay on the heap; to have all of the keyspace here would mean to write them anew. A key and its
-// value in one object of the heap would only halve the number of objects.
+// Package keyspace stores keys, strings, and the listpacks of small hashes and sorted sets here.
+// Larger collections contain Go pointers and stay on the heap; moving them would mean rewriting
+// them. Combining each key and value into one heap object would only halve the number of objects.
 //
-// All of it lies in one range of addresses that is reserved at the start and grows into it, in
-// slabs of 64 KiB with pieces of one size each.
+// All blocks are in one address range that is reserved in advance. It is divided into slabs of 64
+// KiB, each of which holds blocks of one size.
 package slab

@@ -1,7 +1,8 @@
-// Package ticks has all that looks at something from time to time do so at the same moments.
+// Package ticks aligns periodic timers so that they fire together.
 //
-// What an idle process costs is its wake-ups more than what it does in them: a thread comes and goes, and the runtime's monitor
-// with it. A dozen tickers that began at different moments wake it a dozen times a second, and these here once.
+// The cost of an idle process lies mostly in its wake-ups, each of which also wakes the runtime's
+// monitor. A dozen independent one-second tickers wake the process a dozen times per second; with
+// [After] they wake it once. A [Pace] lets loops poll often after a change, and rarely otherwise.
 package ticks
 
 import (

@@ -1,4 +1,6 @@
-// Package wire reads what nodes say to each other, where it isn't of one size: numbers are uvarints, and bytes have their length in front.
+// Package wire encodes and decodes the variable-length fields of messages between nodes. Numbers
+// are uvarints, and byte strings are prefixed with their length. After an error, a [Reader] returns
+// zero values, so the caller can check Reader.Bad once at the end.
 package wire
 
 import "encoding/binary"
