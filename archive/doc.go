@@ -1,30 +1,38 @@
 // Package archive defines the format of log archives, which store the logs of a server's shards in
-// a backup location so that the data can be restored to any second.
+// a backup location so that the data can be restored to any second. Package archive/keep writes
+// archives, and archive/moment restores from them.
 //
-// An archive is a directory, or what stands for one elsewhere, of files that are written once or replaced as a whole:
+// An archive is a directory of files that are either written once or replaced as a whole:
 //
-//	archive.json                                      About: whose it is. The first file that is written
-//	base-g2-0000000000004711-ab12cd34-7.zst           the state of group 2 behind entry 4711, as its snapshot has it
-//	log-g2-0000000000004712-ab12cd34-7.zst            its entries from 4712 on, and moments between them
-//	label-log-g2-0000000000004712-ab12cd34-7.zst      the checksum of a base or log file (label.go)
-//	checkpoint-ab12cd34                               how far the shards of a node reach (checkpoint.go)
+//	archive.json                                  identifies the server (About); written first
+//	base-g2-0000000000004711-ab12cd34-7.zst       snapshot of shard 2 after entry 4711
+//	log-g2-0000000000004712-ab12cd34-7.zst        its entries from 4712 on, and restore points
+//	label-log-g2-0000000000004712-ab12cd34-7.zst  checksum of a base or log file (Label)
+//	checkpoint-ab12cd34                           how far a node's shards reach (Checkpoint)
 //
-// The last two words name who has written a file: a node, and the term in which it led the group. A leader that was replaced, and doesn't know,
-// may still write. So two writers never have one name, and their files overlap: an entry that is committed is the same in all of them. With ".age"
-// at its end a file is encrypted, and the node is followed by a fingerprint of the recipients. Each base and log file starts with a header (header.go).
+// The last two parts of a name are the node that wrote the file and the term in which it was the
+// shard's primary. A replaced primary may continue to write for a while, but never under the same
+// name as its successor. Their files may overlap, which is harmless because a committed entry is
+// the same in both. An encrypted file ends in ".age", and has a fingerprint of its recipients after
+// the node. Base and log files start with a [Header].
 //
-// Entries are those of the Raft log, as they are: a group's state is a function of them, and whoever leads has them. The effects of commands, as an
-// append-only file has them, would have to be collected while commands run, and are lost with the process that did so.
+// The archive stores Raft entries unchanged, because they determine a shard's state and every
+// primary has them. The effects of commands, which an append-only file stores, would have to be
+// collected while the commands run, and would be lost with the process.
 //
-// A moment says which entries were committed at a time. Entries have a time, too, but that is the clock of who led then, and it never goes back: after
-// a leader whose clock was an hour ahead all have the same one for an hour.
+// A restore point ("moment" in the code) records which entries were committed at a given time. The
+// time inside an entry cannot serve this purpose, because it never decreases: after a primary whose
+// clock was an hour ahead, all entries have the same time for an hour.
 //
-// # Where files overlap
+// # Overlapping files
 //
-// A new leader begins with the newest file again if that is encrypted, and has noted moments before it led. Those may name fewer entries than were committed, and never
-// more: of all moments up to a time the one with the highest index counts, whatever file has it.
+// If the newest file is encrypted, a new primary writes its entries again, with restore points that
+// it recorded as a follower. These may name fewer entries than were committed, but never more. Of
+// all restore points up to a given time, the one with the highest index therefore applies,
+// whichever file contains it.
 //
-// A server that has lost its last writes, as it may with "appendfsync everysec", gives their indexes to other entries. So the entries up to a moment are
-// those of the file that has the moment, and what came before that file's first one is in earlier files: where two begin with the same entry, in that of the
-// higher term.
+// A server that has lost its last writes, as "appendfsync everysec" permits, reuses their indexes.
+// The entries up to a restore point must therefore come from the file that contains that restore
+// point, and only older entries from earlier files. If two files start at the same entry, the one
+// with the higher term applies.
 package archive

@@ -1,4 +1,10 @@
-// Package certs builds crypto/tls configurations from certificate and key files.
+// Package certs builds TLS configurations from certificate and key files.
+//
+// An [Identity] names a certificate and its key, and a [Trust] names the accepted certificate
+// authorities. A server loads both into a [Keeper], which can reload them at run time and keeps the
+// previous certificates if the new files are invalid. It compares files by content, so it does not
+// matter how they are replaced. [Client] builds the configuration for outgoing connections, and
+// [Reason] explains a failed handshake.
 package certs
 
 import (

@@ -1,7 +1,10 @@
-// Package command describes commands: names, arity, flags, where the keys are,
-// ACL categories and documentation. It holds no handler; the packages that
-// implement commands embed a Spec beside each handler and main joins them into
-// one Table. Everything that needs to know about commands reads the table.
+// Package command describes commands: their names, arity, flags, key positions, ACL categories and
+// documentation.
+//
+// A [Spec] describes one command, and a [Table] finds commands by name. This package contains no
+// handlers. The packages that implement commands keep a Spec beside each handler, so code that
+// needs only the metadata, such as an ACL check, does not import the handlers. A Table is built
+// once, and can then be read concurrently.
 package command
 
 import "strings"

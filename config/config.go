@@ -1,13 +1,17 @@
-// Package config manages the configuration of a node, modeled on Redis 7.0. It has a table of
-// directives (table.go, table_inert.go), which are set by a file and the command line (load.go,
-// args.go), and accessed by CONFIG GET, SET and REWRITE (get.go, set.go, rewrite.go).
+// Package config manages the configuration of a node, modeled on Redis 7.0.
 //
-// The rest of the server reads typed values:
+// One table defines all directives. [ParseArgs] and [Load] build a [Config] from the defaults, a
+// file and the command line. [Config.Get], [Config.Set] and [Config.Rewrite] implement the CONFIG
+// subcommands of the same names.
+//
+// The rest of the server reads typed values from [Settings]. A published Settings is immutable, so
+// readers need no lock and never see half of a change:
 //
 //	s := cfg.Current() // one consistent set of values; keep it for one command, not longer
 //	if len(arg) > int(s.ProtoMaxBulkLen) { ... }
 //
-// and learns of changes with OnChange, or has a say in them with OnApply and OnProbe (probe.go).
+// A component can observe changes with [Config.OnChange], and reject them with [Config.OnProbe] or
+// [Config.OnApply].
 package config
 
 import (

@@ -1,8 +1,10 @@
 // Package directory is an LDAP client that verifies passwords and looks up groups.
 //
-// What may be configured is in config.go. A login goes through the cache (directory.go), which asks one server after the other
-// (server.go) in the steps of login.go; Test (report.go) takes the same steps and says how each went. Which roles follow from groups
-// is in roles.go. account.go handles Active Directory's bind names, which are not DNs.
+// [Open] returns a [Directory] for a [Config]. A login tries the configured servers in order, each
+// on a new connection. Identical concurrent logins share one query, and results are cached, so a
+// reconnecting connection pool does not flood the directory. [Directory.Test] performs the same
+// steps and reports the result of each. [RolesOf] maps groups to roles.
 //
-// It knows neither ACL nor HTTP: servers have users of a directory log in by AUTH, managers by their API.
+// The package depends on neither ACLs nor HTTP, because servers use it for AUTH and managers use it
+// for their API.
 package directory

@@ -1,16 +1,13 @@
-// Package follow replicates an external Redis-compatible server into a shard. It fetches that
-// server's RDB file and then its replication stream, and writes both through the shard's log.
+// Package follow replicates an external Redis-compatible server into a shard. A [Follower] fetches
+// that server's RDB file and then its replication stream, and writes both through the shard's log.
 //
-// Only the node that leads the group is connected with the other server. What it has got so far is part of the group's
-// state (fsm/following.go), so whoever leads next goes on at the same place. The file is complete on the disk, and read
-// once, before any data is dropped for it.
+// Only the shard's primary connects to the external server. The replication offset is part of the
+// shard's replicated state, so a new primary resumes at the same position. The RDB file is stored
+// on disk and read through once before any existing data is dropped. A log entry can hold many
+// commands of the stream, but never ends inside a transaction.
 //
-//	link.go      the connection up to the answer to PSYNC
-//	file.go      the file: fetched and checked
-//	load.go      the file's keys on their way into the log
-//	spool.go     what the other server sends while the log can't take it yet
-//	stream.go    commands of the stream, many in an entry
-//	probe.go     what can be known when REPLICAOF is sent
+// The package also contains [RequestJoin], by which a node asks to join another Quorate server over
+// that server's client port.
 package follow
 
 import (

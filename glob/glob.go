@@ -1,7 +1,7 @@
 // Package glob matches byte strings against Redis glob patterns, as used by KEYS, SCAN MATCH,
 // PSUBSCRIBE, CONFIG GET and ACL key patterns.
 //
-// The language is Redis's, quirks included (observed on redis-server 7.0.15):
+// The syntax is that of Redis, including its quirks (observed on redis-server 7.0.15):
 //
 //	"*"       any run of bytes, also the empty one
 //	"?"       exactly one byte
@@ -9,11 +9,10 @@
 //	"[^abc]"  one byte outside the set
 //	"\x"      the byte x itself, inside a set too
 //
-// A set that is never closed ends with the pattern. "[]" is an empty set and
-// matches nothing, "[^]" matches any one byte. A backslash that ends the
-// pattern stands for itself. A pattern that is not empty never matches the
-// empty string, "*" included: KEYS with a lone "*" does not come here. Nor does
-// a pattern with more than maxStars runs of stars in front of something else.
+// An unclosed set ends with the pattern. "[]" matches nothing, and "[^]" matches any one byte. A
+// trailing backslash matches itself. A non-empty pattern never matches the empty string, not even
+// "*", so KEYS handles a lone "*" separately. A pattern also never matches if more than maxStars of
+// its runs of stars are followed by something else.
 package glob
 
 // maxStars is how many runs of stars the matching of one pattern may go

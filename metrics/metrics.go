@@ -1,6 +1,11 @@
-// Package metrics defines the Prometheus metrics that /metrics exposes. It knows numbers and label
-// strings and nobody else's types. Units are in the names: _seconds, _bytes, _total. Commands are
-// labelled by their name from the command table, never by key or client.
+// Package metrics defines the Prometheus metrics that /metrics exposes.
+//
+// [Metrics] records events such as commands and commits as they happen, and obtains all other
+// values from callbacks at each scrape. It takes only numbers and label strings, so it does not
+// depend on the packages that it measures.
+//
+// Names end in their unit: _seconds, _bytes or _total. Commands are labeled with their name from
+// the command table, never with a key or client, which bounds the number of series.
 package metrics
 
 import (

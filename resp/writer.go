@@ -1,5 +1,9 @@
-// Package resp encodes RESP2 and RESP3 replies, by appending to a buffer. It does not read
-// requests, which redcon parses behind the bounded reader in package transport.
+// Package resp encodes RESP2 and RESP3 replies.
+//
+// A [Writer] appends replies to a buffer. Its methods for RESP3 types fall back to what Redis sends
+// in RESP2, so one handler serves both protocols. [Len] and [Split] find the boundaries of encoded
+// replies, and [Downgrade] converts a reply to RESP2. Requests are parsed in package transport, not
+// here.
 package resp
 
 import (

@@ -1,20 +1,20 @@
 // Package rules defines the feature levels that govern how nodes store data and communicate.
 //
-// The state of a group is a function of the entries in its log, and a log outlives the build that wrote
-// it. So whatever changes the effect of an entry, or the form of something that nodes store or send, is a new
-// rule: an entry that was written before keeps its old effect for ever, and nobody writes by a rule that a
-// member of the cluster doesn't know. The other choice, to log the effects of commands instead of the commands,
-// would have made writes larger and every command's effect a format of its own.
+// A shard's state is a function of its log, and a log outlives the build that wrote it. Any change
+// to the effect of an entry, or to a stored or transmitted format, therefore needs a new rule.
+// Existing entries keep their old effect permanently, and no node uses a rule that another member
+// does not know. Logging the effects of commands instead would make writes larger, and turn each
+// command's effect into a format of its own.
 //
-// Rules come in levels. A cluster, or a node alone, is at one level, which rises when all nodes have a build that
-// knows the next (node/level.go) and never falls. An entry carries the level by which it is applied,
-// as do snapshots, changes of the slot map and a node's identity.
+// Each rule belongs to a [Level]. A cluster's level rises when all nodes run a build that supports
+// the next one, and never falls. Each entry records the level at which it is applied, as do
+// snapshots, changes of the slot map and a node's identity.
 //
-// To change a behaviour:
+// To change a behavior:
 //
-//  1. Add a constant below with the level Newest, or with the next one if the newest has been released, and a line to
-//     History and to UPGRADING.md.
-//  2. Ask for it where the behaviour is: c.Rules().Has(rules.X) in a command.
+//  1. Add a constant below with the level Newest, or with the next level if Newest has been
+//     released. Add a line to History and to UPGRADING.md.
+//  2. Check the rule where the behavior is implemented: c.Rules().Has(rules.X) in a command.
 //  3. Record entries of the new level: go test ./fsm -run TestRecordedEntries -record-entries 16
 package rules
 

@@ -1,7 +1,8 @@
-// Package security implements Redis's ACL: users and their rules, permission checks for commands,
-// and the log of denials.
+// Package security implements Redis's access control lists (ACLs): users and their rules,
+// permission checks for commands, and the log of denials.
 //
-// Rules are immutable once they are in force, so a check takes no lock: a User is
-// a name and an atomic pointer to its present Rules. The texts are those of
-// redis-server 7.0.15.
+// [Users] holds a server's users. A [User] is a name and an atomic pointer to its current [Rules].
+// Rules are immutable once they are in effect, so a check takes no lock, and a change applies to
+// existing connections. A failed check returns a [Denial], and a [Log] keeps the entries of ACL
+// LOG. Messages match those of redis-server 7.0.15.
 package security

@@ -1,7 +1,14 @@
-// Package slots holds the slot map: which group serves which hash slot, which
-// nodes hold replicas of a group, and which of them leads it. The map is the
-// state of the control group, so every node answers from the same committed
-// state; routing and the CLUSTER commands read it.
+// Package slots holds the slot map: which shard serves each hash slot, which nodes host its
+// replicas, and which of them is its primary. The code calls a shard a [Group].
+//
+// The [Map] is the state of the control group, together with the ACL users and cluster-wide
+// settings. [Control] is that group's state machine, and each of its log entries is a [Change].
+// Routing and the CLUSTER commands on all nodes thus answer from the same committed history. A
+// published Map is immutable, so readers need no lock.
+//
+// No slot ever has two owners. A shard serves a slot only while its own log says so, and seals the
+// slot before the map assigns it to another shard (see shift.go). The package also computes where
+// replicas and primaries belong; the nodes carry out the moves.
 package slots
 
 import (

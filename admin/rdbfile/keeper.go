@@ -1,12 +1,15 @@
-// Package rdbfile manages a node's RDB file, dir/dbfilename. SAVE, BGSAVE, save points and shutdown
-// write the file. In plain mode, a node that has never received a client's write loads it at
-// startup. It is a copy for others: what the node itself goes by is in its data directory.
+// Package rdbfile manages a node's RDB file, dir/dbfilename. The file is an export for other
+// programs; the node's authoritative data is in its data directory.
 //
-// It has what Redis would write: how keys were used, compressed and with a checksum as configured. A Raft snapshot can't have
-// that, as it is a function of the log, by which replicas are compared. A hard link to the snapshot was turned down: who copies a
-// backup over the file would write into the snapshot.
+// A [Keeper] writes the file on SAVE and BGSAVE, at save points and at shutdown. In plain mode, a
+// node that has never received a client's write loads it at startup. Writes do not wait for the
+// file, with one exception: if save points are configured, FLUSHALL waits, because a server that
+// started from the old file would bring the deleted keys back.
 //
-// Only FLUSHALL waits for the file, if there are save points: a server that begins with it would bring the deleted keys back.
+// The file contains what Redis would write, including the access statistics of keys, with
+// compression and a checksum as configured. A Raft snapshot cannot serve this purpose, because it
+// must depend only on the log so that replicas can be compared. A hard link to the snapshot would
+// also be unsafe: copying a backup over the file would overwrite the snapshot.
 package rdbfile
 
 import (

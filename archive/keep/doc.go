@@ -1,33 +1,25 @@
-// Package keep continuously writes a server's log archive (see package archive). It archives the
-// entries of the shards that this node leads, a few seconds after they commit.
+// Package keep continuously writes a server's log archive. A [Keeper] archives the entries of the
+// shards that this node leads, a few seconds after they commit. It also writes base snapshots,
+// deletes expired files, and regularly checks that the newest restore point is intact. Package
+// archive defines the format.
 //
-// It holds up nobody. No write waits for it or knows of it: it asks groups how far they are, and reads entries from their logs, the newest of
-// which are in memory. What a place doesn't take stays in the log. If the log is shortened before it could be sent, the archive has a gap in time, and
-// goes on behind a new base.
+// Writes never wait for the archive. The Keeper polls each shard's position and reads entries from
+// its Raft log, where they remain while the backup location is unavailable. If the log is compacted
+// before they are uploaded, the archive has a gap in time and continues after a new base.
 //
-//	keeper.go    the archive of one server: which groups this node leads, and what is said of all of them
-//	leader.go    one group, as long as this node leads it: its entries go to the place
-//	begin.go     where a new leader goes on, and whether the archive fits the log at all
-//	file.go      the file that is being written, and when the next one begins
-//	moments.go   when what was committed
-//	bases.go     snapshots of the group, each read back once it is there
-//	expire.go    which files nobody needs any more
-//	check.go     regular checks that the newest restore point is intact, and repairs
-//	checkpoint.go  how far each shard's archive reaches, stored for readers and other nodes
-//	status.go    the state of the whole server's archive
-//	claim.go     whose the archive is
-//	place.go     what is asked of a place, and how a file gets there: compressed, and perhaps encrypted
+// # File sizes
 //
-// # Files
+// Backup locations have no common way to append, so the current log file is uploaded in full every
+// two seconds, under the same name. This sends some bytes repeatedly. A new file for each upload
+// would instead produce 43,200 files per shard and day, and a restore would have to request each
+// one. The Keeper starts a new file when the current one nears 8 MiB, when its uploads add up to 16
+// MiB, or when uploading it becomes slow. That gives about a hundred files a day under light load,
+// and a thousand at 10 KB/s.
 //
-// A file of entries is sent every two seconds with all that it has, under the same name: places have no way to append that all of them know. That
-// costs a request each time, and the same bytes again. Files that are never written again would be 43,200 a day for each group, and who restores asks
-// for each of them. So the next one begins when a file fills a request, or all that was sent of it would fill two: that is a hundred a day where little
-// is written, and a thousand with 10 KB/s.
+// # Failover
 //
-// # Leaders
-//
-// Names have the node and the term, so that a leader which was replaced, and doesn't know, disturbs nobody. The next one looks at the names once:
-// everything before the first entry of the newest file is there. It reads that file and goes on behind it, or begins with its first entry again if it is
-// encrypted.
+// File names include the node and term, so a replaced primary cannot overwrite its successor's
+// files. A new primary lists the archive once, and relies on it to contain everything before the
+// first entry of the newest file. It reads that file and continues after it. If the file is
+// encrypted, it starts again at the file's first entry.
 package keep

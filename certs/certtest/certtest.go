@@ -1,4 +1,5 @@
-// Package certtest makes certificates for tests and measurements, whose keys are worth nothing.
+// Package certtest generates throwaway certificates for tests and benchmarks. Do not use them in
+// production.
 package certtest
 
 import (

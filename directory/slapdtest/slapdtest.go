@@ -1,4 +1,5 @@
-// Package slapdtest runs a directory for tests: OpenLDAP's slapd, as a process of its own with a database in a temporary directory.
+// Package slapdtest runs an LDAP server for tests. It starts OpenLDAP's slapd with a database in a
+// temporary directory, and skips the test if slapd is not installed.
 package slapdtest
 
 import (

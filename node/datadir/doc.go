@@ -1,7 +1,8 @@
 // Package datadir manages a node's data directory: the node's identity, the lock and the file
 // layout.
 //
-// identity.go has node.json, which a node writes before it uses what it says; layout.go the names of what is beside it; log.go
-// what logs of either kind have in common; poison.go which entries a group leaves out; addresses.go where other nodes were found; files.go the lock, and files that a crash
-// leaves old or new, never half.
+// The [Identity] is stored in node.json, and is always written before the node acts on it.
+// [LockDir] keeps a second process out of the directory. The directory also records the last known
+// addresses of other nodes, and the log entries that a shard must skip. Files are replaced
+// atomically, so a crash leaves either the old or the new version.
 package datadir

@@ -1,24 +1,25 @@
 // Package forward forwards commands to the primary in plain mode, so that several nodes appear as a
 // single Redis server.
 //
-// # Who may call what
+// Each node has one [Forwarder] for its whole life, in every mode, which reaches the rest of the
+// node through the [Node] interface. Sessions send their batches to [Shards], which divides them by
+// shard. A [Group] represents one shard: it runs a batch locally if this node is the primary, and
+// otherwise forwards it, unless the local replica can answer a read. [Forwarder.Sessions] returns
+// nil on a single node and in cluster mode. All methods are safe for concurrent use.
 //
-// A node has one Forwarder from its start to its end, in every mode. Sessions use its Shards, which are nil while the node is
-// alone, and these a Group each. All methods may be called from any goroutine. The package needs of the node what the interface Node says.
+// The package also implements the primary's side. It runs the batches of other nodes, holds their
+// watched keys and blocked commands, and sends them the invalidations for CLIENT TRACKING. Commands
+// about all keys, such as SCAN and FLUSHALL, run on every shard. Other cross-shard commands go to
+// package lending, through [Across].
 //
-// # Where things are
+// # Invariants
 //
-//	here            forward.go: a unit of commands on its way to the leader; answer.go: what comes back; large.go: replies in
-//	                pieces; read.go: reads that need no leader; state.go: what sessions ask before they send; wait.go: blocked
-//	                commands; watch.go: WATCH; changeover.go: writes wait until clients know of a new leader
-//	several groups  shards.go: pipelines are divided among them; shards_state.go, watched.go: WATCH, and what sessions ask them all
-//	about all keys  broadcast.go: commands that run at all groups; allkeys.go: SCAN, KEYS and others that look; broadcast_tx.go:
-//	                transactions with such commands; hold.go: the groups run nothing else meanwhile; scripts_held.go: nor do they while
-//	                a script asks which keys there are; scripts.go, libraries.go: what scripts and functions all groups have;
-//	                scripts_patterns.go: which keys a script will want
-//	at the leader   serve.go: what it runs for sessions of other nodes; serving.go: what it holds for them
-//	CLIENT TRACKING changes.go: the leader sends which keys change; invalidations.go: the others pass that on
-//	                changes_await.go: replies wait for invalidations
-//	pipelines       segments.go: the order of a pipeline over several groups; discover.go: dry runs of scripts
-//	clients         clients.go: servers ask each other about theirs
+//   - A write is retried only if it is known not to have run. If the outcome is unknown, the
+//     session gets store.ErrUncertain. Reads can always be retried.
+//   - A batch is not retried after its client has disconnected, because the client may have sent it
+//     again elsewhere.
+//   - A connection's commands on one key take effect in the order in which they were sent. A
+//     pipeline is cut into segments that run one after another, and only the shards within a
+//     segment run in parallel (see segments.go).
+//   - A read of all keys covers every slot or fails, even during slot migration.
 package forward

@@ -1,19 +1,22 @@
 // Package lending executes cross-shard transactions. Each one is atomic for all clients, even if
-// nodes fail while it runs. The groups lend their keys to the one in whose log the transaction
-// runs.
+// nodes fail while it runs.
 //
-// # Who may call what
+// A transaction runs as one entry in the log of its coordinating shard ("home" in the code). First,
+// each participant ("lender") locks its keys and transfers their values (a "loan"). The entry in
+// the coordinating shard is the commit point. That shard then writes the new values back (a
+// "debt"), which unlocks the keys. The shard with the highest number coordinates, unless another
+// one holds large values.
 //
-// A node has one Coordinator from its start to its end. It calls Offer before others can ask it something, Recover when a group that it leads has lent or
-// owes something, and Lost when a connection is gone. Sessions use Do. All methods may be called from any goroutine.
+// Locks and pending write-backs are in the Raft logs, so they survive any failover. A primary
+// repeats its write-backs until they arrive, and asks the coordinating shard about old locks.
 //
-// # Where things are
+// Transactions from one node that need the same keys share one lock request and one entry. A
+// cross-shard read normally writes nothing: it reads all values, and then confirms that none has
+// changed. A blocking command waits at its client's node, so that two shards cannot both pop an
+// element for it.
 //
-//	what it needs  lending.go
-//	transactions   transact.go: from the first loan to the answer; together.go: those that want the same keys; parts.go: which keys are where;
-//	               borrow.go: the lenders' turn; large.go: where it runs; ticks.go: a transaction's time
-//	their ends     recover.go: keys come back, whoever is gone
-//	reads          look.go: they write nothing; package fsm runs them on values alone; answers.go: what a group can answer by itself
-//	blocked ones   block.go: they wait here; line.go: one of many tries
-//	between nodes  serve.go: the services; wire.go: their forms; chunks.go: large values
+// Each node has one [Coordinator] for its whole life, and sessions call [Coordinator.Do]. The node
+// calls [Coordinator.Offer] before it accepts requests from other nodes, [Coordinator.Recover] when
+// a shard that it leads has locks or pending write-backs, and [Coordinator.Lost] when a connection
+// closes. All methods are safe for concurrent use.
 package lending

@@ -1,6 +1,8 @@
-// Package offline works on the data of a stopped node. It reads the data, and builds a new cluster
-// from the surviving replicas after a majority is lost.
+// Package offline works on the data of a stopped node. Every operation first locks the data
+// directory.
 //
-// stopped.go opens a data directory to read; recover.go looks at what several of them have, recover_running.go whether
-// the others run, and recover_build.go writes the new cluster's. Everything takes the lock of the data directory first.
+// [OpenStopped] reads the data without changing it. [OpenRecovery] prepares a new cluster from the
+// surviving replicas after a majority is permanently lost. The new cluster supersedes the old one,
+// so a recovery checks whether the old nodes are still running. The new data is built in a separate
+// directory and then moved into place, in steps that can be repeated after a crash.
 package offline

@@ -1,8 +1,12 @@
 // Package roster records the region membership of a database, including which region is the
 // primary.
 //
-// Each region has a roster of its own, in its first group, and hears those of the others. Nobody decides for all: a region that is cut off must be able to
-// take over. So a roster only grows (regions that were given up, lives, the term of the home), and two that meet become one, in whatever order that happens.
+// A [Roster] is the membership that regions exchange, and a [Region] adds what one region knows
+// about itself. Each region stores its own in its first shard.
+//
+// There is no central authority, because a disconnected region must be able to take over. Instead,
+// a membership only grows: removals accumulate, and incarnations and the primary region's term only
+// increase. Memberships can therefore be merged in any order with the same result.
 package roster
 
 import (

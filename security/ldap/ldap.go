@@ -1,8 +1,9 @@
-// Package ldap authenticates a server's clients against an LDAP directory. It configures package
-// directory, and maps directory groups to members (security/members.go).
+// Package ldap authenticates a server's clients against an LDAP directory. [Logins] configures
+// package directory, and maps each directory group to an ACL user. A client gets the combined
+// permissions of its groups' users.
 //
-// Nothing of it is kept on a disk, and nodes don't tell each other: the directives and the users who stand for groups are the same on
-// all nodes of a cluster, so that each comes to the same answer.
+// Logins are neither stored on disk nor shared between nodes. The directives and the ACL users are
+// the same on all nodes of a cluster, so each node reaches the same result independently.
 package ldap
 
 import (

@@ -1,11 +1,11 @@
 // Package checksum adds checksums to a node's small files and records, and verifies them on
 // reading. Earlier releases ignore the checksums.
 //
-// A CRC of 64 bits shows which bit it was if a single one has changed, so that such damage is repaired.
-// The probability that other damage looks like that is the number of bits divided by 2^64.
+// The 64-bit CRC can locate a single flipped bit, so such damage is repaired. The probability of
+// mistaking other damage for it is the number of bits divided by 2^64.
 //
-// What an earlier release has written has no checksum. It is taken if it is exactly of the form that
-// was written then: a JSON member that nobody knows, as the name of a damaged checksum would be, is an error.
+// Data from earlier releases has no checksum, and is accepted only in exactly the format that they
+// wrote. An unknown JSON member is an error, because it could be a checksum with a damaged name.
 package checksum
 
 import (

@@ -1,14 +1,17 @@
-// Package fault defines fault points at which a test can kill the process or fail an operation. In
-// a build without the tag "hooks" they do nothing.
+// Package fault defines fault points at which a test can kill the process or fail an operation.
+// They do nothing in a build without the tag "hooks".
 //
-// With it, QUORATE_FAULT=ACTION:POINT:N acts when POINT is reached for the Nth
-// time: "kill" ends the process as kill -9 does, "error" has the operation there
-// fail as a broken disk does, and goes on failing; "slow" has it take 30 ms from then on. QUORATE_FAULT_SEGMENT is the
-// size of the log's segments. QUORATE_FAULT_CLOCK names a file that says by how many milliseconds the groups' wall clock is ahead.
+// With that tag, QUORATE_FAULT=ACTION:POINT:N takes effect when POINT is reached for the Nth time.
+// The actions are:
 //
-// The action "slow" ends once the file that QUORATE_FAULT_RECOVERED names exists.
+//   - kill: the process ends as with kill -9.
+//   - error: the operation fails from then on, as on a broken disk.
+//   - slow: the operation is delayed by 30 ms, until the file that QUORATE_FAULT_RECOVERED names
+//     exists.
+//   - panic: each request that contains PanicMarker panics, from the Nth on.
 //
-// The action "panic" raises a panic for each request that contains PanicMarker, from the Nth on.
+// QUORATE_FAULT_SEGMENT sets the size of log segments. QUORATE_FAULT_CLOCK names a file with the
+// number of milliseconds to add to the shards' wall clock.
 package fault
 
 // Points are those that a node meets while it serves. Each stands between two steps that a crash must not

@@ -1,49 +1,53 @@
-// Package wal implements a node's write-ahead log: one append-only, checksummed, segmented log that
-// all groups share, so that one sync serves every waiting group. Each group sees it as a
-// raft.LogStore of its own. Term and vote live elsewhere. With a log for each group, in raft-boltdb
-// or raft-wal, each has syncs of its own; test/bench/logstores compares them.
+// Package wal implements a node's write-ahead log, which is append-only, checksummed and segmented.
 //
-// # On disk
+// All Raft groups of a node share one [WAL], so one sync serves every waiting group. Each group
+// sees its part as a [Log], which implements raft.LogStore. Term and vote are stored elsewhere.
+// With a log per group, as in raft-boltdb or raft-wal, each group needs its own syncs;
+// test/bench/logstores compares the designs.
 //
-// The directory holds segments, <sequence>.log, named after the first batch in
-// them, and a few spare files that become the next segments. A segment is
-// filled with zeros when it is made, so that a sync later needs no metadata, and
-// has its name only when it is complete and synced. It begins with a sector:
+// # Format
+//
+// The directory holds segments named <sequence>.log after their first batch, and a few spare files
+// for future segments. A new segment is filled with zeros, so that later syncs need not update file
+// metadata, and gets its name only when it is complete and synced. All numbers are little-endian.
+// The first sector is a header:
 //
 //	"QLOG2\r\n\x00"   8 bytes
-//	salt              8 bytes, random, another one each time the file is used
+//	salt              8 bytes, random, renewed whenever the file is reused
 //	size              8 bytes, of the file
-//	CRC-32C           4 bytes, of these
+//	CRC-32C           4 bytes, of the fields above
 //
-// and goes on with a run of batches; one batch is what one sync made durable. It
-// begins at a multiple of 512 bytes, so that no synced sector is ever written
-// again; it is written past the page cache where that is possible (direct_linux.go):
+// Batches follow, each holding what one sync made durable. A batch starts at a multiple of 512
+// bytes, so a synced sector is never rewritten. It is written with direct I/O where possible.
 //
-//	salt              8 bytes, the segment's
-//	sequence          8 bytes, little endian as all numbers; counts from 1
+//	salt              8 bytes, that of the segment
+//	sequence          8 bytes, counted from 1
 //	durable           8 bytes, the newest sequence that was synced before
 //	length            8 bytes, of the records
-//	CRC-32C           4 bytes, of all this and the records
+//	CRC-32C           4 bytes, of the fields above and the records
 //	records           see record.go
 //
-// A segment that is used again holds old batches, and values hold what clients
-// like; neither can have the salt. With one salt for the whole log old batches would stay valid.
+// The salt keeps old batches in a reused segment, and values crafted by clients, from being
+// mistaken for valid batches. A single salt for the whole log would leave old batches valid.
 //
-// All this rests on two promises of the device: a sector of 512 bytes is written whole or not at all, and what
-// it says is synced is. crash_test.go has the power fail at every step under these rules. A disk with larger
-// sectors may lose a neighbour of what it was writing, too: then the log is damaged, which is noticed.
+// # Crashes and damage
 //
-// An invalid batch is the torn end of a crash and is forgotten, unless a valid one
-// behind it, another segment or the file "synced" says that it was synced (synced.go): that is
-// damage, and the log refuses to open, naming file and offset. Repair has it end there; then the
-// groups may lack what they have acknowledged. What can't be read is no end
-// either. What is found is on the disk before it counts. After a failed write or
-// sync the log is dead and the process must end: the segment is not used again
-// before it was read back from the disk.
+// The log assumes that the device writes a 512-byte sector atomically, and that synced data is
+// durable. crash_test.go simulates a power failure at every step under these assumptions. A disk
+// with larger sectors may also lose adjacent data, which is detected as damage.
 //
-// # In memory
+// An invalid batch is discarded as a torn write, unless a later batch, another segment or the file
+// "synced" proves that it was synced. In that case [Open] fails with a [DamageError] that names the
+// file and offset. [Repair] truncates the log there, after which groups may lack entries that they
+// acknowledged. A read error is never treated as the end of the log, and recovered batches are made
+// durable before they are used.
 //
-// For each group the place of each entry. Segments are deleted oldest first
-// when nothing in them is needed; entries of an idle group that alone keep an
-// old segment are copied to the end, and more of them where the disk is short of room.
+// After a failed write or sync, the log is unusable and the process must exit. The segment is not
+// used again until it has been read back from disk.
+//
+// # Compaction
+//
+// An in-memory index holds the position of every entry. Segments are deleted, oldest first, when
+// none of their entries is needed. If only an idle group's entries keep an old segment alive, they
+// are copied to the end of the log. More entries are copied when disk space is low.
 package wal

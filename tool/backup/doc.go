@@ -1,24 +1,33 @@
-// Package backup takes and restores backups of a running server or cluster. It also restores other
-// RDB files, and compares a backup with a server. It connects as a client.
+// Package backup takes and restores backups of a running server or cluster. It connects as an
+// ordinary client. [Take] creates a backup, [Restore] loads a backup or other RDB files, and
+// [Verify] checks one or compares it with a server. See docs/backup.md.
 //
-// A backup has for each group of hash slots its state at one committed index. It is a
-// directory with one RDB file a group and a manifest, or one RDB file of all groups with
-// the manifest in an auxiliary field at its end. The users of ACL can be in a directory. See docs/backup.md.
+// A backup contains the state of each shard at one committed index. It is either a directory with a
+// [Manifest] and an RDB file per shard, or a single RDB file with the manifest in a final auxiliary
+// field. A backup location can hold series of backups and log archives, which [TakeInventory]
+// lists.
 //
-// Each group is fetched from its leader, and redirections are followed as for any key. One node that gathers all groups would need
-// the disk and the network of all, and would have to deal with changes of leaders itself. The client asks with REPLCONF quorate-slot N
-// and SYNC, for which the server does what it does for replicas of Redis's kind; a command of our own would show up in COMMAND and in
-// ACL's categories. It names a slot and not a group, so that routing finds the leader, and goes on until the files have each slot
-// exactly once. The leader writes the file to its disk before it sends it: an open snapshot takes memory for as long as the reader needs.
+// ACL users are saved only on request, in a separate file of the directory, because people pass RDB
+// files on without expecting password hashes in them.
 //
-// A backup that was interrupted begins anew. Files of the run before can't be used again: they have the data of that time, and a write that was
-// acknowledged since would be missing. What isn't lost is the work when a place is away for some minutes: only a piece is sent again then.
+// # Taking a backup
 //
-// A restore sends RESTORE for each key, through the log. Raft's own restore would work only for a group of one replica, while the
-// target may have other groups, and clients.
+// The client fetches each shard from its primary. If one node gathered all shards, it would need
+// the disk space and bandwidth for all of them, and would have to handle failovers itself.
 //
-// A backup location can hold series of backups (series.go) and log archives. inventory.go lists both
-// and compares each backup's directory with its manifest; checksums.go checks files without a key.
+// The request is REPLCONF quorate-slot N followed by SYNC, which the server handles as for a Redis
+// replica; a new command would appear in COMMAND and in the ACL categories. It names a slot so that
+// ordinary redirection finds the primary, and the client continues until the files cover each slot
+// exactly once. The primary writes the file to disk before sending it, because an open snapshot
+// would hold memory for as long as the client reads.
 //
-// Users are a file of their own, and only on demand: RDB files are handed on as data, and nobody looks for password hashes in them.
+// An interrupted backup starts over, because the earlier files would lack writes that were
+// acknowledged since. An outage of the backup location for a few minutes does not interrupt it:
+// only the current part is sent again.
+//
+// # Restoring
+//
+// A restore sends RESTORE for each key, so the data goes through the log. Raft's own restore would
+// work only for a shard with one replica, and the target may have different shards and active
+// clients.
 package backup

@@ -1,39 +1,28 @@
-// Package peer implements the connections between nodes. It has one listener, and one TCP
-// connection for each pair of nodes and direction. That connection carries Raft traffic for every
-// group, and the request/response services of higher layers.
+// Package peer implements the connections between nodes. A [Mux] is a node's peer port. It carries
+// the Raft traffic of all groups, each through a [GroupTransport], and the request/response
+// services of higher layers ([Mux.Call] and [Mux.Handle]).
 //
-// The node that dials sends requests, the node that accepted answers; a pair of
-// nodes that talk both ways therefore has two connections. Frames carry a length,
-// a version, a kind and a call number, so answers come back in any order and a
-// slow group delays nobody else. A snapshot travels over a connection of its own
-// to the same port, because it would otherwise hold up heartbeats.
+// The node that dials sends requests, and the node that accepts answers them, so two nodes have one
+// TCP connection per direction. Each frame carries a length, a version, a kind and a call number.
+// Responses can therefore arrive in any order, and a slow group does not delay the others. Small
+// frames are combined into one system call, and the heartbeats of all groups share frames.
+// Snapshots and streams use separate connections to the same port, so that they cannot delay
+// heartbeats.
 //
-//	mux.go          listener, connections, Close, the monitor of silent ends
-//	handshake.go    who is at the other end, and of which cluster
-//	prove.go        by which secret it proves that
-//	secure.go       TLS, and whose certificates are those of members
-//	admit.go        who is let in
-//	keyring.go      the secret in force, and those before it
-//	renew.go        connections whose proof isn't in force any more
-//	strangers.go    connections that have proved nothing yet
-//	refusals.go     the log of who was refused
-//	frame.go        frame layout and bounded reading
-//	codec*.go       the bytes of the Raft messages
-//	outbox.go       flush combining: many small frames, one system call
-//	link.go         dialling, redialling
-//	call.go         one request: encoding, reuse
-//	outgoing.go     the dialled connection: pending calls, time limits
-//	incoming.go     the accepted connection: dispatch
-//	group*.go       raft.Transport for one group
-//	beats.go        heartbeats of all groups in one frame
-//	idle.go         what needn't be asked of a follower
-//	snapshot*.go    InstallSnapshot streams
-//	service.go      Call and Handle
-//	stream.go       connections that a layer above serves
-//	who.go          who answers at an address, for tools
+// A failed call may still have run on the other node, unless its error matches [ErrNotDelivered].
 //
-// Only package time measures time here: deadlines of net.Conn are never used, so
-// that a simulated network in a testing/synctest bubble behaves like a real one.
+// # Authentication
+//
+// The handshake identifies the other node and its cluster. A node on another machine must
+// authenticate with the shared secret, TLS or both; admit.go describes the exception for upgrades.
+// A [Keyring] holds the current and previous secrets, so that nodes need not change theirs at the
+// same instant. Connections with outdated credentials are replaced without interrupting calls.
+//
+// # Simulation
+//
+// Tests replace the [Network] with package simnet. All timeouts use package time, never the
+// deadlines of net.Conn, so that a simulated network in a testing/synctest bubble behaves like a
+// real one.
 package peer
 
 import (

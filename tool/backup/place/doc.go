@@ -1,16 +1,13 @@
-// Package place reads and writes files in local and remote backup locations.
-// docs/backup-locations.md describes the kinds of location.
+// Package place reads and writes files in local and remote backup locations. [Open] returns the
+// [Place] for a path or URL. docs/backup-locations.md describes the kinds of location.
 //
-// What a kind of place has to do is store, in place.go. There is a file for each kind, and a line in kinds. All else is the same everywhere: a
-// file is sent in pieces that can be sent again (write.go), it is read on from where a connection broke (read.go), and again.go says for how
-// long that is tried. So libraries are used for single requests, without what they have for trying again.
+// Each kind implements the small interface store, and has an entry in kinds. Everything else is
+// shared: a [Writer] uploads in parts that can be repeated, a [Reader] resumes after a broken
+// connection, and one policy limits the retries. Client libraries are therefore used only for
+// single requests, without their own retry logic.
 //
-// Some kinds need more than one file. For S3, s3_parts.go chooses the size of parts, and aws.go finds
-// credentials, with aws_sts.go for roles and aws_process.go for credential_process. For FTP,
-// ftp_stream.go uploads to servers that cannot restart a transfer, and ftp_times.go finds modification
-// times without MLSD. For SFTP, ssh_hosts.go verifies host keys and host certificates.
-//
-// What the libraries add to the program (go build -ldflags="-s -w" for linux/amd64, 41.1 MB without):
+// The candidate libraries add the following to a binary of 41.1 MB (go build -ldflags="-s -w" for
+// linux/amd64):
 //
 //	github.com/minio/minio-go/v7         1.8 MB
 //	github.com/aws/aws-sdk-go-v2 (s3)    7.7 MB
@@ -18,6 +15,7 @@
 //	github.com/jlaffaye/ftp              0.1 MB
 //	github.com/ncw/swift/v2              0.1 MB
 //
-// minio-go reads the files of AWS's tools as well, and other stores than AWS's are what it is made for. A signer of our own would save little,
-// and the answers of all those stores would be ours to learn.
+// S3 uses minio-go instead of the larger AWS SDK. It also reads the configuration files of the AWS
+// tools, and is designed for other S3-compatible stores. A custom request signer would save little,
+// and would have to handle the differences between those stores.
 package place
