@@ -32,7 +32,6 @@ type calm struct {
 	on      atomic.Bool
 	stirred atomic.Bool                            // something has happened since the last look
 	away    atomic.Pointer[map[raft.ServerID]bool] // members that are; never changed; nil: none
-	beats   chan struct{}                          // has a leader send heartbeats at once
 
 	mu    sync.Mutex
 	known map[string]Status // what the members have said since it began; nil: they weren't asked
@@ -134,9 +133,4 @@ func (t *raftTimers) stir() {
 }
 
 // beat has a leader send heartbeats now.
-func (t *raftTimers) beat() {
-	select {
-	case t.calm.beats <- struct{}{}:
-	default:
-	}
-}
+func (t *raftTimers) beat() { t.lib.SendHeartbeats() }

@@ -49,7 +49,7 @@ func TestCandidateHearsLeader(t *testing.T) {
 	if err := other.AppendEntries("a", addr, &raft.AppendEntriesRequest{RPCHeader: head}, &raft.AppendEntriesResponse{}); err != nil { // its main loop is through
 		t.Fatal(err)
 	}
-	if pace := r.timers.conf.Load().(raft.Config).ElectionTimeout; pace == never {
+	if pace := r.timers.lib.Config().ElectionTimeout; pace == never {
 		t.Error("it waits for a leader that has ended")
 	}
 }

@@ -1,21 +1,11 @@
 package store
 
 import (
-	_ "unsafe" // for go:linkname
-
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/raftaccess"
 	"github.com/quorate/quorate/slots"
 )
-
-// setLastContact is all that a heartbeat of the known leader has to do. The
-// library's own handler for heartbeats does more: beside the main loop it may
-// change role and term behind its back (hashicorp/raft issue 695), and asking
-// for both first leaves a moment in which the main loop becomes a candidate. A
-// version of the library without this method doesn't link.
-//
-//go:linkname setLastContact github.com/hashicorp/raft.(*Raft).setLastContact
-func setLastContact(*raft.Raft)
 
 // Heartbeats returns the function by which a transport hands Raft a
 // heartbeat without waiting for its main loop, which may be busy with the disk.
@@ -32,7 +22,7 @@ func Heartbeats(r *raft.Raft) func(term uint64, leader raft.ServerID) (last uint
 		if _, known := r.LeaderWithID(); leader == "" || known != leader && slots.NodeOf(string(known)) != string(leader) {
 			return 0, false
 		}
-		setLastContact(r)
+		raftaccess.SetLastContact(r)
 		return r.LastIndex(), true
 	}
 }

@@ -8,20 +8,15 @@ import (
 	"slices"
 	"sync"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/raftaccess"
 )
 
 // members returns the latest configuration, committed or not, which nobody may change.
-func (r *Replica) members() []raft.Server { return getLatestConfiguration(r.raft).Servers }
-
-// getLatestConfiguration is GetConfiguration without the future and its channel, which were a twelfth of what a read costs at a node alone.
-//
-//go:linkname getLatestConfiguration github.com/hashicorp/raft.(*Raft).getLatestConfiguration
-func getLatestConfiguration(*raft.Raft) raft.Configuration
+func (r *Replica) members() []raft.Server { return raftaccess.LatestConfiguration(r.raft).Servers }
 
 // Members returns the replicas of the group, newest configuration.
 func (r *Replica) Members() []raft.Server { return r.members() }
@@ -131,18 +126,10 @@ func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
 		return r.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(addr)).Error()
 	})
 	if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
-		setLeadershipTransferInProgress(r.raft, false) // those two are about another transfer
+		raftaccess.SetTransferInProgress(r.raft, false) // those two are about another transfer
 	}
 	return err
 }
-
-// setLeadershipTransferInProgress sets the library's mark by which a leader refuses entries while it
-// gives its leadership away. The library takes it back only when the chosen node has answered: that may
-// be long after the transfer has failed, or this node has won its leadership back, or never
-// (hashicorp/raft issue 696). Entries that are taken meanwhile are safe: at worst the chosen node isn't elected.
-//
-//go:linkname setLeadershipTransferInProgress github.com/hashicorp/raft.(*Raft).setLeadershipTransferInProgress
-func setLeadershipTransferInProgress(*raft.Raft, bool)
 
 // HandOver gives leadership to a caught-up voter, the one that has applied most of the log: the last act before a node
 // leaves. It is nil if this replica doesn't lead or there are no others that could. The

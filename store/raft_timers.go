@@ -1,14 +1,13 @@
 package store
 
 import (
-	"fmt"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/raftaccess"
 )
 
 // The library has one pace for two things: how long a leader may be silent, and how long an election may take. Its check of a
@@ -31,6 +30,7 @@ const never = time.Duration(1 << 60)
 
 // raftTimers are those of one running Raft. Safe for concurrent use.
 type raftTimers struct {
+	lib      raftaccess.Fields
 	self     raft.ServerID
 	election time.Duration
 	commit   time.Duration // after which members hear what is committed, if nothing else does it
@@ -41,37 +41,24 @@ type raftTimers struct {
 
 	mu    sync.Mutex    // held while conf changes
 	known raft.ServerID // the leader for which it was set last; guarded by mu
-	conf  *atomic.Value // the raft.Config that the library goes by
-	wake  chan struct{} // has a follower look at its timer at once
 	lost  chan struct{} // of one: no leader is known any more
 
 	onLeader func() // see ReplicaOptions.OnLeaderKnown
 }
 
 func newRaftTimers(r *raft.Raft, self raft.ServerID, election time.Duration, onLeader func()) *raftTimers {
-	t := &raftTimers{self: self, election: election, onLeader: onLeader, lost: make(chan struct{}, 1), conf: fieldOf[atomic.Value](r, "conf"), wake: *fieldOf[chan struct{}](r, "followerNotifyCh")}
-	t.commit = t.conf.Load().(raft.Config).CommitTimeout
-	t.calm.beats = *fieldOf[chan struct{}](r, "leaderNotifyCh")
+	t := &raftTimers{self: self, election: election, onLeader: onLeader, lost: make(chan struct{}, 1), lib: raftaccess.FieldsOf(r)}
+	t.commit = t.lib.Config().CommitTimeout
 	return t
-}
-
-// fieldOf returns a field of the library's that has no method to set it as it is wanted here. It panics at the first start with a
-// version of the library without that field.
-func fieldOf[T any](r *raft.Raft, name string) *T {
-	f, ok := reflect.TypeFor[raft.Raft]().FieldByName(name)
-	if !ok || f.Type != reflect.TypeFor[T]() {
-		panic(fmt.Sprintf("this version of hashicorp/raft has no field %s of type %v", name, reflect.TypeFor[T]()))
-	}
-	return (*T)(unsafe.Add(unsafe.Pointer(r), f.Offset))
 }
 
 // change changes the configuration. It takes the place of raft.ReloadConfig, whose check refuses what a leader goes by here.
 func (t *raftTimers) change(edit func(*raft.Config)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.conf.Load().(raft.Config)
+	c := t.lib.Config()
 	edit(&c)
-	t.conf.Store(c)
+	t.lib.SetConfig(c)
 }
 
 // observe is a filter function for raft.NewObserver that lets nothing through. The library's main loop calls it, so the timers
@@ -142,9 +129,4 @@ func (t *raftTimers) follow(leader raft.ServerID) {
 
 // stand has a follower that knows no leader stand for election, unless it had contact within the election timeout. Its timer may
 // be that of the time when there was a leader.
-func (t *raftTimers) stand() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
-}
+func (t *raftTimers) stand() { t.lib.WakeFollower() }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/raftaccess"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -465,7 +466,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 		err := r.within(ctx, r.barrier)
 		if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			// One of an earlier term, or of an attempt before this one.
-			setLeadershipTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds))
+			raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds))
 			continue
 		}
 		if err != nil {
@@ -473,7 +474,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 		}
 		break
 	}
-	setLeadershipTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds)) // one of an earlier term may never have ended
+	raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds)) // one of an earlier term may never have ended
 	if r.opt.OnLeader == nil {
 		return nil
 	}

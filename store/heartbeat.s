@@ -1,1 +1,0 @@
-// Empty: it allows the function without a body in heartbeat.go.
