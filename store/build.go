@@ -93,17 +93,17 @@ func (d *draft) addOwn(steps []fsm.Op) {
 	}
 }
 
-// build makes an entry of what has come for waiters and of the requests, all of
+// buildEntry makes an entry of what has come for waiters and of the requests, all of
 // them unless a step may bring something for a waiter or one holds a
 // transaction with watched keys: that one begins an entry of its own, since its
 // decision holds for the state as it is now. Keys that must be evicted first may
 // need an entry of their own, too. It returns what is left.
-func (p *proposer) build(dst []byte, reqs []*request) (*batch, []byte, []*request) {
-	p.seq++
+func (g *Group) buildEntry(dst []byte, reqs []*request) (*batch, []byte, []*request) {
+	g.seq++
 	b := &batch{}
-	s := p.preface(reqs)
+	s := g.preface(reqs)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
-	p.g.Blocked.claim(b, b.now)
+	g.Blocked.claim(b, b.now)
 	if len(reqs) == 0 && len(b.served) == 0 {
 		return nil, dst, nil
 	}
@@ -123,7 +123,7 @@ func (p *proposer) build(dst []byte, reqs []*request) (*batch, []byte, []*reques
 	}
 	d.addOwn(s.limits)
 	d.addOwn(s.paid)
-	left, any := p.fill(&d, reqs)
+	left, any := g.fillEntry(&d, reqs)
 	if !any {
 		b = nil
 	}
@@ -140,12 +140,11 @@ type preface struct {
 }
 
 // preface looks at the state as it is now, which no other entry changes before this one.
-func (p *proposer) preface(reqs []*request) (s preface) {
-	g := p.g
+func (g *Group) preface(reqs []*request) (s preface) {
 	now, level := g.now(), g.opt.Level()
 	g.mu.RLock()
 	now = max(now, g.machine.Now())
-	s.head = fsm.Header{Rules: level, Time: now, Seed: seedFor(reqs), Origin: g.origin, Seq: p.seq, Applied: g.machine.Index(), Chain: g.machine.Chain()}
+	s.head = fsm.Header{Rules: level, Time: now, Seed: seedFor(reqs), Origin: g.origin, Seq: g.seq, Applied: g.machine.Index(), Chain: g.machine.Chain()}
 	if len(reqs) > 0 && reqs[0].from == 0 {
 		if w, ok := reqs[0].unit.Watched(); ok && !g.machine.Waiting.WatchHolds(w, now) {
 			w.Break()
@@ -167,25 +166,25 @@ func (p *proposer) preface(reqs []*request) (s preface) {
 	if refusal := g.WriteRefusal(); refusal != fsm.NoRefusal && refusal != fsm.Follows {
 		s.limits = append(s.limits, refusal.Step())
 	}
-	s.head.Expire = p.expiresWith(reqs)
+	s.head.Expire = g.expiresWith(reqs)
 	return s
 }
 
 // expiresWith returns how many expired keys an entry of these requests deletes at the most.
-func (p *proposer) expiresWith(reqs []*request) int {
+func (g *Group) expiresWith(reqs []*request) int {
 	switch {
-	case p.g.paused():
+	case g.paused():
 	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
 		return expirePerTick // what the entry is for: see expire.go and commitFirst
-	case p.g.expiry.on.Load():
+	case g.expiry.on.Load():
 		return expirePerEntry
 	}
 	return 0
 }
 
-// fill puts requests into an entry until it is closed, and returns the others. False: there is nothing to propose, as the first one has its
+// fillEntry puts requests into an entry until it is closed, and returns the others. False: there is nothing to propose, as the first one has its
 // answer already.
-func (p *proposer) fill(d *draft, reqs []*request) (left []*request, any bool) {
+func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool) {
 	for i, q := range reqs {
 		if d.closed {
 			return reqs[i:], true
@@ -200,7 +199,7 @@ func (p *proposer) fill(d *draft, reqs []*request) (left []*request, any bool) {
 				return abort(q, reqs[1:]), false
 			}
 		}
-		if !p.addRequest(d, q) {
+		if !g.addRequest(d, q) {
 			return reqs[i+1:], true
 		}
 	}
@@ -208,10 +207,10 @@ func (p *proposer) fill(d *draft, reqs []*request) (left []*request, any bool) {
 }
 
 // addRequest puts a request into an entry, with the waiters that it serves. False: the entry ends behind one of its first steps.
-func (p *proposer) addRequest(d *draft, q *request) (whole bool) {
+func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 	for from, more := q.from, true; more; {
 		u := q.unit
-		n, served := p.g.Blocked.cut(d.batch, u, from)
+		n, served := g.Blocked.cut(d.batch, u, from)
 		more = n < len(u.Ops)
 		if from > 0 || more {
 			u = &fsm.Unit{Ops: u.Ops[from:n], Reply: u.Reply, Client: u.Client, Flushed: u.Flushed, Held: u.Held}

@@ -43,7 +43,7 @@ func (g *Group) lacks(index uint64) bool {
 	if applied >= index {
 		return false
 	}
-	if g.raft.AppliedIndex() < index || g.Startup.pendingEntries() {
+	if g.raft.AppliedIndex() < index || g.pendingEntries() {
 		return true
 	}
 	if first, _ := g.logs.first(); first != 0 && first <= index && !planted.On(planted.UnwrittenApplied) {

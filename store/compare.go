@@ -11,8 +11,13 @@ import (
 
 // Comparison has sums of the state by which replicas find out that they differ.
 type Comparison struct {
-	g       *Group
-	summing summing // see compare.go
+	state   *shardState
+	propose func(*fsm.Unit) error
+	pace    func(io.Writer) io.Writer // see Pace
+	spawn   func(func())              // starts a goroutine that Group.Close waits for
+	stopped <-chan struct{}
+
+	summing summing
 }
 
 // Replicas hold the same behind the same entry. What would make them differ, such as a bit that flips in memory or a command whose
@@ -40,7 +45,7 @@ type summing struct {
 
 // SumBehind has this replica add up its state behind the next entry with that seed, which isn't 0.
 func (c *Comparison) SumBehind(seed uint64) (err error) {
-	c.g.change(func(*fsm.Machine) {
+	c.state.update(func(*fsm.Machine) {
 		if c.summing.busy {
 			err = errSumming
 		} else {
@@ -52,22 +57,22 @@ func (c *Comparison) SumBehind(seed uint64) (err error) {
 
 // Damage makes a key differ from what the other replicas have, to see what finds that: DEBUG DAMAGE.
 func (c *Comparison) Damage(db int, key []byte) (found bool) {
-	c.g.change(func(m *fsm.Machine) { found = m.Damage(db, key) })
+	c.state.update(func(m *fsm.Machine) { found = m.Damage(db, key) })
 	return found
 }
 
 // Sum returns how far that is.
 func (c *Comparison) Sum() (sum Sum) {
-	c.g.View(func(*fsm.Machine) { sum = c.summing.Sum })
+	c.state.View(func(*fsm.Machine) { sum = c.summing.Sum })
 	return sum
 }
 
 // ProposeSeed puts an entry into the log that changes nothing and has that seed.
-func (c *Comparison) ProposeSeed(seed uint64) error { return c.g.propose(&fsm.Unit{Seed: seed}) }
+func (c *Comparison) ProposeSeed(seed uint64) error { return c.propose(&fsm.Unit{Seed: seed}) }
 
 // AppliedHere returns the last entry that the machine has applied, 0 if it can't be used.
 func (c *Comparison) AppliedHere() (index uint64) {
-	c.g.usable(func(m *fsm.Machine) bool { index = m.Index(); return true })
+	c.state.usable(func(m *fsm.Machine) bool { index = m.Index(); return true })
 	return index
 }
 
@@ -81,31 +86,30 @@ func (c *Comparison) sumAfter(index uint64, entry []byte) {
 		return
 	}
 	s.Index, s.busy = index, true
-	state := c.g.machine.BeginSnapshot().Plain()
-	c.g.wg.Add(1) // Close waits for the library, which applies, before it waits for this
-	// Owned by Group. Ends when the state is read, or g.stopped closes.
-	go func() {
-		defer c.g.wg.Done()
+	snapshot := c.state.machine.BeginSnapshot().Plain()
+	// Owned by Group, whose Close stops the apply loop before it waits for this goroutine. It ends
+	// when the state has been read or c.stopped closes.
+	c.spawn(func() {
 		sum := xxhash.New()
-		_, err := state.WriteTo(Pace(untilStopped{sum, c.g}, c.g), c.g.mu.RLocker())
-		c.g.mu.Lock()
-		defer c.g.mu.Unlock()
-		state.Release()
-		s.busy = false
-		s.Digest, s.Ready = sum.Sum64(), err == nil
-	}()
+		_, err := snapshot.WriteTo(c.pace(untilStopped{sum, c.stopped}), c.state.mu.RLocker())
+		c.state.update(func(*fsm.Machine) {
+			snapshot.Release()
+			s.busy = false
+			s.Digest, s.Ready = sum.Sum64(), err == nil
+		})
+	})
 }
 
 // untilStopped fails when the group is closed.
 type untilStopped struct {
 	io.Writer
-	g *Group
+	stopped <-chan struct{}
 }
 
 // Write implements io.Writer.
 func (w untilStopped) Write(b []byte) (int, error) {
 	select {
-	case <-w.g.stopped:
+	case <-w.stopped:
 		return 0, errStopped
 	default:
 		return w.Writer.Write(b)

@@ -1,12 +1,71 @@
 package store
 
-// connect leads the parts of a group back to it.
-func (g *Group) connect() *Group {
-	g.Eviction.g = g
-	g.Snapshots.g = g
-	g.Startup.g = g
-	g.Blocked.g = g
-	g.Comparison.g = g
-	g.Participant.init(g)
+import (
+	"io"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+)
+
+// A proposer adds entries to a shard's log. Group implements it for the parts that write entries.
+type proposer interface {
+	// Serving returns the term in which this replica is the serving primary, or 0.
+	Serving() uint64
+	// propose commits a batch and waits until it has been applied.
+	propose(*fsm.Unit) error
+}
+
+// newGroup assembles a group from its parts. It starts nothing, and g.Replica is still nil, so the
+// parts reach the replica through g, behind the interfaces that they declare.
+func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
+	g := &Group{
+		opt: o, log: o.Replica.Logger, latency: o.Latency,
+		origin: newOrigin(), stopped: make(chan struct{}),
+	}
+	g.shardState = shardState{
+		machine: machine, machineOptions: o.Machine, stats: machine.Stats,
+		level: o.Level, wall: o.Wall, clientsPaused: o.Paused,
+		region: &g.Region, follows: wakeChannel(),
+	}
+	state, waiters := &g.shardState, machine.Waiting.Waiters()
+	pace := func(w io.Writer) io.Writer { return Pace(w, g) }
+
+	g.gate.turn = make(chan struct{}, 1)
+	g.gate.needed.Store(o.Machine.Cluster || o.Machine.Shard)
+	g.queue.init(o.QueueBytes, func() bool { return g.Blocked.urgent() || g.Participant.look.Load() })
+
+	g.expiry = expiry{
+		state: state, primary: g, waiters: waiters, latency: g.latency,
+		sweep: wakeChannel(), due: wakeChannel(),
+	}
+	g.expiry.on.Store(true)
+	seed := newOrigin()
+	g.Eviction = Eviction{
+		state: state, primary: g, limits: o.Machine.Memory, used: &g.sizeEstimate.used,
+		onGrowth: o.OnGrowth, latency: g.latency,
+		evictor: fsm.NewEvictor(seed), scout: fsm.NewEvictor(seed + 1), wake: wakeChannel(),
+	}
+	g.Blocked = Blocked{
+		state: state, primary: g, waiters: waiters,
+		wakeProposer: g.queue.signal, sweepExpired: g.expiry.sweepWaited,
+	}
+	g.Participant = Participant{
+		shard: g.ID(), state: state, primary: g, gate: &g.gate, queue: &g.queue,
+		serveBlocked: g.Blocked.next, onDebt: o.OnDebt,
+		wake: wakeChannel(), opened: time.Now(), waitLimit: mostWaiting,
+	}
+	g.Snapshots = Snapshots{
+		state: state, replica: g, disk: o.Replica.Disk, logStore: o.Replica.Files.Log,
+		estimate: &g.sizeEstimate, threshold: o.SnapshotBytes, pace: pace, stopped: g.stopped,
+		log: g.log, observer: o.Observer, reload: g.Reload, resetStats: g.ResetStats,
+		want: wakeChannel(), look: wakeChannel(),
+	}
+	g.Startup = Startup{state: state, replica: g, progress: o.Loading, logBytes: &g.Snapshots.logBytes}
+	g.Comparison = Comparison{
+		state: state, propose: g.propose, pace: pace, spawn: g.wg.Go, stopped: g.stopped,
+	}
 	return g
 }
+
+// wakeChannel returns a channel that keeps one signal until its receiver is ready.
+func wakeChannel() chan struct{} { return make(chan struct{}, 1) }

@@ -19,7 +19,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 		defer g.awaitDelivery()
 		return g.Participant.run(u)
 	}
-	awaitPieces(g, u)
+	g.awaitPieces(u)
 	if g.gate.needed.Load() && u.Held == 0 {
 		phase, waited := g.gate.enter(u, g.stopped)
 		defer g.gate.leave(phase)
@@ -27,7 +27,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 			return ErrAbandoned
 		}
 		if u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster {
-			return doServed(g, u)
+			return g.doServed(u)
 		}
 	}
 	return g.doAll(u)
@@ -35,7 +35,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 
 // doServed runs the steps of a unit up to the first whose slot has left the shard, and skips the
 // rest. The caller is inside the gate, so no further slot can leave meanwhile.
-func doServed(g *Group, u *fsm.Unit) error {
+func (g *Group) doServed(u *fsm.Unit) error {
 	ops, waiter, served := u.Ops, u.Waiter, 0
 	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })
 	if served == len(ops) {
@@ -137,7 +137,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 // beforeRead returns what has to happen before a unit can read the state, nil if nothing has: a function that is called without the lock, and
 // reports whether the unit was answered by it. since is that of Participant.lentTo. The caller holds g.mu.
 func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (done bool, err error), err error) {
-	if err := cmp.Or(g.unusable, g.Startup.copying()); err != nil {
+	if err := cmp.Or(g.unusable, g.copying()); err != nil {
 		return nil, err
 	}
 	if u.Waiter != nil && g.Serving() == 0 {
@@ -199,8 +199,8 @@ func (g *Group) readCopy(u *fsm.Unit, now int64) error {
 	defer func() { u.Stale, u.InSteps = false, false }()
 	u.Waiter = nil // nobody would serve it here
 	g.mu.RLock()
-	err := cmp.Or(g.unusable, g.Startup.copying())
-	if err == nil && now != 0 && g.Participant.hides(u) {
+	err := cmp.Or(g.unusable, g.copying())
+	if err == nil && now != 0 && g.hides(u) {
 		err = ErrNotLeader // there it waits for the new values
 	}
 	if err == nil && !g.machine.Read(u, now, rand.Uint64()) {

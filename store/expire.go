@@ -18,16 +18,15 @@ const expireEvery = 100 * time.Millisecond
 
 // expiry has expired keys deleted that nobody asks for.
 type expiry struct {
-	g     *Group
+	state   *shardState
+	primary proposer
+	waiters *fsm.Waiters
+	latency latencyMonitor
+
 	on    atomic.Bool   // also those that nobody waits for (DEBUG SET-ACTIVE-EXPIRE)
 	sweep chan struct{} // of one: somebody waits for a key that has expired
 	due   chan struct{} // of one: a key comes due before next
 	next  atomic.Int64  // until when the loop sleeps, Unix ms; 0: not for long
-}
-
-func (e *expiry) init(g *Group) {
-	e.g, e.sweep, e.due = g, make(chan struct{}, 1), make(chan struct{}, 1)
-	e.on.Store(true)
 }
 
 // note wakes the loop up if a key comes due while it sleeps. The caller holds g.mu for writing.
@@ -47,8 +46,8 @@ func (e *expiry) note(m *fsm.Machine) {
 
 // pause returns how long the loop may sleep.
 func (e *expiry) pause() (left time.Duration) {
-	e.g.View(func(m *fsm.Machine) {
-		now, long := e.g.now(), ticks.Until(time.Second)
+	e.state.View(func(m *fsm.Machine) {
+		now, long := e.state.now(), ticks.Until(time.Second)
 		left = long
 		if at, ok := m.Keyspace().NextExpiry(); ok && at < now+long.Milliseconds() {
 			left = time.Duration(at-now) * time.Millisecond
@@ -67,30 +66,28 @@ func (e *expiry) pause() (left time.Duration) {
 }
 
 // run is the loop, until the group stops. Keys that somebody waits for are deleted whether it looks for others or not.
-func (e *expiry) run() {
-	g := e.g
-	defer g.wg.Done()
+func (e *expiry) run(stopped <-chan struct{}) {
 	for {
 		select {
-		case <-g.stopped:
+		case <-stopped:
 			return
 		case <-e.sweep:
-			if g.Serving() != 0 && e.sweeps() {
-				g.propose(&fsm.Unit{}) // an error is leadership lost or an overload: the next look tries again
+			if e.primary.Serving() != 0 && e.sweeps() {
+				e.primary.propose(&fsm.Unit{}) // an error is leadership lost or an overload: the next look tries again
 			}
 			continue
 		case <-e.due:
 		case <-time.After(e.pause()):
 		}
 		if e.waited() || e.levelLags() {
-			g.propose(&fsm.Unit{}) // likewise
+			e.primary.propose(&fsm.Unit{}) // likewise
 		}
-		for g.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
+		for e.primary.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
 			start := time.Now()
-			if g.propose(&fsm.Unit{}) != nil {
+			if e.primary.propose(&fsm.Unit{}) != nil {
 				break // likewise
 			}
-			g.since(start, ExpireCycle)
+			e.latency.since(start, ExpireCycle)
 		}
 	}
 }
@@ -98,27 +95,25 @@ func (e *expiry) run() {
 // levelLags reports whether this primary should write an entry only to raise the shard's feature
 // level. Otherwise the replicas of an idle shard would go on reading by the rules of the old one.
 func (e *expiry) levelLags() (lags bool) {
-	g := e.g
-	if g.Serving() == 0 || g.paused() {
+	if e.primary.Serving() == 0 || e.state.paused() {
 		return false
 	}
-	g.View(func(m *fsm.Machine) { lags = m.Index() > 0 && m.Level() < g.opt.Level() })
+	e.state.View(func(m *fsm.Machine) { lags = m.Index() > 0 && m.Level() < e.state.level() })
 	return lags
 }
 
 // waited reports whether time has brought something for a client that waits.
 func (e *expiry) waited() (come bool) {
-	g := e.g
-	if g.Serving() == 0 || g.paused() {
+	if e.primary.Serving() == 0 || e.state.paused() {
 		return false
 	}
-	g.View(func(m *fsm.Machine) { come, _ = m.Waiting.ComeDue(g.now()) })
+	e.state.View(func(m *fsm.Machine) { come, _ = m.Waiting.ComeDue(e.state.now()) })
 	return come
 }
 
 // sweepWaited has keys deleted that have expired and that somebody waits for.
 func (e *expiry) sweepWaited() {
-	if e.g.Blocked.waiters.TakeStale() {
+	if e.waiters.TakeStale() {
 		select {
 		case e.sweep <- struct{}{}:
 		default:
@@ -127,17 +122,12 @@ func (e *expiry) sweepWaited() {
 }
 
 // sweeps reports whether an entry would delete keys whose time is over.
-func (e *expiry) sweeps() bool { return !e.g.paused() && !e.g.Region.keeps.Load() }
-
-// paused reports whether nothing may be deleted that no client deletes.
-func (g *Group) paused() bool {
-	return g.Startup.Following() != nil || g.Region.Now().IsCopy() || g.opt.Paused != nil && g.opt.Paused()
-}
+func (e *expiry) sweeps() bool { return !e.state.paused() && !e.state.region.keeps.Load() }
 
 func (e *expiry) overdue() (due bool) {
-	e.g.View(func(m *fsm.Machine) {
+	e.state.View(func(m *fsm.Machine) {
 		at, ok := m.Keyspace().NextExpiry()
-		due = ok && at <= e.g.now()
+		due = ok && at <= e.state.now()
 	})
 	return due
 }

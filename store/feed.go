@@ -79,7 +79,7 @@ func (g *Group) follow(file fsm.File, leads bool, begin func()) (part fsm.Snapsh
 	if leads && g.Serving() == 0 {
 		return part, nil, ErrNotLeader
 	}
-	if err := cmp.Or(g.unusable, g.Startup.copying()); err != nil {
+	if err := cmp.Or(g.unusable, g.copying()); err != nil {
 		return part, nil, err
 	}
 	part, done = g.fileLocked(file)

@@ -2,14 +2,11 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/rules"
@@ -108,10 +105,13 @@ const (
 	EvictionCycle LatencyEvent = "eviction-cycle" // keys were chosen to be evicted
 )
 
-// since reports how long something has taken.
-func (g *Group) since(start time.Time, event LatencyEvent) {
-	if g.opt.Latency != nil {
-		g.opt.Latency(event, time.Since(start))
+// latencyMonitor is GroupOptions.Latency. It may be nil.
+type latencyMonitor func(event LatencyEvent, took time.Duration)
+
+// since reports an event that began at start and has just ended.
+func (report latencyMonitor) since(start time.Time, event LatencyEvent) {
+	if report != nil {
+		report(event, time.Since(start))
 	}
 }
 
@@ -124,54 +124,42 @@ type Observer interface {
 	Snapshot(took time.Duration, bytes int64, err error)
 }
 
-// Group is a data group's replica: it makes entries of units, runs reads, and
-// holds the machine. All methods are safe for concurrent use.
+// Group is this node's replica of a shard. It turns batches of commands into log entries, applies
+// them, and runs reads. All methods are safe for concurrent use.
 type Group struct {
 	*Replica
-	opt GroupOptions
-	log hclog.Logger
+	shardState
+	opt     GroupOptions
+	log     hclog.Logger
+	latency latencyMonitor
+	origin  uint64 // see Origin
 
-	mu      sync.RWMutex // guards machine and pending
-	machine *fsm.Machine
-	pending *batch     // the entry in flight, until it was applied or given up
-	stats   *fsm.Stats // likewise
-	// unusable is why the machine must not be used, nil if it may: a command has
-	// panicked (ErrNotLeader), or another state is being loaded (ErrLoading).
-	unusable error
+	pending *batch // the entry in flight, until it is applied or abandoned; guarded by mu
+	seq     uint64 // number of the last entry that was built; owned by proposeLoop
 
-	queue    queue
-	requests sync.Pool // of *request; of this group alone, as channels belong to one simulation
-	origin   uint64
-
-	following    atomic.Pointer[fsm.Following] // see Following
-	follows      chan struct{}                 // see Follows; of one
-	gate         gate                          // of clients' commands, in cluster mode
-	applyWaiters applyWaiters
-
-	Region Region
-
-	readTime     atomic.Int64 // largest time at which a read was answered, Unix ms
-	expiry       expiry
-	logBytes     atomic.Int64 // applied since the last snapshot
-	sizeEstimate sizeEstimate
-	lastContacts lastContacts
-
-	// Of the start: see loading.go.
-	begun      *fsm.Machine // until its snapshot would be restored
-	restoreErr error        // why that failed
+	// Used only while the group is being opened.
+	begun      *fsm.Machine // a state that makes restoring the newest snapshot unnecessary
+	restoreErr error        // why that snapshot could not be restored
 
 	wg       sync.WaitGroup
 	stopped  chan struct{}
 	closing  sync.Once
-	closeErr error // of the first Close
+	closeErr error // result of the first Close
 
-	// Each has state and methods of its own.
+	// The parts. newGroup shows what each one depends on.
+	Region     Region
 	Eviction   Eviction
 	Snapshots  Snapshots
 	Startup    Startup
 	Blocked    Blocked
 	Comparison Comparison
 	Participant
+	expiry       expiry
+	queue        queue
+	gate         gate // holds back commands for slots that are being migrated
+	applyWaiters applyWaiters
+	sizeEstimate sizeEstimate
+	lastContacts lastContacts
 }
 
 // OpenGroup starts a replica of a data group.
@@ -198,24 +186,15 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 		machine = fsm.New(o.Machine)
 	}
 	o.Begun, o.preloaded = nil, nil
-	g := &Group{opt: o, log: o.Replica.Logger, machine: machine, stats: machine.Stats, origin: newOrigin(), stopped: make(chan struct{}),
-		follows: make(chan struct{}, 1), begun: begun}
-	g.connect()
-	g.gate.turn = make(chan struct{}, 1)
-	g.gate.needed.Store(o.Machine.Cluster || o.Machine.Shard)
-	g.Blocked.waiters = machine.Waiting.Waiters()
-	if err := g.Startup.noteFiles(); err != nil {
+	g := newGroup(o, machine)
+	g.begun = begun
+	if err := g.Startup.noteFiles(o.Replica.Files); err != nil {
 		return nil, err
 	}
-	g.requests.New = func() any { return &request{done: make(chan error, 1)} }
-	g.queue.init(o.QueueBytes, func() bool { return g.Blocked.urgent() || g.Participant.look.Load() })
-	g.Snapshots.snapshots.init()
-	g.expiry.init(g)
 	g.Eviction.account(machine)
-	g.sizeEstimate.noteSnapshot(g.Startup.newestSize(), machine.Used()) // of the state that it has begun with, if it has
-	g.Eviction.evict.init(newOrigin())
+	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), machine.Used()) // of the state that it has begun with, if it has
 	if preloaded != nil {
-		if err := g.Startup.adopt(preloaded); err != nil {
+		if err := g.adopt(preloaded); err != nil {
 			return nil, err
 		}
 	}
@@ -237,12 +216,11 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 		o.Replica.Disk.share(&g.sizeEstimate, true)
 	}
 	// Owned by Group. They stop when g.stopped closes; Close waits.
-	g.wg.Add(5)
-	go (&proposer{g: g}).run()
-	go g.Participant.loop()
-	go g.Eviction.evictLoop()
-	go g.expiry.run()
-	go g.Snapshots.snapshotLoop()
+	g.wg.Go(g.proposeLoop)
+	g.wg.Go(func() { g.Participant.loop(g.stopped) })
+	g.wg.Go(func() { g.Eviction.evictLoop(g.stopped) })
+	g.wg.Go(func() { g.expiry.run(g.stopped) })
+	g.wg.Go(g.Snapshots.snapshotLoop)
 	if o.MinReplicas != nil {
 		g.wg.Add(1)
 		go g.replicaLoop()
@@ -310,28 +288,6 @@ func (g *Group) Propose(u *fsm.Unit) error {
 // Origin returns what names this replica, as long as it is open, in the entries that it proposes.
 func (g *Group) Origin() uint64 { return g.origin }
 
-// View calls f with the machine, which f must only read. The state is as of
-// some moment now; Confirm first where it must be the newest.
-func (g *Group) View(f func(*fsm.Machine)) {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	f(g.machine)
-}
-
-// usable returns what f says of the machine, false if that must not be used. f must only read.
-func (g *Group) usable(f func(*fsm.Machine) bool) bool {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	return g.unusable == nil && f(g.machine)
-}
-
-// change calls f while nobody else has the machine.
-func (g *Group) change(f func(*fsm.Machine)) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	f(g.machine)
-}
-
 // Watch adds keys to a session's watch. The keys' state is confirmed first, so
 // that the session watches what its next reads will show.
 func (g *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
@@ -365,117 +321,17 @@ func (g *Group) Unwatch(w *fsm.Watch) {
 // or off on this node: DEBUG SET-ACTIVE-EXPIRE.
 func (g *Group) SetActiveExpire(on bool) { g.expiry.on.Store(on) }
 
-// now is the wall clock, never before a time that a read has seen.
-func (g *Group) now() int64 {
-	now := g.opt.Wall()
-	for {
-		seen := g.readTime.Load()
-		if seen >= now {
-			return seen
-		}
-		if g.readTime.CompareAndSwap(seen, now) {
-			return now
-		}
-	}
-}
-
-// microsWithin refines a time in Unix milliseconds that was just read to microseconds. The result
-// stays within that millisecond, because a shard's time can differ from the system clock.
-func microsWithin(ms int64) int64 {
-	return min(max(time.Now().UnixMicro(), ms*1000), ms*1000+999)
-}
-
-// groupFSM adapts a group to hashicorp/raft. Its methods run on the library's
-// one goroutine for the state machine.
-type groupFSM struct{ g *Group }
-
-// Apply implements raft.FSM.
-func (f groupFSM) Apply(l *raft.Log) any {
-	g := f.g
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.unusable != nil || l.Index <= g.machine.Index() {
-		return nil // or in the snapshot already
-	}
-	var units []*fsm.Unit
-	b := g.pending
-	if b != nil && b.isEntry(l.Data) {
-		units = b.units
-	}
-	if !g.Startup.pastLog && l.Index > g.Startup.replayTo {
-		g.Startup.pastLog, g.Startup.logChanges = true, g.stats.Changes.Load()
-	}
-	g.record()
-	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
-		g.stopApplying(err)
-		return err
-	}
-	defer g.applyWaiters.notify()
-	g.Comparison.sumAfter(l.Index, l.Data)
-	g.noteFollowing(g.machine)
-	noteRegion(g, g.machine)
-	g.expiry.note(g.machine)
-	sealed, _ := g.machine.Transfer.Sealed()
-	g.gate.seal(sealed)
-	if owned, _ := g.machine.Owned(); owned != nil && !g.gate.needed.Load() {
-		g.gate.needed.Store(true)
-	}
-	g.publish()
-	g.Eviction.account(g.machine)
-	g.Participant.applied(g.machine)
-	if units != nil {
-		b.applied = true
-		if g.Serving() == 0 {
-			g.Blocked.waiters.Drop(fsm.Deposed) // onFollower may be through
-		}
-	}
-	if g.Blocked.waiters.Due() {
-		g.queue.signal()
-	}
-	g.expiry.sweepWaited()
-	g.logBytes.Add(int64(len(l.Data)) + 64)
-	g.Snapshots.logCount.Add(1)
-	return nil
-}
-
-// stopApplying ends what can't go on: the process, or, after a panic of a
-// command or where others can bring it up to date, this group until it is opened again.
-func (g *Group) stopApplying(err error) {
-	var p *fsm.PanicError
-	var d *fsm.DivergedError
-	var then func()
-	switch {
-	case errors.As(err, &p) && g.opt.OnPanic != nil:
-		then = func() { g.opt.OnPanic(g, p) }
-	case errors.As(err, &d) && g.opt.OnDiverged != nil:
-		then = func() { g.opt.OnDiverged(g, d) }
-	default:
-		g.fatal(fmt.Errorf("group %d: %w", g.opt.Replica.Group, err))
-		return
-	}
-	g.unusable = ErrNotLeader
-	g.lost()
-	g.Blocked.waiters.Drop(fsm.Deposed)
-	// Ends when OnPanic or OnDiverged does; its owner is whoever opened the group.
-	go then()
-}
-
-// Snapshot implements raft.FSM.
-func (f groupFSM) Snapshot() (raft.FSMSnapshot, error) {
-	f.g.mu.Lock()
-	defer f.g.mu.Unlock()
-	if f.g.unusable != nil {
-		return nil, errRebuilt
-	}
-	defer f.g.since(time.Now(), Fork)
-	return &groupSnapshot{f.g, f.g.machine.BeginSnapshot().Plain(), f.g.machine.Used()}, nil
-}
-
-// fatal ends the process: this replica can't go on without diverging.
-func (g *Group) fatal(err error) {
-	if g.opt.Replica.Disk != nil {
-		g.opt.Replica.Disk.fatal(err)
-		return
-	}
-	panic(err)
+// ResetStats sets the counters of this process to zero.
+func (g *Group) ResetStats() {
+	g.Eviction.resetStats()
+	g.View(func(m *fsm.Machine) {
+		m.Stats.Hits.Store(0)
+		m.Stats.Misses.Store(0)
+		m.Stats.LoggedHits.Store(0)
+		m.Stats.LoggedMisses.Store(0)
+		m.Stats.Expired.Store(0)
+		m.Stats.ExpiredFields.Store(0)
+		m.Stats.Evicted.Store(0)
+		m.Stats.LazyFreed.Store(0)
+	})
 }

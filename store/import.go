@@ -68,7 +68,7 @@ func (g *Group) Export(file fsm.File, begin func(of *fsm.Stats, changes int64)) 
 	if g.unusable != nil {
 		return part, nil, errRebuilt
 	}
-	if err := g.Startup.copying(); err != nil {
+	if err := g.copying(); err != nil {
 		return part, nil, err // a file with half of another server's data would pass for a whole one
 	}
 	part, done = g.fileLocked(file)
@@ -82,7 +82,7 @@ func (g *Group) fileLocked(file fsm.File) (part fsm.SnapshotPart, done func()) {
 	file.Now = g.now()
 	start := time.Now()
 	s := g.machine.BeginFile(file)
-	g.since(start, Fork)
+	g.latency.since(start, Fork)
 	return fsm.SnapshotPart{Snapshot: s, Lock: g.mu.RLocker()}, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -21,7 +22,14 @@ import (
 // Who needs lent keys waits in lending_queue.go. What ends a loan is taken into the log whatever the state of the group: the commands
 // that wait for it would otherwise stand in its way.
 type Participant struct {
-	g       *Group
+	shard        uint32
+	state        *shardState
+	primary      participantHost
+	gate         *gate
+	queue        *queue
+	serveBlocked func() // wakes the proposer if a blocked client can be served
+	onDebt       func() // see GroupOptions.OnDebt
+
 	replica atomic.Pointer[Replica] // nil while the group is being opened, when entries and snapshots are already applied
 
 	open    atomic.Int64 // loans
@@ -30,12 +38,20 @@ type Participant struct {
 	wake    chan struct{}
 	queueForKeys
 
-	mu     sync.Mutex
+	debtMu sync.Mutex           // guards repaid and marks
 	repaid map[payment]struct{} // what home may forget
 	marks  []mark
 	opened time.Time
 
 	waitLimit time.Duration // mostWaiting but in tests
+}
+
+// participantHost is what a Participant needs from its Group.
+type participantHost interface {
+	proposer
+	Confirm() error
+	mayQueue(*fsm.Unit) (size int64, err error)
+	awaitDelivery()
 }
 
 // payment is what a home owed to a lender.
@@ -56,10 +72,6 @@ const maxLoanBytes = 64 << 20
 // maxLoanMemory is the same as memory, of which values may take more than what is sent.
 const maxLoanMemory = 2 * maxLoanBytes
 
-func (l *Participant) init(g *Group) {
-	l.g, l.wake, l.opened, l.waitLimit = g, make(chan struct{}, 1), time.Now(), mostWaiting
-}
-
 // Lend lends keys to a transaction, all of them or none, and returns them with their values. It waits its turn until nobody else has
 // them; ctx ends that, or ErrLent, if another loan of the keys doesn't end. watch, if not nil, is one that this replica holds: ErrWatched if it doesn't hold any more.
 //
@@ -76,16 +88,15 @@ func (l *Participant) LendNow(ctx context.Context, tx fsm.Across, keys []fsm.Nee
 }
 
 func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int, at *queuePosition) (lent fsm.Loan, large Large, err error) {
-	g := l.g
 	slots := make([]uint16, len(keys))
 	for i, k := range keys {
 		slots[i] = hashslot.Of(k.Key)
 	}
-	phase, open := g.gate.pass(slots, tx.Held)
+	phase, open := l.gate.pass(slots, tx.Held)
 	if !open {
 		return lent, large, ErrUnserved // it doesn't wait for slots on the move: who moves them may wait for what it has borrowed
 	}
-	defer g.gate.leave(phase)
+	defer l.gate.leave(phase)
 	values, err := l.mayLend(keys, slots)
 	switch {
 	case err != nil:
@@ -107,13 +118,13 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	if err := l.wait(at.ctx, u, at); err != nil {
 		return lent, large, err
 	}
-	g.awaitDelivery()         // the keys' next events come from the coordinating shard
+	l.primary.awaitDelivery() // the keys' next events come from the coordinating shard
 	if len(u.Reply.Buf) > 0 { // the null of a transaction whose watched keys have changed
 		return lent, large, ErrWatched
 	}
 	ok := false
-	g.View(func(m *fsm.Machine) { lent, ok = m.KeyLoans.Loan(tx.ID, keys) })
-	lent.Group = g.ID()
+	l.state.View(func(m *fsm.Machine) { lent, ok = m.KeyLoans.Loan(tx.ID, keys) })
+	lent.Group = l.shard
 	size := 0
 	for i := range lent.Keys {
 		if !lent.Keys[i].InParts() {
@@ -137,29 +148,28 @@ type Large struct {
 
 // mayLend looks beforehand whether a loan makes sense, and returns how large the values are.
 func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Large, err error) {
-	g := l.g
-	if g.Serving() == 0 {
+	if l.primary.Serving() == 0 {
 		return values, ErrNotLeader
 	}
-	if l.loading.Load() > 0 || g.Startup.Following().Loading() {
+	if l.loading.Load() > 0 || l.state.following.Load().Loading() {
 		return values, ErrLoading
 	}
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	if g.unusable != nil {
-		return values, g.unusable
+	l.state.mu.RLock()
+	defer l.state.mu.RUnlock()
+	if l.state.unusable != nil {
+		return values, l.state.unusable
 	}
-	if owned, _ := g.machine.Owned(); owned != nil && slices.ContainsFunc(slots, func(s uint16) bool { return !owned.Has(s) }) {
+	if owned, _ := l.state.machine.Owned(); owned != nil && slices.ContainsFunc(slots, func(s uint16) bool { return !owned.Has(s) }) {
 		return values, ErrUnserved
 	}
 	largest := 0
 	for i, k := range keys {
-		if e := g.machine.Keyspace().DB(k.DB).Find(slots[i], k.Key); e != nil && !k.NoValue {
+		if e := l.state.machine.Keyspace().DB(k.DB).Find(slots[i], k.Key); e != nil && !k.NoValue {
 			n := e.MemUsage()
 			if values.Bytes += n; n > largest {
 				largest, values.Key = n, i
 			}
-			if !g.machine.KeyLoans.Travels(e) {
+			if !l.state.machine.KeyLoans.Travels(e) {
 				values.small += n
 			}
 		}
@@ -209,21 +219,21 @@ func (l *Participant) takeParts(id string, number uint64, all []byte) error {
 
 // always puts a step into the log that nothing may hold up, and returns its reply.
 func (l *Participant) always(op fsm.Op) ([]byte, error) {
-	if l.g.Serving() == 0 {
+	if l.primary.Serving() == 0 {
 		return nil, ErrNotLeader
 	}
 	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}
-	if err := u.CheckLevel(l.g.opt.Level()); err != nil {
+	if err := u.CheckLevel(l.state.level()); err != nil {
 		return nil, err
 	}
-	err := l.g.enqueue(u, int64(unitBytes(u)), &queuePosition{always: true})
+	err := l.queue.submit(u, int64(unitBytes(u)), &queuePosition{always: true})
 	return u.Reply.Buf, err
 }
 
 // run runs a transaction whose home this is.
 func (l *Participant) run(u *fsm.Unit) error {
 	b := u.Borrowed()
-	if l.g.Serving() == 0 {
+	if l.primary.Serving() == 0 {
 		return ErrNotLeader
 	}
 	if u.Reply == nil {
@@ -240,7 +250,7 @@ func (l *Participant) run(u *fsm.Unit) error {
 		}
 	}
 	ops := slices.Clone(u.Ops)
-	defer l.g.affords(u)()
+	defer l.state.affords(u)()
 	if i := slices.IndexFunc(u.Ops, func(op fsm.Op) bool { return op.Raw != nil }); i >= 0 {
 		short := u.Ops[i].Raw
 		copy(u.Ops, ops)
@@ -259,17 +269,17 @@ func (l *Participant) run(u *fsm.Unit) error {
 		return err
 	}
 	var slots []uint16
-	l.g.View(func(*fsm.Machine) {
+	l.state.View(func(*fsm.Machine) {
 		for i := range u.Ops {
 			slots = append(slots, u.Ops[i].OwnSlots()...)
 		}
 	})
-	phase, open := l.g.gate.pass(slots, u.Held)
+	phase, open := l.gate.pass(slots, u.Held)
 	if !open { // see Lend
 		return l.refuse(b, fsm.TxUnserved)
 	}
-	defer l.g.gate.leave(phase)
-	size, err := l.g.mayQueue(u)
+	defer l.gate.leave(phase)
+	size, err := l.primary.mayQueue(u)
 	if err != nil {
 		return err
 	}
@@ -277,7 +287,7 @@ func (l *Participant) run(u *fsm.Unit) error {
 	if b.Now {
 		at = &queuePosition{now: true}
 	}
-	return l.g.enqueue(u, size, at)
+	return l.queue.submit(u, size, at)
 }
 
 // refuse has home remember that a transaction won't run. Its outcome is the given one, unless it was known before.
@@ -291,17 +301,17 @@ func (l *Participant) refuse(b *fsm.Borrowed, outcome fsm.Outcome) error {
 
 // Ticks returns home's counter, confirmed by a majority: a transaction has it from before its first loan.
 func (l *Participant) Ticks() (ticks uint64, err error) {
-	if err := l.g.Confirm(); err != nil {
+	if err := l.primary.Confirm(); err != nil {
 		return 0, err
 	}
-	l.g.View(func(m *fsm.Machine) { ticks = m.KeyLoans.Ticks() })
+	l.state.View(func(m *fsm.Machine) { ticks = m.KeyLoans.Ticks() })
 	return ticks, nil
 }
 
 // Outcome says what became of a transaction at its home for one lender: the number of the loan that ran and the changed keys; 0: it hasn't run with
 // a loan of that lender that is still owed, and never will.
 func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, changed []fsm.HeldKey, err error) {
-	if err := l.g.Confirm(); err != nil {
+	if err := l.primary.Confirm(); err != nil {
 		return 0, nil, err
 	}
 	over := false
@@ -309,23 +319,23 @@ func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, chan
 		number, changed = m.KeyLoans.Owed(tx.ID, lender)
 		over = m.KeyLoans.Over(&tx)
 	}
-	if l.g.View(look); number == 0 && !over {
+	if l.state.View(look); number == 0 && !over {
 		if _, err := l.always(fsm.Never(&tx)); err != nil {
 			return 0, nil, err
 		}
-		l.g.View(look) // it may have run just before
+		l.state.View(look) // it may have run just before
 	}
-	l.g.awaitDelivery() // see Debts
+	l.primary.awaitDelivery() // see Debts
 	return number, changed, nil
 }
 
 // Paid notes that a lender has its keys back: home forgets them in an entry that it makes anyway, at the latest with the next tick.
 func (l *Participant) Paid(id string, lender uint32) {
-	if l.g.Serving() == 0 {
+	if l.primary.Serving() == 0 {
 		return // the next leader offers the keys once more
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.debtMu.Lock()
+	defer l.debtMu.Unlock()
 	if l.repaid == nil {
 		l.repaid = map[payment]struct{}{}
 	}
@@ -336,8 +346,8 @@ func (l *Participant) Paid(id string, lender uint32) {
 // payments returns the steps by which home forgets what is paid. Until they are applied they are in each entry; if they are lost with the
 // leader, lenders get their keys once more, which changes nothing. The caller holds g.mu.
 func (l *Participant) payments(m *fsm.Machine) (steps []fsm.Op) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.debtMu.Lock()
+	defer l.debtMu.Unlock()
 	for p := range l.repaid {
 		if number, _ := m.KeyLoans.Owed(p.id, p.lender); number != 0 {
 			steps = append(steps, fsm.Paid(p.id, p.lender))
@@ -362,18 +372,18 @@ type OpenLoan struct {
 
 // Debts returns what this group owes as a home, oldest first.
 func (l *Participant) Debts() (debts []Debt) {
-	l.g.View(func(m *fsm.Machine) {
+	l.state.View(func(m *fsm.Machine) {
 		m.KeyLoans.Debts(func(d fsm.Debt, since uint64) { debts = append(debts, Debt{d, l.age(since)}) })
 	})
 	if len(debts) > 0 {
-		l.g.awaitDelivery() // once the keys are back, their next events come from the participant
+		l.primary.awaitDelivery() // once the keys are back, their next events come from the participant
 	}
 	return debts
 }
 
 // Loans returns what this group has lent, oldest first.
 func (l *Participant) Loans() (loans []OpenLoan) {
-	l.g.View(func(m *fsm.Machine) {
+	l.state.View(func(m *fsm.Machine) {
 		m.KeyLoans.Loans(func(o fsm.OpenLoan) { loans = append(loans, OpenLoan{o, l.age(o.Number)}) })
 	})
 	return loans
@@ -381,8 +391,8 @@ func (l *Participant) Loans() (loans []OpenLoan) {
 
 // age returns how long ago this process has applied an entry with new loans or debts, or was started.
 func (l *Participant) age(index uint64) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.debtMu.Lock()
+	defer l.debtMu.Unlock()
 	at, found := slices.BinarySearchFunc(l.marks, index, func(m mark, index uint64) int { return int(m.index) - int(index) })
 	if !found {
 		return time.Since(l.opened)
@@ -402,15 +412,15 @@ func (l *Participant) applied(m *fsm.Machine) {
 	if !m.KeyLoans.TakeMade() {
 		return
 	}
-	l.mu.Lock()
+	l.debtMu.Lock()
 	if len(l.marks) == mostMarks {
 		l.marks = slices.Delete(l.marks, 0, mostMarks/2)
 	}
 	l.marks = append(l.marks, mark{m.Index(), time.Now()})
-	l.mu.Unlock()
+	l.debtMu.Unlock()
 	l.rouse()
-	if r := l.replica.Load(); l.g.opt.OnDebt != nil && r != nil && r.Serving() != 0 {
-		l.g.opt.OnDebt()
+	if r := l.replica.Load(); l.onDebt != nil && r != nil && r.Serving() != 0 {
+		l.onDebt()
 	}
 }
 
@@ -426,19 +436,16 @@ func (l *Participant) rouse() {
 const tickEvery = time.Second
 
 // loop lets time pass where home has something to forget, and looks after those who wait for keys. It sleeps where there is neither.
-func (l *Participant) loop() {
-	defer l.g.wg.Done()
+func (l *Participant) loop(stopped <-chan struct{}) {
 	for {
 		select {
-		case <-l.g.stopped:
+		case <-stopped:
 			return
 		case <-l.wake:
 		}
 		for ticked := time.Now(); l.busy(); {
-			select {
-			case <-l.g.stopped:
+			if !retry.SleepOrStop(context.Background(), stopped, tickEvery/4) {
 				return
-			case <-time.After(tickEvery / 4):
 			}
 			if l.waits.Load() > 0 {
 				l.lookAgain()
@@ -453,18 +460,18 @@ func (l *Participant) loop() {
 
 // forgets reports whether this replica leads a home that has something to forget.
 func (l *Participant) forgets() (any bool) {
-	if l.g.Serving() == 0 {
+	if l.primary.Serving() == 0 {
 		return false
 	}
-	l.mu.Lock()
+	l.debtMu.Lock()
 	any = len(l.repaid) > 0
-	l.mu.Unlock()
-	l.g.View(func(m *fsm.Machine) { any = any || m.KeyLoans.Remembers() })
+	l.debtMu.Unlock()
+	l.state.View(func(m *fsm.Machine) { any = any || m.KeyLoans.Remembers() })
 	return any
 }
 
 func (l *Participant) busy() (busy bool) {
-	l.g.View(func(m *fsm.Machine) { busy = m.KeyLoans.Remembers() })
+	l.state.View(func(m *fsm.Machine) { busy = m.KeyLoans.Remembers() })
 	return busy || l.waits.Load() > 0 || l.forgets()
 }
 
@@ -473,7 +480,7 @@ func (l *Participant) busy() (busy bool) {
 func (l *Participant) suspend() (resume func(), err error) {
 	l.loading.Add(1)
 	for began := time.Now(); l.open.Load()+l.asking.Load() > 0; time.Sleep(time.Millisecond) {
-		if l.g.Serving() == 0 || time.Since(began) > l.waitLimit {
+		if l.primary.Serving() == 0 || time.Since(began) > l.waitLimit {
 			l.loading.Add(-1)
 			return nil, ErrLent
 		}

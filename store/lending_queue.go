@@ -54,11 +54,11 @@ const mostWaiting = 5 * time.Second
 
 // wait is enqueue for a request whose waiting ctx ends.
 func (l *Participant) wait(ctx context.Context, u *fsm.Unit, p *queuePosition) error {
-	if err := u.CheckLevel(l.g.opt.Level()); err != nil {
+	if err := u.CheckLevel(l.state.level()); err != nil {
 		return err
 	}
 	q := &request{unit: u, bytes: int64(unitBytes(u)), position: p, done: make(chan error, 1)}
-	if err := l.g.queue.push(q); err != nil {
+	if err := l.queue.push(q); err != nil {
 		return err
 	}
 	select {
@@ -88,17 +88,7 @@ func (l *Participant) withdraw(q *request) bool {
 
 // await waits until keys can be read, and the loans of the entries up to an index are over; 0: none.
 func (l *Participant) await(keys []fsm.NeededKey, upTo uint64) error {
-	return l.g.enqueue(&fsm.Unit{Reply: &resp.Writer{Discard: true}}, 64, &queuePosition{keys: keys, seen: upTo})
-}
-
-// hides reports whether a unit that reads has to wait for lent keys. The caller holds g.mu.
-func (l *Participant) hides(u *fsm.Unit) bool {
-	m := l.g.machine
-	if m.KeyLoans.Open() == 0 {
-		return false
-	}
-	named, any := m.KeyLoans.Hides(u, m.Index())
-	return named || any
+	return l.queue.submit(&fsm.Unit{Reply: &resp.Writer{Discard: true}}, 64, &queuePosition{keys: keys, seen: upTo})
 }
 
 // lentTo returns what a unit that reads has to do first, nil if it can read now. The caller holds g.mu, and then calls that without it: it is done if the unit
@@ -106,7 +96,7 @@ func (l *Participant) hides(u *fsm.Unit) bool {
 // waits for the loans that were there when it came first, and reads as any other: since is the index
 // of that time, 0 the first time, and upTo what to call it with next.
 func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (done bool, err error), upTo uint64) {
-	m := l.g.machine
+	m := l.state.machine
 	if upTo = since; upTo == 0 {
 		upTo = m.Index()
 	}
@@ -115,7 +105,7 @@ func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (
 	case !named && !any:
 		return nil, upTo
 	case named && !u.ReadOnly:
-		return func(u *fsm.Unit) (bool, error) { return true, l.g.propose(u) }, upTo
+		return func(u *fsm.Unit) (bool, error) { return true, l.primary.propose(u) }, upTo
 	}
 	var keys []fsm.NeededKey
 	if named {
@@ -127,7 +117,7 @@ func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (
 // awaitLent is await for keys that may be lent.
 func (l *Participant) awaitLent(db int, keys [][]byte) error {
 	var lent []fsm.NeededKey
-	l.g.View(func(m *fsm.Machine) {
+	l.state.View(func(m *fsm.Machine) {
 		for _, k := range keys {
 			if m.KeyLoans.LentTo(db, k, false) != 0 {
 				lent = append(lent, fsm.NeededKey{DB: db, Key: k})
@@ -151,7 +141,7 @@ func keysOf(u *fsm.Unit) (keys []fsm.NeededKey) {
 // lookAgain has those who wait looked at.
 func (l *Participant) lookAgain() {
 	l.look.Store(true)
-	l.g.queue.signal()
+	l.queue.signal()
 }
 
 // admit returns the requests that can be in the next entry: those that have waited for keys and needn't any more, and what has come but for
@@ -179,9 +169,9 @@ func (l *Participant) admit(reqs []*request) []*request {
 		all = slices.Concat(l.waiting, reqs)
 		slices.SortStableFunc(all, func(a, b *request) int { return cmp.Compare(a.number, b.number) })
 	}
-	l.g.mu.RLock()
-	defer l.g.mu.RUnlock()
-	t := turns{l: l, m: l.g.machine, wanted: map[wantedKey]wish{}, leads: l.g.Serving() != 0}
+	l.state.mu.RLock()
+	defer l.state.mu.RUnlock()
+	t := turns{l: l, m: l.state.machine, wanted: map[wantedKey]wish{}, leads: l.primary.Serving() != 0}
 	passed := reqs[:0:0]
 	l.waiting = l.waiting[:0:0]
 	for _, q := range all {

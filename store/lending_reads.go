@@ -27,7 +27,7 @@ func (l *Participant) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op
 	if values, ok, err = l.lookWith(w, keys, answer); !aged {
 		return values, answers, ok, err
 	}
-	if err := l.g.propose(&fsm.Unit{}); err != nil { // which commits the time
+	if err := l.primary.propose(&fsm.Unit{}); err != nil { // which commits the time
 		return nil, nil, false, err
 	}
 	values, ok, err = l.lookWith(w, keys, answer)
@@ -36,24 +36,24 @@ func (l *Participant) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op
 
 // lookWith is Look, and calls answer in the same moment, if all keys can be looked at. If that returns false nothing is watched.
 func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m *fsm.Machine, now int64) bool) (values []fsm.HeldKey, ok bool, err error) {
-	g, now := l.g, l.g.now()
-	g.mu.Lock() // the watch is among those that each entry looks at
-	defer g.mu.Unlock()
+	now := l.state.now()
+	l.state.mu.Lock() // the watch is among those that each entry looks at
+	defer l.state.mu.Unlock()
 	w.Looks = true
-	if g.unusable != nil {
-		return nil, false, g.unusable
+	if l.state.unusable != nil {
+		return nil, false, l.state.unusable
 	}
-	owned, _ := g.machine.Owned()
+	owned, _ := l.state.machine.Owned()
 	size := int64(0)
 	for _, k := range keys {
 		slot := hashslot.Of(k.Key)
 		if owned != nil && !owned.Has(slot) {
 			return nil, false, ErrUnserved
 		}
-		if g.machine.KeyLoans.LentTo(k.DB, k.Key, false) != 0 {
+		if l.state.machine.KeyLoans.LentTo(k.DB, k.Key, false) != 0 {
 			return nil, false, nil
 		}
-		if e := g.machine.Keyspace().DB(k.DB).Find(slot, k.Key); e != nil && !k.NoValue {
+		if e := l.state.machine.Keyspace().DB(k.DB).Find(slot, k.Key); e != nil && !k.NoValue {
 			size += int64(e.MemUsage())
 		}
 	}
@@ -63,38 +63,37 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 		}
 		defer headroom.Give(size)
 	}
-	if !answer(g.machine, now) {
+	if !answer(l.state.machine, now) {
 		return nil, false, nil
 	}
 	values = make([]fsm.HeldKey, len(keys))
 	for i, k := range keys {
-		values[i] = g.machine.KeyLoans.Look(&k, now)
-		g.machine.Waiting.Watch(w, k.DB, k.Key, now)
+		values[i] = l.state.machine.KeyLoans.Look(&k, now)
+		l.state.machine.Waiting.Watch(w, k.DB, k.Key, now)
 	}
 	if w.Place != nil {
-		g.machine.Waiting.LineUp(w)
-		g.Blocked.next()
+		l.state.machine.Waiting.LineUp(w)
+		l.serveBlocked()
 	}
 	return values, true, nil
 }
 
 // Unchanged reports, after a majority has confirmed, whether no key of a watch was changed or has expired since, and none is lent for writing.
 func (l *Participant) Unchanged(w *fsm.Watch) (bool, error) {
-	g := l.g
-	if err := g.Confirm(); err != nil {
+	if err := l.primary.Confirm(); err != nil {
 		return false, err
 	}
 	ahead := false
-	if g.View(func(m *fsm.Machine) { ahead = m.KeyLoans.AheadOfTime(w) }); ahead {
-		if err := g.propose(&fsm.Unit{}); err != nil { // which commits the time
+	if l.state.View(func(m *fsm.Machine) { ahead = m.KeyLoans.AheadOfTime(w) }); ahead {
+		if err := l.primary.propose(&fsm.Unit{}); err != nil { // which commits the time
 			return false, err
 		}
 	}
-	now := g.now()
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	if g.unusable != nil {
-		return false, g.unusable
+	now := l.state.now()
+	l.state.mu.RLock()
+	defer l.state.mu.RUnlock()
+	if l.state.unusable != nil {
+		return false, l.state.unusable
 	}
-	return g.machine.Waiting.WatchHolds(w, now) && !g.machine.KeyLoans.HidesWatched(w), nil
+	return l.state.machine.Waiting.WatchHolds(w, now) && !l.state.machine.KeyLoans.HidesWatched(w), nil
 }

@@ -4,25 +4,38 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
 )
 
-// Startup says how far a start is: from files, then from the log.
+// Startup tracks how far a replica has come in loading its data: first from a file, then from its
+// log, or from an external server that the shard replicates. It is safe for concurrent use.
 type Startup struct {
-	g             *Group
-	logChanges    int64       // changes that it held; likewise
-	pastLog       bool        // one behind it has come; guarded by mu
-	replayTo      uint64      // last entry of the log at the start
-	replayed      atomic.Bool // and it was applied
+	state    *shardState
+	replica  replayStatus
+	progress *Loading
+	logBytes *atomic.Int64 // bytes applied since the last snapshot
+
+	replayTo      uint64      // last entry that was in the log at startup
+	pastLog       bool        // a later entry has been applied; guarded by the shard's lock
+	logChanges    int64       // changes made by the entries up to replayTo; guarded likewise
+	replayed      atomic.Bool // all entries up to replayTo have been applied
 	restoresFirst atomic.Bool // a snapshot will be restored before the replica runs
 	whole         atomic.Bool // see Whole
+}
+
+// replayStatus is what Startup needs from a Replica.
+type replayStatus interface {
+	Self() string
+	Members() []raft.Server
+	Serving() uint64
+	Raft() Figures
+	pendingEntries() bool
 }
 
 // Loading shows how far a group has got with what it loads: an RDB file or a
@@ -91,27 +104,27 @@ func (f *loadedFile) Read(p []byte) (int, error) {
 }
 
 // Loading returns how far the group is with what it loads.
-func (ld *Startup) Loading() *Loading { return ld.g.opt.Loading }
+func (su *Startup) Loading() *Loading { return su.progress }
 
 // Absent reports whether the group has no state at the moment because it gets
 // another one.
-func (ld *Startup) Absent() (absent bool) {
-	ld.g.View(func(*fsm.Machine) { absent = errors.Is(ld.g.unusable, ErrLoading) })
+func (su *Startup) Absent() (absent bool) {
+	su.state.View(func(*fsm.Machine) { absent = errors.Is(su.state.unusable, ErrLoading) })
 	return absent
 }
 
 // Whole says that a replica which doesn't vote has had all that its leader had: in plain mode some never vote.
-func (ld *Startup) Whole() { ld.whole.Store(true) }
+func (su *Startup) Whole() { su.whole.Store(true) }
 
 // Complete reports whether the replica has all that it has ever had: what was in its log at
 // the start is applied, and its state isn't being replaced. One that doesn't vote is on its way until Whole was called.
-func (ld *Startup) Complete() bool {
-	if _, through := ld.Replaying(); !through || ld.Absent() {
+func (su *Startup) Complete() bool {
+	if _, through := su.Replaying(); !through || su.Absent() {
 		return false
 	}
-	for _, s := range ld.g.Members() {
-		if s.ID == ld.g.id {
-			return s.Suffrage == raft.Voter || ld.whole.Load()
+	for _, s := range su.replica.Members() {
+		if string(s.ID) == su.replica.Self() {
+			return s.Suffrage == raft.Voter || su.whole.Load()
 		}
 	}
 	return false
@@ -119,16 +132,24 @@ func (ld *Startup) Complete() bool {
 
 // Changes returns how many changes the replica has counted but for those that were in its
 // log at the start, and whose count it is: another replica of the group has another.
-func (ld *Startup) Changes() (of *fsm.Stats, n int64) {
-	ld.g.View(func(*fsm.Machine) { of, n = ld.changesLocked() })
+func (su *Startup) Changes() (of *fsm.Stats, n int64) {
+	su.state.View(func(*fsm.Machine) { of, n = su.changesLocked() })
 	return of, n
 }
 
-func (ld *Startup) changesLocked() (of *fsm.Stats, n int64) {
-	if !ld.pastLog {
-		return ld.g.stats, 0
+func (su *Startup) changesLocked() (of *fsm.Stats, n int64) {
+	if !su.pastLog {
+		return su.state.stats, 0
 	}
-	return ld.g.stats, ld.g.stats.Changes.Load() - ld.logChanges
+	return su.state.stats, su.state.stats.Changes.Load() - su.logChanges
+}
+
+// beforeApply detects the first entry that was not in the log at startup. The caller holds the
+// shard's lock.
+func (su *Startup) beforeApply(index uint64) {
+	if !su.pastLog && index > su.replayTo {
+		su.pastLog, su.logChanges = true, su.state.stats.Changes.Load()
+	}
 }
 
 // sizedLog is a log that knows how large its entries are.
@@ -137,22 +158,21 @@ type sizedLog interface {
 }
 
 // noteFiles notes, before the replica starts, what it will load.
-func (ld *Startup) noteFiles() error {
-	f := ld.g.opt.Replica.Files
+func (su *Startup) noteFiles(f *Files) error {
 	snaps, err := f.Snapshots.List()
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
 	first := uint64(1)
 	if len(snaps) > 0 {
-		ld.restoresFirst.Store(true)
+		su.restoresFirst.Store(true)
 		first = snaps[0].Index + 1
 	}
-	if ld.replayTo, err = f.Log.LastIndex(); err != nil {
+	if su.replayTo, err = f.Log.LastIndex(); err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if s, ok := f.Log.(sizedLog); ok && ld.replayTo >= first {
-		ld.g.opt.Loading.log.Store(s.Bytes(first, ld.replayTo))
+	if s, ok := f.Log.(sizedLog); ok && su.replayTo >= first {
+		su.progress.log.Store(s.Bytes(first, su.replayTo))
 	}
 	return nil
 }
@@ -160,112 +180,50 @@ func (ld *Startup) noteFiles() error {
 // Replaying reports whether committed entries of what was in the log at the start
 // are being applied, and whether there are none left. Neither is the case
 // while nobody has said yet how far the log is committed.
-func (ld *Startup) Replaying() (underWay, through bool) {
-	if ld.replayed.Load() {
+func (su *Startup) Replaying() (underWay, through bool) {
+	if su.replayed.Load() {
 		return false, true
 	}
-	if ld.g.Serving() != 0 { // the library counts what is applied a moment later
-		ld.replayed.Store(true)
+	if su.replica.Serving() != 0 { // the library counts what is applied a moment later
+		su.replayed.Store(true)
 		return false, true
 	}
-	f := ld.g.Raft()
+	f := su.replica.Raft()
 	// What was not committed may have been replaced by less.
-	end := min(ld.replayTo, f.LastIndex)
+	end := min(su.replayTo, f.LastIndex)
 	if f.AppliedIndex < end {
 		underWay = f.CommitIndex > f.AppliedIndex
-	} else if underWay = ld.pendingEntries(); !underWay {
-		ld.replayed.Store(true)
+	} else if underWay = su.replica.pendingEntries(); !underWay {
+		su.replayed.Store(true)
 		return false, true
 	}
-	if l := ld.g.opt.Loading; underWay {
-		ld.g.View(func(m *fsm.Machine) { l.Keys.Store(int64(m.Keyspace().Len())) })
+	if l := su.progress; underWay {
+		su.state.View(func(m *fsm.Machine) { l.Keys.Store(int64(m.Keyspace().Len())) })
 		if Source(l.source.Swap(int32(FromLog))) == FromNothing {
 			l.total.Store(l.log.Load())
 		}
 		log := l.log.Load()
-		l.done.Store(l.total.Load() - log + min(ld.g.logBytes.Load(), log))
+		l.done.Store(l.total.Load() - log + min(su.logBytes.Load(), log))
 	}
 	return underWay, false
 }
 
 // pendingEntries reports whether the state machine has something to do that the
 // library counts as applied.
-func (ld *Startup) pendingEntries() bool {
-	n, err := strconv.Atoi(ld.g.raft.Stats()["fsm_pending"])
+func (r *Replica) pendingEntries() bool {
+	n, err := strconv.Atoi(r.raft.Stats()["fsm_pending"])
 	return err == nil && n > 0
 }
 
-// Restore implements raft.FSM. At the start there is nothing yet. A replica that
-// runs drops what it has first, so that there are never two states in memory: the
-// library has the snapshot on the disk, complete and compared with its checksum
-// (snapshotFiles). If it can't be restored all the same, the process ends, and
-// begins with that file when it is started again.
-func (f groupFSM) Restore(rc io.ReadCloser) error {
-	g := f.g
-	if g.begun != nil {
-		// The snapshot was written from the state that is there (Files.Seed).
-		g.begun = nil
-		g.Startup.restoresFirst.Store(false)
-		return rc.Close()
-	}
-	first := g.Startup.restoresFirst.Swap(false)
-	if !first && !planted.On(planted.RestoreOverState) {
-		g.opt.Loading.log.Store(0)
-		g.mu.Lock()
-		g.machine.Waiting.BreakWatches()
-		g.Startup.emptyLocked()
-		g.mu.Unlock()
-	}
-	m, err := fsm.Restore(g.opt.Loading.file(FromSnapshot, rc, g.Startup.newestSize()), g.opt.Machine)
-	if err = errors.Join(err, rc.Close()); err != nil {
-		err = fmt.Errorf("restore snapshot of group %d: %w", g.opt.Replica.Group, err)
-		if first {
-			g.restoreErr = err
-		} else if !errors.Is(err, errStopped) {
-			g.fatal(err)
-		}
-		return err
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.Startup.fill(m)
-	g.sizeEstimate.noteSnapshot(g.Startup.newestSize(), m.Used())
-	g.lost()
-	return nil
-}
+// Drop frees the state of a group that is closed.
+func (su *Startup) Drop() { su.state.update(func(*fsm.Machine) { su.state.emptyLocked() }) }
 
-// fill makes a machine that was just restored the group's. The caller holds g.mu.
-func (ld *Startup) fill(m *fsm.Machine) {
-	m.TakeOver(ld.g.machine)
-	sealed, _ := m.Transfer.Sealed()
-	ld.g.gate.seal(sealed)
-	ld.g.machine, ld.g.unusable = m, nil
-	ld.g.noteFollowing(m)
-	noteRegion(ld.g, m)
-	ld.g.expiry.note(m)
-	ld.g.Eviction.account(m)
-	ld.g.Participant.applied(m)
-}
+// Following returns the other server that the group follows, and the place that this replica has reached in its stream;
+// nil if the group stands alone. Clients can't write meanwhile, and nothing is expired or evicted: the other server decides.
+func (su *Startup) Following() *fsm.Following { return su.state.following.Load() }
 
-// emptyLocked drops the state, which nobody may look for until there is another one.
-func (ld *Startup) emptyLocked() {
-	none := fsm.New(ld.g.opt.Machine)
-	none.TakeOver(ld.g.machine)
-	ld.g.machine.Drop()
-	ld.g.machine, ld.g.unusable = none, ErrLoading
-	if planted.On(planted.EmptyStateShown) {
-		ld.g.unusable = nil
-	}
-	// Else the collector would let the new state grow beside the old one, which
-	// it doesn't know yet to be garbage.
-	runtime.GC()
-}
+// Follows returns a channel that gets something when the group begins to follow another server. It is for one reader.
+func (su *Startup) Follows() <-chan struct{} { return su.state.follows }
 
-// newestSize returns the size of the newest snapshot.
-func (ld *Startup) newestSize() int64 {
-	snaps, err := ld.g.opt.Replica.Files.Snapshots.List()
-	if err != nil || len(snaps) == 0 {
-		return 0
-	}
-	return snaps[0].Size
-}
+// Level returns the feature level by which new entries are applied.
+func (su *Startup) Level() rules.Level { return su.state.level() }

@@ -13,13 +13,13 @@ const copies = 3
 
 // affords finds out whether the process has room for the steps of a unit. One that there is none for gets an error instead of
 // a place in the log: there nobody could refuse it any more, on no replica. release must be called when the unit is done.
-func (g *Group) affords(u *fsm.Unit) (release func()) {
+func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	if !headroom.Limited() {
 		return func() {}
 	}
 	promised := int64(0)
 	for i := range u.Ops {
-		n := g.needs(&u.Ops[i])
+		n := s.needs(&u.Ops[i])
 		switch {
 		case n < headroom.Asking:
 		case headroom.Take(n):
@@ -32,18 +32,18 @@ func (g *Group) affords(u *fsm.Unit) (release func()) {
 }
 
 // needs returns how many bytes a step needs.
-func (g *Group) needs(op *fsm.Op) (n int64) {
+func (s *shardState) needs(op *fsm.Op) (n int64) {
 	if op.Writes() {
 		n = copies * int64(opBytes(op))
 	}
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	if g.unusable != nil {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.unusable != nil {
 		return n
 	}
-	n += g.machine.Needs(op)
+	n += s.machine.Needs(op)
 	for i := range op.Tx {
-		n += g.machine.Needs(&op.Tx[i])
+		n += s.machine.Needs(&op.Tx[i])
 	}
 	return n
 }

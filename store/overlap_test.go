@@ -304,7 +304,7 @@ func TestUnwrittenIsNotApplied(t *testing.T) {
 		written <- g.Do(&fsm.Unit{Ops: []fsm.Op{{Cmd: commandNamed("SET"), Args: [][]byte{[]byte("SET"), []byte("k"), []byte("v")}}},
 			Reply: &resp.Writer{Proto: 2}})
 	}()
-	waitUntil(t, "the library has handed it over", func() bool { return g.raft.AppliedIndex() >= next && !g.Startup.pendingEntries() })
+	waitUntil(t, "the library has handed it over", func() bool { return g.raft.AppliedIndex() >= next && !g.pendingEntries() })
 	if err := g.AwaitApplied(next, 10*time.Millisecond); err == nil {
 		t.Error("it counts as applied")
 	}

@@ -51,38 +51,12 @@ func (g *Group) propose(u *fsm.Unit) error {
 		return nil
 	}
 	defer g.affords(u)()
-	return g.enqueue(u, size, nil)
+	return g.queue.submit(u, size, nil)
 }
 
-// enqueue queues a unit of so many bytes and waits for its answer.
-func (g *Group) enqueue(u *fsm.Unit, size int64, at *queuePosition) error {
-	mark := len(u.Reply.Buf)
-	q := g.requests.Get().(*request)
-	q.unit, q.bytes, q.from, q.number, q.position = u, size, 0, 0, at
-	if err := g.queue.push(q); err != nil {
-		q.unit, q.position = nil, nil
-		g.requests.Put(q)
-		return err
-	}
-	err := <-q.done
-	if err != nil {
-		u.Reply.Buf = u.Reply.Buf[:mark]
-	}
-	q.unit, q.position = nil, nil
-	g.requests.Put(q)
-	return err
-}
-
-// proposer makes entries of what queues up. One goroutine uses it.
-type proposer struct {
-	g      *Group
-	seq    uint64 // of the last entry
-	gather gatherer
-}
-
-func (p *proposer) run() {
-	g, gather := p.g, &p.gather
-	defer g.wg.Done()
+// proposeLoop builds and commits entries until the queue is closed.
+func (g *Group) proposeLoop() {
+	gather := &gatherer{}
 	var entry []byte
 	for {
 		gather.look(g.reads.count.Load())
@@ -98,7 +72,7 @@ func (p *proposer) run() {
 				break
 			}
 			var b *batch
-			b, entry, reqs = p.build(entry, reqs)
+			b, entry, reqs = g.buildEntry(entry, reqs)
 			if b == nil {
 				entry = entry[:0]
 				continue

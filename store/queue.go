@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/fsm"
 )
 
 // queue holds the units that wait for their entry.
@@ -18,12 +20,33 @@ type queue struct {
 	urgent   func() bool // an entry must be made at once, also of nothing
 	wake     chan struct{}
 	timer    *time.Timer
+	requests sync.Pool // of *request; per queue, because a channel belongs to one simulation
 }
 
 func (q *queue) init(maxBytes int64, urgent func() bool) {
 	q.maxBytes, q.urgent = maxBytes, urgent
 	q.wake = make(chan struct{}, 1)
 	q.want = 1
+	q.requests.New = func() any { return &request{done: make(chan error, 1)} }
+}
+
+// submit queues a unit of so many bytes and waits for its answer.
+func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
+	mark := len(u.Reply.Buf)
+	r := q.requests.Get().(*request)
+	r.unit, r.bytes, r.from, r.number, r.position = u, size, 0, 0, at
+	if err := q.push(r); err != nil {
+		r.unit, r.position = nil, nil
+		q.requests.Put(r)
+		return err
+	}
+	err := <-r.done
+	if err != nil {
+		u.Reply.Buf = u.Reply.Buf[:mark]
+	}
+	r.unit, r.position = nil, nil
+	q.requests.Put(r)
+	return err
 }
 
 // wakeBytes is the amount of waiting commands from which the proposer looks

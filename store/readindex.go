@@ -37,7 +37,7 @@ func (g *Group) Mark() (m Mark, err error) {
 	}
 	for handed := 0; ; handed++ {
 		g.mu.RLock()
-		index, due, err := g.machine.Index(), g.Blocked.waiters.Due(), cmp.Or(g.unusable, g.Startup.copying())
+		index, due, err := g.machine.Index(), g.Blocked.waiters.Due(), cmp.Or(g.unusable, g.copying())
 		g.mu.RUnlock()
 		if err == nil && due && handed < mostHanded && !planted.On(planted.ReadBeforeWaiter) {
 			err = g.propose(&fsm.Unit{}) // what is about to be handed to a waiter must not be seen: the next entry has it first
@@ -154,8 +154,8 @@ func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
 	defer g.awaitDelivery()
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	if g.Participant.hides(u) && !planted.On(planted.LentKeyShown) {
+	if g.hides(u) && !planted.On(planted.LentKeyShown) {
 		return false
 	}
-	return g.unusable == nil && g.Startup.copying() == nil && g.machine.Read(u, now, rand.Uint64())
+	return g.unusable == nil && g.copying() == nil && g.machine.Read(u, now, rand.Uint64())
 }

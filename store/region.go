@@ -18,7 +18,7 @@ type Region struct {
 func (r *Region) Now() *fsm.RegionState { return r.state.Load() }
 
 // noteRegion notes what the state says. The caller holds g.mu for writing.
-func noteRegion(g *Group, m *fsm.Machine) {
+func (g *Group) noteRegion(m *fsm.Machine) {
 	before, now := g.Region.Now(), fsm.RegionOf(m).State()
 	if now != nil || before != nil {
 		g.Region.keeps.Store(fsm.RegionOf(m).KeepsExpired())
@@ -36,7 +36,7 @@ const piecesWait = time.Second
 
 // awaitPieces holds back the question of another region while there is nothing to say. To have that region ask again and again would make its clients wait, or
 // keep an idle group busy.
-func awaitPieces(g *Group, u *fsm.Unit) {
+func (g *Group) awaitPieces(u *fsm.Unit) {
 	q := fsm.AwaitsPieces(u)
 	if q == nil {
 		return

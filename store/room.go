@@ -60,27 +60,27 @@ func (o *sizeEstimate) writing(n int) { o.left.Store(max(o.left.Load()-int64(n),
 
 // worthSaving is how much log makes a snapshot worth its while where there is little room.
 func (sn *Snapshots) worthSaving() int64 {
-	return sn.g.opt.SnapshotBytes / shortLogs / max(sn.g.opt.Replica.Disk.sharing.Load(), 1)
+	return sn.threshold / shortLogs / max(sn.disk.sharing.Load(), 1)
 }
 
 // crammed reports whether the log must not grow before there is a snapshot: the next would not
 // fit any more. Where the log is short already a snapshot wouldn't help, and writes go on.
 func (sn *Snapshots) crammed() bool {
-	d := sn.g.opt.Replica.Disk
-	return d != nil && d.LogRoom() < 0 && sn.g.logBytes.Load() >= sn.worthSaving()
+	d := sn.disk
+	return d != nil && d.LogRoom() < 0 && sn.logBytes.Load() >= sn.worthSaving()
 }
 
 // takeTurn waits for the snapshot of another group if there may be no room for both, and until the
 // group is closed. end must be called after that of this group.
 func (sn *Snapshots) takeTurn() (end func()) {
-	d := sn.g.opt.Replica.Disk
+	d := sn.disk
 	if d == nil || d.LogRoom() >= 0 {
 		return func() {}
 	}
 	select {
 	case d.turn <- struct{}{}:
 		return func() { <-d.turn }
-	case <-sn.g.stopped:
+	case <-sn.stopped:
 		return func() {}
 	}
 }
@@ -105,8 +105,8 @@ var _ interface {
 
 // trimSpares has the log give back files that it keeps for later or hardly needs, if the next snapshot needs their room.
 func (sn *Snapshots) trimSpares() {
-	d := sn.g.opt.Replica.Disk
-	log, ok := sn.g.opt.Replica.Files.Log.(spareLog)
+	d := sn.disk
+	log, ok := sn.logStore.(spareLog)
 	if d == nil || !ok {
 		return
 	}
@@ -118,8 +118,8 @@ func (sn *Snapshots) trimSpares() {
 
 // giveSpares has the log give back also the last of these files, if the next snapshot fits only in its place.
 func (sn *Snapshots) giveSpares() {
-	log, ok := sn.g.opt.Replica.Files.Log.(spareLog)
-	if d := sn.g.opt.Replica.Disk; d != nil && ok && !sn.fits(0) && sn.fits(log.SpareBytes()) {
+	log, ok := sn.logStore.(spareLog)
+	if d := sn.disk; d != nil && ok && !sn.fits(0) && sn.fits(log.SpareBytes()) {
 		sn.warnSpares(log.GiveSpares())
 		d.measure()
 	}
@@ -127,7 +127,7 @@ func (sn *Snapshots) giveSpares() {
 
 func (sn *Snapshots) warnSpares(err error) {
 	if err != nil {
-		sn.g.log.Warn("cannot delete spare log files although the disk is low on space", "error", err)
+		sn.log.Warn("cannot delete spare log files although the disk is low on space", "error", err)
 	}
 }
 
@@ -136,13 +136,13 @@ const besideSnapshot = 1 << 20
 
 // fits reports whether the next snapshot fits on the disk if so many bytes more were free.
 func (sn *Snapshots) fits(more int64) bool {
-	return sn.g.opt.Replica.Disk.Free()+more > sn.g.sizeEstimate.next()+besideSnapshot
+	return sn.disk.Free()+more > sn.estimate.next()+besideSnapshot
 }
 
 // mayFit reports whether the next snapshot fits, if need be in the place of the log's spare files.
 func (sn *Snapshots) mayFit() bool {
 	more := int64(0)
-	if log, ok := sn.g.opt.Replica.Files.Log.(spareLog); ok {
+	if log, ok := sn.logStore.(spareLog); ok {
 		more = log.SpareBytes()
 	}
 	return sn.fits(more)
@@ -196,14 +196,14 @@ func (d *Disk) roomFor(log any) int64 {
 // What the leader itself decides, without which it doesn't serve, and reads that wait for a
 // place are small and rare.
 func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
-	if sn.g.sizeEstimate.stuck.Load() {
+	if sn.estimate.stuck.Load() {
 		return true
 	}
-	d := sn.g.opt.Replica.Disk
+	d := sn.disk
 	if d == nil {
 		return false
 	}
-	switch max(d.Shortage(sn.g.opt.Replica.Files.Log), Shortage(sn.g.sizeEstimate.majority.Load())) {
+	switch max(d.Shortage(sn.logStore), Shortage(sn.estimate.majority.Load())) {
 	case Spent:
 		return !slices.ContainsFunc(u.Ops, func(o fsm.Op) bool { return o.Internal() })
 	case Short:
@@ -213,7 +213,7 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 		return false
 	}
 	select {
-	case sn.snapshots.look <- struct{}{}:
+	case sn.look <- struct{}{}:
 	default:
 	}
 	return true

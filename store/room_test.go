@@ -51,13 +51,13 @@ func TestCrammed(t *testing.T) {
 	disk := NewDisk(t.TempDir(), 0, 0, nil, nil, func(bool, int64) {})
 	t.Cleanup(disk.Close)
 	g, _ := openLonely(t, files, disk, 1000)
-	g.Snapshots.snapshots.mu.Lock()
-	g.Snapshots.snapshots.p.Saving = true // nobody else changes the figures
-	g.Snapshots.snapshots.mu.Unlock()
+	g.Snapshots.mu.Lock()
+	g.Snapshots.p.Saving = true // nobody else changes the figures
+	g.Snapshots.mu.Unlock()
 
 	op := func(name string) fsm.Op { return fsm.Op{Cmd: commandNamed(name), Args: [][]byte{[]byte(name)}} }
 	refused := func(ops ...fsm.Op) bool { return g.Snapshots.noSpaceFor(&fsm.Unit{Ops: ops}) }
-	g.logBytes.Store(250)
+	g.Snapshots.logBytes.Store(250)
 	if refused(op("SET")) {
 		t.Error("there is room, and SET is refused")
 	}
@@ -82,7 +82,7 @@ func TestCrammed(t *testing.T) {
 	if !g.Snapshots.snapshotDue() {
 		t.Error("no snapshot is due")
 	}
-	g.logBytes.Store(249)
+	g.Snapshots.logBytes.Store(249)
 	if refused(op("SET")) {
 		t.Error("a snapshot would bring nothing, and SET is refused")
 	}

@@ -43,7 +43,7 @@ func (g *Group) try(u *fsm.Unit) (answered bool, err error) {
 			}
 			continue
 		}
-		if g.Participant.hides(u) {
+		if g.hides(u) {
 			g.mu.RUnlock()
 			return false, nil
 		}

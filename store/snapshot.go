@@ -2,12 +2,12 @@ package store
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
@@ -15,11 +15,32 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// Snapshots writes the group's state to disk when its log has grown, and says what the disk has room for.
+// Snapshots writes a shard's state to disk when its log has grown, and keeps enough disk space free
+// for that. It is safe for concurrent use.
 type Snapshots struct {
-	g         *Group
-	logCount  atomic.Int64
-	snapshots snapshots
+	state     *shardState
+	replica   snapshotter
+	disk      *Disk // nil if the disk is not monitored
+	logStore  raft.LogStore
+	estimate  *sizeEstimate
+	threshold int64                     // see GroupOptions.SnapshotBytes
+	pace      func(io.Writer) io.Writer // see Pace
+	stopped   <-chan struct{}
+	log       hclog.Logger
+	observer  Observer // may be nil
+
+	// These only keep the methods Reload and ResetStats available to importers.
+	reload     func() error
+	resetStats func()
+
+	logBytes, logCount atomic.Int64  // bytes and entries applied since the last snapshot
+	want               chan struct{} // a snapshot was requested
+	look               chan struct{} // a snapshot may be due
+
+	mu      sync.Mutex // guards the fields below
+	p       Persistence
+	changes int64     // Stats.Changes at the last snapshot
+	again   time.Time // earliest time for the next snapshot; snapshotDue has exceptions
 }
 
 // Persistence is what INFO says about a group's snapshots.
@@ -33,25 +54,37 @@ type Persistence struct {
 	Changes   int64 // made since the last snapshot
 }
 
-// snapshots is the state of a group's snapshot taking.
-type snapshots struct {
-	mu      sync.Mutex
-	p       Persistence
-	want    chan struct{} // one was asked for
-	look    chan struct{} // one may be due
-	changes int64         // Stats.Changes at the last snapshot
-	again   time.Time     // before that the next isn't due, but see snapshotDue
+// snapshotter is what Snapshots needs from a Replica.
+type snapshotter interface {
+	Serving() uint64
+	lastIndex() uint64
+	setTrailingLogs(entries uint64)
+	takeSnapshot() error
 }
 
-func (s *snapshots) init() { s.want, s.look = make(chan struct{}, 1), make(chan struct{}, 1) }
+func (r *Replica) lastIndex() uint64 { return r.raft.LastIndex() }
+
+// setTrailingLogs sets how many entries remain in the log after a snapshot.
+func (r *Replica) setTrailingLogs(entries uint64) {
+	r.timers.change(func(c *raft.Config) { c.TrailingLogs = entries })
+}
+
+// takeSnapshot makes the library take a snapshot and compact the log, and waits for both.
+func (r *Replica) takeSnapshot() error { return r.raft.Snapshot().Error() }
+
+// noteEntry counts an applied entry of the given size toward the next snapshot.
+func (sn *Snapshots) noteEntry(bytes int) {
+	sn.logBytes.Add(int64(bytes) + 64)
+	sn.logCount.Add(1)
+}
 
 // Persistence returns the state of the group's snapshots.
 func (sn *Snapshots) Persistence() Persistence {
-	sn.snapshots.mu.Lock()
-	defer sn.snapshots.mu.Unlock()
-	p := sn.snapshots.p
-	p.LogBytes = sn.g.logBytes.Load()
-	sn.g.View(func(m *fsm.Machine) { p.Changes = m.Stats.Changes.Load() - sn.snapshots.changes })
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	p := sn.p
+	p.LogBytes = sn.logBytes.Load()
+	sn.state.View(func(m *fsm.Machine) { p.Changes = m.Stats.Changes.Load() - sn.changes })
 	return p
 }
 
@@ -64,7 +97,7 @@ func (sn *Snapshots) SaveInBackground() error {
 		return ErrSaving
 	}
 	select {
-	case sn.snapshots.want <- struct{}{}:
+	case sn.want <- struct{}{}:
 	default:
 	}
 	return nil
@@ -72,13 +105,12 @@ func (sn *Snapshots) SaveInBackground() error {
 
 // snapshotLoop takes snapshots when the log has grown enough or one was asked for.
 func (sn *Snapshots) snapshotLoop() {
-	defer sn.g.wg.Done()
 	for {
 		select {
-		case <-sn.g.stopped:
+		case <-sn.stopped:
 			return
-		case <-sn.snapshots.want:
-		case <-sn.snapshots.look:
+		case <-sn.want:
+		case <-sn.look:
 			if !sn.snapshotDue() {
 				continue
 			}
@@ -92,12 +124,12 @@ func (sn *Snapshots) snapshotLoop() {
 		err := sn.Save()
 		end()
 		select {
-		case <-sn.g.stopped:
+		case <-sn.stopped:
 			return // and it was given up
 		default:
 		}
 		if err != nil && !errors.Is(err, ErrSaving) {
-			sn.g.log.Error("snapshot failed", "error", err)
+			sn.log.Error("snapshot failed", "error", err)
 		}
 	}
 }
@@ -110,26 +142,26 @@ func (sn *Snapshots) snapshotLoop() {
 // Where the disk is short of room it is due early (see crammed), and soon after one that failed
 // only if the next would fit: an attempt takes the room that others have meanwhile.
 func (sn *Snapshots) snapshotDue() bool {
-	log, last, limit := sn.g.logBytes.Load(), sn.g.sizeEstimate.size.Load(), sn.g.opt.SnapshotBytes
+	log, last, limit := sn.logBytes.Load(), sn.estimate.size.Load(), sn.threshold
 	short, fits, hopeless := false, false, false
-	if d := sn.g.opt.Replica.Disk; d != nil {
+	if d := sn.disk; d != nil {
 		d.lookAfter(idleAge)
-		short, fits = d.LogRoom() < busyLogs*limit, d.Free() > sn.g.sizeEstimate.next()+lastRoom
+		short, fits = d.LogRoom() < busyLogs*limit, d.Free() > sn.estimate.next()+lastRoom
 		hopeless = short && !sn.mayFit()
 	}
 	if short {
 		limit, last = sn.worthSaving(), 0
 	}
-	sn.snapshots.mu.Lock()
-	defer sn.snapshots.mu.Unlock()
-	if hopeless && sn.snapshots.p.LastErr != nil && time.Since(sn.snapshots.again) < tryHopeless {
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	if hopeless && sn.p.LastErr != nil && time.Since(sn.again) < tryHopeless {
 		return false
 	}
 	if log < limit || log < last {
 		// Even a little may keep all that other groups have written since.
-		return log > 0 && short && sn.g.opt.Replica.Disk.LogRoom() < 0 && time.Now().After(sn.snapshots.again)
+		return log > 0 && short && sn.disk.LogRoom() < 0 && time.Now().After(sn.again)
 	}
-	return time.Now().After(sn.snapshots.again) || (sn.snapshots.p.LastErr == nil || fits) && (short || log >= busyLogs*limit)
+	return time.Now().After(sn.again) || (sn.p.LastErr == nil || fits) && (short || log >= busyLogs*limit)
 }
 
 const (
@@ -146,44 +178,44 @@ const (
 // Save takes a snapshot and compacts the log; it returns when the snapshot is on
 // stable storage.
 func (sn *Snapshots) Save() error {
-	sn.snapshots.mu.Lock()
-	if sn.snapshots.p.Saving {
-		sn.snapshots.mu.Unlock()
+	sn.mu.Lock()
+	if sn.p.Saving {
+		sn.mu.Unlock()
 		return ErrSaving
 	}
-	sn.snapshots.p.Saving = true
-	sn.snapshots.mu.Unlock()
-	if sn.crammed() && sn.g.Serving() != 0 {
-		sn.g.log.Info("the disk has no space for both more log and the next snapshot: writes " +
+	sn.p.Saving = true
+	sn.mu.Unlock()
+	if sn.crammed() && sn.replica.Serving() != 0 {
+		sn.log.Info("the disk has no space for both more log and the next snapshot: writes " +
 			"that may need memory are refused until the snapshot is complete")
 	}
 
-	start, bytes, count := time.Now(), sn.g.logBytes.Load(), sn.logCount.Load()
+	start, bytes, count := time.Now(), sn.logBytes.Load(), sn.logCount.Load()
 	var changes int64
-	sn.g.View(func(m *fsm.Machine) { changes = m.Stats.Changes.Load() })
+	sn.state.View(func(m *fsm.Machine) { changes = m.Stats.Changes.Load() })
 	sn.keepTrailing(bytes, count)
 	sn.trimSpares()
 	sn.giveSpares()
-	err := sn.g.raft.Snapshot().Error()
+	err := sn.replica.takeSnapshot()
 	sn.trimSpares() // it has made the log shorter, which leaves some
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		err = nil
 	}
-	sn.snapshots.mu.Lock()
-	p := &sn.snapshots.p
+	sn.mu.Lock()
+	p := &sn.p
 	p.Saving, p.LastErr, p.LastTook = false, err, time.Since(start)
 	if err == nil {
 		p.LastSave = time.Now()
-		sn.snapshots.changes = changes
-		sn.g.logBytes.Add(-bytes)
+		sn.changes = changes
+		sn.logBytes.Add(-bytes)
 		sn.logCount.Add(-count)
 	}
 	// One for which there is no room fills the disk each time: most of the time others have it.
-	sn.snapshots.again = time.Now().Add(betweenSnapshots * p.LastTook)
+	sn.again = time.Now().Add(betweenSnapshots * p.LastTook)
 	size := p.LastBytes
-	sn.snapshots.mu.Unlock()
-	if sn.g.opt.Observer != nil {
-		sn.g.opt.Observer.Snapshot(time.Since(start), size, err)
+	sn.mu.Unlock()
+	if sn.observer != nil {
+		sn.observer.Snapshot(time.Since(start), size, err)
 	}
 	return err
 }
@@ -199,36 +231,43 @@ const (
 // keepTrailing sets that in the library, which counts entries.
 func (sn *Snapshots) keepTrailing(bytes, count int64) {
 	entries, fewest, keep := int64(1024), int64(16), int64(trailingBytes)
-	if d := sn.g.opt.Replica.Disk; d != nil && d.LogRoom() < 0 {
+	if d := sn.disk; d != nil && d.LogRoom() < 0 {
 		fewest, keep = 1, shortTrailing
 	}
 	if count > 0 {
 		entries = min(max(keep/max(bytes/count, 1), fewest), 10240)
 	}
 	// Those before the last snapshot may have been far larger.
-	if log, ok := sn.g.opt.Replica.Files.Log.(sizedLog); ok {
-		last := int64(sn.g.raft.LastIndex())
+	if log, ok := sn.logStore.(sizedLog); ok {
+		last := int64(sn.replica.lastIndex())
 		for entries > fewest && log.Bytes(uint64(max(last-entries, 0)+1), uint64(last)) > 2*keep {
 			entries /= 2
 		}
 	}
-	sn.g.timers.change(func(c *raft.Config) { c.TrailingLogs = uint64(entries) })
+	sn.replica.setTrailingLogs(uint64(entries))
 }
 
 // groupSnapshot adapts a machine's snapshot to hashicorp/raft. Whatever rdbcompression says it isn't compressed, which
 // would be two fifths of its cost: only this program reads it, mostly from memory.
 type groupSnapshot struct {
-	g    *Group
-	s    *fsm.Snapshot
-	held int64 // bytes of memory that the state took
+	owner *Snapshots
+	s     *fsm.Snapshot
+	held  int64 // bytes of memory that the state took
+}
+
+// begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
+func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
+	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), m.Used()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.
-func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error {
-	o := &s.g.sizeEstimate
+func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error { return s.owner.persist(s, sink) }
+
+func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
+	o := sn.estimate
 	o.left.Store(max(o.next(), 1))
 	defer o.left.Store(0)
-	size, err := s.s.WriteTo(Pace(snapshotWriter{sink, s.g}, s.g), s.g.mu.RLocker())
+	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn}), sn.state.mu.RLocker())
 	if err == nil {
 		err = sink.Close()
 	} else {
@@ -239,9 +278,9 @@ func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error {
 	} else {
 		o.size.Store(max(o.size.Load(), size)) // it is larger than that
 	}
-	s.g.Snapshots.snapshots.mu.Lock()
-	s.g.Snapshots.snapshots.p.LastBytes = size
-	s.g.Snapshots.snapshots.mu.Unlock()
+	sn.mu.Lock()
+	sn.p.LastBytes = size
+	sn.mu.Unlock()
 	return err
 }
 
@@ -250,78 +289,31 @@ func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error {
 // failure ends the process, has none either.
 type snapshotWriter struct {
 	io.Writer
-	g *Group
+	owner *Snapshots
 }
 
 // Write implements io.Writer.
 func (s snapshotWriter) Write(b []byte) (int, error) {
 	select {
-	case <-s.g.stopped:
+	case <-s.owner.stopped:
 		return 0, errStopped
 	default:
 	}
-	if d := s.g.opt.Replica.Disk; d != nil && d.lacks(s.g.sizeEstimate.left.Load()) {
+	if d := s.owner.disk; d != nil && d.lacks(s.owner.estimate.left.Load()) {
 		return 0, unix.ENOSPC
 	}
 	n, err := s.Writer.Write(b)
-	s.g.sizeEstimate.writing(n)
+	s.owner.estimate.writing(n)
 	return n, err
 }
 
 // Release implements raft.FSMSnapshot.
 func (s *groupSnapshot) Release() {
-	s.g.mu.Lock()
-	defer s.g.mu.Unlock()
-	s.s.Release()
+	s.owner.state.update(func(*fsm.Machine) { s.s.Release() })
 }
 
-// Reload writes the state as RDB and reads it back in its place: DEBUG RELOAD.
-// Nothing is applied meanwhile. The state is dropped before it is read back; if that
-// fails, the process ends.
-func (sn *Snapshots) Reload() (err error) {
-	if sn.g.opt.Replica.Files.Temp == nil {
-		return errors.New("no directory is available for temporary files")
-	}
-	f, err := sn.g.opt.Replica.Files.Temp()
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	sn.g.mu.Lock()
-	defer sn.g.mu.Unlock()
-	if sn.g.unusable != nil {
-		return sn.g.unusable
-	}
-	s := sn.g.machine.BeginSnapshot().Plain()
-	_, err = s.WriteTo(f, nobody{})
-	s.Release()
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
-	sn.g.Startup.emptyLocked()
-	m, err := fsm.Restore(f, sn.g.opt.Machine)
-	if err != nil {
-		sn.g.fatal(fmt.Errorf("reload group %d: %w", sn.g.opt.Replica.Group, err))
-		return err
-	}
-	sn.g.Startup.fill(m)
-	return nil
-}
+// Reload is Group.Reload.
+func (sn *Snapshots) Reload() error { return sn.reload() }
 
-// ResetStats sets the counters of this process to zero.
-func (sn *Snapshots) ResetStats() {
-	sn.g.Eviction.evict.reset()
-	sn.g.View(func(m *fsm.Machine) {
-		m.Stats.Hits.Store(0)
-		m.Stats.Misses.Store(0)
-		m.Stats.LoggedHits.Store(0)
-		m.Stats.LoggedMisses.Store(0)
-		m.Stats.Expired.Store(0)
-		m.Stats.ExpiredFields.Store(0)
-		m.Stats.Evicted.Store(0)
-		m.Stats.LazyFreed.Store(0)
-	})
-}
+// ResetStats is Group.ResetStats.
+func (sn *Snapshots) ResetStats() { sn.resetStats() }

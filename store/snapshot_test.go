@@ -27,39 +27,39 @@ func TestSnapshotDue(t *testing.T) {
 		disk := NewDisk(t.TempDir(), 0, 0, nil, nil, func(bool, int64) {})
 		t.Cleanup(disk.Close)
 		g, _ := openLonely(t, files, disk, 1000)
-		limit := max(g.Startup.newestSize(), 1000)
+		limit := max(g.newestSnapshotSize(), 1000)
 		if (keys == 5000) != (limit > 1000) {
-			t.Fatalf("a snapshot of %d keys has %d bytes", keys, g.Startup.newestSize())
+			t.Fatalf("a snapshot of %d keys has %d bytes", keys, g.newestSnapshotSize())
 		}
 		for log, due := range map[int64]bool{0: false, limit - 1: false, limit: true} {
-			if g.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
-				t.Errorf("%d keys, a snapshot of %d bytes, %d of log: due %v", keys, g.Startup.newestSize(), log, !due)
+			if g.Snapshots.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
+				t.Errorf("%d keys, a snapshot of %d bytes, %d of log: due %v", keys, g.newestSnapshotSize(), log, !due)
 			}
 		}
 		// Soon after one that took long there is none, unless the log has become long.
 		again := func(at time.Time) {
-			g.Snapshots.snapshots.mu.Lock()
-			defer g.Snapshots.snapshots.mu.Unlock()
-			g.Snapshots.snapshots.again = at
+			g.Snapshots.mu.Lock()
+			defer g.Snapshots.mu.Unlock()
+			g.Snapshots.again = at
 		}
 		again(time.Now().Add(time.Hour))
 		for log, due := range map[int64]bool{limit: limit >= 4000, 3999: false, max(limit, 4000): true} {
-			if g.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
-				t.Errorf("%d keys, soon after a snapshot of %d bytes, %d of log: due %v", keys, g.Startup.newestSize(), log, !due)
+			if g.Snapshots.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
+				t.Errorf("%d keys, soon after a snapshot of %d bytes, %d of log: due %v", keys, g.newestSnapshotSize(), log, !due)
 			}
 		}
 		// Where there is hardly room for another one it is due early, and soon after the last, but
 		// not soon after one that failed, unless there is room by now.
 		disk.SetMinFree(1 << 60)
 		for log, due := range map[int64]bool{249: false, 250: true} {
-			if g.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
+			if g.Snapshots.logBytes.Store(log); g.Snapshots.snapshotDue() != due {
 				t.Errorf("%d keys, little room, %d of log: due %v", keys, log, !due)
 			}
 		}
-		g.logBytes.Store(250)
-		g.Snapshots.snapshots.mu.Lock()
-		g.Snapshots.snapshots.p.LastErr = unix.ENOSPC
-		g.Snapshots.snapshots.mu.Unlock()
+		g.Snapshots.logBytes.Store(250)
+		g.Snapshots.mu.Lock()
+		g.Snapshots.p.LastErr = unix.ENOSPC
+		g.Snapshots.mu.Unlock()
 		if !g.Snapshots.snapshotDue() {
 			t.Errorf("%d keys, room for a snapshot after one that failed: not due", keys)
 		}
@@ -67,7 +67,7 @@ func TestSnapshotDue(t *testing.T) {
 		if g.Snapshots.snapshotDue() {
 			t.Errorf("%d keys, little room, soon after a snapshot that failed: due", keys)
 		}
-		g.logBytes.Store(0)
+		g.Snapshots.logBytes.Store(0)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestSnapshotFails(t *testing.T) {
 	must(t, g.Bootstrap([]raft.Server{{ID: "a", Address: addr}}))
 	waitUntil(t, "the group serves", func() bool { return g.Serving() != 0 })
 	must(t, g.Propose(&fsm.Unit{}))
-	g.logBytes.Store(1 << 40)
+	g.Snapshots.logBytes.Store(1 << 40)
 	if !g.Snapshots.snapshotDue() {
 		t.Fatal("no snapshot is due")
 	}

@@ -12,8 +12,17 @@ import (
 
 // Blocked are clients that wait for a key that others write: BLPOP and the like.
 type Blocked struct {
-	g       *Group
-	waiters *fsm.Waiters // the machine's, also after another took its place
+	state        *shardState
+	primary      confirmer
+	waiters      *fsm.Waiters // the machine's, also after another took its place
+	wakeProposer func()
+	sweepExpired func() // requests the deletion of expired keys that clients are blocked on
+}
+
+// A confirmer proves that this replica is the primary. Replica documents the methods.
+type confirmer interface {
+	Serving() uint64
+	Confirm() error
 }
 
 // Blocking commands. The machine of the node that leads knows who waits for which key
@@ -33,12 +42,12 @@ const servePerEntry = 1024
 func (bl *Blocked) Keys() (all, untilGone int) { return bl.waiters.Keys() }
 
 // urgent reports whether something has come for a waiter.
-func (bl *Blocked) urgent() bool { return bl.waiters.Due() && bl.g.Serving() != 0 }
+func (bl *Blocked) urgent() bool { return bl.waiters.Due() && bl.primary.Serving() != 0 }
 
 // next has the proposer look at once for whom something has come.
 func (bl *Blocked) next() {
 	if bl.urgent() {
-		bl.g.queue.signal()
+		bl.wakeProposer()
 	}
 }
 
@@ -50,11 +59,11 @@ func (bl *Blocked) next() {
 // behind it may be through. It may even be served before the round is over.
 func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 	term := uint64(0)
-	parked := bl.g.usable(func(m *fsm.Machine) bool {
+	parked := bl.state.usable(func(m *fsm.Machine) bool {
 		// Every push that was acknowledged before the command came is applied here if
 		// the replica led then, and every later one finds the waiter.
-		term = bl.g.Serving()
-		return term != 0 && m.Waiting.Park(u, bl.g.now())
+		term = bl.primary.Serving()
+		return term != 0 && m.Waiting.Park(u, bl.state.now())
 	})
 	if !parked {
 		return false, nil
@@ -71,10 +80,10 @@ func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 func (bl *Blocked) lookAndWait(u *fsm.Unit) (bool, error) {
 	mark := len(u.Reply.Buf)
 	term := uint64(0)
-	done := bl.g.usable(func(m *fsm.Machine) bool {
-		term = bl.g.Serving()
+	done := bl.state.usable(func(m *fsm.Machine) bool {
+		term = bl.primary.Serving()
 		// What is about to be handed to a waiter must not be seen.
-		return term != 0 && !bl.waiters.Due() && !bl.g.Participant.hides(u) && m.Read(u, bl.g.now(), rand.Uint64())
+		return term != 0 && !bl.waiters.Due() && !bl.state.hides(u) && m.Read(u, bl.state.now(), rand.Uint64())
 	})
 	if !done {
 		return false, nil
@@ -88,10 +97,10 @@ func (bl *Blocked) lookAndWait(u *fsm.Unit) (bool, error) {
 
 // confirmTerm proves that the replica led all the time since it was serving in term.
 func (bl *Blocked) confirmTerm(term uint64) error {
-	if err := bl.g.Confirm(); err != nil {
+	if err := bl.primary.Confirm(); err != nil {
 		return err
 	}
-	if bl.g.Serving() != term {
+	if bl.primary.Serving() != term {
 		return ErrNotLeader
 	}
 	return nil
@@ -103,13 +112,13 @@ func (bl *Blocked) claim(b *batch, now int64) {
 	if !bl.waiters.Due() {
 		return
 	}
-	bl.g.mu.RLock()
-	defer bl.g.mu.RUnlock()
-	if bl.g.unusable != nil {
+	bl.state.mu.RLock()
+	defer bl.state.mu.RUnlock()
+	if bl.state.unusable != nil {
 		return
 	}
-	for _, u := range bl.g.machine.Waiting.Claim(now, servePerEntry) {
-		if !u.Writes() && bl.g.machine.Read(u, now, rand.Uint64()) {
+	for _, u := range bl.state.machine.Waiting.Claim(now, servePerEntry) {
+		if !u.Writes() && bl.state.machine.Read(u, now, rand.Uint64()) {
 			bl.waiters.Deliver(u, nil, false)
 			continue
 		}
@@ -117,7 +126,7 @@ func (bl *Blocked) claim(b *batch, now int64) {
 		b.closed = b.closed || bl.brings(b, &u.Ops[0])
 	}
 	b.closed = b.closed || bl.waiters.Left()
-	bl.g.expiry.sweepWaited()
+	bl.sweepExpired()
 }
 
 // deliver gives the waiters of an entry its outcome.
@@ -216,7 +225,7 @@ func (bl *Blocked) claimAhead(b *batch, op *fsm.Op) (served []*fsm.Unit, closes 
 	if _, waits := b.waits[string(op.Args[1])]; waits {
 		return nil, true // for what is behind others in the entry
 	}
-	bl.g.View(func(m *fsm.Machine) {
+	bl.state.View(func(m *fsm.Machine) {
 		ok := false
 		served, ok = m.Waiting.ClaimAhead(op, b.now, servePerEntry-len(b.served))
 		closes = !ok

@@ -73,8 +73,8 @@ func (w *Witness) applyTo(m *fsm.Machine, index uint64, loading *Loading) error 
 }
 
 // adopt has a group that is being opened begin with a state that was preloaded, unless a leader has sent another snapshot since.
-func (ld *Startup) adopt(p *preloaded) error {
-	all, err := ld.g.opt.Replica.Files.Snapshots.List()
+func (g *Group) adopt(p *preloaded) error {
+	all, err := g.opt.Replica.Files.Snapshots.List()
 	if err != nil {
 		return err
 	}
@@ -82,11 +82,8 @@ func (ld *Startup) adopt(p *preloaded) error {
 		p.machine.Drop()
 		return nil
 	}
-	if ld.fill(p.machine); len(all) > 0 {
-		ld.g.begun = p.machine
+	if g.install(p.machine); len(all) > 0 {
+		g.begun = p.machine
 	}
 	return nil
 }
-
-// Drop frees the state of a group that is closed.
-func (ld *Startup) Drop() { ld.g.change(func(*fsm.Machine) { ld.emptyLocked() }) }

@@ -1,0 +1,209 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
+)
+
+// groupFSM adapts a group to hashicorp/raft. Its methods run on the library's
+// one goroutine for the state machine.
+type groupFSM struct{ g *Group }
+
+// Apply implements raft.FSM.
+func (f groupFSM) Apply(l *raft.Log) any { return f.g.applyEntry(l) }
+
+// Snapshot implements raft.FSM.
+func (f groupFSM) Snapshot() (raft.FSMSnapshot, error) { return f.g.beginSnapshot() }
+
+// Restore implements raft.FSM.
+func (f groupFSM) Restore(rc io.ReadCloser) error { return f.g.restore(rc) }
+
+// applyEntry implements raft.FSM.
+func (g *Group) applyEntry(l *raft.Log) any {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.unusable != nil || l.Index <= g.machine.Index() {
+		return nil // or in the snapshot already
+	}
+	var units []*fsm.Unit
+	b := g.pending
+	if b != nil && b.isEntry(l.Data) {
+		units = b.units
+	}
+	g.Startup.beforeApply(l.Index)
+	g.record()
+	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
+		g.stopApplying(err)
+		return err
+	}
+	defer g.applyWaiters.notify()
+	g.Comparison.sumAfter(l.Index, l.Data)
+	g.noteFollowing(g.machine)
+	g.noteRegion(g.machine)
+	g.expiry.note(g.machine)
+	sealed, _ := g.machine.Transfer.Sealed()
+	g.gate.seal(sealed)
+	if owned, _ := g.machine.Owned(); owned != nil && !g.gate.needed.Load() {
+		g.gate.needed.Store(true)
+	}
+	g.publish()
+	g.Eviction.account(g.machine)
+	g.Participant.applied(g.machine)
+	if units != nil {
+		b.applied = true
+		if g.Serving() == 0 {
+			g.Blocked.waiters.Drop(fsm.Deposed) // onFollower may be through
+		}
+	}
+	if g.Blocked.waiters.Due() {
+		g.queue.signal()
+	}
+	g.expiry.sweepWaited()
+	g.Snapshots.noteEntry(len(l.Data))
+	return nil
+}
+
+// stopApplying ends what can't go on: the process, or, after a panic of a
+// command or where others can bring it up to date, this group until it is opened again.
+func (g *Group) stopApplying(err error) {
+	var p *fsm.PanicError
+	var d *fsm.DivergedError
+	var then func()
+	switch {
+	case errors.As(err, &p) && g.opt.OnPanic != nil:
+		then = func() { g.opt.OnPanic(g, p) }
+	case errors.As(err, &d) && g.opt.OnDiverged != nil:
+		then = func() { g.opt.OnDiverged(g, d) }
+	default:
+		g.fatal(fmt.Errorf("group %d: %w", g.opt.Replica.Group, err))
+		return
+	}
+	g.unusable = ErrNotLeader
+	g.lost()
+	g.Blocked.waiters.Drop(fsm.Deposed)
+	// Ends when OnPanic or OnDiverged does; its owner is whoever opened the group.
+	go then()
+}
+
+// beginSnapshot implements raft.FSM.
+func (g *Group) beginSnapshot() (raft.FSMSnapshot, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.unusable != nil {
+		return nil, errRebuilt
+	}
+	defer g.latency.since(time.Now(), Fork)
+	return g.Snapshots.begin(g.machine), nil
+}
+
+// restore implements raft.FSM. At the start there is nothing yet. A replica that
+// runs drops what it has first, so that there are never two states in memory: the
+// library has the snapshot on the disk, complete and compared with its checksum
+// (snapshotFiles). If it can't be restored all the same, the process ends, and
+// begins with that file when it is started again.
+func (g *Group) restore(rc io.ReadCloser) error {
+	if g.begun != nil {
+		// The snapshot was written from the state that is there (Files.Seed).
+		g.begun = nil
+		g.Startup.restoresFirst.Store(false)
+		return rc.Close()
+	}
+	first := g.Startup.restoresFirst.Swap(false)
+	if !first && !planted.On(planted.RestoreOverState) {
+		g.opt.Loading.log.Store(0)
+		g.mu.Lock()
+		g.machine.Waiting.BreakWatches()
+		g.emptyLocked()
+		g.mu.Unlock()
+	}
+	m, err := fsm.Restore(g.opt.Loading.file(FromSnapshot, rc, g.newestSnapshotSize()), g.opt.Machine)
+	if err = errors.Join(err, rc.Close()); err != nil {
+		err = fmt.Errorf("restore snapshot of group %d: %w", g.opt.Replica.Group, err)
+		if first {
+			g.restoreErr = err
+		} else if !errors.Is(err, errStopped) {
+			g.fatal(err)
+		}
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.install(m)
+	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), m.Used())
+	g.lost()
+	return nil
+}
+
+// Reload writes the state as RDB and reads it back in its place: DEBUG RELOAD.
+// Nothing is applied meanwhile. The state is dropped before it is read back; if that
+// fails, the process ends.
+func (g *Group) Reload() (err error) {
+	if g.opt.Replica.Files.Temp == nil {
+		return errors.New("no directory is available for temporary files")
+	}
+	f, err := g.opt.Replica.Files.Temp()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.unusable != nil {
+		return g.unusable
+	}
+	s := g.machine.BeginSnapshot().Plain()
+	_, err = s.WriteTo(f, nobody{})
+	s.Release()
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return err
+	}
+	g.emptyLocked()
+	m, err := fsm.Restore(f, g.opt.Machine)
+	if err != nil {
+		g.fatal(fmt.Errorf("reload group %d: %w", g.opt.Replica.Group, err))
+		return err
+	}
+	g.install(m)
+	return nil
+}
+
+// install makes a machine that was just restored the group's. The caller holds g.mu.
+func (g *Group) install(m *fsm.Machine) {
+	m.TakeOver(g.machine)
+	sealed, _ := m.Transfer.Sealed()
+	g.gate.seal(sealed)
+	g.machine, g.unusable = m, nil
+	g.noteFollowing(m)
+	g.noteRegion(m)
+	g.expiry.note(m)
+	g.Eviction.account(m)
+	g.Participant.applied(m)
+}
+
+// newestSnapshotSize returns the size of the newest snapshot.
+func (g *Group) newestSnapshotSize() int64 {
+	snaps, err := g.opt.Replica.Files.Snapshots.List()
+	if err != nil || len(snaps) == 0 {
+		return 0
+	}
+	return snaps[0].Size
+}
+
+// fatal ends the process: this replica can't go on without diverging.
+func (g *Group) fatal(err error) {
+	if g.opt.Replica.Disk != nil {
+		g.opt.Replica.Disk.fatal(err)
+		return
+	}
+	panic(err)
+}

@@ -1,0 +1,127 @@
+package store
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
+)
+
+// shardState is a shard's state machine with its lock and its clock. A Group shares it with its
+// parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
+type shardState struct {
+	// Fixed after construction.
+	machineOptions fsm.Options
+	stats          *fsm.Stats         // survives a replacement of the machine
+	level          func() rules.Level // see GroupOptions.Level
+	wall           func() int64       // see GroupOptions.Wall
+	clientsPaused  func() bool        // see GroupOptions.Paused
+
+	mu      sync.RWMutex // the shard's lock; guards machine and unusable
+	machine *fsm.Machine
+	// unusable is why the machine must not be used, or nil. It is ErrNotLeader after a panic or a
+	// divergence, and ErrLoading while another state is being loaded.
+	unusable error
+
+	// Copies of the machine's state that can be read without the lock.
+	region    *Region
+	following atomic.Pointer[fsm.Following] // see Startup.Following
+
+	follows  chan struct{} // capacity 1; see Startup.Follows
+	readTime atomic.Int64  // latest time at which a read was answered, in Unix ms
+}
+
+// View calls f with the machine, which f must only read. The state is as of
+// some moment now; Confirm first where it must be the newest.
+func (s *shardState) View(f func(*fsm.Machine)) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	f(s.machine)
+}
+
+// usable returns what f says of the machine, false if that must not be used. f must only read.
+func (s *shardState) usable(f func(*fsm.Machine) bool) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.unusable == nil && f(s.machine)
+}
+
+// update calls f while nobody else has the machine.
+func (s *shardState) update(f func(*fsm.Machine)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(s.machine)
+}
+
+// now is the wall clock, never before a time that a read has seen.
+func (s *shardState) now() int64 {
+	now := s.wall()
+	for {
+		seen := s.readTime.Load()
+		if seen >= now {
+			return seen
+		}
+		if s.readTime.CompareAndSwap(seen, now) {
+			return now
+		}
+	}
+}
+
+// microsWithin refines a time in Unix milliseconds that was just read to microseconds. The result
+// stays within that millisecond, because a shard's time can differ from the system clock.
+func microsWithin(ms int64) int64 {
+	return min(max(time.Now().UnixMicro(), ms*1000), ms*1000+999)
+}
+
+// paused reports whether nothing may be deleted that no client deletes.
+func (s *shardState) paused() bool {
+	return s.following.Load() != nil || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
+}
+
+// noteFollowing notes whom the state names. The caller holds s.mu for writing.
+func (s *shardState) noteFollowing(m *fsm.Machine) {
+	now := m.Following()
+	if before := s.following.Swap(now); before != nil || now == nil {
+		return
+	}
+	select {
+	case s.follows <- struct{}{}:
+	default:
+	}
+}
+
+// copying returns ErrLoading while the state is an unfinished copy of the server that it follows. The caller holds s.mu.
+func (s *shardState) copying() error {
+	if s.machine.Following().Loading() {
+		return ErrLoading
+	}
+	return nil
+}
+
+// hides reports whether a unit that reads has to wait for lent keys. The caller holds s.mu.
+func (s *shardState) hides(u *fsm.Unit) bool {
+	m := s.machine
+	if m.KeyLoans.Open() == 0 {
+		return false
+	}
+	named, any := m.KeyLoans.Hides(u, m.Index())
+	return named || any
+}
+
+// emptyLocked drops the state, which nobody may look for until there is another one.
+func (s *shardState) emptyLocked() {
+	none := fsm.New(s.machineOptions)
+	none.TakeOver(s.machine)
+	s.machine.Drop()
+	s.machine, s.unusable = none, ErrLoading
+	if planted.On(planted.EmptyStateShown) {
+		s.unusable = nil
+	}
+	// Else the collector would let the new state grow beside the old one, which
+	// it doesn't know yet to be garbage.
+	runtime.GC()
+}
