@@ -1,11 +1,13 @@
 package store
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // CatchUp waits, up to a limit, until this replica has what its leader has applied, and so
@@ -26,10 +28,8 @@ func (g *Group) CatchUp(limit time.Duration) {
 	case <-g.stopped:
 	}
 	for g.lacks(want) && time.Now().Before(deadline) {
-		select {
-		case <-g.stopped:
+		if !retry.SleepOrStop(context.Background(), g.stopped, time.Millisecond) {
 			return
-		case <-time.After(time.Millisecond):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // gate holds back clients' commands for slots that are changing their group. They would be refused otherwise, in the middle
@@ -147,10 +148,8 @@ func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.Slo
 	}
 	out := func(phase uint32) error {
 		for g.gate.inside[phase].Load() > 0 {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, gatePoll) {
 				return ctx.Err()
-			case <-time.After(gatePoll):
 			}
 		}
 		return nil
@@ -161,10 +160,8 @@ func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.Slo
 		err = out(now)
 	}
 	for err == nil && g.lentIn(slots) { // and no new loans begin
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 10*gatePoll) {
 			err = ctx.Err()
-		case <-time.After(10 * gatePoll):
 		}
 	}
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // A new leader serves when everything that earlier leaders have committed is applied here. The library writes an entry at
@@ -33,12 +35,8 @@ func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
 		if first != nil && first.Term == term && r.raft.CommitIndex() >= first.Index && r.logs.await(first.Index, r.stop) {
 			return r.appliedBefore(first.Index)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.SleepOrStop(ctx, r.stop, beginPoll) {
 			return false
-		case <-r.stop:
-			return false
-		case <-time.After(beginPoll):
 		}
 	}
 	return false

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // A replica that restarts waits one to two election timeouts for a leader before the Raft library
@@ -51,7 +53,8 @@ func (r *Replica) campaignAfterRestart(own ownTransport) {
 // waits one more pause for them, since one of them may be the preferred leader. It returns false if
 // a leader or a later term appears, or ctx ends.
 func (r *Replica) awaitVoters(ctx context.Context, term uint64) bool {
-	for wait := askAgain; r.leaderless(term); wait = min(2*wait, longestProbePause) {
+	backoff := retry.Backoff{Min: askAgain, Max: longestProbePause}
+	for r.leaderless(term) {
 		others, need := r.voters()
 		answers := make(chan bool, len(others))
 		for _, s := range others {
@@ -70,8 +73,8 @@ func (r *Replica) awaitVoters(ctx context.Context, term uint64) bool {
 		case reached == len(others):
 			return true
 		case reached >= need:
-			return pause(ctx, longestProbePause)
-		case !pause(ctx, wait):
+			return retry.Sleep(ctx, longestProbePause)
+		case !backoff.Sleep(ctx):
 			return false
 		}
 	}

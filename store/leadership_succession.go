@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -60,12 +61,8 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	}
 	// One after the other, or the votes would be split. Each has time for an election.
 	for wait := time.Duration(place) * r.opt.Timeout / 2; r.leaderless(term); wait = askAgain {
-		select {
-		case <-ctx.Done():
+		if !retry.SleepOrStop(ctx, r.stop, wait) {
 			return
-		case <-r.stop:
-			return
-		case <-time.After(wait):
 		}
 		if r.bound() {
 			continue // a leader that lives may count on it

@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // retryingTransport stays with a follower that can't be reached, or that doesn't have the group yet, and so
@@ -57,10 +57,8 @@ func (t retryingTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAdd
 // again pauses, as long as the library does between two heartbeats that fail, and reports whether this replica
 // still leads in that term and the other one is still a member.
 func (t retryingTransport) again(id raft.ServerID, term uint64) bool {
-	select {
-	case <-t.r.stop:
+	if !retry.SleepOrStop(context.Background(), t.r.stop, t.r.opt.Timeout/2) {
 		return false
-	case <-time.After(t.r.opt.Timeout / 2):
 	}
 	return t.r.Serving() == term && slices.ContainsFunc(t.r.members(), func(s raft.Server) bool { return s.ID == id })
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -431,24 +432,14 @@ func (r *Replica) startServing(ctx context.Context) {
 		}
 		r.log.Error("a new leader could not start to serve", "term", term, "error", err)
 		// Another one may be able to. If that one has just given it back, it isn't.
-		if !pause(ctx, serveAgain-time.Since(r.couldNot)) {
+		if !retry.Sleep(ctx, serveAgain-time.Since(r.couldNot)) {
 			return
 		}
 		r.couldNot = time.Now()
 		r.raft.LeadershipTransfer() // nobody waits for the answer
-		if !pause(ctx, serveAgain) {
+		if !retry.Sleep(ctx, serveAgain) {
 			return
 		}
-	}
-}
-
-// pause waits. False: ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

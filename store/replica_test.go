@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // slowFSM is a state machine that waits at each entry to be let on.
@@ -70,11 +72,7 @@ func openAlone(t *testing.T, machine raft.FSM) *Replica {
 
 func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting: %s", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, ok)
 }
 
 // beginClose closes a replica whose state machine is held, and returns when the library would be shut down if Close didn't wait.

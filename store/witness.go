@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // A witness is an ordinary voter to the library, whose state machine has no state. It has the log on its disk and, from a
@@ -102,17 +103,16 @@ func (w *Witness) handOverLoop() {
 			return
 		case <-w.elected:
 		}
-		for pause := handOverSoon; w.Leading() && !planted.On(planted.WitnessLeads); pause = min(2*pause, handOverLater) {
+		backoff := retry.Backoff{Min: handOverSoon, Max: handOverLater}
+		for w.Leading() && !planted.On(planted.WitnessLeads) {
 			ctx, cancel := context.WithTimeout(w.stopped, 4*w.Replica.opt.Timeout)
 			err := w.HandOver(ctx)
 			cancel()
 			if err != nil {
 				w.log.Debug("no data node can lead yet", "error", err)
 			}
-			select {
-			case <-w.stopped.Done():
+			if !backoff.Sleep(w.stopped) {
 				return
-			case <-time.After(pause):
 			}
 		}
 	}

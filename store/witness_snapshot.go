@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Only a snapshot makes a log shorter, and a witness has no state to make one of. When its log has grown as long as makes
@@ -229,10 +231,8 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 			if errors.Is(err, ErrNoSuchSnapshot) || time.Since(last) > partPatience {
 				return err
 			}
-			select {
-			case <-w.fetching.Done():
+			if !retry.Sleep(w.fetching, partPause) {
 				return err
-			case <-time.After(partPause):
 			}
 			continue
 		}

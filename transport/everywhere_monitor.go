@@ -2,10 +2,12 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -159,14 +161,7 @@ func (s *Server) gatherShown() {
 				return
 			}
 		}
-		s.restAWhile()
-	}
-}
-
-func (s *Server) restAWhile() {
-	select {
-	case <-time.After(shownPause):
-	case <-s.done:
+		retry.SleepOrStop(context.Background(), s.done, shownPause)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // fakeGroup is a group without Raft: a machine behind a lock.
@@ -345,11 +346,5 @@ func everything(t testing.TB, addr, input string) string {
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(5 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not after 5 s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
+	poll.True(t, 5*time.Second, what, ok)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -158,10 +159,8 @@ func (s *Server) SendAway(ctx context.Context, to [2]string, pause time.Duration
 		return
 	}
 	for wait := pause; ; wait = 5 * time.Millisecond {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 		if m.waiting() == 0 {
 			return

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/security"
 )
 
@@ -184,11 +185,11 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 	s.listeners[l] = struct{}{}
 	s.mu.Unlock()
-	delay := time.Duration(0)
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := l.Accept()
 		if err == nil {
-			delay = 0
+			backoff.Reset()
 			s.accept(conn)
 			continue
 		}
@@ -203,11 +204,9 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		// Out of descriptors, or the client is gone already: neither is a reason
 		// to stop accepting.
-		delay = min(max(2*delay, 5*time.Millisecond), time.Second)
+		delay := backoff.Next()
 		s.log.Warn("accept failed", "reason", err, "retry", delay)
-		select {
-		case <-time.After(delay):
-		case <-s.done:
+		if !retry.SleepOrStop(context.Background(), s.done, delay) {
 			return nil
 		}
 	}
@@ -303,10 +302,8 @@ func loopback(a net.Addr) bool {
 // time that clients need to follow their redirects to another node.
 func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 	for before := s.stats.commands.Load(); ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		now := s.stats.commands.Load()
 		if now == before {

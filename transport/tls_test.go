@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/certs/certtest"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // secureServer is plainServer with a second address, for clients with TLS.
@@ -107,11 +108,7 @@ func (s *secureServer) dialTLS(t testing.TB, name string) *client {
 
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("in vain: %s", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, ok)
 }
 
 // TestTLSSession does over TLS what depends on how a session reads and writes.
