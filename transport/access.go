@@ -3,7 +3,6 @@ package transport
 import (
 	"cmp"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/command"
@@ -12,14 +11,6 @@ import (
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
 )
-
-// authorization is who the client is and what its user may do.
-type authorization struct {
-	s             *Session
-	operator      bool        // see operator.go; fixed when the session is made
-	authenticated bool        // see mustAuth
-	lastWords     atomic.Bool // see Changing
-}
 
 // A session acts as a user. What he may do is looked at when a command arrives,
 // again when EXEC runs it, and in the state machine for the commands of scripts.
@@ -37,79 +28,57 @@ func SecurityCommands(t *Table) *security.Commands {
 }
 
 // User returns whom the session acts as. Safe for concurrent use.
-func (s *Session) User() *security.User { return s.user.Load() }
-
-// beDefault makes the session one that has just connected: the default user's,
-// who has to authenticate if he has a password by now, or the operator's.
-func (a *authorization) beDefault() {
-	if a.operator {
-		a.s.user.Store(a.s.srv.users.Operator())
-		a.authenticated = true
-		return
-	}
-	u := a.s.srv.users.Default()
-	a.s.user.Store(u)
-	a.authenticated = u.Rules().Open()
-}
-
-// mustAuth reports whether nothing but AUTH, HELLO and the like is allowed yet.
-func (a *authorization) mustAuth() bool {
-	return !a.authenticated && !a.s.srv.users.Default().Rules().Open()
-}
+func (s *Session) User() *security.User { return s.auth.user.Load() }
 
 // login makes the session a user's if the password is right. Otherwise it logs the attempt and returns the error to reply.
-func (a *authorization) login(name, password, object []byte) (refusal string) {
-	u := a.s.srv.users.Authenticate(string(name), string(password))
-	if u == nil && a.asksDirectory(string(name)) {
+func (s *Session) login(name, password, object []byte) (refusal string) {
+	u := s.srv.users.Authenticate(string(name), string(password))
+	if u == nil && s.auth.asksDirectory(s.srv.opts.Directory, string(name)) {
 		var undecided bool
-		if u, refusal, undecided = a.askDirectory(string(name), string(password)); undecided {
+		if u, refusal, undecided = s.askDirectory(string(name), string(password)); undecided {
 			return refusal
 		}
 	}
 	if u == nil {
-		a.logDenied(security.Auth, a.context(), string(object), string(name), a.shown())
+		s.logDenied(security.Auth, s.aclContext(), string(object), string(name), s.currentInfo())
 		return cmp.Or(refusal, errWrongPass)
 	}
-	a.s.user.Store(u)
-	a.authenticated = true
-	a.logLogin(u)
+	s.auth.become(u, s.addr)
 	if u.Gone() { // deleted in this moment; who did that didn't see this session
-		a.s.ending = true
+		s.ending = true
 	}
 	return ""
 }
 
-// context is what a command is part of, for ACL LOG.
-func (a *authorization) context() string {
-	if a.s.tx.open || a.s.executing {
+// aclContext is what a command is part of, for ACL LOG.
+func (s *Session) aclContext() string {
+	if s.tx.open || s.executing {
 		return security.InMulti
 	}
 	return security.TopLevel
 }
 
-// shown returns what the session shows of itself now. While a transaction runs that is EXEC.
-func (a *authorization) shown() *info {
-	a.s.publish(false)
-	a.s.mu.Lock()
-	i := a.s.info
-	a.s.mu.Unlock()
-	if a.s.ran > 0 {
-		i.cmd, i.multi = a.s.srv.opts.Table.Find([]byte("EXEC")).Spec, a.s.ran
+// currentInfo returns what the session shows of itself now. While a transaction runs that is EXEC.
+func (s *Session) currentInfo() *info {
+	s.publish(false)
+	i := s.published()
+	if s.ran > 0 {
+		i.cmd, i.multi = s.srv.opts.Table.Find([]byte("EXEC")).Spec, s.ran
 	}
 	return &i
 }
 
 // logDenied enters something into ACL LOG.
-func (a *authorization) logDenied(r security.Reason, context, object, user string, client *info) {
-	a.s.srv.users.Log.Add(security.Entry{Reason: r, Context: context, Object: object, Username: user,
-		Client: strings.TrimSuffix(string(a.s.describeAt(nil, client)), "\n"), At: time.Now()})
+func (s *Session) logDenied(r security.Reason, context, object, user string, client *info) {
+	s.srv.users.Log.Add(security.Entry{Reason: r, Context: context, Object: object, Username: user,
+		Client: strings.TrimSuffix(string(s.describeAt(nil, client)), "\n"), At: time.Now()})
 }
 
 // denied looks whether a user may run a command while a database is selected, and logs if not.
-func (a *authorization) denied(u *security.User, node *Node, args [][]byte, db int, context string) security.Reason {
+func (s *Session) denied(u *security.User, node *Node, args [][]byte, db int, context string) security.Reason {
 	d := u.Rules().Check(node.Spec, args, db)
 	if d.Reason != security.Allowed {
-		a.logDenied(d.Reason, context, d.Object(node.Spec, args), u.Name, a.shown())
+		s.logDenied(d.Reason, context, d.Object(node.Spec, args), u.Name, s.currentInfo())
 	}
 	return d.Reason
 }
@@ -142,17 +111,17 @@ func errNoPermNow(r security.Reason) string {
 		"This command is no longer allowed for the following reason: " + why
 }
 
-// unreadable returns an error for a command whose user's rules would go into the log, where earlier releases can't read them.
-func (a *authorization) unreadable(node *Node) string {
-	if u := a.s.User(); !u.Rules().LimitsDatabases() || a.s.srv.opts.Router.Level().Has(rules.DatabaseRules) || a.as(u, node) == nil {
+// checkRulesLevel returns an error for a command whose user's rules would go into the log, where earlier releases can't read them.
+func (s *Session) checkRulesLevel(node *Node) string {
+	if u := s.User(); !u.Rules().LimitsDatabases() || s.srv.opts.Router.Level().Has(rules.DatabaseRules) || s.runAs(u, node) == nil {
 		return ""
 	}
-	return "ERR " + (&rules.NeededError{What: "a script of a user who may not use all databases", Level: rules.DatabaseRules, Now: a.s.srv.opts.Router.Level()}).Error()
+	return "ERR " + (&rules.NeededError{What: "a script of a user who may not use all databases", Level: rules.DatabaseRules, Now: s.srv.opts.Router.Level()}).Error()
 }
 
-// as returns the user for a command that meets others or keys on its way; nil for
+// runAs returns the user for a command that meets others or keys on its way; nil for
 // other commands, and if nothing is forbidden to him.
-func (a *authorization) as(u *security.User, node *Node) *fsm.RunAs {
+func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	spec := node.Spec
 	if spec.Group != "scripting" && spec.Name != "SORT" && spec.Name != "SORT_RO" && spec.Name != "ONCE" {
 		return nil
@@ -162,42 +131,16 @@ func (a *authorization) as(u *security.User, node *Node) *fsm.RunAs {
 		return nil
 	}
 	// By the time the command runs the session may have read those that follow.
-	client := a.shown()
+	client := s.currentInfo()
 	return &fsm.RunAs{Rules: may.Permissions(), Denied: func(r security.Reason, object string) {
-		a.logDenied(r, security.InScript, object, u.Name, client)
+		s.logDenied(r, security.InScript, object, u.Name, client)
 	}}
-}
-
-// loggedIn returns whom the session acts as after a queued command of its own: AUTH and HELLO
-// run when the data commands have, and these must be checked for their user.
-func (a *authorization) loggedIn(q *queuedCommand, before *security.User) *security.User {
-	var name, password []byte
-	args := q.args
-	switch q.node.Spec.Name {
-	case "AUTH":
-		if name, password = []byte(security.DefaultName), args[1]; len(args) == 3 {
-			name, password = args[1], args[2]
-		}
-	case "HELLO":
-		for i := 2; i+2 < len(args); i += 2 {
-			if equalFold(args[i], "AUTH") {
-				name, password = args[i+1], args[i+2]
-				i++
-			}
-		}
-	}
-	if name != nil {
-		if u := a.s.srv.users.Authenticate(string(name), string(password)); u != nil {
-			return u
-		}
-	}
-	return before
 }
 
 // deniedReply is the reply, in the protocol's form, of a queued command that its user
 // may not run any more; nil: he may.
-func (a *authorization) deniedReply(u *security.User, q *queuedCommand, db int) []byte {
-	r := a.denied(u, q.node, q.args, db, security.InMulti)
+func (s *Session) deniedReply(u *security.User, q *queuedCommand, db int) []byte {
+	r := s.denied(u, q.node, q.args, db, security.InMulti)
 	if r == security.Allowed {
 		return nil
 	}
@@ -230,7 +173,7 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 		switch {
 		case session == by:
 			session.ending = true
-		case session.auth.lastWords.Load():
+		case session.auth.changingUsers.Load():
 			// It looks itself when it has answered.
 		default:
 			session.kill()
@@ -242,7 +185,7 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 // ApplyUsers.
 func (s *Server) ReviewUsers() {
 	for _, session := range s.sessions.all() {
-		if u := session.User(); !session.auth.lastWords.Load() && (u.Gone() || session.subs.any() && !s.hub.permits(session, u.Rules())) {
+		if u := session.User(); !session.auth.changingUsers.Load() && (u.Gone() || session.subs.any() && !s.hub.permits(session, u.Rules())) {
 			session.kill()
 		}
 	}
@@ -252,7 +195,7 @@ func (s *Server) ReviewUsers() {
 // It is for a server that learns late that he has a password.
 func (s *Server) EndUnproven() {
 	for _, session := range s.sessions.all() {
-		if session.User() == s.users.Default() && !session.auth.lastWords.Load() {
+		if session.User() == s.users.Default() && !session.auth.changingUsers.Load() {
 			session.kill()
 		}
 	}
@@ -261,9 +204,9 @@ func (s *Server) EndUnproven() {
 // Changing runs something that may end this very session by a change of the users
 // that comes back from the cluster; it is answered before.
 func (s *Session) Changing(run func()) {
-	s.auth.lastWords.Store(true)
+	s.auth.changingUsers.Store(true)
 	run()
-	s.auth.lastWords.Store(false)
+	s.auth.changingUsers.Store(false)
 	if u := s.User(); u.Gone() || s.subs.any() && !s.srv.hub.permits(s, u.Rules()) {
 		s.ending = true
 	}

@@ -22,9 +22,6 @@ import (
 //   - EXEC, WATCH, MIGRATE, shard channels and commands without a key in cluster mode need the groups that they find, and
 //     look for them when they run.
 
-// admission decides whether a command of the session may run now, and where. It has no state of its own.
-type admission struct{ s *Session }
-
 // slotLocation is where a data command runs.
 type slotLocation struct {
 	slot  int      // of its keys; -1: it has none, or there are no slots
@@ -34,18 +31,18 @@ type slotLocation struct {
 }
 
 // admit returns where a command may run now. False: it may not, and the client has its answer.
-func (ad *admission) admit(node *Node, args [][]byte) (slotLocation, bool) {
+func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 	for {
-		at, refusal := ad.check(node, args)
+		at, refusal := s.checkCommand(node, args)
 		if refusal != "" {
-			ad.s.reject(node, refusal)
-			if refusal == errReadOnlyReplica && ad.s.role.Has(Demoted) {
-				ad.s.ending = true
+			s.reject(node, refusal)
+			if refusal == errReadOnlyReplica && s.role.Has(Demoted) {
+				s.ending = true
 			}
 			return at, false
 		}
-		paused := (!ad.s.tx.open || !queued(node)) && ad.s.waitPause(node, args)
-		if ad.s.killed.Load() {
+		paused := (!s.tx.open || !queued(node)) && s.waitPause(node, args)
+		if s.killed.Load() {
 			return at, false
 		}
 		if !paused { // else much may have changed meanwhile
@@ -54,92 +51,92 @@ func (ad *admission) admit(node *Node, args [][]byte) (slotLocation, bool) {
 	}
 }
 
-// check returns where a command runs, or why it may not run.
-func (ad *admission) check(node *Node, args [][]byte) (at slotLocation, refusal string) {
+// checkCommand returns where a command runs, or why it may not run.
+func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refusal string) {
 	at.slot = -1
 	spec := node.Spec
 	switch {
-	case ad.s.auth.mustAuth() && !spec.Flags.Has(command.NoAuth):
+	case s.auth.mustAuth() && !spec.Flags.Has(command.NoAuth):
 		return at, errNoAuth
-	case ad.s.tx.open && spec.Flags.Has(command.NoMulti):
+	case s.tx.open && spec.Flags.Has(command.NoMulti):
 		return at, errNotInMulti
 	}
-	db := ad.s.db
-	if ad.s.tx.open {
-		db = ad.s.tx.db
+	db := s.db
+	if s.tx.open {
+		db = s.tx.db
 	}
-	if r := ad.s.auth.denied(ad.s.User(), node, args, db, ad.s.auth.context()); r != security.Allowed {
+	if r := s.denied(s.User(), node, args, db, s.aclContext()); r != security.Allowed {
 		return at, errNoPerm(r, spec)
 	}
-	if refusal = ad.s.auth.unreadable(node); refusal != "" {
+	if refusal = s.checkRulesLevel(node); refusal != "" {
 		return at, refusal
 	}
-	if d, level := node.Item.Data, ad.s.srv.opts.Router.Level(); d != nil && d.LaterThan(level) {
+	if d, level := node.Item.Data, s.srv.opts.Router.Level(); d != nil && d.LaterThan(level) {
 		if err := d.CheckLevel(strings.ToUpper(spec.FullName()), args, level); err != nil {
 			return at, "ERR " + err.Error()
 		}
 	}
-	if refusal = ad.s.awaitRelease(node); refusal != "" || ad.s.killed.Load() {
+	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
 		return at, refusal
 	}
-	ad.s.role = ad.s.srv.role()
-	if refusal = ad.s.masterElsewhere(node, args); refusal != "" {
+	s.role = s.srv.role()
+	if refusal = s.masterElsewhere(node, args); refusal != "" {
 		return at, refusal
 	}
-	if node.Item.Data != nil && ad.s.srv.opts.Router.Cluster() {
-		if refusal = ad.locate(node, args, &at); refusal != "" {
+	if node.Item.Data != nil && s.srv.opts.Router.Cluster() {
+		if refusal = s.locate(node, args, &at); refusal != "" {
 			return at, refusal
 		}
 	}
 	busy := ""
 	if !spec.Flags.Has(command.AllowBusy) {
-		busy = ad.s.srv.busy()
+		busy = s.srv.busy()
 	}
 	// While a script is busy its group doesn't say how much memory it has.
-	if busy == "" && ad.queueGrows(node) && ad.outOfMemory(&at) {
+	if busy == "" && s.queueGrows(node) && s.outOfMemory(&at) {
 		return at, errOOM
 	}
-	if refusal = ad.checkState(node, args, &at, busy); refusal != "" && busy == "" && ad.needsMemory(node, args) && ad.outOfMemory(&at) {
+	if refusal = s.checkState(node, args, &at, busy); refusal != "" && busy == "" && s.needsMemory(node, args) && s.outOfMemory(&at) {
 		return at, errOOM
 	}
 	return at, refusal
 }
 
 // checkState returns why the state of the server or of the session forbids a command, but for memory.
-func (ad *admission) checkState(node *Node, args [][]byte, at *slotLocation, busy string) (refusal string) {
+func (s *Session) checkState(node *Node, args [][]byte, at *slotLocation, busy string) (refusal string) {
 	spec := node.Spec
 	exec := node.Item.Conn != nil && isExec(spec)
 	if exec || spec.Access() >= command.AccessMayWrite {
-		if refusal = ad.writeRefusal(at); refusal != "" && ad.access(node, args) == command.AccessWrites {
+		if refusal = s.writeRefusal(at); refusal != "" && s.commandAccess(node, args) == command.AccessWrites {
 			return refusal
 		}
 	}
 	switch {
-	case node.Item.Conn != nil && spec.Name == "PING" && ad.s.srv.notSaved():
+	case node.Item.Conn != nil && spec.Name == "PING" && s.srv.notSaved():
 		return fsm.NotSaved.Reply()
-	case ad.s.out.Proto == 2 && ad.s.subs.any() && !allowedSubscribed(spec):
+	case s.out.Proto == 2 && s.subs.any() && !allowedSubscribed(spec):
 		return errSubscribed(spec)
-	case ad.s.refusesStale(node):
+	case s.refusesStale(node):
 		return errMasterIsDown
-	case ad.s.refusesLoading(node):
+	case s.refusesLoading(node):
 		return errLoading
 	case busy != "":
 		return busy
-	case (ad.s.monitoring || ad.s.following.Load()) && refusesMonitor(spec):
+	case (s.monitoring || s.following.Load()) && refusesMonitor(spec):
 		return errMonitoring
 	}
 	return ""
 }
 
 // writeRefusal returns why writes are refused at a place, or "".
-func (ad *admission) writeRefusal(at *slotLocation) string {
+func (s *Session) writeRefusal(at *slotLocation) string {
 	switch {
-	case ad.s.srv.notSaved():
+	case s.srv.notSaved():
 		return fsm.NotSaved.Reply()
-	case ad.s.role.Has(RefusesWrites):
+	case s.role.Has(RefusesWrites):
 		return errReadOnlyReplica
 	}
-	if g := ad.groupAt(at); g != nil {
+	if g := s.groupAt(at); g != nil {
 		return g.WriteRefusal().Reply()
 	}
 	return ""
@@ -149,8 +146,8 @@ func (s *Server) notSaved() bool { return s.opts.NotSaved != nil && s.opts.NotSa
 
 // queueGrows reports whether a command makes a transaction longer or keeps it open. Redis then refuses it for want of memory
 // whatever it does, as the queue takes some.
-func (ad *admission) queueGrows(node *Node) bool {
-	if !ad.s.tx.open {
+func (s *Session) queueGrows(node *Node) bool {
+	if !s.tx.open {
 		return false
 	}
 	if node.Item.Conn == nil || node.Spec.Parent() != nil {
@@ -158,7 +155,7 @@ func (ad *admission) queueGrows(node *Node) bool {
 	}
 	switch node.Spec.Name {
 	case "EXEC":
-		return slices.ContainsFunc(ad.s.tx.queue, func(q queuedCommand) bool { return q.node.Spec.Flags.Has(command.DenyOOM) })
+		return slices.ContainsFunc(s.tx.queue, func(q queuedCommand) bool { return q.node.Spec.Flags.Has(command.DenyOOM) })
 	case "DISCARD", "QUIT", "RESET":
 		return false
 	}
@@ -167,88 +164,88 @@ func (ad *admission) queueGrows(node *Node) bool {
 
 // needsMemory reports whether Redis refuses a command for want of memory. A script that says that it writes counts, though
 // not those with the flag allow-oom in Redis: they matter only where there is another refusal, too.
-func (ad *admission) needsMemory(node *Node, args [][]byte) bool {
+func (s *Session) needsMemory(node *Node, args [][]byte) bool {
 	a := node.Spec.Access()
-	return node.Spec.Flags.Has(command.DenyOOM) || a == command.AccessMayWrite && ad.access(node, args) == command.AccessWrites
+	return node.Spec.Flags.Has(command.DenyOOM) || a == command.AccessMayWrite && s.commandAccess(node, args) == command.AccessWrites
 }
 
 // outOfMemory reports whether the group at a place refuses commands that may need memory. What came before the command may
 // free some, so that it has to run first. Replicas ignore the limit, as in Redis.
-func (ad *admission) outOfMemory(at *slotLocation) bool {
-	if ad.s.role.Has(RefusesWrites) {
+func (s *Session) outOfMemory(at *slotLocation) bool {
+	if s.role.Has(RefusesWrites) {
 		return false
 	}
-	g := ad.groupAt(at)
+	g := s.groupAt(at)
 	if g == nil || !g.OutOfMemory() {
 		return false
 	}
-	if len(ad.s.unit.Ops) == 0 {
+	if len(s.batch.unit.Ops) == 0 {
 		return true
 	}
-	ad.s.batch.flush()
+	s.flush()
 	return g.OutOfMemory()
 }
 
 // groupAt returns the group that knows the state at a place; nil if that isn't about one group, or it isn't here.
-func (ad *admission) groupAt(at *slotLocation) Group {
+func (s *Session) groupAt(at *slotLocation) Group {
 	if at.group != nil {
 		return at.group
 	}
-	slot := max(at.slot, ad.s.tx.slot)
-	if slot < 0 && ad.s.srv.opts.Router.Cluster() {
+	slot := max(at.slot, s.tx.slot)
+	if slot < 0 && s.srv.opts.Router.Cluster() {
 		return nil
 	}
-	return ad.s.srv.opts.Router.Authority(max(slot, 0))
+	return s.srv.opts.Router.Authority(max(slot, 0))
 }
 
 // locate finds the group for a data command's keys in cluster mode.
-func (ad *admission) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
-	ad.s.asking = false
+func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
+	s.asking = false
 	if at.slot, refusal = keySlot(node.Spec, args); refusal != "" {
-		at.slots, refusal = ad.slotsTogether(node.Spec, args)
+		at.slots, refusal = s.slotsTogether(node.Spec, args)
 	}
-	if at.slots != nil && refusal != "" || ad.s.tx.open && at.slot >= 0 { // a transaction may have keys of others as well
-		if at.group = ad.crossGroups(); at.group != nil {
+	if at.slots != nil && refusal != "" || s.tx.open && at.slot >= 0 { // a transaction may have keys of others as well
+		if at.group = s.crossGroups(); at.group != nil {
 			return ""
 		}
 	}
 	if refusal != "" || at.slot < 0 {
 		return refusal
 	}
-	if refusal = ad.s.clusterDown(at.slot, func() bool { return ad.access(node, args) == command.AccessWrites }); refusal != "" {
+	if refusal = s.clusterDown(at.slot, func() bool { return s.commandAccess(node, args) == command.AccessWrites }); refusal != "" {
 		return refusal
 	}
-	reads := ad.s.readonly && ad.access(node, args) < command.AccessMayWrite && !node.Item.Data.MayWait(args)
-	at.group, at.stale, refusal = ad.s.route(at.slot, reads)
-	if cross := ad.crossGroups(); refusal == "" && !at.stale && cross != nil && node.Item.Data != nil && node.Item.Data.RunsScript() {
+	reads := s.readonly && s.commandAccess(node, args) < command.AccessMayWrite && !node.Item.Data.MayWait(args)
+	at.group, at.stale, refusal = s.route(at.slot, reads)
+	if cross := s.crossGroups(); refusal == "" && !at.stale && cross != nil && node.Item.Data != nil && node.Item.Data.RunsScript() {
 		at.group = cross // the script may use any key
 	}
 	return refusal
 }
 
-// access returns what a command does to the data. EXEC does what the transaction's commands do. Of one that runs a script the
+// commandAccess returns what a command does to the data. EXEC does what the transaction's commands do. Of one that runs a script the
 // group knows more than the table, unless the script that runs now keeps it from answering.
-func (ad *admission) access(node *Node, args [][]byte) (a command.Access) {
+func (s *Session) commandAccess(node *Node, args [][]byte) (a command.Access) {
 	if isExec(node.Spec) {
-		return ad.accessOf(ad.s.tx.queue)
+		return s.txAccess(s.tx.queue)
 	}
-	if a = node.Spec.Access(); a != command.AccessMayWrite || node.Item.Data == nil || ad.s.srv.busyHere() != "" {
+	if a = node.Spec.Access(); a != command.AccessMayWrite || node.Item.Data == nil || s.srv.busyHere() != "" {
 		return a
 	}
 	slot := 0
-	if ad.s.srv.opts.Router.Cluster() {
+	if s.srv.opts.Router.Cluster() {
 		slot, _ = keySlot(node.Spec, args)
 	}
-	if g := ad.s.srv.opts.Router.Authority(max(slot, 0)); g != nil {
+	if g := s.srv.opts.Router.Authority(max(slot, 0)); g != nil {
 		a, _ = g.ScriptAccess(node.Item.Data, args)
 	}
 	return a
 }
 
-// accessOf returns what the commands of a transaction do.
-func (ad *admission) accessOf(queue []queuedCommand) (a command.Access) {
+// txAccess returns what the commands of a transaction do.
+func (s *Session) txAccess(queue []queuedCommand) (a command.Access) {
 	for i := range queue {
-		a = max(a, ad.access(queue[i].node, queue[i].args))
+		a = max(a, s.commandAccess(queue[i].node, queue[i].args))
 	}
 	return a
 }

@@ -1,19 +1,19 @@
 package transport
 
-// again is a data command that was admitted a moment ago, in plain mode. Clients that send many commands at once mostly send the same
+// admissionCache is a data command that was admitted a moment ago, in plain mode. Clients that send many commands at once mostly send the same
 // one, and to look at user, server, group and room for each of them took as long as to change a key. So the next one with the name is
 // admitted as well, unless something has happened in between that can change the answer: time passes only where a unit runs, and
 // the session changes only by commands of its own.
-type again struct {
+type admissionCache struct {
 	node *Node // nil: none
 	at   slotLocation
 }
 
-// remember has the same command admitted again, if that doesn't depend on its arguments.
-func (a *again) remember(s *Session, node *Node, at *slotLocation) {
+// cacheAdmission has the same command admitted again, if that doesn't depend on its arguments.
+func (s *Session) cacheAdmission(node *Node, at *slotLocation) {
 	if s.User().Rules().Unlimited() && !node.Item.Data.LaterThan(s.srv.opts.Router.Level()) {
-		a.node, a.at = node, *at
+		s.admitted = admissionCache{node, *at}
 	}
 }
 
-func (a *again) forget() { a.node = nil }
+func (a *admissionCache) forget() { a.node = nil }

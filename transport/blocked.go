@@ -8,11 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// blocking is a command of this client that waits for a key.
-type blocking struct {
-	s *Session
-}
-
 const (
 	errUnblocked = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 	errDeposed   = "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
@@ -28,33 +23,29 @@ type blockage interface {
 
 // addBlocking puts a command that may wait behind what the unit holds and sends
 // the unit: what the client sends behind it has to wait, too.
-func (bl *blocking) addBlocking(op fsm.Op, size int, g Group, stale bool) {
-	bl.s.batch.join(&op, g, stale)
-	bl.s.unit.Ops = append(bl.s.unit.Ops, op)
-	bl.s.batch.unitBytes += size
-	bl.s.unit.Waiter = &fsm.Waiter{Wake: bl.interrupt, Before: op.Before, Found: bl.s.pushes.holdBack, Client: bl.s.id}
-	bl.s.batch.flush()
+func (s *Session) addBlocking(op fsm.Op, size int, g Group, stale bool) {
+	s.prepareBatch(&op, g, stale)
+	s.batch.add(&op, size)
+	s.batch.unit.Waiter = &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}
+	s.flush()
 }
-
-// interrupt makes the session's read return, from any goroutine.
-func (bl *blocking) interrupt() { bl.s.conn.SetReadDeadline(time.Unix(1, 0)) }
 
 // waited lets a command wait and reports it when that is over, as Redis does:
 // with the time that its first attempt took, as failed if it ended in an error,
 // and to the slow log only if it was served.
-func (bl *blocking) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) {
+func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) {
 	args := make([][]byte, len(op.Args)) // reading on moves the input buffer
 	for i, a := range op.Args {
 		args[i] = append([]byte(nil), a...)
 	}
 	op.Args, op.Sent = args, nil
-	before := bl.s.errors
+	before := s.errors
 	began, timeout := time.Now(), w.Timeout()
-	if !bl.block(w, timeout) {
+	if !s.block(w, timeout) {
 		return
 	}
 	end, reply, err := w.Result()
-	for g.OutlivesLeader() && unserved(&op, end, reply, err) && !bl.s.retired.Load() {
+	for g.OutlivesLeader() && unserved(&op, end, reply, err) && !s.retired.Load() {
 		if timeout > 0 {
 			left := timeout - time.Since(began).Milliseconds()
 			if left <= 0 {
@@ -63,63 +54,63 @@ func (bl *blocking) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group
 			}
 			timeout, began = left, time.Now()
 		}
-		if w = bl.waitAgain(op, g); w == nil {
-			bl.s.batch.observe(bl.s.srv.specOf(&op), 1, took, bl.s.errors != before)
+		if w = s.waitAgain(op, g); w == nil {
+			s.report.observe(s.srv.specs.of(&op), 1, took, s.errors != before)
 			return
 		}
-		if !bl.block(w, timeout) {
+		if !s.block(w, timeout) {
 			return
 		}
 		end, reply, err = w.Result()
 	}
-	if d := bl.s.srv.opts.Delivery; d != nil && end == fsm.Served {
+	if d := s.srv.opts.Delivery; d != nil && end == fsm.Served {
 		d.Await()
 	}
-	bl.answerWait(w, g, end, reply, err)
-	bl.s.pushes.precede() // the commands that arrived during the wait
-	spec := bl.s.srv.specOf(&op)
-	bl.s.batch.observe(spec, 1, took, bl.s.errors != before)
+	s.answerWait(w, g, end, reply, err)
+	s.pushes.precede(&s.out) // the commands that arrived during the wait
+	spec := s.srv.specs.of(&op)
+	s.report.observe(spec, 1, took, s.errors != before)
 	if end == fsm.Served {
-		bl.s.batch.reportSize(spec, args, int64(len(reply)))
+		s.reportSize(spec, args, int64(len(reply)))
 	}
-	if o, took := bl.s.srv.opts.Slow, time.Duration(op.Took()); o != nil && end == fsm.Served && o.Wants(took) {
-		o.Slow(SlowCommand{spec, args, took, bl.s.addr, bl.s.name, bl.s.auth.operator})
+	if o, took := s.srv.opts.Slow, time.Duration(op.Took()); o != nil && end == fsm.Served && o.Wants(took) {
+		o.Slow(SlowCommand{spec, args, took, s.addr, s.name, s.auth.operator})
 	}
 }
 
 // answerWait writes the reply of a blocking command.
-func (bl *blocking) answerWait(w *fsm.Waiter, g Group, end fsm.End, reply []byte, err error) {
-	router := bl.s.router()
+func (s *Session) answerWait(w *fsm.Waiter, g Group, end fsm.End, reply []byte, err error) {
+	router := s.router()
 	redirect := func() string { return router.Redirect(w.Slot()) }
 	switch end {
 	case fsm.Served:
 		if len(reply) > 0 && reply[0] == '-' {
-			bl.s.errors++
-			bl.s.counts.countError(errorCode(reply[1:]))
+			s.errors++
+			s.counts.countError(errorCode(reply[1:]))
 		}
-		if !bl.s.out.Discard {
-			bl.s.out.Raw(reply)
+		if !s.out.Discard {
+			s.out.Raw(reply)
 		}
 		if i := w.Index(); i > 0 {
-			bl.s.noteWrite(g, i)
+			s.noteWrite(g, i)
 		}
 	case fsm.Failed:
-		bl.s.Error(replyFor(err, router.Cluster(), redirect))
+		s.Error(replyFor(err, router.Cluster(), redirect))
 	case fsm.TimedOut:
-		bl.s.NullArray()
+		s.NullArray()
 	case fsm.Unblocked:
-		bl.s.Error(errUnblocked)
+		s.Error(errUnblocked)
 	case fsm.Deposed:
 		if router.Cluster() {
-			if problem := bl.s.srv.downFor(w.Slot()); problem != "" {
-				bl.s.Error(problem)
+			if problem := s.srv.downFor(w.Slot()); problem != "" {
+				s.Error(problem)
 				return
 			}
-			bl.s.Error(redirect())
+			s.Error(redirect())
 			return
 		}
-		bl.s.Error(errDeposed)
-		bl.s.ending = true // as Redis does
+		s.Error(errDeposed)
+		s.ending = true // as Redis does
 	}
 }
 
@@ -148,34 +139,34 @@ func (s *Server) endHopeless() {
 // block lets the session wait for b, for timeout ms at the most (0: for ever).
 // Meanwhile messages go out, and it reads on, within the limit of the query
 // buffer, so that it sees when the client goes. It returns false when the session has to end.
-func (bl *blocking) block(b blockage, timeout int64) bool {
-	if !bl.s.write() || bl.s.gone.Load() { // what was answered before
+func (s *Session) block(b blockage, timeout int64) bool {
+	if !s.write() || s.gone.Load() { // what was answered before
 		b.End(fsm.Left)
-		bl.s.killed.Store(true)
+		s.killed.Store(true)
 		return false
 	}
 	var deadline time.Time
 	if timeout > 0 {
-		bl.s.srv.timed.Add(1)
-		defer bl.s.srv.timed.Add(-1)
+		s.srv.timed.Add(1)
+		defer s.srv.timed.Add(-1)
 		deadline = time.Now().Add(time.Duration(min(timeout, maxTimeout)) * time.Millisecond)
 	}
-	bl.s.srv.blocked.Add(1)
-	bl.s.blocked.Store(&b)
-	if bl.s.retired.Load() { // Retire may have looked a moment ago
+	s.srv.blocked.Add(1)
+	s.blocked.Store(&b)
+	if s.retired.Load() { // Retire may have looked a moment ago
 		b.End(fsm.Deposed)
 	}
-	bl.s.publish(false)
-	alive := bl.blockedRead(b, deadline)
+	s.publish(false)
+	alive := s.blockedRead(b, deadline)
 	if !alive && !b.End(fsm.Left) {
 		endedThere(b, fsm.Left) // while it counts as one that waits: what others push now isn't for it
 	}
-	bl.s.pushes.begin()
-	bl.s.blocked.Store(nil)
-	bl.s.srv.blocked.Add(-1)
-	bl.s.conn.SetReadDeadline(time.Time{})
+	s.pushes.begin()
+	s.blocked.Store(nil)
+	s.srv.blocked.Add(-1)
+	s.conn.SetReadDeadline(time.Time{})
 	if !alive {
-		bl.s.killed.Store(true)
+		s.killed.Store(true)
 	}
 	return alive
 }
@@ -185,16 +176,16 @@ const maxTimeout = int64(100*365*24*time.Hour) / int64(time.Millisecond)
 
 // blockedRead reads until b has ended. Everybody who ends it, the deadline
 // included, interrupts the read.
-func (bl *blocking) blockedRead(b blockage, deadline time.Time) (alive bool) {
-	lim := bl.s.srv.opts.Limits
+func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
+	lim := s.srv.opts.Limits
 	for {
 		// In this order: what happens after the checks finds the read to interrupt.
-		bl.s.conn.SetReadDeadline(deadline)
-		bl.s.pushes.rest()
+		s.conn.SetReadDeadline(deadline)
+		s.pushes.rest()
 		switch {
 		case b.Ended():
 			return true
-		case bl.s.killed.Load(), bl.s.gone.Load(), bl.s.srv.closing.Load():
+		case s.killed.Load(), s.gone.Load(), s.srv.closing.Load():
 			return false
 		case !deadline.IsZero() && !time.Now().Before(deadline):
 			if b.End(fsm.TimedOut) {
@@ -203,19 +194,19 @@ func (bl *blocking) blockedRead(b blockage, deadline time.Time) (alive bool) {
 			deadline = time.Time{} // it is being served
 			continue
 		}
-		bl.s.in.hurry = true // whoever waits for a turn wouldn't notice that b ends
-		n, err := bl.s.in.fill(bl.s.conn, true, lim.QueryBuffer.Load(), lim.TotalInput.Load())
-		bl.s.in.hurry = false
+		s.in.hurry = true // whoever waits for a turn wouldn't notice that b ends
+		n, err := s.in.fill(s.conn, true, lim.QueryBuffer.Load(), lim.TotalInput.Load())
+		s.in.hurry = false
 		if n > 0 {
-			bl.s.sum.received += int64(n)
-			bl.s.counts.input.Add(int64(n))
-			bl.s.counts.reads.Add(1)
+			s.sum.received += int64(n)
+			s.counts.input.Add(int64(n))
+			s.counts.reads.Add(1)
 		}
 		switch {
 		case n > 0, err == nil, errors.Is(err, os.ErrDeadlineExceeded):
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput), errors.Is(err, errNoTurn):
-			bl.s.srv.log.Warn("closing client", "client", bl.s.addr, "reason", err)
-			bl.s.counts.limited[overInput].Add(1)
+			s.srv.log.Warn("closing client", "client", s.addr, "reason", err)
+			s.counts.limited[overInput].Add(1)
 			return false
 		default:
 			return false
@@ -248,7 +239,7 @@ func clientUnblock(s *Session, args [][]byte) {
 	}
 	c := s.srv.sessions.find(id)
 	if c == nil {
-		s.Int(s.fanout.countElsewhere("CLIENT UNBLOCK", args))
+		s.Int(s.others.count("CLIENT UNBLOCK", args))
 		return
 	}
 	if !s.reaches(c) {

@@ -27,19 +27,19 @@ func endedThere(b blockage, end fsm.End) bool {
 }
 
 // waitAgain runs a command again whose wait has ended without an effect. It returns nil if it is answered now.
-func (bl *blocking) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
-	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &bl.s.out, Client: bl.s.id, Flushed: &bl.s.flushed,
-		Waiter: &fsm.Waiter{Wake: bl.interrupt, Before: op.Before, Found: bl.s.pushes.holdBack, Client: bl.s.id}}
+func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
+	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &s.out, Client: s.id, Flushed: &s.flushed,
+		Waiter: &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}}
 	if err := g.Do(&u); err != nil {
-		router := bl.s.srv.opts.Router
-		bl.s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))
+		router := s.srv.opts.Router
+		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))
 		return nil
 	}
 	if u.Waiter.Blocked() {
 		return u.Waiter
 	}
 	if u.Index > 0 {
-		bl.s.noteWrite(g, u.Index)
+		s.noteWrite(g, u.Index)
 	}
 	return nil
 }

@@ -35,10 +35,17 @@ type budget struct {
 	waiting []*share // in the order in which they are served
 }
 
+// budgetClient is what a budget needs from the session that holds a share. Any goroutine may call
+// its methods.
+type budgetClient interface {
+	stopping() bool
+	evict(of limit, reason string)
+}
+
 // share is one client's part of a budget. Its session's goroutine owns it but for what the budget guards.
 type share struct {
-	b       *budget
-	session *Session // who is closed if the share doesn't move
+	b      *budget
+	client budgetClient
 
 	held int64 // guarded by b.mu
 	want int64 // likewise: what it waits for
@@ -75,7 +82,7 @@ func (s *share) take(n int64, patient bool) bool {
 		case <-s.turn:
 			return true
 		case <-look.C:
-			if !s.session.killed.Load() && !s.session.srv.closing.Load() {
+			if !s.client.stopping() {
 				continue
 			}
 		}
@@ -155,7 +162,7 @@ func (b *budget) crowded() bool {
 }
 
 // stuck returns whose shares don't move although others wait.
-func (b *budget) stuck(now time.Time) (out []*Session) {
+func (b *budget) stuck(now time.Time) (out []budgetClient) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.waiting) == 0 {
@@ -163,7 +170,7 @@ func (b *budget) stuck(now time.Time) (out []*Session) {
 	}
 	for _, s := range b.holders {
 		if since := s.slow.Load(); since != 0 && now.Sub(time.Unix(0, since)) >= crowdedPatience {
-			out = append(out, s.session)
+			out = append(out, s.client)
 		}
 	}
 	return out

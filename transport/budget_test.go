@@ -15,7 +15,7 @@ import (
 
 // claimant returns a share of b for a session that lives.
 func claimant(b *budget) *share {
-	return &share{b: b, session: (&Session{srv: &Server{}}).connect()}
+	return &share{b: b, client: &Session{srv: &Server{}}}
 }
 
 // TestBudgetTurns: who doesn't fit waits, nobody overtakes, and the oldest may always have more.
@@ -74,7 +74,7 @@ func TestBudgetEnds(t *testing.T) {
 	go func() { ended <- closed.take(9, true) }()
 	eventually(t, "it waits", b.crowded)
 	go func() { ended <- next.take(5, true) }()
-	closed.session.killed.Store(true)
+	closed.client.(*Session).killed.Store(true)
 	if a, b := <-ended, <-ended; a == b {
 		t.Errorf("the one that was closed got %v, the next %v", a, b)
 	}
@@ -101,7 +101,7 @@ func TestBudgetStuck(t *testing.T) {
 	time.Sleep(time.Millisecond) // the clock has to go on between the two
 	later = time.Now().Add(crowdedPatience)
 	moves.progress(leastMove)
-	if s := b.stuck(later); len(s) != 1 || s[0] != still.session {
+	if s := b.stuck(later); len(s) != 1 || s[0] != still.client {
 		t.Errorf("%d are stuck", len(s))
 	}
 	still.give(5)

@@ -39,8 +39,8 @@ type library struct{ name, version string }
 // publish copies the session's state to where other goroutines may look.
 func (s *Session) publish(waiting bool) {
 	i := info{name: s.name, cmd: s.last, flags: s.flags(), db: s.db, multi: -1, resp: s.out.Proto,
-		qbuf: len(s.in.buf), qbufFree: cap(s.in.buf) - len(s.in.buf), replyBuf: cap(s.out.Buf), argvMem: s.batch.unitBytes, used: s.used, waiting: waiting,
-		redirect: s.tracking.redirection(), watched: len(s.multi.watch.names), received: s.sum.received, ran: s.sum.commands}
+		qbuf: len(s.in.buf), qbufFree: cap(s.in.buf) - len(s.in.buf), replyBuf: cap(s.out.Buf), argvMem: s.batch.bytes, used: s.used, waiting: waiting,
+		redirect: s.redirection(), watched: len(s.watch.names), received: s.sum.received, ran: s.sum.commands}
 	if s.redirects {
 		i.capa = knownCapa
 	}
@@ -50,6 +50,13 @@ func (s *Session) publish(waiting bool) {
 	s.mu.Lock()
 	s.info = i
 	s.mu.Unlock()
+}
+
+// published returns the state that the session last published. It is safe for concurrent use.
+func (s *Session) published() info {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.info
 }
 
 func (s *Session) flags() string {
@@ -69,12 +76,12 @@ func (s *Session) flags() string {
 	if s.blocked.Load() != nil {
 		f += "b"
 	}
-	if s.tracking.track != nil {
+	if s.tracking != nil {
 		f += "t"
-		if s.tracking.track.broken.Load() {
+		if s.tracking.broken.Load() {
 			f += "R"
 		}
-		if s.tracking.track.bcast {
+		if s.tracking.bcast {
 			f += "B"
 		}
 	}
@@ -102,9 +109,7 @@ func (s *Session) flags() string {
 // describe appends the session's line of CLIENT LIST, in the format of
 // redis-server 7.0.15, with the fields that came with Redis 7.2 and Valkey 8 where these have them. Safe for concurrent use.
 func (s *Session) describe(dst []byte) []byte {
-	s.mu.Lock()
-	i := s.info
-	s.mu.Unlock()
+	i := s.published()
 	return s.describeAt(dst, &i)
 }
 
@@ -115,7 +120,7 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	s.mu.Unlock()
 	now := time.Now()
 	pending, backlog := int(s.pending.Load()), int(s.pushes.backlog.Load())
-	multiMem := int(s.multi.queued.Load())
+	multiMem := int(s.txBytes.Load())
 	name := i.name
 	field := func(name string, value int) {
 		dst = append(append(append(dst, ' '), name...), '=')

@@ -207,7 +207,7 @@ func clusterScan(s *Session, args [][]byte) {
 		return
 	}
 	w.scan[1] = strconv.AppendUint(nil, uint64(w.slot)<<placeBits|w.place, 10)
-	reply, ok := s.fanout.ask(Part{Group: g, Led: !stale}, s.srv.opts.Table.Find([]byte("SCAN")), w.scan)
+	reply, ok := s.askPart(Part{Group: g, Led: !stale}, s.srv.opts.Table.Find([]byte("SCAN")), w.scan)
 	if !ok {
 		return
 	}

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/security"
@@ -37,22 +36,11 @@ func authCmd(s *Session, args [][]byte) {
 		s.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 		return
 	}
-	if refusal := s.auth.login(name, password, args[0]); refusal != "" {
+	if refusal := s.login(name, password, args[0]); refusal != "" {
 		s.Error(refusal)
 		return
 	}
 	s.OK()
-}
-
-// asksDirectory reports whether a login is decided by the directory. It is not for the name of an
-// ACL user, nor for any spelling of a disabled one's, because directories ignore case.
-func (a *authorization) asksDirectory(name string) bool {
-	d, users := a.s.srv.opts.Directory, a.s.srv.users
-	if d == nil || !d.On() || users.Find(name) != nil {
-		return false
-	}
-	name = directoryName(name)
-	return !slices.ContainsFunc(users.All(), func(u *security.User) bool { return !u.Rules().On() && directoryName(u.Name) == name })
 }
 
 // directoryAnswer is what Directory.Login returns.
@@ -63,8 +51,7 @@ type directoryAnswer struct {
 }
 
 // askDirectory is Directory.Login for this session's client.
-func (a *authorization) askDirectory(name, password string) (u *security.User, refusal string, undecided bool) {
-	s := a.s
+func (s *Session) askDirectory(name, password string) (u *security.User, refusal string, undecided bool) {
 	if s.executing {
 		return nil, errDirectoryInMulti, true
 	}
@@ -96,7 +83,7 @@ func (a *authorization) askDirectory(name, password string) (u *security.User, r
 		if time.Since(began) >= abandonedAfter {
 			s.leftWaiting()
 		}
-		if s.killed.Load() || s.srv.closing.Load() {
+		if s.stopping() {
 			return nil, errStopping, true
 		}
 	}

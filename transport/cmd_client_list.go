@@ -20,7 +20,7 @@ func clientList(s *Session, args [][]byte) {
 			text = c.describe(text)
 		}
 	}
-	text = append(text, s.fanout.textElsewhere("CLIENT LIST", args)...)
+	text = append(text, s.others.text("CLIENT LIST", args)...)
 	s.Verbatim("txt", string(text))
 }
 
@@ -49,7 +49,7 @@ func clientKill(s *Session, args [][]byte) {
 			c.kill()
 		}
 	}
-	killed += s.fanout.countElsewhere("CLIENT KILL", args)
+	killed += s.others.count("CLIENT KILL", args)
 	switch {
 	case !old:
 		s.Int(killed)

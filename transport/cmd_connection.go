@@ -66,10 +66,10 @@ func quit(s *Session, args [][]byte) {
 
 // reset implements RESET.
 func reset(s *Session, args [][]byte) {
-	s.multi.unwatch()
-	s.multi.dropTx()
-	s.pushes.leaveAll()
-	s.pushes.drain()
+	s.watch.clear()
+	s.dropTx()
+	s.leaveAll()
+	s.pushes.drain(&s.out)
 	s.settings = settings{noEvict: s.noEvict}
 	s.setProto(2)
 	s.discard(false)
@@ -125,7 +125,7 @@ func hello(s *Session, args [][]byte) {
 		left := len(args) - 1 - i
 		switch {
 		case bytes.EqualFold(args[i], []byte("AUTH")) && left >= 2:
-			if refusal := s.auth.login(args[i+1], args[i+2], args[0]); refusal != "" {
+			if refusal := s.login(args[i+1], args[i+2], args[0]); refusal != "" {
 				s.Error(refusal)
 				return
 			}

@@ -72,7 +72,7 @@ func pubsubContainer() *Command {
 			sub("CHANNELS", -2, "2.8.0", "Lists the channels that have subscribers.", perName, "[pattern]", names(channels)),
 			sub("NUMPAT", 2, "2.8.0", "Counts the patterns that have subscribers.", "O(1)", "",
 				func(s *Session, args [][]byte) {
-					s.Int(int64(len(s.fanout.namesElsewhere(pubsubWords[patterns], args, s.srv.hub.active(patterns, nil)))))
+					s.Int(int64(len(s.others.names(pubsubWords[patterns], args, s.srv.hub.active(patterns, nil)))))
 				}),
 			sub("NUMSUB", -2, "2.8.0", "Counts the subscribers of channels.", perName, "[channel [channel ...]]", counts(channels)),
 			sub("SHARDCHANNELS", -2, "7.0.0", "Lists the shard channels that have subscribers.", perName, "[pattern]", names(shardChannels)),
@@ -120,7 +120,7 @@ func allowedSubscribed(spec *command.Spec) bool {
 // publish implements PUBLISH channel message. As in Redis Cluster the reply
 // counts the receivers at this node only, unless several are one server.
 func publish(s *Session, args [][]byte) {
-	n, err := s.fanout.publish(args)
+	n, err := s.publishMessage(args)
 	if err != nil {
 		s.Error("ERR " + err.Error())
 		return
@@ -134,10 +134,10 @@ func publish(s *Session, args [][]byte) {
 // channel are where its slot is served, and at that master's replicas. As in Redis
 // the reply counts those at this node.
 func spublish(s *Session, args [][]byte) {
-	if !s.hasSlot(args[1:2]) || s.fanout.tooLarge(args[2]) {
+	if !s.hasSlot(args[1:2]) || s.rejectLargeMessage(args[2]) {
 		return
 	}
-	n, err := s.fanout.publishShard(args)
+	n, err := s.publishShardMessage(args)
 	if err != nil {
 		s.Error("ERR " + err.Error())
 		return
@@ -150,7 +150,7 @@ func spublish(s *Session, args [][]byte) {
 // command, unless that would tear the reply of EXEC apart: then they follow it.
 func (s *Session) drainOwn() {
 	if !s.executing {
-		s.pushes.drain()
+		s.pushes.drain(&s.out)
 	}
 }
 
@@ -201,12 +201,12 @@ func subscribe(s *Session, kind int, args [][]byte) {
 			return
 		}
 	}
-	s.pushes.ownPushes()
-	listenToOthers(s.srv)
+	s.pushes.ownPushes(s.out.Proto)
+	s.srv.listenToOthers()
 	for _, a := range args[1:] {
 		name := string(a)
 		s.srv.hub.subscribe(s, kind, name)
-		s.pushes.pushReply(func(w *resp.Writer) { writeSubscription(w, subscribed[kind], name, s.subs.shown(kind)) })
+		s.pushReply(func(w *resp.Writer) { writeSubscription(w, subscribed[kind], name, s.subs.shown(kind)) })
 	}
 }
 
@@ -221,7 +221,7 @@ func unsubscribe(s *Session, kind int, args [][]byte) {
 	}
 	if len(args) == 1 {
 		if names = s.srv.hub.all(s, kind); len(names) == 0 {
-			s.pushes.pushReply(func(w *resp.Writer) {
+			s.pushReply(func(w *resp.Writer) {
 				w.Push(3)
 				w.BulkString(unsubscribed[kind])
 				w.Null()
@@ -233,7 +233,7 @@ func unsubscribe(s *Session, kind int, args [][]byte) {
 	for _, name := range names {
 		s.srv.hub.unsubscribe(s, kind, name)
 		s.drainOwn() // nothing comes from a channel after the message about its end
-		s.pushes.pushReply(func(w *resp.Writer) { writeSubscription(w, unsubscribed[kind], name, s.subs.shown(kind)) })
+		s.pushReply(func(w *resp.Writer) { writeSubscription(w, unsubscribed[kind], name, s.subs.shown(kind)) })
 	}
 }
 
@@ -249,7 +249,7 @@ func pubsubNames(s *Session, kind int, args [][]byte) {
 		return
 	}
 	found := s.srv.hub.active(kind, pattern)
-	found = s.fanout.namesElsewhere(pubsubWords[kind], args, found)
+	found = s.others.names(pubsubWords[kind], args, found)
 	s.Array(len(found))
 	for _, name := range found {
 		s.BulkString(name)
@@ -262,7 +262,7 @@ func pubsubCounts(s *Session, kind int, names [][]byte) {
 	if kind == shardChannels {
 		word = "PUBSUB SHARDNUMSUB"
 	}
-	more := s.fanout.countsElsewhere(word, append([][]byte{nil, nil}, names...), len(names))
+	more := s.others.counts(word, append([][]byte{nil, nil}, names...), len(names))
 	s.Array(2 * len(names))
 	for i, n := range names {
 		s.Bulk(n)

@@ -14,20 +14,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// replicaFeed serves a client that follows this server as a replica of Redis does.
-type replicaFeed struct {
-	s    *Session
-	feed *feed // what others see of it as a replica; nil: it is none
-	rdb  rdbWish
-}
-
 // SYNC, PSYNC and REPLCONF as Redis 7.0 speaks them: whoever sends SYNC gets an
 // RDB file of the state and then the stream of what the groups do that the node leads. Such a replica is a member of
 // no group, and what it acknowledges counts for no write. When the node comes to lead other groups, slots
 // move or a state is replaced, the session is closed and the replica begins again.
 
 // Sync implements SYNC.
-func Sync(s *Session, _ [][]byte) { s.replicaFeed.follow(false) }
+func Sync(s *Session, _ [][]byte) { s.follow(false) }
 
 // PSync implements PSYNC replicationid offset. What was sent before isn't kept:
 // whatever the replica has, it gets the whole state.
@@ -36,43 +29,43 @@ func PSync(s *Session, args [][]byte) {
 		s.Error(errNotInteger)
 		return
 	}
-	s.replicaFeed.follow(true)
+	s.follow(true)
 }
 
 // follow turns the session into one that follows.
-func (rf *replicaFeed) follow(partial bool) {
-	if rf.s.srv.opts.Source == nil {
-		rf.s.Error("ERR this server does not accept replicas")
+func (s *Session) follow(partial bool) {
+	if s.srv.opts.Source == nil {
+		s.Error("ERR this server does not accept replicas")
 		return
 	}
-	if rf.feed != nil && rf.feed.groups != nil {
+	if s.feed != nil && s.feed.groups != nil {
 		return // as in Redis
 	}
-	rf.s.pushes.ownPushes() // messages wait behind the file from here on
-	if rf.rdb.backup {
-		rf.sendBackup(int(rf.rdb.slot))
+	s.pushes.ownPushes(s.out.Proto) // messages wait behind the file from here on
+	if s.rdb.backup {
+		s.sendBackup(int(s.rdb.slot))
 		return
 	}
-	if rf.feed == nil {
-		rf.feed = &feed{s: rf.s}
+	if s.feed == nil {
+		s.feed = &feed{s: s}
 	}
-	if !rf.s.srv.opts.Router.Cluster() {
-		rf.s.srv.feeds.feedSeveral(len(rf.s.srv.fed()) > 1)
+	if !s.srv.opts.Router.Cluster() {
+		s.srv.feeds.feedSeveral(len(s.srv.fed()) > 1)
 	}
-	only := rf.rdb.alone
-	content := rf.content()
-	done := rf.keepWaiting()
-	rdb, size, err := rf.s.srv.opts.Source.Follow(content, func(g Group) {
+	only := s.rdb.alone
+	content := s.rdbContent()
+	done := s.keepWaiting()
+	rdb, size, err := s.srv.opts.Source.Follow(content, func(g Group) {
 		if !only {
-			rf.s.srv.feeds.join(rf.s, g)
+			s.srv.feeds.join(s, g)
 		}
 	})
 	done()
 	if err != nil {
-		if rf.s.srv.feeds.mention(hostOf(rf.s.addr), err) {
-			rf.s.srv.log.Warn("cannot create a snapshot for a replica", "client", rf.s.addr, "reason", err)
+		if s.srv.feeds.mention(hostOf(s.addr), err) {
+			s.srv.log.Warn("cannot create a snapshot for a replica", "client", s.addr, "reason", err)
 		}
-		rf.stopFollowing()
+		s.stopFollowing()
 		reply := "ERR Unable to perform background save"
 		switch { // after these replicas keep what they have, and try again
 		case errors.As(err, new(unreadableError)):
@@ -82,52 +75,52 @@ func (rf *replicaFeed) follow(partial bool) {
 		case errors.Is(err, store.ErrNotLeader):
 			reply = errNoSource
 		}
-		rf.s.Error(reply)
-		rf.s.ending = true
+		s.Error(reply)
+		s.ending = true
 		return
 	}
 	defer rdb.Close()
 	var head []byte
 	offset := int64(0)
 	if only {
-		offset = rf.s.srv.Replication().Offset
+		offset = s.srv.Replication().Offset
 	} else {
-		offset = rf.s.srv.feeds.begin(rf.s)
+		offset = s.srv.feeds.begin(s)
 	}
 	if partial {
-		head = append(head, "+FULLRESYNC "+rf.s.srv.opts.ReplID+" "...)
+		head = append(head, "+FULLRESYNC "+s.srv.opts.ReplID+" "...)
 		head = strconv.AppendInt(head, offset, 10)
 		head = append(head, "\r\n"...)
 	}
 	head = append(head, '$')
 	head = strconv.AppendInt(head, size, 10)
 	head = append(head, "\r\n"...)
-	if !rf.hand(head, rdb, size) {
-		rf.s.kill()
+	if !s.sendRDB(head, rdb, size) {
+		s.kill()
 	}
-	rf.s.publish(false)
+	s.publish(false)
 }
 
 // sendBackup replies to SYNC with the file of one group, and nothing follows it.
-func (rf *replicaFeed) sendBackup(slot int) {
+func (s *Session) sendBackup(slot int) {
 	done := func() {}
-	if rf.rdb.patient {
-		done = rf.keepWaiting()
+	if s.rdb.patient {
+		done = s.keepWaiting()
 	}
-	rdb, size, redirect, err := rf.s.srv.opts.Source.Backup(slot)
+	rdb, size, redirect, err := s.srv.opts.Source.Backup(slot)
 	done()
 	if err != nil {
-		rf.s.srv.log.Warn("cannot create a snapshot for a backup", "client", rf.s.addr, "reason", err)
-		rf.s.Error("ERR Unable to perform background save")
+		s.srv.log.Warn("cannot create a snapshot for a backup", "client", s.addr, "reason", err)
+		s.Error("ERR Unable to perform background save")
 		return
 	}
 	if redirect != "" {
-		rf.s.Error(redirect)
+		s.Error(redirect)
 		return
 	}
 	defer rdb.Close()
-	if !rf.hand(fmt.Appendf(nil, "$%d\r\n", size), rdb, size) {
-		rf.s.kill()
+	if !s.sendRDB(fmt.Appendf(nil, "$%d\r\n", size), rdb, size) {
+		s.kill()
 	}
 }
 
@@ -138,10 +131,10 @@ const newlineEvery = time.Second
 // replica that hears nothing for repl-timeout gives up, and would never get a large file.
 //
 // Source: Redis 7.0, replicationCron, which sends it to replicas that wait for a file to begin.
-func (rf *replicaFeed) keepWaiting() (done func()) {
-	if len(rf.s.out.Buf) > 0 {
-		rf.s.transmit(rf.s.out.Buf) // if it fails, so does the file
-		rf.s.out.Buf = rf.s.out.Buf[:0]
+func (s *Session) keepWaiting() (done func()) {
+	if len(s.out.Buf) > 0 {
+		s.transmit(s.out.Buf) // if it fails, so does the file
+		s.out.Buf = s.out.Buf[:0]
 	}
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	// Owned by the session, which writes nothing meanwhile. Stops when the connection fails, or with done, which waits.
@@ -154,7 +147,7 @@ func (rf *replicaFeed) keepWaiting() (done func()) {
 			case <-stop:
 				return
 			case <-t.C:
-				if !rf.s.transmit([]byte{'\n'}) {
+				if !s.transmit([]byte{'\n'}) {
 					return
 				}
 			}
@@ -166,35 +159,35 @@ func (rf *replicaFeed) keepWaiting() (done func()) {
 	}
 }
 
-// hand writes what the session has replied so far, the head and the file.
-func (rf *replicaFeed) hand(head []byte, rdb io.Reader, size int64) bool {
-	if !rf.s.transmit(append(append([]byte(nil), rf.s.out.Buf...), head...)) {
+// sendRDB writes what the session has replied so far, the head and the file.
+func (s *Session) sendRDB(head []byte, rdb io.Reader, size int64) bool {
+	if !s.transmit(append(append([]byte(nil), s.out.Buf...), head...)) {
 		return false
 	}
-	rf.s.out.Buf = rf.s.out.Buf[:0]
+	s.out.Buf = s.out.Buf[:0]
 	chunk := make([]byte, 64<<10)
 	for left := size; left > 0; {
 		n, err := rdb.Read(chunk[:min(left, int64(len(chunk)))])
 		if err != nil {
-			rf.s.srv.log.Warn("cannot read the snapshot for a replica", "client", rf.s.addr, "reason", err)
+			s.srv.log.Warn("cannot read the snapshot for a replica", "client", s.addr, "reason", err)
 			return false
 		}
-		if left -= int64(n); !rf.s.transmit(chunk[:n]) {
+		if left -= int64(n); !s.transmit(chunk[:n]) {
 			return false
 		}
 	}
 	return true
 }
 
-func (rf *replicaFeed) stopFollowing() {
-	if rf.feed != nil {
-		rf.s.srv.feeds.leave(rf.s)
-		rf.feed = nil
+func (s *Session) stopFollowing() {
+	if s.feed != nil {
+		s.srv.feeds.leave(s)
+		s.feed = nil
 	}
 }
 
 // follows reports whether the session gets the stream.
-func (rf *replicaFeed) follows() bool { return rf.feed != nil && rf.feed.groups != nil }
+func (s *Session) follows() bool { return s.feed != nil && s.feed.groups != nil }
 
 // ReplConf implements REPLCONF option value [option value ...].
 func ReplConf(s *Session, args [][]byte) {
@@ -219,24 +212,24 @@ func ReplConf(s *Session, args [][]byte) {
 				s.Error(errNotInteger)
 				return
 			}
-			s.replicaFeed.replicaPort(int(n))
+			s.replicaPort(int(n))
 		case "capa":
 			// Every replica gets the file in a form that it understands.
-			s.replicaFeed.rdb.patient = s.replicaFeed.rdb.patient || string(value) == capaNewlines
-			s.replicaFeed.rdb.reader.redis8 = s.replicaFeed.rdb.reader.redis8 || string(value) == capaRedis8
+			s.rdb.patient = s.rdb.patient || string(value) == capaNewlines
+			s.rdb.reader.redis8 = s.rdb.reader.redis8 || string(value) == capaRedis8
 		case "version":
-			s.replicaFeed.rdb.reader.valkey = valkeyRelease(value)
+			s.rdb.reader.valkey = valkeyRelease(value)
 		case "ip-address":
 			// INFO shows where the connection comes from.
 		case "ack":
-			if isNumber {
+			if isNumber && s.follows() {
 				synced := int64(-1)
 				if len(args) > i+3 && equalFold(args[i+2], "FACK") {
 					if n, ok := parseLength(args[i+3]); ok {
 						synced = n
 					}
 				}
-				s.replicaFeed.acknowledge(n, synced)
+				s.srv.feeds.acknowledge(s.feed, n, synced)
 			}
 			return // without a reply
 		case "getack":
@@ -246,15 +239,15 @@ func ReplConf(s *Session, args [][]byte) {
 				s.Error("ERR value is out of range, must be between 0 and 1")
 				return
 			}
-			s.replicaFeed.rdb.alone = n == 1
+			s.rdb.alone = n == 1
 		case "quorate-slot": // our own: SYNC sends the group of this slot, for a backup
 			if !isNumber || n < 0 || n >= hashslot.Count {
 				s.Error("ERR Invalid slot")
 				return
 			}
-			s.replicaFeed.rdb.backup, s.replicaFeed.rdb.slot = true, uint16(n)
+			s.rdb.backup, s.rdb.slot = true, uint16(n)
 		case "rdb-filter-only":
-			if problem := s.replicaFeed.filterRDB(value); problem != "" {
+			if problem := s.rdb.filterRDB(value); problem != "" {
 				s.Error(problem)
 				return
 			}
@@ -282,7 +275,7 @@ type rdbWish struct {
 
 // filterRDB leaves out of the file what the words don't name: nothing if there
 // are none.
-func (rf *replicaFeed) filterRDB(words []byte) (problem string) {
+func (w *rdbWish) filterRDB(words []byte) (problem string) {
 	content := fsm.File{}
 	fields := bytes.Fields(words)
 	content.NoKeys, content.NoFunctions = len(fields) > 0, len(fields) > 0
@@ -292,30 +285,29 @@ func (rf *replicaFeed) filterRDB(words []byte) (problem string) {
 		}
 		content.NoFunctions = false
 	}
-	rf.rdb.content = content
+	w.content = content
 	return ""
 }
 
-func (rf *replicaFeed) replicaPort(port int) {
-	if rf.feed == nil {
-		rf.feed = &feed{s: rf.s}
+func (s *Session) replicaPort(port int) {
+	if s.feed == nil {
+		s.feed = &feed{s: s}
 	}
-	f := &rf.s.srv.feeds
+	s.srv.feeds.setPort(s.feed, port)
+}
+
+func (f *feeds) setPort(c *feed, port int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	rf.feed.port = port
+	c.port = port
 }
 
 // acknowledge notes how far the replica says it has come, and what of that it has synced; -1: it doesn't say.
-func (rf *replicaFeed) acknowledge(offset, synced int64) {
-	if !rf.follows() {
-		return
-	}
-	f := &rf.s.srv.feeds
+func (f *feeds) acknowledge(c *feed, offset, synced int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	rf.feed.acked, rf.feed.synced = max(rf.feed.acked, offset), max(rf.feed.synced, synced)
-	rf.feed.heard = time.Now()
+	c.acked, c.synced = max(c.acked, offset), max(c.synced, synced)
+	c.heard = time.Now()
 }
 
 func hostOf(addr string) string {

@@ -11,15 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// trackingClient notifies the client of keys that it read and others changed: CLIENT TRACKING.
-type trackingClient struct {
-	s *Session
-	// nestedError is the last error of a command that a script of the unit called.
-	nestedError []byte
-	track       *tracking
-	counting    *fsm.Nested // for scripts whose commands are only counted; nil: none has run
-}
-
 // trackingOptions are the arguments of CLIENT TRACKING.
 type trackingOptions struct {
 	tracking
@@ -30,22 +21,22 @@ type trackingOptions struct {
 // of the checks is that of redis-server 7.0.15.
 func clientTracking(s *Session, args [][]byte) {
 	var o trackingOptions
-	if problem := s.tracking.parseTracking(args[3:], &o); problem != "" {
+	if problem := s.parseTracking(args[3:], &o); problem != "" {
 		s.Error(problem)
 		return
 	}
 	switch {
 	case bytes.EqualFold(args[2], []byte("ON")):
-		if problem := s.tracking.checkTracking(&o); problem != "" {
+		if problem := s.checkTracking(&o); problem != "" {
 			s.Error(problem)
 			return
 		}
-		if err := s.tracking.startTracking(&o); err != nil {
+		if err := s.startTracking(&o); err != nil {
 			s.Error(replyFor(err, false, nil))
 			return
 		}
 	case bytes.EqualFold(args[2], []byte("OFF")):
-		s.tracking.stopTracking()
+		s.stopTracking()
 	default:
 		s.Error(errSyntax)
 		return
@@ -53,7 +44,7 @@ func clientTracking(s *Session, args [][]byte) {
 	s.OK()
 }
 
-func (tk *trackingClient) parseTracking(args [][]byte, o *trackingOptions) (problem string) {
+func (s *Session) parseTracking(args [][]byte, o *trackingOptions) (problem string) {
 	for i := 0; i < len(args); i++ {
 		more := i+1 < len(args)
 		switch word := strings.ToUpper(string(args[i])); {
@@ -66,8 +57,8 @@ func (tk *trackingClient) parseTracking(args [][]byte, o *trackingOptions) (prob
 			if !ok {
 				return errNotInteger
 			}
-			if c := tk.s.srv.sessions.find(id); c == nil || !tk.s.reaches(c) {
-				if o.away = tk.s.srv.hasElsewhere(id); o.away == "" {
+			if c := s.srv.sessions.find(id); c == nil || !s.reaches(c) {
+				if o.away = s.srv.hasElsewhere(id); o.away == "" {
 					return "ERR The client ID you want redirect to does not exist"
 				}
 			}
@@ -91,8 +82,8 @@ func (tk *trackingClient) parseTracking(args [][]byte, o *trackingOptions) (prob
 }
 
 // checkTracking checks that options fit each other and what is in force.
-func (tk *trackingClient) checkTracking(o *trackingOptions) (problem string) {
-	old := tk.track
+func (s *Session) checkTracking(o *trackingOptions) (problem string) {
+	old := s.tracking
 	switch {
 	case !o.bcast && len(o.given) > 0:
 		return "ERR PREFIX option requires BCAST mode to be enabled"
@@ -109,7 +100,7 @@ func (tk *trackingClient) checkTracking(o *trackingOptions) (problem string) {
 	}
 	var have []string
 	if old != nil {
-		have = tk.s.srv.tracker.prefixesOf(old)
+		have = s.srv.tracker.prefixesOf(old)
 	}
 	return checkPrefixes(have, o.given)
 }
@@ -159,46 +150,46 @@ func (t *tracker) prefixesOf(c *tracking) []string {
 	return slices.Clone(c.prefixes)
 }
 
-func (tk *trackingClient) startTracking(o *trackingOptions) error {
-	tk.s.pushes.ownPushes()
-	listenToOthers(tk.s.srv)
-	if others := tk.s.srv.opts.Others; others != nil {
-		t := &tk.s.srv.tracker
+func (s *Session) startTracking(o *trackingOptions) error {
+	s.pushes.ownPushes(s.out.Proto)
+	s.srv.listenToOthers()
+	if others := s.srv.opts.Others; others != nil {
+		t := &s.srv.tracker
 		t.starting.Add(1)
 		defer t.starting.Add(-1)
 		if err := others.Subscribe(func() bool { return t.clients.Load()+t.starting.Load() > 0 }); err != nil {
 			return err
 		}
 	}
-	c := &tracking{session: tk.s, bcast: o.bcast, optIn: o.optIn, optOut: o.optOut, noLoop: o.noLoop, redirect: o.redirect, away: o.away}
-	tk.s.srv.tracker.start(c, o.given)
-	tk.track = c
+	c := &tracking{id: s.id, pushes: &s.pushes, bcast: o.bcast, optIn: o.optIn, optOut: o.optOut, noLoop: o.noLoop, redirect: o.redirect, away: o.away}
+	s.srv.tracker.start(c, o.given)
+	s.tracking = c
 	return nil
 }
 
-func (tk *trackingClient) stopTracking() {
-	if tk.track != nil {
-		tk.s.srv.tracker.stop(tk.track)
-		tk.track = nil
+func (s *Session) stopTracking() {
+	if s.tracking != nil {
+		s.srv.tracker.stop(s.tracking)
+		s.tracking = nil
 	}
 }
 
-// remembers reports whether the keys are entered that the running command reads.
-func (tk *trackingClient) remembers() bool {
-	c := tk.track
+// tracksReads reports whether the keys are entered that the running command reads.
+func (s *Session) tracksReads() bool {
+	c := s.tracking
 	return c != nil && !c.bcast && (!c.optIn || c.caching) && (!c.optOut || !c.caching)
 }
 
-// remember returns what enters the keys of a command that is about to read, nil
+// trackKeys returns what enters the keys of a command that is about to read, nil
 // if there are none to enter.
-func (tk *trackingClient) remember(node *Node, args [][]byte) func() {
+func (s *Session) trackKeys(node *Node, args [][]byte) func() {
 	if !node.Spec.Flags.Has(command.ReadOnly) || node.Spec.Group == "scripting" {
 		return nil
 	}
-	if !tk.remembers() {
+	if !s.tracksReads() {
 		return nil
 	}
-	c := tk.track
+	c := s.tracking
 	keys, _ := node.Spec.AppendKeys(nil, args)
 	if len(keys) == 0 {
 		return nil
@@ -212,7 +203,7 @@ func (tk *trackingClient) remember(node *Node, args [][]byte) func() {
 	}
 	return func() {
 		for _, k := range keys {
-			tk.s.srv.tracker.remember(c, args[k])
+			s.srv.tracker.remember(c, args[k])
 		}
 	}
 }
@@ -222,35 +213,35 @@ func (tk *trackingClient) remember(node *Node, args [][]byte) func() {
 // group: they are counted and shown to those who monitor, and the keys that they
 // read are entered, as since Redis 7.2: 7.0 enters those that the script was given. It is
 // called on the group's goroutine while the session waits for the unit.
-func (tk *trackingClient) nestedOf(node *Node) *fsm.Nested {
+func (s *Session) nestedOf(node *Node) *fsm.Nested {
 	if node.Spec.Group != "scripting" {
 		return nil
 	}
-	if shown, remembers := tk.s.monitored(), tk.remembers(); shown || remembers {
-		return tk.nested(shown, remembers)
+	if shown, remembers := s.monitored(), s.tracksReads(); shown || remembers {
+		return s.nested(shown, remembers)
 	}
-	if tk.counting == nil {
-		tk.counting = tk.nested(false, false)
+	if s.counting == nil {
+		s.counting = s.nested(false, false)
 	}
-	return tk.counting
+	return s.counting
 }
 
 // nested returns an observer that shows commands or not, and enters the keys that they read or not.
-func (tk *trackingClient) nested(shown, remembers bool) *fsm.Nested {
-	c := tk.track // when the unit runs, the session may have begun anew
-	return &fsm.Nested{Shown: shown || remembers, Remembers: remembers, After: tk.afterNested, Before: func(cmd *fsm.Command, args [][]byte, db int) {
-		spec := tk.s.srv.specOf(&fsm.Op{Cmd: cmd})
+func (s *Session) nested(shown, remembers bool) *fsm.Nested {
+	c := s.tracking // when the unit runs, the session may have begun anew
+	return &fsm.Nested{Shown: shown || remembers, Remembers: remembers, After: s.afterNested, Before: func(cmd *fsm.Command, args [][]byte, db int) {
+		spec := s.srv.specs.of(&fsm.Op{Cmd: cmd})
 		if spec == nil {
 			return
 		}
-		tk.s.batch.observe(spec, 1, 0, false)
+		s.report.observe(spec, 1, 0, false)
 		if shown && spec.Flags&(command.Admin|command.SkipMonitor) == 0 {
-			tk.s.showFrom("lua", spec, args, db)
+			s.showFrom("lua", spec, args, db)
 		}
 		if remembers && spec.Flags.Has(command.ReadOnly) {
 			keys, _ := spec.AppendKeys(nil, args)
 			for _, k := range keys {
-				tk.s.srv.tracker.remember(c, args[k])
+				s.srv.tracker.remember(c, args[k])
 			}
 		}
 	}}
@@ -268,28 +259,28 @@ func napOf(arg []byte) time.Duration {
 
 // afterNested counts what a script's command has led to. The session itself
 // doesn't count the error again if the script fails with it.
-func (tk *trackingClient) afterNested(args [][]byte, end fsm.NestedEnd, failure []byte) {
-	node, _ := lookup(tk.s.srv.opts.Table, args)
+func (s *Session) afterNested(args [][]byte, end fsm.NestedEnd, failure []byte) {
+	node, _ := lookup(s.srv.opts.Table, args)
 	var spec *command.Spec
 	if node != nil {
 		spec = node.Spec
 	}
 	if end == fsm.NestedOther {
-		tk.s.batch.observe(spec, 1, 0, failure != nil)
+		s.report.observe(spec, 1, 0, failure != nil)
 		if failure == nil && len(args) == 3 && equalFold(args[0], "DEBUG") && equalFold(args[1], "SLEEP") {
-			tk.s.delays += napOf(args[2])
+			s.delays += napOf(args[2])
 		}
 	}
 	if failure == nil {
 		return
 	}
-	tk.nestedError = append(tk.nestedError[:0], failure...)
-	tk.s.counts.countError(errorCode(failure))
+	s.report.nestedError = append(s.report.nestedError[:0], failure...)
+	s.counts.countError(errorCode(failure))
 	switch end {
 	case fsm.NestedRefused:
-		tk.s.batch.observeFailure(spec, false)
+		s.report.observeFailure(spec, false)
 	case fsm.NestedRan:
-		tk.s.batch.observeFailure(spec, true)
+		s.report.observeFailure(spec, true)
 	}
 }
 
@@ -301,7 +292,7 @@ func isClientCommand(spec *command.Spec) bool {
 
 // clientCaching implements CLIENT CACHING YES|NO.
 func clientCaching(s *Session, args [][]byte) {
-	c := s.tracking.track
+	c := s.tracking
 	yes, no := bytes.EqualFold(args[2], []byte("YES")), bytes.EqualFold(args[2], []byte("NO"))
 	switch {
 	case c == nil:
@@ -319,21 +310,21 @@ func clientCaching(s *Session, args [][]byte) {
 }
 
 // redirection is what CLIENT GETREDIR and CLIENT LIST show.
-func (tk *trackingClient) redirection() int64 {
-	if tk.track == nil {
+func (s *Session) redirection() int64 {
+	if s.tracking == nil {
 		return -1
 	}
-	return tk.track.redirect
+	return s.tracking.redirect
 }
 
 // clientGetRedir implements CLIENT GETREDIR.
-func clientGetRedir(s *Session, _ [][]byte) { s.Int(s.tracking.redirection()) }
+func clientGetRedir(s *Session, _ [][]byte) { s.Int(s.redirection()) }
 
 // clientTrackingInfo implements CLIENT TRACKINGINFO.
 func clientTrackingInfo(s *Session, _ [][]byte) {
 	flags := []string{"off"}
 	var prefixes []string
-	if c := s.tracking.track; c != nil {
+	if c := s.tracking; c != nil {
 		flags[0] = "on"
 		for _, f := range []struct {
 			set  bool
@@ -353,7 +344,7 @@ func clientTrackingInfo(s *Session, _ [][]byte) {
 		s.BulkString(f)
 	}
 	s.BulkString("redirect")
-	s.Int(s.tracking.redirection())
+	s.Int(s.redirection())
 	s.BulkString("prefixes")
 	s.Array(len(prefixes))
 	for _, p := range prefixes {

@@ -92,9 +92,9 @@ func (s *Session) awaitReplicas(want, timeout int64, count func() int) (have int
 		return have, true
 	}
 	s.srv.feeds.askAcks()
-	w := &replicaWait{want: want, have: have, count: count, wake: s.blocking.interrupt, stop: make(chan struct{}), stopped: make(chan struct{})}
+	w := &replicaWait{want: want, have: have, count: count, wake: s.interrupt, stop: make(chan struct{}), stopped: make(chan struct{})}
 	go w.poll() // Owned by this call, which ends it and waits below.
-	alive := s.blocking.block(w, timeout)
+	alive := s.block(w, timeout)
 	w.End(fsm.Left)
 	<-w.stopped
 	if !alive {

@@ -14,26 +14,26 @@ import (
 // lie anywhere: such commands go to another Group, which has them run as a transaction over several groups.
 
 // mayCross reports whether keys of several slots are taken together where one group has them.
-func (ad *admission) mayCross() bool {
-	return ad.s.srv.opts.CrossSlot != nil && ad.s.srv.opts.CrossSlot() && ad.s.router().Level().Has(rules.CrossSlot)
+func (s *Session) mayCross() bool {
+	return s.srv.opts.CrossSlot != nil && s.srv.opts.CrossSlot() && s.router().Level().Has(rules.CrossSlot)
 }
 
-// together reports whether one group serves all slots.
-func (ad *admission) together(slots []uint16) bool {
-	return len(slots) == 0 || ad.s.router().Together(slots)
+// inOneShard reports whether one group serves all slots.
+func (s *Session) inOneShard(slots []uint16) bool {
+	return len(slots) == 0 || s.router().Together(slots)
 }
 
 // crossGroups returns what takes keys of several groups, nil if nothing does. It doesn't know which keys a client caches.
-func (ad *admission) crossGroups() Group {
-	if o := &ad.s.srv.opts; o.CrossGroups != nil && ad.s.tracking.track == nil && ad.mayCross() && o.Router.Level().Has(rules.LendsKeys) {
+func (s *Session) crossGroups() Group {
+	if o := &s.srv.opts; o.CrossGroups != nil && s.tracking == nil && s.mayCross() && o.Router.Level().Has(rules.LendsKeys) {
 		return o.CrossGroups()
 	}
 	return nil
 }
 
 // slotsTogether returns the slots of a command's keys, which are several, and an error reply if no group has all of them.
-func (ad *admission) slotsTogether(spec *command.Spec, args [][]byte) (slots []uint16, refusal string) {
-	if !ad.mayCross() {
+func (s *Session) slotsTogether(spec *command.Spec, args [][]byte) (slots []uint16, refusal string) {
+	if !s.mayCross() {
 		return nil, errCrossSlot
 	}
 	var buf [16]int
@@ -42,7 +42,7 @@ func (ad *admission) slotsTogether(spec *command.Spec, args [][]byte) (slots []u
 		slots = append(slots, hashslot.Of(args[k]))
 	}
 	slots = sorted(slots)
-	if !ad.together(slots) {
+	if !s.inOneShard(slots) {
 		return slots, errCrossSlot
 	}
 	return slots, ""

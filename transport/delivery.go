@@ -23,7 +23,7 @@ type Delivery interface {
 var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
 
 // orderedDelivery returns the server's Delivery if it can be used, else nil.
-func orderedDelivery(s *Server) Delivery {
+func (s *Server) orderedDelivery() Delivery {
 	if d := s.opts.Delivery; d != nil && d.Ordered() {
 		return d
 	}
@@ -31,16 +31,16 @@ func orderedDelivery(s *Server) Delivery {
 }
 
 // listenToOthers precedes whatever makes a session receive messages of other nodes.
-func listenToOthers(s *Server) {
+func (s *Server) listenToOthers() {
 	if d := s.opts.Delivery; d != nil {
 		d.Listen()
 	}
 }
 
-// publish delivers the message of a PUBLISH command and returns the number of its receivers.
-func (f *fanout) publish(args [][]byte) (int64, error) {
-	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := orderedDelivery(srv); d != nil {
+// publishMessage delivers the message of a PUBLISH command and returns the number of its receivers.
+func (s *Session) publishMessage(args [][]byte) (int64, error) {
+	srv, channel, payload := s.srv, args[1], args[2]
+	if d := srv.orderedDelivery(); d != nil {
 		if len(channel)+len(payload) > maxElsewhere {
 			return 0, errMessageSize
 		}
@@ -51,19 +51,19 @@ func (f *fanout) publish(args [][]byte) (int64, error) {
 			return 0, err
 		}
 	}
-	return srv.hub.publish(channels, channel, payload) + f.countElsewhere("PUBLISH", args[:2]), nil
+	return srv.hub.publish(channels, channel, payload) + s.others.count("PUBLISH", args[:2]), nil
 }
 
-// publishShard is publish for SPUBLISH.
-func (f *fanout) publishShard(args [][]byte) (int64, error) {
-	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := orderedDelivery(srv); d != nil {
+// publishShardMessage is publish for SPUBLISH.
+func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
+	srv, channel, payload := s.srv, args[1], args[2]
+	if d := srv.orderedDelivery(); d != nil {
 		return d.Publish(true, channel, payload), nil
 	}
 	if err := srv.spreadShard(channel, payload); err != nil {
 		return 0, err
 	}
-	return srv.hub.publish(shardChannels, channel, payload) + f.countElsewhere("SPUBLISH", args), nil
+	return srv.hub.publish(shardChannels, channel, payload) + s.others.count("SPUBLISH", args), nil
 }
 
 // Listeners are a server's subscribers and tracking clients, as its Delivery sees them.

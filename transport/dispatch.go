@@ -15,21 +15,21 @@ func (s *Session) run(args [][]byte) {
 	mute := s.skipNext
 	if mute {
 		s.skipNext = false
-		s.batch.flush()
+		s.flush()
 		s.discard(true)
 	}
 	s.resolve(args)
-	if s.tracking.track != nil && s.tracking.track.caching && !s.tx.open && !isClientCommand(s.last) {
-		s.tracking.track.caching = false // it was for one command, or one transaction
+	if s.tracking != nil && s.tracking.caching && !s.tx.open && !isClientCommand(s.last) {
+		s.tracking.caching = false // it was for one command, or one transaction
 	}
 	if mute {
-		s.batch.flush()
+		s.flush()
 		s.discard(s.replyOff)
 	}
 }
 
 // discard drops replies from now on, or stops doing so.
-func (s *Session) discard(on bool) { s.out.Discard, s.side.Discard = on, on }
+func (s *Session) discard(on bool) { s.out.Discard, s.batch.side.Discard = on, on }
 
 func (s *Session) resolve(args [][]byte) {
 	node, problem := lookup(s.srv.opts.Table, args)
@@ -39,7 +39,7 @@ func (s *Session) resolve(args [][]byte) {
 	if problem != "" {
 		if node == nil && attack(args[0]) {
 			s.srv.log.Warn("closing client that speaks HTTP", "client", s.addr)
-			s.batch.flush()
+			s.flush()
 			s.killed.Store(true) // Redis doesn't even send the replies before it
 			return
 		}
@@ -52,17 +52,17 @@ func (s *Session) resolve(args [][]byte) {
 		s.once(node, args)
 		return
 	}
-	if node == s.again.node {
-		s.batch.add(node, args, &s.again.at)
+	if node == s.admitted.node {
+		s.addCommand(node, args, &s.admitted.at)
 		return
 	}
-	at, ok := s.admission.admit(node, args)
+	at, ok := s.admit(node, args)
 	switch {
 	case !ok:
 	case node.Item.Conn == nil:
 		s.runData(node, args, at)
 	case s.tx.open && queued(node):
-		s.multi.enqueue(node, args, &slotLocation{slot: -1})
+		s.enqueue(node, args, &slotLocation{slot: -1})
 	default:
 		s.runConn(node, args)
 	}
@@ -92,9 +92,9 @@ func attack(name []byte) bool {
 // transaction it should have been part of.
 func (s *Session) reject(node *Node, msg string) {
 	if node != nil && node.Spec.Name == "EXEC" && node.Spec.Parent() == nil {
-		s.batch.flush()
-		s.multi.unwatch()
-		s.multi.dropTx()
+		s.flush()
+		s.watch.clear()
+		s.dropTx()
 		if len(msg) > 4 && msg[:4] == "ERR " {
 			msg = msg[4:]
 		}
@@ -103,23 +103,23 @@ func (s *Session) reject(node *Node, msg string) {
 		s.tx.spoiled = true
 	}
 	if node != nil {
-		s.batch.observeFailure(node.Spec, false)
+		s.report.observeFailure(node.Spec, false)
 	}
-	s.batch.direct(func() { s.Error(msg) })
+	s.replyInOrder(func() { s.Error(msg) })
 }
 
 // runConn runs a command of the session itself.
 func (s *Session) runConn(node *Node, args [][]byte) {
 	c := node.Item.Conn
-	s.again.forget()
+	s.admitted.forget()
 	if !c.Pure {
-		s.batch.flush()
+		s.flush()
 	}
-	s.batch.beginSide()
-	s.batch.timed(node.Spec, args, func() {
-		s.batch.sized(node.Spec, args, func() { s.batch.observed(node.Spec, func() { c.Run(s, args) }) })
+	s.beginSide()
+	s.timed(node.Spec, args, func() {
+		s.sized(node.Spec, args, func() { s.observed(node.Spec, func() { c.Run(s, args) }) })
 	})
-	s.batch.endSide()
+	s.endSide()
 	if s.monitored() {
 		s.show(node.Spec, args, s.db)
 	}
@@ -131,10 +131,10 @@ func (s *Session) runData(node *Node, args [][]byte, at slotLocation) {
 	cluster := router.Cluster()
 	switch {
 	case s.tx.open && cluster:
-		s.multi.enqueueIn(node, args, &at)
+		s.enqueueIn(node, args, &at)
 		return
 	case s.tx.open:
-		s.multi.enqueue(node, args, &at)
+		s.enqueue(node, args, &at)
 		return
 	case !cluster:
 		var problem string
@@ -147,13 +147,13 @@ func (s *Session) runData(node *Node, args [][]byte, at slotLocation) {
 	if s.monitored() {
 		s.show(node.Spec, args, s.db)
 	} else if !cluster {
-		s.again.remember(s, node, &at)
+		s.cacheAdmission(node, &at)
 	}
 	if at.group == nil {
-		s.fanout.keyless(node, args)
+		s.keyless(node, args)
 		return
 	}
-	s.batch.add(node, args, &at)
+	s.addCommand(node, args, &at)
 }
 
 // route returns the group for a slot, and whether it is only a local replica

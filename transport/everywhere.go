@@ -10,12 +10,6 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// fanout asks other nodes too, for commands that name no key or hold on every server.
-type fanout struct {
-	s      *Session
-	deputy bool // it has no connection, and does this server's part for a client of another node: see everywhere.go
-}
-
 // In plain mode on several nodes, clients are connected to different ones and are to find one server. Commands about
 // clients and subscriptions therefore ask the servers of the other nodes, too, and join what these answer. Each does
 // its part as if a client of its own had sent the command, in a session without a connection: a deputy. Nodes keep no
@@ -108,17 +102,18 @@ func (s *Server) Answer(request []byte) ([]byte, error) {
 	if args = args[1:]; run == nil || len(args) < deputyArgs(name) {
 		return nil, errRequest
 	}
-	d := detachedSession(s, 2)
-	d.fanout.deputy = true
+	d := s.detachedSession(2)
+	d.others = otherNodes{} // a deputy must not ask further nodes
 	run(d, args)
 	return d.out.Buf, nil
 }
 
 // detachedSession returns a session without a connection. Its replies never reach a client, so they are
 // counted apart from the server's statistics.
-func detachedSession(s *Server, proto int) *Session {
-	d := (&Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}).connect()
-	d.out.Proto, d.side.Proto = proto, proto
+func (s *Server) detachedSession(proto int) *Session {
+	d := &Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}
+	d.initParts()
+	d.out.Proto, d.batch.side.Proto = proto, proto
 	d.Writer = &d.out
 	d.auth.beDefault()
 	return d
@@ -149,12 +144,12 @@ func (s *Server) busyHere() string {
 	return s.opts.Busy()
 }
 
-// tooLarge replies an error if a message is too large for the links between nodes, which heartbeats need, too.
-func (f *fanout) tooLarge(message []byte) bool {
-	if f.s.srv.opts.Others == nil || len(message) <= maxElsewhere || len(f.s.srv.opts.Others.Nodes()) == 0 {
+// rejectLargeMessage replies an error if a message is too large for the links between nodes, which heartbeats need, too.
+func (s *Session) rejectLargeMessage(message []byte) bool {
+	if s.srv.opts.Others == nil || len(message) <= maxElsewhere || len(s.srv.opts.Others.Nodes()) == 0 {
 		return false
 	}
-	f.s.Error("ERR The message is too large to be sent to the other nodes")
+	s.Error("ERR The message is too large to be sent to the other nodes")
 	return true
 }
 
@@ -178,23 +173,24 @@ func appendRequest(dst []byte, name string, args [][]byte) []byte {
 	return dst
 }
 
-// elsewhere has the other nodes' servers do their part of a command and returns their replies, in RESP2. A deputy asks
-// nobody.
-func (f *fanout) elsewhere(name string, args [][]byte) [][]byte {
-	if f.deputy || f.s.srv.opts.Others == nil {
+// Elsewhere has the servers of the other nodes do what DEBUG does on this one, and returns how many replied +OK.
+func (s *Session) Elsewhere(args [][]byte) int64 { return s.others.count("DEBUG", args) }
+
+// otherNodes runs a command on the other nodes and combines their replies. The zero value asks
+// nobody. It is safe for concurrent use.
+type otherNodes struct{ link Others }
+
+// ask runs the named deputy command on the other nodes and returns their RESP2 replies. It omits
+// errors and nodes that do not answer in time.
+func (o otherNodes) ask(name string, args [][]byte) (replies [][]byte) {
+	if o.link == nil {
 		return nil
 	}
-	return f.s.srv.askOthers(appendRequest(nil, name, args))
-}
-
-// Elsewhere has the servers of the other nodes do what DEBUG does on this one, and returns how many replied +OK.
-func (s *Session) Elsewhere(args [][]byte) int64 { return s.fanout.countElsewhere("DEBUG", args) }
-
-func (s *Server) askOthers(request []byte) (replies [][]byte) {
-	nodes := s.opts.Others.Nodes()
+	request := appendRequest(nil, name, args)
+	nodes := o.link.Nodes()
 	answers := make(chan []byte, len(nodes))
 	for _, node := range nodes {
-		s.opts.Others.Ask(node, request, othersPatience, func(b []byte, err error) {
+		o.link.Ask(node, request, othersPatience, func(b []byte, err error) {
 			if err != nil || len(b) == 0 || b[0] == '-' {
 				b = nil
 			}
@@ -209,9 +205,9 @@ func (s *Server) askOthers(request []byte) (replies [][]byte) {
 	return replies
 }
 
-// countElsewhere is elsewhere for a command whose replies are numbers; +OK counts as one.
-func (f *fanout) countElsewhere(name string, args [][]byte) (sum int64) {
-	for _, r := range f.elsewhere(name, args) {
+// count is elsewhere for a command whose replies are numbers; +OK counts as one.
+func (o otherNodes) count(name string, args [][]byte) (sum int64) {
+	for _, r := range o.ask(name, args) {
 		if r[0] == '+' {
 			sum++
 		} else if n, err := strconv.ParseInt(string(r[1:max(resp.HeadLen(r)-2, 1)]), 10, 64); err == nil {
@@ -221,9 +217,9 @@ func (f *fanout) countElsewhere(name string, args [][]byte) (sum int64) {
 	return sum
 }
 
-// textElsewhere is elsewhere for a command whose replies are texts.
-func (f *fanout) textElsewhere(name string, args [][]byte) (text []byte) {
-	for _, r := range f.elsewhere(name, args) {
+// text is elsewhere for a command whose replies are texts.
+func (o otherNodes) text(name string, args [][]byte) (text []byte) {
+	for _, r := range o.ask(name, args) {
 		if n := resp.HeadLen(r); n > 0 && len(r) >= n+2 {
 			text = append(text, r[n:len(r)-2]...)
 		}
@@ -231,9 +227,9 @@ func (f *fanout) textElsewhere(name string, args [][]byte) (text []byte) {
 	return text
 }
 
-// namesElsewhere adds the names that the other servers reply to those of this one: in order, and each once.
-func (f *fanout) namesElsewhere(name string, args [][]byte, names []string) []string {
-	for _, r := range f.elsewhere(name, args) {
+// names adds the names that the other servers reply to those of this one: in order, and each once.
+func (o otherNodes) names(name string, args [][]byte, names []string) []string {
+	for _, r := range o.ask(name, args) {
 		for _, item := range items(r) {
 			names = append(names, string(item[resp.HeadLen(item):len(item)-2]))
 		}
@@ -242,10 +238,10 @@ func (f *fanout) namesElsewhere(name string, args [][]byte, names []string) []st
 	return slices.Compact(names)
 }
 
-// countsElsewhere returns the sums of the numbers that stand at every second place of the other servers' replies.
-func (f *fanout) countsElsewhere(name string, args [][]byte, n int) []int64 {
+// counts returns the sums of the numbers that stand at every second place of the other servers' replies.
+func (o otherNodes) counts(name string, args [][]byte, n int) []int64 {
 	sums := make([]int64, n)
-	for _, r := range f.elsewhere(name, args) {
+	for _, r := range o.ask(name, args) {
 		for i, item := range items(r) {
 			if i%2 == 1 && i/2 < n {
 				count, _ := strconv.ParseInt(string(item[1:len(item)-2]), 10, 64) // it has written a number

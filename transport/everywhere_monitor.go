@@ -113,7 +113,7 @@ func (s *Server) monitorOthers() {
 	first := !a.gathers
 	a.gathers = true
 	a.mu.Unlock()
-	s.askOthers(appendRequest(nil, "MONITOR", [][]byte{[]byte("MONITOR"), a.self, []byte("announce")}))
+	s.others.ask("MONITOR", [][]byte{[]byte("MONITOR"), a.self, []byte("announce")})
 	if first && !s.spawn(s.gatherShown) {
 		a.mu.Lock()
 		a.gathers = false

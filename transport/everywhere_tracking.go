@@ -41,7 +41,7 @@ func (s *Server) notifyElsewhere(c *tracking, keys []string) {
 			request = r
 		}
 	}
-	if d := orderedDelivery(s); d != nil {
+	if d := s.orderedDelivery(); d != nil {
 		d.Request(c.away, request, func(result int64) {
 			if result != 1 {
 				c.breakRedirect()

@@ -59,16 +59,16 @@ type feed struct {
 func (f *feeds) join(s *Session, g Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.replicaFeed.feed.groups == nil {
-		s.replicaFeed.feed.groups = map[Group]bool{}
+	if s.feed.groups == nil {
+		s.feed.groups = map[Group]bool{}
 		if len(f.list) == 0 {
 			f.offset = max(f.offset, s.srv.offsetLocked())
 		}
-		f.list = append(f.list, s.replicaFeed.feed)
+		f.list = append(f.list, s.feed)
 		f.n.Add(1)
 		s.following.Store(true)
 	}
-	s.replicaFeed.feed.groups[g] = true
+	s.feed.groups[g] = true
 	f.db = -1 // the new one doesn't know what is selected
 }
 
@@ -79,16 +79,16 @@ func (f *feeds) begin(s *Session) (offset int64) {
 	defer f.mu.Unlock()
 	f.synced++
 	f.pinged = time.Now()
-	s.replicaFeed.feed.online, s.replicaFeed.feed.heard = true, f.pinged
-	s.replicaFeed.feed.acked, s.replicaFeed.feed.synced = f.offset-s.replicaFeed.feed.queued, -1
-	return s.replicaFeed.feed.acked
+	s.feed.online, s.feed.heard = true, f.pinged
+	s.feed.acked, s.feed.synced = f.offset-s.feed.queued, -1
+	return s.feed.acked
 }
 
 func (f *feeds) leave(s *Session) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, c := range f.list {
-		if c == s.replicaFeed.feed {
+		if c == s.feed {
 			f.list = append(f.list[:i:i], f.list[i+1:]...)
 			if len(f.list) == 0 {
 				f.ahead = f.offset - int64(s.srv.applied())

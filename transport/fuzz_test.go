@@ -32,12 +32,12 @@ func FuzzSession(f *testing.F) {
 		s := New(Options{Router: router, Table: NewTable()})
 		defer s.Close(context.Background())
 		c := newSession(s, fuzzConn{in: &chunks{data: in, rnd: rand.New(rand.NewSource(seed))}}, 1)
-		serveGuarded(c)
+		c.serveGuarded()
 		if n := s.inputBytes.Load(); n != 0 {
 			t.Errorf("%d bytes are counted after the session", n)
 		}
-		if len(c.unit.Ops) != 0 || c.multi.watch.group != nil {
-			t.Errorf("left behind: %d steps, watch %v", len(c.unit.Ops), c.multi.watch.group)
+		if len(c.batch.unit.Ops) != 0 || c.watch.group != nil {
+			t.Errorf("left behind: %d steps, watch %v", len(c.batch.unit.Ops), c.watch.group)
 		}
 	})
 }

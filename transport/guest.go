@@ -9,10 +9,10 @@ import (
 // long as the session.
 
 // Guest returns what SetGuest has attached to a session, or nil.
-func Guest(s *Session) io.Closer { return s.guest }
+func (s *Session) Guest() io.Closer { return s.guest }
 
 // SetGuest attaches something to a session, which closes it in the end, and what was there before now. With proven the client needn't log in.
-func SetGuest(s *Session, guest io.Closer, proven bool) {
+func (s *Session) SetGuest(guest io.Closer, proven bool) {
 	if s.guest != nil && s.guest != guest {
 		_ = s.guest.Close() // there is nobody to tell
 	}
@@ -20,7 +20,7 @@ func SetGuest(s *Session, guest io.Closer, proven bool) {
 }
 
 // Secured returns the state of a session's TLS; nil: it has none.
-func Secured(s *Session) *tls.ConnectionState {
+func (s *Session) Secured() *tls.ConnectionState {
 	conn := s.conn
 	if either, is := conn.(*eitherConn); is {
 		conn = either.now()
@@ -33,4 +33,4 @@ func Secured(s *Session) *tls.ConnectionState {
 }
 
 // Left reports whether a session's client has closed its connection, or is to be sent away. Safe for concurrent use.
-func Left(s *Session) bool { return s.left() || s.killed.Load() || s.srv.closing.Load() }
+func (s *Session) Left() bool { return s.left() || s.stopping() }

@@ -49,7 +49,7 @@ func (s *Session) awaitRelease(node *Node) (refusal string) {
 	if s.refusesLoading(node) {
 		return errLoading
 	}
-	s.batch.flush()
+	s.flush()
 	if !s.write() || s.gone.Load() {
 		s.killed.Store(true)
 		return ""

@@ -18,11 +18,8 @@ const (
 	shrinkAfter  = 5 * time.Second
 )
 
-// janitor does it for a server.
-type janitor struct{ *Server }
-
-// run is owned by Server. It stops when the server closes; Close waits.
-func (s janitor) run() {
+// runJanitor is owned by Server. It stops when the server closes; Close waits.
+func (s *Server) runJanitor() {
 	defer s.wg.Done()
 	for {
 		select {
@@ -47,7 +44,7 @@ func (s janitor) run() {
 // PauseJanitor stops the closing of idle and slow clients, or resumes it.
 func (s *Server) PauseJanitor(on bool) { s.untidy.Store(on) }
 
-func (s janitor) tidy(now time.Time) {
+func (s *Server) tidy(now time.Time) {
 	lim := s.opts.Limits
 	idle := time.Duration(lim.IdleTimeout.Load()) * time.Second
 	stall := time.Duration(lim.WriteStall.Load()) * time.Second
@@ -57,22 +54,21 @@ func (s janitor) tidy(now time.Time) {
 		if since := c.writing.Load(); since != 0 {
 			blocked := now.Sub(time.Unix(0, since))
 			pending := c.pending.Load()
-			_, soft, softTime := c.pushes.outputLimits()
+			_, soft, softTime := c.outputLimits()
 			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load())))
 			switch {
 			case stall > 0 && still >= stall:
-				s.evict(c, overOutput, "client is not reading its replies")
+				c.evict(overOutput, "client is not reading its replies")
 			case soft > 0 && pending > soft && blocked >= softTime:
-				s.evict(c, overOutput, "output buffer soft limit")
+				c.evict(overOutput, "output buffer soft limit")
 			default:
 				unread = append(unread, c)
 			}
 			continue
 		}
-		c.mu.Lock()
-		quiet, waiting := now.Sub(c.info.used), c.info.waiting
-		listens := strings.ContainsAny(c.info.flags, "OPS") // never idle, as in Redis
-		c.mu.Unlock()
+		i := c.published()
+		quiet, waiting := now.Sub(i.used), i.waiting
+		listens := strings.ContainsAny(i.flags, "OPS") // never idle, as in Redis
 		switch {
 		case !waiting:
 		case idle > 0 && quiet >= idle && !listens && !c.auth.operator:
@@ -83,10 +79,10 @@ func (s janitor) tidy(now time.Time) {
 		}
 	}
 	for _, c := range s.largeRequests.stuck(now) {
-		s.evict(c, overInput, "other clients are waiting for the memory used by its incomplete request")
+		c.evict(overInput, "other clients are waiting for the memory used by its incomplete request")
 	}
 	for _, c := range s.largeReplies.stuck(now) {
-		s.evict(c, overOutput, "other clients are waiting for the memory used by its unread replies")
+		c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
 	}
 	if total := lim.TotalOutput.Load(); total > 0 {
 		s.dropLargest(unread, total)
@@ -95,7 +91,7 @@ func (s janitor) tidy(now time.Time) {
 
 // dropLargest closes the sessions with the most unread bytes until the sum is
 // below total.
-func (s janitor) dropLargest(unread []*Session, total int64) {
+func (s *Server) dropLargest(unread []*Session, total int64) {
 	var sum int64
 	size := make(map[*Session]int64, len(unread))
 	for _, c := range unread {
@@ -111,22 +107,20 @@ func (s janitor) dropLargest(unread []*Session, total int64) {
 			return
 		}
 		sum -= size[c]
-		s.evict(c, overOutput, "unread replies of all clients reached their limit")
+		c.evict(overOutput, "unread replies of all clients reached their limit")
 	}
 }
 
 // giveBack closes the n sessions that have been idle for longest: the node needs their descriptors,
 // without which it would have to stop.
-func (s janitor) giveBack(n int) {
+func (s *Server) giveBack(n int) {
 	if n == 0 {
 		return
 	}
 	all := s.sessions.all()
 	used := make(map[*Session]time.Time, len(all))
 	for _, c := range all {
-		c.mu.Lock()
-		used[c] = c.info.used
-		c.mu.Unlock()
+		used[c] = c.published().used
 	}
 	slices.SortFunc(all, func(a, b *Session) int {
 		switch {
@@ -138,12 +132,6 @@ func (s janitor) giveBack(n int) {
 		return -1
 	})
 	for _, c := range all[:min(n, len(all))] {
-		s.evict(c, noDescriptor, "the node needs the file descriptor")
+		c.evict(noDescriptor, "the node needs the file descriptor")
 	}
-}
-
-func (s *Server) evict(c *Session, of limit, reason string) {
-	s.log.Warn("closing client", "client", c.addr, "reason", reason)
-	s.stats.limited[of].Add(1)
-	c.kill()
 }

@@ -39,36 +39,36 @@ type Parts interface {
 }
 
 // keyless runs a data command without keys in cluster mode.
-func (f *fanout) keyless(node *Node, args [][]byte) {
+func (s *Session) keyless(node *Node, args [][]byte) {
 	name := node.Spec.Name
 	if node.Spec.Parent() != nil {
 		name = ""
 	}
 	if name == "SWAPDB" {
-		f.s.reject(node, "ERR SWAPDB is not allowed in cluster mode")
+		s.reject(node, "ERR SWAPDB is not allowed in cluster mode")
 		return
 	}
 	walk := walkCursor{}
 	if name == "SCAN" {
-		walk = parseWalk(args[1], f.s.srv.opts.Parts.Lost())
+		walk = parseWalk(args[1], s.srv.opts.Parts.Lost())
 	}
-	parts, problem := f.parts(node.Item.Data, walk.lost)
+	parts, problem := s.keylessParts(node.Item.Data, walk.lost)
 	switch {
 	case problem != "":
-		f.s.reject(node, problem)
+		s.reject(node, problem)
 	case len(parts) == 0:
-		f.s.batch.direct(func() { f.emptyNode(name, node.Spec) })
+		s.replyInOrder(func() { s.emptyNode(name, node.Spec) })
 	case len(parts) == 1 && walk.epoch == 0:
-		f.s.batch.add(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
+		s.addCommand(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
 	default:
-		f.s.batch.flush()
-		f.s.batch.observed(node.Spec, func() { f.fanOut(name, node, args, parts, walk) })
+		s.flush()
+		s.observed(node.Spec, func() { s.fanOut(name, node, args, parts, walk) })
 	}
 }
 
-// parts returns the groups for a command without keys. A replica runs scripts on the first one of its master.
-func (f *fanout) parts(c *fsm.Command, lost int) (all []Part, problem string) {
-	known, scripts := f.s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
+// keylessParts returns the groups for a command without keys. A replica runs scripts on the first one of its master.
+func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem string) {
+	known, scripts := s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
 	if c.Write == nil && !scripts {
 		return known.Readable(lost)
 	}
@@ -82,63 +82,63 @@ func (f *fanout) parts(c *fsm.Command, lost int) (all []Part, problem string) {
 }
 
 // emptyNode replies for a node at which no group is expected: a master without slots, or a replica that gets a write.
-func (f *fanout) emptyNode(name string, spec *command.Spec) {
+func (s *Session) emptyNode(name string, spec *command.Spec) {
 	switch name {
 	case "DBSIZE":
-		f.s.Int(0)
+		s.Int(0)
 	case "KEYS":
-		f.s.Array(0)
+		s.Array(0)
 	case "RANDOMKEY":
-		f.s.Null()
+		s.Null()
 	case "SCAN":
-		f.s.Array(2)
-		f.s.BulkString("0")
-		f.s.Array(0)
+		s.Array(2)
+		s.BulkString("0")
+		s.Array(0)
 	default:
 		if spec.Flags.Has(command.Write) {
-			f.s.Error("READONLY You can't write against a read only replica.")
+			s.Error("READONLY You can't write against a read only replica.")
 		} else {
-			f.s.Error(errLeadsNothing)
+			s.Error(errLeadsNothing)
 		}
 	}
 }
 
 // fanOut runs the command on several groups and joins the replies.
-func (f *fanout) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
+func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
 	switch name {
 	case "DBSIZE":
 		var sum int64
-		if f.each(led, node, args, func(reply []byte) bool {
+		if s.askEachPart(led, node, args, func(reply []byte) bool {
 			n, err := strconv.ParseInt(string(reply[1:resp.HeadLen(reply)-2]), 10, 64)
 			sum += n
 			return err == nil
 		}) {
-			f.s.Int(sum)
+			s.Int(sum)
 		}
 	case "KEYS":
 		var keys []byte
 		total := 0
-		if f.each(led, node, args, func(reply []byte) bool {
+		if s.askEachPart(led, node, args, func(reply []byte) bool {
 			n, err := strconv.Atoi(string(reply[1 : resp.HeadLen(reply)-2]))
 			keys, total = append(keys, reply[resp.HeadLen(reply):]...), total+n
 			return err == nil
 		}) {
-			f.s.Array(total)
-			f.s.Raw(keys)
+			s.Array(total)
+			s.Raw(keys)
 		}
 	case "SCAN":
-		f.scan(node, args, led, walk)
+		s.scanParts(node, args, led, walk)
 	case "RANDOMKEY":
 		// Which group comes first changes from call to call; one without keys
 		// hands over to the next.
-		first := int(f.s.counts.commands.Load()+f.s.processed) % len(led)
+		first := int(s.counts.commands.Load()+s.processed) % len(led)
 		for i := range led {
-			reply, ok := f.ask(led[(first+i)%len(led)], node, args)
+			reply, ok := s.askPart(led[(first+i)%len(led)], node, args)
 			if !ok {
 				return
 			}
 			if null := reply[0] == '_' || len(reply) > 1 && reply[1] == '-'; !null || i == len(led)-1 {
-				f.s.Raw(reply)
+				s.Raw(reply)
 				return
 			}
 		}
@@ -147,52 +147,52 @@ func (f *fanout) fanOut(name string, node *Node, args [][]byte, led []Part, walk
 		if node.Spec.Flags.Has(command.Write) || parent != nil && parent.Name == "SCRIPT" && node.Item.Data.Write != nil {
 			// FLUSHALL, FLUSHDB, SCRIPT LOAD and what else has one answer.
 			var last []byte
-			if f.each(led, node, args, func(reply []byte) bool {
+			if s.askEachPart(led, node, args, func(reply []byte) bool {
 				last = reply
 				return true
 			}) {
-				f.s.Raw(last)
+				s.Raw(last)
 			}
 			return
 		}
 		for i := range led { // any of them will do: one that is changing its leader hasn't run it
-			reply, err := f.run(led[i], node, args)
+			reply, err := s.runOnPart(led[i], node, args)
 			if errors.Is(err, store.ErrNotLeader) && i < len(led)-1 {
 				continue
 			}
-			if reply, ok := f.succeeded(reply, err); ok {
-				f.s.Raw(reply)
+			if reply, ok := s.partReply(reply, err); ok {
+				s.Raw(reply)
 			}
 			return
 		}
 	}
 }
 
-// each asks all groups and stops at the first error, which is then the reply.
-func (f *fanout) each(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
+// askEachPart asks all groups and stops at the first error, which is then the reply.
+func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
 	for _, g := range led {
-		reply, ok := f.ask(g, node, args)
+		reply, ok := s.askPart(g, node, args)
 		if !ok {
 			return false
 		}
 		if !take(reply) {
-			f.s.Error("ERR unexpected reply from a shard")
+			s.Error("ERR unexpected reply from a shard")
 			return false
 		}
 	}
 	return true
 }
 
-// ask runs the command on one group and returns its reply. An error has been
+// askPart runs the command on one group and returns its reply. An error has been
 // replied already when it returns false.
-func (f *fanout) ask(p Part, node *Node, args [][]byte) ([]byte, bool) {
-	return f.succeeded(f.run(p, node, args))
+func (s *Session) askPart(p Part, node *Node, args [][]byte) ([]byte, bool) {
+	return s.partReply(s.runOnPart(p, node, args))
 }
 
-// run runs the command on one group and returns its reply.
-func (f *fanout) run(p Part, node *Node, args [][]byte) ([]byte, error) {
-	w := resp.Writer{Proto: f.s.out.Proto}
-	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: f.s.db, Slot: -1, RunAs: f.s.auth.as(f.s.User(), node)}}, Reply: &w}
+// runOnPart runs the command on one group and returns its reply.
+func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
+	w := resp.Writer{Proto: s.out.Proto}
+	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: s.db, Slot: -1, RunAs: s.runAs(s.User(), node)}}, Reply: &w}
 	run := p.Group.DoStale
 	if p.Led {
 		run = p.Group.Do
@@ -201,14 +201,14 @@ func (f *fanout) run(p Part, node *Node, args [][]byte) ([]byte, error) {
 	return w.Buf, err
 }
 
-// succeeded returns what run did, or replies the error and returns false.
-func (f *fanout) succeeded(reply []byte, err error) ([]byte, bool) {
+// partReply returns what run did, or replies the error and returns false.
+func (s *Session) partReply(reply []byte, err error) ([]byte, bool) {
 	if err != nil {
-		f.s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
+		s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
 		return nil, false
 	}
 	if len(reply) == 0 || reply[0] == '-' {
-		f.s.Raw(reply)
+		s.Raw(reply)
 		return nil, false
 	}
 	return reply, true
@@ -265,13 +265,13 @@ func stretches(parts []Part) (all []stretch) {
 	return joined
 }
 
-// scan asks the group that has the slot where the walk stands.
-func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) {
+// scanParts asks the group that has the slot where the walk stands.
+func (s *Session) scanParts(node *Node, args [][]byte, parts []Part, walk walkCursor) {
 	all := stretches(parts)
 	slot := int(walk.inner >> placeBits)
 	at := slices.IndexFunc(all, func(r stretch) bool { return r.Last >= slot })
 	if at < 0 { // what was behind has moved away
-		f.emptyNode("SCAN", node.Spec)
+		s.emptyNode("SCAN", node.Spec)
 		return
 	}
 	own := args
@@ -279,13 +279,13 @@ func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) 
 		own = slices.Clone(args)
 		own[1] = strconv.AppendUint(nil, max(walk.inner, uint64(all[at].First)<<placeBits), 10)
 	}
-	reply, ok := f.ask(parts[all[at].part], node, own)
+	reply, ok := s.askPart(parts[all[at].part], node, own)
 	if !ok {
 		return
 	}
 	next, keys, ok := scanReply(reply)
 	if !ok {
-		f.s.Error("ERR unexpected reply from a shard")
+		s.Error("ERR unexpected reply from a shard")
 		return
 	}
 	if at+1 < len(all) && (next == 0 || int(next>>placeBits) > all[at].Last) {
@@ -298,10 +298,10 @@ func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) 
 	if next != 0 {
 		next |= walk.epoch << innerBits
 	}
-	f.s.Array(2)
-	f.s.BulkString(strconv.FormatUint(next, 10))
-	f.s.Array(len(keys))
+	s.Array(2)
+	s.BulkString(strconv.FormatUint(next, 10))
+	s.Array(len(keys))
 	for _, k := range keys {
-		f.s.Raw(k)
+		s.Raw(k)
 	}
 }

@@ -34,50 +34,50 @@ func sizeOf(args [][]byte) (n int64) {
 }
 
 // reportSizes reports the unit's large commands. Replies are looked through only if together they reach the limit of one.
-func (b *batch) reportSizes(replies []byte) {
-	o := b.s.srv.opts.Sizes
+func (s *Session) reportSizes(replies []byte) {
+	o := s.srv.opts.Sizes
 	if o == nil {
 		return
 	}
 	request, reply := o.Limits()
-	if int64(b.unitBytes) < request && int64(len(replies)) < reply {
+	if int64(s.batch.bytes) < request && int64(len(replies)) < reply {
 		return
 	}
-	b.reportLarge(b.s.unit.Ops, replies)
+	s.reportLarge(s.batch.unit.Ops, replies)
 }
 
 // reportLarge reports the large ones of some steps, whose replies follow each other. The commands of a transaction count
 // one by one.
-func (b *batch) reportLarge(ops []fsm.Op, replies []byte) {
+func (s *Session) reportLarge(ops []fsm.Op, replies []byte) {
 	for i := range ops {
 		op, n := &ops[i], resp.Len(replies) // 0 if replies are off
 		one := replies[:n]
 		replies = replies[n:]
 		switch {
 		case op.Tx != nil && n > 0 && one[0] == '*':
-			b.reportLarge(op.Tx, one[resp.HeadLen(one):])
+			s.reportLarge(op.Tx, one[resp.HeadLen(one):])
 		case op.Cmd != nil:
-			b.reportSize(b.s.srv.specOf(op), op.Args, int64(n))
+			s.reportSize(s.srv.specs.of(op), op.Args, int64(n))
 		}
 	}
 }
 
 // reportSize reports a command if it is large.
-func (b *batch) reportSize(spec *command.Spec, args [][]byte, reply int64) {
-	o := b.s.srv.opts.Sizes
-	if o == nil || spec == nil || b.s.auth.operator {
+func (s *Session) reportSize(spec *command.Spec, args [][]byte, reply int64) {
+	o := s.srv.opts.Sizes
+	if o == nil || spec == nil || s.auth.operator {
 		return
 	}
 	atRequest, atReply := o.Limits()
 	if request := sizeOf(args); request >= atRequest || reply >= atReply {
-		o.Large(LargeCommand{spec, args, request, reply, b.s.addr, b.s.name})
+		o.Large(LargeCommand{spec, args, request, reply, s.addr, s.name})
 	}
 }
 
 // sized runs a command of the session and reports it if it is large.
-func (b *batch) sized(spec *command.Spec, args [][]byte, run func()) {
-	w := b.s.Writer
+func (s *Session) sized(spec *command.Spec, args [][]byte, run func()) {
+	w := s.Writer
 	before := len(w.Buf)
 	run()
-	b.reportSize(spec, args, int64(max(0, len(w.Buf)-before)))
+	s.reportSize(spec, args, int64(max(0, len(w.Buf)-before)))
 }

@@ -128,7 +128,7 @@ func (s *Session) sendAway() {
 	if s.TLS() {
 		address = to.to[1]
 	}
-	s.pushes.pushReply(func(w *resp.Writer) {
+	s.pushReply(func(w *resp.Writer) {
 		w.Push(4)
 		w.BulkString("MOVING")
 		w.Int(to.number)

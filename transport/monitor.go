@@ -56,8 +56,8 @@ func monitor(s *Session, _ [][]byte) {
 	if s.monitoring {
 		return
 	}
-	s.pushes.ownPushes()
-	listenToOthers(s.srv) // a replica shows the messages of its primary
+	s.pushes.ownPushes(s.out.Proto)
+	s.srv.listenToOthers() // a replica shows the messages of its primary
 	s.monitoring = true
 	s.srv.monitors.add(s)
 	if s.srv.role().Has(IsReplica) {
@@ -117,7 +117,7 @@ func (s *Session) showFrom(who string, spec *command.Spec, args [][]byte, db int
 func (s *Session) showTx(tx *transaction, db int) {
 	for i := range tx.queue {
 		q := &tx.queue[i]
-		db = s.multi.selected(q, db)
+		db = s.dbAfter(q, db)
 		s.show(q.node.Spec, q.args, db)
 	}
 }

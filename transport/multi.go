@@ -2,18 +2,10 @@ package transport
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 )
-
-// transactions are MULTI, EXEC and WATCH of one connection.
-type transactions struct {
-	s      *Session
-	queued atomic.Int64 // bytes in the MULTI queue
-	watch  watching
-}
 
 // transaction is what MULTI has collected. Its commands are copies: they
 // outlive the input buffer they came in.
@@ -100,10 +92,10 @@ func queued(n *Node) bool {
 }
 
 // enqueue adds a command to the transaction and answers QUEUED.
-func (t *transactions) enqueue(node *Node, args [][]byte, at *slotLocation) {
-	if t.s.tx.spoiled {
+func (s *Session) enqueue(node *Node, args [][]byte, at *slotLocation) {
+	if s.tx.spoiled {
 		// It will never run. Redis says QUEUED and forgets it, too.
-		t.s.batch.direct(func() { t.s.Simple("QUEUED") })
+		s.replyInOrder(func() { s.Simple("QUEUED") })
 		return
 	}
 	size := 0
@@ -117,50 +109,50 @@ func (t *transactions) enqueue(node *Node, args [][]byte, at *slotLocation) {
 		copied[i] = text[at:len(text):len(text)]
 	}
 	cost := int64(size + 24*len(args) + 56)
-	lim := t.s.srv.opts.Limits
-	t.s.tx.bytes += cost
-	t.s.srv.inputBytes.Add(cost)
-	t.queued.Store(t.s.tx.bytes)
-	if total := lim.TotalInput.Load(); t.s.tx.bytes > lim.QueryBuffer.Load() || total > 0 && t.s.srv.inputBytes.Load() > total {
-		t.s.srv.log.Warn("closing client", "client", t.s.addr, "reason", errInputLimit)
-		t.s.counts.limited[overInput].Add(1)
-		t.s.killed.Store(true)
+	lim := s.srv.opts.Limits
+	s.tx.bytes += cost
+	s.srv.inputBytes.Add(cost)
+	s.txBytes.Store(s.tx.bytes)
+	if total := lim.TotalInput.Load(); s.tx.bytes > lim.QueryBuffer.Load() || total > 0 && s.srv.inputBytes.Load() > total {
+		s.srv.log.Warn("closing client", "client", s.addr, "reason", errInputLimit)
+		s.counts.limited[overInput].Add(1)
+		s.killed.Store(true)
 		return
 	}
-	t.s.tx.queue = append(t.s.tx.queue, queuedCommand{node: node, args: copied, slot: at.slot, slots: at.slots})
-	t.s.tx.db = t.selected(&t.s.tx.queue[len(t.s.tx.queue)-1], t.s.tx.db)
-	t.s.batch.direct(func() { t.s.Simple("QUEUED") })
+	s.tx.queue = append(s.tx.queue, queuedCommand{node: node, args: copied, slot: at.slot, slots: at.slots})
+	s.tx.db = s.dbAfter(&s.tx.queue[len(s.tx.queue)-1], s.tx.db)
+	s.replyInOrder(func() { s.Simple("QUEUED") })
 }
 
 // enqueueIn is enqueue in cluster mode, where a transaction has one slot, or slots of one group.
-func (t *transactions) enqueueIn(node *Node, args [][]byte, at *slotLocation) {
+func (s *Session) enqueueIn(node *Node, args [][]byte, at *slotLocation) {
 	slot := at.slot
-	if !t.s.tx.spoiled && !t.s.tx.crossed && slot >= 0 && (at.slots != nil || t.s.tx.slot >= 0 && t.s.tx.slot != slot) {
-		t.s.tx.cross(at)
-		t.s.tx.crossed = !t.s.admission.mayCross()
+	if !s.tx.spoiled && !s.tx.crossed && slot >= 0 && (at.slots != nil || s.tx.slot >= 0 && s.tx.slot != slot) {
+		s.tx.cross(at)
+		s.tx.crossed = !s.mayCross()
 	}
-	if slot < 0 && len(t.s.srv.opts.Router.Led()) > 1 {
-		t.s.reject(node, errKeylessTx)
+	if slot < 0 && len(s.srv.opts.Router.Led()) > 1 {
+		s.reject(node, errKeylessTx)
 		return
 	}
 	if slot >= 0 {
-		t.s.tx.slot = slot
+		s.tx.slot = slot
 	}
-	t.enqueue(node, args, at)
+	s.enqueue(node, args, at)
 }
 
 // dropTx forgets the transaction.
-func (t *transactions) dropTx() {
-	t.s.srv.inputBytes.Add(-t.s.tx.bytes)
-	t.queued.Store(0)
-	t.s.tx = transaction{slot: -1}
+func (s *Session) dropTx() {
+	s.srv.inputBytes.Add(-s.tx.bytes)
+	s.txBytes.Store(0)
+	s.tx = transaction{slot: -1}
 }
 
-// unwatch forgets the watched keys. No unit with them may be under way.
-func (t *transactions) unwatch() {
-	if t.watch.group != nil {
-		t.watch.group.Unwatch(&t.watch.keys)
-		t.watch.group, t.watch.names = nil, nil
+// clear forgets the watched keys. No unit with them may be under way.
+func (w *watching) clear() {
+	if w.group != nil {
+		w.group.Unwatch(&w.keys)
+		w.group, w.names = nil, nil
 	}
 }
 
@@ -180,14 +172,14 @@ func discard(s *Session, args [][]byte) {
 		s.Error(errNoMultiDisc)
 		return
 	}
-	s.multi.unwatch()
-	s.multi.dropTx()
+	s.watch.clear()
+	s.dropTx()
 	s.OK()
 }
 
 // unwatchKeys implements UNWATCH.
 func unwatchKeys(s *Session, args [][]byte) {
-	s.multi.unwatch()
+	s.watch.clear()
 	s.OK()
 }
 
@@ -200,12 +192,12 @@ func watchKeys(s *Session, args [][]byte) {
 	router := s.router()
 	slot, cross := 0, Group(nil)
 	if router.Cluster() {
-		cross = s.admission.crossGroups()
+		cross = s.crossGroups()
 	}
 	if router.Cluster() && cross == nil {
 		var problem string
 		if slot, problem = keySlot(s.last, args); problem != "" {
-			_, problem = s.admission.slotsTogether(s.last, args)
+			_, problem = s.slotsTogether(s.last, args)
 		}
 		if problem != "" {
 			s.Error(problem)
@@ -224,19 +216,19 @@ func watchKeys(s *Session, args [][]byte) {
 	case g == nil:
 		s.Error(redirect)
 		return
-	case s.multi.watch.group != nil && s.multi.watch.group != g:
+	case s.watch.group != nil && s.watch.group != g:
 		s.Error(errWatchGroups)
 		return
 	}
 	// Counted as watched even on an error: part of the keys may be.
-	s.multi.watch.group = g
-	if s.multi.watch.names == nil {
-		s.multi.watch.names = map[watchedName]struct{}{}
+	s.watch.group = g
+	if s.watch.names == nil {
+		s.watch.names = map[watchedName]struct{}{}
 	}
 	for _, key := range args[1:] {
-		s.multi.watch.names[watchedName{s.db, string(key)}] = struct{}{}
+		s.watch.names[watchedName{s.db, string(key)}] = struct{}{}
 	}
-	if err := g.Watch(&s.multi.watch.keys, s.db, args[1:]); err != nil {
+	if err := g.Watch(&s.watch.keys, s.db, args[1:]); err != nil {
 		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(slot) }))
 		return
 	}
@@ -251,8 +243,8 @@ func execTx(s *Session, args [][]byte) {
 		return
 	case s.tx.crossed, s.tx.spoiled:
 		crossed := s.tx.crossed
-		s.multi.unwatchLater()
-		s.multi.dropTx()
+		s.unwatchLater()
+		s.dropTx()
 		if crossed {
 			s.Error(errCrossSlot)
 		} else {
@@ -261,135 +253,135 @@ func execTx(s *Session, args [][]byte) {
 		return
 	}
 	tx := s.tx
-	s.multi.dropTx()
+	s.dropTx()
 	if tx.once != nil {
-		s.multi.executeOnce(&tx)
+		s.executeOnce(&tx)
 		return
 	}
-	s.multi.execute(tx)
+	s.executeTx(tx)
 }
 
 // unwatchLater waits for units that rest on the watch before it is forgotten.
-func (t *transactions) unwatchLater() {
-	if t.watch.group != nil {
-		t.settle()
-		t.unwatch()
+func (s *Session) unwatchLater() {
+	if s.watch.group != nil {
+		s.settle()
+		s.watch.clear()
 	}
 }
 
 // settle sends the unit although the running command began with its reply on
 // the side: nothing has been written there yet.
-func (t *transactions) settle() {
-	t.s.batch.endSide()
-	t.s.batch.flush()
-	t.s.batch.beginSide()
+func (s *Session) settle() {
+	s.endSide()
+	s.flush()
+	s.beginSide()
 }
 
-// execute runs a transaction.
-func (t *transactions) execute(tx transaction) {
-	g, stale, problem := t.txGroup(&tx)
+// executeTx runs a transaction.
+func (s *Session) executeTx(tx transaction) {
+	g, stale, problem := s.txGroup(&tx)
 	if problem != "" {
-		t.unwatchLater()
-		t.s.Error(problem)
+		s.unwatchLater()
+		s.Error(problem)
 		return
 	}
 	op := fsm.Op{Tx: make([]fsm.Op, len(tx.queue)), Slot: tx.slot, Across: tx.slots}
-	own, db, user := false, t.s.db, t.s.User()
-	t.s.ran = len(tx.queue)
-	defer func() { t.s.ran = 0 }()
+	own, db, user := false, s.db, s.User()
+	s.ran = len(tx.queue)
+	defer func() { s.ran = 0 }()
 	for i := range tx.queue {
 		q := &tx.queue[i]
 		if q.node.Item.Data == nil {
 			// A place in the replies; see splice.go.
 			op.Tx[i] = fsm.Op{Raw: placeholder, Slot: -1}
 			own = true
-			db, user = t.selected(q, db), t.s.auth.loggedIn(q, user)
+			db, user = s.dbAfter(q, db), s.auth.loggedIn(q, user)
 			continue
 		}
-		if reply := t.s.auth.deniedReply(user, q, db); reply != nil {
+		if reply := s.deniedReply(user, q, db); reply != nil {
 			op.Tx[i] = fsm.Op{Raw: reply, Slot: -1}
 			continue
 		}
-		op.Tx[i] = fsm.Op{Cmd: q.node.Item.Data.For(q.args), Args: q.args, DB: db, Slot: q.slot, Across: q.slots, NoTouch: t.s.leavesAlone(q.node)}
-		if t.s.tracking.track != nil {
-			op.Tx[i].Before = t.s.tracking.remember(q.node, q.args)
+		op.Tx[i] = fsm.Op{Cmd: q.node.Item.Data.For(q.args), Args: q.args, DB: db, Slot: q.slot, Across: q.slots, NoTouch: s.leavesAlone(q.node)}
+		if s.tracking != nil {
+			op.Tx[i].Before = s.trackKeys(q.node, q.args)
 		}
-		op.Tx[i].Nested, op.Tx[i].RunAs = t.s.tracking.nestedOf(q.node), t.s.auth.as(user, q.node)
+		op.Tx[i].Nested, op.Tx[i].RunAs = s.nestedOf(q.node), s.runAs(user, q.node)
 	}
 	if g == nil {
 		// Only commands of the session, and nothing watched.
-		t.settle()
-		t.s.Array(len(tx.queue))
+		s.settle()
+		s.Array(len(tx.queue))
 		for i := range tx.queue {
-			t.runQueued(&tx.queue[i])
+			s.runQueued(&tx.queue[i])
 		}
-		t.s.showTx(&tx, t.s.db)
+		s.showTx(&tx, s.db)
 		return
 	}
-	watched := t.watch.group != nil
-	before := t.s.db
-	shown := t.s.monitored()
+	watched := s.watch.group != nil
+	before := s.db
+	shown := s.monitored()
 	if watched {
-		op.Watch = &t.watch.keys
+		op.Watch = &s.watch.keys
 	}
 	if watched || own || shown {
-		t.settle()
+		s.settle()
 	}
 	if own {
-		t.publishAtCommit(&tx, &op)
+		s.publishAtCommit(&tx, &op)
 	}
 	// The reply comes with the unit's, not from the writer the caller chose.
-	t.s.batch.endSide()
-	mark, muted := len(t.s.out.Buf), t.s.out.Discard
+	s.endSide()
+	mark, muted := len(s.out.Buf), s.out.Discard
 	if own {
-		t.s.discard(false) // splice must see whether the transaction ran
+		s.discard(false) // splice must see whether the transaction ran
 	}
-	t.s.batch.addOp(&op, int(tx.bytes), g, stale)
+	s.addOp(&op, int(tx.bytes), g, stale)
 	if watched || own || shown {
-		t.s.batch.flush()
-		t.unwatch()
+		s.flush()
+		s.watch.clear()
 	}
-	if shown && ranTx(t.s.out.Buf[mark:]) {
-		t.s.showTx(&tx, before)
+	if shown && ranTx(s.out.Buf[mark:]) {
+		s.showTx(&tx, before)
 	}
 	if own {
-		t.s.splice(mark, &tx)
+		s.splice(mark, &tx)
 		if muted {
-			t.s.out.Buf = t.s.out.Buf[:mark]
-			t.s.discard(true)
+			s.out.Buf = s.out.Buf[:mark]
+			s.discard(true)
 		}
 	}
-	t.s.batch.beginSide()
+	s.beginSide()
 }
 
 // txGroup returns the group a transaction runs in, nil if it needs none.
-func (t *transactions) txGroup(tx *transaction) (g Group, stale bool, problem string) {
+func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string) {
 	data := slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data != nil })
-	reads := func() bool { return t.s.admission.accessOf(tx.queue) < command.AccessMayWrite }
-	router := t.s.srv.opts.Router
+	reads := func() bool { return s.txAccess(tx.queue) < command.AccessMayWrite }
+	router := s.srv.opts.Router
 	switch {
 	case !data:
-		return t.watch.group, false, ""
+		return s.watch.group, false, ""
 	case !router.Cluster():
 		if g, problem = router.Route(0); g == nil {
 			return nil, false, problem
 		}
-		stale = t.s.role.Has(Cut) && (t.s.role.Has(RefusesWrites) || reads())
-	case t.crosses(tx):
-		g = t.s.admission.crossGroups()
-	case !t.s.admission.together(tx.slots):
+		stale = s.role.Has(Cut) && (s.role.Has(RefusesWrites) || reads())
+	case s.txCrossesShards(tx):
+		g = s.crossGroups()
+	case !s.inOneShard(tx.slots):
 		return nil, false, errCrossSlot
 	case tx.slot >= 0:
-		if problem = t.s.clusterDown(tx.slot, func() bool { return !reads() }); problem != "" {
+		if problem = s.clusterDown(tx.slot, func() bool { return !reads() }); problem != "" {
 			return nil, false, problem
 		}
-		if g, stale, problem = t.s.route(tx.slot, t.s.readonly && reads()); problem != "" {
+		if g, stale, problem = s.route(tx.slot, s.readonly && reads()); problem != "" {
 			return nil, false, problem
 		}
 	default:
-		find := t.s.srv.opts.Parts.Writable
+		find := s.srv.opts.Parts.Writable
 		if reads() {
-			find = func() ([]Part, string) { return t.s.srv.opts.Parts.Readable(0) }
+			find = func() ([]Part, string) { return s.srv.opts.Parts.Readable(0) }
 		}
 		parts, problem := find()
 		switch {
@@ -402,31 +394,31 @@ func (t *transactions) txGroup(tx *transaction) (g Group, stale bool, problem st
 		}
 		g, stale = parts[0].Group, !parts[0].Led
 	}
-	if t.watch.group != nil && t.watch.group != g {
+	if s.watch.group != nil && s.watch.group != g {
 		return nil, false, errWatchGroups
 	}
 	return g, stale, ""
 }
 
-// crosses reports whether a transaction runs as one over several groups: its keys or those that are watched may lie in several, or
+// txCrossesShards reports whether a transaction runs as one over several groups: its keys or those that are watched may lie in several, or
 // another node has them.
-func (t *transactions) crosses(tx *transaction) bool {
-	cross := t.s.admission.crossGroups()
+func (s *Session) txCrossesShards(tx *transaction) bool {
+	cross := s.crossGroups()
 	if cross == nil || tx.slot < 0 {
 		return false
 	}
-	if t.watch.group == cross || !t.s.admission.together(tx.slots) {
+	if s.watch.group == cross || !s.inOneShard(tx.slots) {
 		return true
 	}
-	here, _ := t.s.router().Route(tx.slot)
+	here, _ := s.router().Route(tx.slot)
 	return here == nil || slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data != nil && q.node.Item.Data.RunsScript() })
 }
 
-// selected returns the database that is selected after a queued command of the
+// dbAfter returns the database that is selected after a queued command of the
 // session.
-func (t *transactions) selected(q *queuedCommand, db int) int {
+func (s *Session) dbAfter(q *queuedCommand, db int) int {
 	if q.node.Spec.Name == "SELECT" {
-		if n, ok := parseLength(q.args[1]); ok && n >= 0 && n < int64(t.s.srv.opts.Databases) {
+		if n, ok := parseLength(q.args[1]); ok && n >= 0 && n < int64(s.srv.opts.Databases) {
 			return int(n)
 		}
 	}
@@ -434,18 +426,18 @@ func (t *transactions) selected(q *queuedCommand, db int) int {
 }
 
 // runQueued runs a command of the session whose turn in EXEC has come.
-func (t *transactions) runQueued(q *queuedCommand) {
-	t.s.last, t.s.executing = q.node.Spec, true
-	defer func() { t.s.executing = false }()
+func (s *Session) runQueued(q *queuedCommand) {
+	s.last, s.executing = q.node.Spec, true
+	defer func() { s.executing = false }()
 	if q.published {
-		t.s.batch.observed(q.node.Spec, func() { t.replyPublished(q) })
+		s.observed(q.node.Spec, func() { s.replyPublished(q) })
 		return
 	}
-	if reply := t.s.auth.deniedReply(t.s.User(), q, t.s.db); reply != nil {
-		t.s.Raw(reply)
+	if reply := s.deniedReply(s.User(), q, s.db); reply != nil {
+		s.Raw(reply)
 		return
 	}
-	t.s.batch.timed(q.node.Spec, q.args, func() {
-		t.s.batch.observed(q.node.Spec, func() { q.node.Item.Conn.Run(t.s, q.args) })
+	s.timed(q.node.Spec, q.args, func() {
+		s.observed(q.node.Spec, func() { q.node.Item.Conn.Run(s, q.args) })
 	})
 }

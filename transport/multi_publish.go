@@ -14,9 +14,9 @@ import (
 // unsubscribe as soon as it has the message.
 
 // publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such steps.
-func (t *transactions) publishAtCommit(tx *transaction, op *fsm.Op) {
-	srv := t.s.srv
-	if !op.Writes() || t.s.role.Has(RefusesWrites) || !srv.opts.Router.Level().Has(rules.OrderedMessages) ||
+func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
+	srv := s.srv
+	if !op.Writes() || s.role.Has(RefusesWrites) || !srv.opts.Router.Level().Has(rules.OrderedMessages) ||
 		srv.opts.SharesWrites != nil && srv.opts.SharesWrites() || // the other region's level is not known
 		slices.ContainsFunc(tx.queue, changesReceivers) {
 		return
@@ -29,11 +29,11 @@ func (t *transactions) publishAtCommit(tx *transaction, op *fsm.Op) {
 		}
 		// A command that will be refused keeps its placeholder, and gets its error later.
 		if len(q.args[1])+len(q.args[2]) > maxElsewhere || shard && srv.slotProblem(q.args[1:2]) != "" ||
-			t.s.User().Rules().Check(q.node.Spec, q.args, t.s.db).Reason != security.Allowed {
+			s.User().Rules().Check(q.node.Spec, q.args, s.db).Reason != security.Allowed {
 			continue
 		}
 		op.Tx[i] = fsm.PublishStep(shard, q.args[1], q.args[2])
-		q.published, q.receivers = true, t.s.fanout.receivers(shard, q.args[1])
+		q.published, q.receivers = true, s.receivers(shard, q.args[1])
 	}
 }
 
@@ -51,24 +51,24 @@ func changesReceivers(q queuedCommand) bool {
 }
 
 // receivers returns how many clients would get a message on a channel.
-func (f *fanout) receivers(shard bool, channel []byte) int64 {
-	hub, d := &f.s.srv.hub, orderedDelivery(f.s.srv)
+func (s *Session) receivers(shard bool, channel []byte) int64 {
+	hub, d := &s.srv.hub, s.srv.orderedDelivery()
 	remote := d != nil && d.Wanted()
 	switch {
 	case shard && remote:
-		return hub.subscribers(shardChannels, channel) + f.countsElsewhere("PUBSUB SHARDNUMSUB", [][]byte{nil, nil, channel}, 1)[0]
+		return hub.subscribers(shardChannels, channel) + s.others.counts("PUBSUB SHARDNUMSUB", [][]byte{nil, nil, channel}, 1)[0]
 	case shard:
 		return hub.subscribers(shardChannels, channel)
 	case remote:
-		return hub.receivers(channel) + f.countElsewhere("PUBLISH", [][]byte{nil, channel})
+		return hub.receivers(channel) + s.others.count("PUBLISH", [][]byte{nil, channel})
 	}
 	return hub.receivers(channel)
 }
 
 // replyPublished completes a command whose message was published at the commit.
-func (t *transactions) replyPublished(q *queuedCommand) {
+func (s *Session) replyPublished(q *queuedCommand) {
 	if q.node.Spec.Name == "PUBLISH" {
-		t.s.srv.feedMessage(t.s.db, q.args)
+		s.srv.feedMessage(s.db, q.args)
 	}
-	t.s.Int(q.receivers)
+	s.Int(q.receivers)
 }

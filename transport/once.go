@@ -36,7 +36,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 		problem = errOnceNested
 	case len(args[1]) == 0 || len(args[1]) > maxOnceID:
 		problem = errOnceID
-	case s.multi.watch.group != nil:
+	case s.watch.group != nil:
 		problem = errOnceWatch
 	case begins:
 	case inner.Item.Data == nil, inner.Spec.Access() < command.AccessMayWrite, inner == node:
@@ -49,10 +49,10 @@ func (s *Session) once(node *Node, args [][]byte) {
 		return
 	}
 	s.last = inner.Spec
-	at, ok := s.admission.admit(inner, words)
+	at, ok := s.admit(inner, words)
 	switch {
 	case !ok:
-	case !s.admission.knowsOnce(node):
+	case !s.knowsOnce(node):
 	case begins:
 		id := append([]byte(nil), args[1]...)
 		if s.runConn(inner, words); s.tx.open {
@@ -64,9 +64,9 @@ func (s *Session) once(node *Node, args [][]byte) {
 }
 
 // knowsOnce reports whether all nodes know ONCE, or answers.
-func (ad *admission) knowsOnce(node *Node) bool {
-	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, ad.s.srv.opts.Router.Level()); err != nil {
-		ad.s.reject(node, "ERR "+err.Error())
+func (s *Session) knowsOnce(node *Node) bool {
+	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, s.srv.opts.Router.Level()); err != nil {
+		s.reject(node, "ERR "+err.Error())
 		return false
 	}
 	return true
@@ -118,27 +118,27 @@ func (s *Session) carriedTx(tx *transaction) (args [][]byte, problem string) {
 }
 
 // executeOnce runs a transaction that has an ID.
-func (t *transactions) executeOnce(tx *transaction) {
-	args, problem := t.s.carriedTx(tx)
+func (s *Session) executeOnce(tx *transaction) {
+	args, problem := s.carriedTx(tx)
 	at := slotLocation{slot: tx.slot, slots: tx.slots}
 	if problem == "" {
-		at.group, at.stale, problem = t.txGroup(tx)
+		at.group, at.stale, problem = s.txGroup(tx)
 	}
 	if problem != "" {
-		t.s.Error(problem)
+		s.Error(problem)
 		return
 	}
 	for i := range tx.queue {
-		if reply := t.s.auth.deniedReply(t.s.User(), &tx.queue[i], t.s.db); reply != nil {
-			t.s.Raw(reply)
+		if reply := s.deniedReply(s.User(), &tx.queue[i], s.db); reply != nil {
+			s.Raw(reply)
 			return
 		}
 	}
-	if t.s.monitored() {
-		t.s.showTx(tx, t.s.db)
+	if s.monitored() {
+		s.showTx(tx, s.db)
 	}
 	// The reply comes with the unit's, not from the writer the caller chose.
-	t.s.batch.endSide()
-	t.s.batch.add(t.s.srv.opts.Table.Find([]byte("ONCE")), args, &at)
-	t.s.batch.beginSide()
+	s.endSide()
+	s.addCommand(s.srv.opts.Table.Find([]byte("ONCE")), args, &at)
+	s.beginSide()
 }

@@ -46,7 +46,8 @@ func operatorMessages(subscribed bool) int64 {
 
 // beOperator makes a session that has just connected the operator's. What he does is no part of the figures that clients read: a program
 // that looks at a server each second would be most of what they say.
-func (a *authorization) beOperator() {
-	a.operator, a.s.counts = true, &counters{}
-	a.beDefault()
+func (s *Session) beOperator() {
+	s.auth.operator, s.counts = true, &counters{}
+	s.report.observer, s.report.counts = nil, s.counts
+	s.auth.beDefault()
 }

@@ -40,7 +40,7 @@ func (s *Server) ServeOperator(c net.Conn) { s.accept(operatorConn{c}) }
 // relay has another node serve the session from now on: it passes on what either of them sends until one closes.
 func (s *Session) relay() {
 	to := s.relayed
-	s.pushes.leaveAll()
+	s.leaveAll()
 	s.pushes.endPushes()
 	stop := context.AfterFunc(s.srv.changes, func() { to.Close() }) // the server waits no longer
 	defer stop()

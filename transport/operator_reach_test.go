@@ -150,7 +150,7 @@ func TestOperatorKeepsDescriptor(t *testing.T) {
 	operator.do("ping", "+PONG\r\n")
 	c := dial(t, addr)
 	c.do("ping", "+PONG\r\n")
-	janitor{srv}.giveBack(1)
+	srv.giveBack(1)
 	c.closed()
 	operator.do("ping", "+PONG\r\n")
 }
@@ -203,7 +203,7 @@ func TestDirectivesDontEndTheOperator(t *testing.T) {
 	idle.do("ping", "+PONG\r\n")
 	srv.Limits().OutputHard.Store(8)
 	srv.Limits().IdleTimeout.Store(1)
-	janitor{srv}.tidy(time.Now().Add(2 * time.Second))
+	srv.tidy(time.Now().Add(2 * time.Second))
 	srv.Retire()
 	idle.closed()
 	c.closed()

@@ -14,18 +14,18 @@ import (
 // command such as SELECT in the same batch, so the session closes the connection then, too.
 
 // greetGuarded runs the TLS handshake, if any. It closes the session if it returns false.
-func greetGuarded(s *Session) (accepted bool) {
+func (s *Session) greetGuarded() (accepted bool) {
 	if !panics.Guard("client", s.addr, func() { accepted = s.srv.greet(s) }) {
-		closeAfterPanic(s)
+		s.closeAfterPanic()
 	}
 	return accepted
 }
 
 // serveGuarded serves the session until it is idle or has ended. It closes a session that has ended.
-func serveGuarded(s *Session) (idle bool) {
+func (s *Session) serveGuarded() (idle bool) {
 	switch {
 	case !panics.Guard("client", s.addr, func() { idle = s.serve() }):
-		closeAfterPanic(s)
+		s.closeAfterPanic()
 	case !idle:
 		s.close()
 	}
@@ -34,9 +34,9 @@ func serveGuarded(s *Session) (idle bool) {
 
 // closeAfterPanic releases all that the session holds. It is not guarded: if it panics, the process
 // exits.
-func closeAfterPanic(s *Session) {
+func (s *Session) closeAfterPanic() {
 	s.kill()
-	if w := s.unit.Waiter; w != nil && w.Blocked() {
+	if w := s.batch.unit.Waiter; w != nil && w.Blocked() {
 		w.End(fsm.Left)
 	}
 	s.close()

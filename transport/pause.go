@@ -85,7 +85,7 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 	if !s.srv.pause.on.Load() {
 		return false
 	}
-	writes := s.admission.access(node, args) > command.AccessReads
+	writes := s.commandAccess(node, args) > command.AccessReads
 	if s.auth.operator && !writes {
 		return false // he must be able to end it
 	}
@@ -93,7 +93,7 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 	if left <= 0 {
 		return false
 	}
-	s.batch.flush()
+	s.flush()
 	if !s.write() || s.gone.Load() {
 		s.killed.Store(true)
 		return true
@@ -138,13 +138,13 @@ func clientPause(s *Session, args [][]byte) {
 	}
 	// The longest pause is a hundred years, which no duration overflows at.
 	s.srv.pause.begin(time.Now().Add(time.Duration(min(ms, 100*365*24*3600*1000))*time.Millisecond), all)
-	s.fanout.elsewhere("CLIENT PAUSE", args)
+	s.others.ask("CLIENT PAUSE", args)
 	s.OK()
 }
 
 // clientUnpause implements CLIENT UNPAUSE.
 func clientUnpause(s *Session, args [][]byte) {
 	s.srv.pause.end()
-	s.fanout.elsewhere("CLIENT UNPAUSE", args)
+	s.others.ask("CLIENT UNPAUSE", args)
 	s.OK()
 }

@@ -10,9 +10,21 @@ import (
 
 // pushWriter sends replies that no command asked for: messages, invalidations, and what a replica is sent.
 type pushWriter struct {
-	s       *Session
+	client  pushClient
+	pending *atomic.Int64 // bytes that the connection's current write has yet to send
+
 	backlog atomic.Int64           // bytes of messages that wait
 	push    atomic.Pointer[pushes] // nil: nobody has ever had a message for it
+}
+
+// pushClient is what a pushWriter needs from its session. Any goroutine may call its methods. None
+// is called for a session that receives no messages.
+type pushClient interface {
+	transmit([]byte) bool
+	interrupt()
+	published() info
+	outputLimits() (hard, soft int64, patience time.Duration)
+	evict(of limit, reason string)
 }
 
 // Messages that a session did not ask for at that moment (pub/sub, invalidated
@@ -61,11 +73,11 @@ func (m *message) in(proto int) []byte {
 
 // ownPushes returns the session's queue, made if need be. Only the session's own
 // goroutine may call it.
-func (p *pushWriter) ownPushes() *pushes {
+func (p *pushWriter) ownPushes(proto int) *pushes {
 	if q := p.push.Load(); q != nil {
 		return q
 	}
-	return p.makePushes(p.s.out.Proto)
+	return p.makePushes(proto)
 }
 
 // makePushes makes the queue of a session that is taken to be running commands.
@@ -84,11 +96,8 @@ func (p *pushWriter) foreignPushes() *pushes {
 	if q := p.push.Load(); q != nil {
 		return q
 	}
-	p.s.mu.Lock()
-	proto := p.s.info.resp
-	p.s.mu.Unlock()
-	q := p.makePushes(proto)
-	p.s.conn.SetReadDeadline(time.Unix(1, 0))
+	q := p.makePushes(p.client.published().resp)
+	p.client.interrupt()
 	return q
 }
 
@@ -111,7 +120,7 @@ func (p *pushWriter) notify(m *message) {
 		q.closed = true
 		q.waiting = pushQueue{}
 		p.backlog.Store(0)
-		p.s.srv.evict(p.s, overOutput, reason)
+		p.client.evict(overOutput, reason)
 		return
 	}
 	p.startSending(q)
@@ -138,7 +147,7 @@ func (p *pushWriter) send(q *pushes) {
 		q.inflight = len(b)
 		p.backlog.Store(int64(q.waiting.size))
 		q.mu.Unlock()
-		ok := p.s.transmit(b)
+		ok := p.client.transmit(b)
 		q.mu.Lock()
 		q.inflight = 0
 		if own && cap(b) <= keepOutput {
@@ -146,7 +155,7 @@ func (p *pushWriter) send(q *pushes) {
 		}
 		if !ok {
 			q.closed = true
-			p.s.blocking.interrupt() // it ends when what the client has sent has run
+			p.client.interrupt() // it ends when what the client has sent has run
 		}
 	}
 	q.sending = false
@@ -156,8 +165,8 @@ func (p *pushWriter) send(q *pushes) {
 // overLimit returns why a session that has so much unread must be closed, or "".
 // Source: client-output-buffer-limit of Redis. The caller holds q.mu.
 func (p *pushWriter) overLimit(q *pushes, now func() time.Time) string {
-	hard, soft, patience := p.outputLimits()
-	n := int64(q.waiting.size) + max(int64(q.inflight), p.s.pending.Load())
+	hard, soft, patience := p.client.outputLimits()
+	n := int64(q.waiting.size) + max(int64(q.inflight), p.pending.Load())
 	switch {
 	case hard > 0 && n > hard:
 		return "output buffer limit"
@@ -169,22 +178,6 @@ func (p *pushWriter) overLimit(q *pushes, now func() time.Time) string {
 		return "output buffer soft limit"
 	}
 	return ""
-}
-
-// outputLimits returns the limits of the session's class: bytes that end it at
-// once, and bytes that end it when they last. 0: none.
-func (p *pushWriter) outputLimits() (hard, soft int64, patience time.Duration) {
-	l := p.s.srv.opts.Limits
-	if p.s.auth.operator {
-		return operatorMessages(p.s.subs.any()), 0, 0
-	}
-	if p.s.following.Load() {
-		return l.ReplicaHard.Load(), l.ReplicaSoft.Load(), time.Duration(l.ReplicaSoftSecs.Load()) * time.Second
-	}
-	if p.s.subs.any() {
-		return l.PubSubHard.Load(), l.PubSubSoft.Load(), time.Duration(l.PubSubSoftSecs.Load()) * time.Second
-	}
-	return l.OutputHard.Load(), l.OutputSoft.Load(), time.Duration(l.OutputSoftSecs.Load()) * time.Second
 }
 
 // checkPushes closes the session if it has been over its soft limit for too
@@ -206,7 +199,7 @@ func (p *pushWriter) checkPushes(now time.Time) {
 	}
 	q.mu.Unlock()
 	if reason != "" {
-		p.s.srv.evict(p.s, overOutput, reason)
+		p.client.evict(overOutput, reason)
 	}
 }
 
@@ -242,7 +235,7 @@ func (p *pushWriter) rest() {
 // drain appends the messages that wait to the replies. The caller has made sure
 // that the replies end with a complete one and that the unit is empty. It waits
 // for a write that is under way, so no lock may be held.
-func (p *pushWriter) drain() {
+func (p *pushWriter) drain(out *resp.Writer) {
 	q := p.push.Load()
 	if q == nil {
 		return
@@ -252,15 +245,15 @@ func (p *pushWriter) drain() {
 	for q.sending {
 		q.idle.Wait()
 	}
-	p.s.out.Buf = q.waiting.appendTo(p.s.out.Buf)
+	out.Buf = q.waiting.appendTo(out.Buf)
 	p.backlog.Store(0)
 }
 
 // precede puts the messages that wait in front of the replies to commands that have just arrived. It
 // has the preconditions of drain, but does not wait: write does, before it sends anything.
-func (p *pushWriter) precede() {
+func (p *pushWriter) precede(out *resp.Writer) {
 	if q := p.push.Load(); q != nil && p.backlog.Load() > 0 {
-		p.s.out.Buf = q.takeAll(p.s.out.Buf, &p.backlog)
+		out.Buf = q.takeAll(out.Buf, &p.backlog)
 	}
 }
 
@@ -288,14 +281,6 @@ func (p *pushWriter) endPushes() {
 	}
 }
 
-// leaveAll ends everything for which others send messages to the session.
-func (p *pushWriter) leaveAll() {
-	p.s.srv.hub.leave(p.s)
-	p.s.tracking.stopTracking()
-	p.s.stopMonitoring()
-	p.s.replicaFeed.stopFollowing()
-}
-
 // speak has messages written in another protocol from now on.
 func (p *pushWriter) speak(proto int) {
 	if q := p.push.Load(); q != nil {
@@ -303,13 +288,4 @@ func (p *pushWriter) speak(proto int) {
 		q.proto = proto
 		q.mu.Unlock()
 	}
-}
-
-// pushReply writes a reply that is a push to RESP3 clients: CLIENT REPLY OFF
-// doesn't concern it.
-func (p *pushWriter) pushReply(write func(w *resp.Writer)) {
-	muted := p.s.Writer.Discard
-	p.s.Writer.Discard = false
-	write(p.s.Writer)
-	p.s.Writer.Discard = muted
 }

@@ -39,10 +39,11 @@ type input struct {
 	large int64 // what it has
 	hurry bool  // don't wait for it
 
-	args  [][]byte // arena of the arguments of this round's commands
-	last  [][]byte // arguments of the last command
-	sent  []byte   // what they were read from; nil: an inline command
-	total *atomic.Int64
+	args      [][]byte // arena of the arguments of this round's commands
+	last      [][]byte // arguments of the last command
+	sent      []byte   // what they were read from; nil: an inline command
+	total     *atomic.Int64
+	largeSeen *atomic.Bool // set when a request needs a share
 }
 
 // fill reads once, and without wait only what is there: maybe nothing. limit is for
@@ -94,7 +95,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 			return errNoTurn
 		}
 		in.large = all
-		in.share.session.srv.largeSeen.Store(true)
+		in.largeSeen.Store(true)
 	}
 	in.resize(int(size))
 	return nil

@@ -48,7 +48,7 @@ func (s *Session) masterElsewhere(node *Node, args [][]byte) string {
 	if !s.redirects || !s.role.Has(IsReplica) || node.Item.Data == nil || s.srv.opts.Master == nil {
 		return ""
 	}
-	if reads := node.Spec.Flags.Has(command.ReadOnly) && !s.readonly; !reads && s.admission.access(node, args) != command.AccessWrites {
+	if reads := node.Spec.Flags.Has(command.ReadOnly) && !s.readonly; !reads && s.commandAccess(node, args) != command.AccessWrites {
 		return ""
 	}
 	if master := s.srv.opts.Master(); master != "" {
@@ -87,14 +87,14 @@ func (s *Session) readsHere(c *fsm.Command) bool {
 
 // withoutMaster answers a unit that the master should have run, and that only reads.
 func (s *Session) withoutMaster(err error) error {
-	if s.unit.Writes() || !errors.Is(err, store.ErrNotLeader) && !errors.Is(err, store.ErrNoQuorum) {
+	if s.batch.unit.Writes() || !errors.Is(err, store.ErrNotLeader) && !errors.Is(err, store.ErrNoQuorum) {
 		return err
 	}
 	switch st := s.srv.role(); {
 	case st.Has(MasterDown):
 		return errMasterDown
 	case st.Has(Cut):
-		return s.group.DoStale(&s.unit)
+		return s.batch.group.DoStale(&s.batch.unit)
 	}
 	return err
 }

@@ -1,9 +1,6 @@
 package transport
 
 import (
-	"net"
-	"time"
-
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 )
@@ -11,10 +8,10 @@ import (
 // ACL LOG has what all nodes have refused that are one server to their clients. In a cluster each node answers for itself, as in Redis.
 
 // Refusals returns the newest entries of ACL LOG.
-func Refusals(s *Session, most int) []security.Entry {
+func (s *Session) Refusals(most int) []security.Entry {
 	log := &s.srv.users.Log
 	logs := [][]security.Entry{log.Entries(-1)}
-	for _, r := range s.fanout.elsewhere("ACL LOG", [][]byte{nil, nil}) {
+	for _, r := range s.others.ask("ACL LOG", [][]byte{nil, nil}) {
 		if n := resp.HeadLen(r); n > 0 && len(r) >= n+2 {
 			if entries, err := security.Decode(r[n : len(r)-2]); err == nil { // else it is as if that node didn't answer
 				logs = append(logs, entries)
@@ -28,9 +25,9 @@ func Refusals(s *Session, most int) []security.Entry {
 }
 
 // ForgetRefusals empties ACL LOG.
-func ForgetRefusals(s *Session) {
+func (s *Session) ForgetRefusals() {
 	s.srv.users.Log.Reset()
-	s.fanout.elsewhere("ACL LOG RESET", [][]byte{nil, nil})
+	s.others.ask("ACL LOG RESET", [][]byte{nil, nil})
 }
 
 func refusalsHere(s *Session, _ [][]byte) {
@@ -44,19 +41,6 @@ func forgetRefusalsHere(s *Session, _ [][]byte) {
 
 // loginsKept is how many users and addresses an operator can find who asks who has logged in.
 const loginsKept = 512
-
-// logLogin notes that somebody has logged in, if an operator wants to know. What he sees of a client that comes again and again is one entry.
-func (a *authorization) logLogin(u *security.User) {
-	logins := &a.s.srv.users.Logins
-	if logins.Kept() == 0 || a.operator {
-		return
-	}
-	host, _, err := net.SplitHostPort(a.s.addr)
-	if err != nil { // a socket's path
-		host = a.s.addr
-	}
-	logins.Add(security.Entry{Reason: security.Allowed, Context: security.TopLevel, Object: host, Username: u.Name, Client: "addr=" + a.s.addr, At: time.Now()})
-}
 
 // clientOperatorLog implements CLIENT OPERATOR-LOG REFUSED|LOGINS.
 func clientOperatorLog(s *Session, args [][]byte) {

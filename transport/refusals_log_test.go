@@ -35,9 +35,9 @@ func TestRefusalsOfAllNodes(t *testing.T) {
 	there.Users().Log.Add(security.Entry{Reason: security.Auth, Context: security.TopLevel, Object: "AUTH", Username: "ann", At: time.Now().Add(-time.Minute)})
 	dial(t, addr).do("auth bob wrong", wrongPass)
 	c := &Session{srv: here}
-	c.fanout.s = c
+	c.initParts()
 	names := func(most int) (all []string) {
-		for _, e := range Refusals(c, most) {
+		for _, e := range c.Refusals(most) {
 			all = append(all, e.Username)
 		}
 		return all
@@ -48,7 +48,7 @@ func TestRefusalsOfAllNodes(t *testing.T) {
 	if got := names(1); !slices.Equal(got, []string{"bob"}) {
 		t.Errorf("the last refused was %q", got)
 	}
-	ForgetRefusals(c)
+	c.ForgetRefusals()
 	if n := len(names(10)) + len(there.Users().Log.Entries(-1)); n != 0 {
 		t.Errorf("after RESET there are %d", n)
 	}

@@ -9,7 +9,7 @@ import (
 // This file has what package regions needs to know about a server's clients and its other nodes.
 
 // Anonymous reports whether a client is connected without a password or a certificate.
-func Anonymous(s *Server, client int64) bool {
+func (s *Server) Anonymous(client int64) bool {
 	standard := s.users.Default()
 	if !standard.Rules().Open() {
 		return false
@@ -18,13 +18,13 @@ func Anonymous(s *Server, client int64) bool {
 	if c == nil || c.User() != standard {
 		return false
 	}
-	secured := Secured(c)
+	secured := c.Secured()
 	return secured == nil || len(secured.PeerCertificates) == 0
 }
 
 // AnonymousMayWrite reports whether a client without a password may run SET on some key.
-func AnonymousMayWrite(s *Server) bool {
-	rules, set := s.users.Default().Rules(), s.specs[fsm.CommandOf("SET")]
+func (s *Server) AnonymousMayWrite() bool {
+	rules, set := s.users.Default().Rules(), s.specs.byCommand[fsm.CommandOf("SET")]
 	if !rules.Open() || set == nil {
 		return rules.Open()
 	}
@@ -33,11 +33,8 @@ func AnonymousMayWrite(s *Server) bool {
 
 // AskRegionNodes sends a request to Options.AnswerRegion of the other nodes, and returns the answers
 // that arrive in time. Nodes of a release that does not know the request do not answer.
-func AskRegionNodes(s *Server, request []byte) (answers [][]byte) {
-	if s.opts.Others == nil {
-		return nil
-	}
-	for _, reply := range s.askOthers(appendRequest(nil, "REGION", [][]byte{request})) {
+func (s *Server) AskRegionNodes(request []byte) (answers [][]byte) {
+	for _, reply := range s.others.ask("REGION", [][]byte{request}) {
 		if head := resp.HeadLen(reply); head > 0 && len(reply) >= head+2 {
 			answers = append(answers, reply[head:len(reply)-2])
 		}

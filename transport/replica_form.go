@@ -61,18 +61,18 @@ func (e unreadableError) Error() string {
 		"9.0 do not support. For Redis 7.4, set quorate-rdb-format redis-7.4", e.key)
 }
 
-// content returns what the session is to get.
-func (rf *replicaFeed) content() fsm.File {
-	c := rf.rdb.content
-	form, known := rf.rdb.reader.form(rf.s.srv.opts.FileForm)
+// rdbContent returns what the session is to get.
+func (s *Session) rdbContent() fsm.File {
+	c := s.rdb.content
+	form, known := s.rdb.reader.form(s.srv.opts.FileForm)
 	c.Form = form
 	switch {
 	case known:
 		c.Notice = func(string) error { return nil }
-	case !rf.rdb.alone:
+	case !s.rdb.alone:
 		c.Notice = func(key string) error { return unreadableError{key} }
 	}
-	rf.feed.old = !known
+	s.feed.old = !known
 	return c
 }
 

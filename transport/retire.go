@@ -19,6 +19,6 @@ func (s *Server) Retire() {
 			(*b).End(fsm.Deposed)
 			continue
 		}
-		c.blocking.interrupt()
+		c.interrupt()
 	}
 }

@@ -61,7 +61,7 @@ func TestClientsLeaveDescriptors(t *testing.T) {
 		t.Errorf("%d clients, and %d files can be opened beside them", clients, files)
 	}
 	eventually(t, "clients give descriptors back", func() bool {
-		janitor{s}.giveBack(descriptors.Missing())
+		s.giveBack(descriptors.Missing())
 		return descriptors.Missing() == 0
 	})
 	if n := s.Stats().Connected; n == 0 || n >= clients {

@@ -21,8 +21,8 @@ const errQueries = "ERR The script's calls of PUBSUB or COMMAND return too much 
 
 // answerQueries completes the steps of the unit that have asked for answers. Their replies are behind
 // mark.
-func (b *batch) answerQueries(mark int) {
-	u, out := &b.s.unit, &b.s.out
+func (s *Session) answerQueries(mark int) {
+	u, out := &s.batch.unit, &s.out
 	if !bytes.Contains(out.Buf[mark:], []byte(fsm.WantsStart)) {
 		return
 	}
@@ -34,7 +34,7 @@ func (b *batch) answerQueries(mark int) {
 			out.Raw(reply)
 			continue
 		}
-		if reply = b.runAnswered(&u.Ops[i], queries); len(reply) == 0 || reply[0] != '-' {
+		if reply = s.runAnswered(&u.Ops[i], queries); len(reply) == 0 || reply[0] != '-' {
 			out.Errors--
 		}
 		out.Raw(reply)
@@ -45,17 +45,17 @@ func (b *batch) answerQueries(mark int) {
 }
 
 // runAnswered runs a step until all its queries have answers, and returns its reply.
-func (b *batch) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
-	u := &b.s.unit
-	run := b.s.group.Do
-	if b.stale {
-		run = b.s.group.DoStale
+func (s *Session) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
+	u := &s.batch.unit
+	run := s.batch.group.Do
+	if s.batch.stale {
+		run = s.batch.group.DoStale
 	}
 	w := &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
 	var answers []fsm.Op
 	for round, size := 0, 0; round < queryRounds; round++ {
 		for i := range queries {
-			reply := answerQuery(b.s.srv, &queries[i])
+			reply := s.srv.answerQuery(&queries[i])
 			if size += len(reply); size > queryBytes {
 				return []byte("-" + errQueries + "\r\n")
 			}
@@ -65,7 +65,7 @@ func (b *batch) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
 			Flushed: u.Flushed, Abandoned: u.Abandoned}
 		w.Buf = nil
 		if err := run(&one); err != nil {
-			router := b.s.router()
+			router := s.router()
 			w.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) }))
 			return w.Buf
 		}
@@ -80,8 +80,8 @@ func (b *batch) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
 }
 
 // answerQuery runs a script's call of PUBSUB or COMMAND. The script has checked the user's permissions.
-func answerQuery(s *Server, q *fsm.Query) []byte {
-	d := detachedSession(s, q.Proto)
+func (s *Server) answerQuery(q *fsm.Query) []byte {
+	d := s.detachedSession(q.Proto)
 	name := strings.ToUpper(string(q.Args[0]))
 	node := s.opts.Table.Find([]byte(name))
 	if node != nil && len(q.Args) > 1 {

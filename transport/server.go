@@ -11,8 +11,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/retry"
@@ -22,11 +20,12 @@ import (
 // Server accepts clients. Its methods are safe for concurrent use.
 type Server struct {
 	// Fixed after construction.
-	opts  Options
-	log   hclog.Logger
-	specs map[*fsm.Command]*command.Spec
-	users *security.Users
-	done  chan struct{} // closed when Close begins
+	opts   Options
+	log    hclog.Logger
+	specs  specIndex
+	others otherNodes
+	users  *security.Users
+	done   chan struct{} // closed when Close begins
 
 	// changes is what commands wait with that change the server, which may take minutes: until Close loses its patience.
 	changes    context.Context
@@ -78,7 +77,7 @@ func New(o Options) *Server {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	s := &Server{opts: o, log: o.Logger, specs: map[*fsm.Command]*command.Spec{}, done: make(chan struct{}),
+	s := &Server{opts: o, log: o.Logger, specs: newSpecIndex(o.Table), others: otherNodes{o.Others}, done: make(chan struct{}),
 		listeners: map[net.Listener]struct{}{}}
 	if s.users = o.Users; s.users == nil {
 		s.users = security.NewUsers(SecurityCommands(o.Table))
@@ -91,36 +90,9 @@ func New(o Options) *Server {
 	s.feeds.db = -1
 	s.lastID.Store(o.FirstID)
 	s.users.Log.NumberFrom(o.FirstID)
-	for _, n := range o.Table.All() {
-		s.note(n)
-		for _, sub := range Subcommands(n) {
-			s.note(sub)
-		}
-	}
 	s.wg.Add(1)
-	go janitor{s}.run()
+	go s.runJanitor()
 	return s
-}
-
-func (s *Server) note(n *Node) {
-	if n.Item.Data != nil {
-		s.specs[n.Item.Data] = n.Spec
-	}
-}
-
-// specOf returns the table's spec of a step, nil for a transaction, whose EXEC
-// the session has reported, and for a reply that was known before.
-func (s *Server) specOf(op *fsm.Op) *command.Spec {
-	if op.Cmd != nil {
-		if spec := s.specs[op.Cmd]; spec != nil {
-			return spec
-		}
-		// Another form of a command, under its name (fsm.Command.For, Logged).
-		if n := s.opts.Table.Find([]byte(op.Cmd.Name)); n != nil {
-			return n.Spec
-		}
-	}
-	return nil
 }
 
 // Users returns the users that sessions can be.
@@ -242,7 +214,7 @@ func (s *Server) accept(conn net.Conn) {
 	}
 	c := newSession(s, nonblock.Together(conn), s.lastID.Add(1))
 	if operator {
-		c.auth.beOperator()
+		c.beOperator()
 	}
 	if !s.sessions.add(c, s.opts.Limits.MaxClients.Load(), descriptors.ForClient(c.fd)) {
 		s.refuse(conn, "-"+errMaxClients+"\r\n")
@@ -251,34 +223,28 @@ func (s *Server) accept(conn net.Conn) {
 	s.wg.Add(1)
 	// Owned by Server, as are those that go on after the session was parked. Stops when its connection closes; Close closes it and waits.
 	go func() {
-		if greetGuarded(c) {
-			attendant{s, c}.attend()
+		if c.greetGuarded() {
+			c.attend()
 		} else {
-			attendant{s, c}.leave()
+			c.leave()
 		}
 	}()
 }
 
-// attendant is who serves a session: a goroutine while something happens, and none while the client is idle.
-type attendant struct {
-	srv     *Server
-	session *Session
-}
-
 // attend serves the session until it ends or is parked.
-func (a attendant) attend() {
-	for idle := serveGuarded(a.session); idle; idle = serveGuarded(a.session) {
-		if nonblock.Park(a.session.conn, a.attend) {
+func (s *Session) attend() {
+	for idle := s.serveGuarded(); idle; idle = s.serveGuarded() {
+		if nonblock.Park(s.conn, s.attend) {
 			return
 		}
 	}
-	a.leave()
+	s.leave()
 }
 
-func (a attendant) leave() {
-	a.srv.maintenance.forget(a.session)
-	a.srv.sessions.remove(a.session)
-	a.srv.wg.Done()
+func (s *Session) leave() {
+	s.srv.maintenance.forget(s)
+	s.srv.sessions.remove(s)
+	s.srv.wg.Done()
 }
 
 // refuse sends the client the reason and closes. A client that doesn't read

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
-	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/store/fault"
 )
 
@@ -22,85 +21,83 @@ const (
 	keepOutput = 64 << 10 // a larger reply buffer is given back after the round
 )
 
-// Session is one client connection. Its goroutine owns everything but what is
-// marked otherwise. The embedded Writer is where the running command replies.
+// Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
+// The running command writes its reply to the embedded Writer.
 type Session struct {
 	*resp.Writer
 
 	// Fixed after construction.
 	srv         *Server
-	counts      *counters // where it counts; of the operator's beOperator says it
+	counts      *counters // the server's, or private ones for an operator
 	conn        net.Conn
 	id          int64
 	fd          int
 	addr, laddr string
 	created     time.Time
 
+	// The parts. initParts shows what each one depends on.
+	in     input
+	auth   identity
+	batch  batch
+	large  largeReplies
+	pushes pushWriter
+	report reporter
+	others otherNodes
+
+	// Modes that the client has chosen.
 	settings
-	redirects bool     // CLIENT CAPA REDIRECT came; RESET leaves it alone, as the program is the same
-	skipNext  bool     // CLIENT REPLY SKIP came: no reply to the next command
-	replyOff  bool     // CLIENT REPLY OFF came
-	ending    bool     // close when the replies are written
-	relayed   net.Conn // to the node that serves the session when it is ending; nil: none
-	last      *command.Spec
-	before    *command.Spec // in front of last
-	role      Role          // of the server, when the running command came
-	used      time.Time     // when the last unit was sent or the last round ended
+	redirects  bool      // CLIENT CAPA REDIRECT; survives RESET, as it describes the client program
+	skipNext   bool      // CLIENT REPLY SKIP
+	replyOff   bool      // CLIENT REPLY OFF
+	monitoring bool      // MONITOR
+	tracking   *tracking // CLIENT TRACKING; nil if it is off
+	feed       *feed     // nil unless the client is an external replica
+	rdb        rdbWish   // what SYNC should send
+	guest      io.Closer // see SetGuest; may be nil
 
-	in   input
-	out  resp.Writer // replies of the round
-	side resp.Writer // replies that are known already and wait for their place in the unit
+	// The commands being processed.
+	out      resp.Writer   // replies of the current round
+	last     *command.Spec // the running or most recent command
+	before   *command.Spec // the command before last
+	admitted admissionCache
+	role     Role          // the server's role when the running command arrived
+	used     time.Time     // when the last batch was sent or the last round ended
+	wrote    written       // for WAIT
+	flushed  bool          // a batch has run FLUSHALL
+	delays   time.Duration // by which DEBUG SLEEP in scripts delays the reply
+	counting *fsm.Nested   // cached observer for scripts whose commands are only counted
+	onceHead onceHead      // parameters of the last ONCE
+	onceWord []byte        // onceHead, encoded
+	ending   bool          // close the connection once the replies are written
+	relayed  net.Conn      // if not nil, an ending session is relayed to the node at its other end
 
-	unit    fsm.Unit
-	flushed bool          // a unit has run FLUSHALL
-	delays  time.Duration // of scripts' DEBUG SLEEP, before the reply
-	perOp   int           // estimate of the bytes of reply to a step of a unit
-	group   Group         // of the unit
-
-	monitoring bool
-	guest      io.Closer // see guest.go; nil: none
-
+	// MULTI and WATCH.
 	tx        transaction
-	wrote     written // for WAIT
-	executing bool    // EXEC runs a command of the session
-	ran       int     // length of the transaction that EXEC runs; 0: none
+	watch     watching
+	executing bool // EXEC is running a connection command
+	ran       int  // length of the transaction that EXEC is running, or 0
 
-	onceHead onceHead // of the last ONCE
-	onceWord []byte   // the same as a word
-
-	processed int64 // commands since the counters were last updated
+	// Statistics.
+	processed int64 // commands not yet added to counts
+	errors    int64 // error replies that the session itself has written
 	sum       sums
-	errors    int64 // error replies of the session's own commands
 
 	// Shared with other goroutines.
-	quiet     atomic.Bool              // the janitor has found it idle, and nothing has come since
+	quiet     atomic.Bool              // the janitor found it idle, and no input came since
 	killed    atomic.Bool              // close as soon as possible
-	retired   atomic.Bool              // close behind the running command: see Retire
-	gone      atomic.Bool              // the client takes no replies any more: writes that it has sent still run
-	sentUnit  atomic.Int64             // when the last unit was sent to its group, Unix ns
-	writing   atomic.Int64             // since when a write is under way, Unix ns; 0: none is
-	blocked   atomic.Pointer[blockage] // what the session waits for
-	pending   atomic.Int64             // bytes of replies that the running write has to get rid of
+	retired   atomic.Bool              // close after the running command; see Retire
+	gone      atomic.Bool              // the client accepts no replies; its writes still run
+	following atomic.Bool              // it receives the replication stream
+	sentUnit  atomic.Int64             // when the last batch was sent, in Unix ns
+	writing   atomic.Int64             // when the current write began, in Unix ns, or 0
+	pending   atomic.Int64             // bytes that the current write has yet to send
+	txBytes   atomic.Int64             // copy of tx.bytes
+	blocked   atomic.Pointer[blockage] // what the session is waiting for
 	subs      subscriptions
-	following atomic.Bool // it gets the stream of a replica
-	user      atomic.Pointer[security.User]
 
 	mu      sync.Mutex
 	info    info    // guarded by mu
 	library library // guarded by mu
-
-	// Each has state and methods of its own.
-	pushes      pushWriter
-	batch       batch
-	multi       transactions
-	admission   admission
-	again       again
-	replicaFeed replicaFeed
-	tracking    trackingClient
-	fanout      fanout
-	auth        authorization
-	large       largeReplies
-	blocking    blocking
 }
 
 // settings are what RESET undoes.
@@ -118,20 +115,29 @@ type settings struct {
 func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s := &Session{srv: srv, counts: &srv.stats, conn: conn, id: id, created: time.Now(), fd: descriptor(conn),
 		addr: address(conn.RemoteAddr(), conn.LocalAddr()), laddr: address(conn.LocalAddr(), conn.LocalAddr())}
-	s.connect()
-	s.in.total = &srv.inputBytes
-	s.in.share = share{b: &srv.largeRequests, session: s}
-	s.large.replies = share{b: &srv.largeReplies, session: s}
-	s.out.Proto, s.side.Proto = 2, 2
+	s.initParts()
+	s.out.Proto, s.batch.side.Proto = 2, 2
 	s.out.TLS, s.out.Room = s.TLS(), headroom.Fits
 	s.Writer = &s.out
-	s.unit.Abandoned, s.unit.Order = s.abandoned, fsm.StopOnWants
+	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
-	s.perOp = unitReply / firstUnit
+	s.batch.perOp = unitReply / firstUnit
 	s.used = s.created
 	s.auth.beDefault()
 	s.publish(true)
 	return s
+}
+
+// initParts gives each part of the session its dependencies.
+func (s *Session) initParts() {
+	srv := s.srv
+	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
+	s.in.share = share{b: &srv.largeRequests, client: s}
+	s.large.replies = share{b: &srv.largeReplies, client: s}
+	s.auth = identity{users: srv.users}
+	s.pushes = pushWriter{client: s, pending: &s.pending}
+	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
+	s.others = srv.others
 }
 
 // ID returns the connection's number, as CLIENT ID does.
@@ -198,7 +204,7 @@ func (s *Session) read() (came, idle bool) {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			// The way of others to have the session look: the janitor says by it that the connection is idle.
 			s.in.shrink()
-			s.unit.Ops, s.out.Buf, s.side.Buf = nil, nil, nil
+			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
 			s.pushes.rest()
 			if s.srv.closing.Load() || s.retired.Load() {
@@ -229,7 +235,7 @@ func (s *Session) more(left *int) bool {
 	if !s.in.much || *left <= 0 {
 		return false
 	}
-	s.batch.flush() // its arguments lie where the input goes
+	s.flush() // its arguments lie where the input goes
 	if n := len(s.out.Buf); n == 0 || n >= flushAt {
 		return false
 	}
@@ -240,22 +246,22 @@ func (s *Session) more(left *int) bool {
 	s.counts.input.Add(int64(n))
 	s.counts.reads.Add(1)
 	*left -= n
-	s.pushes.precede()
+	s.pushes.precede(&s.out)
 	return n > 0 && err == nil
 }
 
 // round runs all complete commands that have arrived and writes their replies.
 func (s *Session) round() bool {
 	s.pushes.begin()
-	s.pushes.precede()
+	s.pushes.precede(&s.out)
 	s.sendAway()
-	s.again.forget()
+	s.admitted.forget()
 	left := runOn
 	lim := frameLimits{maxBulk: s.srv.opts.Limits.ProtoMaxBulkLen.Load(), unauth: s.auth.mustAuth()}
 	for !s.ending {
 		args, more, problem := s.in.next(lim)
 		if problem != "" {
-			s.batch.flush()
+			s.flush()
 			s.Error("ERR " + problem)
 			s.ending = true
 			break
@@ -282,7 +288,7 @@ func (s *Session) round() bool {
 		}
 		lim.unauth = s.auth.mustAuth()
 	}
-	s.batch.flush()
+	s.flush()
 	ok := s.write()
 	if cap(s.out.Buf) > keepOutput {
 		s.out.Buf = nil
@@ -300,7 +306,7 @@ var unprovenPatience = 10 * time.Second
 // ends that (see limits in options.go). False means that the session has to end.
 func (s *Session) write() bool {
 	s.account()
-	s.pushes.drain()
+	s.pushes.drain(&s.out)
 	n := len(s.out.Buf)
 	if n == 0 {
 		return true
@@ -314,7 +320,7 @@ func (s *Session) write() bool {
 		s.out.Buf = s.out.Buf[:0]
 		return true
 	}
-	if hard, _, _ := s.pushes.outputLimits(); hard > 0 && int64(n) > hard {
+	if hard, _, _ := s.outputLimits(); hard > 0 && int64(n) > hard {
 		s.srv.log.Warn("closing client", "client", s.addr, "reason", "output buffer limit", "bytes", n)
 		s.counts.limited[overOutput].Add(1)
 		return false
@@ -340,7 +346,7 @@ func (s *Session) transmit(b []byte) bool {
 	s.writing.Store(time.Now().UnixNano())
 	var err error
 	if n > largeData {
-		err = s.large.writeLarge(b)
+		err = s.large.writeLarge(s.conn, b, &s.pending)
 	} else {
 		_, err = s.conn.Write(b)
 	}
@@ -376,7 +382,7 @@ func (s *Session) Error(msg string) {
 
 // setProto switches the protocol of everything written from now on.
 func (s *Session) setProto(n int) {
-	s.out.Proto, s.side.Proto = n, n
+	s.out.Proto, s.batch.side.Proto = n, n
 	s.pushes.speak(n)
 }
 
@@ -386,13 +392,60 @@ func (s *Session) kill() {
 	s.conn.Close()
 }
 
+// interrupt makes the session's read return, from any goroutine.
+func (s *Session) interrupt() { s.conn.SetReadDeadline(time.Unix(1, 0)) }
+
+// evict closes the connection because the client has exceeded a limit. It is safe for concurrent use.
+func (s *Session) evict(of limit, reason string) {
+	s.srv.log.Warn("closing client", "client", s.addr, "reason", reason)
+	s.srv.stats.limited[of].Add(1)
+	s.kill()
+}
+
+// stopping reports whether the session was killed or the server is closing. It is safe for
+// concurrent use.
+func (s *Session) stopping() bool { return s.killed.Load() || s.srv.closing.Load() }
+
+// outputLimits returns the limits of the session's class: bytes that end it at
+// once, and bytes that end it when they last. 0: none.
+func (s *Session) outputLimits() (hard, soft int64, patience time.Duration) {
+	l := s.srv.opts.Limits
+	if s.auth.operator {
+		return operatorMessages(s.subs.any()), 0, 0
+	}
+	if s.following.Load() {
+		return l.ReplicaHard.Load(), l.ReplicaSoft.Load(), time.Duration(l.ReplicaSoftSecs.Load()) * time.Second
+	}
+	if s.subs.any() {
+		return l.PubSubHard.Load(), l.PubSubSoft.Load(), time.Duration(l.PubSubSoftSecs.Load()) * time.Second
+	}
+	return l.OutputHard.Load(), l.OutputSoft.Load(), time.Duration(l.OutputSoftSecs.Load()) * time.Second
+}
+
+// leaveAll ends everything for which others send messages to the session.
+func (s *Session) leaveAll() {
+	s.srv.hub.leave(s)
+	s.stopTracking()
+	s.stopMonitoring()
+	s.stopFollowing()
+}
+
+// pushReply writes a reply that is a push to RESP3 clients: CLIENT REPLY OFF
+// doesn't concern it.
+func (s *Session) pushReply(write func(w *resp.Writer)) {
+	muted := s.Writer.Discard
+	s.Writer.Discard = false
+	write(s.Writer)
+	s.Writer.Discard = muted
+}
+
 // close ends the session; its goroutine calls it.
 func (s *Session) close() {
 	s.account()
-	s.multi.unwatch()
-	s.multi.dropTx()
-	SetGuest(s, nil, false)
-	s.pushes.leaveAll()
+	s.watch.clear()
+	s.dropTx()
+	s.SetGuest(nil, false)
+	s.leaveAll()
 	s.conn.Close()
 	s.pushes.endPushes()
 	s.in.release()

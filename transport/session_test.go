@@ -176,7 +176,7 @@ func TestSlowReader(t *testing.T) {
 	}
 	dial(t, addr).do("ping", "+PONG\r\n")
 	eventually(t, "the session is closed", func() bool {
-		janitor{s}.tidy(time.Now().Add(time.Hour))
+		s.tidy(time.Now().Add(time.Hour))
 		return s.Stats().Limited > 0
 	})
 	eventually(t, "its memory is free", func() bool { return s.Stats().OutputBuffers == 0 })
@@ -190,7 +190,7 @@ func TestTotalOutputLimit(t *testing.T) {
 	c.do("set k "+strings.Repeat("v", 60000), "+OK\r\n")
 	go io.WriteString(c, strings.Repeat("get k\r\n", 5000))
 	eventually(t, "closed", func() bool {
-		janitor{s}.tidy(time.Now())
+		s.tidy(time.Now())
 		return s.Stats().Connected == 0
 	})
 }
@@ -238,15 +238,15 @@ func TestIdleTimeoutAndShrinking(t *testing.T) {
 	c := dial(t, addr)
 	c.do("set k "+strings.Repeat("v", 60000), "+OK\r\n")
 	eventually(t, "published", func() bool {
-		janitor{s}.tidy(time.Now().Add(shrinkAfter))
+		s.tidy(time.Now().Add(shrinkAfter))
 		return s.Stats().InputBuffers <= smallInput
 	})
 	c.do("get nokey", "$-1\r\n")
 	s.Limits().IdleTimeout.Store(5)
-	janitor{s}.tidy(time.Now())
+	s.tidy(time.Now())
 	c.do("ping", "+PONG\r\n")
 	eventually(t, "closed", func() bool {
-		janitor{s}.tidy(time.Now().Add(time.Minute))
+		s.tidy(time.Now().Add(time.Minute))
 		return s.Stats().Connected == 0
 	})
 	c.closed()

@@ -28,8 +28,8 @@ type SlowObserver interface {
 }
 
 // reportUnit reports the unit's commands that were slow.
-func (b *batch) reportUnit() {
-	b.s.srv.reportSlow(&b.s.unit, SlowCommand{Addr: b.s.addr, Name: b.s.name, Operator: b.s.auth.operator})
+func (s *Session) reportUnit() {
+	s.srv.reportSlow(&s.batch.unit, SlowCommand{Addr: s.addr, Name: s.name, Operator: s.auth.operator})
 }
 
 // ReportForwarded reports the slow commands of a unit that another node's client has sent. Only the node that has run them knows how long that took, and only
@@ -50,7 +50,7 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 		return
 	}
 	report := func(op *fsm.Op) {
-		if of.Spec, of.Args = s.specOf(op), op.Args; of.Spec != nil { // else it is a step of the server's own
+		if of.Spec, of.Args = s.specs.of(op), op.Args; of.Spec != nil { // else it is a step of the server's own
 			o.Slow(of)
 		}
 	}
@@ -67,8 +67,8 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 }
 
 // timed runs a command of the session and reports it if it was slow.
-func (b *batch) timed(spec *command.Spec, args [][]byte, run func()) {
-	o := b.s.srv.opts.Slow
+func (s *Session) timed(spec *command.Spec, args [][]byte, run func()) {
+	o := s.srv.opts.Slow
 	if o == nil {
 		run()
 		return
@@ -76,6 +76,6 @@ func (b *batch) timed(spec *command.Spec, args [][]byte, run func()) {
 	start := time.Now()
 	run()
 	if took := time.Since(start); o.Wants(took) {
-		o.Slow(SlowCommand{spec, args, took, b.s.addr, b.s.name, b.s.auth.operator})
+		o.Slow(SlowCommand{spec, args, took, s.addr, s.name, s.auth.operator})
 	}
 }

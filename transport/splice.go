@@ -29,7 +29,7 @@ func (s *Session) splice(mark int, tx *transaction) {
 			return
 		}
 		if tx.queue[i].node.Item.Conn != nil {
-			s.multi.runQueued(&tx.queue[i])
+			s.runQueued(&tx.queue[i])
 		} else {
 			s.out.Raw(rest[:n])
 		}

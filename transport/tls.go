@@ -138,9 +138,7 @@ func (s *Session) beNamed(state tls.ConnectionState) {
 	if u == nil || !u.Rules().On() {
 		return
 	}
-	s.user.Store(u)
-	s.auth.authenticated = true
-	s.auth.logLogin(u)
+	s.auth.become(u, s.addr)
 	if u.Gone() { // deleted in this moment; who did that didn't see this session
 		s.ending = true
 	}

@@ -323,7 +323,7 @@ func TestPausedHandshake(t *testing.T) {
 				waitFor(t, "the server waits for the client", func() bool {
 					return s.sessions.users() == 1 && (test.optional && test.writesBefore == 0 || s.awaitsHandshake())
 				})
-				janitor{s.Server}.tidy(time.Now().Add(2 * shrinkAfter))
+				s.tidy(time.Now().Add(2 * shrinkAfter))
 			}}, config)
 			(&client{t, conn, bufio.NewReader(conn)}).do("PING", "+PONG\r\n")
 		})

@@ -26,7 +26,8 @@ import (
 // tracking is what a session asked for with CLIENT TRACKING. Fixed once made,
 // but for what is marked.
 type tracking struct {
-	session                      *Session
+	id                           int64       // of the session
+	pushes                       *pushWriter // of the session
 	bcast, optIn, optOut, noLoop bool
 	redirect                     int64       // session that is notified instead; 0: none
 	away                         string      // the node of that session, if it is another one
@@ -72,12 +73,12 @@ func (t *tracker) start(c *tracking, prefixes []string) {
 		t.prefixes, t.lengths = map[string]*prefix{}, map[int]int{}
 		t.noticeOf = map[uint32]uint64{}
 	}
-	if old := t.tracked[c.session.id]; old == nil {
+	if old := t.tracked[c.id]; old == nil {
 		t.clients.Add(1)
 	} else {
 		c.prefixes = old.prefixes
 	}
-	t.tracked[c.session.id] = c
+	t.tracked[c.id] = c
 	if c.bcast && len(prefixes) == 0 {
 		prefixes = []string{""}
 	}
@@ -88,8 +89,8 @@ func (t *tracker) start(c *tracking, prefixes []string) {
 			t.prefixes[text] = p
 			t.lengths[len(text)]++
 		}
-		if _, twice := p.clients[c.session.id]; !twice {
-			p.clients[c.session.id] = struct{}{}
+		if _, twice := p.clients[c.id]; !twice {
+			p.clients[c.id] = struct{}{}
 			c.prefixes = append(c.prefixes, text)
 		}
 	}
@@ -100,7 +101,7 @@ func (t *tracker) start(c *tracking, prefixes []string) {
 func (t *tracker) stop(c *tracking) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	id := c.session.id
+	id := c.id
 	if t.tracked[id] == nil {
 		return
 	}
@@ -126,7 +127,7 @@ func (t *tracker) stop(c *tracking) {
 func (t *tracker) remember(c *tracking, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.tracked[c.session.id] == nil {
+	if t.tracked[c.id] == nil {
 		return // its connection has ended
 	}
 	who := t.keys[string(key)]
@@ -134,11 +135,11 @@ func (t *tracker) remember(c *tracking, key []byte) {
 		who = map[int64]struct{}{}
 		t.keys[string(key)] = who
 	}
-	if _, twice := who[c.session.id]; !twice {
-		who[c.session.id] = struct{}{}
+	if _, twice := who[c.id]; !twice {
+		who[c.id] = struct{}{}
 		t.items++
 	}
-	t.tracked[c.session.id].emptiedBy = 0
+	t.tracked[c.id].emptiedBy = 0
 	for limit := t.limit.Load(); limit > 0 && int64(len(t.keys)) > limit; {
 		for victim := range t.keys { // any will do
 			t.notifyLocked(victim, -1, false)
@@ -358,7 +359,7 @@ func (i *invalidation) forOther() *message {
 // sendLocked sends a message to whom a tracking session wants it sent.
 func (t *tracker) sendLocked(c *tracking, m *invalidation) {
 	if c.redirect == 0 {
-		c.session.pushes.notify(m.own())
+		c.pushes.notify(m.own())
 		return
 	}
 	if c.away != "" {
@@ -384,7 +385,7 @@ func (s *Session) notifyInvalid(m *invalidation) {
 // breakRedirect notes and reports that the session that was to be notified is gone.
 func (c *tracking) breakRedirect() {
 	c.broken.Store(true)
-	c.session.pushes.notify(&message{write: func(w *resp.Writer) {
+	c.pushes.notify(&message{write: func(w *resp.Writer) {
 		if w.Proto >= 3 {
 			w.Push(2)
 			w.BulkString("tracking-redir-broken")

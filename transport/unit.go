@@ -1,135 +1,106 @@
 package transport
 
 import (
-	"bytes"
 	"errors"
 	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 )
 
-// batch collects commands that came together, so that they are one entry in the log or one read.
-type batch struct {
-	s         *Session
-	sideMark  int  // where the running command's reply begins in side
-	stale     bool // the unit runs on a local replica that may lag
-	unitBytes int
-	unitLogs  bool // it has writes
-	unitAsks  bool // it has read-only scripts, which cannot keep later writes from running: see fsm.Order
-	unitTries bool // it has scripts that are to be tried as reads: see separate
-}
-
-// add puts a data command behind what the unit holds, and sends the unit when
+// addCommand puts a data command behind what the unit holds, and sends the unit when
 // it is for another group or full.
-func (b *batch) add(node *Node, args [][]byte, at *slotLocation) {
+func (s *Session) addCommand(node *Node, args [][]byte, at *slotLocation) {
 	g, stale := at.group, at.stale
 	size := 0
 	for _, a := range args {
 		size += len(a)
 	}
-	op := fsm.Op{Cmd: node.Item.Data.For(args), Args: args, Sent: b.s.in.sentAs(args), DB: b.s.db, Slot: at.slot, Across: at.slots, NoTouch: b.s.leavesAlone(node)}
-	if b.s.tracking.track != nil {
-		op.Before = b.s.tracking.remember(node, args)
+	op := fsm.Op{Cmd: node.Item.Data.For(args), Args: args, Sent: s.in.sentAs(args), DB: s.db, Slot: at.slot, Across: at.slots, NoTouch: s.leavesAlone(node)}
+	if s.tracking != nil {
+		op.Before = s.trackKeys(node, args)
 	}
-	op.Nested, op.RunAs = b.s.tracking.nestedOf(node), b.s.auth.as(b.s.User(), node)
+	op.Nested, op.RunAs = s.nestedOf(node), s.runAs(s.User(), node)
 	if op.Cmd.Aside != nil {
 		// Alone, so that it need not wait for what others hold up.
-		b.flush()
-		b.addOp(&op, size, g, stale)
-		b.flush()
+		s.flush()
+		s.addOp(&op, size, g, stale)
+		s.flush()
 		return
 	}
-	if op.Cmd.RunsScript() && !b.s.role.Has(RefusesWrites) && !stale {
+	if op.Cmd.RunsScript() && !s.role.Has(RefusesWrites) && !stale {
 		op.Try = g.WorthTrying(op.Cmd, args)
 	}
 	if op.Cmd.MayWait(args) {
-		b.s.blocking.addBlocking(op, size, g, stale)
+		s.addBlocking(op, size, g, stale)
 		return
 	}
-	b.addOp(&op, size, g, stale)
+	s.addOp(&op, size, g, stale)
 }
 
-func (b *batch) addOp(op *fsm.Op, size int, g Group, stale bool) {
-	b.join(op, g, stale)
-	b.s.unit.Ops = append(b.s.unit.Ops, *op)
-	b.unitBytes += size
-	b.flushFull()
+func (s *Session) addOp(op *fsm.Op, size int, g Group, stale bool) {
+	s.prepareBatch(op, g, stale)
+	s.batch.add(op, size)
+	s.flushFull()
 }
 
-// join makes the unit one that a step can be put into: what is there is sent if it is for another group, or goes there in
+// prepareBatch makes the unit one that a step can be put into: what is there is sent if it is for another group, or goes there in
 // another way.
-func (b *batch) join(op *fsm.Op, g Group, stale bool) {
-	readOnly := (stale || b.s.role.Has(RefusesWrites)) && !keepsScripts(op.Cmd)
+func (s *Session) prepareBatch(op *fsm.Op, g Group, stale bool) {
+	b := &s.batch
+	readOnly := (stale || s.role.Has(RefusesWrites)) && !keepsScripts(op.Cmd)
 	if stale && op.Cmd != nil && op.Cmd.RunsHere() {
-		readOnly = b.s.router().Cluster()
+		readOnly = s.router().Cluster()
 	}
-	if len(b.s.unit.Ops) > 0 && (b.s.group != g || b.stale != stale || b.s.unit.ReadOnly != readOnly || b.s.unit.Nearby != b.s.readonly) {
-		b.flush()
+	if len(b.unit.Ops) > 0 && (b.group != g || b.stale != stale || b.unit.ReadOnly != readOnly || b.unit.Nearby != s.readonly) {
+		s.flush()
 	}
-	b.s.unit.ReadOnly, b.s.unit.Nearby = readOnly, b.s.readonly
-	b.separate(op)
-	b.s.group, b.stale = g, stale
+	b.unit.ReadOnly, b.unit.Nearby = readOnly, s.readonly
+	logged := b.wouldLog(op)
+	if b.conflicts(op, logged, &s.srv.largeSeen) {
+		s.flush()
+	}
+	s.batch.noteKind(op, logged)
+	s.batch.group, s.batch.stale = g, stale
 }
 
-// separate sends the unit if it must not go together with op: scripts that are
-// tried as reads and what is to be logged don't mix, or the scripts would be logged, too.
-func (b *batch) separate(op *fsm.Op) {
-	logged := !op.Try && !b.s.unit.ReadOnly && (op.Tx != nil || op.Writes())
-	if len(b.s.unit.Ops) > 0 && (b.unitTries && logged || b.unitAsks && op.Writes() || b.unitLogs && op.Try || b.unitLogs != logged && b.s.large.mayBeLarge()) {
-		b.flush()
-	}
-	b.unitTries, b.unitLogs = b.unitTries || op.Try, b.unitLogs || logged
-	b.unitAsks = b.unitAsks || !op.Writes() && op.ReadsByScript()
-}
-
-// unitReply is how many bytes of replies a unit should lead to at the most, as
-// far as the units before it show. A session's first has at most firstUnit steps.
-const (
-	unitReply = 4 << 20
-	firstUnit = 64
-)
-
-// flushFull sends the unit if it is large enough.
-func (b *batch) flushFull() {
-	lim := b.s.srv.opts.Limits
-	n := len(b.s.unit.Ops)
-	if int64(n) >= lim.UnitOps.Load() || int64(b.unitBytes) >= lim.UnitBytes.Load() || n*b.s.perOp >= unitReply {
-		b.flush()
+// flushFull runs the batch if it is full.
+func (s *Session) flushFull() {
+	if s.batch.full(s.srv.opts.Limits) {
+		s.flush()
 	}
 }
 
 // beginSide redirects replies to the side if a unit is waiting: they take their
 // place among its replies.
-func (b *batch) beginSide() {
-	if len(b.s.unit.Ops) > 0 {
-		b.s.Writer = &b.s.side
-		b.sideMark = len(b.s.side.Buf)
+func (s *Session) beginSide() {
+	if len(s.batch.unit.Ops) > 0 {
+		s.Writer = &s.batch.side
+		s.batch.sideMark = len(s.batch.side.Buf)
 	}
 }
 
 // endSide puts what was written on the side into the unit.
-func (b *batch) endSide() {
-	if b.s.Writer == &b.s.out {
+func (s *Session) endSide() {
+	b := &s.batch
+	if s.Writer == &s.out {
 		return
 	}
-	b.s.Writer = &b.s.out
-	raw := b.s.side.Buf[b.sideMark:len(b.s.side.Buf):len(b.s.side.Buf)]
+	s.Writer = &s.out
+	raw := b.side.Buf[b.sideMark:len(b.side.Buf):len(b.side.Buf)]
 	if len(raw) == 0 {
 		return // replies are off
 	}
-	b.s.unit.Ops = append(b.s.unit.Ops, fsm.Op{Raw: raw, Slot: -1})
-	b.unitBytes += len(raw)
-	b.flushFull()
+	b.add(&fsm.Op{Raw: raw, Slot: -1}, len(raw))
+	s.flushFull()
 }
 
-// direct writes a reply that is known already in its place.
-func (b *batch) direct(write func()) {
-	b.beginSide()
+// replyInOrder writes a reply that is known already in its place.
+func (s *Session) replyInOrder(write func()) {
+	s.beginSide()
 	write()
-	b.endSide()
+	s.endSide()
 }
 
 // partsTogether is for how long the small replies of a unit's parts are collected for one write.
@@ -137,278 +108,152 @@ const partsTogether = 5 * time.Millisecond
 
 // flush sends the unit to its group, waits for the replies and empties it. The group may run it in several
 // parts. After large replies, the next part waits until the client has taken them.
-func (b *batch) flush() {
+func (s *Session) flush() {
+	b := &s.batch
 	var written time.Time // when the client last got replies of this unit
-	for len(b.s.unit.Ops) > 0 {
-		if b.s.gone.Load() && !b.s.unit.Writes() { // nobody takes the replies, and they may be large and come from another node
-			b.emptyUnit(len(b.s.unit.Ops))
+	for len(b.unit.Ops) > 0 {
+		if s.gone.Load() && !b.unit.Writes() { // nobody takes the replies, and they may be large and come from another node
+			b.drop(len(b.unit.Ops))
 			return
 		}
-		b.runUnit()
+		s.runUnit()
 		if written.IsZero() {
-			written = b.s.used
+			written = s.used
 		}
-		if len(b.s.unit.Ops) == 0 || len(b.s.out.Buf) < flushAt && b.s.large.charged == 0 && b.s.used.Sub(written) < partsTogether {
+		if len(b.unit.Ops) == 0 || len(s.out.Buf) < flushAt && s.large.charged == 0 && s.used.Sub(written) < partsTogether {
 			continue
 		}
-		if written = b.s.used; !b.s.write() {
-			b.s.killed.Store(true)
-			b.emptyUnit(len(b.s.unit.Ops))
+		if written = s.used; !s.write() {
+			s.killed.Store(true)
+			b.drop(len(b.unit.Ops))
 		}
 	}
-}
-
-// emptyUnit drops the unit's first n steps, which have their replies.
-func (b *batch) emptyUnit(n int) {
-	ops := b.s.unit.Ops
-	left := copy(ops, ops[n:])
-	clear(ops[left:])
-	b.s.unit.Ops = ops[:left]
-	if left > 0 {
-		return
-	}
-	b.s.unit.Waiter = nil
-	b.s.side.Buf = b.s.side.Buf[:0]
-	b.unitBytes = 0
-	b.unitTries, b.unitLogs, b.unitAsks = false, false, false
-	b.s.group = nil
 }
 
 // runUnit runs the unit, or of one that only reads as much as there is room for the replies.
-func (b *batch) runUnit() {
-	b.s.again.forget()
-	if !b.stale && b.s.group.Short() && !b.s.unit.Writes() {
-		b.s.group.MakeRoom()
-		b.s.pushes.drain() // the client hears what is evicted before the replies
+func (s *Session) runUnit() {
+	b := &s.batch
+	s.admitted.forget()
+	if !b.stale && b.group.Short() && !b.unit.Writes() {
+		b.group.MakeRoom()
+		s.pushes.drain(&s.out) // the client hears what is evicted before the replies
 	}
-	mark := len(b.s.out.Buf)
-	b.s.out.Errors = 0
-	b.s.tracking.nestedError = b.s.tracking.nestedError[:0]
-	b.s.unit.Reply, b.s.unit.Client, b.s.unit.Index, b.s.unit.Flushed = &b.s.out, b.s.id, 0, &b.s.flushed
-	b.s.unit.Room, b.s.unit.Ran = largeData, 0
-	b.s.large.claimRoom()
+	mark := len(s.out.Buf)
+	s.out.Errors = 0
+	s.report.nestedError = s.report.nestedError[:0]
+	b.unit.Reply, b.unit.Client, b.unit.Index, b.unit.Flushed = &s.out, s.id, 0, &s.flushed
+	b.unit.Room, b.unit.Ran = largeData, 0
+	s.large.claimRoom(b, &s.out)
 	start := time.Now()
-	b.s.used = start
-	b.s.sentUnit.Store(start.UnixNano())
-	b.s.publish(false)
+	s.used = start
+	s.sentUnit.Store(start.UnixNano())
+	s.publish(false)
 	var err error
-	muted := b.s.out.Discard
-	b.s.out.Discard = muted && !b.s.unit.Scripts() // a script's reply may ask for another run
+	muted := s.out.Discard
+	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
-		err = b.doUnit()
-		again = err == nil && len(b.s.out.Buf)-mark+b.s.unit.Missing > largeData && b.s.large.awaitRoom(mark)
+		err = s.doUnit()
+		again = err == nil && len(s.out.Buf)-mark+b.unit.Missing > largeData && s.large.awaitRoom(&b.unit, &s.out, mark)
 	}
-	if err == nil && b.s.out.Errors > 0 {
-		b.answerQueries(mark)
+	if err == nil && s.out.Errors > 0 {
+		s.answerQueries(mark)
 	}
-	b.s.out.Discard = muted
+	s.out.Discard = muted
 	took := time.Since(start)
 	// A command that waits is reported when its wait is over, as in Redis.
-	waits := b.s.unit.Waiter != nil && err == nil && b.s.unit.Waiter.Blocked()
-	ops := b.s.unit.Ops
+	waits := b.unit.Waiter != nil && err == nil && b.unit.Waiter.Blocked()
+	ops := b.unit.Ops
 	ran := len(ops)
-	if b.s.unit.Ran > 0 && err == nil {
-		ran = b.s.unit.Ran
+	if b.unit.Ran > 0 && err == nil {
+		ran = b.unit.Ran
 	}
-	b.s.unit.Ops = ops[:ran]
-	if answered := b.s.srv.opts.Answered; answered != nil && err == nil && !b.s.auth.operator {
-		answered(b.s.unit.Ops, took)
+	b.unit.Ops = ops[:ran]
+	if answered := s.srv.opts.Answered; answered != nil && err == nil && !s.auth.operator {
+		answered(b.unit.Ops, took)
 	}
 	var last fsm.Op
 	if waits {
 		last = ops[len(ops)-1]
-		b.s.unit.Ops = ops[:len(ops)-1]
+		b.unit.Ops = ops[:len(ops)-1]
 	}
 	if err == nil {
-		b.reportUnit()
-		b.reportSizes(b.s.out.Buf[mark:])
+		s.reportUnit()
+		s.reportSizes(s.out.Buf[mark:])
 	}
-	if err == nil && b.s.unit.Index > 0 {
-		b.s.noteWrite(b.s.group, b.s.unit.Index)
+	if err == nil && b.unit.Index > 0 {
+		s.noteWrite(b.group, b.unit.Index)
 	}
 	if err != nil {
-		b.s.out.Buf = b.s.out.Buf[:mark]
-		b.answerAll(err, took)
-	} else if b.s.out.Errors > 0 && !b.s.out.Discard {
-		b.countErrors(b.s.out.Buf[mark:], took)
+		s.out.Buf = s.out.Buf[:mark]
+		s.answerAll(err, took)
+	} else if s.out.Errors > 0 && !s.out.Discard {
+		s.report.countErrors(b.unit.Ops, s.out.Buf[mark:], took)
 	} else {
-		b.observeRuns(took)
+		s.report.observeRuns(b.unit.Ops, took)
 	}
-	b.s.perOp = max((len(b.s.out.Buf)-mark)/ran, b.s.perOp/4*3)
-	if b.s.out.Discard {
-		b.s.out.Buf = b.s.out.Buf[:mark]
+	b.perOp = max((len(s.out.Buf)-mark)/ran, b.perOp/4*3)
+	if s.out.Discard {
+		s.out.Buf = s.out.Buf[:mark]
 	}
-	w, g := b.s.unit.Waiter, b.s.group
-	b.s.unit.Ops = ops
-	b.emptyUnit(ran)
-	if b.s.flushed {
-		b.s.flushed = false
-		if f := b.s.srv.opts.Flushed; f != nil {
+	w, g := b.unit.Waiter, b.group
+	b.unit.Ops = ops
+	b.drop(ran)
+	if s.flushed {
+		s.flushed = false
+		if f := s.srv.opts.Flushed; f != nil {
 			f()
 		}
 	}
-	if b.s.delays > 0 {
-		time.Sleep(b.s.delays)
-		b.s.delays = 0
+	if s.delays > 0 {
+		time.Sleep(s.delays)
+		s.delays = 0
 	}
 	if waits {
-		b.s.blocking.waited(last, took, w, g)
+		s.waited(last, took, w, g)
 	}
 }
 
 // doUnit has the group run the unit.
-func (b *batch) doUnit() error {
-	if b.s.large.charged > 0 && !b.unitLogs {
-		b.s.srv.copying <- struct{}{}
-		defer func() { <-b.s.srv.copying }()
+func (s *Session) doUnit() error {
+	if s.large.charged > 0 && !s.batch.logged {
+		s.srv.copying <- struct{}{}
+		defer func() { <-s.srv.copying }()
 	}
-	if b.stale {
-		return b.s.group.DoStale(&b.s.unit)
+	if s.batch.stale {
+		return s.batch.group.DoStale(&s.batch.unit)
 	}
-	if err := b.s.group.Do(&b.s.unit); err != nil {
-		return b.s.withoutMaster(err)
+	if err := s.batch.group.Do(&s.batch.unit); err != nil {
+		return s.withoutMaster(err)
 	}
 	return nil
 }
 
 // answerAll gives every step of the unit the reply for an error of its group.
-func (b *batch) answerAll(err error, took time.Duration) {
-	router := b.s.router()
-	for i := range b.s.unit.Ops {
-		op := &b.s.unit.Ops[i]
+func (s *Session) answerAll(err error, took time.Duration) {
+	router := s.router()
+	for i := range s.batch.unit.Ops {
+		op := &s.batch.unit.Ops[i]
 		if op.Raw != nil {
-			b.s.out.Raw(op.Raw)
+			s.out.Raw(op.Raw)
 			continue
 		}
-		b.s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) }))
+		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) }))
 		if errors.Is(err, store.ErrUncertain) {
-			b.observe(b.s.srv.specOf(op), 1, took, true)
+			s.report.observe(s.srv.specs.of(op), 1, took, true)
 		} else {
-			b.observeFailure(b.s.srv.specOf(op), false) // not executed
+			s.report.observeFailure(s.srv.specs.of(op), false) // not executed
 		}
-	}
-}
-
-// observer returns who wants to know of the session's commands, nil if nobody does.
-func (b *batch) observer() Observer {
-	if b.s.auth.operator {
-		return nil
-	}
-	return b.s.srv.opts.Observer
-}
-
-// observeRuns reports the unit's commands, equal neighbours together.
-func (b *batch) observeRuns(took time.Duration) {
-	if b.observer() == nil {
-		return
-	}
-	ops := b.s.unit.Ops
-	for i := 0; i < len(ops); {
-		n := 1
-		for ops[i].Cmd != nil && i+n < len(ops) && ops[i+n].Cmd == ops[i].Cmd {
-			n++
-		}
-		b.observe(b.s.srv.specOf(&ops[i]), n, took, false)
-		b.observeTx(ops[i].Tx, took)
-		i += n
-	}
-}
-
-// observeTx reports the commands of a transaction.
-func (b *batch) observeTx(tx []fsm.Op, took time.Duration) {
-	for i := range tx {
-		if tx[i].Cmd != nil {
-			b.observe(b.s.srv.specOf(&tx[i]), 1, took, false)
-		}
-	}
-}
-
-// countErrors looks into replies that contain errors: which commands failed,
-// and with which codes. Replies without errors are never looked at.
-func (b *batch) countErrors(replies []byte, took time.Duration) {
-	for i := range b.s.unit.Ops {
-		n := resp.Len(replies)
-		if n <= 0 {
-			return
-		}
-		one := replies[:n]
-		replies = replies[n:]
-		if b.s.unit.Ops[i].Raw != nil {
-			continue
-		}
-		if b.s.unit.Ops[i].Tx != nil && one[0] == '*' {
-			b.countNested(one, b.s.unit.Ops[i].Tx, took)
-		}
-		b.observeReply(b.s.srv.specOf(&b.s.unit.Ops[i]), one, took)
-	}
-}
-
-// countNested does the same for a transaction.
-func (b *batch) countNested(array []byte, tx []fsm.Op, took time.Duration) {
-	rest := array[resp.HeadLen(array):]
-	for i := range tx {
-		n := resp.Len(rest)
-		if n <= 0 {
-			return
-		}
-		if tx[i].Cmd != nil {
-			b.observeReply(b.s.srv.specOf(&tx[i]), rest[:n], took)
-		} else if rest[0] == '-' {
-			b.s.counts.countError(errorCode(rest[1:n]))
-		}
-		rest = rest[n:]
 	}
 }
 
 // observed runs a command of the session and reports it.
-func (b *batch) observed(spec *command.Spec, run func()) {
-	if b.observer() == nil {
+func (s *Session) observed(spec *command.Spec, run func()) {
+	if s.report.observer == nil {
 		run()
 		return
 	}
-	before := b.s.errors
+	before := s.errors
 	start := time.Now()
 	run()
-	b.observe(spec, 1, time.Since(start), b.s.errors != before)
-}
-
-func (b *batch) observeFailure(spec *command.Spec, ran bool) {
-	if o := b.observer(); o != nil && spec != nil {
-		o.Failure(spec, ran)
-	}
-}
-
-// rejection reports whether an error that a group replied says that the command
-// wasn't run for the state the server is in.
-func rejection(reply []byte) bool {
-	for _, code := range [...]string{"-OOM ", "-NOREPLICAS ", "-MOVED ", "-MISCONF "} {
-		if bytes.HasPrefix(reply, []byte(code)) {
-			return true
-		}
-	}
-	return false
-}
-
-// observeReply reports a command with its reply. A script's error that was one
-// of its commands' has been counted.
-func (b *batch) observeReply(spec *command.Spec, reply []byte, took time.Duration) {
-	failed := reply[0] == '-'
-	if failed && fsm.IsPanicReply(reply) {
-		b.s.kill() // see panics.go
-	}
-	script := spec != nil && spec.Group == "scripting"
-	if failed && !(script && len(b.s.tracking.nestedError) > 0 && bytes.HasPrefix(reply[1:], b.s.tracking.nestedError)) {
-		b.s.counts.countError(errorCode(reply[1:]))
-	}
-	if failed && !script && rejection(reply) {
-		b.observeFailure(spec, false)
-		return
-	}
-	b.observe(spec, 1, took, failed)
-}
-
-func (b *batch) observe(spec *command.Spec, n int, took time.Duration, failed bool) {
-	if o := b.observer(); o != nil && spec != nil {
-		o.Commands(spec, n, took, failed)
-	}
+	s.report.observe(spec, 1, time.Since(start), s.errors != before)
 }

@@ -1,0 +1,88 @@
+package transport
+
+import (
+	"sync/atomic"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+)
+
+// batch collects consecutive commands for one shard, so that they share one log entry or one
+// confirmed read. The session's goroutine owns it, and Session.flush runs it.
+type batch struct {
+	unit  fsm.Unit
+	group Group // the shard that will run it
+	stale bool  // group is a local replica that may lag
+	bytes int   // size of the arguments and of the replies in side
+	perOp int   // estimated reply size per operation, based on earlier batches
+
+	logged       bool // it contains operations that go through the log
+	triedScripts bool // it contains scripts that are first tried as reads
+	// readOnlyScripts is set if it contains read-only scripts. These cannot prevent later writes in the
+	// batch from running; see fsm.Order.
+	readOnlyScripts bool
+
+	side     resp.Writer // replies that are already known and wait for their position in the batch
+	sideMark int         // where the running command's reply begins in side
+}
+
+const (
+	unitReply = 4 << 20 // limit for the estimated size of a batch's replies, in bytes
+	firstUnit = 64      // limit for the operations in a session's first batch
+)
+
+// add appends an operation of the given size in bytes.
+func (b *batch) add(op *fsm.Op, size int) {
+	b.unit.Ops = append(b.unit.Ops, *op)
+	b.bytes += size
+}
+
+// wouldLog reports whether op would make the batch go through the log.
+func (b *batch) wouldLog(op *fsm.Op) bool {
+	return !op.Try && !b.unit.ReadOnly && (op.Tx != nil || op.Writes())
+}
+
+// conflicts reports whether the batch must run before op is added. logged is the result of
+// wouldLog, and largeSeen tells whether the node has had large requests or replies.
+func (b *batch) conflicts(op *fsm.Op, logged bool, largeSeen *atomic.Bool) bool {
+	switch {
+	case len(b.unit.Ops) == 0:
+		return false
+	case b.triedScripts && logged, b.logged && op.Try:
+		return true // the scripts would be logged too
+	case b.readOnlyScripts && op.Writes():
+		return true
+	}
+	// Reads and writes do not mix if the replies may be large (see largeReplies). That is the case
+	// if the session's last replies were large, or if it is new and the node has had large ones.
+	return b.logged != logged && b.perOp >= unitReply/firstUnit && largeSeen.Load()
+}
+
+// noteKind records what conflicts needs to know about an operation that is about to be added.
+func (b *batch) noteKind(op *fsm.Op, logged bool) {
+	b.triedScripts, b.logged = b.triedScripts || op.Try, b.logged || logged
+	b.readOnlyScripts = b.readOnlyScripts || !op.Writes() && op.ReadsByScript()
+}
+
+// full reports whether the batch has reached one of its limits.
+func (b *batch) full(lim *Limits) bool {
+	n := len(b.unit.Ops)
+	return int64(n) >= lim.UnitOps.Load() || int64(b.bytes) >= lim.UnitBytes.Load() ||
+		n*b.perOp >= unitReply
+}
+
+// drop drops the unit's first n steps, which have their replies.
+func (b *batch) drop(n int) {
+	ops := b.unit.Ops
+	left := copy(ops, ops[n:])
+	clear(ops[left:])
+	b.unit.Ops = ops[:left]
+	if left > 0 {
+		return
+	}
+	b.unit.Waiter = nil
+	b.side.Buf = b.side.Buf[:0]
+	b.bytes = 0
+	b.triedScripts, b.logged, b.readOnlyScripts = false, false, false
+	b.group = nil
+}

@@ -1,0 +1,157 @@
+package transport
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+)
+
+// reporter records a session's commands and error replies in the statistics. The session's
+// goroutine owns it, and lends it to the shard while it waits for a script.
+type reporter struct {
+	observer   Observer // nil if commands are not reported
+	counts     *counters
+	specs      *specIndex
+	disconnect func() // closes the connection after a panic in a shard
+
+	nestedError []byte // last error of a command that a script in the current batch called
+}
+
+func (r *reporter) observe(spec *command.Spec, n int, took time.Duration, failed bool) {
+	if o := r.observer; o != nil && spec != nil {
+		o.Commands(spec, n, took, failed)
+	}
+}
+
+func (r *reporter) observeFailure(spec *command.Spec, ran bool) {
+	if o := r.observer; o != nil && spec != nil {
+		o.Failure(spec, ran)
+	}
+}
+
+// observeRuns reports the unit's commands, equal neighbours together.
+func (r *reporter) observeRuns(ops []fsm.Op, took time.Duration) {
+	if r.observer == nil {
+		return
+	}
+	for i := 0; i < len(ops); {
+		n := 1
+		for ops[i].Cmd != nil && i+n < len(ops) && ops[i+n].Cmd == ops[i].Cmd {
+			n++
+		}
+		r.observe(r.specs.of(&ops[i]), n, took, false)
+		r.observeTx(ops[i].Tx, took)
+		i += n
+	}
+}
+
+// observeTx reports the commands of a transaction.
+func (r *reporter) observeTx(tx []fsm.Op, took time.Duration) {
+	for i := range tx {
+		if tx[i].Cmd != nil {
+			r.observe(r.specs.of(&tx[i]), 1, took, false)
+		}
+	}
+}
+
+// countErrors looks into replies that contain errors: which commands failed,
+// and with which codes. Replies without errors are never looked at.
+func (r *reporter) countErrors(ops []fsm.Op, replies []byte, took time.Duration) {
+	for i := range ops {
+		n := resp.Len(replies)
+		if n <= 0 {
+			return
+		}
+		one := replies[:n]
+		replies = replies[n:]
+		if ops[i].Raw != nil {
+			continue
+		}
+		if ops[i].Tx != nil && one[0] == '*' {
+			r.countNested(one, ops[i].Tx, took)
+		}
+		r.observeReply(r.specs.of(&ops[i]), one, took)
+	}
+}
+
+// countNested does the same for a transaction.
+func (r *reporter) countNested(array []byte, tx []fsm.Op, took time.Duration) {
+	rest := array[resp.HeadLen(array):]
+	for i := range tx {
+		n := resp.Len(rest)
+		if n <= 0 {
+			return
+		}
+		if tx[i].Cmd != nil {
+			r.observeReply(r.specs.of(&tx[i]), rest[:n], took)
+		} else if rest[0] == '-' {
+			r.counts.countError(errorCode(rest[1:n]))
+		}
+		rest = rest[n:]
+	}
+}
+
+// observeReply reports a command with its reply. A script's error that was one
+// of its commands' has been counted.
+func (r *reporter) observeReply(spec *command.Spec, reply []byte, took time.Duration) {
+	failed := reply[0] == '-'
+	if failed && fsm.IsPanicReply(reply) {
+		r.disconnect() // see panics.go
+	}
+	script := spec != nil && spec.Group == "scripting"
+	if failed && !(script && len(r.nestedError) > 0 && bytes.HasPrefix(reply[1:], r.nestedError)) {
+		r.counts.countError(errorCode(reply[1:]))
+	}
+	if failed && !script && rejection(reply) {
+		r.observeFailure(spec, false)
+		return
+	}
+	r.observe(spec, 1, took, failed)
+}
+
+// rejection reports whether an error that a group replied says that the command
+// wasn't run for the state the server is in.
+func rejection(reply []byte) bool {
+	for _, code := range [...]string{"-OOM ", "-NOREPLICAS ", "-MOVED ", "-MISCONF "} {
+		if bytes.HasPrefix(reply, []byte(code)) {
+			return true
+		}
+	}
+	return false
+}
+
+// specIndex finds the command table's entry for a command of the state machine. It is immutable.
+type specIndex struct {
+	table     *Table
+	byCommand map[*fsm.Command]*command.Spec
+}
+
+func newSpecIndex(t *Table) specIndex {
+	x := specIndex{t, map[*fsm.Command]*command.Spec{}}
+	for _, top := range t.All() {
+		for _, n := range append([]*Node{top}, Subcommands(top)...) {
+			if n.Item.Data != nil {
+				x.byCommand[n.Item.Data] = n.Spec
+			}
+		}
+	}
+	return x
+}
+
+// of returns the table's spec of a step, nil for a transaction, whose EXEC
+// the session has reported, and for a reply that was known before.
+func (x *specIndex) of(op *fsm.Op) *command.Spec {
+	if op.Cmd != nil {
+		if spec := x.byCommand[op.Cmd]; spec != nil {
+			return spec
+		}
+		// Another form of a command, under its name (fsm.Command.For, Logged).
+		if n := x.table.Find([]byte(op.Cmd.Name)); n != nil {
+			return n.Spec
+		}
+	}
+	return nil
+}
