@@ -22,7 +22,7 @@ import (
 // pages lost, and a leader whose disk hangs would lead for ever, because
 // heartbeats don't touch the disk; so both are fatal, and the other nodes elect a leader.
 //
-// A full disk is no failure: writes are refused while there is still room for what Raft itself has to write, see room.go.
+// A full disk is no failure: writes are refused while there is still room for what Raft itself has to write, see disk_space.go.
 type Disk struct {
 	dir     string
 	limit   time.Duration // how long one operation may take; 0: not watched

@@ -7,7 +7,7 @@
 //   - One entry is in flight per group (propose.go). Clients never see a state that is being loaded.
 //   - What a replica finds in its log at the start is on stable storage before it counts.
 //   - A segment of the log has its name only while it is complete; the oldest loses it first. The log never takes the room of the next
-//     snapshot (room.go).
+//     snapshot (disk_space.go).
 //   - A replica has one state in memory. It drops that before it restores a snapshot, which is complete on the disk and has the right checksum.
 //   - In the term in which a replica starts it votes only for whom it is known to have voted for. A voter looks at a candidate's log, not at
 //     its own configuration (ballot.go), and knows candidates by ID, never by address (signed.go).
@@ -15,13 +15,13 @@
 //
 // # Where things are
 //
-//	replica         replica.go: one member of any group; group.go: one of a data group, with its machine; connect.go: its parts;
+//	replica         replica.go: one member of any group; group.go: one of a data group, with its machine; parts.go: its parts;
 //	                errors.go: what a caller gets, and whether anything was executed
 //	commands        do.go: a unit of them runs, as a write or as a read
 //	writes          admission.go: where one can be refused, and why there; propose.go: makes entries of those that wait, and waits for them;
-//	                queue.go: the others; build.go: what is in an entry; gather.go, pressure.go: how long it waits for more;
-//	                overlap.go: the leader writes while its followers do; waiters.go: blocking commands;
-//	                scripts.go: scripts that are tried as reads first; evict.go, needs.go: room for data; expire.go: keys that nobody asks for; gate.go: slots that are moving
+//	                queue.go: the others; build_entry.go: what is in an entry; gather.go, pressure.go: how long it waits for more;
+//	                overlap.go: the leader writes while its followers do; blocked.go: blocking commands;
+//	                scripts.go: scripts that are tried as reads first; evict.go, memory_needs.go: room for data; expire.go: keys that nobody asks for; gate.go: slots that are moving
 //	several groups  lending.go: lends keys to transactions over several groups, and runs them; lending_large.go: their large values; lending_queue.go: who waits for such keys;
 //	                lending_reads.go: reads over several groups
 //	reads           confirm.go: asks a majority whether this replica still leads; lease.go: does without that for a while;
@@ -31,7 +31,7 @@
 //	                ballot.go: votes for candidates that have come meanwhile; signed.go: which replica one is; failure_detector.go: when silence is a failure;
 //	                raft_timers.go: the library's timers; calm.go: a group in which nothing happens; crowd.go: one with very many learners; running_clock.go: time in which this process was running
 //	snapshots       snapshot.go: when one is taken; snapshotfiles.go: their files; pace.go: leaves time to others;
-//	                room.go: keeps room on the disk for the next one
+//	                disk_space.go: keeps room on the disk for the next one
 //	start           loading.go, ahead.go: load snapshot and log; files.go: opens a replica's files and checks them;
 //	                bolt_library.go, bolt_plain.go, bolt_riscv64.go: bolt files; boltcheck.go: damage in one; stable.go: term and vote; bootstrap.go: first members;
 //	                recovering.go: a replica whose log was damaged; compare.go: what a replica holds, discard.go: one that gives that up; unwritten.go: whether a client has ever written

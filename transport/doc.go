@@ -3,7 +3,7 @@
 //
 // One goroutine per connection reads what has arrived (frame.go, reader.go),
 // resolves each command (dispatch.go), decides whether it may run now (admission.go), collects data commands into units for
-// one group at a time (unit.go) and writes the replies of the whole pipeline
+// one group at a time (batch_run.go) and writes the replies of the whole pipeline
 // at once. Everything below a session is behind Group and Router.
 //
 // Package redcon slices the arguments of complete commands and formats replies. Its server isn't used: it

@@ -17,7 +17,7 @@ type monitors struct {
 	mu     sync.Mutex
 	list   []*Session
 	stream streamShown
-	away   watchers // servers of other nodes, for their clients: see everywhere_monitor.go
+	away   watchers // servers of other nodes, for their clients: see other_nodes_monitor.go
 }
 
 func (m *monitors) add(s *Session) {
