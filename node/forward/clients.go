@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// In plain mode on several nodes their servers ask each other about their clients: see transport/everywhere.go.
+// In plain mode on several nodes their servers ask each other about their clients: see transport/other_nodes.go.
 
 // silence is for how long a node isn't asked that has let a question time out. Who publishes would otherwise wait for it
 // with each message until it counts as failed.

@@ -45,9 +45,9 @@ var overrides = map[string]int{
 	// Session.close ends the push queue that round has begun.
 	"transport/session.go round": never,
 	// Session.close releases the share of the reply budget.
-	"transport/unit.go runUnit": never,
+	"transport/batch_run.go runUnit": never,
 	// The semaphore is released by defer and protects no data.
-	"transport/unit.go doUnit": never,
+	"transport/batch_run.go doUnit": never,
 	// It owns a waiter that is registered with a shard.
 	"transport/blocked.go waited": 0,
 }
