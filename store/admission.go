@@ -21,7 +21,7 @@ import (
 //	Participant.admit         who waits too long for lent keys, or has lost the leader   only what comes next knows whose turn it is
 //	dropAbandoned             whose client has gone                                      the last moment at which nothing has happened
 //	fsm/apply.go              commands for slots that the group has given away           entries in front of it may do that
-//	fsm/apply.go, again       what lacks memory, replicas or a saved file                steps in front may free some; proposer.preface says so in the
+//	fsm/apply.go, again       what lacks memory, replicas or a saved file                steps in front may free some; Group.preface says so in the
 //	                                                                                     entry, so that all replicas do the same
 //
 // Transactions over several groups take the same way from Participant.run on, which has reasons of its own.

@@ -25,12 +25,12 @@ func (f groupFSM) Snapshot() (raft.FSMSnapshot, error) { return f.g.beginSnapsho
 // Restore implements raft.FSM.
 func (f groupFSM) Restore(rc io.ReadCloser) error { return f.g.restore(rc) }
 
-// applyEntry implements raft.FSM.
+// applyEntry applies a committed entry and notifies the parts of the group.
 func (g *Group) applyEntry(l *raft.Log) any {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.unusable != nil || l.Index <= g.machine.Index() {
-		return nil // or in the snapshot already
+		return nil // unusable, or the snapshot already includes the entry
 	}
 	var units []*fsm.Unit
 	b := g.pending
@@ -59,7 +59,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	if units != nil {
 		b.applied = true
 		if g.Serving() == 0 {
-			g.Blocked.waiters.Drop(fsm.Deposed) // onFollower may be through
+			g.Blocked.waiters.Drop(fsm.Deposed) // onFollower may already have run
 		}
 	}
 	if g.Blocked.waiters.Due() {
@@ -70,8 +70,8 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	return nil
 }
 
-// stopApplying ends what can't go on: the process, or, after a panic of a
-// command or where others can bring it up to date, this group until it is opened again.
+// stopApplying handles an entry that could not be applied. If OnPanic or OnDiverged can recover
+// from the error, only this group stops, until it is reopened. Otherwise the process exits.
 func (g *Group) stopApplying(err error) {
 	var p *fsm.PanicError
 	var d *fsm.DivergedError
@@ -88,11 +88,11 @@ func (g *Group) stopApplying(err error) {
 	g.unusable = ErrNotLeader
 	g.lost()
 	g.Blocked.waiters.Drop(fsm.Deposed)
-	// Ends when OnPanic or OnDiverged does; its owner is whoever opened the group.
+	// Owned by the caller of OpenGroup. It ends when OnPanic or OnDiverged returns.
 	go then()
 }
 
-// beginSnapshot implements raft.FSM.
+// beginSnapshot captures the state, which is then written while further entries are applied.
 func (g *Group) beginSnapshot() (raft.FSMSnapshot, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -103,14 +103,13 @@ func (g *Group) beginSnapshot() (raft.FSMSnapshot, error) {
 	return g.Snapshots.begin(g.machine), nil
 }
 
-// restore implements raft.FSM. At the start there is nothing yet. A replica that
-// runs drops what it has first, so that there are never two states in memory: the
-// library has the snapshot on the disk, complete and compared with its checksum
-// (snapshotFiles). If it can't be restored all the same, the process ends, and
-// begins with that file when it is started again.
+// restore replaces the state with a snapshot. A running replica frees its state first, so that two
+// states are never in memory together. That is safe because the snapshot is complete on disk and
+// its checksum has been verified (snapshotFiles). If restoring still fails, the process exits, and
+// loads that file at its next start.
 func (g *Group) restore(rc io.ReadCloser) error {
 	if g.begun != nil {
-		// The snapshot was written from the state that is there (Files.Seed).
+		// The snapshot was written from the current state (Files.Seed).
 		g.begun = nil
 		g.Startup.restoresFirst.Store(false)
 		return rc.Close()
@@ -141,9 +140,8 @@ func (g *Group) restore(rc io.ReadCloser) error {
 	return nil
 }
 
-// Reload writes the state as RDB and reads it back in its place: DEBUG RELOAD.
-// Nothing is applied meanwhile. The state is dropped before it is read back; if that
-// fails, the process ends.
+// Reload implements DEBUG RELOAD: it writes the state as RDB, frees it, and reads it back. No
+// entries are applied meanwhile. If reading fails, the process exits.
 func (g *Group) Reload() (err error) {
 	if g.opt.Replica.Files.Temp == nil {
 		return errors.New("no directory is available for temporary files")
@@ -177,7 +175,7 @@ func (g *Group) Reload() (err error) {
 	return nil
 }
 
-// install makes a machine that was just restored the group's. The caller holds g.mu.
+// install replaces the machine with one that was just restored. The caller holds g.mu.
 func (g *Group) install(m *fsm.Machine) {
 	m.TakeOver(g.machine)
 	sealed, _ := m.Transfer.Sealed()
@@ -199,7 +197,7 @@ func (g *Group) newestSnapshotSize() int64 {
 	return snaps[0].Size
 }
 
-// fatal ends the process: this replica can't go on without diverging.
+// fatal ends the process, because this replica cannot continue without diverging.
 func (g *Group) fatal(err error) {
 	if g.opt.Replica.Disk != nil {
 		g.opt.Replica.Disk.fatal(err)

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Blocked are clients that wait for a key that others write: BLPOP and the like.
+// Blocked serves clients that wait for a key in a command such as BLPOP.
 type Blocked struct {
 	state        *shardState
 	primary      confirmer
-	waiters      *fsm.Waiters // the machine's, also after another took its place
+	waiters      *fsm.Waiters // survives a replacement of the machine
 	wakeProposer func()
 	sweepExpired func() // requests the deletion of expired keys that clients are blocked on
 }
@@ -25,38 +25,38 @@ type confirmer interface {
 	Confirm() error
 }
 
-// Blocking commands. The machine of the node that leads knows who waits for which key
-// (fsm.Waiters); what has come for them is put first into the next entry, before
-// anything else may see it. Behind a push whose waiters are known the entry goes on with their commands (fsm.Machine.ClaimAhead); it
-// ends behind any other step that may bring something. So writes to keys
-// with waiters share entries less than others; where nobody waits it costs one comparison.
+// The primary's machine knows which clients wait for which keys (fsm.Waiters). Waiters that can be
+// served come first in the next entry, before any other command can see their data. If the waiters
+// that a push will serve are known, their commands follow it in the same entry (see claimAhead).
+// After any other operation that may unblock a waiter, the entry ends. Writes to keys with waiters
+// are therefore batched less well. Without waiters, the cost is one comparison.
 //
-// A waiter whose command is in an entry can't be taken back, neither by its time-out nor by its client's
-// disconnection: that is a connection that breaks after its command has run. When leadership ends the others
-// get MOVED or, in plain mode, UNBLOCKED, and those in an entry UNCERTAIN.
+// Once a waiter's command is in an entry, neither its timeout nor a disconnection withdraws it.
+// That is equivalent to a connection that breaks after the command has run. When leadership ends,
+// such waiters get UNCERTAIN, and the others get MOVED or, in plain mode, UNBLOCKED.
 
-// servePerEntry is how many waiters an entry serves at the most.
+// servePerEntry is how many waiters an entry serves at most.
 const servePerEntry = 1024
 
-// Keys returns what fsm.Waiters.Keys does.
+// Keys returns the result of fsm.Waiters.Keys.
 func (bl *Blocked) Keys() (all, untilGone int) { return bl.waiters.Keys() }
 
-// urgent reports whether something has come for a waiter.
+// urgent reports whether a waiter can be served.
 func (bl *Blocked) urgent() bool { return bl.waiters.Due() && bl.primary.Serving() != 0 }
 
-// next has the proposer look at once for whom something has come.
+// next wakes the proposer if a waiter can be served.
 func (bl *Blocked) next() {
 	if bl.urgent() {
 		bl.wakeProposer()
 	}
 }
 
-// park lets a unit's only step wait without an entry, if it can be seen that it
-// finds nothing. False: it has to go through the log.
+// park blocks a batch's only operation without a log entry, if it evidently finds no data. It
+// returns false if the batch must go through the log.
 //
-// The waiter is registered first and the state proved recent then, so that its
-// place among the others is that of its arrival: a round later, a push that came
-// behind it may be through. It may even be served before the round is over.
+// The waiter is registered before leadership is confirmed, so that it keeps its order of arrival: a
+// later push could complete during the confirmation round. The waiter may even be served before
+// that round ends.
 func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 	term := uint64(0)
 	parked := bl.state.usable(func(m *fsm.Machine) bool {
@@ -74,15 +74,15 @@ func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 	return true, nil
 }
 
-// lookAndWait runs a blocking command that only reads, its unit's only step, in the same way:
-// what it finds is good if the replica still leads in the same term. False: it has
-// to be run like any read.
+// lookAndWait is like park for a blocking command that only reads. Its result is valid if the
+// replica is still the primary in the same term. It returns false if the batch must run as an
+// ordinary read.
 func (bl *Blocked) lookAndWait(u *fsm.Unit) (bool, error) {
 	mark := len(u.Reply.Buf)
 	term := uint64(0)
 	done := bl.state.usable(func(m *fsm.Machine) bool {
 		term = bl.primary.Serving()
-		// What is about to be handed to a waiter must not be seen.
+		// Data that is about to go to a waiter must not be visible.
 		return term != 0 && !bl.waiters.Due() && !bl.state.hides(u) && m.Read(u, bl.state.now(), rand.Uint64())
 	})
 	if !done {
@@ -95,7 +95,8 @@ func (bl *Blocked) lookAndWait(u *fsm.Unit) (bool, error) {
 	return true, nil
 }
 
-// confirmTerm proves that the replica led all the time since it was serving in term.
+// confirmTerm proves that the replica has been the primary without interruption since it served in
+// term.
 func (bl *Blocked) confirmTerm(term uint64) error {
 	if err := bl.primary.Confirm(); err != nil {
 		return err
@@ -106,9 +107,9 @@ func (bl *Blocked) confirmTerm(term uint64) error {
 	return nil
 }
 
-// claim takes the waiters for whom something has come. Commands that only read
-// are answered here and now; the others are put into the entry.
-func (bl *Blocked) claim(b *batch, now int64) {
+// claim takes the waiters that can be served. It answers read-only commands immediately, and adds
+// the others to the entry.
+func (bl *Blocked) claim(b *proposal, now int64) {
 	if !bl.waiters.Due() {
 		return
 	}
@@ -130,17 +131,18 @@ func (bl *Blocked) claim(b *batch, now int64) {
 }
 
 // deliver gives the waiters of an entry its outcome.
-func (bl *Blocked) deliver(b *batch, err error) {
-	// Whatever isn't known to be without effect may have taken an element.
+func (bl *Blocked) deliver(b *proposal, err error) {
+	// Wait again only if the entry certainly had no effect. Otherwise it may have popped an
+	// element.
 	again := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrOverloaded) || errors.Is(err, ErrNoSpace) || planted.On(planted.UncertainPopAgain)
 	for _, u := range b.served {
 		bl.waiters.Deliver(u, err, again)
 	}
 }
 
-// brings reports whether a step may put something where somebody waits or,
-// having found nothing earlier in the entry, will wait.
-func (bl *Blocked) brings(b *batch, op *fsm.Op) bool {
+// brings reports whether an operation may unblock a waiter, including one that will block earlier
+// in the same entry.
+func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 	if !op.Writes() {
 		return false
 	}
@@ -150,13 +152,15 @@ func (bl *Blocked) brings(b *batch, op *fsm.Op) bool {
 		}
 	}
 	if op.Tx != nil {
-		return op.Returns() // who waits comes before all behind it, also for what was there before
+		// When locked keys are written back, their waiters go before all later commands, even for
+		// data that existed before.
+		return op.Returns()
 	}
 	if op.Args[0][0] == '#' {
 		return false
 	}
 	switch op.Cmd.Name {
-	case "MOVE", "COPY": // into another database
+	case "MOVE", "COPY": // they may write to another database
 		return true
 	}
 	if op.Cmd.Categories()&command.Scripting != 0 {
@@ -178,7 +182,7 @@ func (bl *Blocked) brings(b *batch, op *fsm.Op) bool {
 	return false
 }
 
-// takesOnly reports whether a command puts nothing at any of its keys.
+// takesOnly reports whether a command adds no data to any of its keys.
 func takesOnly(cmd *fsm.Command) bool {
 	for i := range cmd.Keys {
 		if cmd.Keys[i].Flags&(command.KeyInsert|command.KeyUpdate|command.KeyOW|command.KeyIncomplete) != 0 {
@@ -188,10 +192,10 @@ func takesOnly(cmd *fsm.Command) bool {
 	return len(cmd.Keys) > 0
 }
 
-// cut returns how many steps of a unit, beginning at from, come next in the entry:
-// those up to the first that may bring something to a waiter, and the waiters that it serves. If they aren't
-// known the entry is closed.
-func (bl *Blocked) cut(b *batch, u *fsm.Unit, from int) (n int, served []*fsm.Unit) {
+// cut returns the end of the run of operations, starting at from, that comes next in the entry. The
+// run ends with the first operation that may unblock a waiter. cut also returns the waiters that
+// this operation serves, or closes the entry if they are unknown.
+func (bl *Blocked) cut(b *proposal, u *fsm.Unit, from int) (n int, served []*fsm.Unit) {
 	n = len(u.Ops)
 	if b.waits == nil && bl.waiters.Len() == 0 {
 		if u.Waiter != nil {
@@ -204,7 +208,7 @@ func (bl *Blocked) cut(b *batch, u *fsm.Unit, from int) (n int, served []*fsm.Un
 			continue
 		}
 		if u.Borrowed() != nil {
-			b.closed = true // behind all of it: what it has borrowed is there for this entry
+			b.closed = true // after the whole batch, as transferred keys exist only in this entry
 			return n, nil
 		}
 		if served, b.closed = bl.claimAhead(b, &u.Ops[i]); b.closed || len(served) > 0 {
@@ -217,13 +221,14 @@ func (bl *Blocked) cut(b *batch, u *fsm.Unit, from int) (n int, served []*fsm.Un
 	return n, nil
 }
 
-// claimAhead takes the waiters that a step of the entry serves, or says that the entry must end behind it.
-func (bl *Blocked) claimAhead(b *batch, op *fsm.Op) (served []*fsm.Unit, closes bool) {
+// claimAhead takes the waiters that an operation will serve, or reports that the entry must end
+// after it.
+func (bl *Blocked) claimAhead(b *proposal, op *fsm.Op) (served []*fsm.Unit, closes bool) {
 	if op.Cmd == nil || op.Cmd.Adds == nil || b.short {
 		return nil, true
 	}
 	if _, waits := b.waits[string(op.Args[1])]; waits {
-		return nil, true // for what is behind others in the entry
+		return nil, true // an earlier command in this entry may block on the key
 	}
 	bl.state.View(func(m *fsm.Machine) {
 		ok := false
@@ -233,8 +238,8 @@ func (bl *Blocked) claimAhead(b *batch, op *fsm.Op) (served []*fsm.Unit, closes 
 	return served, closes
 }
 
-// willWait notes the keys of a blocking command in the entry.
-func (b *batch) willWait(u *fsm.Unit) {
+// willWait records the keys of a blocking command in the entry.
+func (b *proposal) willWait(u *fsm.Unit) {
 	if b.waits == nil {
 		b.waits = map[string]struct{}{}
 	}
@@ -245,6 +250,5 @@ func (b *batch) willWait(u *fsm.Unit) {
 	}
 }
 
-// retryServe is the pause after an entry with waiters was refused while the
-// node goes on leading: leadership is being handed over.
+// retryServe is the pause after an entry with waiters was refused during a leadership transfer.
 const retryServe = 5 * time.Millisecond

@@ -13,40 +13,40 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// batch is the entry in flight.
-type batch struct {
+// proposal is the entry in flight, with the requests that wait for it.
+type proposal struct {
 	requests []*request
 	units    []*fsm.Unit
 	head     []byte // the entry's first line, which no other entry has
 	applied  bool
 
-	served  []*fsm.Unit         // of waiters, among units
-	waits   map[string]struct{} // keys for which somebody may wait after the entry
+	served  []*fsm.Unit         // the elements of units that belong to waiters
+	waits   map[string]struct{} // keys on which the entry's commands may block
 	closed  bool                // nothing may follow in the entry
-	now     int64               // its time
-	short   bool                // of memory: writes may be refused
-	cut     *request            // the last, if only its first steps are in the entry
-	upTo    int                 // so many of them
-	cutPart *fsm.Unit           // the last of these steps
+	now     int64               // the entry's time, in Unix ms
+	short   bool                // memory is low, so writes may be refused
+	cut     *request            // the last request, if the entry contains only its start
+	upTo    int                 // index of the first operation of cut that is left out
+	cutPart *fsm.Unit           // the last part of cut in the entry
 
-	// For those that wait for others' disks: see stuck.go.
+	// For entries that wait for disk space on other nodes; see stuck.go.
 	began  time.Time
 	bytes  int
-	behind []*request // which are to be in the next entries
+	behind []*request // requests for the following entries
 	left   bool       // its clients were answered; guarded by Group.mu while the entry is in flight
 }
 
-// isEntry reports whether data is the batch's entry: the first line names the
-// process and its count.
-func (b *batch) isEntry(data []byte) bool {
+// isEntry reports whether data is this proposal's entry. The first line contains the proposer's
+// origin and a sequence number.
+func (b *proposal) isEntry(data []byte) bool {
 	return len(data) >= len(b.head) && string(data[:len(b.head)]) == string(b.head)
 }
 
-// expirePerEntry is how many expired keys an entry deletes at the most: enough
+// expirePerEntry is how many expired keys an entry deletes at most: enough
 // to keep up, few enough not to be noticed.
 const expirePerEntry, expirePerTick = 20, 2000
 
-// seedFor returns what the random numbers of an entry begin with.
+// seedFor returns the random seed for an entry.
 func seedFor(reqs []*request) uint64 {
 	for _, q := range reqs {
 		if q.unit.Seed != 0 {
@@ -58,12 +58,12 @@ func seedFor(reqs []*request) uint64 {
 
 // draft is an entry that is being written.
 type draft struct {
-	*batch
+	*proposal
 	text    []byte
-	db      int    // that its last command has selected
+	db      int    // database of the last command
 	applied uint64 // index of the state that it will run on
-	holds   bool   // it says what belongs to a hold
-	ordered bool   // it may skip the rest of a unit: see fsm.Order
+	holds   bool   // the feature level allows recording fsm.Unit.Held
+	ordered bool   // the feature level allows skipping the rest of a batch; see fsm.Order
 }
 
 func (d *draft) add(u *fsm.Unit) {
@@ -74,8 +74,8 @@ func (d *draft) add(u *fsm.Unit) {
 	d.units = append(d.units, u)
 }
 
-// addOrdered adds u, which holds steps of the client's unit whole, so that those behind a script are
-// skipped if the script must run again.
+// addOrdered adds u, a part of the batch whole, so that the operations after a script are skipped
+// if the script must run again.
 func (d *draft) addOrdered(u, whole *fsm.Unit) {
 	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() {
 		d.add(u)
@@ -86,21 +86,20 @@ func (d *draft) addOrdered(u, whole *fsm.Unit) {
 	d.addOwn([]fsm.Op{fsm.Ordered(fsm.Unordered)})
 }
 
-// addOwn adds steps that the group itself puts into the entry, if there are any.
+// addOwn adds operations that the group itself puts into the entry, if there are any.
 func (d *draft) addOwn(steps []fsm.Op) {
 	if len(steps) > 0 {
 		d.add(ownUnit(steps))
 	}
 }
 
-// buildEntry makes an entry of what has come for waiters and of the requests, all of
-// them unless a step may bring something for a waiter or one holds a
-// transaction with watched keys: that one begins an entry of its own, since its
-// decision holds for the state as it is now. Keys that must be evicted first may
-// need an entry of their own, too. It returns what is left.
-func (g *Group) buildEntry(dst []byte, reqs []*request) (*batch, []byte, []*request) {
+// buildEntry builds an entry from the waiters that can be served and from reqs, and returns the
+// remaining requests. The entry ends early after an operation that may unblock a waiter. A
+// transaction with watched keys must start an entry, because it is decided on the current state.
+// Evictions may also need an entry of their own.
+func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*request) {
 	g.seq++
-	b := &batch{}
+	b := &proposal{}
 	s := g.preface(reqs)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
 	g.Blocked.claim(b, b.now)
@@ -110,7 +109,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*batch, []byte, []*requ
 	if dst == nil {
 		dst = scratch.Bytes(128 + int(requestBytes(reqs)))
 	}
-	d := draft{batch: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
+	d := draft{proposal: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
 		ordered: s.head.Rules.Has(rules.OrderedUnits)}
 	b.head = append([]byte(nil), d.text...)
 	d.addOwn(s.databases)
@@ -130,16 +129,17 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*batch, []byte, []*requ
 	return b, d.text, left
 }
 
-// preface is the beginning of an entry: the state on which it will run, and steps that the group itself puts in front of clients' commands.
+// preface is the beginning of an entry: the state on which it will run, and operations that the
+// group itself puts in front of clients' commands.
 type preface struct {
 	head      fsm.Header
-	databases []fsm.Op // what replicas have to know of these
-	limits    []fsm.Op // evictions, and what the commands may not do
+	databases []fsm.Op // database settings that replicas need
+	limits    []fsm.Op // evictions, and restrictions for the commands
 	alone     bool     // nothing may follow the limits
 	paid      []fsm.Op // see Participant.payments
 }
 
-// preface looks at the state as it is now, which no other entry changes before this one.
+// preface reads the current state, which no other entry can change before this one.
 func (g *Group) preface(reqs []*request) (s preface) {
 	now, level := g.now(), g.opt.Level()
 	g.mu.RLock()
@@ -170,20 +170,20 @@ func (g *Group) preface(reqs []*request) (s preface) {
 	return s
 }
 
-// expiresWith returns how many expired keys an entry of these requests deletes at the most.
+// expiresWith returns how many expired keys an entry of these requests deletes at most.
 func (g *Group) expiresWith(reqs []*request) int {
 	switch {
 	case g.paused():
 	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
-		return expirePerTick // what the entry is for: see expire.go and commitFirst
+		return expirePerTick // an empty entry exists to expire keys; see expire.go and commitFirst
 	case g.expiry.on.Load():
 		return expirePerEntry
 	}
 	return 0
 }
 
-// fillEntry puts requests into an entry until it is closed, and returns the others. False: there is nothing to propose, as the first one has its
-// answer already.
+// fillEntry adds requests to an entry until it is closed, and returns the rest. It returns false if
+// there is nothing to propose because the first request was aborted.
 func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool) {
 	for i, q := range reqs {
 		if d.closed {
@@ -193,9 +193,8 @@ func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool)
 			if (i > 0 || len(d.served) > 0) && !planted.On(planted.WatchBehindWrites) {
 				return reqs[i:], true
 			}
-			if w.Dirty() && q.unit.Borrowed() == nil { // there the log has to know
-				// Decided without the log: what was watched has changed, and that
-				// change is committed.
+			if w.Dirty() && q.unit.Borrowed() == nil { // a cross-shard abort must be logged
+				// No entry is needed: a watched key has changed, and that change is committed.
 				return abort(q, reqs[1:]), false
 			}
 		}
@@ -206,11 +205,12 @@ func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool)
 	return nil, true
 }
 
-// addRequest puts a request into an entry, with the waiters that it serves. False: the entry ends behind one of its first steps.
+// addRequest adds a request and the waiters that it serves to an entry. It returns false if the
+// entry ends before the request's last operation.
 func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 	for from, more := q.from, true; more; {
 		u := q.unit
-		n, served := g.Blocked.cut(d.batch, u, from)
+		n, served := g.Blocked.cut(d.proposal, u, from)
 		more = n < len(u.Ops)
 		if from > 0 || more {
 			u = &fsm.Unit{Ops: u.Ops[from:n], Reply: u.Reply, Client: u.Client, Flushed: u.Flushed, Held: u.Held}
@@ -233,9 +233,9 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 	return true
 }
 
-// abort answers a transaction whose watch is broken. The rest of its unit, which
+// abort answers a transaction whose watch is broken. The rest of its batch, which
 // may still write, is queued again with the answer in the transaction's place:
-// the unit keeps its number of steps.
+// the batch keeps its number of operations.
 func abort(q *request, rest []*request) []*request {
 	w := &resp.Writer{Proto: q.unit.Reply.Proto}
 	w.NullArray()

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Comparison has sums of the state by which replicas find out that they differ.
+// Comparison computes digests of the state, which reveal replicas that have diverged.
 type Comparison struct {
 	state   *shardState
 	propose func(*fsm.Unit) error
@@ -20,30 +20,32 @@ type Comparison struct {
 	summing summing
 }
 
-// Replicas hold the same behind the same entry. What would make them differ, such as a bit that flips in memory or a command whose
-// effect isn't determined, shows neither in the log nor in Machine.Chain, which knows entries and names of keys. So they are
-// compared while they serve (node/compare.go): the leader puts an entry into the log that all know by its seed, and each replica adds
-// up what a snapshot of its state right behind that entry would hold.
+// All replicas must have the same state after the same entry. A flipped bit in memory or a
+// nondeterministic command shows neither in the log nor in Machine.Chain, which covers only entries
+// and key names. Replicas are therefore compared while they serve (node/compare.go). The primary
+// proposes an entry that all recognize by its seed, and each replica hashes a snapshot of its state
+// directly after that entry.
 //
-// A digest that each write keeps up to date was turned down: of a large value all would be read for each change of a part.
+// Updating a digest with every write would be too expensive: each change to a large value would
+// read the whole value.
 
-// Sum is what a replica holds behind an entry.
+// Sum is the digest of a replica's state after an entry.
 type Sum struct {
 	Seed   uint64 `json:"seed"`  // of the entry
-	Index  uint64 `json:"index"` // 0: the entry hasn't come
+	Index  uint64 `json:"index"` // 0 until the entry has been applied
 	Digest uint64 `json:"digest"`
 	Ready  bool   `json:"ready"`
 }
 
 var errSumming = errors.New("the replica is still computing its digest")
 
-// summing is what a replica adds up. Guarded by Group.mu.
+// summing is the digest being computed. The shard's lock guards it.
 type summing struct {
 	Sum
-	busy bool // somebody reads the state
+	busy bool // a goroutine is reading the state
 }
 
-// SumBehind has this replica add up its state behind the next entry with that seed, which isn't 0.
+// SumBehind requests a digest of the state after the next entry with the given nonzero seed.
 func (c *Comparison) SumBehind(seed uint64) (err error) {
 	c.state.update(func(*fsm.Machine) {
 		if c.summing.busy {
@@ -55,19 +57,20 @@ func (c *Comparison) SumBehind(seed uint64) (err error) {
 	return err
 }
 
-// Damage makes a key differ from what the other replicas have, to see what finds that: DEBUG DAMAGE.
+// Damage implements DEBUG DAMAGE. It alters a key on this replica only, to test the detection of
+// divergence.
 func (c *Comparison) Damage(db int, key []byte) (found bool) {
 	c.state.update(func(m *fsm.Machine) { found = m.Damage(db, key) })
 	return found
 }
 
-// Sum returns how far that is.
+// Sum returns the result of the last SumBehind, which may not be ready yet.
 func (c *Comparison) Sum() (sum Sum) {
 	c.state.View(func(*fsm.Machine) { sum = c.summing.Sum })
 	return sum
 }
 
-// ProposeSeed puts an entry into the log that changes nothing and has that seed.
+// ProposeSeed commits an empty entry with the given seed.
 func (c *Comparison) ProposeSeed(seed uint64) error { return c.propose(&fsm.Unit{Seed: seed}) }
 
 // AppliedHere returns the last entry that the machine has applied, 0 if it can't be used.
@@ -76,7 +79,8 @@ func (c *Comparison) AppliedHere() (index uint64) {
 	return index
 }
 
-// sumAfter begins to add up if an entry that was just applied is the one. The caller holds g.mu.
+// sumAfter starts computing the digest if the entry that was just applied has the requested seed.
+// The caller holds the shard's lock.
 func (c *Comparison) sumAfter(index uint64, entry []byte) {
 	s := &c.summing
 	if s.Seed == 0 || s.Index != 0 {
@@ -100,7 +104,7 @@ func (c *Comparison) sumAfter(index uint64, entry []byte) {
 	})
 }
 
-// untilStopped fails when the group is closed.
+// untilStopped is a writer that fails once the group is closed.
 type untilStopped struct {
 	io.Writer
 	stopped <-chan struct{}

@@ -11,38 +11,41 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// Only a snapshot makes the log shorter, and it needs room itself. So the log must not take the
-// room of the next one: while that still fits, writes that may need room are refused, and it is
-// taken at once. A fixed reserve would have to be as large as the data, which nobody knows beforehand, and a
-// file that reserves the room takes it, and time to write.
+// Only a snapshot shortens the log, and it needs disk space itself, so the log must not use the
+// space for the next snapshot. While that still fits, writes that may grow the data are refused,
+// and the snapshot is taken immediately. A fixed reserve would have to be as large as the data,
+// whose size is unknown in advance. A placeholder file would occupy the space and take time to
+// write.
 //
-// A follower whose disk is full stores what its leader sends as long as the log has room in its files, and then refuses it. So a
-// leader takes no writes that need memory while fewer than a majority have room: see Group.Limit. What frees memory is taken
-// for longer, as long as the logs have room: the next snapshot is smaller then, and with it and the log's beginning
-// goes what they took. The log's spare file makes room for that snapshot if it is small and somebody else has filled the disk to the last byte.
+// A follower with a full disk stores entries while its log files have space, and then refuses them.
+// The primary therefore refuses writes that need memory unless a majority has space (see
+// Group.Limit). It accepts writes that free memory for as long as the logs have space, because they
+// shrink the next snapshot, which then releases the start of the log. If another program has filled
+// the disk completely, the log's spare file provides space for a small snapshot.
 //
-// The RDB file and the append-only files grow on the same disk, and each is written anew beside the old one.
+// The RDB file and the append-only files grow on the same disk, and each is rewritten next to its
+// old version.
 
-// sizeEstimate estimates what a group's next snapshot will take of the disk. Safe for concurrent use.
+// sizeEstimate estimates the disk space for a shard's next snapshot. It is safe for concurrent use.
 type sizeEstimate struct {
 	size atomic.Int64 // bytes of the newest snapshot
 	held atomic.Int64 // bytes of memory that its state took
-	used atomic.Int64 // and that the state takes now
-	left atomic.Int64 // bytes that the snapshot under way will still take; 0: none is
+	used atomic.Int64 // bytes of memory that the state takes now
+	left atomic.Int64 // bytes that the running snapshot has yet to write; 0 if none is running
 
 	majority atomic.Int32 // Shortage of the majority that must store an entry: see Group.Limit
-	stuck    atomic.Bool  // an entry waits for their room, and its clients don't wait any more: see stuck.go
+	stuck    atomic.Bool  // an entry waits for their disks, and its clients were answered (stuck.go)
 }
 
-// noteSnapshot notes a snapshot that is complete, and how much memory its state took.
+// noteSnapshot records a snapshot that is complete, and how much memory its state took.
 func (o *sizeEstimate) noteSnapshot(size, held int64) {
 	o.size.Store(size)
 	o.held.Store(held)
 }
 
-// next returns how many bytes must be free for a snapshot to fit. While one is written that is the
-// rest of it: when it is complete the one before is deleted, whose room is the following one's,
-// but for what the data has grown.
+// next returns how many bytes must be free for a snapshot to fit. While one is being written, that
+// is its remainder plus the growth of the data, because deleting its predecessor frees the space
+// for the following one.
 func (o *sizeEstimate) next() int64 {
 	size, held, used := o.size.Load(), o.held.Load(), o.used.Load()
 	left := o.left.Load()
@@ -52,26 +55,26 @@ func (o *sizeEstimate) next() int64 {
 	case used < held:
 		return int64(float64(size) * float64(used) / float64(held))
 	}
-	return size + used - held // a value takes less in the file
+	return size + used - held // an upper bound: values are smaller on disk
 }
 
-// writing notes that n bytes of the snapshot under way were written.
+// writing records that n bytes of the snapshot under way were written.
 func (o *sizeEstimate) writing(n int) { o.left.Store(max(o.left.Load()-int64(n), 1)) }
 
-// worthSaving is how much log makes a snapshot worth its while where there is little room.
+// worthSaving returns the log size that justifies a snapshot when disk space is low.
 func (sn *Snapshots) worthSaving() int64 {
 	return sn.threshold / shortLogs / max(sn.disk.sharing.Load(), 1)
 }
 
-// crammed reports whether the log must not grow before there is a snapshot: the next would not
-// fit any more. Where the log is short already a snapshot wouldn't help, and writes go on.
+// crammed reports whether the log must stop growing so that the next snapshot still fits. It is
+// false if the log is already short, because a snapshot would not help.
 func (sn *Snapshots) crammed() bool {
 	d := sn.disk
 	return d != nil && d.LogRoom() < 0 && sn.logBytes.Load() >= sn.worthSaving()
 }
 
-// takeTurn waits for the snapshot of another group if there may be no room for both, and until the
-// group is closed. end must be called after that of this group.
+// takeTurn waits for another shard's snapshot if both might not fit, or until the group is closed.
+// The caller must call end after its own snapshot.
 func (sn *Snapshots) takeTurn() (end func()) {
 	d := sn.disk
 	if d == nil || d.LogRoom() >= 0 {
@@ -85,25 +88,25 @@ func (sn *Snapshots) takeTurn() (end func()) {
 	}
 }
 
-// spareLog is a log that keeps files for later.
+// spareLog is a log that keeps spare files for reuse.
 type spareLog interface {
-	Compact() error    // gives up an old file of which little is needed
-	TrimSpares() error // deletes all but one
-	GiveSpares() error // deletes all, and makes none before it needs one
+	Compact() error    // releases an old file that is mostly obsolete
+	TrimSpares() error // deletes all spare files but one
+	GiveSpares() error // deletes all spare files, and creates none until one is needed
 	SpareBytes() int64
 }
 
-// roomyLog is a log that knows how many bytes it certainly takes.
+// roomyLog is a log that knows how many more bytes it is guaranteed to accept.
 type roomyLog interface{ Room() int64 }
 
-// The log that a node's groups share has all that others may lack: that of a replica with files of its own, and tests'.
+// The shared log implements all optional interfaces. A replica's private log or a test's may not.
 var _ interface {
 	spareLog
 	roomyLog
 	sizedLog
 } = (*wal.Log)(nil)
 
-// trimSpares has the log give back files that it keeps for later or hardly needs, if the next snapshot needs their room.
+// trimSpares releases spare and mostly obsolete log files if the next snapshot needs the space.
 func (sn *Snapshots) trimSpares() {
 	d := sn.disk
 	log, ok := sn.logStore.(spareLog)
@@ -116,7 +119,7 @@ func (sn *Snapshots) trimSpares() {
 	}
 }
 
-// giveSpares has the log give back also the last of these files, if the next snapshot fits only in its place.
+// giveSpares releases even the last spare file if that makes the next snapshot fit.
 func (sn *Snapshots) giveSpares() {
 	log, ok := sn.logStore.(spareLog)
 	if d := sn.disk; d != nil && ok && !sn.fits(0) && sn.fits(log.SpareBytes()) {
@@ -131,15 +134,15 @@ func (sn *Snapshots) warnSpares(err error) {
 	}
 }
 
-// besideSnapshot is what a snapshot needs on the disk besides its content: a directory and a description.
+// besideSnapshot is the disk space for a snapshot's directory and metadata.
 const besideSnapshot = 1 << 20
 
-// fits reports whether the next snapshot fits on the disk if so many bytes more were free.
+// fits reports whether the next snapshot would fit with the given additional free bytes.
 func (sn *Snapshots) fits(more int64) bool {
 	return sn.disk.Free()+more > sn.estimate.next()+besideSnapshot
 }
 
-// mayFit reports whether the next snapshot fits, if need be in the place of the log's spare files.
+// mayFit reports whether the next snapshot would fit without the log's spare files.
 func (sn *Snapshots) mayFit() bool {
 	more := int64(0)
 	if log, ok := sn.logStore.(spareLog); ok {
@@ -148,26 +151,27 @@ func (sn *Snapshots) mayFit() bool {
 	return sn.fits(more)
 }
 
-// Shortage says what clients may still write where disks are full.
+// Shortage determines which writes are accepted when disks are full.
 type Shortage int32
 
-// The shortages, in their order.
+// The shortages, in increasing severity.
 const (
 	Enough Shortage = iota
-	Short           // only what frees memory
-	Spent           // nothing
+	Short           // only writes that free memory
+	Spent           // no writes
 )
 
-// lastEntries is what a log must have room for to take anything from clients.
+// lastEntries is the space that a log needs in order to accept any write from a client.
 const lastEntries = 4 << 20
 
-// Shortage returns what the disk has room for, with a log that is kept there.
+// Shortage returns the shortage for a log on this disk.
 func (d *Disk) Shortage(log any) Shortage {
 	d.look()
 	return d.lastShortage(log)
 }
 
-// UsualShortage is Shortage for who asks from time to time: where there is much room the answer may be some seconds old.
+// UsualShortage is like Shortage, for periodic callers. If space is plentiful, the result may be a
+// few seconds old.
 func (d *Disk) UsualShortage(log any) Shortage {
 	d.lookAfter(idleAge)
 	return d.lastShortage(log)
@@ -183,7 +187,8 @@ func (d *Disk) lastShortage(log any) Shortage {
 	return Short
 }
 
-// roomFor returns how many bytes a log certainly takes. One that has no files for later needs what is free on the disk.
+// roomFor returns how many more bytes a log is guaranteed to accept. A log without spare files
+// depends on the disk's free space.
 func (d *Disk) roomFor(log any) int64 {
 	if l, ok := log.(roomyLog); ok {
 		return l.Room() + max(d.Free()-lastRoom, 0)
@@ -191,10 +196,10 @@ func (d *Disk) roomFor(log any) int64 {
 	return d.Free()
 }
 
-// noSpaceFor reports whether a unit must be refused to keep room on the disks: for the log itself, or
-// for the next snapshot, which is then taken. Commands that free memory make that one smaller.
-// What the leader itself decides, without which it doesn't serve, and reads that wait for a
-// place are small and rare.
+// noSpaceFor reports whether a batch must be refused to preserve disk space for the log or for the
+// next snapshot. In the second case it also triggers that snapshot. Commands that free memory are
+// accepted longer, because they shrink the snapshot. The primary's internal operations, without
+// which it cannot serve, and reads that go through the log are small and rare.
 func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	if sn.estimate.stuck.Load() {
 		return true
@@ -219,7 +224,7 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	return true
 }
 
-// mayGrow reports whether a client's step may need memory: a script may do anything.
+// mayGrow reports whether a client's operation may need memory: a script may do anything.
 func mayGrow(o fsm.Op) bool {
 	if o.Cmd != nil {
 		return o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0

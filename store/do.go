@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Do runs a unit: through the log if it writes, after a confirmation round if
-// it only reads. It blocks until the unit is answered. After an error nothing
+// Do runs a batch: through the log if it writes, after a confirmation round if
+// it only reads. It blocks until the batch is answered. After an error nothing
 // was written to u.Reply.
 func (g *Group) Do(u *fsm.Unit) error {
 	if g.doAside(u) {
@@ -33,8 +33,8 @@ func (g *Group) Do(u *fsm.Unit) error {
 	return g.doAll(u)
 }
 
-// doServed runs the steps of a unit up to the first whose slot has left the shard, and skips the
-// rest. The caller is inside the gate, so no further slot can leave meanwhile.
+// doServed runs the operations of a batch up to the first whose slot has left the shard, and skips
+// the rest. The caller is inside the gate, so no further slot can leave meanwhile.
 func (g *Group) doServed(u *fsm.Unit) error {
 	ops, waiter, served := u.Ops, u.Waiter, 0
 	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })
@@ -52,7 +52,7 @@ func (g *Group) doServed(u *fsm.Unit) error {
 	return nil
 }
 
-// doAll runs all steps of a unit.
+// doAll runs all operations of a batch.
 func (g *Group) doAll(u *fsm.Unit) (err error) {
 	if u.Writes() {
 		err = g.doWrite(u)
@@ -71,7 +71,7 @@ func (g *Group) awaitDelivery() {
 	}
 }
 
-// doWrite is Do for a unit that writes.
+// doWrite is Do for a batch that writes.
 func (g *Group) doWrite(u *fsm.Unit) error {
 	if err := g.mayWrite(u); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (g *Group) doWrite(u *fsm.Unit) error {
 	return g.propose(u)
 }
 
-// doRead is Do for a unit that only reads.
+// doRead is Do for a batch that only reads.
 func (g *Group) doRead(u *fsm.Unit) error {
 	u.Sweep = g.expiry.sweeps()
 	if u.Waiter != nil && len(u.Ops) == 1 {
@@ -134,14 +134,15 @@ func (g *Group) doRead(u *fsm.Unit) error {
 	}
 }
 
-// beforeRead returns what has to happen before a unit can read the state, nil if nothing has: a function that is called without the lock, and
-// reports whether the unit was answered by it. since is that of Participant.lentTo. The caller holds g.mu.
+// beforeRead returns what must happen before a batch can read the state, or nil. The caller holds
+// g.mu, and calls first after releasing it; done means that the batch was answered. For since, see
+// Participant.lentTo.
 func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (done bool, err error), err error) {
 	if err := cmp.Or(g.unusable, g.copying()); err != nil {
 		return nil, err
 	}
 	if u.Waiter != nil && g.Serving() == 0 {
-		return nil, ErrNotLeader // onFollower, which answers the waiters, may be through
+		return nil, ErrNotLeader // onFollower, which answers the waiters, may already have run
 	}
 	if g.Blocked.waiters.Due() && !planted.On(planted.ReadBeforeWaiter) {
 		return g.serveFirst, nil
@@ -155,7 +156,7 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 	return first, nil
 }
 
-// serveFirst has the next entry hand to waiters what is due to them: nobody else must see it before.
+// serveFirst commits an entry that serves the waiters, before any read can see their data.
 func (g *Group) serveFirst(u *fsm.Unit) (done bool, err error) {
 	if !u.ReadOnly {
 		return true, g.propose(u)
@@ -163,7 +164,7 @@ func (g *Group) serveFirst(u *fsm.Unit) (done bool, err error) {
 	return false, g.propose(&fsm.Unit{})
 }
 
-// commitFirst has the log take what a unit needs that could not be read.
+// commitFirst commits what a batch needs after it could not run as a read.
 func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
 	if u.Writes() { // a read that has something to store: fsm/logged.go
 		if g.Serving() == 0 {
@@ -171,23 +172,23 @@ func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
 		}
 		return true, g.propose(u)
 	}
-	// A key is past its expiry by the clock and not yet by committed time:
-	// commit the time first, or a later leader could show the key again. That
-	// entry deletes expired keys, the longest expired first; that this one is
-	// among them isn't waited for.
+	// A key has expired by the clock, but not yet by the committed time. Commit the time first, or
+	// a later primary could show the key again. That entry deletes expired keys, oldest first, but
+	// the read does not depend on this key being among them.
 	err = g.propose(&fsm.Unit{Reply: u.Reply})
 	u.Sweep = false
 	return false, err
 }
 
-// DoStale runs a unit that only reads on whatever state this replica has.
+// DoStale runs a batch that only reads on whatever state this replica has.
 func (g *Group) DoStale(u *fsm.Unit) error { return g.readCopy(u, 0) }
 
-// DoLinearizable runs a unit that only reads on this replica, which has all that was acknowledged before (Reach). now is the time of the
-// mark. The leader has to be asked, ErrNotLeader, if a key has expired by then and not yet by the time that is committed.
+// DoLinearizable runs a read-only batch on a replica that has applied all acknowledged writes (see
+// Reach). now is the time of the mark. It returns ErrNotLeader if a key has expired by now but not
+// by the committed time, because only the primary can answer then.
 func (g *Group) DoLinearizable(u *fsm.Unit, now int64) error { return g.readCopy(u, now) }
 
-// readCopy reads what is here at the time now, or at the group's if that is later.
+// readCopy reads the local state at the time now, or at the shard's time if that is later.
 func (g *Group) readCopy(u *fsm.Unit, now int64) error {
 	if g.doAside(u) {
 		return nil
@@ -197,11 +198,11 @@ func (g *Group) readCopy(u *fsm.Unit, now int64) error {
 	}
 	u.Stale, u.InSteps = true, true
 	defer func() { u.Stale, u.InSteps = false, false }()
-	u.Waiter = nil // nobody would serve it here
+	u.Waiter = nil // only the primary serves waiters
 	g.mu.RLock()
 	err := cmp.Or(g.unusable, g.copying())
 	if err == nil && now != 0 && g.hides(u) {
-		err = ErrNotLeader // there it waits for the new values
+		err = ErrNotLeader // at the primary, it can wait for the new values
 	}
 	if err == nil && !g.machine.Read(u, now, rand.Uint64()) {
 		err = ErrNotLeader

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Eviction keeps the group's data below its limit of memory: it deletes keys, or refuses writes.
+// Eviction keeps a shard below its memory limit, by evicting keys or refusing writes.
 type Eviction struct {
 	state    *shardState
 	primary  proposer
@@ -19,44 +19,45 @@ type Eviction struct {
 	onGrowth func()        // see GroupOptions.OnGrowth
 	latency  latencyMonitor
 
-	evictor *fsm.Evictor // of the proposer goroutine
-	rounds  int          // entries in a row that only evicted; of the proposer goroutine
+	evictor *fsm.Evictor // owned by proposeLoop
+	rounds  int          // consecutive entries that only evicted; owned by proposeLoop
 	wake    chan struct{}
 
 	mu    sync.Mutex
-	since time.Time     // when more memory than allowed began to be used; zero: it isn't
-	total time.Duration // for which that was so before
+	since time.Time     // when the limit was exceeded; zero while it is not
+	total time.Duration // duration of earlier periods above the limit
 
 	can   atomic.Bool // there are keys that the policy may evict
-	rests atomic.Bool // evictLoop looks once a second
+	rests atomic.Bool // evictLoop is checking only once a second
 
-	// Where others share the limit: see node/maxmemory.go.
-	scout    *fsm.Evictor            // of evictLoop
-	typical  atomic.Pointer[typical] // nil: nobody has looked yet
-	unhelped time.Time               // when they have made no room for long; of the proposer goroutine
-	evicted  atomic.Int64            // keys, since the start
+	// For shards that share the limit; see node/maxmemory.go.
+	scout   *fsm.Evictor            // owned by evictLoop
+	typical atomic.Pointer[typical] // nil before the first sample
+	// unhelped is when the other shards last failed to free memory in time. Owned by proposeLoop.
+	unhelped time.Time
+	evicted  atomic.Int64 // keys evicted since startup
 }
 
-// The leader keeps the group's data below what they may take of maxmemory (fsm.Machine.Limit): whoever builds an entry
-// sees the state it will run on, and puts in front of the commands what has to
-// be evicted for them. See fsm/evict.go.
+// The primary keeps the shard within its share of maxmemory (fsm.Machine.Limit). The proposer sees
+// the state on which an entry will run, and puts the necessary evictions before the entry's
+// commands. See fsm/evict.go.
 
-// evictRounds is how many entries in a row that do nothing but evict may go
-// before the commands that wait. Redis lets commands pass after a while, too.
+// evictRounds limits the consecutive eviction-only entries that may delay waiting commands. Redis
+// also lets commands proceed after a while.
 const evictRounds = 8
 
-// unhelpedFor is how long a group makes room alone after the others have made none.
+// unhelpedFor is how long a shard evicts alone after the other shards have failed to free memory.
 const unhelpedFor = time.Second
 
-// typical is how well a key of the group usually suited the policy when somebody looked.
+// typical is a sample of the typical eviction score of the shard's keys.
 type typical struct {
 	score uint64
 	at    time.Time
 	ages  bool
 }
 
-// makeRoom returns the steps that must come first in the next entry, and
-// whether they must be alone in it. The caller holds g.mu for reading.
+// makeRoom returns the operations that must come first in the next entry, and
+// whether they must be alone in it. The caller holds the shard's lock for reading.
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
 	if !ev.Bounded() || ev.state.paused() {
 		ev.rounds = 0
@@ -85,7 +86,7 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		return e.Ops, false
 	}
 	ev.latency.since(start, EvictionCycle)
-	// What a transaction watches may be among the keys: it is decided when they are gone.
+	// A watched key may be among those evicted, so decide the transaction after the eviction.
 	var w *fsm.Watch
 	watched := false
 	if len(reqs) > 0 && reqs[0].from == 0 {
@@ -107,9 +108,8 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 	return e.Ops, false
 }
 
-// growth estimates by how much the commands of an entry, but for the last one,
-// let the data grow. Redis looks before each command whether there is room; here
-// that happens once an entry.
+// growth estimates how many bytes an entry's commands add, except for the last one. Redis checks
+// the limit before each command, whereas Quorate checks it once per entry.
 func growth(reqs []*request) (bytes int64) {
 	last := int64(0)
 	for _, q := range reqs {
@@ -123,11 +123,11 @@ func growth(reqs []*request) (bytes int64) {
 	return bytes - last
 }
 
-// evictEvery is the pause between two looks whether something must be evicted, while there is a limit and the data change.
+// evictEvery is the interval between checks while a limit is set and the data is changing.
 const evictEvery = 100 * time.Millisecond
 
-// evictLoop lets the leader evict when more is used than allowed and nobody
-// writes: after CONFIG SET maxmemory, and after an election. While the data don't change it looks once a second.
+// evictLoop makes the primary evict when the limit is exceeded without any writes, as after CONFIG
+// SET maxmemory or an election. While the data does not change, it checks once a second.
 func (ev *Eviction) evictLoop(stopped <-chan struct{}) {
 	for looked := int64(-1); ; {
 		pause := ticks.Until(time.Second)
@@ -144,7 +144,8 @@ func (ev *Eviction) evictLoop(stopped <-chan struct{}) {
 		}
 		ev.rests.Store(false)
 		for ev.overLimit() && ev.primary.Serving() != 0 && !ev.state.paused() {
-			// An error is leadership lost or an overload: the next tick tries again. If no key went, those of others are better.
+			// After an error (lost leadership or overload), the next tick retries. If no key was
+			// evicted, other shards have better candidates.
 			before := ev.evicted.Load()
 			if ev.primary.propose(&fsm.Unit{}) != nil || ev.evicted.Load() == before {
 				break
@@ -153,7 +154,7 @@ func (ev *Eviction) evictLoop(stopped <-chan struct{}) {
 	}
 }
 
-// EvictSoon has the group look at once whether memory is short.
+// EvictSoon triggers an immediate check of the memory limit.
 func (ev *Eviction) EvictSoon() {
 	select {
 	case ev.wake <- struct{}{}:
@@ -167,11 +168,11 @@ func (ev *Eviction) overLimit() bool {
 	over, can := false, false
 	if ev.Bounded() {
 		can = ev.state.usable(func(m *fsm.Machine) bool {
-			ev.account(m) // the policy may be another one
+			ev.account(m) // the policy may have changed
 			ev.look(m)
 			limit, used := m.Limit(0), m.Used()
 			over = used > limit.Max
-			if least := limit.Ahead / 2; least > 0 { // half of it, so that an entry is worth its while
+			if least := limit.Ahead / 2; least > 0 { // half, to make each entry worthwhile
 				limit = m.Limit(least)
 				used += least
 			}
@@ -190,10 +191,10 @@ func (ev *Eviction) overLimit() bool {
 	return can
 }
 
-// lookEvery is the pause between two looks at what keys the group has to evict.
+// lookEvery is the minimum interval between samples of the eviction score.
 const lookEvery = 10 * time.Millisecond
 
-// look notes what Typical says. The caller holds g.mu.
+// look samples the score that Typical returns. The caller holds the shard's lock.
 func (ev *Eviction) look(m *fsm.Machine) {
 	if t := ev.typical.Load(); t != nil && time.Since(t.at) < lookEvery {
 		return
@@ -202,7 +203,8 @@ func (ev *Eviction) look(m *fsm.Machine) {
 	ev.typical.Store(&typical{ev.scout.Typical(m, l, ev.state.now()), time.Now(), l.Policy.Ages()})
 }
 
-// Typical returns how well a key of this replica usually suits maxmemory-policy, as fsm.Evictor has it. It waits for nobody.
+// Typical returns the typical score of this replica's keys under maxmemory-policy, as fsm.Evictor
+// defines it. It never blocks.
 func (ev *Eviction) Typical() uint64 {
 	t := ev.typical.Load()
 	switch {
@@ -214,8 +216,8 @@ func (ev *Eviction) Typical() uint64 {
 	return t.score
 }
 
-// Exceeded returns for how long more memory has been used than allowed: in all,
-// and since it last began. It is sampled ten times a second while the data change.
+// Exceeded returns how long the memory limit has been exceeded, in total and in the current period.
+// It is sampled ten times a second while the data changes.
 func (ev *Eviction) Exceeded() (total, current time.Duration) {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
@@ -243,14 +245,13 @@ func (ev *Eviction) Short() bool {
 	})
 }
 
-// Bounded reports whether the memory that may be used is limited.
+// Bounded reports whether a memory limit is set.
 func (ev *Eviction) Bounded() bool { return ev.MaxMemory() > 0 }
 
-// MaxMemory returns maxmemory as this node has it in force, 0 without a limit.
+// MaxMemory returns this node's maxmemory, or 0 if there is no limit.
 func (ev *Eviction) MaxMemory() int64 { return ev.limits.Load().Max }
 
-// account notes what others may ask without the lock: how much memory the data take, and whether there are keys to evict.
-// The caller holds g.mu.
+// account updates the results of UsedMemory and CanEvict. The caller holds the shard's lock.
 func (ev *Eviction) account(m *fsm.Machine) {
 	used := m.Used()
 	if before := ev.used.Swap(used); used > before && ev.Bounded() {
@@ -264,17 +265,17 @@ func (ev *Eviction) account(m *fsm.Machine) {
 	ev.can.Store(m.CanEvict(ev.limits.Load()))
 }
 
-// UsedMemory returns how much memory the data of this replica take, as the machine estimates it. It waits for nobody.
+// UsedMemory returns the estimated size of this replica's data in bytes. It never blocks.
 func (ev *Eviction) UsedMemory() int64 { return ev.used.Load() }
 
-// CanEvict reports whether this replica has keys that maxmemory-policy may evict. It waits for nobody.
+// CanEvict reports whether this replica has keys that maxmemory-policy may evict. It never blocks.
 func (ev *Eviction) CanEvict() bool { return ev.can.Load() }
 
 // MakeRoom evicts once, as before a write, if this replica leads. Redis does it
 // before reads, too.
 func (ev *Eviction) MakeRoom() {
 	if ev.primary.Serving() != 0 && !ev.state.paused() {
-		// What can't be evicted now is at the next tick of evictLoop.
+		// After an error, evictLoop retries at its next tick.
 		_ = ev.primary.propose(&fsm.Unit{})
 	}
 }
@@ -285,8 +286,8 @@ func (ev *Eviction) OutOfMemory() bool {
 	return ev.Bounded() && ev.state.usable((*fsm.Machine).OutOfMemory)
 }
 
-// refused answers a unit that certainly will be refused for want of memory, so
-// that it takes no place in the log, and reports whether it has.
+// refused answers a batch that is certain to be refused for lack of memory, which keeps it out of
+// the log. It reports whether it did.
 func (ev *Eviction) refused(u *fsm.Unit) bool {
 	if !ev.Bounded() || len(u.Ops) == 0 || ev.state.following.Load() != nil || ev.state.region.Now().IsCopy() {
 		return false
@@ -294,12 +295,12 @@ func (ev *Eviction) refused(u *fsm.Unit) bool {
 	return ev.state.usable(func(m *fsm.Machine) bool { return m.OutOfMemory() && m.Refused(u) })
 }
 
-// ownUnit returns the unit of steps that the group itself puts into an entry.
+// ownUnit returns the batch of operations that the group itself puts into an entry.
 func ownUnit(ops []fsm.Op) *fsm.Unit {
 	return &fsm.Unit{Ops: ops, Reply: &resp.Writer{Discard: true}}
 }
 
-// Sessions ask a group for these: see transport.Group.
+// These methods implement transport.Group.
 
 // MakeRoom evicts once, as before a write: see Eviction.MakeRoom.
 func (g *Group) MakeRoom() { g.Eviction.MakeRoom() }

@@ -8,28 +8,30 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// Every entry deletes some of the expired keys. When keys come due and nobody writes, the leader commits time with an empty one.
-// Its loop sleeps until the next key comes due, or an entry brings one that does so before. As clocks jump and leaders change, it
-// looks once a second in any case. It also looks for clients that wait for what time alone brings: entries of a stream that have been
-// pending for too long.
+// Every entry deletes some expired keys. If keys expire while no client writes, the primary commits
+// the time with an empty entry. Its loop sleeps until the next key expires, or until an entry adds
+// one that expires earlier. Because clocks jump and primaries change, it also checks once a second.
+// The same loop serves blocked clients that wait only for time to pass, namely for stream entries
+// that have been pending for too long.
 
-// expireEvery is the pause between two looks while keys come due.
+// expireEvery is the minimum interval between checks.
 const expireEvery = 100 * time.Millisecond
 
-// expiry has expired keys deleted that nobody asks for.
+// expiry deletes expired keys in the background.
 type expiry struct {
 	state   *shardState
 	primary proposer
 	waiters *fsm.Waiters
 	latency latencyMonitor
 
-	on    atomic.Bool   // also those that nobody waits for (DEBUG SET-ACTIVE-EXPIRE)
-	sweep chan struct{} // of one: somebody waits for a key that has expired
-	due   chan struct{} // of one: a key comes due before next
-	next  atomic.Int64  // until when the loop sleeps, Unix ms; 0: not for long
+	on    atomic.Bool   // if false, delete only keys that clients wait for; see SetActiveExpire
+	sweep chan struct{} // signals that a client is blocked on an expired key
+	due   chan struct{} // signals that a key expires before next
+	next  atomic.Int64  // when the loop wakes up, in Unix ms; 0 if that is soon
 }
 
-// note wakes the loop up if a key comes due while it sleeps. The caller holds g.mu for writing.
+// note wakes the loop if a key would expire during its sleep. The caller holds the shard's lock for
+// writing.
 func (e *expiry) note(m *fsm.Machine) {
 	next := e.next.Load()
 	if next == 0 {
@@ -65,7 +67,8 @@ func (e *expiry) pause() (left time.Duration) {
 	return left
 }
 
-// run is the loop, until the group stops. Keys that somebody waits for are deleted whether it looks for others or not.
+// run deletes expired keys until stopped is closed. Keys on which clients are blocked are deleted
+// even if active expiry is off.
 func (e *expiry) run(stopped <-chan struct{}) {
 	for {
 		select {
@@ -73,7 +76,8 @@ func (e *expiry) run(stopped <-chan struct{}) {
 			return
 		case <-e.sweep:
 			if e.primary.Serving() != 0 && e.sweeps() {
-				e.primary.propose(&fsm.Unit{}) // an error is leadership lost or an overload: the next look tries again
+				// After an error (lost leadership or overload), the next check retries.
+				e.primary.propose(&fsm.Unit{})
 			}
 			continue
 		case <-e.due:
@@ -102,7 +106,7 @@ func (e *expiry) levelLags() (lags bool) {
 	return lags
 }
 
-// waited reports whether time has brought something for a client that waits.
+// waited reports whether a blocked client can be served because time has passed.
 func (e *expiry) waited() (come bool) {
 	if e.primary.Serving() == 0 || e.state.paused() {
 		return false
@@ -111,7 +115,7 @@ func (e *expiry) waited() (come bool) {
 	return come
 }
 
-// sweepWaited has keys deleted that have expired and that somebody waits for.
+// sweepWaited requests the deletion of expired keys on which clients are blocked.
 func (e *expiry) sweepWaited() {
 	if e.waiters.TakeStale() {
 		select {
@@ -121,7 +125,7 @@ func (e *expiry) sweepWaited() {
 	}
 }
 
-// sweeps reports whether an entry would delete keys whose time is over.
+// sweeps reports whether an entry would delete expired keys.
 func (e *expiry) sweeps() bool { return !e.state.paused() && !e.state.region.keeps.Load() }
 
 func (e *expiry) overdue() (due bool) {

@@ -13,22 +13,26 @@ import (
 	"github.com/quorate/quorate/store/fault"
 )
 
-// GroupOptions configure a data group's replica on this node.
+// GroupOptions configure a shard's replica on this node.
 type GroupOptions struct {
 	Replica ReplicaOptions // FSM, OnLeader and OnFollower are set by OpenGroup
 	Machine fsm.Options
-	// Begun is the state that Files.Seed has written as the first snapshot; nil: there
-	// is none, or it is read from the files.
+	// Begun is the state that Files.Seed has written as the first snapshot. If it is nil, the state
+	// is read from the files.
 	Begun *fsm.Machine
-	// Loading records how far the group has got with loading; nil: nobody looks.
+	// Loading receives the progress of loading. It may be nil.
 	Loading *Loading
 
-	MaxEntryBytes int           // an entry is closed at this size; default 1 MiB
-	Gather        time.Duration // longest wait for the clients of the last entry; default 5 ms, negative: none
-	SnapshotBytes int64         // size of the log that triggers a snapshot, if the last one wasn't larger; default 64 MiB
-	QueueBytes    int64         // commands that may wait for the log; default 64 MiB
+	MaxEntryBytes int // an entry is closed at this size; default 1 MiB
+	// Gather is the longest wait for the clients of the previous entry to send more commands. The
+	// default is 5 ms, and a negative value disables the wait.
+	Gather time.Duration
+	// SnapshotBytes is the log size that triggers a snapshot, unless the last snapshot was larger.
+	// The default is 64 MiB.
+	SnapshotBytes int64
+	QueueBytes    int64 // limit for commands that wait for the log; default 64 MiB
 
-	// Level returns the feature level by which new entries are applied; nil: the first.
+	// Level returns the feature level of new entries. If it is nil, the first level is used.
 	Level func() rules.Level
 
 	// Wall returns the wall clock in Unix ms; the default is the system's.
@@ -39,31 +43,35 @@ type GroupOptions struct {
 	OnLeader   func(ctx context.Context, g *Group) error
 	OnFollower func(g *Group)
 
-	// OnPanic is called, in its own goroutine and once, when a command has
-	// panicked while an entry was applied. The group answers nothing any more:
-	// it must be closed and opened again with the step in Machine.Skip.
+	// OnPanic is called once, in its own goroutine, if a command panics while an entry is applied.
+	// The group then stops answering. It must be closed, and reopened with that operation in
+	// Machine.Skip.
 	OnPanic func(g *Group, e *fsm.PanicError)
 
-	// OnDiverged is called, in its own goroutine and once, when an entry has shown that this replica's state isn't that of the one which
-	// proposed it. The group answers nothing any more. nil: the process ends.
+	// OnDiverged is called once, in its own goroutine, if an entry shows that this replica's state
+	// differs from that of its proposer. The group then stops answering. If OnDiverged is nil, the
+	// process exits.
 	OnDiverged func(g *Group, e *fsm.DivergedError)
 
-	// Paused, if set, reports whether clients' writes are held back (CLIENT PAUSE):
-	// nothing is expired or evicted then. Expired keys aren't shown, though.
+	// Paused, if set, reports whether CLIENT PAUSE is holding back writes. No keys are deleted by
+	// expiry or eviction meanwhile, but expired keys are still hidden.
 	Paused func() bool
 
 	// NotSaved, if set, reports whether writes are refused because the last RDB file
 	// couldn't be written. It is asked for each entry.
 	NotSaved func() bool
-	// MinReplicas, if set, returns how many other replicas must have answered
-	// within which time for writes to be taken; 0: it doesn't matter.
+	// MinReplicas, if set, returns how many other replicas must have answered within lag for writes
+	// to be accepted. Zero disables the check.
 	MinReplicas func() (n int, lag time.Duration)
-	// OtherReplicas returns how many replicas outside of the group count for MinReplicas, by when they were heard last; nil: none.
+	// OtherReplicas, if set, returns how many external replicas have answered within lag. They
+	// count toward MinReplicas.
 	OtherReplicas func(lag time.Duration) int
 
-	// OnDebt, if set, is called on the leader right after an entry has made debts or loans; it must not block.
+	// OnDebt, if set, is called on the primary after an entry has created key locks or pending
+	// write-backs. It must not block.
 	OnDebt func()
-	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set; it must not block.
+	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set;
+	// it must not block.
 	OnGrowth func()
 
 	// AwaitDelivery, if set, waits until the messages, keyspace events and invalidations that this
@@ -73,13 +81,13 @@ type GroupOptions struct {
 	Observer Observer // may be nil
 	Feed     Feed     // may be nil
 
-	// Latency gets the time that clients may have waited for what no client has asked for; nil: nobody does.
+	// Latency, if set, receives the duration of background work that may have delayed clients.
 	Latency func(event LatencyEvent, took time.Duration)
 
 	preloaded *preloaded // see Witness.Preload
 }
 
-// completeMachine gives the machine's options what a group adds to them.
+// completeMachine fills in the machine options that the group provides.
 func (o *GroupOptions) completeMachine() {
 	if o.Machine.Running == nil {
 		o.Machine.Running = &fsm.Running{}
@@ -95,10 +103,10 @@ func (o *GroupOptions) completeMachine() {
 	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
 }
 
-// LatencyEvent is what Redis's LATENCY calls such a thing.
+// LatencyEvent is the name of an event in Redis's LATENCY command.
 type LatencyEvent string
 
-// What happens here under those names.
+// The latency events that a shard reports.
 const (
 	Fork          LatencyEvent = "fork"           // a snapshot or an RDB file began
 	ExpireCycle   LatencyEvent = "expire-cycle"   // an entry that only deletes expired keys
@@ -115,10 +123,10 @@ func (report latencyMonitor) since(start time.Time, event LatencyEvent) {
 	}
 }
 
-// defaultSnapshotBytes is how long a log may get where nothing is said.
+// defaultSnapshotBytes is the default for GroupOptions.SnapshotBytes.
 const defaultSnapshotBytes = 64 << 20
 
-// Observer hears what a group does, for metrics. Calls must be quick.
+// Observer receives a shard's metrics. Its methods must return quickly.
 type Observer interface {
 	Entry(units, bytes int, commit time.Duration) // an entry was committed and applied
 	Snapshot(took time.Duration, bytes int64, err error)
@@ -134,8 +142,8 @@ type Group struct {
 	latency latencyMonitor
 	origin  uint64 // see Origin
 
-	pending *batch // the entry in flight, until it is applied or abandoned; guarded by mu
-	seq     uint64 // number of the last entry that was built; owned by proposeLoop
+	pending *proposal // the entry in flight, until it is applied or abandoned; guarded by mu
+	seq     uint64    // number of the last entry that was built; owned by proposeLoop
 
 	// Used only while the group is being opened.
 	begun      *fsm.Machine // a state that makes restoring the newest snapshot unnecessary
@@ -162,7 +170,7 @@ type Group struct {
 	lastContacts lastContacts
 }
 
-// OpenGroup starts a replica of a data group.
+// OpenGroup starts a replica of a shard.
 func OpenGroup(o GroupOptions) (*Group, error) {
 	if o.MaxEntryBytes == 0 {
 		o.MaxEntryBytes = 1 << 20
@@ -192,7 +200,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 		return nil, err
 	}
 	g.Eviction.account(machine)
-	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), machine.Used()) // of the state that it has begun with, if it has
+	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), machine.Used()) // of o.Begun, if it was set
 	if preloaded != nil {
 		if err := g.adopt(preloaded); err != nil {
 			return nil, err
@@ -204,7 +212,8 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	// NewRaft restores the newest snapshot through g before it returns.
 	r, err := OpenReplica(o.Replica)
 	if g.restoreErr != nil {
-		return nil, fmt.Errorf("cannot read the newest snapshot: %w", g.restoreErr) // the library hides why
+		// The library's own error omits the cause.
+		return nil, fmt.Errorf("cannot read the newest snapshot: %w", g.restoreErr)
 	}
 	if err != nil {
 		return nil, err
@@ -228,7 +237,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	return g, nil
 }
 
-// Close stops the replica. Units in flight are answered with ErrUncertain,
+// Close stops the replica. Batches in flight are answered with ErrUncertain,
 // waiting ones with ErrClosed.
 func (g *Group) Close() error {
 	g.closing.Do(func() {
@@ -246,19 +255,20 @@ func (g *Group) Close() error {
 	return g.closeErr
 }
 
-// Closed is closed when the replica is.
+// Closed returns a channel that is closed when Close is called.
 func (g *Group) Closed() <-chan struct{} { return g.stopped }
 
-// ID returns the number of the group. It is known before the replica is: entries may be
-// applied while it is being opened.
+// ID returns the shard's number. Unlike Replica.ID, it works while the replica is being opened,
+// when entries may already be applied.
 func (g *Group) ID() uint32 { return g.opt.Replica.Group }
 
 func (g *Group) onLeader(ctx context.Context, term uint64) error {
-	// What this node's clock said while it followed binds nobody, as any other node might have been elected. If that was ahead, the group's time would
-	// jump there and stand still.
+	// Forget the times of reads as a follower. They promise nothing, because any other node could
+	// have been elected. If this node's clock was ahead, the shard's time would jump forward and
+	// then stand still.
 	g.readTime.Store(0)
 	g.mu.Lock()
-	g.machine.Waiting.BreakWatches() // touched or not: this node did not see
+	g.machine.Waiting.BreakWatches() // this node cannot know whether the keys changed
 	g.mu.Unlock()
 	if g.opt.OnLeader != nil {
 		return g.opt.OnLeader(ctx, g)
@@ -267,7 +277,7 @@ func (g *Group) onLeader(ctx context.Context, term uint64) error {
 }
 
 func (g *Group) onFollower() {
-	g.endScripts() // one may hold the lock
+	g.endScripts() // a script may hold the lock
 	g.mu.Lock()
 	g.machine.Waiting.BreakWatches()
 	g.Blocked.waiters.Drop(fsm.Deposed)
@@ -278,14 +288,15 @@ func (g *Group) onFollower() {
 	}
 }
 
-// Propose runs internal steps (fsm.Own, fsm.Limit) through the log. It works
+// Propose runs internal operations (fsm.Own, fsm.Limit) through the log. It works
 // from the moment this replica has won an election, before it serves.
 func (g *Group) Propose(u *fsm.Unit) error {
-	defer g.awaitDelivery() // such as the last events of slots that leave
+	defer g.awaitDelivery() // for example, the last events of migrated slots
 	return g.propose(u)
 }
 
-// Origin returns what names this replica, as long as it is open, in the entries that it proposes.
+// Origin returns the number that identifies this replica in the entries that it proposes. It
+// changes when the replica is reopened.
 func (g *Group) Origin() uint64 { return g.origin }
 
 // Watch adds keys to a session's watch. The keys' state is confirmed first, so
@@ -314,14 +325,14 @@ func (g *Group) Unwatch(w *fsm.Watch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine.Waiting.Unwatch(w)
-	g.Blocked.next() // somebody may have stood behind it
+	g.Blocked.next() // a blocked client may have been queued behind the watch
 }
 
-// SetActiveExpire turns the deletion of expired keys that nobody asks for on
-// or off on this node: DEBUG SET-ACTIVE-EXPIRE.
+// SetActiveExpire implements DEBUG SET-ACTIVE-EXPIRE, which turns the background deletion of
+// expired keys on or off on this node.
 func (g *Group) SetActiveExpire(on bool) { g.expiry.on.Store(on) }
 
-// ResetStats sets the counters of this process to zero.
+// ResetStats resets the shard's statistics on this node.
 func (g *Group) ResetStats() {
 	g.Eviction.resetStats()
 	g.View(func(m *fsm.Machine) {

@@ -16,11 +16,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Participant is the group's part in transactions over several groups (fsm/across.go): it lends keys, and runs transactions whose home it
-// is. Package node/lending coordinates them. Its methods are the group's.
+// Participant is a shard's side of cross-shard transactions (fsm/across.go). It locks and transfers
+// keys ("lends" them), and runs the transactions for which it is the coordinating shard. Package
+// node/lending drives the protocol. Group embeds it.
 //
-// Who needs lent keys waits in lending_queue.go. What ends a loan is taken into the log whatever the state of the group: the commands
-// that wait for it would otherwise stand in its way.
+// Requests that need locked keys wait in lending_queue.go. An operation that releases a lock always
+// enters the log, because the requests that wait for it could otherwise keep it out.
 type Participant struct {
 	shard        uint32
 	state        *shardState
@@ -30,20 +31,22 @@ type Participant struct {
 	serveBlocked func() // wakes the proposer if a blocked client can be served
 	onDebt       func() // see GroupOptions.OnDebt
 
-	replica atomic.Pointer[Replica] // nil while the group is being opened, when entries and snapshots are already applied
+	// replica is nil while the group is being opened, when entries and snapshots are already
+	// applied.
+	replica atomic.Pointer[Replica]
 
-	open    atomic.Int64 // loans
-	asking  atomic.Int64 // calls of Lend
-	loading atomic.Int64 // others that are about to replace the state
+	open    atomic.Int64 // number of key locks
+	asking  atomic.Int64 // running calls of Lend
+	loading atomic.Int64 // callers that are about to replace the state
 	wake    chan struct{}
 	queueForKeys
 
 	debtMu sync.Mutex           // guards repaid and marks
-	repaid map[payment]struct{} // what home may forget
+	repaid map[payment]struct{} // completed write-backs that the state still lists
 	marks  []mark
 	opened time.Time
 
-	waitLimit time.Duration // mostWaiting but in tests
+	waitLimit time.Duration // mostWaiting, except in tests
 }
 
 // participantHost is what a Participant needs from its Group.
@@ -54,35 +57,39 @@ type participantHost interface {
 	awaitDelivery()
 }
 
-// payment is what a home owed to a lender.
+// payment identifies the write-back of a transaction to one participant.
 type payment struct {
 	id     string
 	lender uint32
 }
 
-// mark is when this process has applied an entry with new loans or debts.
+// mark records when this process applied an entry that created key locks or pending write-backs.
 type mark struct {
 	index uint64
 	at    time.Time
 }
 
-// maxLoanBytes bounds the small values that a group lends to one transaction: they are in one entry of the home.
+// maxLoanBytes limits the small values that a shard transfers for one transaction, because they
+// must fit into one entry of the coordinating shard.
 const maxLoanBytes = 64 << 20
 
-// maxLoanMemory is the same as memory, of which values may take more than what is sent.
+// maxLoanMemory limits their size in memory, which may exceed their encoded size.
 const maxLoanMemory = 2 * maxLoanBytes
 
-// Lend lends keys to a transaction, all of them or none, and returns them with their values. It waits its turn until nobody else has
-// them; ctx ends that, or ErrLent, if another loan of the keys doesn't end. watch, if not nil, is one that this replica holds: ErrWatched if it doesn't hold any more.
+// Lend locks all of the keys for a transaction, or none, and returns their values. It waits for
+// earlier locks until ctx is done, and returns ErrLent if such a lock lasts too long. If watch is
+// not nil, it must belong to this replica, and Lend returns ErrWatched if it is broken.
 //
-// After ErrUncertain the keys may be lent. A transaction that has the loan already gets the same again.
+// After ErrUncertain, the keys may be locked. A transaction that already holds the lock gets the
+// same result again.
 func (l *Participant) Lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch) (lent fsm.Loan, err error) {
 	lent, _, err = l.lend(tx, keys, watch, math.MaxInt, &queuePosition{ctx: ctx, lends: true, node: tx.Node})
 	return lent, err
 }
 
-// LendNow is Lend for a transaction that asks several groups at the same time: ErrLent if it would have to wait for transactions of other nodes. And if the
-// values take more than most bytes of memory it lends nothing, and says how many they take: the transaction had better run here.
+// LendNow is like Lend for a transaction that asks several shards at once. It returns ErrLent
+// instead of waiting for another node's transaction. If the values take more than most bytes of
+// memory, it locks nothing and returns their size, because the transaction should run here.
 func (l *Participant) LendNow(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int) (lent fsm.Loan, large Large, err error) {
 	return l.lend(tx, keys, watch, most, &queuePosition{ctx: ctx, lends: true, node: tx.Node, now: true})
 }
@@ -94,7 +101,9 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	}
 	phase, open := l.gate.pass(slots, tx.Held)
 	if !open {
-		return lent, large, ErrUnserved // it doesn't wait for slots on the move: who moves them may wait for what it has borrowed
+		// Do not wait for a slot migration, which may itself be waiting for this transaction's
+		// locks.
+		return lent, large, ErrUnserved
 	}
 	defer l.gate.leave(phase)
 	values, err := l.mayLend(keys, slots)
@@ -103,7 +112,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		return lent, large, err
 	case values.Bytes > most:
 		return lent, values, nil
-	case values.small > maxLoanMemory: // in memory it may be more than what is sent
+	case values.small > maxLoanMemory:
 		return lent, large, ErrTooLarge
 	}
 	if need := int64(values.Bytes - values.small); need >= headroom.Asking {
@@ -119,7 +128,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		return lent, large, err
 	}
 	l.primary.awaitDelivery() // the keys' next events come from the coordinating shard
-	if len(u.Reply.Buf) > 0 { // the null of a transaction whose watched keys have changed
+	if len(u.Reply.Buf) > 0 { // a null reply: watched keys have changed
 		return lent, large, ErrWatched
 	}
 	ok := false
@@ -132,7 +141,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		}
 	}
 	switch {
-	case !ok: // a seal was in front
+	case !ok: // an earlier operation sealed the slot
 		return lent, large, ErrUnserved
 	case size > maxLoanBytes:
 		return fsm.Loan{}, large, cmp.Or(l.TakeBack(tx.ID, 0, nil), ErrTooLarge)
@@ -140,13 +149,13 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	return lent, large, nil
 }
 
-// Large is how much memory the values of keys take, and which of the keys has the largest.
+// Large gives the memory used by the values of some keys, and the index of the largest.
 type Large struct {
 	Bytes, Key int
-	small      int // bytes of those that don't go in parts
+	small      int // bytes of the values that are not transferred in parts
 }
 
-// mayLend looks beforehand whether a loan makes sense, and returns how large the values are.
+// mayLend checks in advance whether the keys can be locked, and returns the size of their values.
 func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Large, err error) {
 	if l.primary.Serving() == 0 {
 		return values, ErrNotLeader
@@ -177,8 +186,8 @@ func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Larg
 	return values, nil
 }
 
-// TakeBack ends a loan: with the values that the transaction has left behind if number is the loan's, else unchanged. What comes twice or late
-// changes nothing.
+// TakeBack releases a transaction's lock. If number matches the lock, it stores the changed values
+// first. Duplicate and late calls have no effect.
 func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
 	changed, err := l.bring(&fsm.Across{ID: id}, 0, number, changed)
 	if err != nil {
@@ -201,7 +210,8 @@ func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) 
 	return err
 }
 
-// returnBytes is the size above which values come back in several entries: a transaction can make them as large as it likes.
+// returnBytes is the size above which a write-back takes several entries. A transaction can make
+// values arbitrarily large.
 const returnBytes = 16 << 20
 
 func (l *Participant) takeParts(id string, number uint64, all []byte) error {
@@ -217,7 +227,8 @@ func (l *Participant) takeParts(id string, number uint64, all []byte) error {
 	return err
 }
 
-// always puts a step into the log that nothing may hold up, and returns its reply.
+// always commits an operation that bypasses key locks and the limits on queue size and disk space,
+// and returns its reply.
 func (l *Participant) always(op fsm.Op) ([]byte, error) {
 	if l.primary.Serving() == 0 {
 		return nil, ErrNotLeader
@@ -230,7 +241,7 @@ func (l *Participant) always(op fsm.Op) ([]byte, error) {
 	return u.Reply.Buf, err
 }
 
-// run runs a transaction whose home this is.
+// run runs a transaction for which this is the coordinating shard.
 func (l *Participant) run(u *fsm.Unit) error {
 	b := u.Borrowed()
 	if l.primary.Serving() == 0 {
@@ -255,12 +266,12 @@ func (l *Participant) run(u *fsm.Unit) error {
 		short := u.Ops[i].Raw
 		copy(u.Ops, ops)
 		if len(ops) > 1 {
-			return ErrTooLarge // each by itself may find room
+			return ErrTooLarge // the operations may fit individually
 		}
 		if err := l.refuse(b, fsm.TxRan); err != nil || b.Outcome != fsm.TxRan {
 			return err
 		}
-		u.Reply.Raw(short) // an error, which is as good as a run that has changed nothing
+		u.Reply.Raw(short) // an error reply, equivalent to a run without changes
 		return nil
 	}
 	if err := l.bringLoans(b); err == errRefused {
@@ -290,7 +301,8 @@ func (l *Participant) run(u *fsm.Unit) error {
 	return l.queue.submit(u, size, at)
 }
 
-// refuse has home remember that a transaction won't run. Its outcome is the given one, unless it was known before.
+// refuse records in the log that a transaction will never run. It sets the given outcome, unless
+// the transaction was already decided.
 func (l *Participant) refuse(b *fsm.Borrowed, outcome fsm.Outcome) error {
 	reply, err := l.always(fsm.Never(&b.Tx))
 	if b.Outcome = fsm.TxOver; string(reply) == ":1\r\n" {
@@ -299,7 +311,8 @@ func (l *Participant) refuse(b *fsm.Borrowed, outcome fsm.Outcome) error {
 	return err
 }
 
-// Ticks returns home's counter, confirmed by a majority: a transaction has it from before its first loan.
+// Ticks returns the coordinating shard's logical clock, confirmed by a majority. A transaction
+// reads it before it takes its first lock.
 func (l *Participant) Ticks() (ticks uint64, err error) {
 	if err := l.primary.Confirm(); err != nil {
 		return 0, err
@@ -308,8 +321,8 @@ func (l *Participant) Ticks() (ticks uint64, err error) {
 	return ticks, nil
 }
 
-// Outcome says what became of a transaction at its home for one lender: the number of the loan that ran and the changed keys; 0: it hasn't run with
-// a loan of that lender that is still owed, and never will.
+// Outcome returns a transaction's pending write-back for one participant: the number of the lock
+// with which it ran, and the changed keys. Number 0 means that there is none, and never will be.
 func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, changed []fsm.HeldKey, err error) {
 	if err := l.primary.Confirm(); err != nil {
 		return 0, nil, err
@@ -329,10 +342,11 @@ func (l *Participant) Outcome(tx fsm.Across, lender uint32) (number uint64, chan
 	return number, changed, nil
 }
 
-// Paid notes that a lender has its keys back: home forgets them in an entry that it makes anyway, at the latest with the next tick.
+// Paid records that a write-back has completed. The next entry drops it from the state, at the
+// latest with the next tick.
 func (l *Participant) Paid(id string, lender uint32) {
 	if l.primary.Serving() == 0 {
-		return // the next leader offers the keys once more
+		return // the next primary repeats the write-back
 	}
 	l.debtMu.Lock()
 	defer l.debtMu.Unlock()
@@ -343,8 +357,9 @@ func (l *Participant) Paid(id string, lender uint32) {
 	l.rouse()
 }
 
-// payments returns the steps by which home forgets what is paid. Until they are applied they are in each entry; if they are lost with the
-// leader, lenders get their keys once more, which changes nothing. The caller holds g.mu.
+// payments returns the operations that drop completed write-backs. Every entry contains them until
+// they are applied. If a failover loses them, the write-backs are repeated, which is harmless. The
+// caller holds the shard's lock.
 func (l *Participant) payments(m *fsm.Machine) (steps []fsm.Op) {
 	l.debtMu.Lock()
 	defer l.debtMu.Unlock()
@@ -358,19 +373,19 @@ func (l *Participant) payments(m *fsm.Machine) (steps []fsm.Op) {
 	return steps
 }
 
-// Debt is the new values of keys that a home has for a lender, and for how long in this process.
+// Debt is a pending write-back, with its age in this process.
 type Debt struct {
 	fsm.Debt
 	Age time.Duration
 }
 
-// OpenLoan is a loan whose keys aren't back, and for how long in this process.
+// OpenLoan is a key lock, with its age in this process.
 type OpenLoan struct {
 	fsm.OpenLoan
 	Age time.Duration
 }
 
-// Debts returns what this group owes as a home, oldest first.
+// Debts returns this shard's pending write-backs, oldest first.
 func (l *Participant) Debts() (debts []Debt) {
 	l.state.View(func(m *fsm.Machine) {
 		m.KeyLoans.Debts(func(d fsm.Debt, since uint64) { debts = append(debts, Debt{d, l.age(since)}) })
@@ -381,7 +396,7 @@ func (l *Participant) Debts() (debts []Debt) {
 	return debts
 }
 
-// Loans returns what this group has lent, oldest first.
+// Loans returns this shard's key locks, oldest first.
 func (l *Participant) Loans() (loans []OpenLoan) {
 	l.state.View(func(m *fsm.Machine) {
 		m.KeyLoans.Loans(func(o fsm.OpenLoan) { loans = append(loans, OpenLoan{o, l.age(o.Number)}) })
@@ -389,7 +404,8 @@ func (l *Participant) Loans() (loans []OpenLoan) {
 	return loans
 }
 
-// age returns how long ago this process has applied an entry with new loans or debts, or was started.
+// age returns the time since this process applied the entry at index, or since the group was opened
+// if that entry has no mark.
 func (l *Participant) age(index uint64) time.Duration {
 	l.debtMu.Lock()
 	defer l.debtMu.Unlock()
@@ -400,10 +416,11 @@ func (l *Participant) age(index uint64) time.Duration {
 	return time.Since(l.marks[at].at)
 }
 
-// mostMarks is how many entries are remembered for the ages of what they have made.
+// mostMarks limits the length of Participant.marks.
 const mostMarks = 8192
 
-// applied notes what an entry, or another state, has changed. The caller holds g.mu.
+// applied is called after an entry was applied or the state was replaced. The caller holds the
+// shard's lock.
 func (l *Participant) applied(m *fsm.Machine) {
 	l.open.Store(int64(m.KeyLoans.Open()))
 	if l.waits.Load() > 0 {
@@ -424,7 +441,7 @@ func (l *Participant) applied(m *fsm.Machine) {
 	}
 }
 
-// rouse has loop look after things.
+// rouse wakes loop.
 func (l *Participant) rouse() {
 	select {
 	case l.wake <- struct{}{}:
@@ -432,10 +449,11 @@ func (l *Participant) rouse() {
 	}
 }
 
-// tickEvery is how often the time passes by which home remembers transactions.
+// tickEvery is the period of the logical clock by which records of transactions expire.
 const tickEvery = time.Second
 
-// loop lets time pass where home has something to forget, and looks after those who wait for keys. It sleeps where there is neither.
+// loop advances the logical clock while there are records to expire, and rechecks the requests that
+// wait for keys. It sleeps while there are neither.
 func (l *Participant) loop(stopped <-chan struct{}) {
 	for {
 		select {
@@ -452,13 +470,13 @@ func (l *Participant) loop(stopped <-chan struct{}) {
 			}
 			if time.Since(ticked) >= tickEvery && l.forgets() {
 				ticked = time.Now()
-				_, _ = l.always(fsm.Tick()) // else the next one
+				_, _ = l.always(fsm.Tick()) // after an error, the next tick retries
 			}
 		}
 	}
 }
 
-// forgets reports whether this replica leads a home that has something to forget.
+// forgets reports whether this replica is the primary and has records of transactions to drop.
 func (l *Participant) forgets() (any bool) {
 	if l.primary.Serving() == 0 {
 		return false
@@ -475,8 +493,8 @@ func (l *Participant) busy() (busy bool) {
 	return busy || l.waits.Load() > 0 || l.forgets()
 }
 
-// suspend refuses new loans and transactions until resume is called, and returns when none of the group's keys is lent: the state is about to be
-// replaced by another one. After an error nothing is refused.
+// suspend prepares for replacing the state. It refuses new key locks and transactions until resume
+// is called, and waits until no key is locked. After an error, nothing is suspended.
 func (l *Participant) suspend() (resume func(), err error) {
 	l.loading.Add(1)
 	for began := time.Now(); l.open.Load()+l.asking.Load() > 0; time.Sleep(time.Millisecond) {

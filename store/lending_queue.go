@@ -13,46 +13,48 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Who needs keys that are lent waits for them outside the log, first come first served: whoever makes the next entry sees the very state it
-// will run on, and so which keys are lent. Nobody overtakes those who came before and need one of the same keys; all others go on.
-// To wait inside the log, as databases with locks do, would have every replica keep the queue.
+// Requests that need locked keys wait outside the log, in order of arrival. The proposer sees the
+// state on which its entry will run, so it knows which keys are locked. A request never overtakes
+// an earlier one that needs the same key, and unrelated requests proceed. Waiting inside the log
+// would require every replica to maintain the queue.
 //
-// It costs two comparisons an entry while nothing is lent.
+// While no key is locked, this costs two comparisons per entry.
 
-// queueForKeys is the requests that wait for keys.
+// queueForKeys holds the requests that wait for locked keys.
 type queueForKeys struct {
-	look  atomic.Bool  // somebody may go on, or has waited for too long
-	waits atomic.Int64 // how many wait
+	look  atomic.Bool  // a request may be able to proceed, or may have timed out
+	waits atomic.Int64 // length of waiting
 
 	queueMu sync.Mutex
-	waiting []*request // first come first
-	last    uint64     // position that was given last
+	waiting []*request // in order of arrival
+	last    uint64     // the last request.number that was assigned
 }
 
-// queuePosition is that of a request in the queue for keys.
+// queuePosition describes how a request waits for keys.
 type queuePosition struct {
-	since time.Time // it waits; zero: it has never waited
+	since time.Time // when it began to wait; zero if it has not waited
 
 	always bool            // it never waits
-	lends  bool            // it is to lend the keys
-	node   string          // that coordinates the transaction which wants them
-	now    bool            // it waits for no transaction of other nodes: see turns.after
-	ctx    context.Context // ends its waiting; may be nil
-	keys   []fsm.NeededKey // of one without steps, that only wants to know when it is its turn
+	lends  bool            // it will lock the keys
+	node   string          // the node that drives its transaction
+	now    bool            // it must not wait for other nodes' transactions; see turns.after
+	ctx    context.Context // cancels the wait; may be nil
+	keys   []fsm.NeededKey // for a request without operations, which only awaits its turn
 
-	// Who looks which keys there are waits for the loans of the entries up to this one. Transactions that were answered before he came may have new keys
-	// there. 0: he names his keys, or has yet to be looked at.
+	// seen is set for a request that enumerates keys. It waits for the locks from entries up to
+	// this index, because transactions that were acknowledged before it arrived may have created
+	// keys. It is 0 if the request names its keys or has not been examined yet.
 	seen uint64
 }
 
-// always reports whether nothing may hold the request up.
+// always reports whether the request bypasses all waiting and limits.
 func (q *request) always() bool { return q.position != nil && q.position.always }
 
-// mostWaiting is how long somebody waits for a key whose loan doesn't end, before he hears why. A transaction that waited on would keep others from the
-// keys that it has borrowed already.
+// mostWaiting is how long a request waits for one lock before it fails. A transaction that waited
+// longer would keep others from the keys that it has already locked.
 const mostWaiting = 5 * time.Second
 
-// wait is enqueue for a request whose waiting ctx ends.
+// wait is like queue.submit, but ctx cancels the wait for keys.
 func (l *Participant) wait(ctx context.Context, u *fsm.Unit, p *queuePosition) error {
 	if err := u.CheckLevel(l.state.level()); err != nil {
 		return err
@@ -69,7 +71,7 @@ func (l *Participant) wait(ctx context.Context, u *fsm.Unit, p *queuePosition) e
 	if l.withdraw(q) {
 		return ctx.Err()
 	}
-	return <-q.done // it is on its way
+	return <-q.done // it is too late to withdraw it
 }
 
 // withdraw takes back a request that waits for keys.
@@ -86,15 +88,18 @@ func (l *Participant) withdraw(q *request) bool {
 	return true
 }
 
-// await waits until keys can be read, and the loans of the entries up to an index are over; 0: none.
+// await waits until keys can be read and, unless upTo is 0, until the locks from entries up to that
+// index are released.
 func (l *Participant) await(keys []fsm.NeededKey, upTo uint64) error {
 	return l.queue.submit(&fsm.Unit{Reply: &resp.Writer{Discard: true}}, 64, &queuePosition{keys: keys, seen: upTo})
 }
 
-// lentTo returns what a unit that reads has to do first, nil if it can read now. The caller holds g.mu, and then calls that without it: it is done if the unit
-// was answered. A unit that names a lent key becomes part of an entry, where it has its turn however many want the key. One that looks which keys there are
-// waits for the loans that were there when it came first, and reads as any other: since is the index
-// of that time, 0 the first time, and upTo what to call it with next.
+// lentTo returns what a read must do first, or nil if it can run now. The caller holds the shard's
+// lock, and calls first after releasing it; done means that the batch was answered.
+//
+// A read that names a locked key goes through the log, where contention cannot starve it. A read
+// that enumerates keys waits for the locks that existed when it arrived, and then runs normally.
+// since is the log index at that time: pass 0 at first, and upTo afterward.
 func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (done bool, err error), upTo uint64) {
 	m := l.state.machine
 	if upTo = since; upTo == 0 {
@@ -114,7 +119,7 @@ func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (
 	return func(*fsm.Unit) (bool, error) { return false, l.await(keys, upTo) }, upTo
 }
 
-// awaitLent is await for keys that may be lent.
+// awaitLent calls await for those of the keys that are locked.
 func (l *Participant) awaitLent(db int, keys [][]byte) error {
 	var lent []fsm.NeededKey
 	l.state.View(func(m *fsm.Machine) {
@@ -130,7 +135,7 @@ func (l *Participant) awaitLent(db int, keys [][]byte) error {
 	return l.await(lent, 0)
 }
 
-// keysOf returns what a unit reads. The caller holds g.mu.
+// keysOf returns the keys that a batch uses. The caller holds the shard's lock.
 func keysOf(u *fsm.Unit) (keys []fsm.NeededKey) {
 	for i := range u.Ops {
 		u.Ops[i].Uses(func(db int, key []byte, _ fsm.Use) { keys = append(keys, fsm.NeededKey{DB: db, Key: key}) })
@@ -138,14 +143,14 @@ func keysOf(u *fsm.Unit) (keys []fsm.NeededKey) {
 	return keys
 }
 
-// lookAgain has those who wait looked at.
+// lookAgain makes the proposer recheck the waiting requests.
 func (l *Participant) lookAgain() {
 	l.look.Store(true)
 	l.queue.signal()
 }
 
-// admit returns the requests that can be in the next entry: those that have waited for keys and needn't any more, and what has come but for
-// those that have to wait. The proposer calls it.
+// admit returns the waiting and new requests that can be in the next entry, and queues the others.
+// Only the proposer calls it.
 func (l *Participant) admit(reqs []*request) []*request {
 	if !l.look.Load() && l.open.Load()+l.asking.Load() == 0 {
 		return reqs
@@ -158,7 +163,7 @@ func (l *Participant) admit(reqs []*request) []*request {
 	}
 	for _, q := range reqs {
 		if q.from > 0 {
-			q.number = 0 // what has begun comes first
+			q.number = 0 // a partly executed request comes first
 		} else if q.number == 0 {
 			l.last++
 			q.number = l.last
@@ -190,7 +195,7 @@ func (l *Participant) admit(reqs []*request) []*request {
 	return passed
 }
 
-// refuseAll answers all that wait for keys.
+// refuseAll fails all requests that wait for keys.
 func (l *Participant) refuseAll(err error) {
 	l.queueMu.Lock()
 	defer l.queueMu.Unlock()
@@ -201,26 +206,27 @@ func (l *Participant) refuseAll(err error) {
 	l.waits.Store(0)
 }
 
-// turns goes through requests in the order in which they came, and says whose turn it is.
+// turns examines requests in order of arrival, and decides which may proceed.
 type turns struct {
 	l     *Participant
 	m     *fsm.Machine
 	leads bool
 
-	wanted map[wantedKey]wish // by those in front
-	all    bool               // somebody in front wants all keys
-	uses   []use              // of the request that is looked at
+	wanted map[wantedKey]wish // keys that earlier requests need
+	all    bool               // an earlier request needs all keys
+	uses   []use              // keys of the current request
 
-	// after is the node for whose transactions that request waits, severalNodes if there are more, "" if it doesn't wait. Who asks all lenders at once
-	// has keys of others, and so may only wait for what ends by itself: transactions of its own node, which has them follow each other
-	// (node/lending). All others might wait for it.
+	// after is the node for whose transactions the current request waits, or severalNodes, or "" if
+	// it does not wait. A transaction that asks all participants at once may hold other locks. It
+	// may therefore wait only for transactions of its own node, which node/lending orders. Waiting
+	// for any other could deadlock.
 	after string
 }
 
-// severalNodes is no node's ID.
+// severalNodes differs from every node ID.
 const severalNodes = "*"
 
-// both returns for whom somebody waits who waits for two.
+// both combines two values of turns.after.
 func both(a, b string) string {
 	switch {
 	case a == "" || a == b:
@@ -231,9 +237,9 @@ func both(a, b string) string {
 	return severalNodes
 }
 
-// wish is how those in front want a key.
+// wish describes how earlier requests need a key.
 type wish struct {
-	alone bool   // others mustn't even read it
+	alone bool   // exclusively, so others must not even read it
 	after string // as turns.after
 }
 
@@ -250,13 +256,14 @@ type use struct {
 // errWaits says that a request has to wait.
 var errWaits = errors.New("the request waits for keys")
 
-// next returns nil if it is a request's turn, errWaits if it has to wait, or the error that it gets.
+// next returns nil if it is a request's turn, errWaits if it has to wait, or the error that it
+// gets.
 func (t *turns) next(q *request) error {
-	if q.always() || q.from > 0 { // one that has begun had its turn
+	if q.always() || q.from > 0 { // a partly executed request has had its turn
 		return nil
 	}
 	if q.position == nil {
-		if len(t.wanted) == 0 && !t.all && !t.m.KeyLoans.Keeps(q.unit) { // most are like that
+		if len(t.wanted) == 0 && !t.all && !t.m.KeyLoans.Keeps(q.unit) { // the common case
 			return nil
 		}
 		q.position = &queuePosition{}
@@ -292,7 +299,8 @@ func (t *turns) next(q *request) error {
 	return errWaits
 }
 
-// free reports whether nobody has the keys of a request, nor wants them before it. loan is one that is in its way.
+// free reports whether a request's keys are neither locked nor needed by an earlier request. loan
+// is the number of a lock that blocks it, if any.
 func (t *turns) free(q *request) (free bool, loan uint64) {
 	free, t.uses, t.after = true, t.uses[:0], ""
 	borrowed := map[wantedKey]bool{}

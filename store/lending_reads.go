@@ -8,15 +8,16 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A read over several groups writes nothing: it looks at all keys, and then makes sure in each group that none has changed since the first
-// look. Look and Unchanged are the two.
+// A cross-shard read writes nothing. It reads all keys with Look, and then confirms with Unchanged
+// in each shard that none has changed since.
 
-// Look returns the values of keys as this replica has them now, unconfirmed, and adds the keys to a watch. Keys lent for writing: ok is false.
+// Look returns this replica's current values of keys, without confirming leadership, and adds the
+// keys to a watch. ok is false if a key is locked for writing.
 func (l *Participant) Look(w *fsm.Watch, keys []fsm.NeededKey) (values []fsm.HeldKey, ok bool, err error) {
 	return l.lookWith(w, keys, func(*fsm.Machine, int64) bool { return true })
 }
 
-// Ask is Look, and returns the replies to commands that only read, and have all of their keys here.
+// Ask is like Look, and also runs read-only commands whose keys are all in this shard.
 func (l *Participant) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op, proto int) (values []fsm.HeldKey, answers [][]byte, ok bool, err error) {
 	aged := false
 	answer := func(m *fsm.Machine, now int64) bool {
@@ -34,10 +35,11 @@ func (l *Participant) Ask(w *fsm.Watch, keys []fsm.NeededKey, questions []fsm.Op
 	return values, answers, ok, err
 }
 
-// lookWith is Look, and calls answer in the same moment, if all keys can be looked at. If that returns false nothing is watched.
+// lookWith is like Look, and calls answer on the same state if all keys are readable. If answer
+// returns false, nothing is watched.
 func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m *fsm.Machine, now int64) bool) (values []fsm.HeldKey, ok bool, err error) {
 	now := l.state.now()
-	l.state.mu.Lock() // the watch is among those that each entry looks at
+	l.state.mu.Lock() // exclusive, because every entry checks the watches
 	defer l.state.mu.Unlock()
 	w.Looks = true
 	if l.state.unusable != nil {
@@ -78,7 +80,8 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 	return values, true, nil
 }
 
-// Unchanged reports, after a majority has confirmed, whether no key of a watch was changed or has expired since, and none is lent for writing.
+// Unchanged confirms leadership, and reports whether no watched key has changed, has expired or is
+// locked for writing.
 func (l *Participant) Unchanged(w *fsm.Watch) (bool, error) {
 	if err := l.primary.Confirm(); err != nil {
 		return false, err

@@ -38,22 +38,22 @@ type replayStatus interface {
 	pendingEntries() bool
 }
 
-// Loading shows how far a group has got with what it loads: an RDB file or a
-// snapshot, then its log. Safe for concurrent use.
+// Loading is a shard's progress in loading an RDB file or a snapshot, and then its log. It is safe
+// for concurrent use.
 type Loading struct {
 	fsm.LoadProgress
-	// Stop, if set, ends the loading of a file when it closes.
+	// Stop, if set, aborts the loading of a file when it is closed.
 	Stop <-chan struct{}
 
 	source      atomic.Int32
-	total, done atomic.Int64 // bytes of what is loaded
-	log         atomic.Int64 // those of them that come out of the log
+	total, done atomic.Int64 // in bytes
+	log         atomic.Int64 // the log's part of total
 }
 
 // Source is what a group loads.
 type Source int32
 
-// What there is to load, in the order in which it comes.
+// The sources, in the order in which they are loaded.
 const (
 	FromNothing Source = iota
 	FromRDB
@@ -61,23 +61,23 @@ const (
 	FromLog
 )
 
-// String returns the word for the server's log.
+// String returns the source's name for log messages.
 func (s Source) String() string {
 	return [...]string{"files", "RDB file", "snapshot", "log"}[s]
 }
 
-// Progress returns what is being loaded and how many of its bytes have been.
+// Progress returns the current source, and the loaded and total bytes.
 func (l *Loading) Progress() (from Source, done, total int64) {
 	return Source(l.source.Load()), l.done.Load(), l.total.Load()
 }
 
-// RDB returns a reader of an RDB file that is loaded now, which counts and can be stopped.
+// RDB wraps the reader of an RDB file, so that it records progress and obeys Stop.
 func (l *Loading) RDB(r io.Reader, size int64) io.Reader { return l.file(FromRDB, r, size) }
 
-// errStopped ends the loading of a file because the node leaves.
+// errStopped aborts reading or writing a file because the node is shutting down.
 var errStopped = errors.New("the node is stopping")
 
-// file returns a reader of a file that is loaded now, which counts and can be stopped.
+// file is like RDB for any source.
 func (l *Loading) file(from Source, r io.Reader, size int64) io.Reader {
 	l.Keys.Store(0)
 	l.source.Store(int32(from))
@@ -103,21 +103,21 @@ func (f *loadedFile) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Loading returns how far the group is with what it loads.
+// Loading returns the progress of loading.
 func (su *Startup) Loading() *Loading { return su.progress }
 
-// Absent reports whether the group has no state at the moment because it gets
-// another one.
+// Absent reports whether the state has been freed and its replacement is not yet loaded.
 func (su *Startup) Absent() (absent bool) {
 	su.state.View(func(*fsm.Machine) { absent = errors.Is(su.state.unusable, ErrLoading) })
 	return absent
 }
 
-// Whole says that a replica which doesn't vote has had all that its leader had: in plain mode some never vote.
+// Whole records that a learner has caught up with its primary. In plain mode, some learners never
+// become voters.
 func (su *Startup) Whole() { su.whole.Store(true) }
 
-// Complete reports whether the replica has all that it has ever had: what was in its log at
-// the start is applied, and its state isn't being replaced. One that doesn't vote is on its way until Whole was called.
+// Complete reports whether the replica has all the data that it ever had: its log has been
+// replayed, and its state is not being replaced. A learner is incomplete until Whole is called.
 func (su *Startup) Complete() bool {
 	if _, through := su.Replaying(); !through || su.Absent() {
 		return false
@@ -130,8 +130,8 @@ func (su *Startup) Complete() bool {
 	return false
 }
 
-// Changes returns how many changes the replica has counted but for those that were in its
-// log at the start, and whose count it is: another replica of the group has another.
+// Changes returns the number of changes since the log was replayed. The result of identifies the
+// counter, because each replica of the shard has its own.
 func (su *Startup) Changes() (of *fsm.Stats, n int64) {
 	su.state.View(func(*fsm.Machine) { of, n = su.changesLocked() })
 	return of, n
@@ -157,7 +157,7 @@ type sizedLog interface {
 	Bytes(first, last uint64) int64
 }
 
-// noteFiles notes, before the replica starts, what it will load.
+// noteFiles records, before the replica starts, what it will load.
 func (su *Startup) noteFiles(f *Files) error {
 	snaps, err := f.Snapshots.List()
 	if err != nil {
@@ -177,19 +177,18 @@ func (su *Startup) noteFiles(f *Files) error {
 	return nil
 }
 
-// Replaying reports whether committed entries of what was in the log at the start
-// are being applied, and whether there are none left. Neither is the case
-// while nobody has said yet how far the log is committed.
+// Replaying reports whether committed entries that were in the log at startup are being applied,
+// and whether none are left. Both results are false while the commit index is unknown.
 func (su *Startup) Replaying() (underWay, through bool) {
 	if su.replayed.Load() {
 		return false, true
 	}
-	if su.replica.Serving() != 0 { // the library counts what is applied a moment later
+	if su.replica.Serving() != 0 { // the library updates its applied index slightly later
 		su.replayed.Store(true)
 		return false, true
 	}
 	f := su.replica.Raft()
-	// What was not committed may have been replaced by less.
+	// Uncommitted entries may have been replaced by fewer ones.
 	end := min(su.replayTo, f.LastIndex)
 	if f.AppliedIndex < end {
 		underWay = f.CommitIndex > f.AppliedIndex
@@ -208,8 +207,8 @@ func (su *Startup) Replaying() (underWay, through bool) {
 	return underWay, false
 }
 
-// pendingEntries reports whether the state machine has something to do that the
-// library counts as applied.
+// pendingEntries reports whether entries that the library counts as applied are still queued for
+// the state machine.
 func (r *Replica) pendingEntries() bool {
 	n, err := strconv.Atoi(r.raft.Stats()["fsm_pending"])
 	return err == nil && n > 0
@@ -218,12 +217,14 @@ func (r *Replica) pendingEntries() bool {
 // Drop frees the state of a group that is closed.
 func (su *Startup) Drop() { su.state.update(func(*fsm.Machine) { su.state.emptyLocked() }) }
 
-// Following returns the other server that the group follows, and the place that this replica has reached in its stream;
-// nil if the group stands alone. Clients can't write meanwhile, and nothing is expired or evicted: the other server decides.
+// Following returns the external server that the shard replicates and this replica's position in
+// its stream, or nil if there is none. While there is one, clients cannot write, and only that
+// server expires or evicts keys.
 func (su *Startup) Following() *fsm.Following { return su.state.following.Load() }
 
-// Follows returns a channel that gets something when the group begins to follow another server. It is for one reader.
+// Follows returns a channel that is signaled when the shard starts to replicate an external server.
+// It supports only one receiver.
 func (su *Startup) Follows() <-chan struct{} { return su.state.follows }
 
-// Level returns the feature level by which new entries are applied.
+// Level returns the feature level of new entries.
 func (su *Startup) Level() rules.Level { return su.state.level() }

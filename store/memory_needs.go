@@ -7,12 +7,13 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 )
 
-// copies is how often what a client has sent is in memory while it becomes part of the state: in the entry, in what the library and
-// its caches keep of that, and as the value.
+// copies is how many times a request is in memory while it is applied: in the entry, in the library
+// and its caches, and as the stored value.
 const copies = 3
 
-// affords finds out whether the process has room for the steps of a unit. One that there is none for gets an error instead of
-// a place in the log: there nobody could refuse it any more, on no replica. release must be called when the unit is done.
+// affords reserves process memory for a batch's operations. An operation that does not fit gets an
+// error and stays out of the log, because no replica can refuse a logged one. The caller must call
+// release when the batch is done.
 func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	if !headroom.Limited() {
 		return func() {}
@@ -31,7 +32,7 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	return func() { headroom.Give(promised) }
 }
 
-// needs returns how many bytes a step needs.
+// needs returns how many bytes an operation needs.
 func (s *shardState) needs(op *fsm.Op) (n int64) {
 	if op.Writes() {
 		n = copies * int64(opBytes(op))
@@ -48,7 +49,7 @@ func (s *shardState) needs(op *fsm.Op) (n int64) {
 	return n
 }
 
-// requestBytes returns how many bytes requests have.
+// requestBytes returns the total size of reqs.
 func requestBytes(reqs []*request) (n int64) {
 	for _, q := range reqs {
 		n += q.bytes
@@ -56,8 +57,8 @@ func requestBytes(reqs []*request) (n int64) {
 	return n
 }
 
-// scriptMemory returns how much memory a script in the next entry may allocate at the most. What it has no more use for counts, too, and
-// the collector needs as much again.
+// scriptMemory returns how much memory a script in the next entry may allocate. Garbage counts
+// toward the limit, and the collector needs the same amount again.
 func scriptMemory() int64 {
 	const least = 64 << 20
 	if !headroom.Limited() {

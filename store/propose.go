@@ -8,29 +8,27 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Group commit. One entry is in flight at a time; everything that queues up
-// meanwhile becomes the next one. An entry costs about a millisecond of CPU
-// over three nodes whatever it carries, so fewer and larger entries are what
-// makes a group fast, and two in flight were slower than one in every
-// measurement.
+// This file implements group commit. One entry is in flight at a time, and the batches that arrive
+// meanwhile form the next one. On three nodes an entry costs about a millisecond of CPU time
+// regardless of its content, so fewer, larger entries are faster. Two entries in flight were slower
+// than one in every measurement.
 //
-// One in flight also means that whoever builds an entry sees the very state it
-// will run on: that is what decides WATCH.
+// It also means that the proposer sees exactly the state on which its entry will run, which lets it
+// decide WATCH.
 
-// request is a unit that waits for its entry.
+// request is a batch that waits for its entry.
 type request struct {
 	unit  *fsm.Unit
 	bytes int64
-	from  int        // steps before it have been in an entry
-	rest  *fsm.Unit  // the others, in the entry that is the unit's last
+	from  int        // operations before this index were in earlier entries
+	rest  *fsm.Unit  // the remaining operations, in the batch's last entry
 	done  chan error // capacity 1
 
-	number   uint64         // of its position among those that need keys, while some are lent; 0: none
-	position *queuePosition // nil: nothing is special about it
+	number   uint64         // order of arrival while some keys are locked, or 0
+	position *queuePosition // nil for an ordinary request
 }
 
-// answer ends the request. Part of it may have been executed: then nothing
-// else than that the outcome isn't known may be said.
+// answer completes the request. If part of it has been executed, any error becomes ErrUncertain.
 func (q *request) answer(err error) {
 	if err != nil && q.from > 0 {
 		err = ErrUncertain
@@ -38,7 +36,7 @@ func (q *request) answer(err error) {
 	q.done <- err
 }
 
-// propose queues a unit and waits for its answer.
+// propose queues a batch and waits for its answer.
 func (g *Group) propose(u *fsm.Unit) error {
 	size, err := g.mayQueue(u)
 	if err != nil {
@@ -71,7 +69,7 @@ func (g *Group) proposeLoop() {
 			if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
 				break
 			}
-			var b *batch
+			var b *proposal
 			b, entry, reqs = g.buildEntry(entry, reqs)
 			if b == nil {
 				entry = entry[:0]
@@ -80,14 +78,14 @@ func (g *Group) proposeLoop() {
 			var err error
 			gather.bytes, b.behind = len(entry), reqs
 			if planted.On(planted.TwoInFlight) {
-				go g.commit(b, entry) // its end is waited for by who gets the answers
+				go g.commit(b, entry) // the entry's clients wait for it
 			} else {
 				gather.took, err = g.commit(b, entry)
 			}
 			// The library and its caches keep the entry's bytes.
 			entry = nil
 			if err == errLeft {
-				break // and all that waited behind it were answered
+				break // the requests after it were answered too
 			}
 			if err == nil && b.cut != nil {
 				reqs = b.continueCut(reqs)
@@ -100,8 +98,8 @@ func (g *Group) proposeLoop() {
 }
 
 // continueCut returns the requests for the next entry, after the entry of b has run only the first
-// steps of its last request.
-func (b *batch) continueCut(reqs []*request) []*request {
+// operations of its last request.
+func (b *proposal) continueCut(reqs []*request) []*request {
 	q := b.cut
 	if !b.cutPart.Stopped {
 		q.from = b.upTo
@@ -113,9 +111,9 @@ func (b *batch) continueCut(reqs []*request) []*request {
 	return reqs
 }
 
-// commit proposes an entry and answers its units. It returns how long that took,
-// and the error that the units got.
-func (g *Group) commit(b *batch, entry []byte) (time.Duration, error) {
+// commit proposes an entry and answers its batches. It returns how long that took,
+// and the error that the batches got.
+func (g *Group) commit(b *proposal, entry []byte) (time.Duration, error) {
 	start := time.Now()
 	b.began, b.bytes = start, len(entry)
 	g.mu.Lock()
@@ -131,9 +129,9 @@ func (g *Group) commit(b *batch, entry []byte) (time.Duration, error) {
 	g.pending = nil
 	switch {
 	case b.applied:
-		err = nil // applied here, so committed, whatever the library said
+		err = nil // it was applied, so it is committed despite any error from the library
 	case err == nil:
-		err = ErrUncertain // committed, but not by this machine: it was replaced or is broken
+		err = ErrUncertain // committed, but the machine was replaced or is unusable
 	}
 	g.mu.Unlock()
 	took := time.Since(start)
@@ -145,7 +143,7 @@ func (g *Group) commit(b *batch, entry []byte) (time.Duration, error) {
 }
 
 // answer ends the requests of an entry.
-func (g *Group) answer(b *batch, err error) {
+func (g *Group) answer(b *proposal, err error) {
 	g.Blocked.deliver(b, err)
 	for _, q := range b.requests {
 		if q.rest != nil {
@@ -158,8 +156,9 @@ func (g *Group) answer(b *batch, err error) {
 	}
 }
 
-// apply hands an entry to Raft. While leadership is being handed over Raft refuses entries without logging them. That
-// may fail, so the entry waits for the outcome, which the library knows after an election's time at the latest.
+// apply passes an entry to Raft. During a leadership transfer, Raft refuses entries without logging
+// them. The transfer may fail, so apply retries until its outcome is known, which takes at most an
+// election timeout.
 func (g *Group) apply(entry []byte) error {
 	var deadline time.Time
 	for {

@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// queue holds the units that wait for their entry.
+// queue holds the batches that wait for their entry.
 type queue struct {
 	mu       sync.Mutex
 	waiting  []*request
 	bytes    int64
 	maxBytes int64
-	want     int // wake the proposer at so many
+	want     int // number of requests at which to wake the proposer
 	closed   bool
-	urgent   func() bool // an entry must be made at once, also of nothing
+	urgent   func() bool // reports whether an entry is needed now, even without requests
 	wake     chan struct{}
 	timer    *time.Timer
 	requests sync.Pool // of *request; per queue, because a channel belongs to one simulation
@@ -30,7 +30,7 @@ func (q *queue) init(maxBytes int64, urgent func() bool) {
 	q.requests.New = func() any { return &request{done: make(chan error, 1)} }
 }
 
-// submit queues a unit of so many bytes and waits for its answer.
+// submit queues a batch of the given size in bytes and waits for its answer.
 func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
 	mark := len(u.Reply.Buf)
 	r := q.requests.Get().(*request)
@@ -49,8 +49,7 @@ func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
 	return err
 }
 
-// wakeBytes is the amount of waiting commands from which the proposer looks
-// whether an entry is full.
+// wakeBytes is the queue size from which the proposer checks whether it can fill an entry.
 const wakeBytes = 256 << 10
 
 // push adds a request, or refuses it. A queue that is empty takes any request.
@@ -78,10 +77,10 @@ func (q *queue) signal() {
 	}
 }
 
-// take waits for requests and returns up to maxBytes of them, oldest first, at
-// least one unless it is urgent; nil when the queue is closed. want is asked
-// once how many to wait for, given those that are there; having seen the first,
-// take waits for them no longer than patience. waiting is how many were there at the call.
+// take waits for requests and returns up to maxBytes of them, oldest first. The result is empty
+// only if an entry is urgent, and nil if the queue is closed. take calls want once with the current
+// number of requests, which it also returns, to learn how many to wait for. After the first
+// request, it waits for at most patience.
 func (q *queue) take(maxBytes int, want func(waiting int) int, patience time.Duration) (got []*request, waiting int) {
 	q.mu.Lock()
 	waiting = len(q.waiting)
@@ -150,10 +149,9 @@ func (q *queue) cut(maxBytes int) []*request {
 	return got
 }
 
-// firstComeFirst puts blocking commands among requests in the order of their
-// sessions, each in the place of another: sessions that were held up together
-// wake up in any order, and this is the one in which waiters that came at the
-// same time are served (fsm.Waiter.Client).
+// firstComeFirst sorts the blocking commands by client ID and leaves the other requests in place.
+// Sessions that were delayed together wake up in any order, but waiters that arrive together must
+// be served in this one (fsm.Waiter.Client).
 func firstComeFirst(reqs []*request) {
 	var places []int
 	for i, r := range reqs {

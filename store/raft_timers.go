@@ -10,38 +10,40 @@ import (
 	"github.com/quorate/quorate/internal/raftaccess"
 )
 
-// The library has one pace for two things: how long a leader may be silent, and how long an election may take. Its check of a
-// configuration demands that a leader's lease is no longer than the heartbeat timeout, and that no longer than the election
-// timeout. Here the first takes many seconds, as a busy machine is no failure, and the second a fraction of one. So the library's
-// own timers run only while no leader is known, and the failure detector decides as long as there is one.
+// The library ties together how long a leader may be silent and how long an election may take: it
+// requires lease timeout <= heartbeat timeout <= election timeout. Quorate tolerates many seconds
+// of silence, because a busy machine has not failed, but elects in a fraction of a second. The
+// library's timers therefore run only while no leader is known. Otherwise the failure detector
+// decides.
 //
-// Two other designs were turned down. With long timers for everything each split vote, each start of a cluster and each handover
-// that fails would take as long as the silence. With short ones, and a goroutine that reports contact to the library in the
-// leader's place, a process that has stood still for longer than that timer finds it run out before anybody can report it.
+// With long timeouts throughout, every split vote, cluster start and failed transfer would take as
+// long as the tolerated silence. With short ones and a goroutine that reports contact on the
+// leader's behalf, a paused process would find its timer expired before that goroutine could run.
 
-// Where processors are so busy that votes come later than the next election begins, no election would ever be won. So the time for
-// one doubles with each that is lost. Without a majority none is begun: the library asks before whether it could be won.
+// If processors are so busy that votes arrive after the next election has begun, no election
+// succeeds. The timeout therefore doubles with each lost election. It does not grow while a
+// majority is unreachable, because the pre-vote then prevents elections.
 
-// mostDoubled is how often it does: to 4.8 s at the usual pace.
+// mostDoubled limits the doublings, to 4.8 s with the default timeout.
 const mostDoubled = 4
 
-// never is a timer that doesn't run out.
+// never is a timeout that does not expire.
 const never = time.Duration(1 << 60)
 
-// raftTimers are those of one running Raft. Safe for concurrent use.
+// raftTimers controls the timeouts of one Raft instance. It is safe for concurrent use.
 type raftTimers struct {
 	lib      raftaccess.Fields
 	self     raft.ServerID
 	election time.Duration
-	commit   time.Duration // after which members hear what is committed, if nothing else does it
+	commit   time.Duration // delay until members learn the commit index without a new entry
 	calm     calm
 
-	led    atomic.Uint64 // the last term that had a leader here
-	leader atomic.Bool   // one is known
+	led    atomic.Uint64 // last term in which a leader was known
+	leader atomic.Bool   // a leader is known
 
-	mu    sync.Mutex    // held while conf changes
-	known raft.ServerID // the leader for which it was set last; guarded by mu
-	lost  chan struct{} // of one: no leader is known any more
+	mu    sync.Mutex    // serializes changes of the configuration
+	known raft.ServerID // the leader for which the timeouts were last set; guarded by mu
+	lost  chan struct{} // capacity 1; signals that the leader is no longer known
 
 	onLeader func() // see ReplicaOptions.OnLeaderKnown
 }
@@ -52,7 +54,7 @@ func newRaftTimers(r *raft.Raft, self raft.ServerID, election time.Duration, onL
 	return t
 }
 
-// change changes the configuration. It takes the place of raft.ReloadConfig, whose check refuses what a leader goes by here.
+// change edits the library's configuration. See raftaccess.Fields.SetConfig.
 func (t *raftTimers) change(edit func(*raft.Config)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,12 +63,12 @@ func (t *raftTimers) change(edit func(*raft.Config)) {
 	t.lib.SetConfig(c)
 }
 
-// observe is a filter function for raft.NewObserver that lets nothing through. The library's main loop calls it, so the timers
-// are set before that looks at them in its new role.
+// observe is a filter for raft.NewObserver that rejects every observation. It runs on the library's
+// main loop, so the timeouts are set before the loop reads them in its new role.
 func (t *raftTimers) observe(o *raft.Observation) bool {
 	if e, ok := o.Data.(raft.LeaderObservation); ok {
 		if o.Raft.State() == raft.Candidate {
-			e.LeaderID = "" // one that was asked to stand hears the leader before it, and goes on standing
+			e.LeaderID = "" // a candidate that hears from the old leader remains a candidate
 		}
 		if t.leader.Store(e.LeaderID != ""); e.LeaderID != "" {
 			t.led.Store(o.Raft.CurrentTerm())
@@ -82,7 +84,7 @@ func (t *raftTimers) observe(o *raft.Observation) bool {
 	return false
 }
 
-// noteLost has the failure detector look at once.
+// noteLost wakes the failure detector.
 func (t *raftTimers) noteLost() {
 	select {
 	case t.lost <- struct{}{}:
@@ -99,7 +101,7 @@ func (t *raftTimers) pace(term uint64) time.Duration {
 	return t.election << min(term-led-1, mostDoubled)
 }
 
-// adapt sets that pace while there is no leader.
+// adapt sets the timeouts to the term's pace while no leader is known.
 func (t *raftTimers) adapt(term uint64) {
 	pace := t.pace(term)
 	t.change(func(c *raft.Config) {
@@ -109,8 +111,9 @@ func (t *raftTimers) adapt(term uint64) {
 	})
 }
 
-// follow sets the timers for a leader, "" for none. A leader keeps the short ones but for its lease: the pace of its heartbeats and
-// the limit of a handover follow from them.
+// follow sets the timeouts for the given leader, or for none if it is "". A leader keeps the short
+// ones except for its lease, because they determine its heartbeat interval and the time limit of a
+// leadership transfer.
 func (t *raftTimers) follow(leader raft.ServerID) {
 	t.change(func(c *raft.Config) {
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = t.election, t.election, t.election, t.commit
@@ -127,6 +130,6 @@ func (t *raftTimers) follow(leader raft.ServerID) {
 	})
 }
 
-// stand has a follower that knows no leader stand for election, unless it had contact within the election timeout. Its timer may
-// be that of the time when there was a leader.
+// stand makes a follower without a leader start an election, unless it had contact within the
+// election timeout. It may still be waiting on the disabled timer from when it had a leader.
 func (t *raftTimers) stand() { t.lib.WakeFollower() }

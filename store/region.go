@@ -8,16 +8,16 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Region is what a replica has heard of the regions of its database, for who can't wait for its lock.
+// Region is a copy of the shard's region state that can be read without the shard's lock.
 type Region struct {
 	state atomic.Pointer[fsm.RegionState]
 	keeps atomic.Bool // see fsm.Region.KeepsExpired
 }
 
-// Now returns that; nil: there never were any.
+// Now returns the state, or nil if the database has never had regions.
 func (r *Region) Now() *fsm.RegionState { return r.state.Load() }
 
-// noteRegion notes what the state says. The caller holds g.mu for writing.
+// noteRegion copies the region state from m. The caller holds g.mu for writing.
 func (g *Group) noteRegion(m *fsm.Machine) {
 	before, now := g.Region.Now(), fsm.RegionOf(m).State()
 	if now != nil || before != nil {
@@ -27,15 +27,15 @@ func (g *Group) noteRegion(m *fsm.Machine) {
 		return
 	}
 	if g.Region.state.Store(now); now.IsCopy() && !before.IsCopy() || now.Merges() && (!before.Merges() || !reflect.DeepEqual(before.Homes, now.Homes)) {
-		g.Blocked.waiters.Drop(fsm.Deposed) // they are sent again, to the home
+		g.Blocked.waiters.Drop(fsm.Deposed) // they are retried in the primary region
 	}
 }
 
-// piecesWait is how long another region waits for pieces before it hears that there are none.
+// piecesWait is how long another region's request waits for deltas before it gets an empty reply.
 const piecesWait = time.Second
 
-// awaitPieces holds back the question of another region while there is nothing to say. To have that region ask again and again would make its clients wait, or
-// keep an idle group busy.
+// awaitPieces delays another region's request until there are deltas. Periodic polling would either
+// delay that region's clients or keep an idle shard busy.
 func (g *Group) awaitPieces(u *fsm.Unit) {
 	q := fsm.AwaitsPieces(u)
 	if q == nil {

@@ -160,7 +160,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	quiet := newRaftLog(o.Logger.Named("raft"), r.commits.address)
 	c.Logger = quiet
 	c.NoLegacyTelemetry = true
-	// Snapshots are taken by the size of the log (Group.snapshotLoop), not by
+	// Snapshots are taken by the size of the log (Snapshots.snapshotLoop), not by
 	// the library's count of entries.
 	c.SnapshotInterval, c.SnapshotThreshold = 24*time.Hour, 1<<62
 	c.TrailingLogs = 1024

@@ -35,29 +35,30 @@ type shardState struct {
 	readTime atomic.Int64  // latest time at which a read was answered, in Unix ms
 }
 
-// View calls f with the machine, which f must only read. The state is as of
-// some moment now; Confirm first where it must be the newest.
+// View calls f with the machine, which f must not modify. If f must see all acknowledged writes,
+// call Confirm first.
 func (s *shardState) View(f func(*fsm.Machine)) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	f(s.machine)
 }
 
-// usable returns what f says of the machine, false if that must not be used. f must only read.
+// usable is like View, but returns the result of f. If the machine must not be used, it returns
+// false without calling f.
 func (s *shardState) usable(f func(*fsm.Machine) bool) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.unusable == nil && f(s.machine)
 }
 
-// update calls f while nobody else has the machine.
+// update calls f with exclusive access to the machine.
 func (s *shardState) update(f func(*fsm.Machine)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s.machine)
 }
 
-// now is the wall clock, never before a time that a read has seen.
+// now returns the wall clock in Unix ms, but never less than a time that a read has seen.
 func (s *shardState) now() int64 {
 	now := s.wall()
 	for {
@@ -77,12 +78,12 @@ func microsWithin(ms int64) int64 {
 	return min(max(time.Now().UnixMicro(), ms*1000), ms*1000+999)
 }
 
-// paused reports whether nothing may be deleted that no client deletes.
+// paused reports whether expiry and eviction must not delete keys.
 func (s *shardState) paused() bool {
 	return s.following.Load() != nil || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
 }
 
-// noteFollowing notes whom the state names. The caller holds s.mu for writing.
+// noteFollowing records which external server m replicates. The caller holds s.mu for writing.
 func (s *shardState) noteFollowing(m *fsm.Machine) {
 	now := m.Following()
 	if before := s.following.Swap(now); before != nil || now == nil {
@@ -94,7 +95,7 @@ func (s *shardState) noteFollowing(m *fsm.Machine) {
 	}
 }
 
-// copying returns ErrLoading while the state is an unfinished copy of the server that it follows. The caller holds s.mu.
+// copying returns ErrLoading during a full sync from an external server. The caller holds s.mu.
 func (s *shardState) copying() error {
 	if s.machine.Following().Loading() {
 		return ErrLoading
@@ -102,7 +103,8 @@ func (s *shardState) copying() error {
 	return nil
 }
 
-// hides reports whether a unit that reads has to wait for lent keys. The caller holds s.mu.
+// hides reports whether a read must wait for keys that a cross-shard transaction has locked. The
+// caller holds s.mu.
 func (s *shardState) hides(u *fsm.Unit) bool {
 	m := s.machine
 	if m.KeyLoans.Open() == 0 {
@@ -112,7 +114,7 @@ func (s *shardState) hides(u *fsm.Unit) bool {
 	return named || any
 }
 
-// emptyLocked drops the state, which nobody may look for until there is another one.
+// emptyLocked frees the state, and makes the machine unusable until another one is installed.
 func (s *shardState) emptyLocked() {
 	none := fsm.New(s.machineOptions)
 	none.TakeOver(s.machine)
@@ -121,7 +123,6 @@ func (s *shardState) emptyLocked() {
 	if planted.On(planted.EmptyStateShown) {
 		s.unusable = nil
 	}
-	// Else the collector would let the new state grow beside the old one, which
-	// it doesn't know yet to be garbage.
+	// Collect now, or the new state would grow while the old one still occupies memory.
 	runtime.GC()
 }

@@ -43,7 +43,7 @@ type Snapshots struct {
 	again   time.Time // earliest time for the next snapshot; snapshotDue has exceptions
 }
 
-// Persistence is what INFO says about a group's snapshots.
+// Persistence describes a shard's snapshots for INFO.
 type Persistence struct {
 	Saving    bool
 	LastSave  time.Time     // of the last success; zero: none since the start
@@ -78,7 +78,7 @@ func (sn *Snapshots) noteEntry(bytes int) {
 	sn.logCount.Add(1)
 }
 
-// Persistence returns the state of the group's snapshots.
+// Persistence returns the state of the shard's snapshots.
 func (sn *Snapshots) Persistence() Persistence {
 	sn.mu.Lock()
 	defer sn.mu.Unlock()
@@ -125,7 +125,7 @@ func (sn *Snapshots) snapshotLoop() {
 		end()
 		select {
 		case <-sn.stopped:
-			return // and it was given up
+			return // the snapshot was aborted
 		default:
 		}
 		if err != nil && !errors.Is(err, ErrSaving) {
@@ -134,13 +134,14 @@ func (sn *Snapshots) snapshotLoop() {
 	}
 }
 
-// snapshotDue reports whether the log has grown by so much since the last snapshot, and by as much
-// as that is large: what is written again and again is never more than what clients write, and a restart reads
-// no more log than snapshot where there is much data. With a higher constant instead, small data would have a
-// long log. And none is taken most of the time: with little data and many writes one would follow the other, so
-// the log may grow longer then.
-// Where the disk is short of room it is due early (see crammed), and soon after one that failed
-// only if the next would fit: an attempt takes the room that others have meanwhile.
+// snapshotDue reports whether the log has grown by both the threshold and the size of the last
+// snapshot. Snapshots therefore never write more than clients do, and a large shard reads no more
+// log than snapshot at a restart. A higher fixed threshold would give small shards long logs.
+// Snapshots are also spaced out in time, because a small, busy shard would take them continuously;
+// its log may grow longer instead.
+//
+// If disk space is low, a snapshot is due earlier (see crammed). Soon after a failure it is due
+// only if it would fit, because each attempt takes space from the other shards.
 func (sn *Snapshots) snapshotDue() bool {
 	log, last, limit := sn.logBytes.Load(), sn.estimate.size.Load(), sn.threshold
 	short, fits, hopeless := false, false, false
@@ -158,20 +159,21 @@ func (sn *Snapshots) snapshotDue() bool {
 		return false
 	}
 	if log < limit || log < last {
-		// Even a little may keep all that other groups have written since.
+		// Even a few entries may pin everything that other shards have since written to the shared
+		// log.
 		return log > 0 && short && sn.disk.LogRoom() < 0 && time.Now().After(sn.again)
 	}
 	return time.Now().After(sn.again) || (sn.p.LastErr == nil || fits) && (short || log >= busyLogs*limit)
 }
 
 const (
-	// busyLogs is how many times as long the log may become before a snapshot is due at once.
+	// busyLogs is the multiple of the threshold at which a snapshot is due without delay.
 	busyLogs = 4
-	// shortLogs is which part of it is enough where there is little room.
+	// shortLogs divides the threshold when disk space is low.
 	shortLogs = 4
-	// tryHopeless is how long after a snapshot that failed one is tried again for which there seems to be no room.
+	// tryHopeless is the delay before a failed snapshot is retried although it seems not to fit.
 	tryHopeless = time.Minute
-	// betweenSnapshots is how many times as long as the last one took there is none.
+	// betweenSnapshots is the pause after a snapshot, as a multiple of its duration.
 	betweenSnapshots = 9
 )
 
@@ -197,7 +199,7 @@ func (sn *Snapshots) Save() error {
 	sn.trimSpares()
 	sn.giveSpares()
 	err := sn.replica.takeSnapshot()
-	sn.trimSpares() // it has made the log shorter, which leaves some
+	sn.trimSpares() // compacting the log leaves spare files
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		err = nil
 	}
@@ -210,7 +212,7 @@ func (sn *Snapshots) Save() error {
 		sn.logBytes.Add(-bytes)
 		sn.logCount.Add(-count)
 	}
-	// One for which there is no room fills the disk each time: most of the time others have it.
+	// Pause after a failure too. A snapshot that does not fit fills the disk with each attempt.
 	sn.again = time.Now().Add(betweenSnapshots * p.LastTook)
 	size := p.LastBytes
 	sn.mu.Unlock()
@@ -220,15 +222,15 @@ func (sn *Snapshots) Save() error {
 	return err
 }
 
-// trailingBytes is about how much of the log stays behind a snapshot, so that
-// a replica that was away for a moment catches up without one. Where there is no room it is
-// shortTrailing: also a group that hardly writes keeps all that others have written since.
+// trailingBytes is roughly how much log is kept after a snapshot, so that a replica can catch up
+// from the log after a short absence. shortTrailing applies when disk space is low, because even a
+// nearly idle shard pins everything that the others have written since its oldest entry.
 const (
 	trailingBytes = 16 << 20
 	shortTrailing = 1 << 20
 )
 
-// keepTrailing sets that in the library, which counts entries.
+// keepTrailing converts that size to a number of entries, and sets it in the library.
 func (sn *Snapshots) keepTrailing(bytes, count int64) {
 	entries, fewest, keep := int64(1024), int64(16), int64(trailingBytes)
 	if d := sn.disk; d != nil && d.LogRoom() < 0 {
@@ -237,7 +239,7 @@ func (sn *Snapshots) keepTrailing(bytes, count int64) {
 	if count > 0 {
 		entries = min(max(keep/max(bytes/count, 1), fewest), 10240)
 	}
-	// Those before the last snapshot may have been far larger.
+	// Entries from before the last snapshot may be much larger than the recent average.
 	if log, ok := sn.logStore.(sizedLog); ok {
 		last := int64(sn.replica.lastIndex())
 		for entries > fewest && log.Bytes(uint64(max(last-entries, 0)+1), uint64(last)) > 2*keep {
@@ -247,8 +249,9 @@ func (sn *Snapshots) keepTrailing(bytes, count int64) {
 	sn.replica.setTrailingLogs(uint64(entries))
 }
 
-// groupSnapshot adapts a machine's snapshot to hashicorp/raft. Whatever rdbcompression says it isn't compressed, which
-// would be two fifths of its cost: only this program reads it, mostly from memory.
+// groupSnapshot adapts a machine's snapshot to hashicorp/raft. It is never compressed, regardless
+// of rdbcompression. Compression would be two fifths of its cost, and only Quorate reads it, mostly
+// from memory.
 type groupSnapshot struct {
 	owner *Snapshots
 	s     *fsm.Snapshot
@@ -276,7 +279,7 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	if err == nil {
 		o.noteSnapshot(size, s.held)
 	} else {
-		o.size.Store(max(o.size.Load(), size)) // it is larger than that
+		o.size.Store(max(o.size.Load(), size)) // the complete snapshot would be larger
 	}
 	sn.mu.Lock()
 	sn.p.LastBytes = size
@@ -284,9 +287,9 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	return err
 }
 
-// snapshotWriter writes a group's snapshot. It fails when the group is closed, as the library, asked
-// to shut down, waits for a snapshot; and when there is no room for the rest, before the log, whose
-// failure ends the process, has none either.
+// snapshotWriter writes a shard's snapshot. It fails once the group is closed, because the
+// library's shutdown waits for the snapshot. It also fails if the rest would not fit on the disk,
+// which protects the log: a failed write to the log ends the process.
 type snapshotWriter struct {
 	io.Writer
 	owner *Snapshots

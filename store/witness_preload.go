@@ -9,17 +9,19 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// A witness gets the data into memory mostly because one of two other nodes is lost. Then no write is acknowledged without it, and a replica that is being
-// opened doesn't vote before it has read its snapshot. So the witness makes the state from its files while it runs, and the group begins with that.
+// A witness usually becomes a full replica because one of the two other nodes is lost. No write can
+// then be acknowledged without it, but a replica that is being opened does not vote until it has
+// read its snapshot. The witness therefore loads the state while it is still running, and the group
+// starts with that state.
 
-// preloaded is the state of a witness's files.
+// preloaded is a state that was loaded from a witness's files.
 type preloaded struct {
 	machine  *fsm.Machine
-	snapshot string // that it has begun with; "": none
+	snapshot string // ID of the snapshot on which it is based, or ""
 }
 
-// Preload makes the state of what is committed, for a group that is opened with these options when the witness is closed. The witness fetches no
-// snapshots any more. After an error the group loads its files as ever.
+// Preload loads the committed state into o, for a group that will be opened after the witness is
+// closed. The witness stops fetching snapshots. After an error, the group loads its files as usual.
 func (w *Witness) Preload(o *GroupOptions) error {
 	w.stopFetching()
 	<-w.fetched
@@ -32,7 +34,8 @@ func (w *Witness) Preload(o *GroupOptions) error {
 	if err != nil {
 		return err
 	}
-	// Until little has come meanwhile. The library applies that, and goes through the others without effect.
+	// Repeat until few entries arrive meanwhile. The group applies those, and skips the earlier
+	// ones.
 	for next, through := have.Index+1, false; !through; {
 		last := w.raft.AppliedIndex()
 		through = last < next+caughtUpEntries
@@ -72,7 +75,8 @@ func (w *Witness) applyTo(m *fsm.Machine, index uint64, loading *Loading) error 
 	return m.Apply(index, l.Data, nil)
 }
 
-// adopt has a group that is being opened begin with a state that was preloaded, unless a leader has sent another snapshot since.
+// adopt installs a preloaded state in a group that is being opened, unless the primary has sent a
+// newer snapshot since.
 func (g *Group) adopt(p *preloaded) error {
 	all, err := g.opt.Replica.Files.Snapshots.List()
 	if err != nil {
