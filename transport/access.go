@@ -12,13 +12,12 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// A session acts as a user. What he may do is looked at when a command arrives,
-// again when EXEC runs it, and in the state machine for the commands of scripts.
-// The texts are those of redis-server 7.0.15.
+// A user's permissions are checked when a command arrives, again when EXEC runs it, and in the
+// state machine for commands that scripts call. The error texts are those of redis-server 7.0.15.
 
 const errWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
 
-// SecurityCommands returns a table's commands as rules of users name them.
+// SecurityCommands returns a table's commands in the form that ACL rules use.
 func SecurityCommands(t *Table) *security.Commands {
 	var top []*command.Spec
 	for _, n := range t.All() {
@@ -27,10 +26,10 @@ func SecurityCommands(t *Table) *security.Commands {
 	return security.NewCommands(top)
 }
 
-// User returns whom the session acts as. Safe for concurrent use.
+// User returns the session's user. It is safe for concurrent use.
 func (s *Session) User() *security.User { return s.auth.user.Load() }
 
-// login makes the session a user's if the password is right. Otherwise it logs the attempt and returns the error to reply.
+// login authenticates the session. If that fails, it logs the attempt and returns the error reply.
 func (s *Session) login(name, password, object []byte) (refusal string) {
 	u := s.srv.users.Authenticate(string(name), string(password))
 	if u == nil && s.auth.asksDirectory(s.srv.opts.Directory, string(name)) {
@@ -44,13 +43,13 @@ func (s *Session) login(name, password, object []byte) (refusal string) {
 		return cmp.Or(refusal, errWrongPass)
 	}
 	s.auth.become(u, s.addr)
-	if u.Gone() { // deleted in this moment; who did that didn't see this session
+	if u.Gone() { // a concurrent deletion did not see this session
 		s.ending = true
 	}
 	return ""
 }
 
-// aclContext is what a command is part of, for ACL LOG.
+// aclContext returns the context field for ACL LOG.
 func (s *Session) aclContext() string {
 	if s.tx.open || s.executing {
 		return security.InMulti
@@ -58,7 +57,7 @@ func (s *Session) aclContext() string {
 	return security.TopLevel
 }
 
-// currentInfo returns what the session shows of itself now. While a transaction runs that is EXEC.
+// currentInfo publishes and returns the session's state. During a transaction, its command is EXEC.
 func (s *Session) currentInfo() *info {
 	s.publish(false)
 	i := s.published()
@@ -68,13 +67,13 @@ func (s *Session) currentInfo() *info {
 	return &i
 }
 
-// logDenied enters something into ACL LOG.
+// logDenied adds an entry to ACL LOG.
 func (s *Session) logDenied(r security.Reason, context, object, user string, client *info) {
 	s.srv.users.Log.Add(security.Entry{Reason: r, Context: context, Object: object, Username: user,
 		Client: strings.TrimSuffix(string(s.describeAt(nil, client)), "\n"), At: time.Now()})
 }
 
-// denied looks whether a user may run a command while a database is selected, and logs if not.
+// denied checks whether a user may run a command in a database, and logs a denial.
 func (s *Session) denied(u *security.User, node *Node, args [][]byte, db int, context string) security.Reason {
 	d := u.Rules().Check(node.Spec, args, db)
 	if d.Reason != security.Allowed {
@@ -87,7 +86,7 @@ func (s *Session) denied(u *security.User, node *Node, args [][]byte, db int, co
 func errNoPerm(r security.Reason, spec *command.Spec) string {
 	switch r {
 	case security.Database:
-		return "NOPERM No permissions to access database" // the rules are Valkey's
+		return "NOPERM No permissions to access database" // database rules come from Valkey
 	case security.Key:
 		return "NOPERM this user has no permissions to access one of the keys used as arguments"
 	case security.Channel:
@@ -111,7 +110,8 @@ func errNoPermNow(r security.Reason) string {
 		"This command is no longer allowed for the following reason: " + why
 }
 
-// checkRulesLevel returns an error for a command whose user's rules would go into the log, where earlier releases can't read them.
+// checkRulesLevel returns an error reply if the command would put ACL rules into the log that
+// earlier releases cannot read.
 func (s *Session) checkRulesLevel(node *Node) string {
 	if u := s.User(); !u.Rules().LimitsDatabases() || s.srv.opts.Router.Level().Has(rules.DatabaseRules) || s.runAs(u, node) == nil {
 		return ""
@@ -119,8 +119,8 @@ func (s *Session) checkRulesLevel(node *Node) string {
 	return "ERR " + (&rules.NeededError{What: "a script of a user who may not use all databases", Level: rules.DatabaseRules, Now: s.srv.opts.Router.Level()}).Error()
 }
 
-// runAs returns the user for a command that meets others or keys on its way; nil for
-// other commands, and if nothing is forbidden to him.
+// runAs returns the permissions for a command that finds further commands or keys while it runs. It
+// returns nil for other commands and for unrestricted users.
 func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	spec := node.Spec
 	if spec.Group != "scripting" && spec.Name != "SORT" && spec.Name != "SORT_RO" && spec.Name != "ONCE" {
@@ -130,15 +130,14 @@ func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	if may.Unlimited() {
 		return nil
 	}
-	// By the time the command runs the session may have read those that follow.
+	// Capture this now: the session may read further commands before this one runs.
 	client := s.currentInfo()
 	return &fsm.RunAs{Rules: may.Permissions(), Denied: func(r security.Reason, object string) {
 		s.logDenied(r, security.InScript, object, u.Name, client)
 	}}
 }
 
-// deniedReply is the reply, in the protocol's form, of a queued command that its user
-// may not run any more; nil: he may.
+// deniedReply returns the encoded error if the user may no longer run a queued command, or nil.
 func (s *Session) deniedReply(u *security.User, q *queuedCommand, db int) []byte {
 	r := s.denied(u, q.node, q.args, db, security.InMulti)
 	if r == security.Allowed {
@@ -149,9 +148,10 @@ func (s *Session) deniedReply(u *security.User, q *queuedCommand, db int) []byte
 	return w.Buf
 }
 
-// ApplyUsers ends the sessions that a change of the users concerns: those whose user
-// is gone, or a member for whose groups nobody stands any more, and those that subscribe to what their user may not hear any more. by
-// is the session that made the change, which still gets its answer; it may be nil.
+// ApplyUsers closes the sessions affected by a change of users: those whose user was deleted, those
+// of directory members whose groups no longer map to a user, and those with subscriptions that are
+// no longer permitted. by is the session that made the change, which still gets its reply. It may
+// be nil.
 func (s *Server) ApplyUsers(c security.Change, by *Session) {
 	if len(c.Gone) == 0 && len(c.Limited) == 0 {
 		return
@@ -174,15 +174,15 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 		case session == by:
 			session.ending = true
 		case session.auth.changingUsers.Load():
-			// It looks itself when it has answered.
+			// The session checks this itself; see Changing.
 		default:
 			session.kill()
 		}
 	}
 }
 
-// ReviewUsers ends the sessions whose user is gone, or that subscribe to what he may not hear any more. It is for what changes without an
-// ApplyUsers.
+// ReviewUsers closes the sessions whose user is gone or whose subscriptions are no longer
+// permitted. It handles changes for which ApplyUsers is not called.
 func (s *Server) ReviewUsers() {
 	for _, session := range s.sessions.all() {
 		if u := session.User(); !session.auth.changingUsers.Load() && (u.Gone() || session.subs.any() && !s.hub.permits(session, u.Rules())) {
@@ -191,8 +191,8 @@ func (s *Server) ReviewUsers() {
 	}
 }
 
-// EndUnproven ends the sessions of the default user, but for those that make a change.
-// It is for a server that learns late that he has a password.
+// EndUnproven closes the sessions of the default user, except for those inside Changing. A server
+// calls it if it learns late that this user has a password.
 func (s *Server) EndUnproven() {
 	for _, session := range s.sessions.all() {
 		if session.User() == s.users.Default() && !session.auth.changingUsers.Load() {
@@ -201,8 +201,8 @@ func (s *Server) EndUnproven() {
 	}
 }
 
-// Changing runs something that may end this very session by a change of the users
-// that comes back from the cluster; it is answered before.
+// Changing runs a change of users that may affect this session when the cluster applies it. If so,
+// the session closes only after its reply.
 func (s *Session) Changing(run func()) {
 	s.auth.changingUsers.Store(true)
 	run()

@@ -5,7 +5,8 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// ACL LOG has what all nodes have refused that are one server to their clients. In a cluster each node answers for itself, as in Redis.
+// In plain mode, ACL LOG combines the entries of all nodes. In cluster mode, each node reports only
+// its own, as in Redis.
 
 // Refusals returns the newest entries of ACL LOG.
 func (s *Session) Refusals(most int) []security.Entry {
@@ -13,7 +14,8 @@ func (s *Session) Refusals(most int) []security.Entry {
 	logs := [][]security.Entry{log.Entries(-1)}
 	for _, r := range s.others.ask("ACL LOG", [][]byte{nil, nil}) {
 		if n := resp.HeadLen(r); n > 0 && len(r) >= n+2 {
-			if entries, err := security.Decode(r[n : len(r)-2]); err == nil { // else it is as if that node didn't answer
+			// A malformed reply is treated like a missing one.
+			if entries, err := security.Decode(r[n : len(r)-2]); err == nil {
 				logs = append(logs, entries)
 			}
 		}
@@ -39,7 +41,7 @@ func forgetRefusalsHere(s *Session, _ [][]byte) {
 	s.OK()
 }
 
-// loginsKept is how many users and addresses an operator can find who asks who has logged in.
+// loginsKept limits the pairs of user and address in CLIENT OPERATOR-LOG LOGINS.
 const loginsKept = 512
 
 // clientOperatorLog implements CLIENT OPERATOR-LOG REFUSED|LOGINS.

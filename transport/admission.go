@@ -9,28 +9,31 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// This file decides whether a command may run now. If there are several reasons against it the client gets the one that
-// processCommand of redis-server 7.0.15 gives, as the order of the checks is that function's: password, transaction, user,
-// feature level (which Redis doesn't have), master elsewhere (Valkey 8), slot, memory, disk, replicas, read-only replica, subscriptions, link with the master, loading, busy script, MONITOR, pause.
+// This file decides whether a command may run now. The checks follow the order of processCommand in
+// redis-server 7.0.15, so that the client gets the same error if several apply: password,
+// transaction, ACL, feature level (not in Redis), redirect to the primary (Valkey 8), slot, memory,
+// disk, replicas, read-only replica, subscriptions, link to the primary, loading, busy script,
+// MONITOR, pause.
 //
-// Some refusals can't be decided here:
+// Some refusals are decided elsewhere:
 //
-//   - Replicas have to agree about what runs in an entry. So the state machine refuses commands for want of memory, and a
-//     script's single writes, when it applies them (fsm/apply.go, fsm/script_host.go). Here memory matters where it
-//     outranks another refusal, and in transactions, whose queue takes memory by itself.
-//   - Whether a group has a leader, a majority and room on its disks is known when it gets the command (store/errors.go).
-//   - EXEC, WATCH, MIGRATE, shard channels and commands without a key in cluster mode need the groups that they find, and
-//     look for them when they run.
+//   - All replicas must agree on what runs in an entry. The state machine therefore refuses
+//     commands, and individual writes of scripts, for lack of memory (fsm/apply.go,
+//     fsm/script_host.go). Memory is checked here only if that error takes precedence over another
+//     one, and in transactions, whose queue itself needs memory.
+//   - Only the shard knows whether it has a primary, a majority and disk space (store/errors.go).
+//   - EXEC, WATCH, MIGRATE, shard channels, and keyless commands in cluster mode find their shards
+//     when they run.
 
 // slotLocation is where a data command runs.
 type slotLocation struct {
-	slot  int      // of its keys; -1: it has none, or there are no slots
-	slots []uint16 // of all keys if they are several
-	group Group    // of the slot
-	stale bool     // the group is a local replica that may lag
+	slot  int      // slot of its keys; -1 without keys or in plain mode
+	slots []uint16 // all slots, if there are several
+	group Group    // the shard that serves the slot
+	stale bool     // the shard is a local replica that may lag
 }
 
-// admit returns where a command may run now. False: it may not, and the client has its answer.
+// admit returns where a command runs. If it may not run, admit replies and returns false.
 func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 	for {
 		at, refusal := s.checkCommand(node, args)
@@ -45,7 +48,7 @@ func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 		if s.killed.Load() {
 			return at, false
 		}
-		if !paused { // else much may have changed meanwhile
+		if !paused { // after a pause, all checks are repeated
 			return at, true
 		}
 	}
@@ -92,7 +95,7 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 	if !spec.Flags.Has(command.AllowBusy) {
 		busy = s.srv.busy()
 	}
-	// While a script is busy its group doesn't say how much memory it has.
+	// A shard cannot report its memory usage while a script is busy.
 	if busy == "" && s.queueGrows(node) && s.outOfMemory(&at) {
 		return at, errOOM
 	}
@@ -102,7 +105,8 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 	return at, refusal
 }
 
-// checkState returns why the state of the server or of the session forbids a command, but for memory.
+// checkState returns the error reply if the state of the server or session forbids a command. It
+// does not check memory.
 func (s *Session) checkState(node *Node, args [][]byte, at *slotLocation, busy string) (refusal string) {
 	spec := node.Spec
 	exec := node.Item.Conn != nil && isExec(spec)
@@ -128,7 +132,7 @@ func (s *Session) checkState(node *Node, args [][]byte, at *slotLocation, busy s
 	return ""
 }
 
-// writeRefusal returns why writes are refused at a place, or "".
+// writeRefusal returns why writes to a location are refused, or "".
 func (s *Session) writeRefusal(at *slotLocation) string {
 	switch {
 	case s.srv.notSaved():
@@ -144,8 +148,8 @@ func (s *Session) writeRefusal(at *slotLocation) string {
 
 func (s *Server) notSaved() bool { return s.opts.NotSaved != nil && s.opts.NotSaved() }
 
-// queueGrows reports whether a command makes a transaction longer or keeps it open. Redis then refuses it for want of memory
-// whatever it does, as the queue takes some.
+// queueGrows reports whether a command extends a transaction or keeps it open. Redis refuses any
+// such command when it is out of memory, because the queue needs memory.
 func (s *Session) queueGrows(node *Node) bool {
 	if !s.tx.open {
 		return false
@@ -162,15 +166,16 @@ func (s *Session) queueGrows(node *Node) bool {
 	return true
 }
 
-// needsMemory reports whether Redis refuses a command for want of memory. A script that says that it writes counts, though
-// not those with the flag allow-oom in Redis: they matter only where there is another refusal, too.
+// needsMemory reports whether Redis refuses a command when it is out of memory. It includes all
+// scripts that declare writes. Redis exempts those with allow-oom, but that matters only if the
+// script is refused for another reason too.
 func (s *Session) needsMemory(node *Node, args [][]byte) bool {
 	a := node.Spec.Access()
 	return node.Spec.Flags.Has(command.DenyOOM) || a == command.AccessMayWrite && s.commandAccess(node, args) == command.AccessWrites
 }
 
-// outOfMemory reports whether the group at a place refuses commands that may need memory. What came before the command may
-// free some, so that it has to run first. Replicas ignore the limit, as in Redis.
+// outOfMemory reports whether the shard at a location refuses commands that may need memory.
+// Earlier commands may free some, so it runs them first. Replicas ignore the limit, as in Redis.
 func (s *Session) outOfMemory(at *slotLocation) bool {
 	if s.role.Has(RefusesWrites) {
 		return false
@@ -186,7 +191,8 @@ func (s *Session) outOfMemory(at *slotLocation) bool {
 	return g.OutOfMemory()
 }
 
-// groupAt returns the group that knows the state at a place; nil if that isn't about one group, or it isn't here.
+// groupAt returns the shard for a location, or nil if there is no single one or it is not on this
+// node.
 func (s *Session) groupAt(at *slotLocation) Group {
 	if at.group != nil {
 		return at.group
@@ -198,13 +204,14 @@ func (s *Session) groupAt(at *slotLocation) Group {
 	return s.srv.opts.Router.Authority(max(slot, 0))
 }
 
-// locate finds the group for a data command's keys in cluster mode.
+// locate finds the shard for a data command's keys in cluster mode.
 func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
 	s.asking = false
 	if at.slot, refusal = keySlot(node.Spec, args); refusal != "" {
 		at.slots, refusal = s.slotsTogether(node.Spec, args)
 	}
-	if at.slots != nil && refusal != "" || s.tx.open && at.slot >= 0 { // a transaction may have keys of others as well
+	// A transaction may also have keys in other shards.
+	if at.slots != nil && refusal != "" || s.tx.open && at.slot >= 0 {
 		if at.group = s.crossGroups(); at.group != nil {
 			return ""
 		}
@@ -223,8 +230,9 @@ func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal s
 	return refusal
 }
 
-// commandAccess returns what a command does to the data. EXEC does what the transaction's commands do. Of one that runs a script the
-// group knows more than the table, unless the script that runs now keeps it from answering.
+// commandAccess returns whether a command reads or writes. For EXEC, the queued commands decide.
+// For a script, the shard knows more than the command table, but cannot be asked while another
+// script is busy.
 func (s *Session) commandAccess(node *Node, args [][]byte) (a command.Access) {
 	if isExec(node.Spec) {
 		return s.txAccess(s.tx.queue)
@@ -242,7 +250,7 @@ func (s *Session) commandAccess(node *Node, args [][]byte) (a command.Access) {
 	return a
 }
 
-// txAccess returns what the commands of a transaction do.
+// txAccess returns the strongest access of a transaction's commands.
 func (s *Session) txAccess(queue []queuedCommand) (a command.Access) {
 	for i := range queue {
 		a = max(a, s.commandAccess(queue[i].node, queue[i].args))

@@ -1,15 +1,16 @@
 package transport
 
-// admissionCache is a data command that was admitted a moment ago, in plain mode. Clients that send many commands at once mostly send the same
-// one, and to look at user, server, group and room for each of them took as long as to change a key. So the next one with the name is
-// admitted as well, unless something has happened in between that can change the answer: time passes only where a unit runs, and
-// the session changes only by commands of its own.
+// admissionCache holds the last data command that was admitted in plain mode. Pipelines mostly
+// repeat one command, and checking the user, server, shard and free space each time costs as much
+// as changing a key. The next command with the same name therefore skips the checks. The cache is
+// cleared whenever their result could change: when time passes because a batch runs or a round
+// begins, and when a connection command changes the session.
 type admissionCache struct {
-	node *Node // nil: none
+	node *Node // nil if the cache is empty
 	at   slotLocation
 }
 
-// cacheAdmission has the same command admitted again, if that doesn't depend on its arguments.
+// cacheAdmission caches an admitted command, unless its admission depends on its arguments.
 func (s *Session) cacheAdmission(node *Node, at *slotLocation) {
 	if s.User().Rules().Unlimited() && !node.Item.Data.LaterThan(s.srv.opts.Router.Level()) {
 		s.admitted = admissionCache{node, *at}

@@ -18,8 +18,8 @@ type batch struct {
 
 	logged       bool // it contains operations that go through the log
 	triedScripts bool // it contains scripts that are first tried as reads
-	// readOnlyScripts is set if it contains read-only scripts. These cannot prevent later writes in the
-	// batch from running; see fsm.Order.
+	// readOnlyScripts is set if it contains read-only scripts. These cannot prevent later writes in
+	// the batch from running; see fsm.Order.
 	readOnlyScripts bool
 
 	side     resp.Writer // replies that are already known and wait for their position in the batch
@@ -71,7 +71,7 @@ func (b *batch) full(lim *Limits) bool {
 		n*b.perOp >= unitReply
 }
 
-// drop drops the unit's first n steps, which have their replies.
+// drop removes the first n operations, which have been answered.
 func (b *batch) drop(n int) {
 	ops := b.unit.Ops
 	left := copy(ops, ops[n:])

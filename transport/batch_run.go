@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// addCommand puts a data command behind what the unit holds, and sends the unit when
-// it is for another group or full.
+// addCommand appends a data command to the batch. It runs the batch first if that is for another
+// shard, and afterward if it is full.
 func (s *Session) addCommand(node *Node, args [][]byte, at *slotLocation) {
 	g, stale := at.group, at.stale
 	size := 0
@@ -23,7 +23,7 @@ func (s *Session) addCommand(node *Node, args [][]byte, at *slotLocation) {
 	}
 	op.Nested, op.RunAs = s.nestedOf(node), s.runAs(s.User(), node)
 	if op.Cmd.Aside != nil {
-		// Alone, so that it need not wait for what others hold up.
+		// Run it alone, so that it does not wait for whatever delays other commands.
 		s.flush()
 		s.addOp(&op, size, g, stale)
 		s.flush()
@@ -45,8 +45,8 @@ func (s *Session) addOp(op *fsm.Op, size int, g Group, stale bool) {
 	s.flushFull()
 }
 
-// prepareBatch makes the unit one that a step can be put into: what is there is sent if it is for another group, or goes there in
-// another way.
+// prepareBatch makes the batch ready for op. It runs the collected operations first if they go to
+// another shard or run in a different way.
 func (s *Session) prepareBatch(op *fsm.Op, g Group, stale bool) {
 	b := &s.batch
 	readOnly := (stale || s.role.Has(RefusesWrites)) && !keepsScripts(op.Cmd)
@@ -61,8 +61,8 @@ func (s *Session) prepareBatch(op *fsm.Op, g Group, stale bool) {
 	if b.conflicts(op, logged, &s.srv.largeSeen) {
 		s.flush()
 	}
-	s.batch.noteKind(op, logged)
-	s.batch.group, s.batch.stale = g, stale
+	b.noteKind(op, logged)
+	b.group, b.stale = g, stale
 }
 
 // flushFull runs the batch if it is full.
@@ -72,8 +72,8 @@ func (s *Session) flushFull() {
 	}
 }
 
-// beginSide redirects replies to the side if a unit is waiting: they take their
-// place among its replies.
+// beginSide redirects replies to the side buffer if the batch is not empty, so that they follow the
+// replies of the collected commands.
 func (s *Session) beginSide() {
 	if len(s.batch.unit.Ops) > 0 {
 		s.Writer = &s.batch.side
@@ -81,7 +81,7 @@ func (s *Session) beginSide() {
 	}
 }
 
-// endSide puts what was written on the side into the unit.
+// endSide adds the reply in the side buffer to the batch.
 func (s *Session) endSide() {
 	b := &s.batch
 	if s.Writer == &s.out {
@@ -96,23 +96,25 @@ func (s *Session) endSide() {
 	s.flushFull()
 }
 
-// replyInOrder writes a reply that is known already in its place.
+// replyInOrder writes a reply that is already known, after those of the collected commands.
 func (s *Session) replyInOrder(write func()) {
 	s.beginSide()
 	write()
 	s.endSide()
 }
 
-// partsTogether is for how long the small replies of a unit's parts are collected for one write.
+// partsTogether is how long the small replies of a batch's parts are collected for one write.
 const partsTogether = 5 * time.Millisecond
 
-// flush sends the unit to its group, waits for the replies and empties it. The group may run it in several
-// parts. After large replies, the next part waits until the client has taken them.
+// flush sends the batch to its shard, waits for the replies and empties it. The shard may run it in
+// several parts. After large replies, the next part waits until the client has taken them.
 func (s *Session) flush() {
 	b := &s.batch
-	var written time.Time // when the client last got replies of this unit
+	var written time.Time // when the client last got replies of this batch
 	for len(b.unit.Ops) > 0 {
-		if s.gone.Load() && !b.unit.Writes() { // nobody takes the replies, and they may be large and come from another node
+		// Skip reads for a client that is gone. Their replies may be large and come from another
+		// node.
+		if s.gone.Load() && !b.unit.Writes() {
 			b.drop(len(b.unit.Ops))
 			return
 		}
@@ -130,13 +132,13 @@ func (s *Session) flush() {
 	}
 }
 
-// runUnit runs the unit, or of one that only reads as much as there is room for the replies.
+// runUnit runs the batch. A read-only batch may stop early if its replies are large.
 func (s *Session) runUnit() {
 	b := &s.batch
 	s.admitted.forget()
 	if !b.stale && b.group.Short() && !b.unit.Writes() {
 		b.group.MakeRoom()
-		s.pushes.drain(&s.out) // the client hears what is evicted before the replies
+		s.pushes.drain(&s.out) // notifications of evictions precede the replies
 	}
 	mark := len(s.out.Buf)
 	s.out.Errors = 0
@@ -213,7 +215,7 @@ func (s *Session) runUnit() {
 	}
 }
 
-// doUnit has the group run the unit.
+// doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
 	if s.large.charged > 0 && !s.batch.logged {
 		s.srv.copying <- struct{}{}
@@ -228,7 +230,7 @@ func (s *Session) doUnit() error {
 	return nil
 }
 
-// answerAll gives every step of the unit the reply for an error of its group.
+// answerAll replies to every operation of the batch with the shard's error.
 func (s *Session) answerAll(err error, took time.Duration) {
 	router := s.router()
 	for i := range s.batch.unit.Ops {
@@ -246,7 +248,7 @@ func (s *Session) answerAll(err error, took time.Duration) {
 	}
 }
 
-// observed runs a command of the session and reports it.
+// observed runs a connection command and reports it.
 func (s *Session) observed(spec *command.Spec, run func()) {
 	if s.report.observer == nil {
 		run()

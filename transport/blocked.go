@@ -15,14 +15,14 @@ const (
 
 // blockage is what a session waits for. Safe for concurrent use.
 type blockage interface {
-	// End ends the wait and reports true, unless it has ended by itself.
+	// End ends the wait and returns true, unless it has already ended.
 	End(fsm.End) bool
 	// Ended reports whether the wait has ended.
 	Ended() bool
 }
 
-// addBlocking puts a command that may wait behind what the unit holds and sends
-// the unit: what the client sends behind it has to wait, too.
+// addBlocking appends a command that may block, and runs the batch, because the client's later
+// commands must wait too.
 func (s *Session) addBlocking(op fsm.Op, size int, g Group, stale bool) {
 	s.prepareBatch(&op, g, stale)
 	s.batch.add(&op, size)
@@ -30,11 +30,11 @@ func (s *Session) addBlocking(op fsm.Op, size int, g Group, stale bool) {
 	s.flush()
 }
 
-// waited lets a command wait and reports it when that is over, as Redis does:
-// with the time that its first attempt took, as failed if it ended in an error,
-// and to the slow log only if it was served.
+// waited waits for a blocked command, replies, and then reports it as Redis does: with the duration
+// of its first attempt, as failed if it ended in an error, and to the slow log only if it was
+// served.
 func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) {
-	args := make([][]byte, len(op.Args)) // reading on moves the input buffer
+	args := make([][]byte, len(op.Args)) // further reads may move the input buffer
 	for i, a := range op.Args {
 		args[i] = append([]byte(nil), a...)
 	}
@@ -114,7 +114,7 @@ func (s *Session) answerWait(w *fsm.Waiter, g Group, end fsm.End, reply []byte, 
 	}
 }
 
-// downFor returns why a command that is blocked on keys of a slot can't go on waiting, or "".
+// downFor returns why a command that is blocked on a slot must stop waiting, or "".
 func (s *Server) downFor(slot int) string {
 	if down := s.opts.ClusterDown; down != nil && slot >= 0 {
 		return down(slot, Waits)
@@ -122,7 +122,7 @@ func (s *Server) downFor(slot int) string {
 	return ""
 }
 
-// endHopeless ends the waits for elements that nobody can push any more, as the cluster refuses it.
+// endHopeless unblocks clients whose keys can no longer be written because the cluster is down.
 func (s *Server) endHopeless() {
 	if s.blocked.Load() == 0 || s.opts.ClusterDown == nil {
 		return
@@ -136,11 +136,11 @@ func (s *Server) endHopeless() {
 	}
 }
 
-// block lets the session wait for b, for timeout ms at the most (0: for ever).
-// Meanwhile messages go out, and it reads on, within the limit of the query
-// buffer, so that it sees when the client goes. It returns false when the session has to end.
+// block waits for b for at most timeout ms, or indefinitely if timeout is 0. Meanwhile push
+// messages are sent, and input is read up to the query buffer limit to detect a disconnection. It
+// returns false if the session must end.
 func (s *Session) block(b blockage, timeout int64) bool {
-	if !s.write() || s.gone.Load() { // what was answered before
+	if !s.write() || s.gone.Load() { // send the earlier replies
 		b.End(fsm.Left)
 		s.killed.Store(true)
 		return false
@@ -153,13 +153,14 @@ func (s *Session) block(b blockage, timeout int64) bool {
 	}
 	s.srv.blocked.Add(1)
 	s.blocked.Store(&b)
-	if s.retired.Load() { // Retire may have looked a moment ago
+	if s.retired.Load() { // Retire may have just missed this wait
 		b.End(fsm.Deposed)
 	}
 	s.publish(false)
 	alive := s.blockedRead(b, deadline)
 	if !alive && !b.End(fsm.Left) {
-		endedThere(b, fsm.Left) // while it counts as one that waits: what others push now isn't for it
+		// Do this while the client still counts as blocked, so that later pushes do not go to it.
+		endedThere(b, fsm.Left)
 	}
 	s.pushes.begin()
 	s.blocked.Store(nil)
@@ -174,12 +175,12 @@ func (s *Session) block(b blockage, timeout int64) bool {
 // maxTimeout is longer than any process runs, and fits into a time.Duration.
 const maxTimeout = int64(100*365*24*time.Hour) / int64(time.Millisecond)
 
-// blockedRead reads until b has ended. Everybody who ends it, the deadline
-// included, interrupts the read.
+// blockedRead reads input until b has ended. Whatever ends b, including the deadline, interrupts
+// the read.
 func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 	lim := s.srv.opts.Limits
 	for {
-		// In this order: what happens after the checks finds the read to interrupt.
+		// Set the deadline before the checks, so that it cannot overwrite a later interruption.
 		s.conn.SetReadDeadline(deadline)
 		s.pushes.rest()
 		switch {
@@ -194,7 +195,7 @@ func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 			deadline = time.Time{} // it is being served
 			continue
 		}
-		s.in.hurry = true // whoever waits for a turn wouldn't notice that b ends
+		s.in.hurry = true // a wait for the memory budget would not notice the end of b
 		n, err := s.in.fill(s.conn, true, lim.QueryBuffer.Load(), lim.TotalInput.Load())
 		s.in.hurry = false
 		if n > 0 {

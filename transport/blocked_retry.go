@@ -8,12 +8,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// unserved reports whether a wait has ended without an effect because the leader has gone, or the keys to another group.
+// unserved reports whether a wait ended without effect, because the primary changed or the keys
+// moved to another shard.
 func unserved(op *fsm.Op, end fsm.End, reply []byte, err error) bool {
 	return end == fsm.Deposed || end == fsm.Served && fsm.HasStrayed(reply) || end == fsm.Failed && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrUncertain) && !op.Writes())
 }
 
-// endedThere waits until a command that waits on another node has ended, and reports whether it did as asked.
+// endedThere waits for a command that is blocked on another node to end, and reports whether it
+// ended in the requested way.
 func endedThere(b blockage, end fsm.End) bool {
 	w, ok := b.(*fsm.Waiter)
 	if !ok || !w.IsElsewhere() {
@@ -26,7 +28,8 @@ func endedThere(b blockage, end fsm.End) bool {
 	return how == end
 }
 
-// waitAgain runs a command again whose wait has ended without an effect. It returns nil if it is answered now.
+// waitAgain retries a command whose wait ended without effect. It returns nil if the command was
+// answered immediately.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
 	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &s.out, Client: s.id, Flushed: &s.flushed,
 		Waiter: &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}}

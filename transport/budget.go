@@ -7,25 +7,27 @@ import (
 	"time"
 )
 
-// A request above a mebibyte is in memory several times on its way through the log, and a reply until
-// its client has read it. A limit for each client bounds neither for all of them, and a limit for all that closes
-// whoever exceeds it hits ordinary clients. So large requests share a budget, and so do large replies: who needs more
-// than is left waits for its turn, with the rest of its request in the socket, or with its reads not run yet.
-// Small requests and replies never ask.
+// A request above 1 MiB is copied several times on its way through the log, and a reply stays in
+// memory until the client reads it. A per-client limit does not bound the total, and a global limit
+// that closes the client that exceeds it would hit ordinary clients. Large requests therefore share
+// one budget, and large replies another. A session that needs more than is left waits, with the
+// rest of its request in the socket or its reads not yet run. Small requests and replies bypass the
+// budgets.
 //
-// Nobody waits for ever: the share that is oldest may always grow, so somebody always gets on, and clients that
-// hold a share without moving their data are closed while others wait.
+// No session waits forever. The oldest share may always grow, which guarantees progress, and
+// clients that hold a share without transferring data are closed while others wait.
 
 const (
-	// largeData is from where on a request or reply needs a share.
+	// largeData is the size above which a request or reply needs a share.
 	largeData = 1 << 20
-	// crowdedPatience is how long a client that holds a share may move less than leastMove while others wait.
+	// crowdedPatience is how long a client that holds a share may move less than leastMove while
+	// others wait.
 	crowdedPatience = 10 * time.Second
 	leastMove       = 256 << 10
 )
 
-// budget bounds what large requests, or large replies, of all clients take together. The zero value has no
-// limit. Safe for concurrent use.
+// budget limits the total memory of all clients' large requests or large replies. The zero value
+// has no limit. It is safe for concurrent use.
 type budget struct {
 	limit *atomic.Int64 // bytes; nil or 0: none
 
@@ -42,21 +44,24 @@ type budgetClient interface {
 	evict(of limit, reason string)
 }
 
-// share is one client's part of a budget. Its session's goroutine owns it but for what the budget guards.
+// share is one client's part of a budget. The session's goroutine owns the fields that the budget
+// does not guard.
 type share struct {
 	b      *budget
 	client budgetClient
 
 	held int64 // guarded by b.mu
-	want int64 // likewise: what it waits for
+	want int64 // bytes that it waits for; guarded by b.mu
 	turn chan struct{}
 
-	slow  atomic.Int64 // since when the client has moved less than leastMove, Unix ns; 0: it isn't waited for
-	moved int64        // since then
+	// slow is the time, in Unix ns, since which the client has transferred less than leastMove. It
+	// is 0 while the session is not waiting for the client.
+	slow  atomic.Int64
+	moved int64 // bytes transferred since slow
 }
 
-// take has the share grow by n, if need be after others. With patient false it doesn't wait; then, and when
-// the session has to end, it may return false.
+// take grows the share by n bytes, waiting for its turn if necessary. It returns false if it would
+// have to wait and patient is false, or if the session is stopping.
 func (s *share) take(n int64, patient bool) bool {
 	b := s.b
 	b.mu.Lock()
@@ -93,12 +98,12 @@ func (s *share) take(n int64, patient bool) bool {
 			b.serveLocked()
 			return false
 		}
-		<-s.turn // it came in this moment
+		<-s.turn // it was granted concurrently
 		return true
 	}
 }
 
-// force has the share grow by n whether there is room or not: what it stands for is there already.
+// force grows the share by n bytes regardless of the limit, for memory that is already allocated.
 func (s *share) force(n int64) {
 	s.b.mu.Lock()
 	defer s.b.mu.Unlock()
@@ -128,7 +133,7 @@ func (b *budget) grantLocked(s *share, n int64) {
 	b.used += n
 }
 
-// fitsLocked reports whether there is room for n more. One that is larger than the whole budget is alone in it.
+// fitsLocked reports whether n more bytes fit. A share may exceed the budget if it is the only one.
 func (b *budget) fitsLocked(s *share, n int64) bool {
 	limit := int64(0)
 	if b.limit != nil {
@@ -139,12 +144,12 @@ func (b *budget) fitsLocked(s *share, n int64) bool {
 
 func (b *budget) oldestLocked(s *share) bool { return len(b.holders) > 0 && b.holders[0] == s }
 
-// serveLocked grants what those who wait can have now.
+// serveLocked grants the waiting requests that fit now.
 func (b *budget) serveLocked() {
 	for i := 0; i < len(b.waiting); {
 		s := b.waiting[i]
 		if (i > 0 || !b.fitsLocked(s, s.want)) && !b.oldestLocked(s) {
-			i++ // whoever came later must not overtake it, but for the oldest
+			i++ // only the oldest share may overtake it
 			continue
 		}
 		b.waiting = slices.Delete(b.waiting, i, i+1)
@@ -154,14 +159,14 @@ func (b *budget) serveLocked() {
 	}
 }
 
-// crowded reports whether somebody waits.
+// crowded reports whether any share is waiting.
 func (b *budget) crowded() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.waiting) > 0
 }
 
-// stuck returns whose shares don't move although others wait.
+// stuck returns the clients that hold a share without making progress while others wait.
 func (b *budget) stuck(now time.Time) (out []budgetClient) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -176,7 +181,7 @@ func (b *budget) stuck(now time.Time) (out []budgetClient) {
 	return out
 }
 
-// await notes that the session waits for its client to send or to read.
+// await records that the session waits for its client to send or to read.
 func (s *share) await() {
 	if s.slow.Load() == 0 {
 		s.moved = 0
@@ -184,7 +189,7 @@ func (s *share) await() {
 	}
 }
 
-// progress notes that the client has moved n bytes.
+// progress records that the client has moved n bytes.
 func (s *share) progress(n int) {
 	if s.moved += int64(n); s.moved >= leastMove {
 		s.moved = 0
@@ -192,5 +197,5 @@ func (s *share) progress(n int) {
 	}
 }
 
-// rested notes that the client isn't waited for any more.
+// rested records that the session no longer waits for its client.
 func (s *share) rested() { s.slow.Store(0) }

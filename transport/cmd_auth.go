@@ -7,17 +7,21 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// AUTH looks for a name among the server's own users. Others are asked for in a directory, if there is one: that may take seconds, so the
-// session alone waits. It ends the wait when its client is gone, and what the client has sent behind the AUTH stays where it is until then.
+// AUTH first looks for the name among the ACL users, and then asks the directory, if there is one.
+// That may take seconds, so only this session waits. It stops waiting if the client disconnects,
+// and processes no further input meanwhile.
 //
-// In a transaction nobody waits: its commands are checked for their user before the first of them runs.
+// A transaction cannot wait for the directory, because all of its permissions are checked before
+// its first command runs.
 
-// Directory knows users that the server has none of itself. Safe for concurrent use.
+// Directory authenticates users that are not ACL users of the server. It is safe for concurrent
+// use.
 type Directory interface {
-	// On reports whether there is anybody to ask.
+	// On reports whether a directory is configured.
 	On() bool
-	// Login returns a user whose password is right. Otherwise refusal is the error to reply, "" for that of a wrong password, and undecided
-	// says that the directory hasn't refused him. It returns early when ctx ends.
+	// Login returns the user if the password is correct. Otherwise refusal is the error reply, or
+	// "" for a wrong password, and undecided is true if the directory did not reject the user.
+	// Login returns early if ctx is done.
 	Login(ctx context.Context, name, password string) (u *security.User, refusal string, undecided bool)
 }
 
@@ -71,7 +75,7 @@ func (s *Session) askDirectory(name, password string) (u *security.User, refusal
 			return got.user, got.refusal, got.undecided
 		case <-look.C:
 		}
-		if !waits { // what was answered before goes out, and messages do, too
+		if !waits { // send earlier replies, and let push messages through
 			waits = true
 			s.publish(false)
 			if !s.write() {
@@ -89,5 +93,5 @@ func (s *Session) askDirectory(name, password string) (u *security.User, refusal
 	}
 }
 
-// errStopping is for a client that waits while the server ends.
+// errStopping is the reply to a client that is waiting when the server shuts down.
 const errStopping = "TRYAGAIN the server is shutting down"

@@ -14,16 +14,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// SYNC, PSYNC and REPLCONF as Redis 7.0 speaks them: whoever sends SYNC gets an
-// RDB file of the state and then the stream of what the groups do that the node leads. Such a replica is a member of
-// no group, and what it acknowledges counts for no write. When the node comes to lead other groups, slots
-// move or a state is replaced, the session is closed and the replica begins again.
+// This file implements SYNC, PSYNC and REPLCONF as in Redis 7.0. The client gets an RDB file, and
+// then the command feed of the shards for which this node is the primary. Such an external replica
+// belongs to no Raft group, and its acknowledgments commit no write. If that set of shards changes,
+// slots migrate or a state is replaced, the session is closed and the replica starts over.
 
 // Sync implements SYNC.
 func Sync(s *Session, _ [][]byte) { s.follow(false) }
 
-// PSync implements PSYNC replicationid offset. What was sent before isn't kept:
-// whatever the replica has, it gets the whole state.
+// PSync implements PSYNC replicationid offset. There is no backlog, so it always does a full sync.
 func PSync(s *Session, args [][]byte) {
 	if _, ok := parseLength(args[2]); !ok {
 		s.Error(errNotInteger)
@@ -32,7 +31,7 @@ func PSync(s *Session, args [][]byte) {
 	s.follow(true)
 }
 
-// follow turns the session into one that follows.
+// follow makes the client an external replica.
 func (s *Session) follow(partial bool) {
 	if s.srv.opts.Source == nil {
 		s.Error("ERR this server does not accept replicas")
@@ -41,7 +40,7 @@ func (s *Session) follow(partial bool) {
 	if s.feed != nil && s.feed.groups != nil {
 		return // as in Redis
 	}
-	s.pushes.ownPushes(s.out.Proto) // messages wait behind the file from here on
+	s.pushes.ownPushes(s.out.Proto) // from now on, messages are queued until the file is sent
 	if s.rdb.backup {
 		s.sendBackup(int(s.rdb.slot))
 		return
@@ -67,9 +66,10 @@ func (s *Session) follow(partial bool) {
 		}
 		s.stopFollowing()
 		reply := "ERR Unable to perform background save"
-		switch { // after these replicas keep what they have, and try again
+		switch { // after these errors, replicas keep their data and retry
 		case errors.As(err, new(unreadableError)):
-			reply = "NOMASTERLINK " + err.Error() // after any other error redis-server asks again at once
+			// After any other error, redis-server would retry without a delay.
+			reply = "NOMASTERLINK " + err.Error()
 		case errors.Is(err, store.ErrLoading):
 			reply = errLoading
 		case errors.Is(err, store.ErrNotLeader):
@@ -101,7 +101,7 @@ func (s *Session) follow(partial bool) {
 	s.publish(false)
 }
 
-// sendBackup replies to SYNC with the file of one group, and nothing follows it.
+// sendBackup replies to SYNC with the file of one shard, and nothing follows it.
 func (s *Session) sendBackup(slot int) {
 	done := func() {}
 	if s.rdb.patient {
@@ -124,20 +124,21 @@ func (s *Session) sendBackup(slot int) {
 	}
 }
 
-// newlineEvery is the pause between two newlines that the client gets while its file is written.
+// newlineEvery is the interval between keepalive newlines while the RDB file is created.
 const newlineEvery = time.Second
 
-// keepWaiting writes what the session has replied so far, and then a newline each second until done is called: a
-// replica that hears nothing for repl-timeout gives up, and would never get a large file.
+// keepWaiting sends the pending replies, and then a newline every second until done is called. A
+// replica disconnects after repl-timeout of silence, so it would otherwise never get a large file.
 //
-// Source: Redis 7.0, replicationCron, which sends it to replicas that wait for a file to begin.
+// Source: replicationCron in Redis 7.0.
 func (s *Session) keepWaiting() (done func()) {
 	if len(s.out.Buf) > 0 {
 		s.transmit(s.out.Buf) // if it fails, so does the file
 		s.out.Buf = s.out.Buf[:0]
 	}
 	stop, stopped := make(chan struct{}), make(chan struct{})
-	// Owned by the session, which writes nothing meanwhile. Stops when the connection fails, or with done, which waits.
+	// Owned by the session, which writes nothing meanwhile. Stops when the connection fails, or
+	// with done, which waits.
 	go func() {
 		defer close(stopped)
 		t := time.NewTicker(newlineEvery)
@@ -159,7 +160,7 @@ func (s *Session) keepWaiting() (done func()) {
 	}
 }
 
-// sendRDB writes what the session has replied so far, the head and the file.
+// sendRDB sends the pending replies, head and the file.
 func (s *Session) sendRDB(head []byte, rdb io.Reader, size int64) bool {
 	if !s.transmit(append(append([]byte(nil), s.out.Buf...), head...)) {
 		return false
@@ -233,14 +234,14 @@ func ReplConf(s *Session, args [][]byte) {
 			}
 			return // without a reply
 		case "getack":
-			return // is for replicas
+			return // only replicas answer it
 		case "rdb-only":
 			if !isNumber || n != 0 && n != 1 {
 				s.Error("ERR value is out of range, must be between 0 and 1")
 				return
 			}
 			s.rdb.alone = n == 1
-		case "quorate-slot": // our own: SYNC sends the group of this slot, for a backup
+		case "quorate-slot": // an extension: SYNC sends this slot's shard, for a backup
 			if !isNumber || n < 0 || n >= hashslot.Count {
 				s.Error("ERR Invalid slot")
 				return
@@ -259,22 +260,22 @@ func ReplConf(s *Session, args [][]byte) {
 	s.OK()
 }
 
-// capaNewlines is our own: with it a client that wants one group's file says that it skips newlines in front of
-// the reply. Those that don't know of them take them for another protocol.
+// capaNewlines is an extension with which a backup client declares that it skips newlines before
+// the reply. Other clients would mistake them for a different protocol.
 const capaNewlines = "quorate-newlines"
 
-// rdbWish is what a session wants to get, instead of everything.
+// rdbWish holds the REPLCONF options that determine what SYNC sends.
 type rdbWish struct {
 	alone   bool // the file, without the stream
 	content fsm.File
-	backup  bool   // one group's file with its origin, without the stream
-	slot    uint16 // of that group
-	patient bool   // newlines may come before the file of one group
+	backup  bool   // one shard's file with its origin, without the stream
+	slot    uint16 // a slot of that shard
+	patient bool   // newlines may come before the file of one shard
 	reader  reader
 }
 
-// filterRDB leaves out of the file what the words don't name: nothing if there
-// are none.
+// filterRDB restricts the file to the content that words names. Without words, the file is
+// complete.
 func (w *rdbWish) filterRDB(words []byte) (problem string) {
 	content := fsm.File{}
 	fields := bytes.Fields(words)
@@ -302,7 +303,8 @@ func (f *feeds) setPort(c *feed, port int) {
 	c.port = port
 }
 
-// acknowledge notes how far the replica says it has come, and what of that it has synced; -1: it doesn't say.
+// acknowledge records the offsets that a replica has processed and synced. synced is -1 if the
+// replica did not report it.
 func (f *feeds) acknowledge(c *feed, offset, synced int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

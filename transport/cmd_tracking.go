@@ -81,7 +81,7 @@ func (s *Session) parseTracking(args [][]byte, o *trackingOptions) (problem stri
 	return ""
 }
 
-// checkTracking checks that options fit each other and what is in force.
+// checkTracking checks that the options are compatible with each other and with the current ones.
 func (s *Session) checkTracking(o *trackingOptions) (problem string) {
 	old := s.tracking
 	switch {
@@ -105,7 +105,7 @@ func (s *Session) checkTracking(o *trackingOptions) (problem string) {
 	return checkPrefixes(have, o.given)
 }
 
-// checkPrefixes returns the error for prefixes of which one begins with another.
+// checkPrefixes returns an error reply if prefixes overlap.
 func checkPrefixes(have, given []string) (problem string) {
 	all := append(slices.Clone(have), given...)
 	slices.Sort(all)
@@ -174,14 +174,14 @@ func (s *Session) stopTracking() {
 	}
 }
 
-// tracksReads reports whether the keys are entered that the running command reads.
+// tracksReads reports whether the keys that the running command reads must be tracked.
 func (s *Session) tracksReads() bool {
 	c := s.tracking
 	return c != nil && !c.bcast && (!c.optIn || c.caching) && (!c.optOut || !c.caching)
 }
 
-// trackKeys returns what enters the keys of a command that is about to read, nil
-// if there are none to enter.
+// trackKeys returns a function that adds a read command's keys to the tracking table, or nil if
+// there are none to track.
 func (s *Session) trackKeys(node *Node, args [][]byte) func() {
 	if !node.Spec.Flags.Has(command.ReadOnly) || node.Spec.Group == "scripting" {
 		return nil
@@ -195,7 +195,7 @@ func (s *Session) trackKeys(node *Node, args [][]byte) func() {
 		return nil
 	}
 	if node.Item.Data != nil && node.Item.Data.MayWait(args) {
-		// Input that comes while it waits may move what its arguments stand in.
+		// Input that arrives while the command blocks may move the buffer that holds its arguments.
 		args = slices.Clone(args)
 		for _, k := range keys {
 			args[k] = slices.Clone(args[k])
@@ -208,11 +208,10 @@ func (s *Session) trackKeys(node *Node, args [][]byte) func() {
 	}
 }
 
-// nestedOf returns the observer of the commands that a script runs, nil if the
-// command runs none. It does for them what else happens on their way to the
-// group: they are counted and shown to those who monitor, and the keys that they
-// read are entered, as since Redis 7.2: 7.0 enters those that the script was given. It is
-// called on the group's goroutine while the session waits for the unit.
+// nestedOf returns the observer for the commands that a script calls, or nil if node runs no
+// script. The observer counts those commands, shows them to MONITOR, and tracks the keys that they
+// read, as Redis does since 7.2; Redis 7.0 tracks the script's declared keys. It runs on the
+// shard's goroutine while the session waits for the batch.
 func (s *Session) nestedOf(node *Node) *fsm.Nested {
 	if node.Spec.Group != "scripting" {
 		return nil
@@ -226,9 +225,9 @@ func (s *Session) nestedOf(node *Node) *fsm.Nested {
 	return s.counting
 }
 
-// nested returns an observer that shows commands or not, and enters the keys that they read or not.
+// nested returns an observer that optionally shows commands to MONITOR and tracks their keys.
 func (s *Session) nested(shown, remembers bool) *fsm.Nested {
-	c := s.tracking // when the unit runs, the session may have begun anew
+	c := s.tracking // s.tracking may change before the batch runs
 	return &fsm.Nested{Shown: shown || remembers, Remembers: remembers, After: s.afterNested, Before: func(cmd *fsm.Command, args [][]byte, db int) {
 		spec := s.srv.specs.of(&fsm.Op{Cmd: cmd})
 		if spec == nil {
@@ -247,8 +246,8 @@ func (s *Session) nested(shown, remembers bool) *fsm.Nested {
 	}}
 }
 
-// napOf is how long DEBUG SLEEP of a script keeps the reply back: a script itself
-// never waits, as others would wait with it.
+// napOf returns how long DEBUG SLEEP in a script delays the reply. The script itself never sleeps,
+// because that would block other clients.
 func napOf(arg []byte) time.Duration {
 	seconds, err := strconv.ParseFloat(string(arg), 64)
 	if err != nil || !(seconds > 0 && seconds <= 60) {
@@ -257,8 +256,8 @@ func napOf(arg []byte) time.Duration {
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// afterNested counts what a script's command has led to. The session itself
-// doesn't count the error again if the script fails with it.
+// afterNested records the outcome of a command that a script called. If the script fails with the
+// same error, it is not counted again.
 func (s *Session) afterNested(args [][]byte, end fsm.NestedEnd, failure []byte) {
 	node, _ := lookup(s.srv.opts.Table, args)
 	var spec *command.Spec
@@ -284,8 +283,8 @@ func (s *Session) afterNested(args [][]byte, end fsm.NestedEnd, failure []byte) 
 	}
 }
 
-// isClientCommand reports whether a command is CLIENT, which doesn't use up what
-// CLIENT CACHING said.
+// isClientCommand reports whether spec is a subcommand of CLIENT. These do not reset CLIENT
+// CACHING.
 func isClientCommand(spec *command.Spec) bool {
 	return spec != nil && spec.Parent() != nil && spec.Parent().Name == "CLIENT"
 }

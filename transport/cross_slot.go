@@ -8,22 +8,24 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// In cluster mode a command's keys lie in one slot, as clients may send it to any node otherwise. With quorate-cross-slot
-// same-group they may lie in several that one group serves: for the group that makes no difference. The command then names
-// its slots, so that it runs only if all of them are still there, and waits while one of them is about to leave. With yes they may
-// lie anywhere: such commands go to another Group, which has them run as a transaction over several groups.
+// In cluster mode, a command's keys must normally be in one slot, so that clients know where to
+// send it. With quorate-cross-slot same-group, they may be in several slots of one shard. The
+// operation then lists its slots, so that it runs only if the shard still owns all of them, and
+// waits while one is being migrated. With quorate-cross-slot yes, the keys may be anywhere, and a
+// special Group runs the command as a cross-shard transaction.
 
-// mayCross reports whether keys of several slots are taken together where one group has them.
+// mayCross reports whether a command may use several slots of one shard.
 func (s *Session) mayCross() bool {
 	return s.srv.opts.CrossSlot != nil && s.srv.opts.CrossSlot() && s.router().Level().Has(rules.CrossSlot)
 }
 
-// inOneShard reports whether one group serves all slots.
+// inOneShard reports whether one shard serves all slots.
 func (s *Session) inOneShard(slots []uint16) bool {
 	return len(slots) == 0 || s.router().Together(slots)
 }
 
-// crossGroups returns what takes keys of several groups, nil if nothing does. It doesn't know which keys a client caches.
+// crossGroups returns the Group for cross-shard commands, or nil if they are not available. They do
+// not support CLIENT TRACKING.
 func (s *Session) crossGroups() Group {
 	if o := &s.srv.opts; o.CrossGroups != nil && s.tracking == nil && s.mayCross() && o.Router.Level().Has(rules.LendsKeys) {
 		return o.CrossGroups()
@@ -31,7 +33,8 @@ func (s *Session) crossGroups() Group {
 	return nil
 }
 
-// slotsTogether returns the slots of a command's keys, which are several, and an error reply if no group has all of them.
+// slotsTogether returns the slots of a multi-slot command, and an error reply if no single shard
+// serves them.
 func (s *Session) slotsTogether(spec *command.Spec, args [][]byte) (slots []uint16, refusal string) {
 	if !s.mayCross() {
 		return nil, errCrossSlot
@@ -48,7 +51,8 @@ func (s *Session) slotsTogether(spec *command.Spec, args [][]byte) (slots []uint
 	return slots, ""
 }
 
-// cross adds the slots of a command to those of a transaction, which are several by that. A transaction may be long.
+// cross adds a command's slots to those of a multi-slot transaction. It keeps them sorted and
+// unique, because a transaction may be long.
 func (tx *transaction) cross(at *slotLocation) {
 	add := func(slot uint16) {
 		if i, there := slices.BinarySearch(tx.slots, slot); !there {
@@ -65,7 +69,7 @@ func (tx *transaction) cross(at *slotLocation) {
 	}
 }
 
-// sorted puts slots in order, each once.
+// sorted sorts slots and removes duplicates.
 func sorted(slots []uint16) []uint16 {
 	slices.Sort(slots)
 	return slices.Compact(slots)

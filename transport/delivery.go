@@ -5,14 +5,15 @@ import "errors"
 // Delivery carries messages to the clients of all nodes of a plain server, in order. Safe for
 // concurrent use.
 type Delivery interface {
-	// Ordered reports whether Publish and Request can be used. That takes several nodes, and a feature
-	// level that all of them know.
+	// Ordered reports whether Publish and Request can be used. That takes several nodes, and a
+	// feature level that all of them know.
 	Ordered() bool
 	// Listen returns once the other nodes send their messages to this one.
 	Listen()
 	// Wanted reports whether another node may have subscribers.
 	Wanted() bool
-	// Publish delivers a message at all nodes, this one included, and returns the number of receivers.
+	// Publish delivers a message at all nodes, this one included, and returns the number of
+	// receivers.
 	Publish(shard bool, channel, payload []byte) int64
 	// Request has another node run Server.Execute. done gets the result, or 0, and must not block.
 	Request(node string, request []byte, done func(result int64))
@@ -100,8 +101,8 @@ func (l Listeners) Any() bool {
 	return s.tracker.clients.Load() > 0 || s.monitors.n.Load() > 0 || s.hub.any()
 }
 
-// Disconnect closes the connections of all subscribers and tracking clients, which is how they learn
-// that they may have missed messages.
+// Disconnect closes the connections of all subscribers and tracking clients, which is how they
+// learn that they may have missed messages.
 func (l Listeners) Disconnect(reason string) {
 	closed := 0
 	for _, c := range l.srv.sessions.all() {

@@ -5,21 +5,22 @@ import (
 	"io"
 )
 
-// A client can prove in a way of its own that it may be here: another region does, which is no user. What that way has to remember of the connection lives as
-// long as the session.
+// A guest is a client that authenticates with its own protocol instead of as a user, as another
+// region does. That protocol can attach its state to the session.
 
 // Guest returns what SetGuest has attached to a session, or nil.
 func (s *Session) Guest() io.Closer { return s.guest }
 
-// SetGuest attaches something to a session, which closes it in the end, and what was there before now. With proven the client needn't log in.
+// SetGuest attaches guest to the session, which closes it when it ends. A previous guest is closed
+// now. If proven is true, the client need not log in.
 func (s *Session) SetGuest(guest io.Closer, proven bool) {
 	if s.guest != nil && s.guest != guest {
-		_ = s.guest.Close() // there is nobody to tell
+		_ = s.guest.Close() // no caller could act on the error
 	}
 	s.guest, s.auth.authenticated = guest, s.auth.authenticated || proven
 }
 
-// Secured returns the state of a session's TLS; nil: it has none.
+// Secured returns the session's TLS state, or nil if it does not use TLS.
 func (s *Session) Secured() *tls.ConnectionState {
 	conn := s.conn
 	if either, is := conn.(*eitherConn); is {
@@ -32,5 +33,6 @@ func (s *Session) Secured() *tls.ConnectionState {
 	return nil
 }
 
-// Left reports whether a session's client has closed its connection, or is to be sent away. Safe for concurrent use.
+// Left reports whether the client has disconnected or is about to be disconnected. It is safe for
+// concurrent use.
 func (s *Session) Left() bool { return s.left() || s.stopping() }

@@ -20,8 +20,8 @@ type identity struct {
 	changingUsers atomic.Bool // see Session.Changing
 }
 
-// beDefault makes the session one that has just connected: the default user's,
-// who has to authenticate if he has a password by now, or the operator's.
+// beDefault restores the identity of a new connection: the operator, or else the default user. If
+// that user now has a password, the client must authenticate.
 func (id *identity) beDefault() {
 	if id.operator {
 		id.user.Store(id.users.Operator())
@@ -40,13 +40,13 @@ func (id *identity) become(u *security.User, addr string) {
 	id.logLogin(u, addr)
 }
 
-// mustAuth reports whether nothing but AUTH, HELLO and the like is allowed yet.
+// mustAuth reports whether the client may run only commands such as AUTH and HELLO.
 func (id *identity) mustAuth() bool {
 	return !id.authenticated && !id.users.Default().Rules().Open()
 }
 
-// loggedIn returns whom the session acts as after a queued command of its own: AUTH and HELLO
-// run when the data commands have, and these must be checked for their user.
+// loggedIn returns the session's user after a queued connection command. AUTH and HELLO run after a
+// transaction's data commands, but each data command must be checked for the user at its position.
 func (id *identity) loggedIn(q *queuedCommand, before *security.User) *security.User {
 	var name, password []byte
 	args := q.args
@@ -82,14 +82,15 @@ func (id *identity) asksDirectory(d Directory, name string) bool {
 	return !slices.ContainsFunc(users.All(), func(u *security.User) bool { return !u.Rules().On() && directoryName(u.Name) == name })
 }
 
-// logLogin notes that somebody has logged in, if an operator wants to know. What he sees of a client that comes again and again is one entry.
+// logLogin records a login, if an operator has enabled that log. Repeated logins of a user from one
+// host share an entry.
 func (id *identity) logLogin(u *security.User, addr string) {
 	logins := &id.users.Logins
 	if logins.Kept() == 0 || id.operator {
 		return
 	}
 	host, _, err := net.SplitHostPort(addr)
-	if err != nil { // a socket's path
+	if err != nil { // the path of a Unix socket
 		host = addr
 	}
 	logins.Add(security.Entry{Reason: security.Allowed, Context: security.TopLevel, Object: host, Username: u.Name, Client: "addr=" + addr, At: time.Now()})

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// The janitor looks at all sessions once a second, so that sessions need no
-// timers: it closes idle clients and those that leave too much unread, and
-// wakes up sessions that have been quiet for a while to give memory back, their goroutines' too (nonblock.Park).
+// The janitor checks all sessions once a second, so that they need no timers. It closes idle
+// clients and those with too much unread output. It also wakes quiet sessions, so that they release
+// their buffers and goroutines (nonblock.Park).
 
 const (
 	janitorEvery = time.Second
@@ -27,7 +27,7 @@ func (s *Server) runJanitor() {
 			if !s.untidy.Load() {
 				s.tidy(now)
 			}
-			if !s.sessions.empty() { // or there is nobody to ask
+			if !s.sessions.empty() { // otherwise there is nothing to close
 				s.giveBack(descriptors.Missing())
 			}
 			s.feeds.ping(now, time.Duration(s.opts.Limits.ReplicaPing.Load())*time.Second)
@@ -75,7 +75,7 @@ func (s *Server) tidy(now time.Time) {
 			s.log.Debug("closing idle client", "client", c.addr)
 			c.kill()
 		case quiet >= shrinkAfter && !c.quiet.Swap(true):
-			c.conn.SetReadDeadline(time.Unix(1, 0)) // long past: its read returns at once
+			c.conn.SetReadDeadline(time.Unix(1, 0)) // interrupts its read
 		}
 	}
 	for _, c := range s.largeRequests.stuck(now) {
@@ -111,8 +111,8 @@ func (s *Server) dropLargest(unread []*Session, total int64) {
 	}
 }
 
-// giveBack closes the n sessions that have been idle for longest: the node needs their descriptors,
-// without which it would have to stop.
+// giveBack closes the n sessions that have been idle longest. The node needs their file
+// descriptors, and would otherwise have to stop.
 func (s *Server) giveBack(n int) {
 	if n == 0 {
 		return
@@ -126,7 +126,7 @@ func (s *Server) giveBack(n int) {
 		switch {
 		case a.auth.operator == b.auth.operator:
 			return used[a].Compare(used[b])
-		case a.auth.operator: // clients must not drive him out by their number
+		case a.auth.operator: // a flood of clients must not displace an operator
 			return 1
 		}
 		return -1

@@ -13,28 +13,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In cluster mode a client that sends a command without keys means this node,
-// as in Redis. The node's data is that of the groups that clients expect there:
-// usually one, and more after others have failed. The client gets all of it or
-// an error.
+// In cluster mode, a command without keys applies to this node, as in Redis. The node's data
+// consists of the shards that clients expect there: usually one, but more after a failover. The
+// client gets a reply for all of them, or an error.
 
-// Part is a group that clients expect at this node, and the slots that it serves.
+// Part is a shard that clients expect at this node, and the slots that it serves.
 type Part struct {
 	Group Group
-	Led   bool          // by this node; else Group is a replica, which reads by DoStale
-	Slots []slots.Range // in their order; none: the group of a master without slots
+	Led   bool          // this node is its primary; otherwise reads use DoStale
+	Slots []slots.Range // sorted; empty for a primary without slots
 }
 
-// Parts knows the groups that clients expect at this node in cluster mode, in the order of their first slots. Each method may return an
-// error reply instead: one of the groups has no leader, say. Safe for concurrent use.
+// Parts lists the shards that clients expect at this node in cluster mode, ordered by first slot. A
+// method may return an error reply instead, for example if a shard has no primary. It is safe for
+// concurrent use.
 type Parts interface {
-	// Writable returns the groups that this node leads, for commands that write or run scripts.
+	// Writable returns the shards that this node leads, for commands that write or run scripts.
 	Writable() ([]Part, string)
-	// Readable returns those that it answers for, with those among the last groups that it has lost.
+	// Readable returns the shards for which this node answers, including the given number of shards
+	// that it most recently stopped leading.
 	Readable(lost int) ([]Part, string)
-	// Followed returns those of its master if it is a replica.
+	// Followed returns the shards of this node's primary, if the node is a replica.
 	Followed() ([]Part, string)
-	// Lost counts the times that this node has ceased to lead a group.
+	// Lost counts the times that this node has ceased to lead a shard.
 	Lost() int
 }
 
@@ -66,7 +67,8 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 	}
 }
 
-// keylessParts returns the groups for a command without keys. A replica runs scripts on the first one of its master.
+// keylessParts returns the shards for a command without keys. A replica runs scripts on its
+// primary's first shard.
 func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem string) {
 	known, scripts := s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
 	if c.Write == nil && !scripts {
@@ -76,12 +78,14 @@ func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem st
 		return all, problem
 	}
 	if all, problem = known.Followed(); len(all) == 0 && problem == "" {
-		all, problem = known.Readable(0) // a master whose group is led elsewhere, for example after a restart
+		// A primary's shard may be led by another node, for example after a restart.
+		all, problem = known.Readable(0)
 	}
 	return all[:min(len(all), 1)], problem
 }
 
-// emptyNode replies for a node at which no group is expected: a master without slots, or a replica that gets a write.
+// emptyNode replies for a node without shards: a primary without slots, or a replica that gets a
+// write.
 func (s *Session) emptyNode(name string, spec *command.Spec) {
 	switch name {
 	case "DBSIZE":
@@ -103,7 +107,7 @@ func (s *Session) emptyNode(name string, spec *command.Spec) {
 	}
 }
 
-// fanOut runs the command on several groups and joins the replies.
+// fanOut runs the command on several shards and joins the replies.
 func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
 	switch name {
 	case "DBSIZE":
@@ -129,8 +133,7 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 	case "SCAN":
 		s.scanParts(node, args, led, walk)
 	case "RANDOMKEY":
-		// Which group comes first changes from call to call; one without keys
-		// hands over to the next.
+		// Start at a different shard each time, and skip the empty ones.
 		first := int(s.counts.commands.Load()+s.processed) % len(led)
 		for i := range led {
 			reply, ok := s.askPart(led[(first+i)%len(led)], node, args)
@@ -145,7 +148,7 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 	default:
 		parent := node.Spec.Parent()
 		if node.Spec.Flags.Has(command.Write) || parent != nil && parent.Name == "SCRIPT" && node.Item.Data.Write != nil {
-			// FLUSHALL, FLUSHDB, SCRIPT LOAD and what else has one answer.
+			// Commands with a single reply, such as FLUSHALL, FLUSHDB and SCRIPT LOAD.
 			var last []byte
 			if s.askEachPart(led, node, args, func(reply []byte) bool {
 				last = reply
@@ -155,7 +158,7 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 			}
 			return
 		}
-		for i := range led { // any of them will do: one that is changing its leader hasn't run it
+		for i := range led { // any shard will do; one that is changing its primary has not run it
 			reply, err := s.runOnPart(led[i], node, args)
 			if errors.Is(err, store.ErrNotLeader) && i < len(led)-1 {
 				continue
@@ -168,7 +171,7 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 	}
 }
 
-// askEachPart asks all groups and stops at the first error, which is then the reply.
+// askEachPart asks all shards and stops at the first error, which is then the reply.
 func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
 	for _, g := range led {
 		reply, ok := s.askPart(g, node, args)
@@ -183,13 +186,13 @@ func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(r
 	return true
 }
 
-// askPart runs the command on one group and returns its reply. An error has been
-// replied already when it returns false.
+// askPart runs the command on one shard and returns its reply. On failure, it writes the error
+// reply and returns false.
 func (s *Session) askPart(p Part, node *Node, args [][]byte) ([]byte, bool) {
 	return s.partReply(s.runOnPart(p, node, args))
 }
 
-// runOnPart runs the command on one group and returns its reply.
+// runOnPart runs the command on one shard and returns its reply.
 func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
 	w := resp.Writer{Proto: s.out.Proto}
 	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: s.db, Slot: -1, RunAs: s.runAs(s.User(), node)}}, Reply: &w}
@@ -201,7 +204,7 @@ func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
 	return w.Buf, err
 }
 
-// partReply returns what run did, or replies the error and returns false.
+// partReply returns the result of runOnPart, or writes the error reply and returns false.
 func (s *Session) partReply(reply []byte, err error) ([]byte, bool) {
 	if err != nil {
 		s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
@@ -214,13 +217,14 @@ func (s *Session) partReply(reply []byte, err error) ([]byte, bool) {
 	return reply, true
 }
 
-// walkCursor is a cursor of SCAN over several groups. They are walked through in the order of their slots, of which a group's own
-// cursor has the next one: so the walk goes on at the right place whichever groups there are by then. What this node has ceased to lead
-// since the beginning still belongs to the walk. Slots that are moved meanwhile may be missed, as in Redis.
+// walkCursor is a SCAN cursor over several shards. The scan proceeds in slot order, and a shard's
+// own cursor contains the next slot, so it continues correctly if the set of shards changes. It
+// still includes shards that this node has stopped leading since the scan began. Slots that migrate
+// meanwhile may be missed, as in Redis.
 type walkCursor struct {
-	inner uint64 // the group's cursor: 14 bits for the slot, 32 for the place in it
-	epoch uint64 // Parts.Lost at the beginning, of which the cursor has 7 bits: with 53 in all it is exact in JavaScript
-	lost  int    // and how often this node has ceased to lead a group since then
+	inner uint64 // the shard's cursor: 14 bits for the slot, 32 for the position in it
+	epoch uint64 // 7 bits of the initial Parts.Lost; 53 bits in all are exact in JavaScript
+	lost  int    // how many shards this node has stopped leading since then
 }
 
 const (
@@ -232,7 +236,8 @@ const (
 func parseWalk(arg []byte, lost int) walkCursor {
 	now := uint64(lost) % epochs
 	c, err := strconv.ParseUint(string(arg), 10, 64)
-	if err != nil || c == 0 { // else the command's handler replies the error
+	// The command's handler reports an invalid cursor.
+	if err != nil || c == 0 {
 		return walkCursor{epoch: now}
 	}
 	w := walkCursor{inner: c & (1<<innerBits - 1), epoch: c >> innerBits % epochs}
@@ -240,7 +245,7 @@ func parseWalk(arg []byte, lost int) walkCursor {
 	return w
 }
 
-// stretch is a run of slots that a walk finds in one group.
+// stretch is a range of slots that a scan finds in one shard.
 type stretch struct {
 	slots.Range
 	part int
@@ -255,7 +260,7 @@ func stretches(parts []Part) (all []stretch) {
 	}
 	slices.SortFunc(all, func(a, b stretch) int { return a.First - b.First })
 	joined := all[:0]
-	for _, r := range all { // nothing of another group lies between the first and the last of one
+	for _, r := range all { // a stretch contains no slots of another part
 		if last := len(joined) - 1; last >= 0 && joined[last].part == r.part {
 			joined[last].Last = r.Last
 		} else {
@@ -265,12 +270,12 @@ func stretches(parts []Part) (all []stretch) {
 	return joined
 }
 
-// scanParts asks the group that has the slot where the walk stands.
+// scanParts continues a scan in the shard that serves the cursor's slot.
 func (s *Session) scanParts(node *Node, args [][]byte, parts []Part, walk walkCursor) {
 	all := stretches(parts)
 	slot := int(walk.inner >> placeBits)
 	at := slices.IndexFunc(all, func(r stretch) bool { return r.Last >= slot })
-	if at < 0 { // what was behind has moved away
+	if at < 0 { // the remaining slots have migrated away
 		s.emptyNode("SCAN", node.Spec)
 		return
 	}
@@ -289,7 +294,8 @@ func (s *Session) scanParts(node *Node, args [][]byte, parts []Part, walk walkCu
 		return
 	}
 	if at+1 < len(all) && (next == 0 || int(next>>placeBits) > all[at].Last) {
-		// The group may have visited slots behind those of the next one: their turn comes later.
+		// The shard may have advanced past slots of the next one. Its later slots are scanned
+		// afterward.
 		keys = slices.DeleteFunc(keys, func(k []byte) bool {
 			return int(hashslot.Of(k[resp.HeadLen(k):len(k)-2])) > all[at].Last
 		})

@@ -18,10 +18,10 @@ type LargeCommand struct {
 
 // SizeObserver is called for large commands of clients. Safe for concurrent use.
 type SizeObserver interface {
-	// Limits returns from how many bytes on a request or a reply is large. It is asked after every unit of commands and must
-	// be quick.
+	// Limits returns the sizes in bytes from which a request or reply is large. It is called after
+	// every batch and must return quickly.
 	Limits() (request, reply int64)
-	// Large notes a command that has reached one of them.
+	// Large records a command that has reached either limit.
 	Large(c LargeCommand)
 }
 
@@ -33,7 +33,8 @@ func sizeOf(args [][]byte) (n int64) {
 	return n
 }
 
-// reportSizes reports the unit's large commands. Replies are looked through only if together they reach the limit of one.
+// reportSizes reports the batch's large commands. It parses the replies only if the batch as a
+// whole reaches a limit.
 func (s *Session) reportSizes(replies []byte) {
 	o := s.srv.opts.Sizes
 	if o == nil {
@@ -46,8 +47,8 @@ func (s *Session) reportSizes(replies []byte) {
 	s.reportLarge(s.batch.unit.Ops, replies)
 }
 
-// reportLarge reports the large ones of some steps, whose replies follow each other. The commands of a transaction count
-// one by one.
+// reportLarge reports the large commands among ops, given their concatenated replies. The commands
+// of a transaction count individually.
 func (s *Session) reportLarge(ops []fsm.Op, replies []byte) {
 	for i := range ops {
 		op, n := &ops[i], resp.Len(replies) // 0 if replies are off
@@ -74,7 +75,7 @@ func (s *Session) reportSize(spec *command.Spec, args [][]byte, reply int64) {
 	}
 }
 
-// sized runs a command of the session and reports it if it is large.
+// sized runs a connection command and reports it if it is large.
 func (s *Session) sized(spec *command.Spec, args [][]byte, run func()) {
 	w := s.Writer
 	before := len(w.Buf)

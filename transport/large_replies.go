@@ -12,24 +12,28 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// largeReplies has replies that need much memory wait for room, and accounts for what clients haven't read yet.
+// largeReplies makes a session's large replies wait for the memory budget, and accounts for those
+// that the client has not read yet.
 type largeReplies struct {
-	charged int64        // what it has
-	moved   atomic.Int64 // when the client took the last piece of a large one
-	replies share        // of the memory for large replies
+	charged int64        // current size of the share
+	moved   atomic.Int64 // when the client last accepted part of a large reply, in Unix ns
+	replies share
 }
 
-// Replies above largeData need a share of the memory for all of them. How large they are shows only when the
-// commands run. So reads are measured first, unless the session's last replies show it: strings are counted and not
-// copied. When there is room the reads run again, and nobody has seen how they ended before.
+// Replies above largeData need a share of the budget, but their size is known only when the
+// commands run. Unless the session's recent replies predict it, reads are therefore measured first:
+// strings are counted instead of copied. The reads run again once memory is available, and the
+// client never sees the first result.
 //
-// A write has happened when its reply is there, and what is read in the same unit can't be read again. It is counted, and
-// others wait for it. Sessions whose replies may be large therefore don't mix reads and writes.
+// A write cannot be repeated, and neither can reads in the same batch. Their replies are charged
+// regardless of the limit, and other sessions wait. That is why sessions whose replies may be large
+// do not mix reads and writes.
 
 // writePiece is how much of a large reply is written at a time, to see whether the client reads it.
 const writePiece = 256 << 10
 
-// claimRoom gets a share for a unit that only reads if its replies will be large, or has them measured.
+// claimRoom takes a share for a read-only batch whose replies are expected to be large, or else
+// asks for them to be measured.
 func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 	b.unit.Measure, b.unit.Missing = 0, 0
 	switch {
@@ -41,8 +45,8 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 	}
 }
 
-// awaitRoom gets a share for the replies behind mark, and for those that were only measured. It returns true if the unit
-// has to run again.
+// awaitRoom takes a share for the replies after mark, including those that were only measured. It
+// returns true if the batch must run again.
 func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (again bool) {
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
@@ -52,7 +56,7 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (agai
 	}
 	rerun := measured || lr.charged == 0 && u.Index == 0 && u.Waiter == nil && !u.Writes()
 	if !lr.replies.take(n-lr.charged, false) {
-		// Who waits holds nothing, or two could wait for each other.
+		// Wait only while holding nothing, or two sessions could deadlock.
 		if lr.charged == 0 && rerun {
 			out.Buf = append(make([]byte, 0, mark), out.Buf[:mark]...)
 			out.Errors = 0
@@ -67,14 +71,16 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (agai
 	}
 	if measured {
 		out.Buf, out.Errors = out.Buf[:mark], 0
-		if headroom.Fits(n) { // in one piece: a buffer that grows needs twice as much. If there is none it says so itself
+		// Allocate once, because a growing buffer needs twice the memory. If there is not enough,
+		// the writer reports that itself.
+		if headroom.Fits(n) {
 			out.Buf = slices.Grow(out.Buf, int(n)+int(n)/64)
 		}
 	}
 	return measured
 }
 
-// charge has the session's share be n bytes, however much others have.
+// charge sets the share to n bytes, regardless of the limit.
 func (lr *largeReplies) charge(n int64) {
 	switch {
 	case n > lr.charged:
@@ -85,7 +91,8 @@ func (lr *largeReplies) charge(n int64) {
 	lr.charged = n
 }
 
-// writeLarge writes a large reply in pieces. A client that reads slowly isn't one that doesn't read.
+// writeLarge writes a large reply in chunks, to distinguish a slow client from a stalled one. It
+// keeps the number of unsent bytes in pending.
 func (lr *largeReplies) writeLarge(conn io.Writer, b []byte, pending *atomic.Int64) error {
 	lr.replies.await()
 	defer lr.replies.rested()
@@ -98,7 +105,7 @@ func (lr *largeReplies) writeLarge(conn io.Writer, b []byte, pending *atomic.Int
 		pending.Store(int64(len(b)))
 		lr.replies.progress(n)
 		lr.moved.Store(time.Now().UnixNano())
-		runtime.Gosched() // others may have waited meanwhile: see package nonblock
+		runtime.Gosched() // other sessions may be waiting; see package nonblock
 	}
 	return nil
 }

@@ -12,22 +12,22 @@ import (
 type transaction struct {
 	open    bool
 	spoiled bool // a command was refused: EXEC will abort
-	crossed bool // keys of different slots in cluster mode that no group takes together: EXEC says so
+	crossed bool // its slots cannot be used together: EXEC will reply CROSSSLOT
 	queue   []queuedCommand
-	db      int // that will be selected behind the queue
+	db      int // the selected database after the queued commands
 	bytes   int64
 	slot    int      // of the first command with a key, in cluster mode; -1: none yet
-	slots   []uint16 // of all keys if they are several
-	once    []byte   // the ID with which it runs once, or nil
+	slots   []uint16 // all slots, if there are several
+	once    []byte   // the ID given to ONCE, or nil
 }
 
 type queuedCommand struct {
 	node  *Node
 	args  [][]byte
 	slot  int
-	slots []uint16 // of all keys if they are several
+	slots []uint16 // all slots, if there are several
 
-	// Of PUBLISH and SPUBLISH: see multi_publish.go.
+	// For PUBLISH and SPUBLISH; see multi_publish.go.
 	published bool
 	receivers int64
 }
@@ -37,11 +37,11 @@ func (t *transaction) needsData() bool {
 	return slices.ContainsFunc(t.queue, func(q queuedCommand) bool { return !q.node.Spec.Flags.Has(command.Loading) })
 }
 
-// watching is what WATCH has collected, at one group.
+// watching holds the keys of WATCH, which all belong to one Group.
 type watching struct {
 	group Group
 	keys  fsm.Watch
-	names map[watchedName]struct{} // of the keys, as the group guards its own
+	names map[watchedName]struct{} // the session's own copy, because the shard's lock guards keys
 }
 
 type watchedName struct {
@@ -66,7 +66,7 @@ func transactionCommands() []*Command {
 			"Server and connection commands keep their position in the reply of " +
 				"`EXEC`, but take effect after the transaction's data commands. If the transaction " +
 				"writes, `PUBLISH` and `SPUBLISH` take effect at their position.")},
-		// EXEC decides itself whether it must wait for the unit before it.
+		// EXEC decides itself whether it must wait for the batch before it.
 		{Run: execTx, Pure: true, Spec: spec("EXEC", 1, flags|command.SkipSlowlog, "1.2.0",
 			"Atomically executes the queued commands of a transaction.", "Depends on commands in the transaction")},
 		{Run: discard, Spec: spec("DISCARD", 1, flags|command.Fast|command.AllowBusy, "2.0.0",
@@ -77,9 +77,9 @@ func transactionCommands() []*Command {
 	}
 }
 
-// queued reports whether a command waits for EXEC inside MULTI. All do but a
-// few about the transaction and the connection; not their namesakes among
-// subcommands, such as SLOWLOG RESET.
+// queued reports whether MULTI queues a command. Only a few commands that control the transaction
+// or connection run immediately. Subcommands with the same names, such as SLOWLOG RESET, are
+// queued.
 func queued(n *Node) bool {
 	if n.Item.Conn == nil || n.Spec.Parent() != nil {
 		return true
@@ -94,7 +94,7 @@ func queued(n *Node) bool {
 // enqueue adds a command to the transaction and answers QUEUED.
 func (s *Session) enqueue(node *Node, args [][]byte, at *slotLocation) {
 	if s.tx.spoiled {
-		// It will never run. Redis says QUEUED and forgets it, too.
+		// It will never run. Redis also replies QUEUED and discards it.
 		s.replyInOrder(func() { s.Simple("QUEUED") })
 		return
 	}
@@ -124,7 +124,7 @@ func (s *Session) enqueue(node *Node, args [][]byte, at *slotLocation) {
 	s.replyInOrder(func() { s.Simple("QUEUED") })
 }
 
-// enqueueIn is enqueue in cluster mode, where a transaction has one slot, or slots of one group.
+// enqueueIn is enqueue in cluster mode, where a transaction has one slot, or slots of one shard.
 func (s *Session) enqueueIn(node *Node, args [][]byte, at *slotLocation) {
 	slot := at.slot
 	if !s.tx.spoiled && !s.tx.crossed && slot >= 0 && (at.slots != nil || s.tx.slot >= 0 && s.tx.slot != slot) {
@@ -148,7 +148,7 @@ func (s *Session) dropTx() {
 	s.tx = transaction{slot: -1}
 }
 
-// clear forgets the watched keys. No unit with them may be under way.
+// clear stops watching all keys. No batch that uses the watch may be running.
 func (w *watching) clear() {
 	if w.group != nil {
 		w.group.Unwatch(&w.keys)
@@ -220,7 +220,7 @@ func watchKeys(s *Session, args [][]byte) {
 		s.Error(errWatchGroups)
 		return
 	}
-	// Counted as watched even on an error: part of the keys may be.
+	// Record the watch even if it fails, because some of the keys may be watched by then.
 	s.watch.group = g
 	if s.watch.names == nil {
 		s.watch.names = map[watchedName]struct{}{}
@@ -261,7 +261,7 @@ func execTx(s *Session, args [][]byte) {
 	s.executeTx(tx)
 }
 
-// unwatchLater waits for units that rest on the watch before it is forgotten.
+// unwatchLater runs the batch, which may depend on the watch, and then clears the watch.
 func (s *Session) unwatchLater() {
 	if s.watch.group != nil {
 		s.settle()
@@ -269,8 +269,8 @@ func (s *Session) unwatchLater() {
 	}
 }
 
-// settle sends the unit although the running command began with its reply on
-// the side: nothing has been written there yet.
+// settle runs the batch from within a connection command, which must not have written to the side
+// buffer yet.
 func (s *Session) settle() {
 	s.endSide()
 	s.flush()
@@ -292,7 +292,7 @@ func (s *Session) executeTx(tx transaction) {
 	for i := range tx.queue {
 		q := &tx.queue[i]
 		if q.node.Item.Data == nil {
-			// A place in the replies; see splice.go.
+			// Reserve its position in the reply; see splice.go.
 			op.Tx[i] = fsm.Op{Raw: placeholder, Slot: -1}
 			own = true
 			db, user = s.dbAfter(q, db), s.auth.loggedIn(q, user)
@@ -309,7 +309,7 @@ func (s *Session) executeTx(tx transaction) {
 		op.Tx[i].Nested, op.Tx[i].RunAs = s.nestedOf(q.node), s.runAs(user, q.node)
 	}
 	if g == nil {
-		// Only commands of the session, and nothing watched.
+		// There are only connection commands, and no watched keys.
 		s.settle()
 		s.Array(len(tx.queue))
 		for i := range tx.queue {
@@ -330,7 +330,7 @@ func (s *Session) executeTx(tx transaction) {
 	if own {
 		s.publishAtCommit(&tx, &op)
 	}
-	// The reply comes with the unit's, not from the writer the caller chose.
+	// The reply comes from the batch, not from the side buffer.
 	s.endSide()
 	mark, muted := len(s.out.Buf), s.out.Discard
 	if own {
@@ -354,7 +354,7 @@ func (s *Session) executeTx(tx transaction) {
 	s.beginSide()
 }
 
-// txGroup returns the group a transaction runs in, nil if it needs none.
+// txGroup returns the shard a transaction runs in, nil if it needs none.
 func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string) {
 	data := slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data != nil })
 	reads := func() bool { return s.txAccess(tx.queue) < command.AccessMayWrite }
@@ -400,8 +400,8 @@ func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string)
 	return g, stale, ""
 }
 
-// txCrossesShards reports whether a transaction runs as one over several groups: its keys or those that are watched may lie in several, or
-// another node has them.
+// txCrossesShards reports whether a transaction runs as a cross-shard one, because its keys or
+// watched keys may be in several shards or on another node.
 func (s *Session) txCrossesShards(tx *transaction) bool {
 	cross := s.crossGroups()
 	if cross == nil || tx.slot < 0 {
@@ -414,8 +414,7 @@ func (s *Session) txCrossesShards(tx *transaction) bool {
 	return here == nil || slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data != nil && q.node.Item.Data.RunsScript() })
 }
 
-// dbAfter returns the database that is selected after a queued command of the
-// session.
+// dbAfter returns the selected database after a queued connection command.
 func (s *Session) dbAfter(q *queuedCommand, db int) int {
 	if q.node.Spec.Name == "SELECT" {
 		if n, ok := parseLength(q.args[1]); ok && n >= 0 && n < int64(s.srv.opts.Databases) {
@@ -425,7 +424,7 @@ func (s *Session) dbAfter(q *queuedCommand, db int) int {
 	return db
 }
 
-// runQueued runs a command of the session whose turn in EXEC has come.
+// runQueued runs a queued connection command during EXEC.
 func (s *Session) runQueued(q *queuedCommand) {
 	s.last, s.executing = q.node.Spec, true
 	defer func() { s.executing = false }()

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Other commands of the session run after the transaction (splice.go). For PUBLISH that is too late:
-// the message of a later transaction could overtake it. So in a transaction that writes, it becomes
-// a step that the shard runs at the commit. Its receivers are counted just before, because one may
-// unsubscribe as soon as it has the message.
+// Other connection commands run after the transaction (splice.go). For PUBLISH that is too
+// late: the message of a later transaction could overtake it. So in a transaction that writes, it
+// becomes an operation that the shard runs at the commit. Its receivers are counted just before,
+// because one may unsubscribe as soon as it has the message.
 
-// publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such steps.
+// publishAtCommit replaces the placeholders of PUBLISH and SPUBLISH in op by such operations.
 func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 	srv := s.srv
 	if !op.Writes() || s.role.Has(RefusesWrites) || !srv.opts.Router.Level().Has(rules.OrderedMessages) ||
@@ -37,8 +37,8 @@ func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 	}
 }
 
-// changesReceivers reports whether a queued command may change who gets, or may send, a later message
-// of the same transaction.
+// changesReceivers reports whether a queued command may change who gets, or may send, a later
+// message of the same transaction.
 func changesReceivers(q queuedCommand) bool {
 	if parent := q.node.Spec.Parent(); parent != nil {
 		return parent.Name == "ACL"

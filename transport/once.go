@@ -7,8 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// ONCE id command [arg ...] is for a session the command that it carries: that decides who may run it, where, and whether it may run now. The
-// state machine gets it in the form of fsm/cmd_once.go. With MULTI the ID is that of the transaction, whose commands travel as one.
+// A session treats ONCE id command [arg ...] like the inner command for permissions, routing and
+// admission. The state machine gets it in the form described in fsm/cmd_once.go. With MULTI, the ID
+// belongs to the transaction, which is sent as a single command.
 
 // Errors of ONCE.
 const (
@@ -22,7 +23,7 @@ const (
 
 const maxOnceID = 256
 
-// once implements ONCE. node is its own.
+// once implements ONCE. node is the table entry of ONCE itself.
 func (s *Session) once(node *Node, args [][]byte) {
 	words := args[2:]
 	inner, problem := lookup(s.srv.opts.Table, words)
@@ -63,7 +64,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 	}
 }
 
-// knowsOnce reports whether all nodes know ONCE, or answers.
+// knowsOnce reports whether all nodes support ONCE, and replies with an error if not.
 func (s *Session) knowsOnce(node *Node) bool {
 	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, s.srv.opts.Router.Level()); err != nil {
 		s.reject(node, "ERR "+err.Error())
@@ -90,14 +91,14 @@ func (s *Session) carried(id []byte, words [][]byte) [][]byte {
 
 var onceName = []byte("ONCE")
 
-// onceHead is what the state machine hears with each ONCE: it seldom changes.
+// onceHead holds the parameters that accompany each ONCE. They rarely change.
 type onceHead struct {
 	proto       int
 	ttl, memory int64
 	user        string
 }
 
-// carriedTx returns the arguments for a transaction, or why it can't be one that runs once.
+// carriedTx is like carried for a transaction. It returns an error reply if ONCE cannot run it.
 func (s *Session) carriedTx(tx *transaction) (args [][]byte, problem string) {
 	words, keys := [][]byte{[]byte("EXEC")}, false
 	for i := range tx.queue {
@@ -137,7 +138,7 @@ func (s *Session) executeOnce(tx *transaction) {
 	if s.monitored() {
 		s.showTx(tx, s.db)
 	}
-	// The reply comes with the unit's, not from the writer the caller chose.
+	// The reply comes from the batch, not from the side buffer.
 	s.endSide()
 	s.addCommand(s.srv.opts.Table.Find([]byte("ONCE")), args, &at)
 	s.beginSide()

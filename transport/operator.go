@@ -2,20 +2,22 @@ package transport
 
 import "net"
 
-// An operator's connection comes from a listener that only the operator of the machine reaches. It is outside of ACL, so that no
-// change of the users can lock him out: neither the default user's password nor an ACL file without any administrator. AUTH
-// makes it a user's, for who wants to see what that user may do, and RESET the operator's again.
+// Operator connections come from a listener that only the machine's operator can reach. They bypass
+// ACLs, so that neither a default password nor an ACL file without an administrator can lock the
+// operator out. AUTH switches such a connection to a user, for example to test permissions, and
+// RESET switches it back.
 
-// operatorsFree is how many connections of operators there may be beside maxclients, and with descriptors that clients don't
-// get. More of them count as any client's, so that a program that forgets to close them doesn't take the node's.
+// operatorsFree is how many operator connections are exempt from maxclients and may use reserved
+// file descriptors. Further ones count as clients, so that a program that leaks connections cannot
+// exhaust the node's descriptors.
 const operatorsFree = 8
 
-// ListenOperator returns l with the operator's connections, for Serve.
+// ListenOperator wraps l so that Serve treats its connections as the operator's.
 func ListenOperator(l net.Listener) net.Listener { return operatorListener{l} }
 
 type operatorListener struct{ net.Listener }
 
-// operatorConn tells accept whose connection it is. Nobody else sees it.
+// operatorConn marks an operator's connection until accept unwraps it.
 type operatorConn struct{ net.Conn }
 
 // Accept implements net.Listener.
@@ -27,25 +29,27 @@ func (l operatorListener) Accept() (net.Conn, error) {
 	return operatorConn{c}, nil
 }
 
-// reaches reports whether the session may see another one, end it, or interrupt it. Clients never reach an operator's: who knows a
-// password could otherwise keep the operator from changing it, by ending his connections in a loop. A session reaches itself, and an
-// operator who acts as a user no more than that user would. Operators of other nodes are there by sockets of their own: a command that
-// asks those nodes' servers, too, reaches their clients only. Safe for concurrent use.
+// reaches reports whether the session may see, kill or unblock c. Clients never reach an operator's
+// session, or anyone with a password could prevent its change by killing the operator's connections
+// in a loop. A session always reaches itself. An operator who acts as a user reaches only what that
+// user would. On other nodes, which have their own operator sockets, a command reaches only
+// clients. It is safe for concurrent use.
 func (s *Session) reaches(c *Session) bool {
 	return !c.auth.operator || c == s || s.User() == s.srv.users.Operator()
 }
 
-// operatorMessages returns how much the operator may leave unread, 0 for no limit. Directives don't say it, nor when he has been idle for too
-// long: whoever may set them could end each of his connections.
+// operatorMessages returns the limit for an operator's unread output, or 0 for none. Directives set
+// neither this limit nor an idle timeout, because anyone who can change them could then close the
+// operator's connections.
 func operatorMessages(subscribed bool) int64 {
-	if subscribed { // there is no end to what others publish
+	if subscribed { // other clients can publish without limit
 		return 32 << 20
 	}
 	return 0
 }
 
-// beOperator makes a session that has just connected the operator's. What he does is no part of the figures that clients read: a program
-// that looks at a server each second would be most of what they say.
+// beOperator turns a new session into an operator's. Its commands are excluded from the statistics,
+// which a program that polls every second would otherwise dominate.
 func (s *Session) beOperator() {
 	s.auth.operator, s.counts = true, &counters{}
 	s.report.observer, s.report.counts = nil, s.counts

@@ -10,39 +10,39 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// In plain mode on several nodes, clients are connected to different ones and are to find one server. Commands about
-// clients and subscriptions therefore ask the servers of the other nodes, too, and join what these answer. Each does
-// its part as if a client of its own had sent the command, in a session without a connection: a deputy. Nodes keep no
-// account of each other's clients: it would have to be right at the moment of each command, and cost something at each
-// connection.
+// In plain mode, several nodes appear to clients as one server. Commands about clients and
+// subscriptions therefore also ask the other nodes, and combine the replies. Each node runs the
+// command for its own clients in a deputy, which is a session without a connection. Nodes do not
+// replicate their client lists, because such a list would have to be current for every command, and
+// would add cost to every connection.
 //
-// A node that doesn't answer in time is left out, as its clients are then most likely gone, too.
+// A node that does not answer in time is omitted, since its clients are most likely gone too.
 
-// Others are the servers of the other nodes. Safe for concurrent use.
+// Others provides access to the servers of the other nodes. It is safe for concurrent use.
 type Others interface {
-	// Nodes returns the IDs of those that are expected to answer.
+	// Nodes returns the IDs of the nodes that are expected to answer.
 	Nodes() []string
-	// Ask has one of them answer a request (Server.Answer). It returns at once; done is called once, after limit at the
-	// latest, and must not block.
+	// Ask sends a request to a node's Server.Answer and returns immediately. done is called once,
+	// within limit, and must not block.
 	Ask(node string, request []byte, limit time.Duration, done func(answer []byte, err error))
-	// NodeOf returns the other node that a client's number is from, or "".
+	// NodeOf returns the other node that assigned a client ID, or "".
 	NodeOf(client int64) string
-	// Subscribe notifies this server's Tracker of the changes that the group's leader makes, as long as wanted says so.
+	// Subscribe sends the primary's key changes to this server's tracker while wanted returns true.
 	Subscribe(wanted func() bool) error
-	// Slow returns the node that has been running a command of this one's clients for longer than usual, or "".
+	// Slow returns a node on which a forwarded command has been running unusually long, or "".
 	Slow() string
 }
 
 // othersPatience is how long a command waits for the servers of other nodes.
 const othersPatience = time.Second
 
-// maxElsewhere is the largest message for the servers of other nodes.
+// maxElsewhere is the size limit of a message to another node, in bytes.
 const maxElsewhere = 16 << 20
 
 // pubsubWords are the commands that list the names of a kind of subscriptions.
 var pubsubWords = [kinds]string{channels: "PUBSUB CHANNELS", patterns: "PUBSUB NUMPAT", shardChannels: "PUBSUB SHARDCHANNELS"}
 
-// deputies are what servers do for clients of other nodes, by name: the part that concerns their own clients.
+// deputies are the commands that other nodes may request, by name. Each covers only local clients.
 var deputies = map[string]func(*Session, [][]byte){
 	"CLIENT LIST":          clientList,
 	"CLIENT KILL":          clientKill,
@@ -65,8 +65,8 @@ var deputies = map[string]func(*Session, [][]byte){
 	"BUSY":                 func(s *Session, _ [][]byte) { s.BulkString(s.srv.busyHere()) },
 }
 
-// deputyArgs is how many arguments each of them needs at least, the name's words included. The asking server has
-// checked what its client said; this is for one that doesn't.
+// deputyArgs returns the minimum number of arguments of a deputy command, including its name. The
+// requesting node should have checked this already.
 func deputyArgs(name string) int {
 	switch name {
 	case "BUSY", "OFFSET":
@@ -108,8 +108,8 @@ func (s *Server) Answer(request []byte) ([]byte, error) {
 	return d.out.Buf, nil
 }
 
-// detachedSession returns a session without a connection. Its replies never reach a client, so they are
-// counted apart from the server's statistics.
+// detachedSession returns a session without a connection. Its replies never reach a client, so they
+// are counted apart from the server's statistics.
 func (s *Server) detachedSession(proto int) *Session {
 	d := &Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}
 	d.initParts()
@@ -144,7 +144,8 @@ func (s *Server) busyHere() string {
 	return s.opts.Busy()
 }
 
-// rejectLargeMessage replies an error if a message is too large for the links between nodes, which heartbeats need, too.
+// rejectLargeMessage replies with an error and returns true if a message is too large for the links
+// between nodes, which also carry heartbeats.
 func (s *Session) rejectLargeMessage(message []byte) bool {
 	if s.srv.opts.Others == nil || len(message) <= maxElsewhere || len(s.srv.opts.Others.Nodes()) == 0 {
 		return false
@@ -153,7 +154,8 @@ func (s *Session) rejectLargeMessage(message []byte) bool {
 	return true
 }
 
-// publishElsewhere sends a shard channel's message to the other nodes' servers without waiting for them.
+// publishElsewhere sends a shard channel's message to the other nodes' servers without waiting for
+// them.
 func (s *Server) publishElsewhere(channel, payload []byte) {
 	if s.opts.Others == nil || len(payload) > maxElsewhere {
 		return
@@ -164,7 +166,8 @@ func (s *Server) publishElsewhere(channel, payload []byte) {
 	}
 }
 
-// appendRequest writes what Answer reads: the name of a deputy, and the arguments with the command's own name.
+// appendRequest encodes a request for Answer: the name in deputies, followed by the client's
+// complete command.
 func appendRequest(dst []byte, name string, args [][]byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
 	for _, a := range args {
@@ -173,7 +176,7 @@ func appendRequest(dst []byte, name string, args [][]byte) []byte {
 	return dst
 }
 
-// Elsewhere has the servers of the other nodes do what DEBUG does on this one, and returns how many replied +OK.
+// Elsewhere runs a DEBUG command on the other nodes, and returns how many replied +OK.
 func (s *Session) Elsewhere(args [][]byte) int64 { return s.others.count("DEBUG", args) }
 
 // otherNodes runs a command on the other nodes and combines their replies. The zero value asks
@@ -205,7 +208,7 @@ func (o otherNodes) ask(name string, args [][]byte) (replies [][]byte) {
 	return replies
 }
 
-// count is elsewhere for a command whose replies are numbers; +OK counts as one.
+// count returns the sum of the nodes' integer replies. +OK counts as one.
 func (o otherNodes) count(name string, args [][]byte) (sum int64) {
 	for _, r := range o.ask(name, args) {
 		if r[0] == '+' {
@@ -217,7 +220,7 @@ func (o otherNodes) count(name string, args [][]byte) (sum int64) {
 	return sum
 }
 
-// text is elsewhere for a command whose replies are texts.
+// text returns the concatenation of the nodes' bulk replies.
 func (o otherNodes) text(name string, args [][]byte) (text []byte) {
 	for _, r := range o.ask(name, args) {
 		if n := resp.HeadLen(r); n > 0 && len(r) >= n+2 {
@@ -227,7 +230,7 @@ func (o otherNodes) text(name string, args [][]byte) (text []byte) {
 	return text
 }
 
-// names adds the names that the other servers reply to those of this one: in order, and each once.
+// names merges the nodes' array replies into names, sorted and without duplicates.
 func (o otherNodes) names(name string, args [][]byte, names []string) []string {
 	for _, r := range o.ask(name, args) {
 		for _, item := range items(r) {
@@ -238,13 +241,13 @@ func (o otherNodes) names(name string, args [][]byte, names []string) []string {
 	return slices.Compact(names)
 }
 
-// counts returns the sums of the numbers that stand at every second place of the other servers' replies.
+// counts adds up replies that consist of n pairs of a name and a count.
 func (o otherNodes) counts(name string, args [][]byte, n int) []int64 {
 	sums := make([]int64, n)
 	for _, r := range o.ask(name, args) {
 		for i, item := range items(r) {
 			if i%2 == 1 && i/2 < n {
-				count, _ := strconv.ParseInt(string(item[1:len(item)-2]), 10, 64) // it has written a number
+				count, _ := strconv.ParseInt(string(item[1:len(item)-2]), 10, 64) // always an integer
 				sums[i/2] += count
 			}
 		}
@@ -252,7 +255,7 @@ func (o otherNodes) counts(name string, args [][]byte, n int) []int64 {
 	return sums
 }
 
-// items returns the members of a reply that is an array, each with its header.
+// items returns the encoded elements of an array reply.
 func items(reply []byte) (all [][]byte) {
 	for rest := reply[resp.HeadLen(reply):]; len(rest) > 0; {
 		n := resp.Len(rest)

@@ -11,25 +11,27 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// MONITOR shows the commands of all nodes' clients. A server with clients that monitor fetches the lines of the others:
-// each keeps what it would show until it is asked again, as long as somebody asks, and no more than a limit. So a server
-// that is gone leaves nothing behind, and a slow one costs bounded memory, as a client that monitors does.
+// MONITOR shows the commands of all nodes' clients. A node with monitoring clients polls the other
+// nodes. Each of those buffers a limited amount of lines, for as long as it is being polled. A
+// failed node therefore leaves no state behind, and a slow one costs bounded memory, like a
+// monitoring client.
 
 const (
-	shownLimit    = 8 << 20                // bytes of lines that wait for a server; what comes then is left out
-	shownWait     = 500 * time.Millisecond // how long a server waits for lines before it answers that there are none
-	shownPatience = 5 * time.Second        // how long lines are kept for a server that doesn't ask
-	shownPause    = 100 * time.Millisecond // between attempts to reach a server, and between looks for new ones
+	shownLimit    = 8 << 20                // bytes buffered per node; further lines are dropped
+	shownWait     = 500 * time.Millisecond // how long a poll waits for lines
+	shownPatience = 5 * time.Second        // how long lines are kept for a node that stops polling
+	shownPause    = 100 * time.Millisecond // interval between retries and checks for new nodes
 )
 
-// watchers are the servers of other nodes that want to see commands. Its lock comes after that of monitors.
+// watchers tracks the nodes that poll this one, and those that it polls. Acquire its lock after
+// that of monitors.
 type watchers struct {
 	mu   sync.Mutex
 	byID map[string]*watcher
 
-	self      []byte // by which the others know this server
+	self      []byte // this server's ID in its polls
 	following map[string]bool
-	gathers   bool // a goroutine looks for nodes to follow
+	gathers   bool // gatherShown is running
 }
 
 type watcher struct {
@@ -38,7 +40,8 @@ type watcher struct {
 	more  chan struct{} // capacity 1
 }
 
-// shownHere answers the server of another node: MONITOR, its name, and whether it wants lines or only announces itself.
+// shownHere answers a poll. The arguments are MONITOR, the polling server's ID, and "wait" to fetch
+// lines or "announce" to register only.
 func shownHere(s *Session, args [][]byte) {
 	if s.srv.role().Has(IsReplica) {
 		s.Error("ERR a replica reports its clients' commands only to its own clients")
@@ -79,7 +82,8 @@ func shownHere(s *Session, args [][]byte) {
 	s.Bulk(lines)
 }
 
-// show keeps a line for the servers that want it, and forgets those that don't ask any more. It returns how many.
+// show buffers a line for the polling nodes. It removes those that have stopped polling, and
+// returns their number.
 func (a *watchers) show(line []byte) (gone int32) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,7 +104,7 @@ func (a *watchers) show(line []byte) (gone int32) {
 	return gone
 }
 
-// monitorOthers has the other servers show their commands from now on, while there are clients here that monitor.
+// monitorOthers starts polling the other nodes, for as long as this one has monitoring clients.
 func (s *Server) monitorOthers() {
 	if s.opts.Others == nil {
 		return
@@ -132,8 +136,8 @@ func (s *Server) spawn(f func()) bool {
 	return true
 }
 
-// gatherShown follows each other node, also those that come later. Owned by Server. It stops when no client monitors, or
-// the server closes.
+// gatherShown starts followShown for every other node, including those that join later. Owned by
+// Server. It stops when no client monitors or the server closes.
 func (s *Server) gatherShown() {
 	a := &s.monitors.away
 	for {
@@ -144,7 +148,7 @@ func (s *Server) gatherShown() {
 			if !s.monitors.here() || s.closing.Load() {
 				return
 			}
-			a.mu.Lock() // a client has come in that moment, and may have begun another goroutine
+			a.mu.Lock() // a client has just arrived, and may have started another goroutine
 			again := !a.gathers
 			a.gathers = true
 			a.mu.Unlock()
@@ -165,8 +169,8 @@ func (s *Server) gatherShown() {
 	}
 }
 
-// followShown passes on what a node shows. Owned by Server. It stops when no client monitors, the node doesn't answer, or
-// the server closes.
+// followShown polls one node and forwards its lines. Owned by Server. It stops when no client
+// monitors, the node does not answer, or the server closes.
 func (s *Server) followShown(node string) {
 	a := &s.monitors.away
 	defer func() {
@@ -196,14 +200,14 @@ func (s *Server) followShown(node string) {
 	}
 }
 
-// here reports whether clients of this server monitor.
+// here reports whether this server has monitoring clients.
 func (m *monitors) here() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.list) > 0
 }
 
-// pass shows lines of another server.
+// pass sends another node's lines to the monitoring clients.
 func (m *monitors) pass(lines []byte) {
 	if len(bytes.TrimSpace(lines)) == 0 {
 		return

@@ -2,10 +2,10 @@ package transport
 
 import "strconv"
 
-// CLIENT TRACKING with REDIRECT may name a client of another node. That node's server gets the message for the client,
-// and says whether it is still there.
+// CLIENT TRACKING with REDIRECT may name a client of another node. That node delivers the
+// invalidations, and reports whether the client is still connected.
 
-// hasElsewhere returns the node that has a client, "" if none does.
+// hasElsewhere returns the other node to which a client is connected, or "".
 func (s *Server) hasElsewhere(id int64) string {
 	if s.opts.Others == nil {
 		return ""
@@ -24,7 +24,8 @@ func (s *Server) hasElsewhere(id int64) string {
 	return node
 }
 
-// invalidRequest asks for a client to be notified of keys: "all", "keys" and which, or "" for nothing.
+// invalidRequest encodes an invalidation for a client. what is "all", "keys", or "" to check only
+// that the client exists.
 func invalidRequest(id int64, what string, keys []string) []byte {
 	args := [][]byte{nil, strconv.AppendInt(nil, id, 10), []byte(what)}
 	for _, k := range keys {
@@ -33,7 +34,8 @@ func invalidRequest(id int64, what string, keys []string) []byte {
 	return appendRequest(nil, "INVALID", args)
 }
 
-// notifyElsewhere sends keys to a session of another node. It is called under the group's lock.
+// notifyElsewhere sends an invalidation to a client of another node. The caller holds the shard's
+// lock.
 func (s *Server) notifyElsewhere(c *tracking, keys []string) {
 	request := invalidRequest(c.redirect, "all", nil)
 	if keys != nil {
@@ -56,7 +58,7 @@ func (s *Server) notifyElsewhere(c *tracking, keys []string) {
 	})
 }
 
-// invalidHere notifies a client of this node, for one of another, of keys that it must not use any more.
+// invalidHere delivers an invalidation from another node to a local client.
 func invalidHere(s *Session, args [][]byte) {
 	id, _ := parseLength(args[1])
 	c := s.srv.sessions.find(id)

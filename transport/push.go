@@ -8,13 +8,14 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// pushWriter sends replies that no command asked for: messages, invalidations, and what a replica is sent.
+// pushWriter sends a session's push messages: Pub/Sub messages, invalidations, MONITOR lines and
+// the replication stream.
 type pushWriter struct {
 	client  pushClient
 	pending *atomic.Int64 // bytes that the connection's current write has yet to send
 
-	backlog atomic.Int64           // bytes of messages that wait
-	push    atomic.Pointer[pushes] // nil: nobody has ever had a message for it
+	backlog atomic.Int64           // bytes of queued messages
+	push    atomic.Pointer[pushes] // nil until it is first needed
 }
 
 // pushClient is what a pushWriter needs from its session. Any goroutine may call its methods. None
@@ -27,20 +28,17 @@ type pushClient interface {
 	evict(of limit, reason string)
 }
 
-// Messages that a session did not ask for at that moment (pub/sub, invalidated
-// keys, MONITOR) are queued by other goroutines and never make those wait: a session
-// whose queue exceeds client-output-buffer-limit is closed. A lock around each write would
-// have publishers wait for the slowest subscriber, and a writing goroutine for each session would
-// cost every reply two switches.
+// Other goroutines queue push messages and never wait. A session whose queue exceeds
+// client-output-buffer-limit is closed. A lock around each write would make publishers wait for the
+// slowest subscriber, and a writer goroutine per session would cost every reply two context
+// switches.
 //
-// While the session runs commands it writes what is queued itself: before the replies
-// of commands that arrived later, and otherwise behind the replies of the commands that
-// are done. While it waits for input, a goroutine
-// that lives as long as there is something to write does. So a message never
-// stands inside a reply, and one that was caused by a change after a read is
-// never written before the reply to that read.
+// While the session runs commands, it writes the queued messages itself: after the replies of
+// completed commands, and before those of commands that arrived later. While it waits for input, a
+// temporary goroutine writes them. A message therefore never splits a reply, and a message caused
+// by a change after a read never precedes that read's reply.
 
-// pushes are the messages of one session. Safe for concurrent use.
+// pushes is the message queue of one session. It is safe for concurrent use.
 type pushes struct {
 	mu       sync.Mutex
 	idle     sync.Cond // signalled when sending ends; its lock is mu
@@ -48,11 +46,11 @@ type pushes struct {
 	waiting  pushQueue
 	spare    []byte
 	inflight int       // bytes that send is writing
-	running  bool      // the session runs commands: it writes what waits
-	held     bool      // it doesn't yet, but a command that waited has its reply
-	sending  bool      // send runs
-	closed   bool      // nothing is taken any more
-	since    time.Time // over the soft limit since then; zero: not over it
+	running  bool      // the session is running commands, and writes the messages itself
+	held     bool      // a blocked command has a reply, which must be written first
+	sending  bool      // send is running
+	closed   bool      // no more messages are accepted
+	since    time.Time // when the soft limit was exceeded; zero while it is not
 }
 
 // message is a push in the two protocols, encoded when first needed. Not safe
@@ -71,8 +69,8 @@ func (m *message) in(proto int) []byte {
 	return m.encoded[proto]
 }
 
-// ownPushes returns the session's queue, made if need be. Only the session's own
-// goroutine may call it.
+// ownPushes returns the queue, and creates it for the given protocol if necessary. Only the
+// session's goroutine may call it.
 func (p *pushWriter) ownPushes(proto int) *pushes {
 	if q := p.push.Load(); q != nil {
 		return q
@@ -80,7 +78,7 @@ func (p *pushWriter) ownPushes(proto int) *pushes {
 	return p.makePushes(proto)
 }
 
-// makePushes makes the queue of a session that is taken to be running commands.
+// makePushes creates the queue, assuming that the session is running commands.
 func (p *pushWriter) makePushes(proto int) *pushes {
 	q := &pushes{running: true, proto: proto}
 	q.idle.L = &q.mu
@@ -90,8 +88,8 @@ func (p *pushWriter) makePushes(proto int) *pushes {
 	return q
 }
 
-// foreignPushes is ownPushes for other goroutines. Whether a session without a
-// queue runs commands is not known outside: it is woken up and finds out.
+// foreignPushes is ownPushes for other goroutines. They cannot know whether a session without a
+// queue is running commands, so it wakes the session to correct that assumption.
 func (p *pushWriter) foreignPushes() *pushes {
 	if q := p.push.Load(); q != nil {
 		return q
@@ -126,18 +124,18 @@ func (p *pushWriter) notify(m *message) {
 	p.startSending(q)
 }
 
-// startSending has what waits written if the session doesn't do it. The caller
-// holds q.mu.
+// startSending starts a goroutine that writes the queued messages, unless the session will write
+// them. The caller holds q.mu.
 func (p *pushWriter) startSending(q *pushes) {
 	if q.waiting.size > 0 && !q.running && !q.held && !q.sending && !q.closed {
 		q.sending = true
-		// Owned by the session. Stops when nothing waits, the session runs
-		// commands or its connection is closed; close waits for that.
+		// Owned by the session. It stops when the queue is empty, the session runs commands or the
+		// connection closes. endPushes waits for it.
 		go p.send(q)
 	}
 }
 
-// send writes what waits until nothing does.
+// send writes messages until the queue is empty.
 func (p *pushWriter) send(q *pushes) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -155,15 +153,15 @@ func (p *pushWriter) send(q *pushes) {
 		}
 		if !ok {
 			q.closed = true
-			p.client.interrupt() // it ends when what the client has sent has run
+			p.client.interrupt() // the session ends after it has run its remaining input
 		}
 	}
 	q.sending = false
 	q.idle.Broadcast()
 }
 
-// overLimit returns why a session that has so much unread must be closed, or "".
-// Source: client-output-buffer-limit of Redis. The caller holds q.mu.
+// overLimit returns which client-output-buffer-limit the session has exceeded, or "". The caller
+// holds q.mu.
 func (p *pushWriter) overLimit(q *pushes, now func() time.Time) string {
 	hard, soft, patience := p.client.outputLimits()
 	n := int64(q.waiting.size) + max(int64(q.inflight), p.pending.Load())
@@ -203,7 +201,7 @@ func (p *pushWriter) checkPushes(now time.Time) {
 	}
 }
 
-// begin notes that the session runs commands from now on.
+// begin records that the session runs commands from now on.
 func (p *pushWriter) begin() {
 	if q := p.push.Load(); q != nil {
 		q.mu.Lock()
@@ -212,8 +210,8 @@ func (p *pushWriter) begin() {
 	}
 }
 
-// holdBack, from any goroutine, notes that a command for which the session waits
-// has its reply: messages from now on come behind it.
+// holdBack records that a blocked command has its reply, which later messages must follow. Any
+// goroutine may call it.
 func (p *pushWriter) holdBack() {
 	if q := p.push.Load(); q != nil {
 		q.mu.Lock()
@@ -222,7 +220,7 @@ func (p *pushWriter) holdBack() {
 	}
 }
 
-// rest notes that the session has written all its replies and waits.
+// rest records that the session has written all its replies and waits.
 func (p *pushWriter) rest() {
 	if q := p.push.Load(); q != nil {
 		q.mu.Lock()
@@ -232,9 +230,8 @@ func (p *pushWriter) rest() {
 	}
 }
 
-// drain appends the messages that wait to the replies. The caller has made sure
-// that the replies end with a complete one and that the unit is empty. It waits
-// for a write that is under way, so no lock may be held.
+// drain appends the queued messages to out, which must end with a complete reply. The session's
+// batch must be empty. drain waits for a running write, so the caller must hold no lock.
 func (p *pushWriter) drain(out *resp.Writer) {
 	q := p.push.Load()
 	if q == nil {
@@ -249,8 +246,8 @@ func (p *pushWriter) drain(out *resp.Writer) {
 	p.backlog.Store(0)
 }
 
-// precede puts the messages that wait in front of the replies to commands that have just arrived. It
-// has the preconditions of drain, but does not wait: write does, before it sends anything.
+// precede appends the queued messages to out, ahead of the replies to commands that have just
+// arrived. It has the preconditions of drain, but does not wait; Session.write does that.
 func (p *pushWriter) precede(out *resp.Writer) {
 	if q := p.push.Load(); q != nil && p.backlog.Load() > 0 {
 		out.Buf = q.takeAll(out.Buf, &p.backlog)
@@ -265,7 +262,7 @@ func (q *pushes) takeAll(dst []byte, backlog *atomic.Int64) []byte {
 	return q.waiting.appendTo(dst)
 }
 
-// endPushes ends the queue: the connection is closed.
+// endPushes discards the queue after the connection was closed, and waits for send.
 func (p *pushWriter) endPushes() {
 	q := p.push.Load()
 	if q == nil {
@@ -281,7 +278,7 @@ func (p *pushWriter) endPushes() {
 	}
 }
 
-// speak has messages written in another protocol from now on.
+// speak sets the protocol version of future messages.
 func (p *pushWriter) speak(proto int) {
 	if q := p.push.Load(); q != nil {
 		q.mu.Lock()

@@ -10,14 +10,15 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// Redis and Valkey don't read each other's hashes whose fields expire, and older servers know no such thing. So a replica gets what it can
-// read, as far as it says who it is: Valkey does from 8.0 on (REPLCONF version), and Redis from 8.0 on has a capability that nobody else has.
-// Redis 7.4 presents itself as 7.0 does. Who can't take what there is gets an error instead of a file: redis-server would drop its data for one,
-// fail, and ask again for ever.
+// Redis and Valkey use incompatible RDB formats for hashes with expiring fields, and older servers
+// support neither. A replica gets the format that it can read, if it identifies itself. Valkey 8.0
+// and later send REPLCONF version, and Redis 8.0 and later announce a unique capability. Redis 7.4
+// looks like 7.0. A replica that cannot read the data gets an error instead of a file, because
+// redis-server would drop its data, fail to load the file, and retry forever.
 
-// reader is what a session has said of the server that it is.
+// reader is what a replica has revealed about its software.
 type reader struct {
-	valkey int  // the major version of Valkey; 0: it hasn't said one
+	valkey int  // major version of Valkey, or 0 if it sent none
 	redis8 bool // Redis 8.0 or later
 }
 
@@ -34,10 +35,11 @@ func valkeyRelease(version []byte) int {
 	return int(n)
 }
 
-// timedValkey is the first version of Valkey that knows fields of hashes that expire.
+// timedValkey is the first major version of Valkey that supports expiring hash fields.
 const timedValkey = 9
 
-// form returns the form of hashes whose fields expire that the reader knows. known is false if it knows none, or nobody knows.
+// form returns the replica's format for expiring hash fields. known is false if it supports none,
+// or if its format is unknown.
 func (r reader) form(configured func() (rdb.Form, bool)) (form rdb.Form, known bool) {
 	switch {
 	case r.valkey >= timedValkey:
@@ -52,7 +54,7 @@ func (r reader) form(configured func() (rdb.Form, bool)) (form rdb.Form, known b
 	return configured()
 }
 
-// unreadableError is why a replica gets no file.
+// unreadableError means that the replica could not read a key in the RDB file.
 type unreadableError struct{ key string }
 
 // Error implements error.
@@ -61,7 +63,7 @@ func (e unreadableError) Error() string {
 		"9.0 do not support. For Redis 7.4, set quorate-rdb-format redis-7.4", e.key)
 }
 
-// rdbContent returns what the session is to get.
+// rdbContent returns the content and format of the session's RDB file.
 func (s *Session) rdbContent() fsm.File {
 	c := s.rdb.content
 	form, known := s.rdb.reader.form(s.srv.opts.FileForm)
@@ -76,10 +78,11 @@ func (s *Session) rdbContent() fsm.File {
 	return c
 }
 
-// mentionEvery is the pause between two lines in the log that say the same of a replica: it may ask each second.
+// mentionEvery is the interval between identical log lines about a replica, which may retry every
+// second.
 const mentionEvery = time.Minute
 
-// mention reports whether the log is to say why a replica from an address gets no file.
+// mention reports whether to log why the replica at host gets no file.
 func (f *feeds) mention(host string, why error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -32,7 +32,7 @@ func (r *reporter) observeFailure(spec *command.Spec, ran bool) {
 	}
 }
 
-// observeRuns reports the unit's commands, equal neighbours together.
+// observeRuns reports commands, with one call for each run of the same command.
 func (r *reporter) observeRuns(ops []fsm.Op, took time.Duration) {
 	if r.observer == nil {
 		return
@@ -57,8 +57,8 @@ func (r *reporter) observeTx(tx []fsm.Op, took time.Duration) {
 	}
 }
 
-// countErrors looks into replies that contain errors: which commands failed,
-// and with which codes. Replies without errors are never looked at.
+// countErrors reports which commands failed, and with which error codes. It parses the replies, so
+// it is called only if they contain an error.
 func (r *reporter) countErrors(ops []fsm.Op, replies []byte, took time.Duration) {
 	for i := range ops {
 		n := resp.Len(replies)
@@ -94,8 +94,8 @@ func (r *reporter) countNested(array []byte, tx []fsm.Op, took time.Duration) {
 	}
 }
 
-// observeReply reports a command with its reply. A script's error that was one
-// of its commands' has been counted.
+// observeReply reports a command with its reply. If a script fails with the error of a command that
+// it called, that error has already been counted.
 func (r *reporter) observeReply(spec *command.Spec, reply []byte, took time.Duration) {
 	failed := reply[0] == '-'
 	if failed && fsm.IsPanicReply(reply) {
@@ -112,8 +112,8 @@ func (r *reporter) observeReply(spec *command.Spec, reply []byte, took time.Dura
 	r.observe(spec, 1, took, failed)
 }
 
-// rejection reports whether an error that a group replied says that the command
-// wasn't run for the state the server is in.
+// rejection reports whether an error reply means that the server's state kept the command from
+// running.
 func rejection(reply []byte) bool {
 	for _, code := range [...]string{"-OOM ", "-NOREPLICAS ", "-MOVED ", "-MISCONF "} {
 		if bytes.HasPrefix(reply, []byte(code)) {
@@ -141,14 +141,14 @@ func newSpecIndex(t *Table) specIndex {
 	return x
 }
 
-// of returns the table's spec of a step, nil for a transaction, whose EXEC
-// the session has reported, and for a reply that was known before.
+// of returns the spec of an operation. It returns nil for a precomputed reply, and for a
+// transaction, whose EXEC the session has already reported.
 func (x *specIndex) of(op *fsm.Op) *command.Spec {
 	if op.Cmd != nil {
 		if spec := x.byCommand[op.Cmd]; spec != nil {
 			return spec
 		}
-		// Another form of a command, under its name (fsm.Command.For, Logged).
+		// A variant of a command has the same name (fsm.Command.For, Logged).
 		if n := x.table.Find([]byte(op.Cmd.Name)); n != nil {
 			return n.Spec
 		}

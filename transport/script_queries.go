@@ -19,8 +19,8 @@ const (
 const errQueries = "ERR The script's calls of PUBSUB or COMMAND return too much data, or their arguments " +
 	"change with each run (TIME, random values); nothing was executed"
 
-// answerQueries completes the steps of the unit that have asked for answers. Their replies are behind
-// mark.
+// answerQueries completes the operations whose scripts have asked for such replies. The batch's
+// replies begin at mark.
 func (s *Session) answerQueries(mark int) {
 	u, out := &s.batch.unit, &s.out
 	if !bytes.Contains(out.Buf[mark:], []byte(fsm.WantsStart)) {
@@ -44,7 +44,7 @@ func (s *Session) answerQueries(mark int) {
 	}
 }
 
-// runAnswered runs a step until all its queries have answers, and returns its reply.
+// runAnswered runs an operation until all its queries have answers, and returns its reply.
 func (s *Session) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
 	u := &s.batch.unit
 	run := s.batch.group.Do
@@ -79,7 +79,8 @@ func (s *Session) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
 	return []byte("-" + errQueries + "\r\n")
 }
 
-// answerQuery runs a script's call of PUBSUB or COMMAND. The script has checked the user's permissions.
+// answerQuery runs a script's call of PUBSUB or COMMAND. The script has checked the user's
+// permissions.
 func (s *Server) answerQuery(q *fsm.Query) []byte {
 	d := s.detachedSession(q.Proto)
 	name := strings.ToUpper(string(q.Args[0]))

@@ -27,7 +27,8 @@ type Server struct {
 	users  *security.Users
 	done   chan struct{} // closed when Close begins
 
-	// changes is what commands wait with that change the server, which may take minutes: until Close loses its patience.
+	// changes is the context for commands that reconfigure the server, which may take minutes.
+	// Close cancels it when its own context is done.
 	changes    context.Context
 	endChanges context.CancelFunc
 
@@ -35,13 +36,14 @@ type Server struct {
 	stats       counters
 	pause       pause
 	hold        hold
-	paused      atomic.Int64 // sessions that wait for it
+	paused      atomic.Int64 // sessions that wait for a pause to end
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
-	outputBytes atomic.Int64 // in writes that are under way
+	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget
-	largeSeen                   atomic.Bool   // there was such a request or reply
-	copying                     chan struct{} // held while large replies are made: writes wait for all that are under way
+	largeSeen                   atomic.Bool // there has been a large request or reply
+	// copying limits the concurrent reads with large replies, because writes wait for all of them.
+	copying chan struct{}
 
 	lastID      atomic.Int64
 	hub         hub
@@ -54,7 +56,7 @@ type Server struct {
 	recheck     chan struct{} // capacity 1: slots may have left this node
 	closing     atomic.Bool
 	blocked     atomic.Int64   // sessions that wait for a blocking command
-	timed       atomic.Int64   // those of them that don't wait for ever
+	timed       atomic.Int64   // those of them that have a timeout
 	wg          sync.WaitGroup // listeners, sessions, the janitor
 
 	mu        sync.Mutex
@@ -221,7 +223,8 @@ func (s *Server) accept(conn net.Conn) {
 		return
 	}
 	s.wg.Add(1)
-	// Owned by Server, as are those that go on after the session was parked. Stops when its connection closes; Close closes it and waits.
+	// Owned by Server, as are the goroutines that resume a parked session. It stops when the
+	// connection closes; Close closes it and waits.
 	go func() {
 		if c.greetGuarded() {
 			c.attend()
@@ -231,7 +234,7 @@ func (s *Server) accept(conn net.Conn) {
 	}()
 }
 
-// attend serves the session until it ends or is parked.
+// attend serves the session until it ends or is parked. A parked session has no goroutine.
 func (s *Session) attend() {
 	for idle := s.serveGuarded(); idle; idle = s.serveGuarded() {
 		if nonblock.Park(s.conn, s.attend) {
@@ -247,9 +250,8 @@ func (s *Session) leave() {
 	s.srv.wg.Done()
 }
 
-// refuse sends the client the reason and closes. A client that doesn't read
-// must not hold up the listener; a fresh socket takes so little without
-// blocking.
+// refuse sends the reason and closes the connection. A client that does not read must not delay the
+// listener, and a new socket accepts a short reply without blocking.
 func (s *Server) refuse(conn net.Conn, reply string) {
 	s.stats.rejected.Add(1)
 	conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
@@ -279,10 +281,9 @@ func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// Close stops accepting, lets units that are running finish, and closes all
-// connections; those that aren't through when ctx ends are cut off. It returns
-// when all goroutines of the server have ended: a group must answer its units,
-// with an error at the latest when it is closed itself.
+// Close stops accepting clients, lets running batches finish, and closes all connections. Sessions
+// that remain when ctx is done are killed. Close returns when all of the server's goroutines have
+// ended, so a shard must answer every batch, at the latest with an error when it is closed itself.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	first := s.listeners != nil

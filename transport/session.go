@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	flushAt    = 64 << 10 // replies are written at the latest when there are so many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is given back after the round
+	flushAt    = 64 << 10 // replies are written once they reach this many bytes
+	keepOutput = 64 << 10 // a larger reply buffer is freed after the round
 )
 
 // Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
@@ -100,7 +100,7 @@ type Session struct {
 	library library // guarded by mu
 }
 
-// settings are what RESET undoes.
+// settings are the connection settings that RESET restores.
 type settings struct {
 	db       int
 	name     string
@@ -109,7 +109,7 @@ type settings struct {
 	noEvict  bool
 	noTouch  bool
 
-	operatorTerm uint64 // 0: none was said
+	operatorTerm uint64 // CLIENT OPERATOR-TERM; 0 if not set
 }
 
 func newSession(srv *Server, conn net.Conn, id int64) *Session {
@@ -149,18 +149,19 @@ func (s *Session) DB() int { return s.db }
 // Addr returns the client's address as CLIENT LIST prints it.
 func (s *Session) Addr() string { return s.addr }
 
-// Router returns the server's router, as this session's client needs it.
+// Router returns the server's router, adapted to this session's client.
 func (s *Session) Router() Router { return s.router() }
 
 // Server returns the server the session belongs to.
 func (s *Session) Server() *Server { return s.srv }
 
-// serve runs the session until the connection ends. With each read and each write others that are ready get their turn
-// (nonblock.Together): a client that is answered at longer intervals than the others falls asleep between them, and to wake it takes
-// longer than all the rest of a read. After an answer the next commands are there more often than not, so that the poller isn't needed.
+// serve runs the session until the connection ends or has been idle for a while. An idle session
+// stays open, and serve must be called again. Otherwise the caller closes the session.
 //
-// It also returns when the client has been idle for a while, and says so: then the session is open, and it is to be called again.
-// Otherwise the caller closes the session.
+// Each read and write yields to other sessions that are ready (nonblock.Together). A client that is
+// answered less often than the others goes to sleep in between, and waking it costs more than the
+// rest of a read. After a reply, the next commands have usually arrived, so the poller is not
+// needed.
 func (s *Session) serve() (idle bool) {
 	for !s.ending && !s.killed.Load() {
 		if came, idle := s.read(); !came {
@@ -176,7 +177,7 @@ func (s *Session) serve() (idle bool) {
 	return false
 }
 
-// inputLimit returns how much may be in the input buffer.
+// inputLimit returns the size limit of the input buffer.
 func (s *Session) inputLimit() int64 {
 	if s.auth.mustAuth() {
 		return s.srv.opts.Limits.UnauthenticatedQ.Load()
@@ -184,7 +185,7 @@ func (s *Session) inputLimit() int64 {
 	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
 }
 
-// read waits for input. Without any the connection is done for, or idle.
+// read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
 	for {
 		gone := s.gone.Load()
@@ -202,7 +203,8 @@ func (s *Session) read() (came, idle bool) {
 		case s.killed.Load(), gone && err == nil:
 			return false, false
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The way of others to have the session look: the janitor says by it that the connection is idle.
+			// Another goroutine has interrupted the read, such as the janitor for an idle
+			// connection.
 			s.in.shrink()
 			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
@@ -213,7 +215,7 @@ func (s *Session) read() (came, idle bool) {
 			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 {
 				return false, true
 			}
-		case errors.Is(err, errNoTurn): // it was closed, or the server ends
+		case errors.Is(err, errNoTurn): // the session or the server is closing
 			return false, false
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.srv.log.Warn("closing client", "client", s.addr, "reason", err)
@@ -228,14 +230,14 @@ func (s *Session) read() (came, idle bool) {
 // runOn is how much input may arrive during a round and still run before its replies are written.
 const runOn = 1 << 20
 
-// more reads what has arrived during the round, without waiting for it. A client that sends and
-// closes without reading loses what its system still has to send as soon as a reply
-// gets there; and whoever pipelines gets the same replies with fewer writes.
+// more reads input that has arrived during the round, without blocking. If a client sends commands
+// and closes without reading, its kernel discards the unsent data as soon as a reply arrives.
+// Reading on also gives pipelining clients their replies in fewer writes.
 func (s *Session) more(left *int) bool {
 	if !s.in.much || *left <= 0 {
 		return false
 	}
-	s.flush() // its arguments lie where the input goes
+	s.flush() // the batch's arguments point into the input buffer
 	if n := len(s.out.Buf); n == 0 || n >= flushAt {
 		return false
 	}
@@ -299,11 +301,12 @@ func (s *Session) round() bool {
 	return ok
 }
 
-// unprovenPatience is how long a client that hasn't authenticated may leave a reply unread. Tests change it.
+// unprovenPatience is how long a client that hasn't authenticated may leave a reply unread. Tests
+// change it.
 var unprovenPatience = 10 * time.Second
 
-// write sends the replies. It blocks while the client doesn't read; the janitor
-// ends that (see limits in options.go). False means that the session has to end.
+// write sends the replies, and returns false if the session must end. It blocks while the client
+// does not read, until the janitor enforces the limits in options.go.
 func (s *Session) write() bool {
 	s.account()
 	s.pushes.drain(&s.out)
@@ -332,13 +335,13 @@ func (s *Session) write() bool {
 	s.transmit(s.out.Buf)
 	s.out.Buf = s.out.Buf[:0]
 	if s.gone.Load() && s.auth.mustAuth() {
-		return false // nothing of what it has sent would run
+		return false // none of its remaining commands would run
 	}
 	return !s.killed.Load()
 }
 
-// transmit writes to the connection. One goroutine at a time may call it: the
-// session's, or that of its messages. False means that the client is gone.
+// transmit writes to the connection, and returns false if the client is gone. Only one goroutine
+// may call it at a time: the session's, or the one that sends its push messages.
 func (s *Session) transmit(b []byte) bool {
 	n := int64(len(b))
 	s.pending.Store(n)
@@ -395,7 +398,8 @@ func (s *Session) kill() {
 // interrupt makes the session's read return, from any goroutine.
 func (s *Session) interrupt() { s.conn.SetReadDeadline(time.Unix(1, 0)) }
 
-// evict closes the connection because the client has exceeded a limit. It is safe for concurrent use.
+// evict closes the connection because the client has exceeded a limit. It is safe for concurrent
+// use.
 func (s *Session) evict(of limit, reason string) {
 	s.srv.log.Warn("closing client", "client", s.addr, "reason", reason)
 	s.srv.stats.limited[of].Add(1)
@@ -406,8 +410,8 @@ func (s *Session) evict(of limit, reason string) {
 // concurrent use.
 func (s *Session) stopping() bool { return s.killed.Load() || s.srv.closing.Load() }
 
-// outputLimits returns the limits of the session's class: bytes that end it at
-// once, and bytes that end it when they last. 0: none.
+// outputLimits returns client-output-buffer-limit for the session's class. Exceeding hard closes
+// the session immediately, and exceeding soft closes it after patience. Zero means no limit.
 func (s *Session) outputLimits() (hard, soft int64, patience time.Duration) {
 	l := s.srv.opts.Limits
 	if s.auth.operator {
@@ -422,7 +426,7 @@ func (s *Session) outputLimits() (hard, soft int64, patience time.Duration) {
 	return l.OutputHard.Load(), l.OutputSoft.Load(), time.Duration(l.OutputSoftSecs.Load()) * time.Second
 }
 
-// leaveAll ends everything for which others send messages to the session.
+// leaveAll unregisters the session from all sources of push messages.
 func (s *Session) leaveAll() {
 	s.srv.hub.leave(s)
 	s.stopTracking()
@@ -430,8 +434,7 @@ func (s *Session) leaveAll() {
 	s.stopFollowing()
 }
 
-// pushReply writes a reply that is a push to RESP3 clients: CLIENT REPLY OFF
-// doesn't concern it.
+// pushReply writes a reply that is a push message in RESP3. CLIENT REPLY OFF does not suppress it.
 func (s *Session) pushReply(write func(w *resp.Writer)) {
 	muted := s.Writer.Discard
 	s.Writer.Discard = false
@@ -452,11 +455,11 @@ func (s *Session) close() {
 	s.large.charge(0)
 }
 
-// End closes the connection after the running command, without a reply if it
-// wrote none: SHUTDOWN.
+// End closes the connection after the running command, even if that wrote no reply, as for
+// SHUTDOWN.
 func (s *Session) End() { s.ending = true }
 
-// Before returns the name of the command that the client has sent in front of the running one, "" if there was none.
+// Before returns the name of the client's previous command, or "" if there was none.
 func (s *Session) Before() string {
 	if s.before == nil {
 		return ""

@@ -14,29 +14,31 @@ type SlowCommand struct {
 	Took time.Duration
 	Addr string // of the client, as CLIENT LIST prints it
 	Name string // of the connection, "" for none
-	// Operator: it came from an operator's connection, and is nothing for a log that clients read.
+	// Operator is set for an operator's command, which must not appear in logs that clients read.
 	Operator bool
 }
 
 // SlowObserver is called for slow commands. Safe for concurrent use.
 type SlowObserver interface {
-	// Wants is asked after every unit of commands and must be quick.
+	// Wants is asked after every batch of commands and must be quick.
 	Wants(took time.Duration) bool
-	// Slow notes a command for which Wants said yes. What it took is its
-	// execution, as in Redis, not what its client waited for.
+	// Slow records a command for which Wants returned true. As in Redis, the duration covers only
+	// its execution, not the client's whole wait.
 	Slow(c SlowCommand)
 }
 
-// reportUnit reports the unit's commands that were slow.
+// reportUnit reports the batch's commands that were slow.
 func (s *Session) reportUnit() {
 	s.srv.reportSlow(&s.batch.unit, SlowCommand{Addr: s.addr, Name: s.name, Operator: s.auth.operator})
 }
 
-// ReportForwarded reports the slow commands of a unit that another node's client has sent. Only the node that has run them knows how long that took, and only
-// the other one who the client is: so they have the other node's address.
+// ReportForwarded reports the slow commands of a batch that another node has forwarded. Only this
+// node knows their duration, and only the other knows the client, so they carry that node's
+// address.
 func (s *Server) ReportForwarded(u *fsm.Unit, node string) { s.reportSlow(u, SlowCommand{Addr: node}) }
 
-// reportSlow reports the commands of a unit that were slow, with what is known of their client. Those of a transaction share its time.
+// reportSlow reports a batch's slow commands, with the client fields from of. The commands of a
+// transaction share its duration.
 func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 	o := s.opts.Slow
 	if o == nil {
@@ -50,7 +52,7 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 		return
 	}
 	report := func(op *fsm.Op) {
-		if of.Spec, of.Args = s.specs.of(op), op.Args; of.Spec != nil { // else it is a step of the server's own
+		if of.Spec, of.Args = s.specs.of(op), op.Args; of.Spec != nil { // nil for internal operations
 			o.Slow(of)
 		}
 	}
@@ -66,7 +68,7 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 	}
 }
 
-// timed runs a command of the session and reports it if it was slow.
+// timed runs a connection command and reports it if it was slow.
 func (s *Session) timed(spec *command.Spec, args [][]byte, run func()) {
 	o := s.srv.opts.Slow
 	if o == nil {
