@@ -252,7 +252,7 @@ func aclLog(s *transport.Session, args [][]byte) {
 		unknownSub(s, "ACL", args[1])
 		return
 	case len(args) == 3 && word(args[2], "RESET"):
-		transport.ForgetRefusals(s)
+		s.ForgetRefusals()
 		s.OK()
 		return
 	case len(args) == 3:
@@ -263,7 +263,7 @@ func aclLog(s *transport.Session, args [][]byte) {
 		}
 		count = max(n, 0)
 	}
-	entries, now := transport.Refusals(s, int(min(count, math.MaxInt32))), time.Now()
+	entries, now := s.Refusals(int(min(count, math.MaxInt32))), time.Now()
 	s.Array(len(entries))
 	for _, e := range entries {
 		s.Map(10)

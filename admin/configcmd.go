@@ -90,7 +90,7 @@ func (a *Admin) configResetstat(s *transport.Session, _ [][]byte) {
 	a.Counters.Reset()
 	a.RDB.ResetStats()
 	for _, g := range a.Node.Groups() {
-		g.Snapshots.ResetStats()
+		g.ResetStats()
 	}
 	s.OK()
 }

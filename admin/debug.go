@@ -253,7 +253,7 @@ func (a *Admin) debugReload(s *transport.Session, options [][]byte) {
 	var err error
 	if save {
 		for _, g := range a.Node.Groups() {
-			err = errors.Join(err, g.Snapshots.Reload())
+			err = errors.Join(err, g.Reload())
 		}
 	} else {
 		err = a.RDB.Load(merge && !flush)

@@ -52,24 +52,24 @@ const errNotProven = "NOAUTH regions must authenticate with quorate-region-secre
 // serveLink implements REGIONS LINK version nonce-or-proof.
 func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 	secret := r.opt.Config.Current().Region.Secret
-	g, begun := transport.Guest(s).(*guest)
+	g, begun := s.Guest().(*guest)
 	switch {
 	case string(args[2]) != linkVersion:
 		s.Error("ERR the other region runs an incompatible release")
 	case !begun && len(args[3]) == nonceBytes:
 		g = &guest{challenge: challenge{callers: append([]byte(nil), args[3]...), calleds: newNonce()}}
-		if err := g.bind(transport.Secured(s)); err != nil {
+		if err := g.bind(s.Secured()); err != nil {
 			s.Error("ERR regions need TLS 1.3")
 			return
 		}
-		transport.SetGuest(s, g, false)
+		s.SetGuest(g, false)
 		s.Bulk(g.calleds)
 	case !begun || secret == "" || !hmac.Equal(args[3], g.proof(secret, "caller")):
 		s.Error(errNotProven)
 		s.End()
 	default:
 		g.secret = secret
-		transport.SetGuest(s, g, true)
+		s.SetGuest(g, true)
 		id := stamp.Life(0)
 		if now := r.ledger.now(); now.has() {
 			id = now.ID
@@ -80,7 +80,7 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 
 // serveCall implements REGIONS CALL kind request.
 func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
-	g, _ := transport.Guest(s).(*guest)
+	g, _ := s.Guest().(*guest)
 	if g == nil || g.secret == "" || g.secret != r.opt.Config.Current().Region.Secret {
 		s.Error(errNotProven)
 		s.End()

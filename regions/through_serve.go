@@ -156,7 +156,7 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 		case <-timeout:
 			w.End(fsm.TimedOut)
 		case <-look.C:
-			if transport.Left(s) {
+			if s.Left() {
 				w.End(fsm.Left)
 			}
 		}

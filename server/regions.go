@@ -77,16 +77,16 @@ func (r region) Level() rules.Level { return r.n.Level() }
 // regionClients adapts the server for clients, which is built later than the part for regions.
 type regionClients struct{ s *server }
 
-func (c regionClients) Anonymous(client int64) bool { return transport.Anonymous(c.s.clients, client) }
+func (c regionClients) Anonymous(client int64) bool { return c.s.clients.Anonymous(client) }
 
 func (c regionClients) AskNodes(request []byte) [][]byte {
-	return transport.AskRegionNodes(c.s.clients, request)
+	return c.s.clients.AskRegionNodes(request)
 }
 
 func (c regionClients) Protected() bool {
 	cfg := c.s.cfg.Current()
 	onlyTLS := cfg.Port == 0 || cfg.TLS.Clients == transport.OnlyTLS
-	return onlyTLS && cfg.TLS.AuthClients == "yes" || !transport.AnonymousMayWrite(c.s.clients)
+	return onlyTLS && cfg.TLS.AuthClients == "yes" || !c.s.clients.AnonymousMayWrite()
 }
 
 // spread hands a message that a client has published to the other nodes, and to the other regions.
