@@ -50,6 +50,8 @@ var overrides = map[string]int{
 	"transport/batch_run.go doUnit": never,
 	// It owns a waiter that is registered with a shard.
 	"transport/blocked.go waited": 0,
+	// It returns a share of the request budget and then adjusts the server's total.
+	"transport/reader.go resize": 0,
 }
 
 // function is what the rules need to know about a declaration, including its closures. Positions
