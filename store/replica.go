@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/raftaccess"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -158,7 +160,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	quiet := newRaftLog(o.Logger.Named("raft"), r.commits.address)
 	c.Logger = quiet
 	c.NoLegacyTelemetry = true
-	// Snapshots are taken by the size of the log (Group.snapshotLoop), not by
+	// Snapshots are taken by the size of the log (Snapshots.snapshotLoop), not by
 	// the library's count of entries.
 	c.SnapshotInterval, c.SnapshotThreshold = 24*time.Hour, 1<<62
 	c.TrailingLogs = 1024
@@ -430,24 +432,14 @@ func (r *Replica) startServing(ctx context.Context) {
 		}
 		r.log.Error("a new leader could not start to serve", "term", term, "error", err)
 		// Another one may be able to. If that one has just given it back, it isn't.
-		if !pause(ctx, serveAgain-time.Since(r.couldNot)) {
+		if !retry.Sleep(ctx, serveAgain-time.Since(r.couldNot)) {
 			return
 		}
 		r.couldNot = time.Now()
 		r.raft.LeadershipTransfer() // nobody waits for the answer
-		if !pause(ctx, serveAgain) {
+		if !retry.Sleep(ctx, serveAgain) {
 			return
 		}
-	}
-}
-
-// pause waits. False: ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 
@@ -465,7 +457,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 		err := r.within(ctx, r.barrier)
 		if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			// One of an earlier term, or of an attempt before this one.
-			setLeadershipTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds))
+			raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds))
 			continue
 		}
 		if err != nil {
@@ -473,7 +465,7 @@ func (r *Replica) prepare(ctx context.Context, term uint64) error {
 		}
 		break
 	}
-	setLeadershipTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds)) // one of an earlier term may never have ended
+	raftaccess.SetTransferInProgress(r.raft, planted.On(planted.TransferNeverEnds)) // one of an earlier term may never have ended
 	if r.opt.OnLeader == nil {
 		return nil
 	}

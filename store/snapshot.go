@@ -2,12 +2,12 @@ package store
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
@@ -15,14 +15,35 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// Snapshots writes the group's state to disk when its log has grown, and says what the disk has room for.
+// Snapshots writes a shard's state to disk when its log has grown, and keeps enough disk space free
+// for that. It is safe for concurrent use.
 type Snapshots struct {
-	g         *Group
-	logCount  atomic.Int64
-	snapshots snapshots
+	state     *shardState
+	replica   snapshotter
+	disk      *Disk // nil if the disk is not monitored
+	logStore  raft.LogStore
+	estimate  *sizeEstimate
+	threshold int64                     // see GroupOptions.SnapshotBytes
+	pace      func(io.Writer) io.Writer // see Pace
+	stopped   <-chan struct{}
+	log       hclog.Logger
+	observer  Observer // may be nil
+
+	// These only keep the methods Reload and ResetStats available to importers.
+	reload     func() error
+	resetStats func()
+
+	logBytes, logCount atomic.Int64  // bytes and entries applied since the last snapshot
+	want               chan struct{} // a snapshot was requested
+	look               chan struct{} // a snapshot may be due
+
+	mu      sync.Mutex // guards the fields below
+	p       Persistence
+	changes int64     // Stats.Changes at the last snapshot
+	again   time.Time // earliest time for the next snapshot; snapshotDue has exceptions
 }
 
-// Persistence is what INFO says about a group's snapshots.
+// Persistence describes a shard's snapshots for INFO.
 type Persistence struct {
 	Saving    bool
 	LastSave  time.Time     // of the last success; zero: none since the start
@@ -33,25 +54,37 @@ type Persistence struct {
 	Changes   int64 // made since the last snapshot
 }
 
-// snapshots is the state of a group's snapshot taking.
-type snapshots struct {
-	mu      sync.Mutex
-	p       Persistence
-	want    chan struct{} // one was asked for
-	look    chan struct{} // one may be due
-	changes int64         // Stats.Changes at the last snapshot
-	again   time.Time     // before that the next isn't due, but see snapshotDue
+// snapshotter is what Snapshots needs from a Replica.
+type snapshotter interface {
+	Serving() uint64
+	lastIndex() uint64
+	setTrailingLogs(entries uint64)
+	takeSnapshot() error
 }
 
-func (s *snapshots) init() { s.want, s.look = make(chan struct{}, 1), make(chan struct{}, 1) }
+func (r *Replica) lastIndex() uint64 { return r.raft.LastIndex() }
 
-// Persistence returns the state of the group's snapshots.
+// setTrailingLogs sets how many entries remain in the log after a snapshot.
+func (r *Replica) setTrailingLogs(entries uint64) {
+	r.timers.change(func(c *raft.Config) { c.TrailingLogs = entries })
+}
+
+// takeSnapshot makes the library take a snapshot and compact the log, and waits for both.
+func (r *Replica) takeSnapshot() error { return r.raft.Snapshot().Error() }
+
+// noteEntry counts an applied entry of the given size toward the next snapshot.
+func (sn *Snapshots) noteEntry(bytes int) {
+	sn.logBytes.Add(int64(bytes) + 64)
+	sn.logCount.Add(1)
+}
+
+// Persistence returns the state of the shard's snapshots.
 func (sn *Snapshots) Persistence() Persistence {
-	sn.snapshots.mu.Lock()
-	defer sn.snapshots.mu.Unlock()
-	p := sn.snapshots.p
-	p.LogBytes = sn.g.logBytes.Load()
-	sn.g.View(func(m *fsm.Machine) { p.Changes = m.Stats.Changes.Load() - sn.snapshots.changes })
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	p := sn.p
+	p.LogBytes = sn.logBytes.Load()
+	sn.state.View(func(m *fsm.Machine) { p.Changes = m.Stats.Changes.Load() - sn.changes })
 	return p
 }
 
@@ -64,7 +97,7 @@ func (sn *Snapshots) SaveInBackground() error {
 		return ErrSaving
 	}
 	select {
-	case sn.snapshots.want <- struct{}{}:
+	case sn.want <- struct{}{}:
 	default:
 	}
 	return nil
@@ -72,13 +105,12 @@ func (sn *Snapshots) SaveInBackground() error {
 
 // snapshotLoop takes snapshots when the log has grown enough or one was asked for.
 func (sn *Snapshots) snapshotLoop() {
-	defer sn.g.wg.Done()
 	for {
 		select {
-		case <-sn.g.stopped:
+		case <-sn.stopped:
 			return
-		case <-sn.snapshots.want:
-		case <-sn.snapshots.look:
+		case <-sn.want:
+		case <-sn.look:
 			if !sn.snapshotDue() {
 				continue
 			}
@@ -92,143 +124,153 @@ func (sn *Snapshots) snapshotLoop() {
 		err := sn.Save()
 		end()
 		select {
-		case <-sn.g.stopped:
-			return // and it was given up
+		case <-sn.stopped:
+			return // the snapshot was aborted
 		default:
 		}
 		if err != nil && !errors.Is(err, ErrSaving) {
-			sn.g.log.Error("snapshot failed", "error", err)
+			sn.log.Error("snapshot failed", "error", err)
 		}
 	}
 }
 
-// snapshotDue reports whether the log has grown by so much since the last snapshot, and by as much
-// as that is large: what is written again and again is never more than what clients write, and a restart reads
-// no more log than snapshot where there is much data. With a higher constant instead, small data would have a
-// long log. And none is taken most of the time: with little data and many writes one would follow the other, so
-// the log may grow longer then.
-// Where the disk is short of room it is due early (see crammed), and soon after one that failed
-// only if the next would fit: an attempt takes the room that others have meanwhile.
+// snapshotDue reports whether the log has grown by both the threshold and the size of the last
+// snapshot. Snapshots therefore never write more than clients do, and a large shard reads no more
+// log than snapshot at a restart. A higher fixed threshold would give small shards long logs.
+// Snapshots are also spaced out in time, because a small, busy shard would take them continuously;
+// its log may grow longer instead.
+//
+// If disk space is low, a snapshot is due earlier (see crammed). Soon after a failure it is due
+// only if it would fit, because each attempt takes space from the other shards.
 func (sn *Snapshots) snapshotDue() bool {
-	log, last, limit := sn.g.logBytes.Load(), sn.g.sizeEstimate.size.Load(), sn.g.opt.SnapshotBytes
+	log, last, limit := sn.logBytes.Load(), sn.estimate.size.Load(), sn.threshold
 	short, fits, hopeless := false, false, false
-	if d := sn.g.opt.Replica.Disk; d != nil {
+	if d := sn.disk; d != nil {
 		d.lookAfter(idleAge)
-		short, fits = d.LogRoom() < busyLogs*limit, d.Free() > sn.g.sizeEstimate.next()+lastRoom
+		short, fits = d.LogRoom() < busyLogs*limit, d.Free() > sn.estimate.next()+lastRoom
 		hopeless = short && !sn.mayFit()
 	}
 	if short {
 		limit, last = sn.worthSaving(), 0
 	}
-	sn.snapshots.mu.Lock()
-	defer sn.snapshots.mu.Unlock()
-	if hopeless && sn.snapshots.p.LastErr != nil && time.Since(sn.snapshots.again) < tryHopeless {
+	sn.mu.Lock()
+	defer sn.mu.Unlock()
+	if hopeless && sn.p.LastErr != nil && time.Since(sn.again) < tryHopeless {
 		return false
 	}
 	if log < limit || log < last {
-		// Even a little may keep all that other groups have written since.
-		return log > 0 && short && sn.g.opt.Replica.Disk.LogRoom() < 0 && time.Now().After(sn.snapshots.again)
+		// Even a few entries may pin everything that other shards have since written to the shared
+		// log.
+		return log > 0 && short && sn.disk.LogRoom() < 0 && time.Now().After(sn.again)
 	}
-	return time.Now().After(sn.snapshots.again) || (sn.snapshots.p.LastErr == nil || fits) && (short || log >= busyLogs*limit)
+	return time.Now().After(sn.again) || (sn.p.LastErr == nil || fits) && (short || log >= busyLogs*limit)
 }
 
 const (
-	// busyLogs is how many times as long the log may become before a snapshot is due at once.
+	// busyLogs is the multiple of the threshold at which a snapshot is due without delay.
 	busyLogs = 4
-	// shortLogs is which part of it is enough where there is little room.
+	// shortLogs divides the threshold when disk space is low.
 	shortLogs = 4
-	// tryHopeless is how long after a snapshot that failed one is tried again for which there seems to be no room.
+	// tryHopeless is the delay before a failed snapshot is retried although it seems not to fit.
 	tryHopeless = time.Minute
-	// betweenSnapshots is how many times as long as the last one took there is none.
+	// betweenSnapshots is the pause after a snapshot, as a multiple of its duration.
 	betweenSnapshots = 9
 )
 
 // Save takes a snapshot and compacts the log; it returns when the snapshot is on
 // stable storage.
 func (sn *Snapshots) Save() error {
-	sn.snapshots.mu.Lock()
-	if sn.snapshots.p.Saving {
-		sn.snapshots.mu.Unlock()
+	sn.mu.Lock()
+	if sn.p.Saving {
+		sn.mu.Unlock()
 		return ErrSaving
 	}
-	sn.snapshots.p.Saving = true
-	sn.snapshots.mu.Unlock()
-	if sn.crammed() && sn.g.Serving() != 0 {
-		sn.g.log.Info("the disk has no space for both more log and the next snapshot: writes " +
+	sn.p.Saving = true
+	sn.mu.Unlock()
+	if sn.crammed() && sn.replica.Serving() != 0 {
+		sn.log.Info("the disk has no space for both more log and the next snapshot: writes " +
 			"that may need memory are refused until the snapshot is complete")
 	}
 
-	start, bytes, count := time.Now(), sn.g.logBytes.Load(), sn.logCount.Load()
+	start, bytes, count := time.Now(), sn.logBytes.Load(), sn.logCount.Load()
 	var changes int64
-	sn.g.View(func(m *fsm.Machine) { changes = m.Stats.Changes.Load() })
+	sn.state.View(func(m *fsm.Machine) { changes = m.Stats.Changes.Load() })
 	sn.keepTrailing(bytes, count)
 	sn.trimSpares()
 	sn.giveSpares()
-	err := sn.g.raft.Snapshot().Error()
-	sn.trimSpares() // it has made the log shorter, which leaves some
+	err := sn.replica.takeSnapshot()
+	sn.trimSpares() // compacting the log leaves spare files
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		err = nil
 	}
-	sn.snapshots.mu.Lock()
-	p := &sn.snapshots.p
+	sn.mu.Lock()
+	p := &sn.p
 	p.Saving, p.LastErr, p.LastTook = false, err, time.Since(start)
 	if err == nil {
 		p.LastSave = time.Now()
-		sn.snapshots.changes = changes
-		sn.g.logBytes.Add(-bytes)
+		sn.changes = changes
+		sn.logBytes.Add(-bytes)
 		sn.logCount.Add(-count)
 	}
-	// One for which there is no room fills the disk each time: most of the time others have it.
-	sn.snapshots.again = time.Now().Add(betweenSnapshots * p.LastTook)
+	// Pause after a failure too. A snapshot that does not fit fills the disk with each attempt.
+	sn.again = time.Now().Add(betweenSnapshots * p.LastTook)
 	size := p.LastBytes
-	sn.snapshots.mu.Unlock()
-	if sn.g.opt.Observer != nil {
-		sn.g.opt.Observer.Snapshot(time.Since(start), size, err)
+	sn.mu.Unlock()
+	if sn.observer != nil {
+		sn.observer.Snapshot(time.Since(start), size, err)
 	}
 	return err
 }
 
-// trailingBytes is about how much of the log stays behind a snapshot, so that
-// a replica that was away for a moment catches up without one. Where there is no room it is
-// shortTrailing: also a group that hardly writes keeps all that others have written since.
+// trailingBytes is roughly how much log is kept after a snapshot, so that a replica can catch up
+// from the log after a short absence. shortTrailing applies when disk space is low, because even a
+// nearly idle shard pins everything that the others have written since its oldest entry.
 const (
 	trailingBytes = 16 << 20
 	shortTrailing = 1 << 20
 )
 
-// keepTrailing sets that in the library, which counts entries.
+// keepTrailing converts that size to a number of entries, and sets it in the library.
 func (sn *Snapshots) keepTrailing(bytes, count int64) {
 	entries, fewest, keep := int64(1024), int64(16), int64(trailingBytes)
-	if d := sn.g.opt.Replica.Disk; d != nil && d.LogRoom() < 0 {
+	if d := sn.disk; d != nil && d.LogRoom() < 0 {
 		fewest, keep = 1, shortTrailing
 	}
 	if count > 0 {
 		entries = min(max(keep/max(bytes/count, 1), fewest), 10240)
 	}
-	// Those before the last snapshot may have been far larger.
-	if log, ok := sn.g.opt.Replica.Files.Log.(sizedLog); ok {
-		last := int64(sn.g.raft.LastIndex())
+	// Entries from before the last snapshot may be much larger than the recent average.
+	if log, ok := sn.logStore.(sizedLog); ok {
+		last := int64(sn.replica.lastIndex())
 		for entries > fewest && log.Bytes(uint64(max(last-entries, 0)+1), uint64(last)) > 2*keep {
 			entries /= 2
 		}
 	}
-	sn.g.timers.change(func(c *raft.Config) { c.TrailingLogs = uint64(entries) })
+	sn.replica.setTrailingLogs(uint64(entries))
 }
 
-// groupSnapshot adapts a machine's snapshot to hashicorp/raft. Whatever rdbcompression says it isn't compressed, which
-// would be two fifths of its cost: only this program reads it, mostly from memory.
+// groupSnapshot adapts a machine's snapshot to hashicorp/raft. It is never compressed, regardless
+// of rdbcompression. Compression would be two fifths of its cost, and only Quorate reads it, mostly
+// from memory.
 type groupSnapshot struct {
-	g    *Group
-	s    *fsm.Snapshot
-	held int64 // bytes of memory that the state took
+	owner *Snapshots
+	s     *fsm.Snapshot
+	held  int64 // bytes of memory that the state took
+}
+
+// begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
+func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
+	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), m.Used()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.
-func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error {
-	o := &s.g.sizeEstimate
+func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error { return s.owner.persist(s, sink) }
+
+func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
+	o := sn.estimate
 	o.left.Store(max(o.next(), 1))
 	defer o.left.Store(0)
-	size, err := s.s.WriteTo(Pace(snapshotWriter{sink, s.g}, s.g), s.g.mu.RLocker())
+	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn}), sn.state.mu.RLocker())
 	if err == nil {
 		err = sink.Close()
 	} else {
@@ -237,91 +279,44 @@ func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err == nil {
 		o.noteSnapshot(size, s.held)
 	} else {
-		o.size.Store(max(o.size.Load(), size)) // it is larger than that
+		o.size.Store(max(o.size.Load(), size)) // the complete snapshot would be larger
 	}
-	s.g.Snapshots.snapshots.mu.Lock()
-	s.g.Snapshots.snapshots.p.LastBytes = size
-	s.g.Snapshots.snapshots.mu.Unlock()
+	sn.mu.Lock()
+	sn.p.LastBytes = size
+	sn.mu.Unlock()
 	return err
 }
 
-// snapshotWriter writes a group's snapshot. It fails when the group is closed, as the library, asked
-// to shut down, waits for a snapshot; and when there is no room for the rest, before the log, whose
-// failure ends the process, has none either.
+// snapshotWriter writes a shard's snapshot. It fails once the group is closed, because the
+// library's shutdown waits for the snapshot. It also fails if the rest would not fit on the disk,
+// which protects the log: a failed write to the log ends the process.
 type snapshotWriter struct {
 	io.Writer
-	g *Group
+	owner *Snapshots
 }
 
 // Write implements io.Writer.
 func (s snapshotWriter) Write(b []byte) (int, error) {
 	select {
-	case <-s.g.stopped:
+	case <-s.owner.stopped:
 		return 0, errStopped
 	default:
 	}
-	if d := s.g.opt.Replica.Disk; d != nil && d.lacks(s.g.sizeEstimate.left.Load()) {
+	if d := s.owner.disk; d != nil && d.lacks(s.owner.estimate.left.Load()) {
 		return 0, unix.ENOSPC
 	}
 	n, err := s.Writer.Write(b)
-	s.g.sizeEstimate.writing(n)
+	s.owner.estimate.writing(n)
 	return n, err
 }
 
 // Release implements raft.FSMSnapshot.
 func (s *groupSnapshot) Release() {
-	s.g.mu.Lock()
-	defer s.g.mu.Unlock()
-	s.s.Release()
+	s.owner.state.update(func(*fsm.Machine) { s.s.Release() })
 }
 
-// Reload writes the state as RDB and reads it back in its place: DEBUG RELOAD.
-// Nothing is applied meanwhile. The state is dropped before it is read back; if that
-// fails, the process ends.
-func (sn *Snapshots) Reload() (err error) {
-	if sn.g.opt.Replica.Files.Temp == nil {
-		return errors.New("no directory is available for temporary files")
-	}
-	f, err := sn.g.opt.Replica.Files.Temp()
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	sn.g.mu.Lock()
-	defer sn.g.mu.Unlock()
-	if sn.g.unusable != nil {
-		return sn.g.unusable
-	}
-	s := sn.g.machine.BeginSnapshot().Plain()
-	_, err = s.WriteTo(f, nobody{})
-	s.Release()
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
-	sn.g.Startup.emptyLocked()
-	m, err := fsm.Restore(f, sn.g.opt.Machine)
-	if err != nil {
-		sn.g.fatal(fmt.Errorf("reload group %d: %w", sn.g.opt.Replica.Group, err))
-		return err
-	}
-	sn.g.Startup.fill(m)
-	return nil
-}
+// Reload is Group.Reload.
+func (sn *Snapshots) Reload() error { return sn.reload() }
 
-// ResetStats sets the counters of this process to zero.
-func (sn *Snapshots) ResetStats() {
-	sn.g.Eviction.evict.reset()
-	sn.g.View(func(m *fsm.Machine) {
-		m.Stats.Hits.Store(0)
-		m.Stats.Misses.Store(0)
-		m.Stats.LoggedHits.Store(0)
-		m.Stats.LoggedMisses.Store(0)
-		m.Stats.Expired.Store(0)
-		m.Stats.ExpiredFields.Store(0)
-		m.Stats.Evicted.Store(0)
-		m.Stats.LazyFreed.Store(0)
-	})
-}
+// ResetStats is Group.ResetStats.
+func (sn *Snapshots) ResetStats() { sn.resetStats() }

@@ -2,23 +2,26 @@ package transport
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/security"
 )
 
-// AUTH looks for a name among the server's own users. Others are asked for in a directory, if there is one: that may take seconds, so the
-// session alone waits. It ends the wait when its client is gone, and what the client has sent behind the AUTH stays where it is until then.
+// AUTH first looks for the name among the ACL users, and then asks the directory, if there is one.
+// That may take seconds, so only this session waits. It stops waiting if the client disconnects,
+// and processes no further input meanwhile.
 //
-// In a transaction nobody waits: its commands are checked for their user before the first of them runs.
+// A transaction cannot wait for the directory, because all of its permissions are checked before
+// its first command runs.
 
-// Directory knows users that the server has none of itself. Safe for concurrent use.
+// Directory authenticates users that are not ACL users of the server. It is safe for concurrent
+// use.
 type Directory interface {
-	// On reports whether there is anybody to ask.
+	// On reports whether a directory is configured.
 	On() bool
-	// Login returns a user whose password is right. Otherwise refusal is the error to reply, "" for that of a wrong password, and undecided
-	// says that the directory hasn't refused him. It returns early when ctx ends.
+	// Login returns the user if the password is correct. Otherwise refusal is the error reply, or
+	// "" for a wrong password, and undecided is true if the directory did not reject the user.
+	// Login returns early if ctx is done.
 	Login(ctx context.Context, name, password string) (u *security.User, refusal string, undecided bool)
 }
 
@@ -37,22 +40,11 @@ func authCmd(s *Session, args [][]byte) {
 		s.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 		return
 	}
-	if refusal := s.auth.login(name, password, args[0]); refusal != "" {
+	if refusal := s.login(name, password, args[0]); refusal != "" {
 		s.Error(refusal)
 		return
 	}
 	s.OK()
-}
-
-// asksDirectory reports whether a login is decided by the directory. It is not for the name of an
-// ACL user, nor for any spelling of a disabled one's, because directories ignore case.
-func (a *authorization) asksDirectory(name string) bool {
-	d, users := a.s.srv.opts.Directory, a.s.srv.users
-	if d == nil || !d.On() || users.Find(name) != nil {
-		return false
-	}
-	name = directoryName(name)
-	return !slices.ContainsFunc(users.All(), func(u *security.User) bool { return !u.Rules().On() && directoryName(u.Name) == name })
 }
 
 // directoryAnswer is what Directory.Login returns.
@@ -63,8 +55,7 @@ type directoryAnswer struct {
 }
 
 // askDirectory is Directory.Login for this session's client.
-func (a *authorization) askDirectory(name, password string) (u *security.User, refusal string, undecided bool) {
-	s := a.s
+func (s *Session) askDirectory(name, password string) (u *security.User, refusal string, undecided bool) {
 	if s.executing {
 		return nil, errDirectoryInMulti, true
 	}
@@ -84,7 +75,7 @@ func (a *authorization) askDirectory(name, password string) (u *security.User, r
 			return got.user, got.refusal, got.undecided
 		case <-look.C:
 		}
-		if !waits { // what was answered before goes out, and messages do, too
+		if !waits { // send earlier replies, and let push messages through
 			waits = true
 			s.publish(false)
 			if !s.write() {
@@ -96,11 +87,11 @@ func (a *authorization) askDirectory(name, password string) (u *security.User, r
 		if time.Since(began) >= abandonedAfter {
 			s.leftWaiting()
 		}
-		if s.killed.Load() || s.srv.closing.Load() {
+		if s.stopping() {
 			return nil, errStopping, true
 		}
 	}
 }
 
-// errStopping is for a client that waits while the server ends.
+// errStopping is the reply to a client that is waiting when the server shuts down.
 const errStopping = "TRYAGAIN the server is shutting down"

@@ -5,14 +5,15 @@ import "errors"
 // Delivery carries messages to the clients of all nodes of a plain server, in order. Safe for
 // concurrent use.
 type Delivery interface {
-	// Ordered reports whether Publish and Request can be used. That takes several nodes, and a feature
-	// level that all of them know.
+	// Ordered reports whether Publish and Request can be used. That takes several nodes, and a
+	// feature level that all of them know.
 	Ordered() bool
 	// Listen returns once the other nodes send their messages to this one.
 	Listen()
 	// Wanted reports whether another node may have subscribers.
 	Wanted() bool
-	// Publish delivers a message at all nodes, this one included, and returns the number of receivers.
+	// Publish delivers a message at all nodes, this one included, and returns the number of
+	// receivers.
 	Publish(shard bool, channel, payload []byte) int64
 	// Request has another node run Server.Execute. done gets the result, or 0, and must not block.
 	Request(node string, request []byte, done func(result int64))
@@ -23,7 +24,7 @@ type Delivery interface {
 var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
 
 // orderedDelivery returns the server's Delivery if it can be used, else nil.
-func orderedDelivery(s *Server) Delivery {
+func (s *Server) orderedDelivery() Delivery {
 	if d := s.opts.Delivery; d != nil && d.Ordered() {
 		return d
 	}
@@ -31,16 +32,16 @@ func orderedDelivery(s *Server) Delivery {
 }
 
 // listenToOthers precedes whatever makes a session receive messages of other nodes.
-func listenToOthers(s *Server) {
+func (s *Server) listenToOthers() {
 	if d := s.opts.Delivery; d != nil {
 		d.Listen()
 	}
 }
 
-// publish delivers the message of a PUBLISH command and returns the number of its receivers.
-func (f *fanout) publish(args [][]byte) (int64, error) {
-	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := orderedDelivery(srv); d != nil {
+// publishMessage delivers the message of a PUBLISH command and returns the number of its receivers.
+func (s *Session) publishMessage(args [][]byte) (int64, error) {
+	srv, channel, payload := s.srv, args[1], args[2]
+	if d := srv.orderedDelivery(); d != nil {
 		if len(channel)+len(payload) > maxElsewhere {
 			return 0, errMessageSize
 		}
@@ -51,19 +52,19 @@ func (f *fanout) publish(args [][]byte) (int64, error) {
 			return 0, err
 		}
 	}
-	return srv.hub.publish(channels, channel, payload) + f.countElsewhere("PUBLISH", args[:2]), nil
+	return srv.hub.publish(channels, channel, payload) + s.others.count("PUBLISH", args[:2]), nil
 }
 
-// publishShard is publish for SPUBLISH.
-func (f *fanout) publishShard(args [][]byte) (int64, error) {
-	srv, channel, payload := f.s.srv, args[1], args[2]
-	if d := orderedDelivery(srv); d != nil {
+// publishShardMessage is publish for SPUBLISH.
+func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
+	srv, channel, payload := s.srv, args[1], args[2]
+	if d := srv.orderedDelivery(); d != nil {
 		return d.Publish(true, channel, payload), nil
 	}
 	if err := srv.spreadShard(channel, payload); err != nil {
 		return 0, err
 	}
-	return srv.hub.publish(shardChannels, channel, payload) + f.countElsewhere("SPUBLISH", args), nil
+	return srv.hub.publish(shardChannels, channel, payload) + s.others.count("SPUBLISH", args), nil
 }
 
 // Listeners are a server's subscribers and tracking clients, as its Delivery sees them.
@@ -100,8 +101,8 @@ func (l Listeners) Any() bool {
 	return s.tracker.clients.Load() > 0 || s.monitors.n.Load() > 0 || s.hub.any()
 }
 
-// Disconnect closes the connections of all subscribers and tracking clients, which is how they learn
-// that they may have missed messages.
+// Disconnect closes the connections of all subscribers and tracking clients, which is how they
+// learn that they may have missed messages.
 func (l Listeners) Disconnect(reason string) {
 	closed := 0
 	for _, c := range l.srv.sessions.all() {

@@ -9,20 +9,17 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// The janitor looks at all sessions once a second, so that sessions need no
-// timers: it closes idle clients and those that leave too much unread, and
-// wakes up sessions that have been quiet for a while to give memory back, their goroutines' too (nonblock.Park).
+// The janitor checks all sessions once a second, so that they need no timers. It closes idle
+// clients and those with too much unread output. It also wakes quiet sessions, so that they release
+// their buffers and goroutines (nonblock.Park).
 
 const (
 	janitorEvery = time.Second
 	shrinkAfter  = 5 * time.Second
 )
 
-// janitor does it for a server.
-type janitor struct{ *Server }
-
-// run is owned by Server. It stops when the server closes; Close waits.
-func (s janitor) run() {
+// runJanitor is owned by Server. It stops when the server closes; Close waits.
+func (s *Server) runJanitor() {
 	defer s.wg.Done()
 	for {
 		select {
@@ -30,7 +27,7 @@ func (s janitor) run() {
 			if !s.untidy.Load() {
 				s.tidy(now)
 			}
-			if !s.sessions.empty() { // or there is nobody to ask
+			if !s.sessions.empty() { // otherwise there is nothing to close
 				s.giveBack(descriptors.Missing())
 			}
 			s.feeds.ping(now, time.Duration(s.opts.Limits.ReplicaPing.Load())*time.Second)
@@ -47,7 +44,7 @@ func (s janitor) run() {
 // PauseJanitor stops the closing of idle and slow clients, or resumes it.
 func (s *Server) PauseJanitor(on bool) { s.untidy.Store(on) }
 
-func (s janitor) tidy(now time.Time) {
+func (s *Server) tidy(now time.Time) {
 	lim := s.opts.Limits
 	idle := time.Duration(lim.IdleTimeout.Load()) * time.Second
 	stall := time.Duration(lim.WriteStall.Load()) * time.Second
@@ -57,36 +54,35 @@ func (s janitor) tidy(now time.Time) {
 		if since := c.writing.Load(); since != 0 {
 			blocked := now.Sub(time.Unix(0, since))
 			pending := c.pending.Load()
-			_, soft, softTime := c.pushes.outputLimits()
+			_, soft, softTime := c.outputLimits()
 			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load())))
 			switch {
 			case stall > 0 && still >= stall:
-				s.evict(c, overOutput, "client is not reading its replies")
+				c.evict(overOutput, "client is not reading its replies")
 			case soft > 0 && pending > soft && blocked >= softTime:
-				s.evict(c, overOutput, "output buffer soft limit")
+				c.evict(overOutput, "output buffer soft limit")
 			default:
 				unread = append(unread, c)
 			}
 			continue
 		}
-		c.mu.Lock()
-		quiet, waiting := now.Sub(c.info.used), c.info.waiting
-		listens := strings.ContainsAny(c.info.flags, "OPS") // never idle, as in Redis
-		c.mu.Unlock()
+		i := c.published()
+		quiet, waiting := now.Sub(i.used), i.waiting
+		listens := strings.ContainsAny(i.flags, "OPS") // never idle, as in Redis
 		switch {
 		case !waiting:
 		case idle > 0 && quiet >= idle && !listens && !c.auth.operator:
 			s.log.Debug("closing idle client", "client", c.addr)
 			c.kill()
 		case quiet >= shrinkAfter && !c.quiet.Swap(true):
-			c.conn.SetReadDeadline(time.Unix(1, 0)) // long past: its read returns at once
+			c.conn.SetReadDeadline(time.Unix(1, 0)) // interrupts its read
 		}
 	}
 	for _, c := range s.largeRequests.stuck(now) {
-		s.evict(c, overInput, "other clients are waiting for the memory used by its incomplete request")
+		c.evict(overInput, "other clients are waiting for the memory used by its incomplete request")
 	}
 	for _, c := range s.largeReplies.stuck(now) {
-		s.evict(c, overOutput, "other clients are waiting for the memory used by its unread replies")
+		c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
 	}
 	if total := lim.TotalOutput.Load(); total > 0 {
 		s.dropLargest(unread, total)
@@ -95,7 +91,7 @@ func (s janitor) tidy(now time.Time) {
 
 // dropLargest closes the sessions with the most unread bytes until the sum is
 // below total.
-func (s janitor) dropLargest(unread []*Session, total int64) {
+func (s *Server) dropLargest(unread []*Session, total int64) {
 	var sum int64
 	size := make(map[*Session]int64, len(unread))
 	for _, c := range unread {
@@ -111,39 +107,31 @@ func (s janitor) dropLargest(unread []*Session, total int64) {
 			return
 		}
 		sum -= size[c]
-		s.evict(c, overOutput, "unread replies of all clients reached their limit")
+		c.evict(overOutput, "unread replies of all clients reached their limit")
 	}
 }
 
-// giveBack closes the n sessions that have been idle for longest: the node needs their descriptors,
-// without which it would have to stop.
-func (s janitor) giveBack(n int) {
+// giveBack closes the n sessions that have been idle longest. The node needs their file
+// descriptors, and would otherwise have to stop.
+func (s *Server) giveBack(n int) {
 	if n == 0 {
 		return
 	}
 	all := s.sessions.all()
 	used := make(map[*Session]time.Time, len(all))
 	for _, c := range all {
-		c.mu.Lock()
-		used[c] = c.info.used
-		c.mu.Unlock()
+		used[c] = c.published().used
 	}
 	slices.SortFunc(all, func(a, b *Session) int {
 		switch {
 		case a.auth.operator == b.auth.operator:
 			return used[a].Compare(used[b])
-		case a.auth.operator: // clients must not drive him out by their number
+		case a.auth.operator: // a flood of clients must not displace an operator
 			return 1
 		}
 		return -1
 	})
 	for _, c := range all[:min(n, len(all))] {
-		s.evict(c, noDescriptor, "the node needs the file descriptor")
+		c.evict(noDescriptor, "the node needs the file descriptor")
 	}
-}
-
-func (s *Server) evict(c *Session, of limit, reason string) {
-	s.log.Warn("closing client", "client", c.addr, "reason", reason)
-	s.stats.limited[of].Add(1)
-	c.kill()
 }

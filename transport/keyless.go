@@ -13,62 +13,64 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In cluster mode a client that sends a command without keys means this node,
-// as in Redis. The node's data is that of the groups that clients expect there:
-// usually one, and more after others have failed. The client gets all of it or
-// an error.
+// In cluster mode, a command without keys applies to this node, as in Redis. The node's data
+// consists of the shards that clients expect there: usually one, but more after a failover. The
+// client gets a reply for all of them, or an error.
 
-// Part is a group that clients expect at this node, and the slots that it serves.
+// Part is a shard that clients expect at this node, and the slots that it serves.
 type Part struct {
 	Group Group
-	Led   bool          // by this node; else Group is a replica, which reads by DoStale
-	Slots []slots.Range // in their order; none: the group of a master without slots
+	Led   bool          // this node is its primary; otherwise reads use DoStale
+	Slots []slots.Range // sorted; empty for a primary without slots
 }
 
-// Parts knows the groups that clients expect at this node in cluster mode, in the order of their first slots. Each method may return an
-// error reply instead: one of the groups has no leader, say. Safe for concurrent use.
+// Parts lists the shards that clients expect at this node in cluster mode, ordered by first slot. A
+// method may return an error reply instead, for example if a shard has no primary. It is safe for
+// concurrent use.
 type Parts interface {
-	// Writable returns the groups that this node leads, for commands that write or run scripts.
+	// Writable returns the shards that this node leads, for commands that write or run scripts.
 	Writable() ([]Part, string)
-	// Readable returns those that it answers for, with those among the last groups that it has lost.
+	// Readable returns the shards for which this node answers, including the given number of shards
+	// that it most recently stopped leading.
 	Readable(lost int) ([]Part, string)
-	// Followed returns those of its master if it is a replica.
+	// Followed returns the shards of this node's primary, if the node is a replica.
 	Followed() ([]Part, string)
-	// Lost counts the times that this node has ceased to lead a group.
+	// Lost counts the times that this node has ceased to lead a shard.
 	Lost() int
 }
 
 // keyless runs a data command without keys in cluster mode.
-func (f *fanout) keyless(node *Node, args [][]byte) {
+func (s *Session) keyless(node *Node, args [][]byte) {
 	name := node.Spec.Name
 	if node.Spec.Parent() != nil {
 		name = ""
 	}
 	if name == "SWAPDB" {
-		f.s.reject(node, "ERR SWAPDB is not allowed in cluster mode")
+		s.reject(node, "ERR SWAPDB is not allowed in cluster mode")
 		return
 	}
 	walk := walkCursor{}
 	if name == "SCAN" {
-		walk = parseWalk(args[1], f.s.srv.opts.Parts.Lost())
+		walk = parseWalk(args[1], s.srv.opts.Parts.Lost())
 	}
-	parts, problem := f.parts(node.Item.Data, walk.lost)
+	parts, problem := s.keylessParts(node.Item.Data, walk.lost)
 	switch {
 	case problem != "":
-		f.s.reject(node, problem)
+		s.reject(node, problem)
 	case len(parts) == 0:
-		f.s.batch.direct(func() { f.emptyNode(name, node.Spec) })
+		s.replyInOrder(func() { s.emptyNode(name, node.Spec) })
 	case len(parts) == 1 && walk.epoch == 0:
-		f.s.batch.add(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
+		s.addCommand(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
 	default:
-		f.s.batch.flush()
-		f.s.batch.observed(node.Spec, func() { f.fanOut(name, node, args, parts, walk) })
+		s.flush()
+		s.observed(node.Spec, func() { s.fanOut(name, node, args, parts, walk) })
 	}
 }
 
-// parts returns the groups for a command without keys. A replica runs scripts on the first one of its master.
-func (f *fanout) parts(c *fsm.Command, lost int) (all []Part, problem string) {
-	known, scripts := f.s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
+// keylessParts returns the shards for a command without keys. A replica runs scripts on its
+// primary's first shard.
+func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem string) {
+	known, scripts := s.srv.opts.Parts, c.RunsScript() || c.RunsHere()
 	if c.Write == nil && !scripts {
 		return known.Readable(lost)
 	}
@@ -76,123 +78,124 @@ func (f *fanout) parts(c *fsm.Command, lost int) (all []Part, problem string) {
 		return all, problem
 	}
 	if all, problem = known.Followed(); len(all) == 0 && problem == "" {
-		all, problem = known.Readable(0) // a master whose group is led elsewhere, for example after a restart
+		// A primary's shard may be led by another node, for example after a restart.
+		all, problem = known.Readable(0)
 	}
 	return all[:min(len(all), 1)], problem
 }
 
-// emptyNode replies for a node at which no group is expected: a master without slots, or a replica that gets a write.
-func (f *fanout) emptyNode(name string, spec *command.Spec) {
+// emptyNode replies for a node without shards: a primary without slots, or a replica that gets a
+// write.
+func (s *Session) emptyNode(name string, spec *command.Spec) {
 	switch name {
 	case "DBSIZE":
-		f.s.Int(0)
+		s.Int(0)
 	case "KEYS":
-		f.s.Array(0)
+		s.Array(0)
 	case "RANDOMKEY":
-		f.s.Null()
+		s.Null()
 	case "SCAN":
-		f.s.Array(2)
-		f.s.BulkString("0")
-		f.s.Array(0)
+		s.Array(2)
+		s.BulkString("0")
+		s.Array(0)
 	default:
 		if spec.Flags.Has(command.Write) {
-			f.s.Error("READONLY You can't write against a read only replica.")
+			s.Error("READONLY You can't write against a read only replica.")
 		} else {
-			f.s.Error(errLeadsNothing)
+			s.Error(errLeadsNothing)
 		}
 	}
 }
 
-// fanOut runs the command on several groups and joins the replies.
-func (f *fanout) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
+// fanOut runs the command on several shards and joins the replies.
+func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
 	switch name {
 	case "DBSIZE":
 		var sum int64
-		if f.each(led, node, args, func(reply []byte) bool {
+		if s.askEachPart(led, node, args, func(reply []byte) bool {
 			n, err := strconv.ParseInt(string(reply[1:resp.HeadLen(reply)-2]), 10, 64)
 			sum += n
 			return err == nil
 		}) {
-			f.s.Int(sum)
+			s.Int(sum)
 		}
 	case "KEYS":
 		var keys []byte
 		total := 0
-		if f.each(led, node, args, func(reply []byte) bool {
+		if s.askEachPart(led, node, args, func(reply []byte) bool {
 			n, err := strconv.Atoi(string(reply[1 : resp.HeadLen(reply)-2]))
 			keys, total = append(keys, reply[resp.HeadLen(reply):]...), total+n
 			return err == nil
 		}) {
-			f.s.Array(total)
-			f.s.Raw(keys)
+			s.Array(total)
+			s.Raw(keys)
 		}
 	case "SCAN":
-		f.scan(node, args, led, walk)
+		s.scanParts(node, args, led, walk)
 	case "RANDOMKEY":
-		// Which group comes first changes from call to call; one without keys
-		// hands over to the next.
-		first := int(f.s.counts.commands.Load()+f.s.processed) % len(led)
+		// Start at a different shard each time, and skip the empty ones.
+		first := int(s.counts.commands.Load()+s.processed) % len(led)
 		for i := range led {
-			reply, ok := f.ask(led[(first+i)%len(led)], node, args)
+			reply, ok := s.askPart(led[(first+i)%len(led)], node, args)
 			if !ok {
 				return
 			}
 			if null := reply[0] == '_' || len(reply) > 1 && reply[1] == '-'; !null || i == len(led)-1 {
-				f.s.Raw(reply)
+				s.Raw(reply)
 				return
 			}
 		}
 	default:
 		parent := node.Spec.Parent()
 		if node.Spec.Flags.Has(command.Write) || parent != nil && parent.Name == "SCRIPT" && node.Item.Data.Write != nil {
-			// FLUSHALL, FLUSHDB, SCRIPT LOAD and what else has one answer.
+			// Commands with a single reply, such as FLUSHALL, FLUSHDB and SCRIPT LOAD.
 			var last []byte
-			if f.each(led, node, args, func(reply []byte) bool {
+			if s.askEachPart(led, node, args, func(reply []byte) bool {
 				last = reply
 				return true
 			}) {
-				f.s.Raw(last)
+				s.Raw(last)
 			}
 			return
 		}
-		for i := range led { // any of them will do: one that is changing its leader hasn't run it
-			reply, err := f.run(led[i], node, args)
+		for i := range led { // any shard will do; one that is changing its primary has not run it
+			reply, err := s.runOnPart(led[i], node, args)
 			if errors.Is(err, store.ErrNotLeader) && i < len(led)-1 {
 				continue
 			}
-			if reply, ok := f.succeeded(reply, err); ok {
-				f.s.Raw(reply)
+			if reply, ok := s.partReply(reply, err); ok {
+				s.Raw(reply)
 			}
 			return
 		}
 	}
 }
 
-// each asks all groups and stops at the first error, which is then the reply.
-func (f *fanout) each(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
+// askEachPart asks all shards and stops at the first error, which is then the reply.
+func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
 	for _, g := range led {
-		reply, ok := f.ask(g, node, args)
+		reply, ok := s.askPart(g, node, args)
 		if !ok {
 			return false
 		}
 		if !take(reply) {
-			f.s.Error("ERR unexpected reply from a shard")
+			s.Error("ERR unexpected reply from a shard")
 			return false
 		}
 	}
 	return true
 }
 
-// ask runs the command on one group and returns its reply. An error has been
-// replied already when it returns false.
-func (f *fanout) ask(p Part, node *Node, args [][]byte) ([]byte, bool) {
-	return f.succeeded(f.run(p, node, args))
+// askPart runs the command on one shard and returns its reply. On failure, it writes the error
+// reply and returns false.
+func (s *Session) askPart(p Part, node *Node, args [][]byte) ([]byte, bool) {
+	return s.partReply(s.runOnPart(p, node, args))
 }
 
-// run runs the command on one group and returns its reply.
-func (f *fanout) run(p Part, node *Node, args [][]byte) ([]byte, error) {
-	w := resp.Writer{Proto: f.s.out.Proto}
-	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: f.s.db, Slot: -1, RunAs: f.s.auth.as(f.s.User(), node)}}, Reply: &w}
+// runOnPart runs the command on one shard and returns its reply.
+func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
+	w := resp.Writer{Proto: s.out.Proto}
+	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: s.db, Slot: -1, RunAs: s.runAs(s.User(), node)}}, Reply: &w}
 	run := p.Group.DoStale
 	if p.Led {
 		run = p.Group.Do
@@ -201,26 +204,27 @@ func (f *fanout) run(p Part, node *Node, args [][]byte) ([]byte, error) {
 	return w.Buf, err
 }
 
-// succeeded returns what run did, or replies the error and returns false.
-func (f *fanout) succeeded(reply []byte, err error) ([]byte, bool) {
+// partReply returns the result of runOnPart, or writes the error reply and returns false.
+func (s *Session) partReply(reply []byte, err error) ([]byte, bool) {
 	if err != nil {
-		f.s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
+		s.Error(replyFor(err, true, func() string { return "CLUSTERDOWN A shard on this node is changing its primary" }))
 		return nil, false
 	}
 	if len(reply) == 0 || reply[0] == '-' {
-		f.s.Raw(reply)
+		s.Raw(reply)
 		return nil, false
 	}
 	return reply, true
 }
 
-// walkCursor is a cursor of SCAN over several groups. They are walked through in the order of their slots, of which a group's own
-// cursor has the next one: so the walk goes on at the right place whichever groups there are by then. What this node has ceased to lead
-// since the beginning still belongs to the walk. Slots that are moved meanwhile may be missed, as in Redis.
+// walkCursor is a SCAN cursor over several shards. The scan proceeds in slot order, and a shard's
+// own cursor contains the next slot, so it continues correctly if the set of shards changes. It
+// still includes shards that this node has stopped leading since the scan began. Slots that migrate
+// meanwhile may be missed, as in Redis.
 type walkCursor struct {
-	inner uint64 // the group's cursor: 14 bits for the slot, 32 for the place in it
-	epoch uint64 // Parts.Lost at the beginning, of which the cursor has 7 bits: with 53 in all it is exact in JavaScript
-	lost  int    // and how often this node has ceased to lead a group since then
+	inner uint64 // the shard's cursor: 14 bits for the slot, 32 for the position in it
+	epoch uint64 // 7 bits of the initial Parts.Lost; 53 bits in all are exact in JavaScript
+	lost  int    // how many shards this node has stopped leading since then
 }
 
 const (
@@ -232,7 +236,8 @@ const (
 func parseWalk(arg []byte, lost int) walkCursor {
 	now := uint64(lost) % epochs
 	c, err := strconv.ParseUint(string(arg), 10, 64)
-	if err != nil || c == 0 { // else the command's handler replies the error
+	// The command's handler reports an invalid cursor.
+	if err != nil || c == 0 {
 		return walkCursor{epoch: now}
 	}
 	w := walkCursor{inner: c & (1<<innerBits - 1), epoch: c >> innerBits % epochs}
@@ -240,7 +245,7 @@ func parseWalk(arg []byte, lost int) walkCursor {
 	return w
 }
 
-// stretch is a run of slots that a walk finds in one group.
+// stretch is a range of slots that a scan finds in one shard.
 type stretch struct {
 	slots.Range
 	part int
@@ -255,7 +260,7 @@ func stretches(parts []Part) (all []stretch) {
 	}
 	slices.SortFunc(all, func(a, b stretch) int { return a.First - b.First })
 	joined := all[:0]
-	for _, r := range all { // nothing of another group lies between the first and the last of one
+	for _, r := range all { // a stretch contains no slots of another part
 		if last := len(joined) - 1; last >= 0 && joined[last].part == r.part {
 			joined[last].Last = r.Last
 		} else {
@@ -265,13 +270,13 @@ func stretches(parts []Part) (all []stretch) {
 	return joined
 }
 
-// scan asks the group that has the slot where the walk stands.
-func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) {
+// scanParts continues a scan in the shard that serves the cursor's slot.
+func (s *Session) scanParts(node *Node, args [][]byte, parts []Part, walk walkCursor) {
 	all := stretches(parts)
 	slot := int(walk.inner >> placeBits)
 	at := slices.IndexFunc(all, func(r stretch) bool { return r.Last >= slot })
-	if at < 0 { // what was behind has moved away
-		f.emptyNode("SCAN", node.Spec)
+	if at < 0 { // the remaining slots have migrated away
+		s.emptyNode("SCAN", node.Spec)
 		return
 	}
 	own := args
@@ -279,17 +284,18 @@ func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) 
 		own = slices.Clone(args)
 		own[1] = strconv.AppendUint(nil, max(walk.inner, uint64(all[at].First)<<placeBits), 10)
 	}
-	reply, ok := f.ask(parts[all[at].part], node, own)
+	reply, ok := s.askPart(parts[all[at].part], node, own)
 	if !ok {
 		return
 	}
 	next, keys, ok := scanReply(reply)
 	if !ok {
-		f.s.Error("ERR unexpected reply from a shard")
+		s.Error("ERR unexpected reply from a shard")
 		return
 	}
 	if at+1 < len(all) && (next == 0 || int(next>>placeBits) > all[at].Last) {
-		// The group may have visited slots behind those of the next one: their turn comes later.
+		// The shard may have advanced past slots of the next one. Its later slots are scanned
+		// afterward.
 		keys = slices.DeleteFunc(keys, func(k []byte) bool {
 			return int(hashslot.Of(k[resp.HeadLen(k):len(k)-2])) > all[at].Last
 		})
@@ -298,10 +304,10 @@ func (f *fanout) scan(node *Node, args [][]byte, parts []Part, walk walkCursor) 
 	if next != 0 {
 		next |= walk.epoch << innerBits
 	}
-	f.s.Array(2)
-	f.s.BulkString(strconv.FormatUint(next, 10))
-	f.s.Array(len(keys))
+	s.Array(2)
+	s.BulkString(strconv.FormatUint(next, 10))
+	s.Array(len(keys))
 	for _, k := range keys {
-		f.s.Raw(k)
+		s.Raw(k)
 	}
 }

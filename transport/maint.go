@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -127,7 +128,7 @@ func (s *Session) sendAway() {
 	if s.TLS() {
 		address = to.to[1]
 	}
-	s.pushes.pushReply(func(w *resp.Writer) {
+	s.pushReply(func(w *resp.Writer) {
 		w.Push(4)
 		w.BulkString("MOVING")
 		w.Int(to.number)
@@ -158,10 +159,8 @@ func (s *Server) SendAway(ctx context.Context, to [2]string, pause time.Duration
 		return
 	}
 	for wait := pause; ; wait = 5 * time.Millisecond {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 		if m.waiting() == 0 {
 			return

@@ -11,23 +11,24 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/security"
 )
 
 // Server accepts clients. Its methods are safe for concurrent use.
 type Server struct {
 	// Fixed after construction.
-	opts  Options
-	log   hclog.Logger
-	specs map[*fsm.Command]*command.Spec
-	users *security.Users
-	done  chan struct{} // closed when Close begins
+	opts   Options
+	log    hclog.Logger
+	specs  specIndex
+	others otherNodes
+	users  *security.Users
+	done   chan struct{} // closed when Close begins
 
-	// changes is what commands wait with that change the server, which may take minutes: until Close loses its patience.
+	// changes is the context for commands that reconfigure the server, which may take minutes.
+	// Close cancels it when its own context is done.
 	changes    context.Context
 	endChanges context.CancelFunc
 
@@ -35,13 +36,14 @@ type Server struct {
 	stats       counters
 	pause       pause
 	hold        hold
-	paused      atomic.Int64 // sessions that wait for it
+	paused      atomic.Int64 // sessions that wait for a pause to end
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
-	outputBytes atomic.Int64 // in writes that are under way
+	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget
-	largeSeen                   atomic.Bool   // there was such a request or reply
-	copying                     chan struct{} // held while large replies are made: writes wait for all that are under way
+	largeSeen                   atomic.Bool // there has been a large request or reply
+	// copying limits the concurrent reads with large replies, because writes wait for all of them.
+	copying chan struct{}
 
 	lastID      atomic.Int64
 	hub         hub
@@ -54,7 +56,7 @@ type Server struct {
 	recheck     chan struct{} // capacity 1: slots may have left this node
 	closing     atomic.Bool
 	blocked     atomic.Int64   // sessions that wait for a blocking command
-	timed       atomic.Int64   // those of them that don't wait for ever
+	timed       atomic.Int64   // those of them that have a timeout
 	wg          sync.WaitGroup // listeners, sessions, the janitor
 
 	mu        sync.Mutex
@@ -77,7 +79,7 @@ func New(o Options) *Server {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	s := &Server{opts: o, log: o.Logger, specs: map[*fsm.Command]*command.Spec{}, done: make(chan struct{}),
+	s := &Server{opts: o, log: o.Logger, specs: newSpecIndex(o.Table), others: otherNodes{o.Others}, done: make(chan struct{}),
 		listeners: map[net.Listener]struct{}{}}
 	if s.users = o.Users; s.users == nil {
 		s.users = security.NewUsers(SecurityCommands(o.Table))
@@ -90,36 +92,9 @@ func New(o Options) *Server {
 	s.feeds.db = -1
 	s.lastID.Store(o.FirstID)
 	s.users.Log.NumberFrom(o.FirstID)
-	for _, n := range o.Table.All() {
-		s.note(n)
-		for _, sub := range Subcommands(n) {
-			s.note(sub)
-		}
-	}
 	s.wg.Add(1)
-	go janitor{s}.run()
+	go s.runJanitor()
 	return s
-}
-
-func (s *Server) note(n *Node) {
-	if n.Item.Data != nil {
-		s.specs[n.Item.Data] = n.Spec
-	}
-}
-
-// specOf returns the table's spec of a step, nil for a transaction, whose EXEC
-// the session has reported, and for a reply that was known before.
-func (s *Server) specOf(op *fsm.Op) *command.Spec {
-	if op.Cmd != nil {
-		if spec := s.specs[op.Cmd]; spec != nil {
-			return spec
-		}
-		// Another form of a command, under its name (fsm.Command.For, Logged).
-		if n := s.opts.Table.Find([]byte(op.Cmd.Name)); n != nil {
-			return n.Spec
-		}
-	}
-	return nil
 }
 
 // Users returns the users that sessions can be.
@@ -184,11 +159,11 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 	s.listeners[l] = struct{}{}
 	s.mu.Unlock()
-	delay := time.Duration(0)
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := l.Accept()
 		if err == nil {
-			delay = 0
+			backoff.Reset()
 			s.accept(conn)
 			continue
 		}
@@ -203,11 +178,9 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		// Out of descriptors, or the client is gone already: neither is a reason
 		// to stop accepting.
-		delay = min(max(2*delay, 5*time.Millisecond), time.Second)
+		delay := backoff.Next()
 		s.log.Warn("accept failed", "reason", err, "retry", delay)
-		select {
-		case <-time.After(delay):
-		case <-s.done:
+		if !retry.SleepOrStop(context.Background(), s.done, delay) {
 			return nil
 		}
 	}
@@ -243,48 +216,42 @@ func (s *Server) accept(conn net.Conn) {
 	}
 	c := newSession(s, nonblock.Together(conn), s.lastID.Add(1))
 	if operator {
-		c.auth.beOperator()
+		c.beOperator()
 	}
 	if !s.sessions.add(c, s.opts.Limits.MaxClients.Load(), descriptors.ForClient(c.fd)) {
 		s.refuse(conn, "-"+errMaxClients+"\r\n")
 		return
 	}
 	s.wg.Add(1)
-	// Owned by Server, as are those that go on after the session was parked. Stops when its connection closes; Close closes it and waits.
+	// Owned by Server, as are the goroutines that resume a parked session. It stops when the
+	// connection closes; Close closes it and waits.
 	go func() {
-		if greetGuarded(c) {
-			attendant{s, c}.attend()
+		if c.greetGuarded() {
+			c.attend()
 		} else {
-			attendant{s, c}.leave()
+			c.leave()
 		}
 	}()
 }
 
-// attendant is who serves a session: a goroutine while something happens, and none while the client is idle.
-type attendant struct {
-	srv     *Server
-	session *Session
-}
-
-// attend serves the session until it ends or is parked.
-func (a attendant) attend() {
-	for idle := serveGuarded(a.session); idle; idle = serveGuarded(a.session) {
-		if nonblock.Park(a.session.conn, a.attend) {
+// attend serves the session until it ends or is parked. A parked session has no goroutine.
+func (s *Session) attend() {
+	for idle := s.serveGuarded(); idle; idle = s.serveGuarded() {
+		if nonblock.Park(s.conn, s.attend) {
 			return
 		}
 	}
-	a.leave()
+	s.leave()
 }
 
-func (a attendant) leave() {
-	a.srv.maintenance.forget(a.session)
-	a.srv.sessions.remove(a.session)
-	a.srv.wg.Done()
+func (s *Session) leave() {
+	s.srv.maintenance.forget(s)
+	s.srv.sessions.remove(s)
+	s.srv.wg.Done()
 }
 
-// refuse sends the client the reason and closes. A client that doesn't read
-// must not hold up the listener; a fresh socket takes so little without
-// blocking.
+// refuse sends the reason and closes the connection. A client that does not read must not delay the
+// listener, and a new socket accepts a short reply without blocking.
 func (s *Server) refuse(conn net.Conn, reply string) {
 	s.stats.rejected.Add(1)
 	conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
@@ -303,10 +270,8 @@ func loopback(a net.Addr) bool {
 // time that clients need to follow their redirects to another node.
 func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 	for before := s.stats.commands.Load(); ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		now := s.stats.commands.Load()
 		if now == before {
@@ -316,10 +281,9 @@ func (s *Server) Quiet(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// Close stops accepting, lets units that are running finish, and closes all
-// connections; those that aren't through when ctx ends are cut off. It returns
-// when all goroutines of the server have ended: a group must answer its units,
-// with an error at the latest when it is closed itself.
+// Close stops accepting clients, lets running batches finish, and closes all connections. Sessions
+// that remain when ctx is done are killed. Close returns when all of the server's goroutines have
+// ended, so a shard must answer every batch, at the latest with an error when it is closed itself.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	first := s.listeners != nil

@@ -13,97 +13,94 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
-	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/store/fault"
 )
 
 const (
-	flushAt    = 64 << 10 // replies are written at the latest when there are so many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is given back after the round
+	flushAt    = 64 << 10 // replies are written once they reach this many bytes
+	keepOutput = 64 << 10 // a larger reply buffer is freed after the round
 )
 
-// Session is one client connection. Its goroutine owns everything but what is
-// marked otherwise. The embedded Writer is where the running command replies.
+// Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
+// The running command writes its reply to the embedded Writer.
 type Session struct {
 	*resp.Writer
 
 	// Fixed after construction.
 	srv         *Server
-	counts      *counters // where it counts; of the operator's beOperator says it
+	counts      *counters // the server's, or private ones for an operator
 	conn        net.Conn
 	id          int64
 	fd          int
 	addr, laddr string
 	created     time.Time
 
+	// The parts. initParts shows what each one depends on.
+	in     input
+	auth   identity
+	batch  batch
+	large  largeReplies
+	pushes pushWriter
+	report reporter
+	others otherNodes
+
+	// Modes that the client has chosen.
 	settings
-	redirects bool     // CLIENT CAPA REDIRECT came; RESET leaves it alone, as the program is the same
-	skipNext  bool     // CLIENT REPLY SKIP came: no reply to the next command
-	replyOff  bool     // CLIENT REPLY OFF came
-	ending    bool     // close when the replies are written
-	relayed   net.Conn // to the node that serves the session when it is ending; nil: none
-	last      *command.Spec
-	before    *command.Spec // in front of last
-	role      Role          // of the server, when the running command came
-	used      time.Time     // when the last unit was sent or the last round ended
+	redirects  bool      // CLIENT CAPA REDIRECT; survives RESET, as it describes the client program
+	skipNext   bool      // CLIENT REPLY SKIP
+	replyOff   bool      // CLIENT REPLY OFF
+	monitoring bool      // MONITOR
+	tracking   *tracking // CLIENT TRACKING; nil if it is off
+	feed       *feed     // nil unless the client is an external replica
+	rdb        rdbWish   // what SYNC should send
+	guest      io.Closer // see SetGuest; may be nil
 
-	in   input
-	out  resp.Writer // replies of the round
-	side resp.Writer // replies that are known already and wait for their place in the unit
+	// The commands being processed.
+	out      resp.Writer   // replies of the current round
+	last     *command.Spec // the running or most recent command
+	before   *command.Spec // the command before last
+	admitted admissionCache
+	role     Role          // the server's role when the running command arrived
+	used     time.Time     // when the last batch was sent or the last round ended
+	wrote    written       // for WAIT
+	flushed  bool          // a batch has run FLUSHALL
+	delays   time.Duration // by which DEBUG SLEEP in scripts delays the reply
+	counting *fsm.Nested   // cached observer for scripts whose commands are only counted
+	onceHead onceHead      // parameters of the last ONCE
+	onceWord []byte        // onceHead, encoded
+	ending   bool          // close the connection once the replies are written
+	relayed  net.Conn      // if not nil, an ending session is relayed to the node at its other end
 
-	unit    fsm.Unit
-	flushed bool          // a unit has run FLUSHALL
-	delays  time.Duration // of scripts' DEBUG SLEEP, before the reply
-	perOp   int           // estimate of the bytes of reply to a step of a unit
-	group   Group         // of the unit
-
-	monitoring bool
-	guest      io.Closer // see guest.go; nil: none
-
+	// MULTI and WATCH.
 	tx        transaction
-	wrote     written // for WAIT
-	executing bool    // EXEC runs a command of the session
-	ran       int     // length of the transaction that EXEC runs; 0: none
+	watch     watching
+	executing bool // EXEC is running a connection command
+	ran       int  // length of the transaction that EXEC is running, or 0
 
-	onceHead onceHead // of the last ONCE
-	onceWord []byte   // the same as a word
-
-	processed int64 // commands since the counters were last updated
+	// Statistics.
+	processed int64 // commands not yet added to counts
+	errors    int64 // error replies that the session itself has written
 	sum       sums
-	errors    int64 // error replies of the session's own commands
 
 	// Shared with other goroutines.
-	quiet     atomic.Bool              // the janitor has found it idle, and nothing has come since
+	quiet     atomic.Bool              // the janitor found it idle, and no input came since
 	killed    atomic.Bool              // close as soon as possible
-	retired   atomic.Bool              // close behind the running command: see Retire
-	gone      atomic.Bool              // the client takes no replies any more: writes that it has sent still run
-	sentUnit  atomic.Int64             // when the last unit was sent to its group, Unix ns
-	writing   atomic.Int64             // since when a write is under way, Unix ns; 0: none is
-	blocked   atomic.Pointer[blockage] // what the session waits for
-	pending   atomic.Int64             // bytes of replies that the running write has to get rid of
+	retired   atomic.Bool              // close after the running command; see Retire
+	gone      atomic.Bool              // the client accepts no replies; its writes still run
+	following atomic.Bool              // it receives the replication stream
+	sentUnit  atomic.Int64             // when the last batch was sent, in Unix ns
+	writing   atomic.Int64             // when the current write began, in Unix ns, or 0
+	pending   atomic.Int64             // bytes that the current write has yet to send
+	txBytes   atomic.Int64             // copy of tx.bytes
+	blocked   atomic.Pointer[blockage] // what the session is waiting for
 	subs      subscriptions
-	following atomic.Bool // it gets the stream of a replica
-	user      atomic.Pointer[security.User]
 
 	mu      sync.Mutex
 	info    info    // guarded by mu
 	library library // guarded by mu
-
-	// Each has state and methods of its own.
-	pushes      pushWriter
-	batch       batch
-	multi       transactions
-	admission   admission
-	again       again
-	replicaFeed replicaFeed
-	tracking    trackingClient
-	fanout      fanout
-	auth        authorization
-	large       largeReplies
-	blocking    blocking
 }
 
-// settings are what RESET undoes.
+// settings are the connection settings that RESET restores.
 type settings struct {
 	db       int
 	name     string
@@ -112,26 +109,35 @@ type settings struct {
 	noEvict  bool
 	noTouch  bool
 
-	operatorTerm uint64 // 0: none was said
+	operatorTerm uint64 // CLIENT OPERATOR-TERM; 0 if not set
 }
 
 func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s := &Session{srv: srv, counts: &srv.stats, conn: conn, id: id, created: time.Now(), fd: descriptor(conn),
 		addr: address(conn.RemoteAddr(), conn.LocalAddr()), laddr: address(conn.LocalAddr(), conn.LocalAddr())}
-	s.connect()
-	s.in.total = &srv.inputBytes
-	s.in.share = share{b: &srv.largeRequests, session: s}
-	s.large.replies = share{b: &srv.largeReplies, session: s}
-	s.out.Proto, s.side.Proto = 2, 2
+	s.initParts()
+	s.out.Proto, s.batch.side.Proto = 2, 2
 	s.out.TLS, s.out.Room = s.TLS(), headroom.Fits
 	s.Writer = &s.out
-	s.unit.Abandoned, s.unit.Order = s.abandoned, fsm.StopOnWants
+	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
-	s.perOp = unitReply / firstUnit
+	s.batch.perOp = unitReply / firstUnit
 	s.used = s.created
 	s.auth.beDefault()
 	s.publish(true)
 	return s
+}
+
+// initParts gives each part of the session its dependencies.
+func (s *Session) initParts() {
+	srv := s.srv
+	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
+	s.in.share = share{b: &srv.largeRequests, client: s}
+	s.large.replies = share{b: &srv.largeReplies, client: s}
+	s.auth = identity{users: srv.users}
+	s.pushes = pushWriter{client: s, pending: &s.pending}
+	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
+	s.others = srv.others
 }
 
 // ID returns the connection's number, as CLIENT ID does.
@@ -143,18 +149,19 @@ func (s *Session) DB() int { return s.db }
 // Addr returns the client's address as CLIENT LIST prints it.
 func (s *Session) Addr() string { return s.addr }
 
-// Router returns the server's router, as this session's client needs it.
+// Router returns the server's router, adapted to this session's client.
 func (s *Session) Router() Router { return s.router() }
 
 // Server returns the server the session belongs to.
 func (s *Session) Server() *Server { return s.srv }
 
-// serve runs the session until the connection ends. With each read and each write others that are ready get their turn
-// (nonblock.Together): a client that is answered at longer intervals than the others falls asleep between them, and to wake it takes
-// longer than all the rest of a read. After an answer the next commands are there more often than not, so that the poller isn't needed.
+// serve runs the session until the connection ends or has been idle for a while. An idle session
+// stays open, and serve must be called again. Otherwise the caller closes the session.
 //
-// It also returns when the client has been idle for a while, and says so: then the session is open, and it is to be called again.
-// Otherwise the caller closes the session.
+// Each read and write yields to other sessions that are ready (nonblock.Together). A client that is
+// answered less often than the others goes to sleep in between, and waking it costs more than the
+// rest of a read. After a reply, the next commands have usually arrived, so the poller is not
+// needed.
 func (s *Session) serve() (idle bool) {
 	for !s.ending && !s.killed.Load() {
 		if came, idle := s.read(); !came {
@@ -170,7 +177,7 @@ func (s *Session) serve() (idle bool) {
 	return false
 }
 
-// inputLimit returns how much may be in the input buffer.
+// inputLimit returns the size limit of the input buffer.
 func (s *Session) inputLimit() int64 {
 	if s.auth.mustAuth() {
 		return s.srv.opts.Limits.UnauthenticatedQ.Load()
@@ -178,7 +185,7 @@ func (s *Session) inputLimit() int64 {
 	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
 }
 
-// read waits for input. Without any the connection is done for, or idle.
+// read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
 	for {
 		gone := s.gone.Load()
@@ -196,9 +203,10 @@ func (s *Session) read() (came, idle bool) {
 		case s.killed.Load(), gone && err == nil:
 			return false, false
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The way of others to have the session look: the janitor says by it that the connection is idle.
+			// Another goroutine has interrupted the read, such as the janitor for an idle
+			// connection.
 			s.in.shrink()
-			s.unit.Ops, s.out.Buf, s.side.Buf = nil, nil, nil
+			s.batch.unit.Ops, s.out.Buf, s.batch.side.Buf = nil, nil, nil
 			s.conn.SetReadDeadline(time.Time{})
 			s.pushes.rest()
 			if s.srv.closing.Load() || s.retired.Load() {
@@ -207,7 +215,7 @@ func (s *Session) read() (came, idle bool) {
 			if s.publish(true); s.quiet.Load() && len(s.in.buf) == 0 {
 				return false, true
 			}
-		case errors.Is(err, errNoTurn): // it was closed, or the server ends
+		case errors.Is(err, errNoTurn): // the session or the server is closing
 			return false, false
 		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput):
 			s.srv.log.Warn("closing client", "client", s.addr, "reason", err)
@@ -222,14 +230,14 @@ func (s *Session) read() (came, idle bool) {
 // runOn is how much input may arrive during a round and still run before its replies are written.
 const runOn = 1 << 20
 
-// more reads what has arrived during the round, without waiting for it. A client that sends and
-// closes without reading loses what its system still has to send as soon as a reply
-// gets there; and whoever pipelines gets the same replies with fewer writes.
+// more reads input that has arrived during the round, without blocking. If a client sends commands
+// and closes without reading, its kernel discards the unsent data as soon as a reply arrives.
+// Reading on also gives pipelining clients their replies in fewer writes.
 func (s *Session) more(left *int) bool {
 	if !s.in.much || *left <= 0 {
 		return false
 	}
-	s.batch.flush() // its arguments lie where the input goes
+	s.flush() // the batch's arguments point into the input buffer
 	if n := len(s.out.Buf); n == 0 || n >= flushAt {
 		return false
 	}
@@ -240,22 +248,22 @@ func (s *Session) more(left *int) bool {
 	s.counts.input.Add(int64(n))
 	s.counts.reads.Add(1)
 	*left -= n
-	s.pushes.precede()
+	s.pushes.precede(&s.out)
 	return n > 0 && err == nil
 }
 
 // round runs all complete commands that have arrived and writes their replies.
 func (s *Session) round() bool {
 	s.pushes.begin()
-	s.pushes.precede()
+	s.pushes.precede(&s.out)
 	s.sendAway()
-	s.again.forget()
+	s.admitted.forget()
 	left := runOn
 	lim := frameLimits{maxBulk: s.srv.opts.Limits.ProtoMaxBulkLen.Load(), unauth: s.auth.mustAuth()}
 	for !s.ending {
 		args, more, problem := s.in.next(lim)
 		if problem != "" {
-			s.batch.flush()
+			s.flush()
 			s.Error("ERR " + problem)
 			s.ending = true
 			break
@@ -282,7 +290,7 @@ func (s *Session) round() bool {
 		}
 		lim.unauth = s.auth.mustAuth()
 	}
-	s.batch.flush()
+	s.flush()
 	ok := s.write()
 	if cap(s.out.Buf) > keepOutput {
 		s.out.Buf = nil
@@ -293,14 +301,15 @@ func (s *Session) round() bool {
 	return ok
 }
 
-// unprovenPatience is how long a client that hasn't authenticated may leave a reply unread. Tests change it.
+// unprovenPatience is how long a client that hasn't authenticated may leave a reply unread. Tests
+// change it.
 var unprovenPatience = 10 * time.Second
 
-// write sends the replies. It blocks while the client doesn't read; the janitor
-// ends that (see limits in options.go). False means that the session has to end.
+// write sends the replies, and returns false if the session must end. It blocks while the client
+// does not read, until the janitor enforces the limits in options.go.
 func (s *Session) write() bool {
 	s.account()
-	s.pushes.drain()
+	s.pushes.drain(&s.out)
 	n := len(s.out.Buf)
 	if n == 0 {
 		return true
@@ -314,7 +323,7 @@ func (s *Session) write() bool {
 		s.out.Buf = s.out.Buf[:0]
 		return true
 	}
-	if hard, _, _ := s.pushes.outputLimits(); hard > 0 && int64(n) > hard {
+	if hard, _, _ := s.outputLimits(); hard > 0 && int64(n) > hard {
 		s.srv.log.Warn("closing client", "client", s.addr, "reason", "output buffer limit", "bytes", n)
 		s.counts.limited[overOutput].Add(1)
 		return false
@@ -326,13 +335,13 @@ func (s *Session) write() bool {
 	s.transmit(s.out.Buf)
 	s.out.Buf = s.out.Buf[:0]
 	if s.gone.Load() && s.auth.mustAuth() {
-		return false // nothing of what it has sent would run
+		return false // none of its remaining commands would run
 	}
 	return !s.killed.Load()
 }
 
-// transmit writes to the connection. One goroutine at a time may call it: the
-// session's, or that of its messages. False means that the client is gone.
+// transmit writes to the connection, and returns false if the client is gone. Only one goroutine
+// may call it at a time: the session's, or the one that sends its push messages.
 func (s *Session) transmit(b []byte) bool {
 	n := int64(len(b))
 	s.pending.Store(n)
@@ -340,7 +349,7 @@ func (s *Session) transmit(b []byte) bool {
 	s.writing.Store(time.Now().UnixNano())
 	var err error
 	if n > largeData {
-		err = s.large.writeLarge(b)
+		err = s.large.writeLarge(s.conn, b, &s.pending)
 	} else {
 		_, err = s.conn.Write(b)
 	}
@@ -376,7 +385,7 @@ func (s *Session) Error(msg string) {
 
 // setProto switches the protocol of everything written from now on.
 func (s *Session) setProto(n int) {
-	s.out.Proto, s.side.Proto = n, n
+	s.out.Proto, s.batch.side.Proto = n, n
 	s.pushes.speak(n)
 }
 
@@ -386,24 +395,71 @@ func (s *Session) kill() {
 	s.conn.Close()
 }
 
+// interrupt makes the session's read return, from any goroutine.
+func (s *Session) interrupt() { s.conn.SetReadDeadline(time.Unix(1, 0)) }
+
+// evict closes the connection because the client has exceeded a limit. It is safe for concurrent
+// use.
+func (s *Session) evict(of limit, reason string) {
+	s.srv.log.Warn("closing client", "client", s.addr, "reason", reason)
+	s.srv.stats.limited[of].Add(1)
+	s.kill()
+}
+
+// stopping reports whether the session was killed or the server is closing. It is safe for
+// concurrent use.
+func (s *Session) stopping() bool { return s.killed.Load() || s.srv.closing.Load() }
+
+// outputLimits returns client-output-buffer-limit for the session's class. Exceeding hard closes
+// the session immediately, and exceeding soft closes it after patience. Zero means no limit.
+func (s *Session) outputLimits() (hard, soft int64, patience time.Duration) {
+	l := s.srv.opts.Limits
+	if s.auth.operator {
+		return operatorMessages(s.subs.any()), 0, 0
+	}
+	if s.following.Load() {
+		return l.ReplicaHard.Load(), l.ReplicaSoft.Load(), time.Duration(l.ReplicaSoftSecs.Load()) * time.Second
+	}
+	if s.subs.any() {
+		return l.PubSubHard.Load(), l.PubSubSoft.Load(), time.Duration(l.PubSubSoftSecs.Load()) * time.Second
+	}
+	return l.OutputHard.Load(), l.OutputSoft.Load(), time.Duration(l.OutputSoftSecs.Load()) * time.Second
+}
+
+// leaveAll unregisters the session from all sources of push messages.
+func (s *Session) leaveAll() {
+	s.srv.hub.leave(s)
+	s.stopTracking()
+	s.stopMonitoring()
+	s.stopFollowing()
+}
+
+// pushReply writes a reply that is a push message in RESP3. CLIENT REPLY OFF does not suppress it.
+func (s *Session) pushReply(write func(w *resp.Writer)) {
+	muted := s.Writer.Discard
+	s.Writer.Discard = false
+	write(s.Writer)
+	s.Writer.Discard = muted
+}
+
 // close ends the session; its goroutine calls it.
 func (s *Session) close() {
 	s.account()
-	s.multi.unwatch()
-	s.multi.dropTx()
-	SetGuest(s, nil, false)
-	s.pushes.leaveAll()
+	s.watch.clear()
+	s.dropTx()
+	s.SetGuest(nil, false)
+	s.leaveAll()
 	s.conn.Close()
 	s.pushes.endPushes()
 	s.in.release()
 	s.large.charge(0)
 }
 
-// End closes the connection after the running command, without a reply if it
-// wrote none: SHUTDOWN.
+// End closes the connection after the running command, even if that wrote no reply, as for
+// SHUTDOWN.
 func (s *Session) End() { s.ending = true }
 
-// Before returns the name of the command that the client has sent in front of the running one, "" if there was none.
+// Before returns the name of the client's previous command, or "" if there was none.
 func (s *Session) Before() string {
 	if s.before == nil {
 		return ""

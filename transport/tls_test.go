@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/certs/certtest"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // secureServer is plainServer with a second address, for clients with TLS.
@@ -107,11 +108,7 @@ func (s *secureServer) dialTLS(t testing.TB, name string) *client {
 
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("in vain: %s", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, ok)
 }
 
 // TestTLSSession does over TLS what depends on how a session reads and writes.
@@ -326,7 +323,7 @@ func TestPausedHandshake(t *testing.T) {
 				waitFor(t, "the server waits for the client", func() bool {
 					return s.sessions.users() == 1 && (test.optional && test.writesBefore == 0 || s.awaitsHandshake())
 				})
-				janitor{s.Server}.tidy(time.Now().Add(2 * shrinkAfter))
+				s.tidy(time.Now().Add(2 * shrinkAfter))
 			}}, config)
 			(&client{t, conn, bufio.NewReader(conn)}).do("PING", "+PONG\r\n")
 		})

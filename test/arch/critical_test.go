@@ -45,11 +45,13 @@ var overrides = map[string]int{
 	// Session.close ends the push queue that round has begun.
 	"transport/session.go round": never,
 	// Session.close releases the share of the reply budget.
-	"transport/unit.go runUnit": never,
+	"transport/batch_run.go runUnit": never,
 	// The semaphore is released by defer and protects no data.
-	"transport/unit.go doUnit": never,
+	"transport/batch_run.go doUnit": never,
 	// It owns a waiter that is registered with a shard.
 	"transport/blocked.go waited": 0,
+	// It returns a share of the request budget and then adjusts the server's total.
+	"transport/reader.go resize": 0,
 }
 
 // function is what the rules need to know about a declaration, including its closures. Positions

@@ -1,0 +1,68 @@
+package store
+
+import (
+	"math"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
+)
+
+// copies is how many times a request is in memory while it is applied: in the entry, in the library
+// and its caches, and as the stored value.
+const copies = 3
+
+// affords reserves process memory for a batch's operations. An operation that does not fit gets an
+// error and stays out of the log, because no replica can refuse a logged one. The caller must call
+// release when the batch is done.
+func (s *shardState) affords(u *fsm.Unit) (release func()) {
+	if !headroom.Limited() {
+		return func() {}
+	}
+	promised := int64(0)
+	for i := range u.Ops {
+		n := s.needs(&u.Ops[i])
+		switch {
+		case n < headroom.Asking:
+		case headroom.Take(n):
+			promised += n
+		default:
+			u.Unaffordable(i)
+		}
+	}
+	return func() { headroom.Give(promised) }
+}
+
+// needs returns how many bytes an operation needs.
+func (s *shardState) needs(op *fsm.Op) (n int64) {
+	if op.Writes() {
+		n = copies * int64(opBytes(op))
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.unusable != nil {
+		return n
+	}
+	n += s.machine.Needs(op)
+	for i := range op.Tx {
+		n += s.machine.Needs(&op.Tx[i])
+	}
+	return n
+}
+
+// requestBytes returns the total size of reqs.
+func requestBytes(reqs []*request) (n int64) {
+	for _, q := range reqs {
+		n += q.bytes
+	}
+	return n
+}
+
+// scriptMemory returns how much memory a script in the next entry may allocate. Garbage counts
+// toward the limit, and the collector needs the same amount again.
+func scriptMemory() int64 {
+	const least = 64 << 20
+	if !headroom.Limited() {
+		return math.MaxInt64
+	}
+	return max(headroom.Left()/4, least)
+}
