@@ -137,7 +137,7 @@ func (m *Machine) accessedAt(k *NeededKey, now int64) {
 		return
 	}
 	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil {
-		env := call.Env{Access: seenAt(now, m.memory.Load()), Random: *NewRand(uint64(now))}
+		env := call.Env{Access: accessAt(now, m.memory.Load()), Random: *NewRand(uint64(now))}
 		env.Touch(e)
 	}
 }

@@ -33,21 +33,20 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if planted.On(planted.TimeGoesBack) {
 		m.now = h.Time
 	}
-	m.runs = h.Rules
+	m.entryState = entryState{
+		runs: h.Rules, writeRefusal: m.standing(), heard: listened(m),
+		source: Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil},
+	}
 	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // a new primary may not know the cluster's level yet
 	}
 	m.index = index
 	m.mix(data)
-	m.step, m.deny, m.writeRefusal, m.Scripting.letAll, m.entryNames, m.budget = 0, 0, m.standing(), false, nil, scriptBudget{}
-	m.Scripting.everywhere, m.Scripting.flushed, m.Scripting.seen, m.Scripting.anyKey = false, nil, nil, false
-	m.source, m.ordering = Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil}, ordering{}
-	m.heard = listened(m)
 	m.setClock()
 	defer m.catch(&err)
 	defer m.tally()
-	defer func() { m.call, m.source = frame{}, Source{} }() // nothing may keep the entry's bytes
+	defer func() { m.frame, m.source = frame{}, Source{} }() // nothing may keep the entry's bytes
 	if m.tracker != nil {
 		defer m.tracker.Applied()
 	}
@@ -127,8 +126,8 @@ func (m *Machine) endEntry() {
 
 // setClock makes the machine's time that of accesses from now on.
 func (m *Machine) setClock() {
-	m.seen = seenAt(m.now, m.memory.Load())
-	m.ks.Fresh = m.seen.Fresh()
+	m.access = accessAt(m.now, m.memory.Load())
+	m.ks.Fresh = m.access.Fresh()
 }
 
 // expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
@@ -225,8 +224,8 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		}
 		return
 	}
-	if op.reaches() && (rollback{m}).needed([]Op{*op}) {
-		(rollback{m}).run(reply, func() { m.runCmd(op, reply, w, seed) })
+	if op.reaches() && m.mayRollBack([]Op{*op}) {
+		m.runWithRollback(reply, func() { m.runCmd(op, reply, w, seed) })
 		return
 	}
 	m.runCmd(op, reply, w, seed)
@@ -269,8 +268,8 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 		reply.Error(errExecRefused + errOtherHome)
 		return
 	}
-	if (rollback{m}).needed(tx) {
-		(rollback{m}).run(reply, func() { m.runSteps(tx, reply, seed) })
+	if m.mayRollBack(tx) {
+		m.runWithRollback(reply, func() { m.runSteps(tx, reply, seed) })
 		return
 	}
 	m.runSteps(tx, reply, seed)
@@ -279,7 +278,7 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 // runSteps runs the commands of a transaction.
 func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 	m.inTx = true
-	scope, mark, errors := &m.Scripting.tx, len(reply.Buf), reply.Errors
+	scope, mark, errors := &m.tx, len(reply.Buf), reply.Errors
 	defer func() { m.inTx, *scope = false, txScope{} }()
 	if onlyReads(tx) && m.level.Has(rules.ScriptKeys) {
 		scope.wanted = &wantedKeys{queriesOnly: !m.Scripting.spread(false)}
@@ -311,11 +310,11 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	} else {
 		op.begin()
 	}
-	c := &m.call
+	c := &m.frame
 	// Field by field: a literal would be put together on the stack and copied.
 	*c = frame{}
 	c.bind(m, m.now, reply)
-	c.Access, c.waiter = m.seen, w
+	c.Access, c.waiter = m.access, w
 	c.begin(op)
 	mark, errors := reply.Mark(), reply.Errors
 	if op.Cmd.Write == nil {
@@ -399,7 +398,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	}()
 	c.bind(m, max(now, m.now), u.Reply)
 	c.Random, c.patient, c.attempt, c.readonly = *NewRand(seed), !u.Stale, a, u.ReadOnly
-	c.Access, c.sweep, c.held = seenAt(c.Time, m.memory.Load()), u.Sweep, &u.held
+	c.Access, c.sweep, c.held = accessAt(c.Time, m.memory.Load()), u.Sweep, &u.held
 	holder := c.holder()
 	m.warmOps(u.Ops)
 	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors

@@ -275,10 +275,10 @@ func (c *frame) enter(s *local.Script) (leave func()) {
 		return func() {} // of another replica, or of another time
 	}
 	s.Shard, s.Since = c.m.Stats, c.Time
-	s.Entered = c.m.Scripting.running.Begin(s)
+	s.Entered = c.m.running.Begin(s)
 	return func() {
 		if s.Entered {
-			c.m.Scripting.running.End(s)
+			c.m.running.End(s)
 		}
 	}
 }

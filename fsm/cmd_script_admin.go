@@ -115,7 +115,7 @@ func scriptKill(c *frame) { c.aside(scriptKillAside) }
 func scriptKillAside(c *AsideCall) { killScript(c, false) }
 
 func (c *frame) aside(run func(*AsideCall)) {
-	run(&AsideCall{Writer: c.Writer, Running: c.m.Scripting.running, Stats: c.m.Stats, Now: c.Time})
+	run(&AsideCall{Writer: c.Writer, Running: c.m.running, Stats: c.m.Stats, Now: c.Time})
 }
 
 func killScript(c *AsideCall, function bool) {

@@ -150,7 +150,7 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 			break
 		}
 		if l.Least > 0 {
-			if score := l.score(k, seenAt(now, l), now); score < l.Least {
+			if score := l.score(k, accessAt(now, l), now); score < l.Least {
 				v.add(candidate{db, strings.Clone(k.Key()), score})
 				e.Left = true
 				break
@@ -180,7 +180,7 @@ func (v *Evictor) next(m *Machine, l *MemoryLimit, now int64, chosen map[*keyspa
 	if v.policy != l.Policy {
 		v.pool, v.policy = nil, l.Policy
 	}
-	at := seenAt(now, l)
+	at := accessAt(now, l)
 	for range max(l.Samples, 1) {
 		if db, k := v.draw(m, l, chosen); k != nil {
 			v.add(candidate{db, strings.Clone(k.Key()), l.score(k, at, now)})
@@ -218,7 +218,7 @@ func (v *Evictor) Typical(m *Machine, l *MemoryLimit, now int64) uint64 {
 	scores := make([]uint64, 0, typicalOf)
 	for range typicalOf {
 		if _, k := v.draw(m, l, nil); k != nil {
-			scores = append(scores, l.score(k, seenAt(now, l), now))
+			scores = append(scores, l.score(k, accessAt(now, l), now))
 		}
 	}
 	if len(scores) == 0 {

@@ -210,7 +210,7 @@ func TestAccessed(t *testing.T) {
 	set := func(idle, freq int64) {
 		b.m.setClock()
 		c := b.m.probe(0, nil, b.now)
-		c.Access = seenAt(b.now, b.memory.Load())
+		c.Access = accessAt(b.now, b.memory.Load())
 		c.accessed([]byte("k"), idle, freq)
 	}
 	set(1000, 77)

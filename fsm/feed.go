@@ -176,7 +176,7 @@ func runFed(c *frame, cmd *Command) {
 			c.Error(errForeignKey)
 			return
 		}
-		deeds{Region{m}}.before(c, cmd)
+		Region{m}.recordBefore(c, cmd)
 		defer func() { m.region.said = false }()
 	}
 	before, effects := m.changes(), m.feed.effects

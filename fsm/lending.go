@@ -347,8 +347,8 @@ func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 	r := Region{l.m}
 	defer r.bindReturn(len(l.m.region.effects.all), changed)
 	if r.State().Merges() {
-		deeds{r}.takeBack(lo, changed)
-		defer deeds{r}.unheard()()
+		r.acceptMutations(lo, changed)
+		defer r.suppressMutations()()
 	}
 	quiet := quietKeys(changed)
 	for i := range changed {

@@ -205,12 +205,12 @@ func (l *KeyLoans) endBorrowing() {
 		return
 	}
 	if l.m.savepoint != nil {
-		(rollback{l.m}).undo()
+		l.m.rollBack()
 	}
 	l.step = nil
 	back := l.giveUp(b, len(b.loans))
 	if l.m.region.state.Merges() {
-		deeds{Region{l.m}}.giveBack(b, back)
+		Region{l.m}.attachMutations(b, back)
 	}
 	if l.m.region.state.Has() {
 		Region{l.m}.bindBorrowing(b, back)
@@ -352,7 +352,7 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	if m.region.state.Merges() { // deeds are wanted of all keys, and the new values below are none
 		m.feed = &feed{tap: f.tap, mute: true}
 		runFed(c, cmd)
-		defer deeds{Region{m}}.unheard()()
+		defer Region{m}.suppressMutations()()
 	} else {
 		cmd.Write(&c.WriteCall)
 	}

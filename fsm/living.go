@@ -13,16 +13,16 @@ import (
 // expireFields deletes up to so many fields of a hash whose time has come, and the key with the last one. It returns how many.
 func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int) (n int) {
 	key, h := []byte(e.Key()), e.Hash()
-	records := deeds{Region{m}}
+	records := Region{m}
 	hides := records.renewableElsewhere(db, key)
 	if hides {
-		defer records.unheard()()
+		defer records.suppressMutations()()
 	}
 	if most >= h.Len() && (m.feed == nil || m.runs.Has(rules.HashExpiresWhole)) && m.allDue(e) {
 		n = h.Len() // which may be millions, and needs no time for each
 		if hides {
 			h.EachTimed(func(field, value []byte, at int64) bool {
-				records.did(db, key, converge.FieldLapse(at, field, value))
+				records.record(db, key, converge.FieldLapse(at, field, value))
 				return true
 			})
 		}
@@ -48,7 +48,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 			effect = append(effect, append([]byte(nil), field...))
 		}
 		if hides {
-			records.fieldLapses(db, key, h, field)
+			records.recordFieldExpiry(db, key, h, field)
 		}
 		h.Delete(field)
 	}

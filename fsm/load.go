@@ -59,7 +59,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 	m.now = max(m.now, now)
 	m.Scripting.raiseLevel(o.Level) // what the file has is kept as servers of that level keep it
 	m.setClock()
-	to, l := restorer{m}, o.Loaded
+	l := o.Loaded
 	d := rdb.NewDecoder(r)
 	d.Limits, d.Tail, d.Borrow, d.Lenient = &m.ks.Limits, o.Tail, true, true
 	records, done := o.records(d)
@@ -68,7 +68,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 		rec, err := records.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			to.expectNothing()
+			m.endReserving()
 			n.Bytes = d.Offset()
 			return n, nil
 		case errors.Is(err, rdb.ErrEmptyKey):
@@ -79,7 +79,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 		switch rec.Kind {
 		case rdb.SizeHint:
 			if !merge {
-				to.expect(&rec)
+				m.reserveFor(&rec)
 			}
 		case rdb.ModuleAux:
 			n.Modules.Note(&rec)
@@ -105,7 +105,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 				n.Expired++
 				continue
 			}
-			if err := to.selectable(rec.DB); err != nil {
+			if err := m.selectable(rec.DB); err != nil {
 				return n, err
 			}
 			if merge {
@@ -114,7 +114,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			if rec.Value.Kind() == keyspace.KindStream && !m.level.Has(rules.StreamConsumers) {
 				rec.Value.Stream().Forget() // what other replicas may not be able to keep
 			}
-			if err := to.restoreKey(&rec); err != nil {
+			if err := m.restoreKey(&rec); err != nil {
 				return n, err
 			}
 			n.Keys++

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"math/bits"
 	"sync/atomic"
 
@@ -18,99 +19,140 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Machine is the replicated state of one group. Apply needs it alone; Read and
-// the other methods that don't change it may run beside each other. The lock is
-// the caller's (package store).
+// Machine is the state machine of one shard. Its fields are grouped by how long they live.
+//
+// The caller provides the lock. Apply needs exclusive access. Read, and the other methods that do
+// not change the state, may run concurrently.
 type Machine struct {
-	ks           *keyspace.Keyspace
-	now          int64           // largest time of any applied entry, Unix ms; it never goes back
-	index        uint64          // Raft index of the last applied entry
-	owned        *SlotSet        // slots the group serves where there are several groups; nil: all of them
-	slotted      bool            // clients see slots: Options.Cluster
-	epoch        uint64          // of the last change of owned, from the slot map
-	swapped      uint64          // number of the last SWAPDB of all groups: see Swap
-	chain        uint64          // rolling digest over entries and changes
-	level        rules.Level     // the highest of any applied entry
-	runs         rules.Level     // that of the running entry
-	steps        stepReader      // of the entry that is applied
-	call         frame           // of the step that runs; commands of a script have their own
-	step         int             // write commands of the running entry so far
-	deny         int64           // bytes above which the running entry's commands are refused memory; 0: never
-	writeRefusal WriteRefusal    // for which the running entry's writes are refused
-	seen         call.Access     // left behind at the keys of the running entry
-	skip         map[Poison]bool // steps that are left out: see poison.go
+	replicatedState
+	entryState
+	processState
 
-	following *Following // nil: the state stands alone
-	streaming bool       // commands of the stream that it follows run, or of another region
-
-	region regionPart
-
-	foreign *Replay // whose entry is running: it is of another server's append-only file
-
-	memory *Memory
-	share  func(l MemoryLimit, used, growth int64) MemoryLimit // Options.Share
-
-	commands *security.Commands // what rules of users can name
-	rules    *atomic.Pointer[map[string]*security.Rules]
-
-	redirect func(reply *resp.Writer, slot uint16)
-
-	tracker Tracker // nil: nobody caches
-	feed    *feed   // nil: nobody wants to know what entries do
-	client  int64   // whose unit runs, if it is one of this node
-
-	// Events is called with every keyspace event on every replica; nil: nobody
-	// listens. It must not block.
-	Events func(class byte, event string, db int, key []byte)
-
-	messages  Messages    // see Options
-	source    Source      // the running entry; zero during reads
-	listening func() bool // see Options
-	heard     bool        // somebody hears the running entry's events
-
-	// ScriptLog is called with what scripts write to the log, on the replica that
-	// answers; levels are those of redis.LOG_DEBUG (0) to redis.LOG_WARNING (3).
-	// nil: it is dropped. It must not block.
-	ScriptLog func(level int, text string)
-
-	// Publish is called with what scripts publish, on the replica that answers,
-	// while the script runs. nil: it is dropped. It must not block.
-	Publish func(shard bool, channel, payload []byte)
-
-	flushed *bool // Unit.Flushed of the unit that runs; may be nil
-
-	Stats *Stats
-
-	libraries libraries
-	interp    *script.Interpreter // shared by the machines of a process; holds no state
-	brought   *BroughtScripts
-
-	names      command.Names // Options.Names
-	entryNames command.Names // the same, of the node that proposed the running entry
-	budget     scriptBudget  // of scripts of the running entry
-
-	dumps func() rdb.Payload // Options.Dumps
-
-	room func(int64) bool // Options.Room
-
-	clock func() int64 // for Op.Took; nil: nothing is measured
-
-	scratch *scratch // nil: the machine is a group's
-
-	savepoint *savepoint // of the step that runs; nil: it is never undone
-	inTx      bool       // a transaction of an entry runs
-	ordering  ordering   // of the unit that runs
-
-	// What the running entry adds to Stats, at its end: an atomic addition in the
-	// middle would wait for all that the CPU has under way.
-	changed, hits, misses int64
-
-	// Each has state and methods of its own.
+	// Each of these parts owns the state of one subject.
 	Databases Databases
 	Transfer  Transfer
 	Waiting   WaitingClients
 	Scripting Scripting
 	KeyLoans  KeyLoans
+	region    regionPart
+
+	// These are fixed when the machine is created.
+	slotted bool            // Clients see hash slots; Options.Cluster.
+	skip    map[Poison]bool // Commands that are skipped because they panicked.
+	scratch *scratch        // Set if the machine holds only copies of other shards' values.
+
+	feed    *feed   // Collects effects, or is nil if nothing consumes them.
+	foreign *Replay // Set while another server's append-only file is replayed.
+
+	// These are reused, so that applying a command allocates nothing.
+	steps stepReader
+	frame frame
+}
+
+// replicatedState is identical on all replicas that have applied the same entries. Snapshots store
+// it, together with the replicated state of the machine's parts.
+type replicatedState struct {
+	ks        *keyspace.Keyspace
+	libraries libraries
+
+	index uint64      // The Raft index of the last applied entry.
+	now   int64       // The latest time of any applied entry, in Unix milliseconds.
+	level rules.Level // The highest feature level of any applied entry.
+	chain uint64      // A rolling digest of all entries and changed keys.
+
+	owned     *SlotSet   // The slots that the shard serves. Nil means all of them.
+	epoch     uint64     // The slot map's epoch at the last change of owned.
+	swapped   uint64     // The number of the last SWAPDB that applied to all shards.
+	following *Following // The external server that the shard replicates, or nil.
+}
+
+// entryState belongs to the log entry that is being applied. Apply resets it for each entry.
+type entryState struct {
+	runs   rules.Level // The entry's feature level.
+	source Source      // Identifies the entry in events. It is zero during reads.
+	heard  bool        // Somebody listens to keyspace events.
+	access call.Access // How the entry's commands update access words.
+	step   int         // The number of write commands so far.
+
+	// The primary puts these decisions into the entry as internal commands.
+	deny           int64         // Commands that need memory fail above this usage. Zero means never.
+	writeRefusal   WriteRefusal  // Why writes are refused.
+	entryNames     command.Names // The primary's renamed commands.
+	budget         scriptBudget  // The steps and memory that a script may use.
+	letScripts     bool          // Scripts may call commands that are flagged noscript.
+	undeclaredKeys bool          // Scripts in a cluster may use undeclared keys of other shards.
+	allShardsHeld  bool          // All shards are paused, so scripts may flush.
+	shardAnswers   []answered    // The other shards' answers to KEYS, DBSIZE and similar commands.
+	scriptFlushes  []Op          // The flushes by scripts, which the other shards must repeat.
+
+	// These describe the running batch and its current operation.
+	client    int64 // The client's ID, if it is connected to this node.
+	flushed   *bool // Unit.Flushed; may be nil.
+	ordering  ordering
+	savepoint *savepoint // Set if the operation may have to be rolled back.
+	inTx      bool
+	tx        txScope
+	streaming bool // The commands come from a followed server or from another region.
+
+	// These are added to Stats after the entry, because an atomic addition per command is slow.
+	changed, hits, misses int64
+}
+
+// processState connects the machine to its process. It is not replicated, and TakeOver passes it to
+// the machine that replaces this one. Options documents the fields that have no comment here.
+type processState struct {
+	// Events receives every keyspace event, on every replica. It may be nil, and must not block.
+	Events func(class byte, event string, db int, key []byte)
+	// ScriptLog receives what scripts log, on the replica that answers. The levels range from
+	// redis.LOG_DEBUG (0) to redis.LOG_WARNING (3). It may be nil, and must not block.
+	ScriptLog func(level int, text string)
+	// Publish receives what scripts publish, on the replica that answers. It may be nil, and must not
+	// block.
+	Publish func(shard bool, channel, payload []byte)
+
+	Stats *Stats
+
+	messages  Messages
+	listening func() bool
+	tracker   Tracker
+	redirect  func(reply *resp.Writer, slot uint16)
+	clock     func() int64
+	dumps     func() rdb.Payload
+
+	memory *Memory
+	share  func(l MemoryLimit, used, growth int64) MemoryLimit
+	room   func(int64) bool
+
+	commands    *security.Commands
+	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by their text.
+	names       command.Names
+	renameSteps []Op // The internal commands that put names into an entry.
+
+	interp     *script.Interpreter
+	running    *Running
+	brought    *BroughtScripts
+	letReads   *atomic.Bool // Like entryState.letScripts, for scripts on the read path.
+	anyKeyHere func() bool  // Options.AnyKey
+	wallMicros func() int64 // Options.Micros
+}
+
+func newProcessState(o *Options) processState {
+	p := processState{
+		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
+		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
+		clock: o.Clock, dumps: o.Dumps, memory: o.Memory, share: o.Share, room: o.Room,
+		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
+		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
+		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
+		letReads: &atomic.Bool{}, anyKeyHere: o.AnyKey, wallMicros: o.Micros,
+	}
+	if p.commands == nil {
+		p.commands = ownCommands()
+	}
+	if p.redirect == nil {
+		p.redirect = func(reply *resp.Writer, _ uint16) { reply.Error(Strayed) }
+	}
+	return p
 }
 
 // Options configure a machine.
@@ -174,27 +216,13 @@ type Options struct {
 
 // New returns an empty machine.
 func New(o Options) *Machine {
-	m := &Machine{ks: keyspace.New(o.Databases, keyspace.DefaultLimits()), redirect: o.Redirect, memory: o.Memory, share: o.Share, Stats: &Stats{},
-		tracker: o.Tracker, Events: o.Events, listening: o.Listening, Publish: o.Publish, interp: &script.Interpreter{}, brought: o.Brought, clock: o.Clock, room: o.Room, dumps: o.Dumps,
-		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{}, level: rules.First, runs: rules.First,
-		names: o.Names, messages: o.Messages, ScriptLog: o.ScriptLog}
+	m := &Machine{processState: newProcessState(&o), slotted: o.Cluster}
+	m.ks = keyspace.New(o.Databases, keyspace.DefaultLimits())
+	m.level, m.runs = rules.First, rules.First
+	m.Transfer.m, m.Waiting.m, m.Scripting.m, m.KeyLoans.m = m, m, m, m
+	m.Waiting.waiters = &Waiters{}
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
-	}
-	m.connect()
-	m.Waiting.waiters, m.Scripting.letReads, m.Scripting.running, m.Scripting.renamed = &Waiters{}, &atomic.Bool{}, o.Running, renamedSteps(o.Names)
-	if m.Scripting.running == nil {
-		m.Scripting.running = &Running{}
-	}
-	if m.brought == nil {
-		m.brought = &BroughtScripts{}
-	}
-	if m.commands == nil {
-		m.commands = ownCommands()
-	}
-	m.slotted, m.Scripting.anyKeyHere, m.Scripting.wallMicros = o.Cluster, o.AnyKey, o.Micros
-	if m.redirect == nil {
-		m.redirect = func(reply *resp.Writer, _ uint16) { reply.Error(Strayed) }
 	}
 	if o.Cluster || o.Shard {
 		m.owned = &SlotSet{}
@@ -231,19 +259,14 @@ func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 // TakeOver gives a machine that was just restored what belongs to this process
 // and not to the replicated state: the watches, the waiters, the hooks, the counters.
 func (m *Machine) TakeOver(old *Machine) {
-	m.Waiting.watches, m.Waiting.waiters, m.redirect, m.memory, m.share = old.Waiting.watches, old.Waiting.waiters, old.redirect, old.memory, old.share
-	m.Events, m.listening, m.messages = old.Events, old.listening, old.messages
-	m.Stats, m.ScriptLog, m.Publish = old.Stats, old.ScriptLog, old.Publish
-	m.clock, m.interp, m.Scripting.running, m.brought, m.Scripting.letReads = old.clock, old.interp, old.Scripting.running, old.brought, old.Scripting.letReads
-	m.dumps, m.room, m.Scripting.wallMicros = old.dumps, old.room, old.Scripting.wallMicros
-	m.commands, m.rules = old.commands, old.rules
-	m.names, m.Scripting.renamed = old.names, old.Scripting.renamed
+	m.processState = old.processState
+	m.Waiting.watches, m.Waiting.waiters = old.Waiting.watches, old.Waiting.waiters
 	m.Scripting.countFunctions()
 	m.region.recent.Reset(m.index)
 	if old.Transfer.outgoing != nil {
 		old.Transfer.outgoing.lose() // it hasn't seen what has changed
 	}
-	if m.tracker = old.tracker; m.tracker != nil {
+	if m.tracker != nil {
 		m.tracker.Replaced()
 	}
 }
@@ -311,8 +334,8 @@ func (m *Machine) notify(class byte, event string, db int, key []byte) {
 // expire deletes a key whose time has come.
 func (m *Machine) expire(db int, slot uint16, key []byte) {
 	if m.region.state.Merges() {
-		deeds{Region{m}}.lapse(db, key)
-		defer deeds{Region{m}}.unheard()()
+		Region{m}.recordExpiry(db, key)
+		defer Region{m}.suppressMutations()()
 	}
 	m.ks.Delete(db, slot, key)
 	if db == keyspace.Aside { // nobody hears of it

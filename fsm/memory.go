@@ -98,7 +98,7 @@ const StartupMemory = 1 << 20
 // have applied the same entries agree on it.
 func (m *Machine) Used() int64 { return StartupMemory + m.ks.Used() }
 
-func seenAt(now int64, l *MemoryLimit) call.Access {
+func accessAt(now int64, l *MemoryLimit) call.Access {
 	if l.Policy.lfu() {
 		return call.Access{Clock: uint32(now/60000) & 0xffff, LFU: true, LogFactor: uint32(l.LogFactor), DecayTime: uint32(l.DecayTime)}
 	}

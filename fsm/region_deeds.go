@@ -11,41 +11,38 @@ import (
 // Where several regions write, commands leave deeds (package converge). Most are read off their effects (feed.go), and what isn't known there has replaced its
 // keys, which is never wrong. A handler says them itself if it counts, or if its effect doesn't name what it has touched.
 
-// deeds notes those of the running entry.
-type deeds struct{ Region }
-
-// unheard has effects count for nothing until the function is called that it returns.
-func (d deeds) unheard() (again func()) {
-	part := &d.m.region
+// suppressMutations has effects count for nothing until the function is called that it returns.
+func (r Region) suppressMutations() (again func()) {
+	part := &r.m.region
 	before := part.said
 	part.said = true
 	return func() { part.said = before }
 }
 
-func (d deeds) did(db int, key []byte, deed converge.Deed) {
+func (r Region) record(db int, key []byte, deed converge.Deed) {
 	slot := hashslot.Of(key)
-	if borrowed := d.m.KeyLoans.step.has(db, key); borrowed || d.stamps(db, slot, key) {
-		d.add(slot, db, key, deed, borrowed)
+	if borrowed := r.m.KeyLoans.step.has(db, key); borrowed || r.stamps(db, slot, key) {
+		r.addRecord(slot, db, key, deed, borrowed)
 	}
 }
 
-func (d deeds) add(slot uint16, db int, key []byte, deed converge.Deed, borrowed bool) {
-	e := &d.m.region.effects
+func (r Region) addRecord(slot uint16, db int, key []byte, deed converge.Deed, borrowed bool) {
+	e := &r.m.region.effects
 	from := len(e.text)
 	e.text = deed.Append(e.text, db, key)
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed, looks: !deed.Writes()})
 }
 
-// before notes what a command may change of which its effects don't say how it was.
-func (d deeds) before(c *frame, cmd *Command) {
-	if d.m.region.said = false; cmd.Group != "list" {
+// recordBefore notes what a command may change of which its effects don't say how it was.
+func (r Region) recordBefore(c *frame, cmd *Command) {
+	if r.m.region.said = false; cmd.Group != "list" {
 		return
 	}
 	var buf [16]int
 	keys, _ := cmd.AppendKeys(buf[:0], c.Args)
 	for _, i := range keys {
 		if e := c.Database().Find(hashslot.Of(c.Args[i]), c.Args[i]); e != nil && e.Kind() == keyspace.KindList {
-			d.did(c.DB, c.Args[i], converge.See(e.List().Len()))
+			r.record(c.DB, c.Args[i], converge.See(e.List().Len()))
 		}
 	}
 }
@@ -62,13 +59,13 @@ func (e *effect) Find(key []byte) *keyspace.Entry {
 	return e.region.m.ks.DB(e.db).Find(hashslot.Of(key), key)
 }
 
-func (e *effect) Record(key []byte, mutation converge.Deed) { deeds{e.region}.did(e.db, key, mutation) }
+func (e *effect) Record(key []byte, mutation converge.Deed) { e.region.record(e.db, key, mutation) }
 
 func (e *effect) RecordWritten(mutation converge.Deed) {
 	op := Op{Cmd: e.cmd, Args: e.args, DB: e.db}
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		if use.Writes {
-			deeds{e.region}.did(db, key, mutation)
+			e.region.record(db, key, mutation)
 		}
 	})
 }
@@ -98,9 +95,9 @@ func (r Region) shares(key []byte) bool {
 
 const deedsName = "deeds"
 
-// giveBack adds them to the keys that each lender gets.
-func (d deeds) giveBack(b *borrowing, changed [][]HeldKey) {
-	e, texts := &d.m.region.effects, make([][]byte, len(changed))
+// attachMutations adds them to the keys that each lender gets.
+func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
+	e, texts := &r.m.region.effects, make([][]byte, len(changed))
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) bool {
 		if one.borrowed {
 			converge.EachDeed(e.text[one.from:one.to], func(db int, key []byte, _ converge.Deed) {
@@ -117,18 +114,18 @@ func (d deeds) giveBack(b *borrowing, changed [][]HeldKey) {
 	}
 }
 
-// takeBack notes the deeds that have come with the keys of a loan, before these get their values.
-func (d deeds) takeBack(lo *loan, changed []HeldKey) {
+// acceptMutations notes the deeds that have come with the keys of a loan, before these get their values.
+func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
 	told := map[watchedKey]bool{}
 	isLent := func(db int, key []byte) bool {
-		k := d.m.KeyLoans.lent[watchedKey{db, string(key)}]
+		k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]
 		return k != nil && k.loan == lo
 	}
 	for _, text := range notesIn(changed, deedsName) {
 		converge.EachDeed(text, func(db int, key []byte, deed converge.Deed) {
 			if isLent(db, key) {
 				told[watchedKey{db, string(key)}] = told[watchedKey{db, string(key)}] || deed.Writes()
-				d.did(db, key, deed)
+				r.record(db, key, deed)
 			}
 		})
 	}
@@ -136,16 +133,16 @@ func (d deeds) takeBack(lo *loan, changed []HeldKey) {
 		switch _, note := ownName(&h); {
 		case note, !isLent(h.DB, h.Key), told[watchedKey{h.DB, string(h.Key)}]:
 		case h.Value == nil && h.Aside == nil:
-			d.lapse(h.DB, h.Key)
-		case !d.wasRead(&h):
-			d.did(h.DB, h.Key, converge.Replace())
+			r.recordExpiry(h.DB, h.Key)
+		case !r.wasRead(&h):
+			r.record(h.DB, h.Key, converge.Replace())
 		}
 	}
 }
 
 // wasRead reports whether a key that comes back changed without a deed is a stream whose groups have read, which is this region's own matter.
-func (d deeds) wasRead(h *HeldKey) bool {
-	shared := d.shares(h.Key)
-	e := d.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
+func (r Region) wasRead(h *HeldKey) bool {
+	shared := r.shares(h.Key)
+	e := r.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
 	return shared && e != nil && e.Kind() == keyspace.KindStream
 }

@@ -64,29 +64,29 @@ func (a *arriving) settle(slot uint16, text []byte) bool {
 
 // renewableElsewhere reports whether another region's EXPIRE may be on its way for a key of this
 // shard. That excludes keys that are borrowed or have a primary region.
-func (d deeds) renewableElsewhere(db int, key []byte) bool {
-	s := d.State()
-	return s.Merges() && d.m.runs.Has(rules.DeferredExpiry) && db != keyspace.Aside &&
-		s.Homes.writer(key) == Everybody && d.stamps(db, hashslot.Of(key), key)
+func (r Region) renewableElsewhere(db int, key []byte) bool {
+	s := r.State()
+	return s.Merges() && r.m.runs.Has(rules.DeferredExpiry) && db != keyspace.Aside &&
+		s.Homes.writer(key) == Everybody && r.stamps(db, hashslot.Of(key), key)
 }
 
-// lapse records that a key is about to be deleted because it has expired.
-func (d deeds) lapse(db int, key []byte) {
-	m, slot := d.m, hashslot.Of(key)
+// recordExpiry records that a key is about to be deleted because it has expired.
+func (r Region) recordExpiry(db int, key []byte) {
+	m, slot := r.m, hashslot.Of(key)
 	e := m.ks.DB(db).Find(slot, key)
 	if e == nil {
 		return
 	}
 	var dump []byte
-	if d.renewableElsewhere(db, key) || d.stamps(db, slot, key) && !d.slot(slot, nil).Deletes(db, key) {
+	if r.renewableElsewhere(db, key) || r.stamps(db, slot, key) && !r.slot(slot, nil).Deletes(db, key) {
 		dump = rdb.AppendWholeDump(nil, &e.Value)
 	}
-	d.did(db, key, converge.Lapse(marksHost{Region: d.Region}.ExpireAt(db, e), dump))
+	r.record(db, key, converge.Lapse(marksHost{Region: r}.ExpireAt(db, e), dump))
 }
 
-// fieldLapses records that a hash field is about to be deleted because it has expired.
-func (d deeds) fieldLapses(db int, key []byte, h *keyspace.Hash, field []byte) {
+// recordFieldExpiry records that a hash field is about to be deleted because it has expired.
+func (r Region) recordFieldExpiry(db int, key []byte, h *keyspace.Hash, field []byte) {
 	var scratch listpack.Scratch
 	value, _ := h.Get(field, &scratch)
-	d.did(db, key, converge.FieldLapse(h.ExpireAt(field), field, value))
+	r.record(db, key, converge.FieldLapse(h.ExpireAt(field), field, value))
 }

@@ -125,7 +125,7 @@ func (r Region) Untidy(slot uint16) (is bool) {
 func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed) {
 	return func(db int, key []byte, d converge.Deed) {
 		if a.State().Writes {
-			deeds{a.Region}.add(slot, db, key, d, false)
+			a.Region.addRecord(slot, db, key, d, false)
 		}
 	}
 }

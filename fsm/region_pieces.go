@@ -104,7 +104,7 @@ func (r Region) noteFlush(db int) {
 		switch {
 		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
 		case r.State().Merges():
-			deeds{r}.add(slot, db, nil, converge.Flush(), false)
+			r.addRecord(slot, db, nil, converge.Flush(), false)
 		default:
 			r.m.region.effects.add(slot, db, nil)
 		}
@@ -164,7 +164,7 @@ func (r Region) noteAside(key []byte) {
 	switch {
 	case r.m.region.said:
 	case r.State().Merges():
-		deeds{r}.did(keyspace.Aside, key, converge.Replace())
+		r.record(keyspace.Aside, key, converge.Replace())
 	case r.State().Has():
 		r.noteWhole(keyspace.Aside, key)
 	}

@@ -37,7 +37,7 @@ func (r *Replay) refused(reply string) {
 		return
 	}
 	name := "EXEC"
-	if args := r.m.call.Args; len(args) > 0 {
+	if args := r.m.frame.Args; len(args) > 0 {
 		name = string(args[0])
 	}
 	r.heard(name, reply)

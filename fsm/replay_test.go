@@ -198,14 +198,14 @@ func TestReplayTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := func() *keyspace.Entry { return m.ks.DB(1).Find(hashslot.Of([]byte("k")), []byte("k")) }
-	if before := m.seen.Idle(key().Access()); before != 0 {
+	if before := m.access.Idle(key().Access()); before != 0 {
 		t.Fatalf("idle for %d s on the machine's own clock", before)
 	}
 	r.Done()
 	if m.now != now {
 		t.Errorf("the time is %d", m.now)
 	}
-	if got := seenAt(now+5000, m.memory.Load()).Idle(key().Access()); got != 5 {
+	if got := accessAt(now+5000, m.memory.Load()).Idle(key().Access()); got != 5 {
 		t.Errorf("idle for %d s after 5", got)
 	}
 }

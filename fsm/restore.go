@@ -18,9 +18,6 @@ import (
 // state for a machine with the given options.
 var ErrSnapshot = errors.New("snapshot can't be restored")
 
-// restorer is a machine that gets what a file has.
-type restorer struct{ *Machine }
-
 // Restore reads a snapshot into a new machine. It returns either the complete
 // state, its checksum verified, or an error.
 //
@@ -29,7 +26,7 @@ type restorer struct{ *Machine }
 // those say. In cluster mode such a file says nothing about who owns slots, so
 // the machine owns none.
 func Restore(r io.Reader, o Options) (*Machine, error) {
-	m := restorer{New(o)}
+	m := New(o)
 	d := rdb.NewDecoder(r)
 	d.Limits, d.Own, d.Borrow = &m.ks.Limits, ownFields, true
 	records, done := o.records(d)
@@ -46,12 +43,12 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 			}
 			how.level = max(m.level, rules.LuaEngine-1)
 			for _, code := range codes {
-				if _, err := m.libraries.load(m.Machine, code, how); err != nil {
+				if _, err := m.libraries.load(m, code, how); err != nil {
 					return nil, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)
 				}
 			}
-			m.expectNothing()
-			return m.Machine, nil
+			m.endReserving()
+			return m, nil
 		case errors.Is(err, rdb.ErrEmptyKey) && len(own) == 0:
 			continue // an old bug of Redis; it ignores such keys as well
 		case err != nil:
@@ -74,7 +71,7 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 			if own[auxOwned] != "" && !m.parseOwned(own[auxOwned]) {
 				return nil, fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxOwned, own[auxOwned])
 			}
-			m.expect(&rec)
+			m.reserveFor(&rec)
 		case rdb.FunctionLibrary:
 			codes = append(codes, string(rec.Text)) // loaded when the level is known
 		case rdb.KeyValue:
@@ -109,8 +106,8 @@ func (o *Options) records(d *rdb.Decoder) (r Records, done func()) {
 	return o.Ahead(d)
 }
 
-// expect makes ready for as many keys as a file says a database has.
-func (m restorer) expect(rec *rdb.Record) {
+// reserveFor makes ready for as many keys as a file says a database has.
+func (m *Machine) reserveFor(rec *rdb.Record) {
 	const most = 1 << 40 // nothing is that large
 	if rec.DB >= keyspace.MostDatabases || rec.Keys > most {
 		return
@@ -123,22 +120,22 @@ func (m restorer) expect(rec *rdb.Record) {
 	m.ks.Expect(rec.DB, int(rec.Keys), slots)
 }
 
-// expectNothing ends the loading.
-func (m restorer) expectNothing() {
+// endReserving ends the loading.
+func (m *Machine) endReserving() {
 	for i := range m.ks.Databases() {
 		m.ks.Expect(i, 0, 0)
 	}
 }
 
 // selectable returns an error for a database that a file of another server has and clients of this one can't select.
-func (m restorer) selectable(db int) error {
+func (m *Machine) selectable(db int) error {
 	if db < m.Databases.own {
 		return nil
 	}
 	return fmt.Errorf("%w: Data file was created with a Redis server configured to handle more than %d databases", ErrSnapshot, m.Databases.own)
 }
 
-func (m restorer) restoreKey(rec *rdb.Record) error {
+func (m *Machine) restoreKey(rec *rdb.Record) error {
 	if rec.DB == loansDB {
 		v := rec.Value
 		if rec.Borrowed {
@@ -160,7 +157,7 @@ func (m restorer) restoreKey(rec *rdb.Record) error {
 		m.ks.Add(rec.DB, slot, rec.Key, rec.Value)
 	}
 	m.ks.Settle()
-	m.seen.Restore(m.ks.DB(rec.DB).Find(slot, rec.Key), rec.Idle, rec.Freq)
+	m.access.Restore(m.ks.DB(rec.DB).Find(slot, rec.Key), rec.Idle, rec.Freq)
 	if rec.ExpireAt != 0 {
 		m.ks.SetExpire(rec.DB, slot, rec.Key, rec.ExpireAt)
 	}
@@ -169,7 +166,7 @@ func (m restorer) restoreKey(rec *rdb.Record) error {
 
 // restoreState sets everything but the keys. own is empty for a file of a stock
 // Redis.
-func (m restorer) restoreState(own map[string]string, cluster bool) (err error) {
+func (m *Machine) restoreState(own map[string]string, cluster bool) (err error) {
 	if len(own) == 0 {
 		return nil
 	}
@@ -263,7 +260,7 @@ func (m restorer) restoreState(own map[string]string, cluster bool) (err error) 
 	return nil
 }
 
-func (m restorer) parseOwned(text string) bool {
+func (m *Machine) parseOwned(text string) bool {
 	if text == ownsAll {
 		m.owned = nil
 		return true
@@ -283,7 +280,7 @@ func (m restorer) parseOwned(text string) bool {
 
 // parseLimits reads what formatLimits wrote. A threshold that is missing, in a
 // snapshot from before it was introduced, keeps its default.
-func (m restorer) parseLimits(text string) bool {
+func (m *Machine) parseLimits(text string) bool {
 	words := strings.Fields(text)
 	if len(words)%2 != 0 {
 		return false

@@ -41,23 +41,20 @@ func (s *savepoint) modified(m *Machine, db int, key []byte) {
 	}
 }
 
-// rollback undoes steps of a machine.
-type rollback struct{ m *Machine }
-
 // reaches reports whether the step is a write that may use keys which it doesn't name.
 func (o *Op) reaches() bool {
 	return o.runsScript() || o.Cmd != nil && o.looksUp() && o.storesResult()
 }
 
-// needed reports whether steps may have to be undone, because they reach for keys that may be
+// mayRollBack reports whether steps may have to be undone, because they reach for keys that may be
 // elsewhere or query the server.
-func (r rollback) needed(steps []Op) bool {
-	sc := &r.m.Scripting
-	if !r.m.runs.Has(rules.ScriptKeys) || sc.everywhere {
+func (m *Machine) mayRollBack(steps []Op) bool {
+	sc := &m.Scripting
+	if !m.runs.Has(rules.ScriptKeys) || sc.m.allShardsHeld {
 		return false
 	}
 	for i := range steps {
-		if steps[i].Cmd == everywhereCommand && r.m.runs.Has(rules.WholeFlushes) {
+		if steps[i].Cmd == everywhereCommand && m.runs.Has(rules.WholeFlushes) {
 			return false // a flush cannot be undone, so keys of other shards are refused
 		}
 		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i])) {
@@ -67,13 +64,12 @@ func (r rollback) needed(steps []Op) bool {
 	return false
 }
 
-// run runs a step that may have to be undone.
-func (r rollback) run(reply *resp.Writer, step func()) {
-	m := r.m
+// runWithRollback runs a step that may have to be undone.
+func (m *Machine) runWithRollback(reply *resp.Writer, step func()) {
 	mark, errors := len(reply.Buf), reply.Errors
 	s := m.savepoint
 	if s == nil {
-		s = r.begin()
+		s = m.beginSavepoint()
 		step()
 		if !s.wanted.any() {
 			m.savepoint = nil
@@ -82,7 +78,7 @@ func (r rollback) run(reply *resp.Writer, step func()) {
 			return
 		}
 		if !m.KeyLoans.joined() {
-			r.undo()
+			m.rollBack()
 		}
 	} else if step(); !s.wanted.any() {
 		return // join knows what that means
@@ -92,8 +88,8 @@ func (r rollback) run(reply *resp.Writer, step func()) {
 	m.ordering.stop(StopOnWants)
 }
 
-func (r rollback) begin() *savepoint {
-	s, m := &savepoint{}, r.m
+func (m *Machine) beginSavepoint() *savepoint {
+	s := &savepoint{}
 	s.wanted.queriesOnly = !m.Scripting.spread(true)
 	s.stats.changed, s.stats.hits, s.stats.misses = m.changed, m.hits, m.misses
 	if m.feed != nil {
@@ -123,9 +119,9 @@ func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	})
 }
 
-// undo makes everything what it was. Blocked clients look at the keys once more, which does no harm.
-func (r rollback) undo() {
-	m, s := r.m, r.m.savepoint
+// rollBack makes everything what it was. Blocked clients look at the keys once more, which does no harm.
+func (m *Machine) rollBack() {
+	s := m.savepoint
 	m.savepoint = nil
 	if !planted.On(planted.WantedKeyHalf) {
 		s.keys.Undo(m.ks)

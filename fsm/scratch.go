@@ -92,7 +92,7 @@ func (s *scratch) clear() {
 	}
 	s.ks.Settle()
 	clear(s.keys)
-	s.keys, s.given, s.now, s.call = s.keys[:0], nil, 0, frame{}
+	s.keys, s.given, s.now, s.frame = s.keys[:0], nil, 0, frame{}
 }
 
 // has reports whether the machine was given a key, or was told that there is none.

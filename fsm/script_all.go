@@ -74,14 +74,14 @@ func hearSeen(c *frame) {
 	q := Question{DB: n(1), Args: c.Args[3 : 3+words]}
 	a := Answer{Slot: uint16(n(3+words)) % hashslot.Count, Keys: n(4 + words), Names: c.Args[5+words:]}
 	sc := &c.m.Scripting
-	for i := range sc.seen {
-		if sc.seen[i].same(&q) {
-			sc.seen[i].groups = append(sc.seen[i].groups, a)
+	for i := range sc.m.shardAnswers {
+		if sc.m.shardAnswers[i].same(&q) {
+			sc.m.shardAnswers[i].groups = append(sc.m.shardAnswers[i].groups, a)
 			c.OK()
 			return
 		}
 	}
-	sc.seen = append(sc.seen, answered{q, []Answer{a}})
+	sc.m.shardAnswers = append(sc.m.shardAnswers, answered{q, []Answer{a}})
 	c.OK()
 }
 
@@ -92,8 +92,8 @@ func (q *Question) same(other *Question) bool {
 // ask notes a question, and returns what other groups have answered; nil: nothing yet.
 func (h *scriptHost) ask(args [][]byte) []Answer {
 	q, m := Question{DB: h.db, Args: args}, h.read.m
-	for i := range m.Scripting.seen {
-		if s := &m.Scripting.seen[i]; m.inTx && s.same(&q) {
+	for i := range m.shardAnswers {
+		if s := &m.shardAnswers[i]; m.inTx && s.same(&q) {
 			return s.groups
 		}
 	}
@@ -123,9 +123,8 @@ func (h *scriptHost) runAll(c *frame) {
 	case "KEYS":
 		o.Match = c.Args[1]
 	}
-	all := allKeys{c}
-	own, lent := all.own(&o), all.lent(&o, true)
-	total := len(own) + len(lent) - len(all.lent(&call.ScanOptions{}, false))
+	own, lent := c.ownKeys(&o), c.transferredKeys(&o, true)
+	total := len(own) + len(lent) - len(c.transferredKeys(&call.ScanOptions{}, false))
 	for i := range groups {
 		total += groups[i].Keys
 	}
@@ -134,7 +133,7 @@ func (h *scriptHost) runAll(c *frame) {
 		c.Int(int64(max(total, 0)))
 		return
 	case "RANDOMKEY":
-		all.random(own, lent, groups, total)
+		c.replyRandomKey(own, lent, groups, total)
 		return
 	}
 	found := slices.Concat(own, lent)
@@ -155,11 +154,8 @@ func (h *scriptHost) runAll(c *frame) {
 	}
 }
 
-// allKeys is a command about all keys of a server with several groups.
-type allKeys struct{ *frame }
-
-// own returns the keys that the group itself has and that pass.
-func (c allKeys) own(o *call.ScanOptions) (names [][]byte) {
+// ownKeys returns the keys that the group itself has and that pass.
+func (c *frame) ownKeys(o *call.ScanOptions) (names [][]byte) {
 	c.Database().Scan(0, math.MaxInt, func(e *keyspace.Entry) {
 		name := []byte(e.Key())
 		if c.Alive(e) != nil && c.m.owned.Has(hashslot.Of(name)) && passesScan(o, name, e) {
@@ -169,8 +165,8 @@ func (c allKeys) own(o *call.ScanOptions) (names [][]byte) {
 	return names
 }
 
-// lent returns the keys that other groups have lent, that pass, and that exist: now, or when they were lent.
-func (c allKeys) lent(o *call.ScanOptions, now bool) (names [][]byte) {
+// transferredKeys returns the keys that other groups have lent, that pass, and that exist: now, or when they were lent.
+func (c *frame) transferredKeys(o *call.ScanOptions, now bool) (names [][]byte) {
 	if c.m.KeyLoans.step == nil {
 		return nil
 	}
@@ -192,8 +188,8 @@ func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
 	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.TypeName()))
 }
 
-// random replies one of the keys of all groups, of which each that isn't here has named one.
-func (c allKeys) random(own, lent [][]byte, groups []Answer, total int) {
+// replyRandomKey replies one of the keys of all groups, of which each that isn't here has named one.
+func (c *frame) replyRandomKey(own, lent [][]byte, groups []Answer, total int) {
 	here := slices.Concat(own, lent)
 	at := 0
 	if total > 0 {

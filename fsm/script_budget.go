@@ -63,12 +63,12 @@ func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 		call.First = smallestScript
 	}
 	call.More = func() bool {
-		mine = s.Entered && sc.running.Large.Take(s)
+		mine = s.Entered && sc.m.running.Large.Take(s)
 		return mine && (sc.m.room == nil || sc.m.room(2*call.Bytes))
 	}
 	return func() {
 		if mine {
-			sc.running.Large.Give()
+			sc.m.running.Large.Give()
 		}
 	}
 }

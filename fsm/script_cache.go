@@ -4,30 +4,19 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/script"
 )
 
-// Scripting has the scripts and functions that clients loaded, and says what they may use.
+// Scripting holds the scripts that clients have loaded, and runs them.
 type Scripting struct {
-	m        *Machine
-	letAll   bool         // scripts of the running entry may call what is not for scripts
-	letReads *atomic.Bool // the same of scripts on the read path; of this process
-	renamed  []Op         // see Renamed
-	// Of the running entry: see script_everywhere.go.
-	everywhere bool
-	flushed    []Op
-	seen       []answered  // see script_all.go
-	anyKey     bool        // see AnyKey
-	anyKeyHere func() bool // Options.AnyKey
-	tx         txScope
-	dryRun     *dryRun // nil: the machine has all its keys
-	running    *Running
-	lastMicros int64        // see script_time.go
-	wallMicros func() int64 // Options.Micros
+	m *Machine
+
 	scripts    scriptCache
-	hosts      scriptHosts
+	lastMicros int64 // The latest time given to a script; see script_time.go.
+
+	hosts  scriptHosts // Reused between runs.
+	dryRun *dryRun     // Set if the machine exists only to discover the keys of a script.
 }
 
 // scriptCache holds the scripts that EVAL and SCRIPT LOAD have brought. It is

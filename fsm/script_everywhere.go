@@ -49,13 +49,13 @@ func Everywhere(script Op) Op {
 
 // everywhere implements #everywhere.
 func everywhere(c *frame) {
-	c.m.Scripting.everywhere, c.m.Scripting.flushed = true, nil
+	c.m.allShardsHeld, c.m.scriptFlushes = true, nil
 	c.OK()
 }
 
 // flushedEverywhere implements #flushed.
 func flushedEverywhere(c *frame) {
-	all := c.m.Scripting.flushed
+	all := c.m.scriptFlushes
 	c.Array(len(all))
 	for _, op := range all {
 		c.Array(1 + len(op.Args))
@@ -88,22 +88,22 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	}
 	w := h.wanted()
 	switch flushes := h.cmd.Name == "FLUSHALL" || h.cmd.Name == "FLUSHDB"; {
-	case !flushes && (w != nil || m.inTx && m.Scripting.seen != nil) && h.cmd.Reach == SeesAll:
+	case !flushes && (w != nil || m.inTx && m.shardAnswers != nil) && h.cmd.Reach == SeesAll:
 		return ""
 	case !flushes:
 		return errScriptAllKeys
-	case !m.Scripting.everywhere && w != nil:
+	case !m.allShardsHeld && w != nil:
 		w.flushes = true
 		return script.Abandon
-	case !m.Scripting.everywhere && h.wrote:
+	case !m.allShardsHeld && h.wrote:
 		return errScriptHold
-	case !m.Scripting.everywhere:
+	case !m.allShardsHeld:
 		return scriptNeedsHold
 	}
 	op := Op{DB: h.db}
 	for _, a := range args {
 		op.Args = append(op.Args, bytes.Clone(a))
 	}
-	m.Scripting.flushed = append(m.Scripting.flushed, op)
+	m.scriptFlushes = append(m.scriptFlushes, op)
 	return ""
 }

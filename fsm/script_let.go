@@ -12,19 +12,19 @@ import (
 // and only scripts on the read path, which change nothing, look at the switch.
 
 // LetScripts turns the switch on or off. Safe for concurrent use.
-func (sc *Scripting) LetScripts(on bool) { sc.letReads.Store(on) }
+func (sc *Scripting) LetScripts(on bool) { sc.m.letReads.Store(on) }
 
 // Let returns the steps that must come first in the next entry to have the switch
 // in force there: none if it is off.
 func (sc *Scripting) Let() []Op {
-	if !sc.letReads.Load() {
+	if !sc.m.letReads.Load() {
 		return nil
 	}
 	return []Op{{Cmd: writeNamed("#LETSCRIPTS"), Slot: -1, Args: [][]byte{[]byte("#letscripts")}}}
 }
 
 // letScripts implements #letscripts.
-func letScripts(c *frame) { c.m.Scripting.letAll = true }
+func letScripts(c *frame) { c.m.letScripts = true }
 
 // denies reports whether the command is not for scripts. Scripts never run
 // scripts, whatever the switch says: Redis crashes then.
@@ -33,7 +33,7 @@ func (h *scriptHost) denies(flags command.Flags, group string) bool {
 		return false
 	}
 	m := h.read.m
-	let := h.write != nil && m.Scripting.letAll || h.write == nil && m.Scripting.letReads.Load()
+	let := h.write != nil && m.letScripts || h.write == nil && m.letReads.Load()
 	return !let || group == "scripting"
 }
 

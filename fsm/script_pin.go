@@ -28,7 +28,7 @@ func Pin(seed uint64, micros int64) Op {
 func pin(c *frame) {
 	seed, err1 := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	micros, err2 := strconv.ParseInt(string(c.Args[2]), 10, 64)
-	if tx := &c.m.Scripting.tx; c.m.inTx && err1 == nil && err2 == nil {
+	if tx := &c.m.tx; c.m.inTx && err1 == nil && err2 == nil {
 		tx.seed, tx.micros = NewRand(seed), micros
 	}
 	c.OK()

@@ -90,7 +90,7 @@ func takeAnswer(c *frame) {
 // each has its own.
 func answersOf(c *frame) *map[string][]byte {
 	if c.m.inTx {
-		return &c.m.Scripting.tx.answers
+		return &c.m.tx.answers
 	}
 	return &c.answers
 }
@@ -160,7 +160,7 @@ func (h *scriptHost) queried() *wantedKeys {
 	case h.write != nil:
 		return nil
 	case m.inTx:
-		return m.Scripting.tx.wanted
+		return m.tx.wanted
 	case h.wanted() == nil && h.read.wanted == nil:
 		h.read.wanted = &wantedKeys{queriesOnly: true}
 	}

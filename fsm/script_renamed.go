@@ -18,7 +18,7 @@ import (
 
 // Renamed returns the steps that must come first in an entry with scripts to have this node's
 // names of commands in force there: none if it renames none.
-func (sc *Scripting) Renamed() []Op { return sc.renamed }
+func (sc *Scripting) Renamed() []Op { return sc.m.renameSteps }
 
 // RunsScript reports whether a step of the unit runs a script that may write.
 func (u *Unit) RunsScript() bool {

@@ -45,17 +45,17 @@ func (h *scriptHost) time() int64 {
 	switch {
 	case !h.rules().Has(rules.ScriptMicros):
 		h.micros = now
-	case sc.tx.micros != 0:
-		if h.micros = sc.tx.micros; h.write != nil {
-			sc.tx.micros, sc.lastMicros = h.micros+1, max(sc.lastMicros, h.micros)
+	case sc.m.tx.micros != 0:
+		if h.micros = sc.m.tx.micros; h.write != nil {
+			sc.m.tx.micros, sc.lastMicros = h.micros+1, max(sc.lastMicros, h.micros)
 		}
 	case h.write != nil:
 		sc.lastMicros = max(sc.lastMicros+1, now)
 		h.micros = sc.lastMicros
 	default: // one replica runs the script, and nothing of it is stored
 		h.micros = max(sc.lastMicros, now)
-		if sc.wallMicros != nil {
-			h.micros = max(h.micros, sc.wallMicros())
+		if sc.m.wallMicros != nil {
+			h.micros = max(h.micros, sc.m.wallMicros())
 		}
 	}
 	return h.micros

@@ -67,7 +67,7 @@ func TestTry(t *testing.T) {
 		if after := fmt.Sprint(p.leader.Chain(), p.leader.Digest()); after != before {
 			t.Errorf("%q has changed the state", test.op.Args)
 		}
-		if p.leader.Scripting.running.Any() {
+		if p.leader.running.Any() {
 			t.Errorf("%q is still running", test.op.Args)
 		}
 	}
@@ -183,7 +183,7 @@ func TestKill(t *testing.T) {
 	} {
 		p := newPair(t, Options{})
 		p.apply(0, p.op("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() while true do end end)"))
-		running := p.leader.Scripting.running
+		running := p.leader.running
 		done := make(chan string)
 		go func() {
 			w := &resp.Writer{Proto: 2}

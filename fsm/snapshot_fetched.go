@@ -49,7 +49,7 @@ func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
 				return nil, err
 			}
 			m := &Machine{}
-			if !(restorer{m}).parseOwned(o.Slots) || m.owned == nil {
+			if !m.parseOwned(o.Slots) || m.owned == nil {
 				return nil, fmt.Errorf("field %s: slots %.80q", AuxOrigin, o.Slots)
 			}
 			p.Slots, known = *m.owned, true

@@ -154,7 +154,7 @@ func apart(parts []SnapshotPart) {
 // With always it returns the idle time then.
 func (m *Machine) usageAt(now int64, always bool) func(*keyspace.Entry) rdb.Usage {
 	limit := m.memory.Load()
-	at := seenAt(now, limit)
+	at := accessAt(now, limit)
 	switch {
 	case at.LFU:
 		return func(e *keyspace.Entry) rdb.Usage {

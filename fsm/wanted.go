@@ -41,19 +41,19 @@ func (w *wantedKeys) any() bool { return w != nil && (len(w.keys)+len(w.question
 
 // AnyKey returns the steps that must come first in an entry with scripts to have them use keys of other groups in a cluster: none if they may not.
 func (sc *Scripting) AnyKey() []Op {
-	if !sc.m.slotted || sc.anyKeyHere == nil || !sc.anyKeyHere() {
+	if !sc.m.slotted || sc.m.anyKeyHere == nil || !sc.m.anyKeyHere() {
 		return nil
 	}
 	return []Op{{Cmd: writeNamed("#ANYKEY"), Slot: -1, Args: [][]byte{[]byte("#anykey")}}}
 }
 
 // anyKey implements #anykey.
-func anyKey(c *frame) { c.m.Scripting.anyKey = true }
+func anyKey(c *frame) { c.m.undeclaredKeys = true }
 
 // spread reports whether scripts can find keys that they haven't declared elsewhere: in other groups, or lent to a transaction. writes says that they are in the log.
 func (sc *Scripting) spread(writes bool) bool {
 	m := sc.m
-	if m.slotted && !(writes && m.Scripting.anyKey || !writes && m.Scripting.anyKeyHere != nil && m.Scripting.anyKeyHere()) {
+	if m.slotted && !(writes && m.undeclaredKeys || !writes && m.anyKeyHere != nil && m.anyKeyHere()) {
 		return false
 	}
 	return (m.owned != nil && !m.owned.All() || m.KeyLoans.busy())
@@ -69,7 +69,7 @@ func lacking(c *frame, writes bool) *wantedKeys {
 	case writes && m.savepoint != nil:
 		return m.savepoint.wanted.forKeys()
 	case !writes && m.inTx:
-		return m.Scripting.tx.wanted.forKeys()
+		return m.tx.wanted.forKeys()
 	case writes || !m.level.Has(rules.ScriptKeys) || m.scratch == nil && !m.Scripting.spread(false):
 		return nil
 	}
