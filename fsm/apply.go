@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -128,46 +127,6 @@ func (m *Machine) endEntry() {
 func (m *Machine) setClock() {
 	m.access = accessAt(m.now, m.memory.Load())
 	m.ks.Fresh = m.access.Fresh()
-}
-
-// expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
-func (m *Machine) expireDue(budget int) {
-	// Parking does not use the budget: a replica restored from a snapshot has nothing parked yet.
-	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
-	for budget > 0 {
-		db, slot, key, ok := m.ks.NextExpired(m.now)
-		if !ok {
-			break
-		}
-		if foreign(slot) {
-			m.ks.ParkExpired()
-			continue
-		}
-		m.expire(db, slot, key)
-		m.endStep()
-		budget--
-	}
-	for budget > 0 {
-		at, db, slot, key, ok := m.ks.NextTimed()
-		if !ok || at > m.now {
-			return
-		}
-		if foreign(slot) {
-			m.ks.ParkTimed()
-			continue
-		}
-		e, most := m.ks.DB(db).Find(slot, key), budget
-		if m.runs.Has(rules.HashExpiresWhole) && m.allDue(e) {
-			most = e.Hash().Len()
-		}
-		if n := m.expireFields(db, slot, e, most); most > budget {
-			budget-- // as a key
-		} else {
-			budget -= n
-		}
-		m.ks.Settle()
-		m.endStep()
-	}
 }
 
 func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) {
@@ -362,165 +321,8 @@ func (o *Op) slot(m *Machine) int {
 	return int(hashslot.Of(o.Args[keys[0]]))
 }
 
-// Read runs a unit that only reads, at the time now, and reports true if its
-// replies are good. False means that a key had expired by now but not by the
-// time the group has committed, or was not deleted yet (Unit.Sweep); nothing is
-// written, and the caller commits the time first: otherwise a later leader with a slower clock could show
-// the key again. Or it means that the unit has become one that writes, which the
-// caller commits (see logged.go). The caller has made sure that the state is recent enough.
-//
-// A handler that panics has changed nothing: its unit is answered with errors.
-func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.read(u, now, seed, nil) }
-
-func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
-	mark := len(u.Reply.Buf)
-	if u.call == nil {
-		u.call = new(frame)
-	}
-	c := u.call
-	defer func() {
-		*c = frame{} // it knows the machine, which may be replaced
-		if good {
-			u.held.notify()
-		}
-		u.held = attempt{}
-		u.Reply.Most = 0
-		if v := recover(); v != nil {
-			panics.Report(v, "in", "a read")
-			u.dropSteps()
-			u.Reply.Buf = u.Reply.Buf[:mark]
-			for range u.Ops {
-				u.Reply.Error(errPoison)
-			}
-			m.Stats.Panics.Add(1)
-			good = true
-		}
-	}()
-	c.bind(m, max(now, m.now), u.Reply)
-	c.Random, c.patient, c.attempt, c.readonly = *NewRand(seed), !u.Stale, a, u.ReadOnly
-	c.Access, c.sweep, c.held = accessAt(c.Time, m.memory.Load()), u.Sweep, &u.held
-	holder := c.holder()
-	m.warmOps(u.Ops)
-	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors
-	u.Ran, u.Missing = 0, 0
-	u.Reply.Most, u.Reply.Missing, u.Reply.From = u.Measure, 0, mark
-	for i := range u.Ops {
-		op, from, kept := &u.Ops[i], len(u.Reply.Buf), len(holder.kept)
-		c.later, c.wanted = nil, nil
-		switch {
-		case op.Raw != nil:
-			u.Reply.Raw(op.Raw)
-		case op.Tx != nil:
-			m.readTx(c, op, u)
-		default:
-			c.waiter = u.waiterOf(i)
-			if u.InSteps && a == nil && (u.Room > 0 || i+1 == len(u.Ops)) {
-				c.later = u
-			}
-			m.readOne(c, op, u)
-		}
-		if c.wanted.any() {
-			holder.kept = holder.kept[:kept] // the step runs again
-		}
-		if u.steps != nil {
-			took.done(u.Ops[:i+1], i)
-			if u.steps.at = i; i+1 < len(u.Ops) {
-				ran = i + 1
-			}
-			break
-		}
-		if u.Reply.Full {
-			u.Reply.Refuse(from, errNoReply)
-		}
-		took.done(u.Ops, i)
-		if a != nil && a.wrote {
-			u.Reply.Buf = u.Reply.Buf[:mark]
-			return false
-		}
-		full := u.Room > 0 && len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room && a == nil
-		if i+1 < len(u.Ops) && (full || u.Reply.Errors > failed && u.Order.stopsAt(u.Reply.Buf[from:])) {
-			ran = i + 1
-			break
-		}
-	}
-	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && u.storeReads() {
-		u.dropSteps()
-		u.Reply.Buf = u.Reply.Buf[:mark]
-		return false
-	}
-	if c.waiter != nil {
-		m.Waiting.settle(c, u.Ops[len(u.Ops)-1].Cmd)
-	}
-	if c.Hits|c.Misses != 0 {
-		m.Stats.Hits.Add(c.Hits)
-		m.Stats.Misses.Add(c.Misses)
-	}
-	u.Ran, u.Missing = ran, u.Reply.Missing
-	return true
-}
-
-func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
-	if slot := m.unserved(op.slot(m), op.Across); slot >= 0 {
-		m.redirect(c.Writer, uint16(slot))
-		return
-	}
-	if op.Cmd.Read != nil && op.Cmd.Flags.Has(command.DenyOOM) && m.OutOfMemory() {
-		c.Error(errOOM) // a write that only reads is refused by its flag, as in Redis
-		return
-	}
-	if m.lacksRoom(op) {
-		c.Error(errNoMemory)
-		return
-	}
-	op.begin()
-	c.begin(op)
-	mark, errors := c.Mark(), c.Errors
-	switch {
-	case op.Cmd.Read != nil:
-		op.Cmd.Read(&c.ReadCall)
-	case u.ReadOnly:
-		c.readOnly(op.Cmd, u)
-	default:
-		hooksOf(op.Cmd).try(c)
-	}
-	c.wanted.answer(&c.Request, mark, errors)
-}
-
 func (o *Op) begin() {
 	if o.Before != nil {
 		o.Before()
-	}
-}
-
-func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
-	if !m.Waiting.WatchHolds(op.Watch, c.Time) {
-		c.NullArray()
-		return
-	}
-	if slot := m.unserved(op.Slot, op.Across); slot >= 0 {
-		m.redirect(c.Writer, uint16(slot))
-		return
-	}
-	mark, errors := c.Mark(), c.Errors
-	defer func() { c.answers = nil }()
-	c.Array(len(op.Tx))
-	for i := range op.Tx {
-		if o := &op.Tx[i]; o.Raw != nil {
-			c.Raw(o.Raw)
-		} else {
-			if o.Before != nil {
-				o.Before()
-			}
-			c.begin(o)
-			if o.Cmd.Read == nil {
-				c.readOnly(o.Cmd, u)
-			} else {
-				o.Cmd.Read(&c.ReadCall)
-			}
-			if c.wanted.any() {
-				c.wanted.answer(&c.Request, mark, errors) // that is the reply of the whole
-				return
-			}
-		}
 	}
 }

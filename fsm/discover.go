@@ -15,7 +15,7 @@ import (
 )
 
 // A script that needs the value of one undeclared key to reach the next reveals one key per run
-// (wanted.go), so n keys would take n runs. A dry run finds them all at once: the client's node runs
+// (undeclared_keys.go), so n keys would take n runs. A dry run finds them all at once: the client's node runs
 // the script on a private machine, which fetches a copy of each key when the script first uses it.
 // Nothing of a dry run takes effect. Its result is only a guess, which the real run checks.
 //

@@ -22,7 +22,7 @@ import (
 //	#slot <slot>\r\n                                     before a MULTI, of its keys
 //	#slots <slot> ...\r\n                                before a command or a MULTI whose keys lie in several
 //	#held <number>\r\n                                  before what belongs to a command about all keys, such as FLUSHALL, at several groups
-//	#as =|+ <rules>\r\n                                before a command, see as.go
+//	#as =|+ <rules>\r\n                                before a command, see run_as.go
 //	#evict\r\n                                         before a DEL, see evict.go
 //	#<internal command> <arguments>\r\n                  see internal.go and lending_steps.go
 //	*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n            and so on

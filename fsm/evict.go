@@ -47,7 +47,7 @@ func denyAbove(limit int64) Op {
 }
 
 // DenyMemory returns the step that has all commands refused in the rest of its entry that may need memory: the process
-// has none left. See in_place.go.
+// has none left. See allocation.go.
 func DenyMemory() Op { return denyAbove(noMemory) }
 
 // maxmemory implements #maxmemory bytes.

@@ -22,7 +22,7 @@ import (
 //	u8 kind: command: u8 flags, uvarint database, bytes name, uvarint arguments and their bytes, bytes rules of RunAs
 //	         transaction: u8 watch, uvarint number of the watch, uvarint steps, and these
 //	         reply that is known: bytes
-//	         keys that the step needs, too (rules.ScriptKeys), and then its own kind: as in wanted.go
+//	         keys that the step needs, too (rules.ScriptKeys), and then its own kind: as in undeclared_keys.go
 //
 // Bytes have their length, a uvarint, in front.
 

@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
-	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // Machine is the state machine of one shard. Its fields are grouped by how long they live.
@@ -331,27 +330,6 @@ func (m *Machine) notify(class byte, event string, db int, key []byte) {
 	}
 }
 
-// expire deletes a key whose time has come.
-func (m *Machine) expire(db int, slot uint16, key []byte) {
-	if m.region.state.Merges() {
-		Region{m}.recordExpiry(db, key)
-		defer Region{m}.suppressMutations()()
-	}
-	m.ks.Delete(db, slot, key)
-	if db == keyspace.Aside { // nobody hears of it
-		m.mix(key)
-		Region{m}.noteAside(key)
-		return
-	}
-	m.modified(db, key)
-	m.changed-- // as in Redis, the passing of time is no change to save
-	m.Stats.Expired.Add(1)
-	if m.feed != nil {
-		m.feed.add(db, []byte("DEL"), key)
-	}
-	m.notify('x', "expired", db, key)
-}
-
 // tally adds the entry's counts to Stats.
 func (m *Machine) tally() {
 	m.Stats.Changes.Add(m.changed)
@@ -360,43 +338,4 @@ func (m *Machine) tally() {
 	m.Stats.LoggedHits.Add(m.hits)
 	m.Stats.LoggedMisses.Add(m.misses)
 	m.changed, m.hits, m.misses = 0, 0, 0
-}
-
-// SlotSet is a set of hash slots.
-type SlotSet [hashslot.Count / 64]uint64
-
-// Has reports whether slot is in the set.
-func (s *SlotSet) Has(slot uint16) bool { return s[slot/64]>>(slot%64)&1 != 0 }
-
-// meets reports whether two sets have a slot in common.
-func (s *SlotSet) meets(other *SlotSet) bool {
-	common := uint64(0)
-	for i := range s {
-		common |= s[i] & other[i]
-	}
-	return common != 0
-}
-
-// Add adds the slots from first to last.
-func (s *SlotSet) Add(first, last uint16) {
-	for i := int(first); i <= int(last); i++ {
-		s[i/64] |= 1 << (i % 64)
-	}
-}
-
-// Remove removes a slot.
-func (s *SlotSet) Remove(slot uint16) { s[slot/64] &^= 1 << (slot % 64) }
-
-// Ranges calls visit for every maximal run of slots, in order.
-func (s *SlotSet) Ranges(visit func(first, last uint16)) {
-	for i := 0; i < hashslot.Count; i++ {
-		if !s.Has(uint16(i)) {
-			continue
-		}
-		first := i
-		for i+1 < hashslot.Count && s.Has(uint16(i+1)) {
-			i++
-		}
-		visit(uint16(first), uint16(i))
-	}
 }

@@ -22,14 +22,14 @@ import (
 )
 
 // A database can be in several regions, of which one writes: the home (package regions). Each slot then has a vector, which says what it has of whom. The home's
-// groups make pieces of what entries do (region_pieces.go), say what they have (region_answers.go), and those of other regions take that in (region_arrivals.go).
+// groups make pieces of what entries do (region_deltas.go), say what they have (region_answers.go), and those of other regions take that in (region_arrivals.go).
 //
 // A vector lies aside of the databases in its slot. So it changes in the entry that changes the data, is in snapshots, and moves with the slot to another
 // group. A table in the machine would be smaller, and would need a form of its own for each of these.
 //
 // While only one region has ever written, keys have no stamps: a slot's states are a chain, of two regions one has all that the other has, and to merge is to
 // take the newer slot (test/regions checks that). So a copy costs no memory for each key. Once several write, keys have stamps for good (region_merges.go), and
-// commands leave deeds in the place of effects (region_deeds.go).
+// commands leave deeds in the place of effects (region_mutations.go).
 //
 //	#roster <epoch>    the group goes by a standing if it is at that epoch, or with * if that is newer; first in a transaction, whose
 //	#text <base64>     lines have the standing, and behind it the roster, which only the first group keeps

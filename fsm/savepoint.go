@@ -11,7 +11,7 @@ import (
 )
 
 // savepoint is what it takes to undo a step of an entry: a command or transaction that runs scripts, where these may want keys that aren't
-// here (wanted.go). All replicas undo the same. Each key is saved before the first command that may change it, and what others would hear
+// here (undeclared_keys.go). All replicas undo the same. Each key is saved before the first command that may change it, and what others would hear
 // is held back until the step has come to its end.
 //
 // Of transactions that go together (lending_together.go), all behind one that wants keys are undone, too, and run meanwhile as if it had run: so each finds out what

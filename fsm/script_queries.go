@@ -12,7 +12,7 @@ import (
 
 // PUBSUB and COMMAND depend on a node's clients and on its build, so replicas cannot answer them for
 // a script. The client's session does. The script goes on with an empty reply, is undone, and reports
-// its queries as it reports keys of other shards (wanted.go). The session sends it again, in a
+// its queries as it reports keys of other shards (undeclared_keys.go). The session sends it again, in a
 // transaction that logs the replies:
 //
 //	#answer <query> <reply>

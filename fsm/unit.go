@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
 // Unit is a run of commands from one session that goes to one group as one
@@ -206,4 +207,90 @@ func (u *Unit) Watched() (*Watch, bool) {
 		return nil, false
 	}
 	return u.Ops[0].Watch, true
+}
+
+// PFCOUNT is a read for clients and for a follower's stale reads, but Redis keeps
+// the estimate in the value, where GET shows it. A replica can't do that by
+// itself: values would differ. So a read like that has a second form, a write
+// under the same name (Command.Logged), and
+//
+//   - within an entry the write runs, on every replica;
+//   - a unit that only reads runs the read; if that finds something to store,
+//     the unit becomes an entry;
+//   - a stale read answers the same without storing anything, and so does a
+//     transaction with a watch that only reads, unless it is alone in its unit
+//     (as sessions make them): one that writes must be the first step of its entry.
+
+// storeReads puts the writing form in the place of every read of the unit that
+// has one and may use it. It reports whether there was any.
+func (u *Unit) storeReads() (found bool) {
+	for i := range u.Ops {
+		op := &u.Ops[i]
+		if op.storeRead() {
+			found = true
+		}
+		if op.Watch != nil && !op.Writes() && len(u.Ops) > 1 {
+			continue
+		}
+		for j := range op.Tx {
+			if op.Tx[j].storeRead() {
+				found = true
+			}
+		}
+	}
+	return found
+}
+
+func (o *Op) storeRead() bool {
+	if o.Cmd == nil || o.Cmd.Logged == nil {
+		return false
+	}
+	o.Cmd = o.Cmd.Logged
+	return true
+}
+
+// Nodes of two releases work in one cluster, and the older ones must be able to apply every entry. So a command, or an
+// option of one, that came later than the first release has the feature level from which all nodes know it, and the
+// program sees to the rest:
+//
+//   - Sessions refuse it below that level, and a group lets no entry have it (CheckLevel).
+//   - A script finds below that level what it would find on an older node: no such command, or a syntax error.
+//   - So does an entry that an older node has written, which doesn't know the option and hence logs it unseen.
+
+// CheckLevel returns an error if a step of the unit needs a higher feature level than at.
+func (u *Unit) CheckLevel(at rules.Level) error { return checkLevels(u.Ops, at) }
+
+func checkLevels(ops []Op, at rules.Level) error {
+	for i := range ops {
+		op := &ops[i]
+		if op.Across != nil && !at.Has(rules.CrossSlot) {
+			return &rules.NeededError{What: "a command with keys in several slots", Level: rules.CrossSlot, Now: at}
+		}
+		if op.Borrowed != nil && !at.Has(rules.LendsKeys) {
+			return &rules.NeededError{What: "a transaction over several groups", Level: rules.LendsKeys, Now: at}
+		}
+		if op.Borrowed != nil && op.Borrowed.to != nil && !at.Has(rules.LendsAtOnce) {
+			return &rules.NeededError{What: "transactions over several groups that go together", Level: rules.LendsAtOnce, Now: at}
+		}
+		if op.Cmd != nil && op.Cmd.LaterThan(at) {
+			if err := op.Cmd.CheckLevel(op.Cmd.Name, op.Args, at); err != nil {
+				return err
+			}
+		}
+		if err := checkLevels(op.Tx, at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Known returns the steps that nodes of a level can apply. It is for what a leader adds to an entry by itself.
+func Known(steps []Op, at rules.Level) []Op {
+	known := steps[:0]
+	for _, s := range steps {
+		if s.Cmd.Level <= at {
+			known = append(known, s)
+		}
+	}
+	return known
 }

@@ -85,7 +85,7 @@ type Waiter struct {
 	found bool // of the goroutine that applies: the command has replied
 
 	elsewhere func(End)        // see Elsewhere
-	turn      func(key string) // says that it is the turn of a command that runs elsewhere; see wait_place.go
+	turn      func(key string) // says that it is the turn of a command that runs elsewhere; see wait_remote.go
 }
 
 type waitState uint8

@@ -34,7 +34,7 @@ type Watch struct {
 	Of *Watch
 	// Looks says that it is no session's WATCH but a look at keys for a command that runs elsewhere, or waits if Touched is set.
 	Looks bool
-	// Place, if set, is that of a waiting command among others: see wait_place.go.
+	// Place, if set, is that of a waiting command among others: see wait_remote.go.
 	Place *Place
 
 	waiter *Waiter // it has taken its place

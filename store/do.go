@@ -166,7 +166,7 @@ func (g *Group) serveFirst(u *fsm.Unit) (done bool, err error) {
 
 // commitFirst commits what a batch needs after it could not run as a read.
 func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
-	if u.Writes() { // a read that has something to store: fsm/logged.go
+	if u.Writes() { // a read that has something to store: fsm/unit.go
 		if g.Serving() == 0 {
 			return true, ErrNotLeader
 		}

@@ -15,7 +15,7 @@ import (
 // A command that is blocked on keys of several groups waits at its client's node. If groups popped elements for it, two could do
 // so at the same time. They only say that a key was touched, and the node runs the command as a transaction that doesn't wait. It
 // looks at the keys after the groups have begun to watch them, so that nothing comes in between. Each group calls those who wait for a key one after
-// the other, in the order in which they came, and serves its own waiters in between (fsm/wait_place.go).
+// the other, in the order in which they came, and serves its own waiters in between (fsm/wait_remote.go).
 
 // blocked is a client's command that waits for keys of several groups.
 type blocked struct {

@@ -75,3 +75,64 @@ func (m *Machine) allDue(e *keyspace.Entry) bool {
 	n, _ := h.CountDue(m.now)
 	return n == h.Len()
 }
+
+// expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
+func (m *Machine) expireDue(budget int) {
+	// Parking does not use the budget: a replica restored from a snapshot has nothing parked yet.
+	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
+	for budget > 0 {
+		db, slot, key, ok := m.ks.NextExpired(m.now)
+		if !ok {
+			break
+		}
+		if foreign(slot) {
+			m.ks.ParkExpired()
+			continue
+		}
+		m.expire(db, slot, key)
+		m.endStep()
+		budget--
+	}
+	for budget > 0 {
+		at, db, slot, key, ok := m.ks.NextTimed()
+		if !ok || at > m.now {
+			return
+		}
+		if foreign(slot) {
+			m.ks.ParkTimed()
+			continue
+		}
+		e, most := m.ks.DB(db).Find(slot, key), budget
+		if m.runs.Has(rules.HashExpiresWhole) && m.allDue(e) {
+			most = e.Hash().Len()
+		}
+		if n := m.expireFields(db, slot, e, most); most > budget {
+			budget-- // as a key
+		} else {
+			budget -= n
+		}
+		m.ks.Settle()
+		m.endStep()
+	}
+}
+
+// expire deletes a key whose time has come.
+func (m *Machine) expire(db int, slot uint16, key []byte) {
+	if m.region.state.Merges() {
+		Region{m}.recordExpiry(db, key)
+		defer Region{m}.suppressMutations()()
+	}
+	m.ks.Delete(db, slot, key)
+	if db == keyspace.Aside { // nobody hears of it
+		m.mix(key)
+		Region{m}.noteAside(key)
+		return
+	}
+	m.modified(db, key)
+	m.changed-- // as in Redis, the passing of time is no change to save
+	m.Stats.Expired.Add(1)
+	if m.feed != nil {
+		m.feed.add(db, []byte("DEL"), key)
+	}
+	m.notify('x', "expired", db, key)
+}
