@@ -70,7 +70,7 @@ var layers = [][]string{
 	{"fsm/stamp"},
 	{"fsm/rdb"},
 	{"fsm/keyspace"},
-	{"fsm/listpack", "fsm/crc64", "fsm/hyperloglog", "slots/hashslot"},
+	{"fsm/listpack", "fsm/crc64", "fsm/geo", "fsm/xxh3", "fsm/hyperloglog", "slots/hashslot"},
 	{"security", "aof"},
 	{"internal/process"},
 	{"directory"},

@@ -19,7 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write docs/packages.md and internal/panics/critical.txt")
 
-// TestPackagesDocument: the map of the packages is what their documentation says, in the order of the layers.
+// TestPackagesDocument checks that docs/packages.md matches the package comments.
 func TestPackagesDocument(t *testing.T) {
 	const page = "../../docs/packages.md"
 	want := packagesPage(t)
@@ -36,38 +36,69 @@ func TestPackagesDocument(t *testing.T) {
 // firstClause is a sentence up to its first comma or colon that isn't in parentheses.
 var firstClause = regexp.MustCompile(`^(?:\([^)]*\)|[^,:(.]|[,:.]\S)+`)
 
+// A section of docs/packages.md lists the packages in and below some top-level directories.
+type section struct {
+	title, intro string
+	tops         []string
+}
+
+var sections = []section{
+	{"Entry points", "`main.go` starts one of these, which assembles the rest.",
+		[]string{"server", "sentinel", "tool"}},
+	{"Manager", "The manager runs many databases on many machines. It imports no server code.",
+		[]string{"manager"}},
+	{"Server features", "These build on a running node.",
+		[]string{"admin", "regions", "archive", "follow"}},
+	{"Node", "A node is one process's part of a cluster.", []string{"node"}},
+	{"Connections and consensus", "These serve clients and peers, and run the Raft groups.",
+		[]string{"transport", "store", "slots", "security", "metrics"}},
+	{"State machine", "This code is deterministic. It uses no clock, network or file.",
+		[]string{"fsm", "rules"}},
+	{"Formats and protocols", "These know nothing of Raft or of a running server.",
+		[]string{"agekeys", "aof", "certs", "command", "config", "directory", "glob", "resp"}},
+	{"Helpers", "These are private to Quorate.", []string{"internal"}},
+}
+
+const packagesIntro = `# Packages
+
+This page lists Quorate's Go packages by group. Imports point downwards, from the entry points to \
+the helpers. [The layer table](../test/arch/arch_test.go) gives the exact order.
+
+Packages marked **(library)** are meant to be imported by other programs, and keep every name that \
+a release has exported. The other packages keep their import paths unless they are internal.
+
+This page is generated from the package comments by ` + "`go test ./test/arch -update`" + `. Do not \
+edit it directly.
+`
+
 func packagesPage(t *testing.T) []byte {
-	type row struct {
-		layer     int
-		dir, text string
-	}
-	var rows []row
+	rows := map[string]string{} // By top-level directory.
 	for _, dir := range packageDirs(t) {
-		if top, _, _ := strings.Cut(dir, "/"); slices.Contains(anywhere, top) || top == "internal" || strings.HasSuffix(dir, "test") {
+		top, _, _ := strings.Cut(dir, "/")
+		if slices.Contains(anywhere, top) || strings.HasSuffix(dir, "test") {
 			continue
 		}
-		layer, _ := layerOf(dir)
-		if text := synopsis(t, dir); text != "" {
-			rows = append(rows, row{layer, dir, firstClause.FindString(text)}) // what follows is for who opens the package
+		text, mark := firstClause.FindString(synopsis(t, dir)), ""
+		if text == "" {
+			t.Errorf("%s needs a package comment", dir)
+		}
+		if slices.Contains(importable, dir) {
+			mark = " **(library)**"
+		}
+		rows[top] += fmt.Sprintf("- [`%s`](../%s)%s %s.\n", dir, dir, mark, text)
+	}
+	page := []byte(strings.ReplaceAll(packagesIntro, "\\\n", ""))
+	for _, s := range sections {
+		page = fmt.Appendf(page, "\n## %s\n\n%s\n\n", s.title, s.intro)
+		for _, top := range s.tops {
+			page = append(page, rows[top]...)
+			delete(rows, top)
 		}
 	}
-	slices.SortFunc(rows, func(a, b row) int {
-		if a.layer != b.layer {
-			return a.layer - b.layer
-		}
-		return strings.Compare(a.dir, b.dir)
-	})
-	var b bytes.Buffer
-	b.WriteString("# Packages\n\n" +
-		"This page lists Quorate's Go packages from the highest layer to the lowest. A package may " +
-		"import only packages that are listed below it. The helper packages in `internal` are not " +
-		"listed; each of them is in a lower layer than the packages that use it.\n\n" +
-		"This page is generated from the package comments by `go test ./test/arch -update`. Do not " +
-		"edit it directly.\n\n")
-	for _, r := range rows {
-		fmt.Fprintf(&b, "- [`%s`](../%s) %s.\n", r.dir, r.dir, r.text)
+	for top := range rows {
+		t.Errorf("%s is in none of the sections of docs/packages.md", top)
 	}
-	return b.Bytes()
+	return page
 }
 
 // packageDirs returns all directories below the module's root that contain Go files.
