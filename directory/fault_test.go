@@ -163,7 +163,16 @@ func TestOneQuestionForMany(t *testing.T) {
 			}
 		})
 	}
-	for began := time.Now(); binds.Load() < maxConns; time.Sleep(time.Millisecond) {
+	// A login that starts after the answer is a new question, so all must be waiting first.
+	waiting := func() (n int) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		for _, l := range d.logins {
+			n += l.people
+		}
+		return n
+	}
+	for began := time.Now(); binds.Load() < maxConns || waiting() < 100; time.Sleep(time.Millisecond) {
 		if time.Since(began) > 10*time.Second {
 			t.Fatalf("%d logins are under way", binds.Load())
 		}
