@@ -56,7 +56,7 @@ type Database struct {
 	Secret string `json:"secret"`
 	// Adoption is the server whose place the database takes; nil: none, or it has it.
 	Adoption *Adoption `json:"adoption,omitempty"`
-	// Rights is the number of the rules that its users have: see machine/clients.go.
+	// Rights is the number of the rules that its users have: see machine/acl_rules.go.
 	Rights int `json:"rights,omitempty"`
 	// Clients are users that only this database has. Gone are users that it may still have though they are none of its any more.
 	Clients []*Client `json:"clients,omitempty"`
