@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/admin/internal/sentinelapi"
 	"github.com/quorate/quorate/admin/rdbfile"
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/command"
@@ -21,7 +22,7 @@ import (
 
 // Admin is what the commands look at and act on.
 type Admin struct {
-	Node   *node.Node // nil in a process that only watches (sentinel_process.go)
+	Node   *node.Node // nil in a standalone Sentinel
 	Config *config.Config
 	// Settings puts those of the cluster in force.
 	Settings *ClusterSettings
@@ -37,7 +38,7 @@ type Admin struct {
 	slow     slowLog
 	large    LargeLogs
 	latency  latencyMonitor
-	sentinel *sentinel // nil where the node isn't one of several in plain mode
+	sentinel *sentinelapi.Embedded // nil in cluster mode
 	demotion demotion
 	// Busy returns the error while a script has been running for too long, or "".
 	Busy func() string
@@ -77,7 +78,7 @@ func (a *Admin) Commands() []*transport.Command {
 		command := a.SentinelCommand() // on the port of the pages as soon as the node is one of several
 		if a.OneServer() {
 			all = append(all, command)
-			a.sentinel.notifyFollowers(all)
+			a.sentinel.WrapRole(all)
 		}
 	}
 	return all

@@ -144,6 +144,9 @@ func atoi(arg []byte) int64 {
 	return n
 }
 
+// handOverLimit is the timeout of a leadership transfer that DEBUG starts.
+const handOverLimit = 5 * time.Second
+
 // debugSleep keeps the session waiting. Redis stops serving everybody; that
 // would be a fault of its own here. But people try by it what happens when a master hangs: where another node can lead one
 // does, if this one would have been missed.

@@ -20,13 +20,13 @@ import (
 // Pages is the server for machines: /metrics for Prometheus, /health for load balancers (200
 // while this node can serve or redirect every slot), /ready for whoever restarts one node after the other
 // (200 when this one also has all its data again), /debug/pprof/ for whoever looks for the
-// cost of something. Several nodes in plain mode answer clients that look for a Sentinel, too (sentinel_port.go). http_access.go says who may read what, http_links.go how readers connect.
+// cost of something. Several nodes in plain mode answer clients that look for a Sentinel, too (http_sentinel.go). http_access.go says who may read what, http_links.go how readers connect.
 type Pages struct {
 	*links
 	admin    *Admin
 	users    *security.Users
 	http     *http.Server
-	sentinel *sentinelPorts // nil in cluster mode
+	sentinel *sentinelPort // nil in cluster mode
 	looking  sync.Mutex     // held while somebody looks whether the replicas are complete
 }
 
@@ -84,7 +84,7 @@ func (p *Pages) Close() error {
 	p.links.close() // first: a connection with TLS would wait for a reader that doesn't read
 	err := p.http.Close()
 	if p.sentinel != nil {
-		p.admin.sentinel.ports.Store(nil) // nobody is sent here any more
+		p.admin.sentinel.DetachPort() // nobody is sent here any more
 		p.sentinel.close()
 	}
 	p.wg.Wait()

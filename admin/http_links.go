@@ -18,7 +18,7 @@ import (
 // The port of the pages takes several protocols, and the first byte of a connection says which:
 // a handshake of TLS begins with one that no text begins with. What comes out of TLS is sorted
 // like what came without. links accepts, sorts and counts the connections, and each protocol gets
-// its own from a listener that has nothing else. Without a Sentinel's clients (sentinel_port.go) everything is HTTP.
+// its own from a listener that has nothing else. Without a Sentinel's clients (http_sentinel.go) everything is HTTP.
 //
 // Others may connect as they like, so nothing that they do holds up more than their own
 // connection, and of these there are only so many. When all places are taken the one that has been

@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"context"
@@ -24,9 +24,9 @@ import (
 //
 // As long as a server can't be reached or doesn't take the process in, that goes on trying, and answers by its configuration.
 
-// SentinelProcess is such a process. Safe for concurrent use.
-type SentinelProcess struct {
-	o       SentinelOptions
+// Process is such a process. Safe for concurrent use.
+type Process struct {
+	o       ProcessOptions
 	clients atomic.Pointer[transport.Server]
 	scripts *scripts
 	fails   atomic.Int64 // SENTINEL SIMULATE-FAILURE
@@ -43,9 +43,13 @@ type SentinelProcess struct {
 	watched map[string]*watched // by name
 }
 
-// SentinelOptions are what a process that watches needs.
-type SentinelOptions struct {
-	Admin *Admin // without a node: for what is about the process
+// ProcessOptions are what a process that watches needs.
+type ProcessOptions struct {
+	Host
+	// ACL and Shutdown are the table entries of these commands. SHUTDOWN gets another handler.
+	ACL, Shutdown transport.Command
+	// Stop starts an orderly shutdown and returns immediately.
+	Stop func()
 	// Join returns a node that belongs to a server's, or is going to. place numbers the servers of the process.
 	Join func(ctx context.Context, m *config.SentinelMaster, place int) (*node.Node, error)
 	// Forget puts aside what a node has on the disk that was closed for good.
@@ -57,7 +61,7 @@ type SentinelOptions struct {
 // watched is one server that is watched.
 type watched struct {
 	service
-	p       *SentinelProcess
+	p       *Process
 	name    string
 	place   int // numbers the servers of the process: their ports for nodes differ by it
 	member  atomic.Pointer[node.Node]
@@ -71,9 +75,9 @@ type watched struct {
 // retryJoin is how long the process waits before it asks a server again to take it in.
 const retryJoin = time.Second
 
-// NewSentinelProcess returns a process that watches nothing before Start.
-func NewSentinelProcess(o SentinelOptions) *SentinelProcess {
-	p := &SentinelProcess{o: o, watched: map[string]*watched{}, known: make(chan struct{}, 1)}
+// NewProcess returns a process that watches nothing before Start.
+func NewProcess(o ProcessOptions) *Process {
+	p := &Process{o: o, watched: map[string]*watched{}, known: make(chan struct{}, 1)}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.times.reset()
 	p.scripts = newScripts(p)
@@ -81,13 +85,13 @@ func NewSentinelProcess(o SentinelOptions) *SentinelProcess {
 }
 
 // conf returns what the file says, which nobody may change.
-func (p *SentinelProcess) conf() *config.Sentinel { return p.o.Admin.Config.Current().Sentinel }
+func (p *Process) conf() *config.Sentinel { return p.o.Config.Current().Sentinel }
 
 // Start begins to watch what the file names, and to publish events to the clients of srv. An error says that the file can't be written.
-func (p *SentinelProcess) Start(srv *transport.Server) error {
+func (p *Process) Start(srv *transport.Server) error {
 	p.clients.Store(srv)
 	if p.conf().ID == "" {
-		id := p.o.Admin.RunID
+		id := p.o.RunID
 		if err := p.change(func(s *config.Sentinel) error { s.ID = id; return nil }); err != nil {
 			return err
 		}
@@ -104,7 +108,7 @@ func (p *SentinelProcess) Start(srv *transport.Server) error {
 }
 
 // Close ends all that the process does, but for its clients' sessions.
-func (p *SentinelProcess) Close() {
+func (p *Process) Close() {
 	p.stop()
 	p.wg.Wait()
 	p.scripts.close()
@@ -112,7 +116,7 @@ func (p *SentinelProcess) Close() {
 
 // change changes what the file says, and writes it. The error is about the writing: the change is in force nevertheless,
 // as in Redis. One of edit changes nothing.
-func (p *SentinelProcess) change(edit func(*config.Sentinel) error) error {
+func (p *Process) change(edit func(*config.Sentinel) error) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	next := p.conf().Clone()
@@ -125,8 +129,8 @@ func (p *SentinelProcess) change(edit func(*config.Sentinel) error) error {
 // errNotWritten is the reply when the file can't be written.
 var errNotWritten = errors.New("Failed to save config file. Check server logs.")
 
-func (p *SentinelProcess) writeLocked(next *config.Sentinel) error {
-	if err := p.o.Admin.Config.SetSentinel(next); err != nil {
+func (p *Process) writeLocked(next *config.Sentinel) error {
+	if err := p.o.Config.SetSentinel(next); err != nil {
 		p.o.Log(true, "WARNING: Sentinel was not able to save the new configuration on disk!!!: "+err.Error())
 		return errNotWritten
 	}
@@ -135,7 +139,7 @@ func (p *SentinelProcess) writeLocked(next *config.Sentinel) error {
 }
 
 // watch begins to watch a server.
-func (p *SentinelProcess) watch(m *config.SentinelMaster) {
+func (p *Process) watch(m *config.SentinelMaster) {
 	w := &watched{p: p, name: m.Name, done: make(chan struct{})}
 	w.process, w.started = w, time.Now()
 	w.node = w.member.Load
@@ -155,7 +159,7 @@ func (p *SentinelProcess) watch(m *config.SentinelMaster) {
 }
 
 // placeTaken reports whether one of the servers has a number. The caller holds p.mu.
-func (p *SentinelProcess) placeTaken(place int) bool {
+func (p *Process) placeTaken(place int) bool {
 	for _, w := range p.watched {
 		if w.place == place {
 			return true
@@ -248,7 +252,7 @@ func (w *watched) unseen() {
 }
 
 // forget ends the watching of a server.
-func (p *SentinelProcess) forget(name string) {
+func (p *Process) forget(name string) {
 	p.mu.Lock()
 	w := p.watched[name]
 	delete(p.watched, name)
@@ -261,7 +265,7 @@ func (p *SentinelProcess) forget(name string) {
 }
 
 // find implements sentinelSource.
-func (p *SentinelProcess) find(name string) *service {
+func (p *Process) find(name string) *service {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w := p.watched[name]; w != nil {
@@ -271,7 +275,7 @@ func (p *SentinelProcess) find(name string) *service {
 }
 
 // all implements sentinelSource.
-func (p *SentinelProcess) all() (all []namedService) {
+func (p *Process) all() (all []namedService) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, w := range p.watched {
@@ -282,11 +286,11 @@ func (p *SentinelProcess) all() (all []namedService) {
 }
 
 // id implements sentinelSource.
-func (p *SentinelProcess) id() string { return p.conf().ID }
+func (p *Process) id() string { return p.conf().ID }
 
 // overTLS implements sentinelSource: as in Redis all clients get the address by which the master is watched.
-func (p *SentinelProcess) overTLS(*transport.Session) bool {
-	return p.o.Admin.Config.Current().TLS.Replication
+func (p *Process) overTLS(*transport.Session) bool {
+	return p.o.Config.Current().TLS.Replication
 }
 
 // settings implements sentinelProcess.
@@ -316,7 +320,7 @@ func (w *watched) hostnames() bool { return w.p.conf().AnnounceHostnames }
 // itself implements sentinelProcess.
 func (w *watched) itself() sentinelAnswer {
 	s := w.p.conf()
-	a := sentinelAnswer{Port: int(w.p.o.Admin.Config.Current().ClientPort()), Sentinel: s.ID, Host: s.AnnounceIP, Run: w.p.o.Admin.RunID}
+	a := sentinelAnswer{Port: int(w.p.o.Config.Current().ClientPort()), Sentinel: s.ID, Host: s.AnnounceIP, Run: w.p.o.RunID}
 	if s.AnnouncePort != 0 {
 		a.Port = s.AnnouncePort
 	}
@@ -330,7 +334,7 @@ func (w *watched) itself() sentinelAnswer {
 func (w *watched) publish(events []sentinelEvent) { w.p.report(w, events) }
 
 // report logs events of a server, publishes them, and runs the scripts that wait for them.
-func (p *SentinelProcess) report(w *watched, events []sentinelEvent) {
+func (p *Process) report(w *watched, events []sentinelEvent) {
 	m := p.conf().Master(w.name)
 	for _, e := range events {
 		text := e.text(w.name, p.overTLS(nil))
@@ -359,7 +363,7 @@ func (p *SentinelProcess) report(w *watched, events []sentinelEvent) {
 }
 
 // keep writes into the file what is known of the servers, as long as the process runs.
-func (p *SentinelProcess) keep() {
+func (p *Process) keep() {
 	for {
 		select {
 		case <-p.ctx.Done():
@@ -375,7 +379,7 @@ func (p *SentinelProcess) keep() {
 }
 
 // note enters what is known into s, and reports whether something is new.
-func (p *SentinelProcess) note(s *config.Sentinel) (changed bool) {
+func (p *Process) note(s *config.Sentinel) (changed bool) {
 	for _, of := range p.all() {
 		m := s.Master(of.name)
 		if m == nil || of.node() == nil {
@@ -411,8 +415,8 @@ func (p *SentinelProcess) note(s *config.Sentinel) (changed bool) {
 	return changed
 }
 
-// SentinelDir returns where a process keeps its node of a server: below dir, apart from that of other processes there.
-func SentinelDir(s *config.Settings, name string) string {
+// Dir returns where a process keeps its node of a server: below dir, apart from that of other processes there.
+func Dir(s *config.Settings, name string) string {
 	base := s.DataPath()
 	if s.DataDir == "" {
 		base = s.Path("quorate-sentinel-" + s.Sentinel.ID[:8])

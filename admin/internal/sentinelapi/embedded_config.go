@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"fmt"
@@ -16,8 +16,10 @@ import (
 // of their own, and who thinks that he has changed them must not be left in that belief.
 
 // ownCommands returns those subcommands.
-func (s *sentinel) ownCommands() []*transport.Command {
+func (s *Embedded) ownCommands() []*transport.Command {
 	const name = "master-name"
+	help := helpCommand(sentinelHelp)
+	help.Flags = command.Loading | command.Stale
 	return []*transport.Command{
 		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows how the node announces itself.", s.config),
 		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows timing parameters.", s.debug),
@@ -27,11 +29,12 @@ func (s *sentinel) ownCommands() []*transport.Command {
 		sentinelSub("REMOVE", 3, "2.8.4", name, "Not supported.", s.remove),
 		sentinelSub("RESET", 3, "2.8.4", "pattern", "Forgets unreachable nodes.", s.reset),
 		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Accepts only the values that are already in effect.", s.set),
-		{Run: func(c *transport.Session, _ [][]byte) { help(c, "SENTINEL", sentinelHelp...) }, Spec: helpSpec("sentinel", "6.2.0", command.Loading|command.Stale)},
+		help,
 	}
 }
 
 var sentinelHelp = []string{
+	"SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 	"CKQUORUM <master-name>", "    Check whether a majority of the nodes is reachable.",
 	"CONFIG GET <param>", "    Show how this node announces itself.",
 	"DEBUG", "    Show the timing parameters, in milliseconds.",
@@ -48,16 +51,17 @@ var sentinelHelp = []string{
 	"REPLICAS <master-name>", "    Describe the replicas.",
 	"RESET <pattern>", "    Forget unreachable nodes. If one comes back, it joins as a new node.",
 	"SENTINELS <master-name>", "    Describe the other nodes as Sentinels.",
+	"HELP", "    Prints this help.",
 }
 
 // sentinelOption is a setting of Sentinel's as it is here.
 type sentinelOption struct{ name, value, decides string }
 
 // options returns those of a master.
-func (s *sentinel) options(v *sentinelView) []sentinelOption {
+func (s *Embedded) options(v *sentinelView) []sentinelOption {
 	const majority, users, scripts = "a majority of the nodes elects the leader", "the nodes do not use client passwords to reach each other", "no scripts are called"
 	return []sentinelOption{
-		{"down-after-milliseconds", strconv.FormatInt(s.a.Node.NodeTimeout().Milliseconds(), 10), "it is derived from cluster-node-timeout"},
+		{"down-after-milliseconds", strconv.FormatInt(s.node().NodeTimeout().Milliseconds(), 10), "it is derived from cluster-node-timeout"},
 		{"failover-timeout", strconv.FormatInt(handOverLimit.Milliseconds(), 10), majority},
 		{"parallel-syncs", strconv.Itoa(max(v.nodes-1, 1)), "all nodes have the same log"},
 		{"quorum", strconv.Itoa(v.needed()), majority},
@@ -71,7 +75,7 @@ func (s *sentinel) options(v *sentinelView) []sentinelOption {
 }
 
 // set implements SENTINEL SET name option value ...
-func (s *sentinel) set(c *transport.Session, args [][]byte) {
+func (s *Embedded) set(c *transport.Session, args [][]byte) {
 	if !s.knows(string(args[2])) {
 		c.Error(errNoMaster)
 		return
@@ -102,8 +106,8 @@ func find(options []sentinelOption, name string) (sentinelOption, bool) {
 }
 
 // config implements SENTINEL CONFIG GET pattern and CONFIG SET option value.
-func (s *sentinel) config(c *transport.Session, args [][]byte) {
-	now := s.a.Config.Current()
+func (s *Embedded) config(c *transport.Session, args [][]byte) {
+	now := s.host.Config.Current()
 	names := "no"
 	if now.Announce.Endpoint == "hostname" {
 		names = "yes"
@@ -147,12 +151,12 @@ func (s *sentinel) config(c *transport.Session, args [][]byte) {
 }
 
 // debug implements SENTINEL DEBUG [parameter value ...]: those of Sentinel's times that there are here.
-func (s *sentinel) debug(c *transport.Session, args [][]byte) {
+func (s *Embedded) debug(c *transport.Session, args [][]byte) {
 	ms := func(n int64) string { return strconv.FormatInt(n, 10) }
 	const fixed = "it is fixed"
 	options := []sentinelOption{
 		{"PING-PERIOD", ms(sentinelAsk.Milliseconds()), fixed},
-		{"DEFAULT-DOWN-AFTER", ms(s.a.Node.NodeTimeout().Milliseconds()), "it is derived from cluster-node-timeout"},
+		{"DEFAULT-DOWN-AFTER", ms(s.node().NodeTimeout().Milliseconds()), "it is derived from cluster-node-timeout"},
 		{"DEFAULT-FAILOVER-TIMEOUT", ms(handOverLimit.Milliseconds()), fixed},
 	}
 	for i := 2; i < len(args); i += 2 {
@@ -178,7 +182,7 @@ func (s *sentinel) debug(c *transport.Session, args [][]byte) {
 }
 
 // reset implements SENTINEL RESET pattern: nodes that are gone are forgotten.
-func (s *sentinel) reset(c *transport.Session, args [][]byte) {
+func (s *Embedded) reset(c *transport.Session, args [][]byte) {
 	v, known := s.view()
 	n := 0
 	for _, name := range s.names() {
@@ -200,7 +204,7 @@ func (s *sentinel) reset(c *transport.Session, args [][]byte) {
 }
 
 // monitor implements SENTINEL MONITOR name ip port quorum.
-func (s *sentinel) monitor(c *transport.Session, args [][]byte) {
+func (s *Embedded) monitor(c *transport.Session, args [][]byte) {
 	name := string(args[2])
 	quorum, err := strconv.ParseInt(string(args[5]), 10, 64)
 	port, bad := strconv.ParseInt(string(args[4]), 10, 64)
@@ -213,7 +217,7 @@ func (s *sentinel) monitor(c *transport.Session, args [][]byte) {
 		c.Error("ERR Invalid port")
 	case slices.Contains(s.names(), name):
 		c.Error("ERR Duplicate master name.")
-	case len(s.a.Config.Current().SentinelNames) > 0:
+	case len(s.host.Config.Current().SentinelNames) > 0:
 		c.Error(`ERR Master names are set in the configuration: add a "sentinel monitor" line on each node`)
 	case !s.knows(name):
 		c.Error("ERR A name must have at most " + strconv.Itoa(maxSentinelName) + " characters and no spaces")
@@ -223,11 +227,11 @@ func (s *sentinel) monitor(c *transport.Session, args [][]byte) {
 }
 
 // remove implements SENTINEL REMOVE name. A name can't be taken away from applications that use it.
-func (s *sentinel) remove(c *transport.Session, args [][]byte) {
+func (s *Embedded) remove(c *transport.Session, args [][]byte) {
 	switch {
 	case !slices.Contains(s.names(), string(args[2])):
 		c.Error(errNoMaster)
-	case len(s.a.Config.Current().SentinelNames) > 0:
+	case len(s.host.Config.Current().SentinelNames) > 0:
 		c.Error(`ERR Master names are set in the configuration: remove the "sentinel monitor" line on each node`)
 	default:
 		c.Error(`ERR These nodes answer to any master name unless their configuration has "sentinel monitor" lines`)

@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 // sentinelProcessText is what SENTINEL HELP says, as tools compare it with what they know of Redis 7.0.
 const sentinelProcessText = `

@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"context"
@@ -21,7 +21,7 @@ import (
 // into its file before the answer. Checks, their order and texts are those of redis-server 7.0.15.
 
 // ownCommands returns those subcommands.
-func (p *SentinelProcess) ownCommands() []*transport.Command {
+func (p *Process) ownCommands() []*transport.Command {
 	const name = "master-name"
 	flush := func(c *transport.Session, _ [][]byte) {
 		p.reply(c, p.change(func(*config.Sentinel) error { return nil }))
@@ -30,7 +30,7 @@ func (p *SentinelProcess) ownCommands() []*transport.Command {
 		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows or changes how the process announces itself.", p.config),
 		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows or changes timing parameters.", p.debug),
 		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Writes the configuration file.", flush),
-		sentinelSub("HELP", 2, "6.2.0", "", "Lists the subcommands.", func(c *transport.Session, _ [][]byte) { sentinelProcessHelp(c) }),
+		helpCommand(strings.Split(strings.TrimSpace(sentinelProcessText), "\n")),
 		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Starts monitoring a server.", p.monitor),
 		sentinelSub("PENDING-SCRIPTS", 2, "2.8.4", "", "Lists the scripts that run or wait.", p.scripts.pending),
 		sentinelSub("REMOVE", 3, "2.8.4", name, "Stops monitoring a server.", p.remove),
@@ -41,7 +41,7 @@ func (p *SentinelProcess) ownCommands() []*transport.Command {
 }
 
 // reply answers a change.
-func (p *SentinelProcess) reply(c *transport.Session, err error) {
+func (p *Process) reply(c *transport.Session, err error) {
 	if err != nil {
 		c.Error("ERR " + err.Error())
 		return
@@ -53,7 +53,7 @@ func (p *SentinelProcess) reply(c *transport.Session, err error) {
 func short(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 
 // monitor implements SENTINEL MONITOR name ip port quorum.
-func (p *SentinelProcess) monitor(c *transport.Session, args [][]byte) {
+func (p *Process) monitor(c *transport.Session, args [][]byte) {
 	quorum, err := strconv.Atoi(string(args[5]))
 	if err != nil {
 		c.Error("ERR Invalid quorum")
@@ -87,7 +87,7 @@ const removeLimit = 15 * time.Second
 
 // remove implements SENTINEL REMOVE name. The vote of this process counts as long as it belongs to the nodes: if it only went
 // away they would be one nearer to having no majority, for ever. So they take it first.
-func (p *SentinelProcess) remove(c *transport.Session, args [][]byte) {
+func (p *Process) remove(c *transport.Session, args [][]byte) {
 	name := string(args[2])
 	p.mu.Lock()
 	w := p.watched[name]
@@ -121,7 +121,7 @@ func (v *sentinelView) dataThere(n *node.Node) bool {
 }
 
 // reset implements SENTINEL RESET pattern: nodes that are gone are forgotten.
-func (p *SentinelProcess) reset(c *transport.Session, args [][]byte) {
+func (p *Process) reset(c *transport.Session, args [][]byte) {
 	n := 0
 	var err error
 	for _, of := range p.all() {
@@ -151,7 +151,7 @@ func failure(err error) string {
 }
 
 // set implements SENTINEL SET name option value ... As in Redis what stands in front of a mistake is changed.
-func (p *SentinelProcess) set(c *transport.Session, args [][]byte) {
+func (p *Process) set(c *transport.Session, args [][]byte) {
 	name := string(args[2])
 	p.mu.Lock()
 	w := p.watched[name]
@@ -231,7 +231,7 @@ func setOption(s *config.Sentinel, m *config.SentinelMaster, args [][]byte) (wor
 }
 
 // config implements SENTINEL CONFIG GET pattern and CONFIG SET option value.
-func (p *SentinelProcess) config(c *transport.Session, args [][]byte) {
+func (p *Process) config(c *transport.Session, args [][]byte) {
 	switch {
 	case word(args[2], "SET") && len(args) == 5:
 		option, value := strings.ToLower(string(args[3])), string(args[4])
@@ -278,7 +278,7 @@ const (
 )
 
 // simulateFailure implements SENTINEL SIMULATE-FAILURE [CRASH-AFTER-ELECTION] [CRASH-AFTER-PROMOTION] [HELP].
-func (p *SentinelProcess) simulateFailure(c *transport.Session, args [][]byte) {
+func (p *Process) simulateFailure(c *transport.Session, args [][]byte) {
 	p.fails.Store(0)
 	for _, a := range args[2:] {
 		switch {
@@ -302,7 +302,7 @@ func (p *SentinelProcess) simulateFailure(c *transport.Session, args [][]byte) {
 }
 
 // simulate ends the process if an event is one at which it was asked to end.
-func (p *SentinelProcess) simulate(channel string) {
+func (p *Process) simulate(channel string) {
 	fails := p.fails.Load()
 	if channel == "+elected-leader" && fails&crashAfterElection != 0 || channel == "+promoted-slave" && fails&crashAfterPromotion != 0 {
 		p.o.Log(true, "Sentinel CRASH because of SENTINEL simulate-failure")
@@ -310,17 +310,8 @@ func (p *SentinelProcess) simulate(channel string) {
 	}
 }
 
-// sentinelProcessHelp answers SENTINEL HELP.
-func sentinelProcessHelp(c *transport.Session) {
-	lines := strings.Split(strings.TrimSpace(sentinelProcessText), "\n")
-	c.Array(len(lines))
-	for _, l := range lines {
-		c.Simple(l)
-	}
-}
-
 // say publishes an event that is about no server.
-func (p *SentinelProcess) say(channel, text string) {
+func (p *Process) say(channel, text string) {
 	p.o.Log(true, channel+" "+text)
 	if srv := p.clients.Load(); srv != nil {
 		srv.Publish([]byte(channel), []byte(text))

@@ -1,9 +1,10 @@
-package admin
+package sentinelapi
 
 import (
 	"fmt"
 	"strings"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -26,8 +27,8 @@ func (s sentinelCommands) role(c *transport.Session, _ [][]byte) {
 	}
 }
 
-// notifyFollowers has ROLE among the commands of the client port say "slave" where another node leads.
-func (s *sentinel) notifyFollowers(commands []*transport.Command) {
+// WrapRole has ROLE among the commands of the client port say "slave" where another node leads.
+func (s *Embedded) WrapRole(commands []*transport.Command) {
 	for _, c := range commands {
 		if c.Name != "ROLE" {
 			continue
@@ -54,6 +55,22 @@ func (s *sentinel) notifyFollowers(commands []*transport.Command) {
 	}
 }
 
+// section is one section of INFO.
+type section struct {
+	name  string
+	write func(*transport.Session, *infoText)
+}
+
+// infoText collects the reply to INFO.
+type infoText struct{ strings.Builder }
+
+func (t *infoText) add(name string, value any) {
+	fmt.Fprintf(t, "%s:%s\r\n", name, oneLine.Replace(fmt.Sprint(value)))
+}
+
+// oneLine prevents a user-supplied value from looking like a separate field.
+var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
+
 // info returns INFO [section ...] with the sections that a Sentinel has.
 func (s sentinelCommands) info(sections []section) func(*transport.Session, [][]byte) {
 	return func(c *transport.Session, args [][]byte) {
@@ -62,7 +79,7 @@ func (s sentinelCommands) info(sections []section) func(*transport.Session, [][]
 			want[strings.ToLower(string(a))] = true
 		}
 		all := len(want) == 0 || want["all"] || want["everything"] || want["default"]
-		var out fields
+		var out infoText
 		for _, section := range sections {
 			if !all && !want[strings.ToLower(section.name)] {
 				continue
@@ -71,36 +88,26 @@ func (s sentinelCommands) info(sections []section) func(*transport.Session, [][]
 				out.WriteString("\r\n")
 			}
 			fmt.Fprintf(&out, "# %s\r\n", section.name)
-			section.write(nil, c, &out)
+			section.write(c, &out)
 		}
 		c.Verbatim("txt", out.String())
 	}
 }
 
-// infoSections are those of a data node.
-func (s *sentinel) infoSections() []section {
+// infoSections returns the INFO sections of a data node's Sentinel port.
+func (s *Embedded) infoSections() []section {
 	return []section{
-		{name: "Server", write: func(_ *Admin, c *transport.Session, f *fields) {
-			sentinelServer(s.a, c, f, int(s.a.Config.Current().EffectiveMetricsPort()), s.a.mode())
-		}},
-		{name: "Clients", write: func(_ *Admin, c *transport.Session, f *fields) { infoClients(s.a, c, f) }},
-		{name: "CPU", write: func(_ *Admin, c *transport.Session, f *fields) { infoCPU(s.a, c, f) }},
-		{name: "Sentinel", write: sentinelCommands{s}.infoSentinel(nil)},
+		s.host.serverSection((*config.Settings).EffectiveMetricsPort),
+		s.host.section("Clients"),
+		s.host.section("CPU"),
+		{"Sentinel", sentinelCommands{s}.infoSentinel(nil)},
 	}
-}
-
-// sentinelServer writes the section Server as a Sentinel on a port has it.
-func sentinelServer(a *Admin, c *transport.Session, f *fields, port int, mode string) {
-	var own fields
-	infoServer(a, c, &own)
-	text := strings.Replace(own.String(), "redis_mode:"+mode, "redis_mode:sentinel", 1)
-	f.WriteString(strings.Replace(text, fmt.Sprintf("tcp_port:%d", a.Config.Current().ClientPort()), fmt.Sprintf("tcp_port:%d", port), 1))
 }
 
 // infoSentinel writes the section Sentinel. state says how many scripts run, how many there are, and what failures are
 // simulated; nil: nothing of this.
-func (s sentinelCommands) infoSentinel(state func() (running, queued int, fails int64)) func(*Admin, *transport.Session, *fields) {
-	return func(_ *Admin, c *transport.Session, f *fields) {
+func (s sentinelCommands) infoSentinel(state func() (running, queued int, fails int64)) func(*transport.Session, *infoText) {
+	return func(c *transport.Session, f *infoText) {
 		running, queued, fails := 0, 0, int64(0)
 		if state != nil {
 			running, queued, fails = state()

@@ -1,8 +1,9 @@
-package admin
+package sentinelapi
 
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -16,11 +17,11 @@ var sentinelProcessSessions = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PI
 const helloChannel = "__sentinel__:hello"
 
 // Table returns the commands of the process.
-func (p *SentinelProcess) Table() *transport.Table {
-	a, s := p.o.Admin, sentinelCommands{p}
-	info, role, shutdown := a.infoCommand(), a.Replication().replicationCommands()[0], a.shutdownCommand()
+func (p *Process) Table() *transport.Table {
+	s := sentinelCommands{p}
+	info, role, shutdown := p.o.Info, p.o.Role, p.o.Shutdown
 	info.Run, role.Run, shutdown.Run = s.info(p.infoSections()), s.role, p.shutdown
-	others := []*transport.Command{a.ACL().aclCommand(), info, role, shutdown, sentinelCommand(p, p.ownCommands()...)}
+	others := []*transport.Command{&p.o.ACL, &info, &role, &shutdown, sentinelCommand(p, p.ownCommands()...)}
 	for _, c := range transport.Commands() {
 		if c.Name == "PUBLISH" {
 			c.Run = publishHello
@@ -40,7 +41,7 @@ func publishHello(c *transport.Session, args [][]byte) {
 }
 
 // shutdown implements SHUTDOWN. There is nothing to save: the options are Redis's.
-func (p *SentinelProcess) shutdown(c *transport.Session, args [][]byte) {
+func (p *Process) shutdown(c *transport.Session, args [][]byte) {
 	abort, save, nosave := false, false, false
 	for _, arg := range args[1:] {
 		switch {
@@ -63,21 +64,18 @@ func (p *SentinelProcess) shutdown(c *transport.Session, args [][]byte) {
 		c.Error("ERR No shutdown in progress.")
 	default:
 		c.End()
-		p.o.Admin.Stop()
+		p.o.Stop()
 	}
 }
 
 // infoSections are those of INFO.
-func (p *SentinelProcess) infoSections() []section {
-	a := p.o.Admin
+func (p *Process) infoSections() []section {
 	return []section{
-		{name: "Server", write: func(_ *Admin, c *transport.Session, f *fields) {
-			sentinelServer(a, c, f, int(a.Config.Current().ClientPort()), a.mode())
-		}},
-		{name: "Clients", write: func(_ *Admin, c *transport.Session, f *fields) { infoClients(a, c, f) }},
-		{name: "Stats", write: func(_ *Admin, c *transport.Session, f *fields) { infoStats(a, c, f) }},
-		{name: "CPU", write: func(_ *Admin, c *transport.Session, f *fields) { infoCPU(a, c, f) }},
-		{name: "Sentinel", write: sentinelCommands{p}.infoSentinel(func() (int, int, int64) {
+		p.o.serverSection((*config.Settings).ClientPort),
+		p.o.section("Clients"),
+		p.o.section("Stats"),
+		p.o.section("CPU"),
+		{"Sentinel", sentinelCommands{p}.infoSentinel(func() (int, int, int64) {
 			running, all := p.scripts.count()
 			return running, all, p.fails.Load()
 		})},

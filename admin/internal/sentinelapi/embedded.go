@@ -1,8 +1,9 @@
-package admin
+package sentinelapi
 
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,10 +36,10 @@ const (
 	maxSentinelName  = 256 // bytes
 )
 
-// sentinel is what a data node knows as a Sentinel: one service, its own. Safe for concurrent use.
-type sentinel struct {
+// Embedded is what a data node knows as a Sentinel: one service, its own. Safe for concurrent use.
+type Embedded struct {
 	service
-	a       *Admin
+	host    Host
 	command *transport.Command
 	ports   atomic.Pointer[sentinelPorts] // nil without pages
 
@@ -46,47 +47,32 @@ type sentinel struct {
 	asked   []string // names that clients have asked for, the latest last
 }
 
-func newSentinel(a *Admin) *sentinel {
-	s := &sentinel{a: a}
-	s.service.process, s.started = s, a.Started
-	s.node = func() *node.Node { return a.Node }
+// NewEmbedded returns the Sentinel of a data node. The command table is built before the node is
+// opened, so localNode may return nil at first.
+func NewEmbedded(host Host, localNode func() *node.Node) *Embedded {
+	s := &Embedded{host: host}
+	s.process, s.started, s.node = s, host.Started, localNode
+	s.command = sentinelCommand(s, s.ownCommands()...)
 	return s
 }
 
-// OneServer reports whether the node is started as one of several in plain mode. One that becomes that while it runs
-// answers SENTINEL on the port of the pages only: to clients on its own port the commands of a server never change.
-func (a *Admin) OneServer() bool {
-	if a.Config == nil {
-		return false
-	}
-	s := a.Config.Current()
-	return s.Several() && !s.ClusterEnabled
-}
+// Command returns the SENTINEL command.
+func (s *Embedded) Command() *transport.Command { return s.command }
 
-// SentinelCommand is SENTINEL, with what the node knows as one.
-func (a *Admin) SentinelCommand() *transport.Command {
-	a.sentinel = newSentinel(a)
-	a.sentinel.command = sentinelCommand(a.sentinel, a.sentinel.ownCommands()...)
-	return a.sentinel.command
-}
-
-// WatchNodes looks at the other nodes until stop closes, in plain mode. A node alone has none, and may get some while it runs.
-func (a *Admin) WatchNodes(clients *transport.Server, stop <-chan struct{}) {
-	s := a.sentinel
-	if s == nil {
-		return
-	}
+// Watch looks at the other nodes until stop closes, in plain mode. A node alone has none, and may get some while it runs.
+func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-chan struct{}) {
+	n := s.node()
 	s.retire = clients.Retire
-	a.Node.Answer(s.serve)
+	n.Answer(s.serve)
 	several := make(chan struct{})
-	a.Node.WhenClustered(func() { close(several) })
+	n.WhenClustered(func() { close(several) })
 	select {
 	case <-several:
 	case <-stop:
 		return
 	}
-	if names := a.Config.Current().SentinelNames; len(names) > 0 {
-		a.Node.Log().Info("Sentinel clients find these nodes by the names in the configuration; the addresses and quorums given there are ignored",
+	if names := s.host.Config.Current().SentinelNames; len(names) > 0 {
+		n.Log().Info("Sentinel clients find these nodes by the names in the configuration; the addresses and quorums given there are ignored",
 			"names", strings.Join(names, " "))
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -96,11 +82,11 @@ func (a *Admin) WatchNodes(clients *transport.Server, stop <-chan struct{}) {
 	wg.Go(func() { s.watch(ctx) })
 	for {
 		s.ports.Load().review()
-		if a.demoted() {
-			a.Node.Log().Info("this server is now a replica: its clients must ask for the new master")
+		if demoted() {
+			n.Log().Info("this server is now a replica: its clients must ask for the new master")
 			clients.Retire()
 		}
-		next, changed := a.Node.Pace.Next(sentinelLook, sentinelQuiet)
+		next, changed := n.Pace.Next(sentinelLook, sentinelQuiet)
 		select {
 		case <-stop:
 			return
@@ -111,7 +97,7 @@ func (a *Admin) WatchNodes(clients *transport.Server, stop <-chan struct{}) {
 }
 
 // find implements sentinelSource, and remembers that a name was asked for.
-func (s *sentinel) find(name string) *service {
+func (s *Embedded) find(name string) *service {
 	if s.knows(name) {
 		return &s.service
 	}
@@ -119,8 +105,8 @@ func (s *sentinel) find(name string) *service {
 }
 
 // knows reports whether a name is that of the service, and remembers that it was asked for.
-func (s *sentinel) knows(name string) bool {
-	if configured := s.a.Config.Current().SentinelNames; len(configured) > 0 {
+func (s *Embedded) knows(name string) bool {
+	if configured := s.host.Config.Current().SentinelNames; len(configured) > 0 {
 		return slices.Contains(configured, name)
 	}
 	if !sayable(name) {
@@ -140,7 +126,7 @@ func (s *sentinel) knows(name string) bool {
 }
 
 // learn implements sentinelProcess: it remembers names that clients of another node have asked for, as long as there is room.
-func (s *sentinel) learn(names []string) {
+func (s *Embedded) learn(names []string) {
 	s.namesMu.Lock()
 	defer s.namesMu.Unlock()
 	for _, name := range names {
@@ -156,8 +142,8 @@ func sayable(name string) bool {
 }
 
 // names implements sentinelProcess.
-func (s *sentinel) names() []string {
-	if configured := s.a.Config.Current().SentinelNames; len(configured) > 0 {
+func (s *Embedded) names() []string {
+	if configured := s.host.Config.Current().SentinelNames; len(configured) > 0 {
 		return configured
 	}
 	s.namesMu.Lock()
@@ -171,7 +157,7 @@ func (s *sentinel) names() []string {
 }
 
 // all implements sentinelSource.
-func (s *sentinel) all() (all []namedService) {
+func (s *Embedded) all() (all []namedService) {
 	for _, name := range s.names() {
 		all = append(all, namedService{name, &s.service})
 	}
@@ -179,29 +165,30 @@ func (s *sentinel) all() (all []namedService) {
 }
 
 // id implements sentinelSource.
-func (s *sentinel) id() string { return s.a.Node.ID() }
+func (s *Embedded) id() string { return s.node().ID() }
 
 // overTLS implements sentinelSource.
-func (s *sentinel) overTLS(c *transport.Session) bool { return c.TLS() }
+func (s *Embedded) overTLS(c *transport.Session) bool { return c.TLS() }
 
 // settings implements sentinelProcess: a data node has none of its own.
-func (s *sentinel) settings() serviceSettings { return serviceSettings{} }
+func (s *Embedded) settings() serviceSettings { return serviceSettings{} }
 
 // hostnames implements sentinelProcess.
-func (s *sentinel) hostnames() bool { return s.a.Config.Current().Announce.Endpoint == "hostname" }
+func (s *Embedded) hostnames() bool { return s.host.Config.Current().Announce.Endpoint == "hostname" }
 
 // itself implements sentinelProcess.
-func (s *sentinel) itself() sentinelAnswer {
-	a := sentinelAnswer{Run: s.a.RunID, Priority: int(atoi([]byte(directive(s.a.Config, "replica-priority"))))}
+func (s *Embedded) itself() sentinelAnswer {
+	priority, _ := strconv.Atoi(s.host.Config.Get("replica-priority")[0].Value) // Already validated.
+	a := sentinelAnswer{Run: s.host.RunID, Priority: priority}
 	if ports := s.ports.Load(); ports != nil {
-		a.Port = int(s.a.Config.Current().EffectiveMetricsPort())
+		a.Port = int(s.host.Config.Current().EffectiveMetricsPort())
 		a.Listened = ports.listened()
 	}
 	return a
 }
 
 // publish implements sentinelProcess.
-func (s *sentinel) publish(events []sentinelEvent) {
+func (s *Embedded) publish(events []sentinelEvent) {
 	ports := s.ports.Load()
 	if ports == nil {
 		return

@@ -1,9 +1,11 @@
-package admin
+package sentinelapi_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/admin/internal/sentinelapi"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/node"
@@ -20,7 +24,7 @@ import (
 )
 
 // startProcess starts a process that watches servers which it can't reach, and returns it with its address and its log.
-func startProcess(t *testing.T, conf string) (p *SentinelProcess, addr string, lines func() []string) {
+func startProcess(t *testing.T, conf string) (p *sentinelapi.Process, addr string, lines func() []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "sentinel.conf")
 	if err := os.WriteFile(path, []byte(conf), 0o600); err != nil {
@@ -32,9 +36,9 @@ func startProcess(t *testing.T, conf string) (p *SentinelProcess, addr string, l
 	}
 	var mu sync.Mutex
 	var log []string
-	adm := &Admin{Config: cfg, Started: time.Now(), RunID: strings.Repeat("a", 40), Warn: func(string, ...any) {}}
-	adm.Counters = NewCounters(metrics.New(func() []metrics.GroupFigures { return nil }, func() metrics.ServerFigures { return metrics.ServerFigures{} }), cfg)
-	p = NewSentinelProcess(SentinelOptions{Admin: adm,
+	adm := &admin.Admin{Config: cfg, Started: time.Now(), RunID: strings.Repeat("a", 40), Warn: func(string, ...any) {}}
+	adm.Counters = admin.NewCounters(metrics.New(func() []metrics.GroupFigures { return nil }, func() metrics.ServerFigures { return metrics.ServerFigures{} }), cfg)
+	p = admin.NewSentinelProcess(admin.SentinelOptions{Admin: adm,
 		Join: func(context.Context, *config.SentinelMaster, int) (*node.Node, error) {
 			return nil, errors.New("nobody there")
 		},
@@ -45,7 +49,7 @@ func startProcess(t *testing.T, conf string) (p *SentinelProcess, addr string, l
 			log = append(log, line)
 		}})
 	table := p.Table()
-	srv := transport.New(transport.Options{Router: NoGroups{}, Table: table, Users: security.NewUsers(transport.SecurityCommands(table)), Sentinel: true, Databases: 1})
+	srv := transport.New(transport.Options{Router: sentinelapi.NoGroups{}, Table: table, Users: security.NewUsers(transport.SecurityCommands(table)), Sentinel: true, Databases: 1})
 	addrs, err := srv.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +95,7 @@ func TestSentinelProcessUnreached(t *testing.T) {
 	if got := ask("SENTINEL CKQUORUM m"); !strings.HasPrefix(got, "-NOQUORUM 1 usable Sentinels. ") {
 		t.Errorf("CKQUORUM: %q", got)
 	}
-	if got := ask("SENTINEL FAILOVER m"); got != "-"+errNoGoodReplica {
+	if got := ask("SENTINEL FAILOVER m"); got != "-"+sentinelapi.NoGoodReplica {
 		t.Errorf("FAILOVER: %q", got)
 	}
 	if got := ask("SENTINEL MONITOR n 127.0.0.1 7000 1"); got != "+OK" {
@@ -103,9 +107,9 @@ func TestSentinelProcessUnreached(t *testing.T) {
 	if got := ask("SENTINEL REMOVE m"); got != "+OK" {
 		t.Errorf("REMOVE: %q", got)
 	}
-	text, err := os.ReadFile(p.o.Admin.Config.File())
+	text, err := os.ReadFile(p.ConfigFile())
 	if err != nil || strings.Contains(string(text), " m ") || !strings.Contains(string(text), "\nsentinel monitor n 127.0.0.1 7000 3\n") ||
-		!strings.Contains(string(text), "\nsentinel auth-pass n secret\n") || !strings.Contains(string(text), "\nsentinel myid "+p.id()+"\n") {
+		!strings.Contains(string(text), "\nsentinel auth-pass n secret\n") || !strings.Contains(string(text), "\nsentinel myid "+p.ID()+"\n") {
 		t.Errorf("the file: %v\n%s", err, text)
 	}
 	all := strings.Join(lines(), "\n")
@@ -138,7 +142,7 @@ func TestSentinelScripts(t *testing.T) {
 		text, _ := os.ReadFile(said)
 		return string(text) == "<+monitor>\n<master m 127.0.0.1 6379 quorum 2>\n"
 	})
-	p.scripts.add(again, "$(touch "+dir+"/shell)")
+	p.AddScript(again, "$(touch "+dir+"/shell)")
 	waitFor(t, "three runs", func() bool {
 		text, _ := os.ReadFile(filepath.Join(dir, "runs"))
 		return string(text) == "x\nx\nx\n"
@@ -146,13 +150,13 @@ func TestSentinelScripts(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "shell")); err == nil {
 		t.Error("a shell has read the arguments")
 	}
-	p.scripts.add(write("bad", "exit 3\n"))
+	p.AddScript(write("bad", "exit 3\n"))
 	waitFor(t, "-script-error", func() bool { return slices.Contains(lines(), "-script-error "+filepath.Join(dir, "bad")+" 0 3") })
-	p.scripts.add(write("hangs", "exec sleep 60\n"))
+	p.AddScript(write("hangs", "exec sleep 60\n"))
 	waitFor(t, "-script-timeout", func() bool {
 		return slices.ContainsFunc(lines(), func(l string) bool { return strings.HasPrefix(l, "-script-timeout "+filepath.Join(dir, "hangs")) })
 	})
-	waitFor(t, "a killed script waits for its next run", func() bool { running, all := p.scripts.count(); return running <= 1 && all == 1 })
+	waitFor(t, "a killed script waits for its next run", func() bool { running, all := p.CountScripts(); return running <= 1 && all == 1 })
 }
 
 // TestSentinelHasNoNode: a Sentinel answers what it shares with data nodes, and has no data itself.
@@ -172,4 +176,30 @@ func TestSentinelHasNoNode(t *testing.T) {
 	if got := line(t, dial(t, addr), "PING\r\n"); got != "+PONG" {
 		t.Errorf("PING: %q", got)
 	}
+}
+
+// line sends something to a port and returns the first line of the answer, or the error.
+func line(t *testing.T, c net.Conn, send string) string {
+	t.Helper()
+	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	if _, err := io.WriteString(c, send); err != nil {
+		return err.Error()
+	}
+	var text []byte
+	for b := make([]byte, 1); b[0] != '\n'; text = append(text, b[0]) { // what follows stays in the connection
+		if _, err := c.Read(b); err != nil {
+			return err.Error()
+		}
+	}
+	return strings.TrimSpace(string(text))
+}
+
+func dial(t *testing.T, addr string) net.Conn {
+	t.Helper()
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
 }

@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"errors"
@@ -36,7 +36,7 @@ type script struct {
 
 // scripts are the calls of a process.
 type scripts struct {
-	p    *SentinelProcess
+	p    *Process
 	wg   sync.WaitGroup // one goroutine for each that runs
 	mu   sync.Mutex
 	all  []*script
@@ -44,7 +44,7 @@ type scripts struct {
 	next *time.Timer // for what waits to be run again
 }
 
-func newScripts(p *SentinelProcess) *scripts { return &scripts{p: p} }
+func newScripts(p *Process) *scripts { return &scripts{p: p} }
 
 // add has a script called. If too many wait, the oldest of them is dropped.
 func (s *scripts) add(argv ...string) {

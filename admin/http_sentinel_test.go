@@ -2,7 +2,6 @@ package admin
 
 import (
 	"crypto/tls"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -211,39 +209,5 @@ func TestOtherModesServePagesOnly(t *testing.T) {
 		if slices.ContainsFunc(p.admin.Commands(), func(c *transport.Command) bool { return c.Name == "SENTINEL" }) {
 			t.Errorf("%q: there is a command SENTINEL", settings)
 		}
-	}
-}
-
-// TestSentinelNames: which names are those of the service.
-func TestSentinelNames(t *testing.T) {
-	load := func(lines string) *sentinel {
-		cfg, err := config.Load(config.Invocation{Options: severalNodes + "\n" + lines}, nil, config.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return newSentinel(&Admin{Config: cfg})
-	}
-	s := load("")
-	if got := s.names(); !slices.Equal(got, []string{"mymaster"}) {
-		t.Errorf("names at first: %q", got)
-	}
-	for _, bad := range []string{"", "two words", "line\n", strings.Repeat("n", maxSentinelName+1)} {
-		if s.knows(bad) {
-			t.Errorf("%.20q is a name", bad)
-		}
-	}
-	for i := range 3 * maxSentinelNames {
-		if !s.knows(fmt.Sprint("n", i)) || !s.knows("orders") {
-			t.Fatal("a name isn't taken")
-		}
-	}
-	s.learn([]string{"other"}) // there is no room
-	if got := s.names(); len(got) != maxSentinelNames+1 || !slices.Contains(got, "orders") || slices.Contains(got, "n0") || slices.Contains(got, "other") {
-		t.Errorf("names that were asked for: %q", got)
-	}
-	s = load("sentinel monitor orders 10.0.0.1 6379 2\nsentinel monitor users 10.0.0.1 6380 2")
-	s.learn([]string{"mymaster"})
-	if !s.knows("orders") || !s.knows("users") || s.knows("mymaster") || !slices.Equal(s.names(), []string{"orders", "users"}) {
-		t.Errorf("configured names: %q", s.names())
 	}
 }

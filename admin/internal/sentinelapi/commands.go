@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"context"
@@ -349,3 +349,16 @@ func (s sentinelCommands) infoCache(c *transport.Session, args [][]byte) {
 		}
 	}
 }
+
+// helpCommand returns a HELP subcommand that replies with lines.
+func helpCommand(lines []string) *transport.Command {
+	return sentinelSub("HELP", 2, "6.2.0", "", "Lists the subcommands.", func(c *transport.Session, _ [][]byte) {
+		c.Array(len(lines))
+		for _, l := range lines {
+			c.Simple(l)
+		}
+	})
+}
+
+// word reports whether arg equals w, ignoring case.
+func word(arg []byte, w string) bool { return strings.EqualFold(string(arg), w) }

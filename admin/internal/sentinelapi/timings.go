@@ -1,4 +1,4 @@
-package admin
+package sentinelapi
 
 import (
 	"slices"
@@ -46,7 +46,7 @@ func (t *sentinelTimes) get(name string) time.Duration {
 }
 
 // debug implements SENTINEL DEBUG [parameter value ...].
-func (p *SentinelProcess) debug(c *transport.Session, args [][]byte) {
+func (p *Process) debug(c *transport.Session, args [][]byte) {
 	if len(args) == 2 {
 		c.Map(len(allSentinelTimes))
 		for i, one := range allSentinelTimes {

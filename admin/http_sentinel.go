@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/transport"
+)
+
+// sentinelPort passes the RESP connections of the HTTP port to the node's embedded Sentinel.
+type sentinelPort struct {
+	servers [2]*transport.Server // Without TLS, and with TLS.
+	conns   [2]*inbox            // The listeners of the servers.
+	cfg     *config.Config
+	config  func() *tls.Config
+}
+
+// openSentinel starts serving Sentinel clients. It returns nil in cluster mode. Connections arrive
+// only once the node is one of several.
+func (p *Pages) openSentinel(log hclog.Logger) *sentinelPort {
+	s := p.admin.sentinel
+	if s == nil {
+		return nil
+	}
+	port := &sentinelPort{servers: s.AttachPort(p.users, log), cfg: p.admin.Config, config: p.tls}
+	for i, server := range port.servers {
+		port.conns[i] = newInbox()
+		p.wg.Go(func() { // Owned by Pages. Stops when the server closes.
+			if err := server.Serve(port.conns[i]); err != nil && !errors.Is(err, net.ErrClosed) {
+				log.Error("the Sentinel port has stopped serving clients", "error", err)
+			}
+		})
+	}
+	return port
+}
+
+// close ends all sessions.
+func (p *sentinelPort) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	for i, s := range p.servers {
+		_ = s.Close(ctx) // that some were cut off harms nobody
+		p.conns[i].stop()
+	}
+}
+
+// take serves a connection.
+func (p *sentinelPort) take(k *link) {
+	k.of.forget(k) // places are for the pages: subscribers stay for as long as their program runs
+	if k.secure != nil {
+		p.conns[1].take(secureLink{k})
+		return
+	}
+	if !k.local && p.cfg.Current().Port == 0 && p.config() != nil {
+		_ = k.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+		_, _ = k.Write([]byte("-ERR Clients on other machines are served with TLS only\r\n")) // it may be gone
+		_ = k.Close()
+		return
+	}
+	p.conns[0].take(plainLink{k})
+}
+
+// speaksRESP reports whether a client speaks Redis's protocol: its first byte begins no method of HTTP, or it is an inline
+// PING.
+func (k *link) speaksRESP() bool {
+	first, err := k.first()
+	if err != nil || first == firstOfTLS {
+		return false
+	}
+	if first == 'P' {
+		word, err := k.in.Peek(2)
+		return err == nil && word[1] == 'I'
+	}
+	return !strings.ContainsRune("GHDCOT", rune(first)) // GET, HEAD, DELETE, CONNECT, OPTIONS, TRACE
+}
+
+// plainLink is a link without TLS for a session.
+type plainLink struct{ *link }
+
+// TryRead is what nonblock.TryRead does on this connection.
+func (c plainLink) TryRead(b []byte) (int, error) {
+	if c.in.Buffered() > 0 {
+		return c.in.Read(b)
+	}
+	return nonblock.TryRead(c.raw, b)
+}
+
+// SyscallConn implements syscall.Conn.
+func (c plainLink) SyscallConn() (syscall.RawConn, error) {
+	if sc, ok := c.raw.(syscall.Conn); ok {
+		return sc.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// secureLink is a link with TLS for a session.
+type secureLink struct{ *link }
+
+var _ transport.SecureConn = secureLink{}
+
+// ConnectionState is how a session knows that its client has TLS.
+func (c secureLink) ConnectionState() tls.ConnectionState { return *c.secure }
