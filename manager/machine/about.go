@@ -1,14 +1,11 @@
 package machine
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"runtime"
-	"time"
 
 	"github.com/quorate/quorate/manager/host"
-	"github.com/quorate/quorate/manager/system"
 )
 
 // About describes this machine, whether it is in a cluster or not.
@@ -45,11 +42,6 @@ func (m *Manager) About() About {
 func HashPassword(password string) string {
 	sum := sha256.Sum256([]byte(password))
 	return hex.EncodeToString(sum[:])
-}
-
-// Events returns what has happened in the cluster, the newest first.
-func (m *Manager) Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error) {
-	return m.cluster.Load().Events(ctx, most, since, until)
 }
 
 // Report is how a machine is, as it says itself.

@@ -14,9 +14,15 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// Accounts is what a manager does for users of databases that adopted servers have brought: see clients.go. They are in the database's own
-// settings, so each request asks that. Those that follow from the state are no matter of this one: see package users.
-type Accounts struct{ *Manager }
+// databaseUsers manages the ACL users that exist only in a database's own settings, because they
+// came with an adopted server. Every request therefore queries the database. Package users handles
+// the users that derive from the cluster state.
+//
+// It also applies the rules in acl_rules.go on behalf of package control.
+type databaseUsers struct {
+	*core
+	peers *peers
+}
 
 // Account is such a user.
 type Account struct {
@@ -30,16 +36,16 @@ type Account struct {
 var accountStates = []string{"on", "off", "nopass", "sanitize-payload", "skip-sanitize-payload"}
 
 // read returns the users of a database but for default, and a member that can change them.
-func (m Accounts) read(ctx context.Context, id int) (s *state.State, d *state.Database, at *state.Member, all []*account, err error) {
-	s = m.State()
+func (u *databaseUsers) read(ctx context.Context, id int) (s *state.State, d *state.Database, at *state.Member, all []*account, err error) {
+	s = u.State()
 	if d, err = requests.FindActive(s, id); err != nil {
 		return nil, nil, nil, nil, err
 	}
 	for _, at = range d.AskedFirst() {
-		if !m.peers.Up(at.Machine) {
+		if !u.peers.Up(at.Machine) {
 			continue
 		}
-		replies, failed := m.command(ctx, s, d, at, 0, [][]any{{"ACL", "LIST"}})
+		replies, failed := u.peers.Command(ctx, s, d, at, 0, [][]any{{"ACL", "LIST"}})
 		if err = failed; err == nil {
 			ours := users.Accounts(s, d)
 			all = slices.DeleteFunc(parseAccounts(replies[0]), func(a *account) bool {
@@ -51,9 +57,9 @@ func (m Accounts) read(ctx context.Context, id int) (s *state.State, d *state.Da
 	return nil, nil, nil, nil, &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("cannot read the users of %s because it is not responding: %v", d.Wanted.Name, err), Busy: true}
 }
 
-// List returns the users of a database besides default.
-func (m Accounts) List(ctx context.Context, id int) ([]Account, error) {
-	_, _, _, all, err := m.read(ctx, id)
+// List implements [Accounts.List].
+func (u *databaseUsers) List(ctx context.Context, id int) ([]Account, error) {
+	_, _, _, all, err := u.read(ctx, id)
 	var shown []Account
 	for _, a := range all {
 		may := slices.DeleteFunc(slices.Clone(a.rules), func(rule string) bool { return rule[0] == '#' || slices.Contains(accountStates, rule) })
@@ -65,31 +71,31 @@ func (m Accounts) List(ctx context.Context, id int) ([]Account, error) {
 	return shown, err
 }
 
-// SetPassword gives a user a password instead of all that he has. His open connections go on, as at Redis.
-func (m Accounts) SetPassword(ctx context.Context, who string, id int, name, password string) error {
+// SetPassword implements [Accounts.SetPassword].
+func (u *databaseUsers) SetPassword(ctx context.Context, who string, id int, name, password string) error {
 	if password == "" {
 		return state.Invalid("missing_password", "password is required")
 	}
-	return m.edit(ctx, who, id, name, events.AccountPassword, "ACL", "SETUSER", name, "resetpass", "#"+HashPassword(password))
+	return u.edit(ctx, who, id, name, events.AccountPassword, "ACL", "SETUSER", name, "resetpass", "#"+HashPassword(password))
 }
 
-// Remove deletes a user, and ends his connections.
-func (m Accounts) Remove(ctx context.Context, who string, id int, name string) error {
-	return m.edit(ctx, who, id, name, events.AccountRemoved, "ACL", "DELUSER", name)
+// Remove implements [Accounts.Remove].
+func (u *databaseUsers) Remove(ctx context.Context, who string, id int, name string) error {
+	return u.edit(ctx, who, id, name, events.AccountRemoved, "ACL", "DELUSER", name)
 }
 
-func (m Accounts) edit(ctx context.Context, who string, id int, name, what string, command ...any) error {
-	s, d, at, all, err := m.read(ctx, id)
+func (u *databaseUsers) edit(ctx context.Context, who string, id int, name, what string, command ...any) error {
+	s, d, at, all, err := u.read(ctx, id)
 	if err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(all, func(a *account) bool { return a.name == name }) {
 		return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("%s has no user %.80q (the password of the default user is a database setting)", d.Wanted.Name, name), Missing: true}
 	}
-	if _, err := m.operate(ctx, s, d, at, command); err != nil {
+	if _, err := u.peers.operate(ctx, s, d, at, command); err != nil {
 		return &state.Problem{Code: "db_unavailable", Text: fmt.Sprintf("%s rejected the change: %v", d.Wanted.Name, err), Busy: true}
 	}
-	_, err = m.change(ctx, who, func(*state.State) ([]system.Event, error) {
+	_, err = u.Change(ctx, who, func(*state.State) ([]system.Event, error) {
 		return []system.Event{{Type: what, Database: id, Text: name}}, nil
 	})
 	return err

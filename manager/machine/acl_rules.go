@@ -91,12 +91,18 @@ func (a *account) limited(may func(command []string) bool) []any {
 	return set
 }
 
-// limitUsers has the users of a database do no more than they may, if they have earlier rules.
-func (l *leader) limitUsers(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
+// Default returns the rules of the user default.
+func (u *databaseUsers) Default(w *state.Wanted) []string { return defaultUser(w) }
+
+// Limited reports whether the users of a database have the present rules.
+func (u *databaseUsers) Limited(d *state.Database) bool { return d.Rights >= rights }
+
+// Limit has the users of a database do no more than they may, if they have earlier rules.
+func (u *databaseUsers) Limit(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	if d.ID == state.System || d.Rights >= rights {
 		return nil
 	}
-	replies, err := l.command(ctx, s, d, at, 0, [][]any{{"ACL", "LIST"}})
+	replies, err := u.peers.Command(ctx, s, d, at, 0, [][]any{{"ACL", "LIST"}})
 	if err != nil {
 		return err
 	}
@@ -113,14 +119,14 @@ func (l *leader) limitUsers(ctx context.Context, s *state.State, d *state.Databa
 			}
 			ask = append(ask, one)
 		}
-		may, err := l.command(ctx, s, d, at, 0, ask)
+		may, err := u.peers.Command(ctx, s, d, at, 0, ask)
 		if err != nil {
 			return err
 		}
 		set := a.limited(func(command []string) bool {
 			return may[slices.IndexFunc(users.Shown, func(one []string) bool { return slices.Equal(one, command) })] == "OK"
 		})
-		if _, err := l.operate(ctx, s, d, at, set); err != nil {
+		if _, err := u.peers.operate(ctx, s, d, at, set); err != nil {
 			return err
 		}
 		others = append(others, a.name)
@@ -129,14 +135,14 @@ func (l *leader) limitUsers(ctx context.Context, s *state.State, d *state.Databa
 	for _, rule := range defaultUser(&d.Wanted) {
 		user = append(user, rule)
 	}
-	if _, err := l.operate(ctx, s, d, at, user); err != nil {
+	if _, err := u.peers.operate(ctx, s, d, at, user); err != nil {
 		return err
 	}
 	text := "database users can no longer reconfigure the server"
 	if len(others) > 0 {
 		text += fmt.Sprintf(". There are %d users besides default: %.500s", len(others), strings.Join(others, ", "))
 	}
-	_, err = l.change(ctx, "", func(s *state.State) ([]system.Event, error) {
+	_, err = u.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Rights >= rights {
 			return nil, nil

@@ -5,15 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
+	"fmt"
 	"net"
+	"os"
 	"regexp"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/host"
 	"github.com/quorate/quorate/manager/state"
@@ -28,92 +27,13 @@ type Place struct {
 	Zone     string
 }
 
-// Steps of a machine on its way into a cluster, in the words of Redis Enterprise.
-const (
-	Idle      = "idle"
-	Creating  = "creating_cluster"
-	Joining   = "joining_cluster"
-	Recovers  = "recovering_cluster"
-	Erroneous = "error"
-	Completed = "completed"
-)
-
-// Progress is how far a machine is on its way into a cluster.
-type Progress struct {
-	State      string
-	Code, Text string // of an error
-	Began, End time.Time
-}
-
-// bootstrap has one machine go one way at a time.
-type bootstrap struct {
-	mu  sync.Mutex
-	now Progress
-}
-
-// Progress returns how far the machine is on its way into a cluster.
-func (m *Manager) Progress() Progress {
-	m.bootstrap.mu.Lock()
-	defer m.bootstrap.mu.Unlock()
-	p := m.bootstrap.now
-	if p.State == "" {
-		p.State = Idle
-	}
-	if m.State() != nil && p.State == Idle { // it came there before this process began
-		p.State, p.Began = Completed, m.State().Cluster.Created
-		p.End = p.Began
-	}
-	if s := m.State(); s != nil && s.Recovery != nil {
-		p = Progress{State: Recovers, Began: time.UnixMilli(s.Cluster.Generation)}
-	}
-	return p
-}
-
-// start begins a way into a cluster, and goes it until it is done.
-func (m *Manager) start(kind string, run func(context.Context) error) *state.Problem {
-	m.bootstrap.mu.Lock()
-	defer m.bootstrap.mu.Unlock()
-	if now := m.bootstrap.now.State; m.State() != nil || now == Creating || now == Joining {
-		return &state.Problem{Code: "already_bootstrapped", Text: "this machine is already in a cluster, or is creating or joining one", Busy: true}
-	}
-	m.bootstrap.now = Progress{State: kind, Began: time.Now()}
-	m.spawn(func() {
-		ctx, cancel := context.WithTimeout(m.ctx, 2*time.Minute)
-		defer cancel()
-		err := run(ctx)
-		if err != nil {
-			err = errors.Join(err, m.rollBack())
-		}
-		m.bootstrap.mu.Lock()
-		defer m.bootstrap.mu.Unlock()
-		m.bootstrap.now.End = time.Now()
-		if err == nil {
-			m.bootstrap.now.State = Completed
-			return
-		}
-		m.opt.Log.Error("cannot create or join the cluster", "reason", err)
-		p := &state.Problem{Code: "internal_error"}
-		errors.As(err, &p)
-		m.bootstrap.now.State, m.bootstrap.now.Code, m.bootstrap.now.Text = Erroneous, p.Code, err.Error()
-	})
-	return nil
-}
-
-// rollBack leaves nothing behind of a way that ended early.
-func (m *Manager) rollBack() error {
-	if m.cluster.Load() != nil {
-		return nil // it has arrived
-	}
-	return m.clean()
-}
-
 var (
 	clusterName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,62}[A-Za-z0-9])?$`)
 	userName    = regexp.MustCompile(`^[^\s@<>&":]{1,100}(@[^\s@<>&":]{1,100})?$`) // HTTP's Basic scheme ends it at a colon
 )
 
-// Create makes a cluster of this machine alone, with an administrator. It returns when that has begun; see Progress.
-func (m *Manager) Create(name, user, password string, p Place) *state.Problem {
+// Create implements [Manager.Create].
+func (m *membership) Create(name, user, password string, p Place) *state.Problem {
 	switch {
 	case !clusterName.MatchString(name) || strings.Contains(name, ".."):
 		return state.Invalid("config_error", "invalid cluster name %.80q: expected a domain name of at most 64 characters, such as cluster.local", name)
@@ -158,61 +78,8 @@ func (m *Manager) Create(name, user, password string, p Place) *state.Problem {
 	})
 }
 
-// enter has this machine be one of a cluster. From the moment when machine.json is there it is one, whatever happens; before it none.
-func (m *Manager) enter(ctx context.Context, s *state.State, machine int, first func(*system.DB) error) (err error) {
-	if m.addresses, err = cluster.OpenAddressBook(m.path("addresses.json")); err != nil {
-		return err
-	}
-	if err := m.host.Certify(s, machine); err != nil {
-		return err
-	}
-	d := s.Databases[state.System]
-	name := serverName(state.System, d.MemberOn(machine))
-	if err := m.servers.Run(name, d.Release, m.host.Config(s, d, machine)); err != nil {
-		return err
-	}
-	db := system.Open(m.servers.Socket(name))
-	defer db.Close()
-	if err := m.answers(ctx, db, name, first != nil); err != nil {
-		return err
-	}
-	if first != nil {
-		if err := first(db); err != nil {
-			return err
-		}
-	}
-	if err := s.Save(m.path("state.json")); err != nil {
-		return err
-	}
-	own := &identity{Cluster: s.Cluster.ID, Machine: machine}
-	if err := state.WriteJSON(m.path("machine.json"), own); err != nil {
-		return err
-	}
-	return m.begin(own, s)
-}
-
-// answers waits for the system database on this machine, which is empty or has the state.
-func (m *Manager) answers(ctx context.Context, db *system.DB, name string, empty bool) error {
-	for {
-		_, err := db.Load(ctx)
-		if err == nil || empty && errors.Is(err, system.ErrEmpty) {
-			return nil
-		}
-		for _, one := range m.servers.Status() {
-			if one.Name == name && one.Problem != "" {
-				return errors.New("cannot start the system database: " + one.Problem)
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(errors.New("the system database is not responding"), err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
-}
-
 // here describes this machine.
-func (m *Manager) here(p Place) (*state.Machine, *state.Problem) {
+func (m *membership) here(p Place) (*state.Machine, *state.Problem) {
 	p.Address = cmp.Or(p.Address, m.opt.Address, firstAddress())
 	ip := net.ParseIP(p.Address)
 	if ip == nil || ip.IsUnspecified() || ip.IsMulticast() {
@@ -264,4 +131,18 @@ func random() (string, error) {
 	b := make([]byte, 20)
 	_, err := rand.Read(b)
 	return hex.EncodeToString(b), err
+}
+
+// checkPassword returns what is wrong with the password of a cluster's first administrator, nil if nothing is.
+func checkPassword(password string) *state.Problem {
+	if len(password) < 8 || len(password) > 128 {
+		return state.Invalid("config_error", "the password must have 8 to 128 characters")
+	}
+	return nil
+}
+
+// hostname returns the machine's name.
+func hostname() string {
+	name, err := os.Hostname()
+	return cmp.Or(name, fmt.Sprint(err))
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -26,12 +25,12 @@ const asksFirst = time.Second
 const generationHeader = "Quorate-Generation"
 
 // catchUp returns the newest state that this machine can find before it starts its servers, nil if it isn't in the cluster any more.
-func (m *Manager) catchUp(own *identity, s *state.State) (*state.State, error) {
+func (m *membership) catchUp(own *identity, s *state.State) (*state.State, error) {
 	at := m.addresses.Locate(s)
 	if err := m.host.FollowAuthority(at, own.Machine, m.peers.connect); err != nil {
 		return nil, err
 	}
-	newer, err := m.newest(m.ctx, at, own.Machine)
+	newer, err := m.peers.newest(m.ctx, at, own.Machine)
 	switch {
 	case errors.Is(err, errGone):
 		m.depart()
@@ -50,7 +49,7 @@ func (m *Manager) catchUp(own *identity, s *state.State) (*state.State, error) {
 
 // freeSystem ends a member of the system database in whose place this machine has a new one, with the same port. Before the new state is in the system
 // database nothing else may go.
-func (m *Manager) freeSystem(s *state.State, machine int) error {
+func (m *membership) freeSystem(s *state.State, machine int) error {
 	member := s.Databases[state.System].RunsOn(machine)
 	if s.Recovery == nil || member == nil {
 		return nil
@@ -66,7 +65,7 @@ func (m *Manager) freeSystem(s *state.State, machine int) error {
 
 // newest returns the newest state that another machine has, nil if none has a newer one than this. It returns errGone if this machine isn't in the
 // cluster any more.
-func (m *Manager) newest(ctx context.Context, s *state.State, machine int) (*state.State, error) {
+func (p *peers) newest(ctx context.Context, s *state.State, machine int) (*state.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, asksFirst)
 	defer cancel()
 	path := fmt.Sprintf("/state?from=%d&generation=%d&revision=%d", machine, s.Cluster.Generation, s.Revision)
@@ -80,7 +79,7 @@ func (m *Manager) newest(ctx context.Context, s *state.State, machine int) (*sta
 		}
 		wg.Go(func() { // ends with its answer, at the latest when ctx does
 			var other *state.State
-			err := m.peers.ask(ctx, at, http.MethodGet, path, nil, &other)
+			err := p.ask(ctx, at, http.MethodGet, path, nil, &other)
 			mu.Lock()
 			defer mu.Unlock()
 			gone = gone || errors.Is(err, errGone)
@@ -96,26 +95,6 @@ func (m *Manager) newest(ctx context.Context, s *state.State, machine int) (*sta
 	return best, nil
 }
 
-// serveState answers with the state if it is newer than that of the manager that asks. What the system database doesn't have yet counts for nobody
-// else.
-func (d door) serveState(w http.ResponseWriter, r *http.Request) {
-	if d.gone(w, r) {
-		return
-	}
-	s := d.stored()
-	if generation, revision := known(r); s.Recovery != nil || !s.AfterRevision(generation, revision) {
-		s = nil
-	}
-	answer(w, s)
-}
-
-// known returns the generation and the revision of the state that a manager has when it asks.
-func known(r *http.Request) (generation, revision int64) {
-	generation, _ = strconv.ParseInt(r.URL.Query().Get("generation"), 10, 64) // earlier releases know none
-	revision, _ = strconv.ParseInt(r.URL.Query().Get("revision"), 10, 64)
-	return generation, revision
-}
-
 // generation returns that of this machine: while only it knows the new one others are told the earlier one, 0.
 func generation(c *cluster.Cluster) int64 {
 	if c == nil || c.Stored().Recovery != nil {
@@ -123,18 +102,3 @@ func generation(c *cluster.Cluster) int64 {
 	}
 	return c.Stored().Cluster.Generation
 }
-
-// ofGeneration has only managers of this one's generation change something here.
-func (d door) ofGeneration(run http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		theirs, _ := strconv.ParseInt(r.Header.Get(generationHeader), 10, 64) // earlier releases know none
-		if theirs != generation(d.cluster.Load()) {
-			http.Error(w, "the cluster was recovered, and one of the two machines has not learned of it yet", http.StatusConflict)
-			return
-		}
-		run(w, r)
-	}
-}
-
-// beginAnew has this manager end and another one begin in its place, with what the machines know then.
-func (m *Manager) beginAnew() { m.restarting.Do(func() { close(m.restart) }) }

@@ -3,32 +3,18 @@ package machine
 import (
 	"errors"
 	"io/fs"
-	"net/http"
 	"os"
-	"strconv"
 )
 
 // A machine that was removed from its cluster while it was away can't read that in the system database: it has no member there any more. It is
 // told by the others, who answer its questions with "gone". They may be wrong only if they know less than it does, as numbers of machines are
 // never used twice; so who says it has to know a newer state.
 
-// gone reports whether a machine that asks isn't in the cluster any more, and answers that.
-func (d door) gone(w http.ResponseWriter, r *http.Request) bool {
-	from, _ := strconv.Atoi(r.URL.Query().Get("from"))
-	generation, revision := known(r)
-	s := d.State()
-	if s.Machines[from] != nil || s.Recovery != nil || !s.AfterRevision(generation, revision) {
-		return false
-	}
-	http.Error(w, "this machine was removed from the cluster", http.StatusGone)
-	return true
-}
-
 // errGone is returned if another machine says that this one isn't in the cluster any more.
 var errGone = errors.New("this machine was removed from the cluster")
 
 // depart deletes what this machine has of its cluster.
-func (m *Manager) depart() {
+func (m *membership) depart() {
 	select {
 	case <-m.restart:
 		return

@@ -1,21 +1,19 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/actions"
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/audit"
@@ -29,7 +27,6 @@ import (
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
 	"github.com/quorate/quorate/manager/system"
-	"github.com/quorate/quorate/manager/trust"
 	"github.com/quorate/quorate/manager/users"
 )
 
@@ -56,43 +53,36 @@ type Options struct {
 // endsWithin is how long a manager may take to end.
 const endsWithin = 10 * time.Second
 
-// Manager is the manager of a machine. Safe for concurrent use.
+// Manager is the manager of one machine. It assembles the parts, starts their background work, and
+// presents them to the REST API. It is safe for concurrent use.
 type Manager struct {
+	core
 	*requests.Requests
 	*survey.Surveyor
 
-	opt       Options
-	lock      *os.File
-	servers   *servers.Set
-	passwords *trust.Passwords
-	lockout   trust.Lockout
-	origins   origins
-	peers     *peers
-	bootstrap bootstrap
+	// These are fixed after Open.
+	lock          *os.File // Locks the directory.
+	audit         *audit.Log
+	servers       *servers.Set
+	host          *host.Host
+	jobs          *actions.Runner
+	keeper        *users.Keeper
+	regions       *regions.Watch
+	operator      Operator
+	logs          *localLogs
+	peers         *peers
+	admission     *admission
+	auth          *authenticator
+	databaseUsers *databaseUsers
+	recovery      *recovery
+	membership    *membership
+	monitor       *monitor
+	joinServer    *joinServer
+	peerServer    *peerServer
 
-	cluster   atomic.Pointer[cluster.Cluster] // nil: the machine isn't in one
-	addresses *cluster.AddressBook
-	host      *host.Host
-	talks     talks
-	jobs      *actions.Runner
-	keeper    *users.Keeper
-	regions   *regions.Watch
-	figures   atomic.Pointer[figures.Keeper]
-	audit     *audit.Log
-	outage    atomic.Pointer[alerts.Outage]  // nil like cluster
-	leader    atomic.Pointer[control.Leader] // nil like cluster
-
-	restart    chan struct{} // closed when this manager has to end and another one to begin
-	restarting sync.Once
-	ctx        context.Context
-	stop       context.CancelFunc
-	wg         sync.WaitGroup
-}
-
-// identity is which machine of which cluster this is.
-type identity struct {
-	Cluster string `json:"cluster"`
-	Machine int    `json:"machine"`
+	// These are nil until the machine is in a cluster.
+	figures atomic.Pointer[figures.Keeper]
+	outage  atomic.Pointer[alerts.Outage]
 }
 
 // Open takes the directory, and goes on where the last manager there has ended.
@@ -115,19 +105,12 @@ func Open(o Options) (*Manager, error) {
 			return nil, errors.Join(fmt.Errorf("another manager is already using %s", o.Dir), lock.Close())
 		}
 	}
-	m := &Manager{opt: o, lock: lock, passwords: trust.NewPasswords(), audit: audit.Open(filepath.Join(o.Dir, "audit.log"), audit.Limit), restart: make(chan struct{})}
-	m.lockout.Locked = Users{m}.LockedOut
+	m := &Manager{core: core{opt: o, restart: make(chan struct{})}, lock: lock}
 	m.ctx, m.stop = context.WithCancel(context.Background())
-	m.keeper = &users.Keeper{Cluster: m.Operator(), Log: o.Log}
-	m.regions = &regions.Watch{Servers: m.Operator()}
+	m.audit = audit.Open(m.path("audit.log"), audit.Limit)
 	if m.servers, err = servers.Open(o.Dir, o.Program, o.Version, o.Log); err == nil {
-		m.host = host.New(host.Options{Dir: o.Dir, Version: o.Version, Servers: m.servers, Log: o.Log, DefaultUser: defaultUser, Settle: rightsOf{m}.settle})
-		m.servers.Started = rightsOf{m}.started
-		m.peers = &peers{host: m.host, cluster: &m.cluster, report: m.report, learn: m.learn, seen: map[int]sight{}}
-		m.Surveyor = &survey.Surveyor{Cluster: &m.cluster, Machines: m.peers}
-		m.Requests = &requests.Requests{Cluster: &m.cluster, Machines: m.peers, Surveyor: m.Surveyor, Release: m.servers.Newest(), Rights: rights}
-		m.jobs = newJobs(m)
-		err = m.resume()
+		m.connect()
+		err = m.membership.resume()
 	}
 	if err != nil {
 		m.Close()
@@ -136,76 +119,31 @@ func Open(o Options) (*Manager, error) {
 	return m, nil
 }
 
-func (m *Manager) path(name string) string { return filepath.Join(m.opt.Dir, name) }
-
-// resume has the servers run that the state file names, before anybody else answers.
-func (m *Manager) resume() error {
-	own := &identity{}
-	err := state.ReadJSON(m.path("machine.json"), own)
-	if errors.Is(err, fs.ErrNotExist) {
-		return m.clean()
-	}
-	if err != nil {
-		return err
-	}
-	if m.addresses, err = cluster.OpenAddressBook(m.path("addresses.json")); err != nil {
-		return err
-	}
-	s, err := state.Load(m.path("state.json"))
-	if err != nil {
-		return fmt.Errorf("%w. Copy this file from another machine of the cluster", err)
-	}
-	if s.Cluster.ID != own.Cluster || s.Machines[own.Machine] == nil {
-		return fmt.Errorf("%s belongs to a different cluster or machine than %s", m.path("state.json"), m.path("machine.json"))
-	}
-	if was := s.Machines[own.Machine].PortOffset; was != m.opt.PortOffset {
-		return fmt.Errorf("this machine joined its cluster with port offset %d, not %d: start its manager with --port-offset %[1]d", was, m.opt.PortOffset)
-	}
-	if err := m.ownAddress(s, own.Machine); err != nil {
-		return err
-	}
-	if s, err = m.catchUp(own, s); s == nil || err != nil {
-		return err
-	}
-	return m.begin(own, s)
-}
-
-// clean removes what was left when a manager ended while it made or joined a cluster.
-func (m *Manager) clean() error {
-	names, err := m.servers.Names()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := m.servers.Delete(m.ctx, name); err != nil {
-			return err
-		}
-	}
-	return actions.RemoveAll(m.ctx, m.opt.Dir)
-}
-
 // begin has the manager work for a cluster.
-func (m *Manager) begin(own *identity, s *state.State) error {
-	if err := m.host.FollowAuthority(m.addresses.Locate(s), own.Machine, m.peers.connect); err != nil {
+func (m *Manager) begin(own *identity, s *state.State, addresses *cluster.AddressBook) error {
+	if err := m.host.FollowAuthority(addresses.Locate(s), own.Machine, m.peers.connect); err != nil {
 		return err
 	}
 	db := system.Open(m.servers.Socket(serverName(state.System, s.Databases[state.System].MemberOn(own.Machine))))
 	context.AfterFunc(m.ctx, func() { _ = db.Close() }) // else somebody would wait for news until they come
-	c := cluster.New(cluster.Options{Machine: own.Machine, Database: db, Host: here{m.ctx, own.Machine, m.host, m.peers, m.opt.Log}, Addresses: m.addresses, File: m.path("state.json"), Log: m.opt.Log,
-		Newer: m.newer, Unanswered: Recoverer{m}.beginEmpty}, s)
+	c := cluster.New(cluster.Options{
+		Machine: own.Machine, Database: db, Addresses: addresses, File: m.path("state.json"), Log: m.opt.Log,
+		Host:  stateApplier{m.ctx, own.Machine, m.host, m.peers, m.opt.Log},
+		Newer: m.peers.newer, Unanswered: m.recovery.beginEmpty,
+	}, s)
 	m.keepFigures(c)
 	outage := alerts.NewOutage(c, m, m.path(outageFile), m.Operator().Complain)
 	m.outage.Store(outage)
 	m.cluster.Store(c)
 	l := &control.Leader{Cluster: c, Tasks: m.tasks(c), Log: m.opt.Log}
-	m.leader.Store(l)
-	if err := (door{m}).serve(); err != nil {
+	m.admission.leader.Store(l)
+	if err := m.peerServer.serve(m.Figures()); err != nil {
 		return err
 	}
 	m.spawn(func() { c.Follow(m.ctx) })
 	m.spawn(func() { l.Run(m.ctx) })
 	m.spawn(func() { outage.Run(m.ctx) })
-	m.spawn(m.watch)
+	m.spawn(m.monitor.watch)
 	m.spawn(m.keepCertified)
 	m.spawn(func() { m.watchLogins().Run(m.ctx) })
 	m.spawn(func() { m.jobs.Run(m.ctx) })
@@ -217,7 +155,7 @@ func (m *Manager) begin(own *identity, s *state.State) error {
 func (m *Manager) keepCertified() {
 	// The hour is measured by the wall clock, because timers stop while a machine is suspended.
 	checked := time.Now().Round(0)
-	for m.pause(time.Minute); m.ctx.Err() == nil; m.pause(time.Minute) {
+	for retry.Sleep(m.ctx, time.Minute) {
 		if time.Since(checked).Abs() < time.Hour {
 			continue
 		}
@@ -229,80 +167,8 @@ func (m *Manager) keepCertified() {
 	}
 }
 
-func (m *Manager) pause(d time.Duration) {
-	select {
-	case <-m.ctx.Done():
-	case <-time.After(d):
-	}
-}
-
-// spawn starts a goroutine that ends with m.ctx, and that Close waits for.
-func (m *Manager) spawn(run func()) {
-	m.wg.Add(1)
-	go func() {
-		defer m.wg.Done()
-		run()
-	}()
-}
-
 // Certificate returns what the API shows: the machine's, or nil before it is in a cluster.
 func (m *Manager) Certificate() *tls.Certificate { return m.host.Certificate() }
-
-// State returns what this machine knows of the cluster, nil if it is in none. Nobody changes it.
-func (m *Manager) State() *state.State {
-	if c := m.cluster.Load(); c != nil {
-		return c.State()
-	}
-	return nil
-}
-
-// stored returns the state as the system database has it, or is to have it; nil like State.
-func (m *Manager) stored() *state.State {
-	if c := m.cluster.Load(); c != nil {
-		return c.Stored()
-	}
-	return nil
-}
-
-// change edits the state: see cluster.Change.
-func (m *Manager) change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
-	c := m.cluster.Load()
-	if c == nil {
-		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
-	}
-	return c.Change(ctx, who, edit)
-}
-
-// AsOf returns when the state was last known to be the newest. It is the zero time if this process hasn't read the system database yet, and works by
-// the file.
-func (m *Manager) AsOf() time.Time {
-	if c := m.cluster.Load(); c != nil {
-		return c.AsOf()
-	}
-	return time.Time{}
-}
-
-// operate has a member run commands that change it, wherever it is, and returns their replies.
-func (m *Manager) operate(ctx context.Context, s *state.State, d *state.Database, member *state.Member, commands ...[]any) ([]string, error) {
-	return m.peers.Command(ctx, s, d, member, s.Term, commands)
-}
-
-// command has a member run commands, with the leading manager's term if they change something.
-func (m *Manager) command(ctx context.Context, s *state.State, d *state.Database, member *state.Member, term int64, commands [][]any) ([]string, error) {
-	return m.peers.Command(ctx, s, d, member, term, commands)
-}
-
-// Machine returns the number of this machine, 0 if it is in no cluster.
-func (m *Manager) Machine() int {
-	if c := m.cluster.Load(); c != nil {
-		return c.Machine()
-	}
-	return 0
-}
-
-// Restart is closed when another manager has to begin in place of this one: the machine has left its cluster, and has nothing of it any more, or the
-// cluster goes on without most of its machines.
-func (m *Manager) Restart() <-chan struct{} { return m.restart }
 
 // Close ends the manager. The servers go on.
 func (m *Manager) Close() {
@@ -317,8 +183,17 @@ func (m *Manager) Close() {
 // serverName is the name of a member's server.
 func serverName(database int, member *state.Member) string { return state.ServerName(database, member) }
 
-// hostname returns the machine's name.
-func hostname() string {
-	name, err := os.Hostname()
-	return cmp.Or(name, fmt.Sprint(err))
+// Latest reads the state from the system database. If that fails, it returns the last known state.
+// The machine must be in a cluster.
+func (m *Manager) Latest(ctx context.Context) *state.State {
+	c := m.cluster.Load()
+	_ = c.Refresh(ctx) // a change reports the missing majority itself
+	return c.State()
+}
+
+// Freshen has this machine know who may do what now, if it may have missed that and the system database answers.
+func (m *Manager) Freshen(ctx context.Context) {
+	if c := m.cluster.Load(); c != nil {
+		c.Freshen(ctx)
+	}
 }

@@ -30,7 +30,7 @@ func TestEndOnTheWay(t *testing.T) {
 	c.Set(t, func(s *state.State) { s.Machines[1].PortOffset = free[0] - ManagerPort })
 	m.cluster.Store(c.Cluster)
 	m.stop()
-	if err := (door{m}).serve(); err != nil {
+	if err := m.peerServer.serve(m.Figures()); err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan struct{})

@@ -3,41 +3,55 @@ package machine
 import (
 	"context"
 	"net/http"
+	"net/url"
+	"strconv"
+	"time"
 
+	"github.com/quorate/quorate/manager/logs"
+	"github.com/quorate/quorate/manager/requests"
+	"github.com/quorate/quorate/manager/servers"
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/survey"
 	"github.com/quorate/quorate/manager/system"
+	"github.com/quorate/quorate/manager/users"
 )
 
-// Operator is what packages that have features need of a manager: see users.Cluster.
-type Operator struct{ m *Manager }
-
-// Operator returns it.
-func (m *Manager) Operator() Operator { return Operator{m} }
+// Operator gives feature packages, such as users, backups and crdb, access to the cluster state and
+// to the servers on all machines. Each of them declares an interface with the methods that it uses.
+type Operator struct {
+	core     *core
+	servers  *servers.Set
+	peers    *peers
+	logs     *localLogs
+	keeper   *users.Keeper
+	surveyor *survey.Surveyor
+	requests *requests.Requests
+}
 
 // State returns what this machine knows of the cluster. Nobody changes it.
-func (o Operator) State() *state.State { return o.m.State() }
+func (o Operator) State() *state.State { return o.core.State() }
 
 // Change edits the state, and returns the new one when it is stored. edit may be called again, and returns no events if there is nothing to change.
 func (o Operator) Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
-	return o.m.change(ctx, who, edit)
+	return o.core.Change(ctx, who, edit)
 }
 
 // Command has a member of a database run commands that change nothing, and returns their replies.
 func (o Operator) Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error) {
-	return o.m.command(ctx, s, d, at, 0, commands)
+	return o.peers.Command(ctx, s, d, at, 0, commands)
 }
 
 // Operate has a member of a database run commands that change it, with the term of the manager that leads, and returns their replies.
 func (o Operator) Operate(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error) {
-	return o.m.operate(ctx, s, d, at, commands...)
+	return o.peers.operate(ctx, s, d, at, commands...)
 }
 
 // Reachable returns the members of a database that answer, this machine's first, and those last that leave.
 func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
 	for _, at := range d.AskedFirst() {
 		switch {
-		case !o.m.peers.Up(at.Machine):
-		case at.Machine == o.m.Machine() && !at.Leaving:
+		case !o.peers.Up(at.Machine):
+		case at.Machine == o.core.Machine() && !at.Leaving:
 			all = append([]*state.Member{at}, all...)
 		default:
 			all = append(all, at)
@@ -48,21 +62,21 @@ func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
 
 // SystemSocket returns the path of the socket of the system database's server on this machine.
 func (o Operator) SystemSocket() string {
-	member := o.State().Databases[state.System].MemberOn(o.m.Machine())
+	member := o.State().Databases[state.System].MemberOn(o.core.Machine())
 	if member == nil {
 		return "" // the machine is leaving the cluster
 	}
-	return o.m.servers.Socket(state.ServerName(state.System, member))
+	return o.servers.Socket(state.ServerName(state.System, member))
 }
 
 // Told returns up to which revision of the state databases know their users, as the leading manager says; 0 if it doesn't answer.
 func (o Operator) Told(ctx context.Context) int64 {
-	s := o.m.State()
-	if s.Leader == o.m.Machine() {
-		return o.m.keeper.Reached(s)
+	s := o.core.State()
+	if s.Leader == o.core.Machine() {
+		return o.keeper.Reached(s)
 	}
 	r := &Report{}
-	if o.m.peers.ask(ctx, s.Machines[s.Leader], http.MethodGet, o.m.peers.reportPath(false), nil, r) != nil {
+	if o.peers.ask(ctx, s.Machines[s.Leader], http.MethodGet, o.peers.reportPath(false), nil, r) != nil {
 		return 0
 	}
 	return r.Told
@@ -70,23 +84,80 @@ func (o Operator) Told(ctx context.Context) int64 {
 
 // Record writes an event into the log of the cluster. Nobody waits for that.
 func (o Operator) Record(ctx context.Context, who string, e system.Event) {
-	if o.m.ctx.Err() != nil {
+	if o.core.ctx.Err() != nil {
 		return
 	}
-	o.m.spawn(func() {
-		if _, err := o.m.change(ctx, who, func(*state.State) ([]system.Event, error) { return []system.Event{e}, nil }); err != nil {
+	o.core.spawn(func() {
+		if _, err := o.core.Change(ctx, who, func(*state.State) ([]system.Event, error) { return []system.Event{e}, nil }); err != nil {
 			o.Complain("cannot write an event to the cluster log", err)
 		}
 	})
 }
 
 // Complain writes into the log of this manager.
-func (o Operator) Complain(text string, why error) { o.m.opt.Log.Warn(text, "reason", why) }
+func (o Operator) Complain(text string, why error) { o.core.opt.Log.Warn(text, "reason", why) }
 
-// Latest reads the state from the system database. If that fails, it returns the last known state.
-// The machine must be in a cluster.
-func (m *Manager) Latest(ctx context.Context) *state.State {
-	c := m.cluster.Load()
-	_ = c.Refresh(ctx) // a change reports the missing majority itself
-	return c.State()
+// Authorities returns those of the cluster at HOST:PORT, in PEM, after that has proved that it knows a user's password.
+func (Operator) Authorities(ctx context.Context, address, user, password string) (string, error) {
+	answer, err := prove(ctx, address, ProofPath, user, password, joinMessage{})
+	if err != nil {
+		return "", err
+	}
+	return answer.Trusted, nil
+}
+
+// CreateDatabase stores that a database is wanted: see package requests.
+func (o Operator) CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...requests.Also) (*state.Database, error) {
+	return o.requests.CreateDatabase(ctx, who, id, w, try, also...)
+}
+
+// ChangeDatabase stores that something else is wanted of a database: see package requests.
+func (o Operator) ChangeDatabase(ctx context.Context, who string, id int, try bool, edit func(*state.Wanted) error, also ...requests.Also) (*state.Database, error) {
+	return o.requests.ChangeDatabase(ctx, who, id, try, edit, also...)
+}
+
+// DeleteDatabase stores that a database isn't wanted any more: see package requests.
+func (o Operator) DeleteDatabase(ctx context.Context, who string, id int) (*state.Database, error) {
+	return o.requests.DeleteDatabase(ctx, who, id)
+}
+
+// Machine returns the number of this machine.
+func (o Operator) Machine() int { return o.core.Machine() }
+
+// Up reports whether a machine answers.
+func (o Operator) Up(machine int) bool { return o.peers.Up(machine) }
+
+// Events returns what has happened in the cluster, the newest first.
+func (o Operator) Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error) {
+	return o.core.Events(ctx, most, since, until)
+}
+
+// ServerLog returns the end of what a member's server has written.
+func (o Operator) ServerLog(ctx context.Context, d *state.Database, at *state.Member, most int) (text string, err error) {
+	if at.Machine == o.core.Machine() {
+		return o.logs.serverLog(serverName(d.ID, at), most)
+	}
+	return text, o.fetch(ctx, http.MethodGet, "/serverlog", d, at, most, &text)
+}
+
+// SlowCommands returns the newest slow commands of a member.
+func (o Operator) SlowCommands(ctx context.Context, d *state.Database, at *state.Member, most int) (all []logs.Slow, err error) {
+	if at.Machine == o.core.Machine() {
+		return o.logs.slowCommands(ctx, serverName(d.ID, at), most)
+	}
+	return all, o.fetch(ctx, http.MethodGet, "/slowlog", d, at, most, &all)
+}
+
+// ForgetSlow has a member forget them.
+func (o Operator) ForgetSlow(ctx context.Context, d *state.Database, at *state.Member) error {
+	_, err := o.peers.operate(ctx, o.core.State(), d, at, []any{"SLOWLOG", "RESET"})
+	return err
+}
+
+// fetch asks the manager beside a member about its server.
+func (o Operator) fetch(ctx context.Context, method, path string, d *state.Database, at *state.Member, most int, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, logsIn)
+	defer cancel()
+	q := url.Values{"server": {serverName(d.ID, at)}, "most": {strconv.Itoa(most)}}
+	return o.peers.ask(ctx, o.core.State().Machines[at.Machine], method, path+"?"+q.Encode(), nil, out)
 }

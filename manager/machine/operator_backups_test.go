@@ -32,7 +32,7 @@ func TestLookWithoutMachines(t *testing.T) {
 	m.cluster.Store(c.Cluster)
 	m.peers.seen[2] = sight{tried: true} // and it has never answered
 	look := func(l *plan.Location) (string, error) {
-		return Operator{m}.Look(t.Context(), &backups.Question{Database: 1, Location: l})
+		return m.Operator().Look(t.Context(), &backups.Question{Database: 1, Location: l})
 	}
 	if text, err := look(&plan.Location{Type: "url", URL: "s3://key:hush@backups/x"}); err != nil || text != "listed\n" {
 		t.Errorf("%q, %v", text, err)

@@ -35,10 +35,10 @@ const (
 
 // peers are the managers of all machines, as this one knows them and can ask them. It is what package control needs of them.
 type peers struct {
+	ctx     context.Context // Done when the manager closes.
 	host    *host.Host
 	cluster *atomic.Pointer[cluster.Cluster]                // nil: this machine isn't in one yet
 	report  func(ctx context.Context, figures bool) *Report // of this machine
-	learn   func(map[int]cluster.MachineAddress)            // where machines are, as another one says
 
 	dismissed atomic.Bool // somebody says that this machine isn't in the cluster any more
 	overtaken atomic.Bool // somebody knows a later generation
@@ -287,4 +287,33 @@ func (p *peers) Reach(ctx context.Context, machine int, address string) string {
 		return err.Error()
 	}
 	return text
+}
+
+// operate runs commands that modify a member, with the leading manager's term.
+func (p *peers) operate(ctx context.Context, s *state.State, d *state.Database, member *state.Member, commands ...[]any) ([]string, error) {
+	return p.Command(ctx, s, d, member, s.Term, commands)
+}
+
+// learn records the machine addresses that another manager reports. If any has changed, local
+// servers that cannot reach their peers at the old addresses restart with the new ones.
+func (p *peers) learn(all map[int]cluster.MachineAddress) {
+	if c := p.cluster.Load(); c.Learn(all) {
+		p.host.Wake(p.ctx, c.State(), c.Machine())
+	}
+}
+
+// newer returns why another machine may have a newer state than this one, nil if none has.
+func (p *peers) newer(ctx context.Context, s *state.State) error {
+	own := p.own()
+	for id, r := range p.Look(ctx, false) {
+		if r.Revision > s.Revision || r.Revision == s.Revision && id < own {
+			return fmt.Errorf("node %d has the newest state", id)
+		}
+	}
+	for id := range s.Machines {
+		if !p.Up(id) {
+			return fmt.Errorf("node %d, which may have a newer state, is not responding", id)
+		}
+	}
+	return nil
 }

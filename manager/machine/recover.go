@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/servers"
@@ -30,8 +31,12 @@ import (
 //
 // To send the new state to the others was turned down: those that are away have to ask anyway.
 
-// Recoverer is what a manager does for that.
-type Recoverer struct{ *Manager }
+// recovery plans and performs these steps. Its progress is stored in the cluster state.
+type recovery struct {
+	*core
+	servers *servers.Set
+	peers   *peers
+}
 
 // RecoveryPlan is what a recovery would do.
 type RecoveryPlan struct {
@@ -65,47 +70,47 @@ const looksAgain = 300 * time.Millisecond
 // decidedWithin is how long servers may take until they know whether they have lost their majority, or have begun again.
 const decidedWithin = 25 * time.Second
 
-// Plan returns what a recovery would do now. It changes nothing.
-func (m Recoverer) Plan(ctx context.Context) (*RecoveryPlan, error) {
-	if s := m.stored(); s != nil && s.Recovery != nil {
+// Plan implements [Recoverer.Plan].
+func (rc *recovery) Plan(ctx context.Context) (*RecoveryPlan, error) {
+	if s := rc.stored(); s != nil && s.Recovery != nil {
 		return nil, &state.Problem{Code: "already_recovering", Text: "a cluster recovery is already in progress", Busy: true}
 	}
-	for began := time.Now(); ; m.pause(looksAgain) {
+	for began := time.Now(); ; retry.Sleep(rc.ctx, looksAgain) {
 		last := time.Since(began) > decidedWithin
-		o, err := m.look(ctx, last)
+		o, err := rc.look(ctx, last)
 		if err != nil || last {
 			return o, err
 		}
 		if !slices.ContainsFunc(o.Databases, func(f DatabaseLoss) bool { return f.Undecided != "" }) {
 			return o, nil
 		}
-		if err := cmp.Or(ctx.Err(), m.ctx.Err()); err != nil {
+		if err := cmp.Or(ctx.Err(), rc.ctx.Err()); err != nil {
 			return nil, err
 		}
 	}
 }
 
 // look looks once. With last it takes for lost what has no leader.
-func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
-	s := m.stored()
+func (rc *recovery) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
+	s := rc.stored()
 	if s == nil {
 		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
 	}
-	o := &RecoveryPlan{From: m.Machine(), newest: s}
-	reports := m.peers.Look(ctx, false)
+	o := &RecoveryPlan{From: rc.Machine(), newest: s}
+	reports := rc.peers.Look(ctx, false)
 	for id := range s.Machines {
 		if reports[id] == nil {
 			o.Away = append(o.Away, id)
 		}
 	}
 	slices.Sort(o.Away)
-	own := m.lossOf(ctx, s.Databases[state.System], reports, last)
+	own := rc.lossOf(ctx, s.Databases[state.System], reports, last)
 	if own.Undecided != "" && !last {
 		o.Databases = []DatabaseLoss{own}
 		return o, nil
 	}
 	if o.Renews = !own.Served; o.Renews {
-		newer, err := m.newest(ctx, s, m.Machine())
+		newer, err := rc.peers.newest(ctx, s, rc.Machine())
 		if err != nil {
 			return nil, err
 		}
@@ -130,7 +135,7 @@ func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 		wg.Go(func() { // ends with the answers, at the latest when ctx does
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			o.Databases[i] = m.lossOf(ctx, o.newest.Databases[id], reports, last)
+			o.Databases[i] = rc.lossOf(ctx, o.newest.Databases[id], reports, last)
 		})
 	}
 	wg.Wait()
@@ -138,13 +143,13 @@ func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 }
 
 // lossOf asks the members of a database whether it has a majority. Those whose managers don't answer may run all the same: the others know it.
-func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[int]*Report, last bool) DatabaseLoss {
+func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[int]*Report, last bool) DatabaseLoss {
 	f := DatabaseLoss{Database: d}
 	if d.Status == state.Pending || d.Status == state.Failed || d.Status == state.Deleting { // nobody has data there, or wants it
 		f.Served = true
 		return f
 	}
-	s := m.State()
+	s := rc.State()
 	for _, member := range d.Members {
 		r := reports[member.Machine]
 		if r == nil || !slices.ContainsFunc(r.Servers, func(one servers.Status) bool { return one.Name == serverName(d.ID, member) }) {
@@ -154,7 +159,7 @@ func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[in
 			f.Served = true
 			return f
 		}
-		texts, err := m.command(ctx, s, d, member, 0, [][]any{{"CLUSTER", "STATE"}, {"INFO", "quorate"}})
+		texts, err := rc.peers.Command(ctx, s, d, member, 0, [][]any{{"CLUSTER", "STATE"}, {"INFO", "quorate"}})
 		now := &shards.Layout{}
 		if err == nil {
 			now, err = shards.Parse(texts[0])
@@ -197,9 +202,9 @@ func countEntries(info string) (all int64) {
 	return all
 }
 
-// Recover has the cluster and its databases go on without what is gone for good. It returns what that means, when it has begun.
-func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, error) {
-	o, err := m.Plan(ctx)
+// Recover implements [Recoverer.Recover].
+func (rc *recovery) Recover(ctx context.Context, who string) (*RecoveryPlan, error) {
+	o, err := rc.Plan(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -208,28 +213,28 @@ func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, erro
 	}
 	now := time.Now()
 	if !o.Renews {
-		_, err := m.change(ctx, who, func(s *state.State) ([]system.Event, error) { return o.abandon(s, now), nil })
+		_, err := rc.Change(ctx, who, func(s *state.State) ([]system.Event, error) { return o.abandon(s, now), nil })
 		return o, err
 	}
 	s := o.newest.Clone()
-	own := s.Databases[state.System].MemberOn(m.Machine())
-	how := state.Recovery{Who: who, Text: o.text(m.Machine())}
-	s.Renew(m.Machine(), own != nil && own.Joined && m.servers.Has(serverName(state.System, own)), how, now)
+	own := s.Databases[state.System].MemberOn(rc.Machine())
+	how := state.Recovery{Who: who, Text: o.text(rc.Machine())}
+	s.Renew(rc.Machine(), own != nil && own.Joined && rc.servers.Has(serverName(state.System, own)), how, now)
 	o.abandon(s, now)
 	s.NoteActions(o.newest, who, now)
-	if err := m.beginGeneration(s); err != nil {
+	if err := rc.beginGeneration(s); err != nil {
 		return nil, err
 	}
-	m.opt.Log.Warn("recovering the cluster without a majority of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
+	rc.opt.Log.Warn("recovering the cluster without a majority of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
 	return o, nil
 }
 
 // beginGeneration has this machine go on by the first state of a new generation.
-func (m Recoverer) beginGeneration(s *state.State) error {
-	if err := m.cluster.Load().Replace(s); err != nil {
+func (rc *recovery) beginGeneration(s *state.State) error {
+	if err := rc.cluster.Load().Replace(s); err != nil {
 		return fmt.Errorf("write the state of the new generation: %w", err)
 	}
-	m.beginAnew()
+	rc.beginAnew()
 	return nil
 }
 
@@ -267,13 +272,13 @@ func (o *RecoveryPlan) text(machine int) string {
 
 // beginEmpty has the system database begin anew if this machine's member of it can't go on alone, as its data is damaged or gone. The state is here;
 // only the log of what has happened is lost.
-func (m Recoverer) beginEmpty() {
-	s := m.stored()
+func (rc *recovery) beginEmpty() {
+	s := rc.stored()
 	if s.Recovery == nil {
 		return
 	}
-	name := serverName(state.System, s.Databases[state.System].MemberOn(m.Machine()))
-	i := slices.IndexFunc(m.servers.Status(), func(one servers.Status) bool {
+	name := serverName(state.System, s.Databases[state.System].MemberOn(rc.Machine()))
+	i := slices.IndexFunc(rc.servers.Status(), func(one servers.Status) bool {
 		return one.Name == name && one.Recovery != nil && one.Recovery.Order == s.Cluster.Generation && one.Recovery.Problem != ""
 	})
 	if i < 0 {
@@ -282,20 +287,20 @@ func (m Recoverer) beginEmpty() {
 	s = s.Clone()
 	how := *s.Recovery
 	how.Text += "; the earlier cluster log was lost"
-	s.Renew(m.Machine(), false, how, time.Now())
-	if err := m.beginGeneration(s); err != nil {
-		m.opt.Log.Error("cannot reinitialize the system database", "reason", err)
+	s.Renew(rc.Machine(), false, how, time.Now())
+	if err := rc.beginGeneration(s); err != nil {
+		rc.opt.Log.Error("cannot reinitialize the system database", "reason", err)
 	}
 }
 
 // conclude writes down what the recovery of a database has saved, when its member can go on alone. It reports whether there was something to do.
-func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) {
+func (rc *recovery) conclude(ctx context.Context, d *state.Database) (bool, error) {
 	i := slices.IndexFunc(d.Members, func(member *state.Member) bool { return member.Recover != 0 })
 	if i < 0 {
 		return false, nil
 	}
 	member := d.Members[i]
-	r := l.peers.Look(ctx, false)[member.Machine]
+	r := rc.peers.Look(ctx, false)[member.Machine]
 	if r == nil {
 		return true, control.Later(fmt.Sprintf("waiting to recover from the replica on node %d, which is unreachable", member.Machine))
 	}
@@ -306,7 +311,7 @@ func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) 
 		return true, control.Later(fmt.Sprintf("node %d is preparing its replica for recovery", member.Machine))
 	}
 	text, severity := saved(r.Servers[at].Recovery, member.Machine)
-	_, err := l.change(ctx, "", func(s *state.State) ([]system.Event, error) {
+	_, err := rc.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Loss == nil {
 			return nil, nil

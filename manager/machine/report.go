@@ -6,27 +6,29 @@ import (
 
 	"github.com/quorate/quorate/manager/actions"
 	"github.com/quorate/quorate/manager/host"
+	"github.com/quorate/quorate/manager/users"
 )
 
+// reporter builds the report that this machine gives to all managers, including its own.
+type reporter struct {
+	*core
+	host   *host.Host
+	jobs   *actions.Runner
+	keeper *users.Keeper
+}
+
 // report describes this machine, with figures if they are wanted.
-func (m *Manager) report(ctx context.Context, figures bool) *Report {
-	s := m.State()
-	r := m.host.Report(ctx, s, m.Machine(), figures)
-	r.Memory, r.Cores = m.memory(), runtime.NumCPU()
+func (rp *reporter) report(ctx context.Context, figures bool) *Report {
+	s := rp.State()
+	r := rp.host.Report(ctx, s, rp.Machine(), figures)
+	r.Memory, r.Cores = rp.memory(), runtime.NumCPU()
 	if s != nil {
-		r.Revision, r.Generation, r.Seats = s.Revision, generation(m.cluster.Load()), m.addresses.All()
-		r.Jobs, r.JobKinds = m.jobs.Status(), actions.Kinds()
+		c := rp.cluster.Load()
+		r.Revision, r.Generation, r.Seats = s.Revision, generation(c), c.Addresses.All()
+		r.Jobs, r.JobKinds = rp.jobs.Status(), actions.Kinds()
 		if s.Leader == r.Machine {
-			r.Told = m.keeper.Reached(s)
+			r.Told = rp.keeper.Reached(s)
 		}
 	}
 	return r
-}
-
-// memory returns how many bytes this machine has for databases.
-func (m *Manager) memory() int64 {
-	if m.opt.Memory != 0 {
-		return m.opt.Memory
-	}
-	return host.Memory()
 }

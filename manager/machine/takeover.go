@@ -18,7 +18,7 @@ const (
 )
 
 // succeed has this machine lead the system database if the manager of the one that does is gone, and this is the first of the others.
-func (m *Manager) succeed() {
+func (m *monitor) succeed() {
 	c := m.cluster.Load()
 	if c == nil {
 		return
@@ -48,7 +48,7 @@ func (m *Manager) succeed() {
 }
 
 // successor reports whether this manager is to take over.
-func (m *Manager) successor(s *state.State) bool {
+func (m *monitor) successor(s *state.State) bool {
 	if s.Machines[s.Leader] == nil || m.peers.Away(s.Leader) < leaderlessFor {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 // TestSuccessor: when the manager that leads is gone for good the first of the others takes over, and nobody while it may only be started again.
 func TestSuccessor(t *testing.T) {
 	c := clustertest.New(t, 3)
-	m := &Manager{}
+	m := &monitor{core: &core{}}
 	m.cluster.Store(c.Cluster)
 	for name, one := range map[string]struct {
 		leader int

@@ -1,21 +1,17 @@
 package machine
 
 import (
-	"context"
-
 	"github.com/quorate/quorate/manager/actions"
 	"github.com/quorate/quorate/manager/alerts"
 	"github.com/quorate/quorate/manager/backups"
 	"github.com/quorate/quorate/manager/cluster"
 	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/ldap"
-	"github.com/quorate/quorate/manager/state"
 )
 
 // tasks is what the leading manager does: see package control. A feature that has a task adds it here.
 func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
-	l := &leader{m}
-	databases := &control.Databases{Cluster: c, Machines: m.peers, Users: l, Log: m.opt.Log, Recover: l.conclude}
+	databases := &control.Databases{Cluster: c, Machines: m.peers, Users: m.databaseUsers, Log: m.opt.Log, Recover: m.recovery.conclude}
 	all := []control.Task{
 		databases.Task(),
 		databases.DefaultTask(),
@@ -48,18 +44,4 @@ func ofRights(t control.Task) control.Task {
 // Authority returns the cluster's certificate authority.
 func (m *Manager) Authority() *control.Authority {
 	return &control.Authority{Cluster: m.cluster.Load(), Machines: m.peers}
-}
-
-// leader is what package control needs of the users of databases (clients.go), and of those that go on from one member (recover.go).
-type leader struct{ *Manager }
-
-// Default returns the rules of the user default.
-func (l *leader) Default(w *state.Wanted) []string { return defaultUser(w) }
-
-// Limited reports whether the users of a database have the present rules.
-func (l *leader) Limited(d *state.Database) bool { return d.Rights >= rights }
-
-// Limit gives them these.
-func (l *leader) Limit(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
-	return l.limitUsers(ctx, s, d, at)
 }
