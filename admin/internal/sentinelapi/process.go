@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/config"
@@ -26,18 +25,13 @@ import (
 
 // Process is such a process. Safe for concurrent use.
 type Process struct {
-	o       ProcessOptions
-	clients atomic.Pointer[transport.Server]
-	scripts *scripts
-	fails   atomic.Int64 // SENTINEL SIMULATE-FAILURE
-	times   sentinelTimes
+	processCore
 
 	ctx  context.Context // ends with the process
 	stop context.CancelFunc
 	wg   sync.WaitGroup // one goroutine for each server that is watched, one that writes the file
 
-	changing sync.Mutex    // held while the configuration changes
-	known    chan struct{} // capacity 1: the file may not say what is known any more
+	changing sync.Mutex // held while the configuration changes
 
 	mu      sync.Mutex
 	watched map[string]*watched // by name
@@ -58,34 +52,15 @@ type ProcessOptions struct {
 	Log func(loud bool, line string)
 }
 
-// watched is one server that is watched.
-type watched struct {
-	service
-	p       *Process
-	name    string
-	place   int // numbers the servers of the process: their ports for nodes differ by it
-	member  atomic.Pointer[node.Node]
-	leadsTo atomic.Pointer[[]string] // the addresses of the host in the file
-	gone    atomic.Bool              // SENTINEL REMOVE
-	cancel  context.CancelFunc
-	done    chan struct{}
-	wg      sync.WaitGroup
-}
-
-// retryJoin is how long the process waits before it asks a server again to take it in.
-const retryJoin = time.Second
-
 // NewProcess returns a process that watches nothing before Start.
 func NewProcess(o ProcessOptions) *Process {
-	p := &Process{o: o, watched: map[string]*watched{}, known: make(chan struct{}, 1)}
+	p := &Process{watched: map[string]*watched{}}
+	p.o, p.dirty = o, make(chan struct{}, 1)
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.times.reset()
-	p.scripts = newScripts(p)
+	p.scripts = &scripts{times: &p.times, notify: p.say}
 	return p
 }
-
-// conf returns what the file says, which nobody may change.
-func (p *Process) conf() *config.Sentinel { return p.o.Config.Current().Sentinel }
 
 // Start begins to watch what the file names, and to publish events to the clients of srv. An error says that the file can't be written.
 func (p *Process) Start(srv *transport.Server) error {
@@ -140,7 +115,7 @@ func (p *Process) writeLocked(next *config.Sentinel) error {
 
 // watch begins to watch a server.
 func (p *Process) watch(m *config.SentinelMaster) {
-	w := &watched{p: p, name: m.Name, done: make(chan struct{})}
+	w := &watched{p: &p.processCore, name: m.Name, done: make(chan struct{})}
 	w.process, w.started = w, time.Now()
 	w.node = w.member.Load
 	ctx, cancel := context.WithCancel(p.ctx)
@@ -151,7 +126,7 @@ func (p *Process) watch(m *config.SentinelMaster) {
 	}
 	p.watched[m.Name] = w
 	p.mu.Unlock()
-	p.report(w, []sentinelEvent{{"+monitor", plainText(fmt.Sprintf("master %s %s %d quorum %d", m.Name, m.Host, m.Port, m.Quorum))}})
+	p.report(w.name, []sentinelEvent{{"+monitor", plainText(fmt.Sprintf("master %s %s %d quorum %d", m.Name, m.Host, m.Port, m.Quorum))}})
 	p.wg.Go(func() { // owned by the process; stops with ctx
 		defer close(w.done)
 		w.run(ctx)
@@ -166,89 +141,6 @@ func (p *Process) placeTaken(place int) bool {
 		}
 	}
 	return false
-}
-
-// run belongs to the server's nodes and looks at them until ctx ends. If they have removed its node while that was away, it
-// begins anew with another one.
-func (w *watched) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		n := w.join(ctx)
-		if n == nil {
-			return
-		}
-		err := w.belong(ctx, n)
-		if w.gone.Load() || ctx.Err() == nil {
-			err = errors.Join(err, w.p.o.Forget(w.name))
-		}
-		if err != nil {
-			w.p.o.Log(true, fmt.Sprintf("%s: closing the node: %v", w.name, err))
-			return
-		}
-	}
-}
-
-// belong looks at the nodes that n belongs to until ctx ends or they have removed it.
-func (w *watched) belong(ctx context.Context, n *node.Node) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	n.Answer(w.serve)
-	w.member.Store(n)
-	w.wg.Go(func() { w.keepRoles(ctx) }) // both stop with ctx
-	w.wg.Go(func() {
-		select {
-		case <-n.Removal.MemberRemoved():
-			cancel()
-		case <-ctx.Done():
-		}
-	})
-	w.service.watch(ctx)
-	w.wg.Wait()
-	w.member.Store(nil)
-	return n.Close()
-}
-
-// join tries until the process has a node there, nil if ctx ends before. A reason is logged when it is a new one, and again
-// each minute.
-func (w *watched) join(ctx context.Context) *node.Node {
-	said, when := "", time.Time{}
-	for {
-		m := w.p.conf().Master(w.name)
-		if m == nil {
-			return nil
-		}
-		w.resolve(ctx, m.Host)
-		n, err := w.p.o.Join(ctx, m, w.place)
-		if err == nil {
-			return n
-		}
-		if ctx.Err() != nil {
-			return nil
-		}
-		if text := err.Error(); text != said || time.Since(when) > time.Minute {
-			said, when = text, time.Now()
-			w.p.o.Log(true, fmt.Sprintf("cannot monitor master %s %s %d yet: %s", m.Name, m.Host, m.Port, text))
-		}
-		w.unseen()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(retryJoin):
-		}
-	}
-}
-
-// unseen reports once that a server that was never reached is down.
-func (w *watched) unseen() {
-	v, _ := w.view()
-	w.mu.Lock()
-	first := w.since.IsZero() && v.master.node != nil && !v.master.down.IsZero()
-	if first {
-		w.since = v.now
-	}
-	w.mu.Unlock()
-	if first {
-		w.p.report(w, []sentinelEvent{{"+sdown", w.ofMaster(v.master.node, "")}})
-	}
 }
 
 // forget ends the watching of a server.
@@ -288,87 +180,13 @@ func (p *Process) all() (all []namedService) {
 // id implements sentinelSource.
 func (p *Process) id() string { return p.conf().ID }
 
-// overTLS implements sentinelSource: as in Redis all clients get the address by which the master is watched.
-func (p *Process) overTLS(*transport.Session) bool {
-	return p.o.Config.Current().TLS.Replication
-}
-
-// settings implements sentinelProcess.
-func (w *watched) settings() serviceSettings {
-	m := w.p.conf().Master(w.name)
-	if m == nil { // it is being forgotten
-		m = config.NewSentinelMaster(w.name, "?", 0, 1)
-	}
-	var leadsTo []string
-	if a := w.leadsTo.Load(); a != nil {
-		leadsTo = *a
-	}
-	return serviceSettings{host: m.Host, port: m.Port, leadsTo: leadsTo, quorum: m.Quorum, parallelSyncs: m.ParallelSyncs, askEvery: w.p.times.get("ping-period"),
-		downAfter: time.Duration(m.DownAfter) * time.Millisecond, failoverTimeout: time.Duration(m.FailoverTimeout) * time.Millisecond,
-		notificationScript: m.NotificationScript, clientReconfigScript: m.ClientReconfigScript}
-}
-
-// names implements sentinelProcess.
-func (w *watched) names() []string { return []string{w.name} }
-
-// learn implements sentinelProcess: the names are those of the file.
-func (w *watched) learn([]string) {}
-
-// hostnames implements sentinelProcess.
-func (w *watched) hostnames() bool { return w.p.conf().AnnounceHostnames }
-
-// itself implements sentinelProcess.
-func (w *watched) itself() sentinelAnswer {
-	s := w.p.conf()
-	a := sentinelAnswer{Port: int(w.p.o.Config.Current().ClientPort()), Sentinel: s.ID, Host: s.AnnounceIP, Run: w.p.o.RunID}
-	if s.AnnouncePort != 0 {
-		a.Port = s.AnnouncePort
-	}
-	if srv := w.p.clients.Load(); srv != nil {
-		a.Listened = srv.Listened(switchMaster)
-	}
-	return a
-}
-
-// publish implements sentinelProcess.
-func (w *watched) publish(events []sentinelEvent) { w.p.report(w, events) }
-
-// report logs events of a server, publishes them, and runs the scripts that wait for them.
-func (p *Process) report(w *watched, events []sentinelEvent) {
-	m := p.conf().Master(w.name)
-	for _, e := range events {
-		text := e.text(w.name, p.overTLS(nil))
-		p.o.Log(e.loud(), e.channel+" "+text)
-		if srv := p.clients.Load(); srv != nil {
-			srv.Publish([]byte(e.channel), []byte(text))
-		}
-		if m != nil && m.NotificationScript != "" && e.loud() {
-			p.scripts.add(m.NotificationScript, e.channel, text)
-		}
-		if e.channel == switchMaster && m != nil && m.ClientReconfigScript != "" {
-			role := "observer"
-			if slices.ContainsFunc(events, func(e sentinelEvent) bool { return e.channel == "+elected-leader" }) {
-				role = "leader"
-			}
-			if f := strings.Fields(text); len(f) == 5 {
-				p.scripts.add(m.ClientReconfigScript, f[0], role, "start", f[1], f[2], f[3], f[4])
-			}
-		}
-		p.simulate(e.channel)
-	}
-	select {
-	case p.known <- struct{}{}:
-	default:
-	}
-}
-
 // keep writes into the file what is known of the servers, as long as the process runs.
 func (p *Process) keep() {
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case <-p.known:
+		case <-p.dirty:
 		}
 		p.changing.Lock()
 		if next := p.conf().Clone(); p.note(next) {

@@ -3,9 +3,7 @@ package sentinelapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,7 +104,7 @@ func (p *Process) remove(c *transport.Session, args [][]byte) {
 		}
 	}
 	if known {
-		p.report(w, []sentinelEvent{{"-monitor", w.ofMaster(v.master.node, "")}})
+		p.report(w.name, []sentinelEvent{{"-monitor", w.ofMaster(v.master.node, "")}})
 	}
 	p.forget(name)
 	p.reply(c, p.change(func(s *config.Sentinel) error {
@@ -184,7 +182,7 @@ func (p *Process) set(c *transport.Session, args [][]byte) {
 		}
 		return nil
 	})
-	p.report(w, events)
+	p.report(w.name, events)
 	if refused != "" {
 		c.Error(refused)
 		return
@@ -299,26 +297,4 @@ func (p *Process) simulateFailure(c *transport.Session, args [][]byte) {
 		}
 	}
 	c.OK()
-}
-
-// simulate ends the process if an event is one at which it was asked to end.
-func (p *Process) simulate(channel string) {
-	fails := p.fails.Load()
-	if channel == "+elected-leader" && fails&crashAfterElection != 0 || channel == "+promoted-slave" && fails&crashAfterPromotion != 0 {
-		p.o.Log(true, "Sentinel CRASH because of SENTINEL simulate-failure")
-		os.Exit(99)
-	}
-}
-
-// say publishes an event that is about no server.
-func (p *Process) say(channel, text string) {
-	p.o.Log(true, channel+" "+text)
-	if srv := p.clients.Load(); srv != nil {
-		srv.Publish([]byte(channel), []byte(text))
-	}
-}
-
-// errTime is for a time that can't be changed.
-func errTime(name, value string) string {
-	return fmt.Sprintf("ERR '%s' is %s and cannot be changed: the nodes use their own election timeouts", strings.ToUpper(name), value)
 }

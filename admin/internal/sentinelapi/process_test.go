@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/security"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -70,14 +71,9 @@ func startProcess(t *testing.T, conf string) (p *sentinelapi.Process, addr strin
 	}
 }
 
-// waitFor repeats a check until it holds.
 func waitFor(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, holds)
 }
 
 // TestSentinelProcessUnreached: a server that doesn't take the process in is named as the file names it, counts as down after

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 )
 
@@ -77,10 +78,8 @@ func (s *service) unjudged(n *node.Node) string {
 // until repeats a check until it holds. False: ctx has ended before.
 func until(ctx context.Context, holds func() bool) bool {
 	for !holds() {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, forgetPoll) {
 			return false
-		case <-time.After(forgetPoll):
 		}
 	}
 	return true

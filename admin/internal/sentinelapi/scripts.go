@@ -36,15 +36,15 @@ type script struct {
 
 // scripts are the calls of a process.
 type scripts struct {
-	p    *Process
+	times  *sentinelTimes
+	notify func(channel, text string) // Publishes an event.
+
 	wg   sync.WaitGroup // one goroutine for each that runs
 	mu   sync.Mutex
 	all  []*script
 	over bool
 	next *time.Timer // for what waits to be run again
 }
-
-func newScripts(p *Process) *scripts { return &scripts{p: p} }
 
 // add has a script called. If too many wait, the oldest of them is dropped.
 func (s *scripts) add(argv ...string) {
@@ -105,9 +105,9 @@ func (s *scripts) run(one *script) {
 		s.mu.Lock()
 		one.pid = cmd.Process.Pid
 		s.mu.Unlock()
-		limit := s.p.times.get("script-max-runtime")
+		limit := s.times.get("script-max-runtime")
 		kill := time.AfterFunc(limit, func() {
-			s.p.say("-script-timeout", fmt.Sprintf("%s %d", one.argv[0], cmd.Process.Pid))
+			s.notify("-script-timeout", fmt.Sprintf("%s %d", one.argv[0], cmd.Process.Pid))
 			_ = cmd.Process.Kill() // it may have ended
 		})
 		err = cmd.Wait()
@@ -118,11 +118,11 @@ func (s *scripts) run(one *script) {
 	defer s.mu.Unlock()
 	one.running, one.pid = false, 0
 	if (signal != 0 || code == exitRetry) && one.runs < maxScriptRuns {
-		one.at = time.Now().Add(s.p.times.get("script-retry-delay") << (one.runs - 1))
+		one.at = time.Now().Add(s.times.get("script-retry-delay") << (one.runs - 1))
 	} else {
 		s.all = slices.DeleteFunc(s.all, func(other *script) bool { return other == one })
 		if signal != 0 || code != 0 {
-			s.p.say("-script-error", fmt.Sprintf("%s %d %d", one.argv[0], signal, code))
+			s.notify("-script-error", fmt.Sprintf("%s %d %d", one.argv[0], signal, code))
 		}
 	}
 	s.beginLocked()

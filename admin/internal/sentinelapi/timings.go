@@ -1,6 +1,7 @@
 package sentinelapi
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,4 +74,9 @@ func (p *Process) debug(c *transport.Session, args [][]byte) {
 		p.times.now[at].Store(ms)
 	}
 	c.OK()
+}
+
+// errTime is for a time that can't be changed.
+func errTime(name, value string) string {
+	return fmt.Sprintf("ERR '%s' is %s and cannot be changed: the nodes use their own election timeouts", strings.ToUpper(name), value)
 }
