@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots"
@@ -68,10 +69,8 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 		}
 		// Ours, or the one that was faster, is going to be in force here.
 		for users.Revision() <= revision {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, time.Millisecond) {
 				return change, errUsersUnknown
-			case <-time.After(time.Millisecond):
 			}
 		}
 		if err == nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/security"
 )
 
@@ -92,10 +93,7 @@ func (p *Pages) mayRun(k *link, r *http.Request, name string) bool {
 	u := p.users.Authenticate(given, password)
 	if u == nil {
 		p.log(k, security.Auth, r.Pattern, given)
-		select {
-		case <-time.After(time.Until(begun.Add(refusalTime))):
-		case <-r.Context().Done():
-		}
+		retry.Sleep(r.Context(), time.Until(begun.Add(refusalTime)))
 		return false
 	}
 	if !p.allows(u, name) {

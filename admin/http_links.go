@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/transport/peer"
 )
 
@@ -100,21 +101,19 @@ func (p *links) Serve(l net.Listener) error {
 		defer p.mu.Unlock()
 		delete(p.listeners, l)
 	}()
-	for delay := time.Duration(0); ; {
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
 		if err != nil { // out of descriptors, or the reader is gone already
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
-			select {
-			case <-time.After(delay):
-				continue
-			case <-p.sorted.done:
+			if !retry.SleepOrStop(context.Background(), p.sorted.done, backoff.Next()) {
 				return nil
 			}
+			continue
 		}
-		delay = 0
+		backoff.Reset()
 		if k := p.admit(c); k != nil {
 			// Owned by links. Stops when the connection is sorted, or has let the server wait for too long.
 			go func() {

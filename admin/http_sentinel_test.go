@@ -2,6 +2,7 @@ package admin
 
 import (
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -127,7 +129,7 @@ func TestSentinelPortStorm(t *testing.T) {
 			t.Fatal(err)
 		}
 		all = append(all, c)
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+		poll.NoError(t, 20*time.Second, "all clients are in a handshake", func() error {
 			p.mu.Lock()
 			n := 0
 			for _, k := range p.open {
@@ -136,12 +138,11 @@ func TestSentinelPortStorm(t *testing.T) {
 				}
 			}
 			p.mu.Unlock()
-			if n == len(all) {
-				break
-			} else if time.Now().After(end) {
-				t.Fatalf("%d of %d are in a handshake", n, len(all))
+			if n != len(all) {
+				return fmt.Errorf("%d of %d are in a handshake", n, len(all))
 			}
-		}
+			return nil
+		})
 	}
 	for i, c := range all {
 		secure := tls.Client(&begun{Conn: c}, &tls.Config{InsecureSkipVerify: true})

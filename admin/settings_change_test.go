@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 	"github.com/quorate/quorate/transport"
 )
@@ -61,11 +62,7 @@ func settingsCluster(t *testing.T) []*settingsMember {
 		all = append(all, &settingsMember{&Admin{Node: n, Config: kept.Config, Settings: kept.ClusterSettings}, users})
 	}
 	for _, m := range all {
-		for deadline := time.Now().Add(20 * time.Second); !m.Node.Settings.SharesSettings(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("the cluster doesn't share settings")
-			}
-		}
+		poll.True(t, 20*time.Second, "the cluster shares settings", m.Node.Settings.SharesSettings)
 	}
 	return all
 }
