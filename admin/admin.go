@@ -1,6 +1,3 @@
-// Package admin implements administrative commands and HTTP endpoints, such as INFO, CONFIG,
-// CLUSTER, DEBUG, SAVE, /metrics and /health. A command is one handler beside one table entry, in
-// the file of its theme.
 package admin
 
 import (

@@ -6,28 +6,31 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// A node that was a master and refuses writes now closes the connections of its clients, who would get -READONLY for ever: they
-// ask a Sentinel for the new master when they connect. Redis's Sentinel has the former master do so by CLIENT KILL. After a REPLICAOF
-// by hand they stay connected, as in Redis. The node itself sees to it, since it may follow again before a Sentinel has seen it lead.
+// A former primary that now refuses writes closes its client connections. Its clients would
+// otherwise get -READONLY forever, because they ask a Sentinel for the primary only when they
+// connect. Redis Sentinel does the same with CLIENT KILL. Here the node does it itself, because it
+// may be a replica again before any Sentinel has seen it lead. After a manual REPLICAOF, clients
+// stay connected, as in Redis.
 
-// demotion notices that this node is no master any more. One goroutine calls seen; the rest is safe for concurrent use.
+// demotion detects that this node is no longer the primary. Only one goroutine may call seen.
+// Everything else is safe for concurrent use.
 type demotion struct {
-	master atomic.Bool // when it was looked at last, or a client came
-	byHand atomic.Bool // a client has asked for the change that comes next
+	master atomic.Bool // The node was the primary at the last check or client request.
+	byHand atomic.Bool // A client requested the next role change.
 }
 
-// seen looks at what the node is to its clients, and reports whether they have to look for the new master.
+// seen records the node's current role, and reports whether clients must find the new primary.
 func (d *demotion) seen(refusesWrites, masterUp bool) bool {
 	switch {
 	case !refusesWrites:
 		d.master.Store(true)
-	case masterUp && d.master.Swap(false): // before that there is none to find
+	case masterUp && d.master.Swap(false): // Until then, there is no primary to find.
 		return !d.byHand.Swap(false)
 	}
 	return false
 }
 
-// role says what a replica was before, as long as that hasn't been seen.
+// role returns Demoted for a former primary whose demotion seen has not reported yet.
 func (d *demotion) role() transport.Role {
 	if d.master.Load() && !d.byHand.Load() {
 		return transport.Demoted
@@ -35,15 +38,15 @@ func (d *demotion) role() transport.Role {
 	return 0
 }
 
-// demoted reports whether this node has become a replica of another one, once.
+// demoted reports, once per demotion, that this node has become a replica of another node.
 func (a *Admin) demoted() bool {
-	if a.Replication().following() != nil { // a server outside, which only REPLICAOF does
+	if a.Replication().following() != nil { // Only REPLICAOF makes it follow an external server.
 		a.demotion.master.Store(false)
 		return false
 	}
 	refuses := a.Replication().Role().Has(transport.RefusesWrites)
 	if !refuses && a.Node.Leadership.PlainLeader() != a.Node.ID() {
-		return false // it is about to join the others, or forwards writes
+		return false // The node is about to join the others, or forwards writes.
 	}
 	up, _ := a.Node.Replication.Upstream()
 	return a.demotion.seen(refuses, up.Up)

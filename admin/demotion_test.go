@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// TestDemotion: clients of a master that becomes a replica have to go, once there is another one, unless one of them wanted that.
+// TestDemotion checks that a demoted primary disconnects its clients once there is a new primary,
+// unless a client requested the change.
 func TestDemotion(t *testing.T) {
 	var d demotion
 	look := func(refuses, up, want bool, flag transport.Role) {
@@ -15,7 +16,7 @@ func TestDemotion(t *testing.T) {
 			t.Errorf("refuses %v, master up %v: %v %v, want %v %v", refuses, up, got, d.role(), want, flag)
 		}
 	}
-	look(true, true, false, 0) // a replica from the beginning
+	look(true, true, false, 0) // It starts as a replica.
 	look(false, true, false, transport.Demoted)
 	look(true, false, false, transport.Demoted)
 	look(true, true, true, 0)

@@ -27,7 +27,7 @@ type Pages struct {
 	users    *security.Users
 	http     *http.Server
 	sentinel *sentinelPort // nil in cluster mode
-	looking  sync.Mutex     // held while somebody looks whether the replicas are complete
+	looking  sync.Mutex    // held while somebody looks whether the replicas are complete
 }
 
 // PagesOptions are what the pages need.

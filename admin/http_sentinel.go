@@ -48,29 +48,30 @@ func (p *sentinelPort) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	for i, s := range p.servers {
-		_ = s.Close(ctx) // that some were cut off harms nobody
+		_ = s.Close(ctx) // It is harmless to cut off sessions.
 		p.conns[i].stop()
 	}
 }
 
 // take serves a connection.
 func (p *sentinelPort) take(k *link) {
-	k.of.forget(k) // places are for the pages: subscribers stay for as long as their program runs
+	k.of.forget(k) // Long-lived subscribers must not count toward the HTTP connection limit.
 	if k.secure != nil {
 		p.conns[1].take(secureLink{k})
 		return
 	}
 	if !k.local && p.cfg.Current().Port == 0 && p.config() != nil {
 		_ = k.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
-		_, _ = k.Write([]byte("-ERR Clients on other machines are served with TLS only\r\n")) // it may be gone
+		// Best effort.
+		_, _ = k.Write([]byte("-ERR Clients on other machines are served with TLS only\r\n"))
 		_ = k.Close()
 		return
 	}
 	p.conns[0].take(plainLink{k})
 }
 
-// speaksRESP reports whether a client speaks Redis's protocol: its first byte begins no method of HTTP, or it is an inline
-// PING.
+// speaksRESP reports whether a client uses RESP: either its first byte starts no HTTP method, or it
+// sends an inline PING.
 func (k *link) speaksRESP() bool {
 	first, err := k.first()
 	if err != nil || first == firstOfTLS {
@@ -80,13 +81,14 @@ func (k *link) speaksRESP() bool {
 		word, err := k.in.Peek(2)
 		return err == nil && word[1] == 'I'
 	}
-	return !strings.ContainsRune("GHDCOT", rune(first)) // GET, HEAD, DELETE, CONNECT, OPTIONS, TRACE
+	// GET, HEAD, DELETE, CONNECT, OPTIONS, TRACE
+	return !strings.ContainsRune("GHDCOT", rune(first))
 }
 
-// plainLink is a link without TLS for a session.
+// plainLink adapts a link without TLS to a session.
 type plainLink struct{ *link }
 
-// TryRead is what nonblock.TryRead does on this connection.
+// TryRead is like nonblock.TryRead, but returns buffered data first.
 func (c plainLink) TryRead(b []byte) (int, error) {
 	if c.in.Buffered() > 0 {
 		return c.in.Read(b)
@@ -102,10 +104,10 @@ func (c plainLink) SyscallConn() (syscall.RawConn, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// secureLink is a link with TLS for a session.
+// secureLink adapts a link with TLS to a session.
 type secureLink struct{ *link }
 
 var _ transport.SecureConn = secureLink{}
 
-// ConnectionState is how a session knows that its client has TLS.
+// ConnectionState tells the session that its client uses TLS.
 func (c secureLink) ConnectionState() tls.ConnectionState { return *c.secure }

@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// severalNodes are settings of one of several nodes in plain mode.
+// severalNodes configures one of three nodes in plain mode.
 const severalNodes = "quorate-initial-nodes 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003"
 
-// line sends something to a port and returns the first line of the answer, or the error.
+// line sends a request and returns the first line of the reply, or the error text.
 func line(t *testing.T, c net.Conn, send string) string {
 	t.Helper()
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
@@ -25,7 +25,8 @@ func line(t *testing.T, c net.Conn, send string) string {
 		return err.Error()
 	}
 	var text []byte
-	for b := make([]byte, 1); b[0] != '\n'; text = append(text, b[0]) { // what follows stays in the connection
+	for b := make([]byte, 1); b[0] != '\n'; text = append(text, b[0]) {
+		// Do not read past the line.
 		if _, err := c.Read(b); err != nil {
 			return err.Error()
 		}
@@ -43,7 +44,7 @@ func dial(t *testing.T, addr string) net.Conn {
 	return c
 }
 
-// TestSentinelPort: clients of Sentinel and readers of pages use one port, and each gets what it asks for.
+// TestSentinelPort checks that one port serves both Sentinel clients and HTTP clients.
 func TestSentinelPort(t *testing.T) {
 	p := startPages(t, nil, severalNodes)
 	expect := func(addr, send, want string) {
@@ -53,7 +54,8 @@ func TestSentinelPort(t *testing.T) {
 		}
 	}
 	for send, want := range map[string]string{
-		"*1\r\n$4\r\nPING\r\n": "+PONG", "PING\r\n": "+PONG", "ping\r\n": "+PONG", "HELLO\r\n": "HTTP/1.1 400", // as HEAD
+		// Looks like HEAD.
+		"*1\r\n$4\r\nPING\r\n": "+PONG", "PING\r\n": "+PONG", "ping\r\n": "+PONG", "HELLO\r\n": "HTTP/1.1 400",
 		"*2\r\n$3\r\nGET\r\n$1\r\na\r\n":  "-ERR unknown command 'GET', with args beginning with: 'a'",
 		"*1\r\n$8\r\nSHUTDOWN\r\n":        "-ERR unknown command 'SHUTDOWN'",
 		"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n": "-ERR AUTH <password> called without any password configured for the default user.",
@@ -66,7 +68,7 @@ func TestSentinelPort(t *testing.T) {
 		t.Errorf("the figures: %d %.200q", status, text)
 	}
 
-	// Who may come is decided as on the client port.
+	// Access control is the same as on the client port.
 	expect(p.there, "*1\r\n$4\r\nPING\r\n", "-DENIED ")
 	if _, err := p.users.Set("default", []string{"on", "resetpass", ">secret"}); err != nil {
 		t.Fatal(err)
@@ -84,7 +86,7 @@ func TestSentinelPort(t *testing.T) {
 	}
 }
 
-// TestSentinelPortTLS: behind TLS there are both protocols, too.
+// TestSentinelPortTLS checks that both protocols work over TLS.
 func TestSentinelPortTLS(t *testing.T) {
 	cert := selfSigned(t, "pages")
 	p := startPages(t, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} }, severalNodes)
@@ -103,7 +105,7 @@ func TestSentinelPortTLS(t *testing.T) {
 	}
 }
 
-// TestSentinelNamesOfValkey: subcommands have the names that Valkey gives them, too.
+// TestSentinelNamesOfValkey checks Valkey's aliases of the subcommands.
 func TestSentinelNamesOfValkey(t *testing.T) {
 	p := startPages(t, nil, severalNodes)
 	for _, names := range [][2]string{{"MASTERS", "PRIMARIES"}, {"MASTER m", "PRIMARY m"}, {"GET-MASTER-ADDR-BY-NAME m", "GET-PRIMARY-ADDR-BY-NAME m"},
@@ -118,14 +120,15 @@ func TestSentinelNamesOfValkey(t *testing.T) {
 	}
 }
 
-// TestSentinelPortStorm: clients with TLS that come together, and take their time, all get in.
+// TestSentinelPortStorm checks that many slow, concurrent TLS handshakes all succeed.
 func TestSentinelPortStorm(t *testing.T) {
 	cert := selfSigned(t, "pages")
 	p := startPages(t, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} }, severalNodes)
 	var all []net.Conn
 	for range 3 * places {
 		c := dial(t, p.here)
-		if _, err := c.Write([]byte{firstOfTLS}); err != nil { // the rest of its hello comes when all have connected
+		if _, err := c.Write([]byte{firstOfTLS}); err != nil {
+			// The rest follows when all are connected.
 			t.Fatal(err)
 		}
 		all = append(all, c)
@@ -152,7 +155,7 @@ func TestSentinelPortStorm(t *testing.T) {
 	}
 }
 
-// begun is a connection whose first byte was written before.
+// begun is a connection whose first byte has already been written.
 type begun struct {
 	net.Conn
 	on bool
@@ -167,7 +170,7 @@ func (b *begun) Write(p []byte) (int, error) {
 	return n + 1, err
 }
 
-// TestSentinelPlaces: clients that stay don't take the places of readers.
+// TestSentinelPlaces checks that subscribers do not count toward the HTTP connection limit.
 func TestSentinelPlaces(t *testing.T) {
 	p := startPages(t, nil, severalNodes)
 	first := dial(t, p.here)
@@ -200,7 +203,7 @@ func TestSentinelPlaces(t *testing.T) {
 	}
 }
 
-// TestOtherModesServePagesOnly: one node alone and the nodes of a cluster are no Sentinels.
+// TestOtherModesServePagesOnly checks that single nodes and cluster nodes are not Sentinels.
 func TestOtherModesServePagesOnly(t *testing.T) {
 	for _, settings := range []string{"", "cluster-enabled yes\n" + severalNodes} {
 		p := startPages(t, nil, settings)

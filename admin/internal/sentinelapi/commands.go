@@ -19,27 +19,27 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The command SENTINEL, as data nodes and processes that only watch have it. Forms and texts of replies are those of
-// redis-server 7.0.15 --sentinel. What changes settings is in sentinel_settings.go for the one, where little can be changed,
-// and in sentinel_process_set.go for the other.
+// This file has the SENTINEL subcommands that Embedded and Process share. The replies match those
+// of redis-server 7.0.15 --sentinel. The subcommands that change settings are in embedded_config.go
+// and process_config.go.
 
 const errNoMaster = "ERR No such master with that name"
 
-// handOverLimit is how long SENTINEL FAILOVER may take.
+// handOverLimit is the timeout of SENTINEL FAILOVER.
 const handOverLimit = 5 * time.Second
 
 // listenedWithin is how long a handover waits for nodes that may be down.
 const listenedWithin = 300 * time.Millisecond
 
-// sentinelSource is who answers SENTINEL.
-type sentinelSource interface {
-	// find returns the service of a name, nil if nobody knows it.
+// catalog is what the shared handlers need from an Embedded or a Process.
+type catalog interface {
+	// find returns the service with the given name, or nil.
 	find(name string) *service
 	// all returns all names, sorted, with their services.
 	all() []namedService
-	// id is that of the process as a Sentinel.
+	// id returns this Sentinel's ID.
 	id() string
-	// overTLS reports whether a client gets the ports for TLS.
+	// overTLS reports whether replies to a client name the TLS ports.
 	overTLS(*transport.Session) bool
 }
 
@@ -48,20 +48,20 @@ type namedService struct {
 	*service
 }
 
-// sentinelCommands are the handlers that only look at services.
-type sentinelCommands struct{ sentinelSource }
+// handlers implements the commands that both kinds of Sentinel share.
+type handlers struct{ catalog }
 
-// sentinelSub returns a subcommand.
-func sentinelSub(name string, arity int, since, syntax, summary string, run func(*transport.Session, [][]byte)) *transport.Command {
+// subcommand returns the table entry of a SENTINEL subcommand.
+func subcommand(name string, arity int, since, syntax, summary string, run func(*transport.Session, [][]byte)) *transport.Command {
 	return &transport.Command{Run: run, Spec: command.Spec{Name: name, Arity: arity, Flags: command.Admin, Group: "sentinel", Since: since,
 		Complexity: "O(1)", Syntax: syntax, Summary: summary}}
 }
 
-// sentinelCommand returns SENTINEL with the subcommands that all have, and those of who answers.
-func sentinelCommand(src sentinelSource, own ...*transport.Command) *transport.Command {
-	s := sentinelCommands{src}
+// sentinelCommand returns SENTINEL with the shared subcommands and those in own.
+func sentinelCommand(src catalog, own ...*transport.Command) *transport.Command {
+	s := handlers{src}
 	// named runs a subcommand whose first argument is the service's name.
-	named := func(run func(*transport.Session, namedService, sentinelView)) func(*transport.Session, [][]byte) {
+	named := func(run func(*transport.Session, namedService, serviceView)) func(*transport.Session, [][]byte) {
 		return func(c *transport.Session, args [][]byte) {
 			of := s.find(string(args[2]))
 			if of == nil {
@@ -78,25 +78,25 @@ func sentinelCommand(src sentinelSource, own ...*transport.Command) *transport.C
 	}
 	const name = "master-name"
 	subs := append(own,
-		sentinelSub("CKQUORUM", 3, "2.8.4", name, "Checks whether a majority of the nodes is reachable.", named(s.ckquorum)),
-		sentinelSub("FAILOVER", -3, "2.8.4", name+" [COORDINATED]", "Makes another node the primary. The failover is always coordinated.", func(c *transport.Session, args [][]byte) {
+		subcommand("CKQUORUM", 3, "2.8.4", name, "Checks whether a majority of the nodes is reachable.", named(s.ckquorum)),
+		subcommand("FAILOVER", -3, "2.8.4", name+" [COORDINATED]", "Makes another node the primary. The failover is always coordinated.", func(c *transport.Session, args [][]byte) {
 			if len(args) > 4 || len(args) == 4 && !strings.EqualFold(string(args[3]), "COORDINATED") {
 				c.Error("ERR syntax error")
 				return
 			}
 			named(s.failover)(c, args)
 		}),
-		sentinelSub("GET-MASTER-ADDR-BY-NAME", 3, "2.8.4", name, "Returns the address of the primary.", s.address),
-		sentinelSub("INFO-CACHE", -3, "3.2.0", name+" [master-name ...]", "Lists the nodes. Their INFO output is not cached.", s.infoCache),
-		sentinelSub("IS-MASTER-DOWN-BY-ADDR", 6, "2.8.4", "ip port current-epoch runid", "Checks whether the node at an address is the primary and is unreachable.", s.isMasterDown),
-		sentinelSub("MASTER", 3, "2.8.4", name, "Describes the primary.", named(func(c *transport.Session, of namedService, v sentinelView) {
+		subcommand("GET-MASTER-ADDR-BY-NAME", 3, "2.8.4", name, "Returns the address of the primary.", s.address),
+		subcommand("INFO-CACHE", -3, "3.2.0", name+" [master-name ...]", "Lists the nodes. Their INFO output is not cached.", s.infoCache),
+		subcommand("IS-MASTER-DOWN-BY-ADDR", 6, "2.8.4", "ip port current-epoch runid", "Checks whether the node at an address is the primary and is unreachable.", s.isMasterDown),
+		subcommand("MASTER", 3, "2.8.4", name, "Describes the primary.", named(func(c *transport.Session, of namedService, v serviceView) {
 			of.masterFields(&v, s.overTLS(c)).write(c)
 		})),
-		sentinelSub("MASTERS", 2, "2.8.4", "", "Describes the primary once for each service name.", s.masters),
-		sentinelSub("MYID", 2, "6.2.0", "", "Returns the node's ID.", func(c *transport.Session, _ [][]byte) { c.BulkString(s.id()) }),
-		sentinelSub("REPLICAS", 3, "5.0.0", name, "Describes the replicas.", named(s.replicas)),
-		sentinelSub("SENTINELS", 3, "2.8.4", name, "Describes the other nodes as Sentinels.", named(s.sentinels)),
-		sentinelSub("SLAVES", 3, "2.8.0", name, "Describes the replicas.", named(s.replicas)))
+		subcommand("MASTERS", 2, "2.8.4", "", "Describes the primary once for each service name.", s.masters),
+		subcommand("MYID", 2, "6.2.0", "", "Returns the node's ID.", func(c *transport.Session, _ [][]byte) { c.BulkString(s.id()) }),
+		subcommand("REPLICAS", 3, "5.0.0", name, "Describes the replicas.", named(s.replicas)),
+		subcommand("SENTINELS", 3, "2.8.4", name, "Describes the other nodes as Sentinels.", named(s.sentinels)),
+		subcommand("SLAVES", 3, "2.8.0", name, "Describes the replicas.", named(s.replicas)))
 	subs = append(subs, valkeyNames(subs)...)
 	slices.SortFunc(subs, func(a, b *transport.Command) int { return strings.Compare(a.Name, b.Name) })
 	return &transport.Command{
@@ -106,7 +106,7 @@ func sentinelCommand(src sentinelSource, own ...*transport.Command) *transport.C
 	}
 }
 
-// valkeyNames returns subcommands under the names that Valkey gives them besides.
+// valkeyNames returns Valkey's aliases of the subcommands in subs.
 func valkeyNames(subs []*transport.Command) (more []*transport.Command) {
 	for _, c := range subs {
 		if strings.Contains(c.Name, "MASTER") {
@@ -118,10 +118,12 @@ func valkeyNames(subs []*transport.Command) (more []*transport.Command) {
 	return more
 }
 
-// address implements SENTINEL GET-MASTER-ADDR-BY-NAME name. A process that hears nobody names none: the others may have
-// elected another leader, and libraries go on to the next Sentinel. So does a data node without a majority. A process that
-// only watches and hears some of the others names the last master, as Sentinels do that can't replace it.
-func (s sentinelCommands) address(c *transport.Session, args [][]byte) {
+// address implements SENTINEL GET-MASTER-ADDR-BY-NAME name.
+//
+// An isolated Process, or a data node without a majority, returns no address. The others may have
+// elected a new primary, and client libraries then try the next Sentinel. A Process that still
+// reaches some nodes returns the last primary, like a Redis Sentinel that cannot replace it.
+func (s handlers) address(c *transport.Session, args [][]byte) {
 	of := s.find(string(args[2]))
 	if of == nil {
 		c.NullArray()
@@ -132,19 +134,18 @@ func (s sentinelCommands) address(c *transport.Session, args [][]byte) {
 		c.NullArray()
 		return
 	}
-	host, port := of.place(v.master.node, s.overTLS(c))
+	host, port := of.clientAddr(v.master.node, s.overTLS(c))
 	c.Array(2)
 	c.BulkString(host)
 	c.BulkString(strconv.Itoa(port))
 }
 
-// hearsSome reports whether a process that only watches hears from another node, or from none because it doesn't belong to
-// them yet.
-func (v *sentinelView) hearsSome() bool {
+// hearsSome reports whether a Process reaches another node, or has not joined the server yet.
+func (v *serviceView) hearsSome() bool {
 	if v.host == "" {
 		return false
 	}
-	for _, p := range append([]sentinelPeer{v.master}, v.others...) {
+	for _, p := range append([]peer{v.master}, v.others...) {
 		if p.node.ID != v.self && p.down.IsZero() {
 			return true
 		}
@@ -152,11 +153,11 @@ func (v *sentinelView) hearsSome() bool {
 	return v.self == ""
 }
 
-// ckquorum implements SENTINEL CKQUORUM name: it asks all nodes now. Sentinels are counted as in Redis; whether they could
-// replace the master depends on whether a majority of those that vote would be left without it.
-func (s sentinelCommands) ckquorum(c *transport.Session, of namedService, v sentinelView) {
+// ckquorum implements SENTINEL CKQUORUM name by querying all nodes. It counts Sentinels as Redis
+// does. A failover is possible only if a majority of the voters remains without the primary.
+func (s handlers) ckquorum(c *transport.Session, of namedService, v serviceView) {
 	var ids []string
-	for _, p := range append([]sentinelPeer{v.master}, v.others...) {
+	for _, p := range append([]peer{v.master}, v.others...) {
 		if p.node.ID != v.self {
 			ids = append(ids, p.node.ID)
 		}
@@ -186,16 +187,16 @@ func (s sentinelCommands) ckquorum(c *transport.Session, of namedService, v sent
 	c.Simple(fmt.Sprintf("OK %d usable Sentinels. Quorum and failover authorization can be reached", usable))
 }
 
-// reached asks nodes now, and returns which of them answer.
+// reached queries the given nodes and returns those that respond.
 func (s *service) reached(ids []string) map[string]bool {
-	ctx, cancel := context.WithTimeout(context.Background(), sentinelAsk)
+	ctx, cancel := context.WithTimeout(context.Background(), pingInterval)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	there := map[string]bool{}
 	for _, id := range ids {
 		wg.Go(func() {
-			if _, err := s.put(ctx, id, sentinelQuestion{}); err == nil {
+			if _, err := s.send(ctx, id, peerRequest{}); err == nil {
 				mu.Lock()
 				there[id] = true
 				mu.Unlock()
@@ -206,7 +207,7 @@ func (s *service) reached(ids []string) map[string]bool {
 	return there
 }
 
-// electsWithout reports whether the nodes that are there would elect another leader if the master went.
+// electsWithout reports whether the reachable nodes could elect a leader if master failed.
 func (s *service) electsWithout(master string, there map[string]bool) bool {
 	g := s.group()
 	if g == nil {
@@ -230,7 +231,7 @@ const (
 )
 
 // failover implements SENTINEL FAILOVER name.
-func (s sentinelCommands) failover(c *transport.Session, of namedService, v sentinelView) {
+func (s handlers) failover(c *transport.Session, of namedService, v serviceView) {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverLimit)
 	defer cancel()
 	refused := ""
@@ -239,8 +240,8 @@ func (s sentinelCommands) failover(c *transport.Session, of namedService, v sent
 		refused = errNoGoodReplica
 	} else if leader == v.self {
 		refused = of.handOver(ctx)
-	} else if a, err := of.put(ctx, leader, sentinelQuestion{HandOver: true}); err != nil {
-		refused = errInProgress // it is down: the others elect another one, or can't
+	} else if a, err := of.send(ctx, leader, peerRequest{HandOver: true}); err != nil {
+		refused = errInProgress // The primary is down, so the others elect a new one if they can.
 	} else {
 		refused = a.HandOver
 	}
@@ -252,7 +253,7 @@ func (s sentinelCommands) failover(c *transport.Session, of namedService, v sent
 	c.OK()
 }
 
-// handOver gives this node's leadership to another one, or returns why not.
+// handOver transfers this node's leadership. It returns an error reply, or "" on success.
 func (s *service) handOver(ctx context.Context) string {
 	g := s.group()
 	if g == nil || !g.Leading() || !s.handing.CompareAndSwap(false, true) {
@@ -273,8 +274,9 @@ func (s *service) handOver(ctx context.Context) string {
 	return ""
 }
 
-// learnListened asks the other nodes whether clients hear from them who leads: what they have answered before is seconds old, and from who
-// has subscribed meanwhile this node would take writes that are sent again elsewhere (node/forward/changeover.go).
+// learnListened asks the other nodes whether they have subscribers to +switch-master. Their last
+// status is seconds old. If a client has subscribed since, this node would accept writes that the
+// client then sends again to the new primary (node/forward/changeover.go).
 func (s *service) learnListened(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, listenedWithin)
 	defer cancel()
@@ -283,7 +285,7 @@ func (s *service) learnListened(ctx context.Context) {
 	s.mu.Unlock()
 	var wg sync.WaitGroup
 	for _, id := range ids {
-		wg.Go(func() { s.ask(ctx, id) })
+		wg.Go(func() { s.ping(ctx, id) })
 	}
 	wg.Wait()
 	s.mu.Lock()
@@ -293,7 +295,8 @@ func (s *service) learnListened(ctx context.Context) {
 	}
 }
 
-// hasSuccessor reports whether another node could lead: one that has just joined gets the data before it votes.
+// hasSuccessor reports whether another node could lead. A new node cannot until it has received the
+// data and become a voter.
 func (s *service) hasSuccessor(g *store.Replica) bool {
 	m := s.node().Map()
 	return slices.ContainsFunc(g.Members(), func(member raft.Server) bool {
@@ -302,9 +305,9 @@ func (s *service) hasSuccessor(g *store.Replica) bool {
 	})
 }
 
-// isMasterDown implements SENTINEL IS-MASTER-DOWN-BY-ADDR ip port epoch runid. Sentinels ask by it for a vote, which they
-// never get: those of Redis can't fail over what elects its own leader.
-func (s sentinelCommands) isMasterDown(c *transport.Session, args [][]byte) {
+// isMasterDown implements SENTINEL IS-MASTER-DOWN-BY-ADDR ip port epoch runid. Redis Sentinels use
+// it to request a vote. They never get one, because the nodes elect their own leader.
+func (s handlers) isMasterDown(c *transport.Session, args [][]byte) {
 	port, err := strconv.ParseInt(string(args[3]), 10, 64)
 	if _, bad := strconv.ParseInt(string(args[4]), 10, 64); err != nil || bad != nil {
 		c.Error("ERR value is not an integer or out of range")
@@ -313,7 +316,7 @@ func (s sentinelCommands) isMasterDown(c *transport.Session, args [][]byte) {
 	down := int64(0)
 	for _, of := range s.all() {
 		if v, known := of.view(); known && !v.master.down.IsZero() {
-			if host, at := of.place(v.master.node, s.overTLS(c)); host == string(args[2]) && int64(at) == port {
+			if host, at := of.clientAddr(v.master.node, s.overTLS(c)); host == string(args[2]) && int64(at) == port {
 				down = 1
 			}
 		}
@@ -324,9 +327,10 @@ func (s sentinelCommands) isMasterDown(c *transport.Session, args [][]byte) {
 	c.Int(0)
 }
 
-// infoCache implements SENTINEL INFO-CACHE name ...: what Sentinel has for a node whose INFO it hasn't got.
-func (s sentinelCommands) infoCache(c *transport.Session, args [][]byte) {
-	views := map[string]sentinelView{}
+// infoCache implements SENTINEL INFO-CACHE name [name ...]. It replies as Redis does for a node
+// whose INFO is not cached.
+func (s handlers) infoCache(c *transport.Session, args [][]byte) {
+	views := map[string]serviceView{}
 	var names []string
 	for _, a := range args[2:] {
 		name := string(a)
@@ -352,7 +356,7 @@ func (s sentinelCommands) infoCache(c *transport.Session, args [][]byte) {
 
 // helpCommand returns a HELP subcommand that replies with lines.
 func helpCommand(lines []string) *transport.Command {
-	return sentinelSub("HELP", 2, "6.2.0", "", "Lists the subcommands.", func(c *transport.Session, _ [][]byte) {
+	return subcommand("HELP", 2, "6.2.0", "", "Lists the subcommands.", func(c *transport.Session, _ [][]byte) {
 		c.Array(len(lines))
 		for _, l := range lines {
 			c.Simple(l)

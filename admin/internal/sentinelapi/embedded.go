@@ -12,39 +12,35 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Several nodes in plain mode do what servers of Redis do together with Sentinels: their majority elects another leader.
-// But applications find their server through Sentinels, whose addresses they have. So each node answers as one: on the
-// port of the pages, which is a Sentinel's by default (sentinel_port.go), and on the client port.
+// In plain mode, each of several nodes answers as a Sentinel, both on its client port and on its
+// HTTP port, which defaults to Sentinel's port. It presents the leader as the master, and the other
+// nodes as replicas and Sentinels. All nodes accept every command, but the leader replies fastest
+// and passes every role check of a client library.
 //
-// To such a client the node that leads is the master, and the others are its replicas and Sentinels. All nodes take every
-// command. The leader is named because it answers soonest, and because a client that is sent to it meets one whose role is
-// master wherever its library looks.
-//
-// Any name is the name of this service. Who moves here from Sentinel has the old name in the configuration of all
-// applications, and nothing here to configure, as there is only one master that could be meant. Libraries that ask for all
-// masters and look for their name (redis-py) find it if it is "mymaster", or if others have asked for it; the nodes send
-// each other the names. For other names there is the directive "sentinel monitor NAME". Where it names the service only
-// these names are known, so that a wrong one is an error as it was before.
-//
-// Nothing of this decides anything: what is shown here is read from the slot map and from Raft.
+// By default, any name refers to this service, since only one primary could be meant. Applications
+// can thus keep the name that they used with Redis. Libraries that search the list of all masters
+// (redis-py) find "mymaster" and every name that a client has asked for, because the nodes exchange
+// these. Other names need the directive "sentinel monitor NAME". If it is present, only the
+// configured names are valid, so that a wrong name is an error as in Redis.
 
-// usualName is the name that Sentinel's own configuration file has, and most applications.
-const usualName = "mymaster"
+// defaultName is the service name in Redis's sample sentinel.conf and in most applications.
+const defaultName = "mymaster"
 
 const (
-	maxSentinelNames = 64  // that are remembered of those that clients have asked for
-	maxSentinelName  = 256 // bytes
+	maxSentinelNames = 64  // The number of requested names to remember.
+	maxSentinelName  = 256 // In bytes.
 )
 
-// Embedded is what a data node knows as a Sentinel: one service, its own. Safe for concurrent use.
+// Embedded is the Sentinel inside a data node. Its only service is the node's own server. It is
+// safe for concurrent use.
 type Embedded struct {
 	service
 	host    Host
 	command *transport.Command
-	ports   atomic.Pointer[sentinelPorts] // nil without pages
+	ports   atomic.Pointer[portServers] // Nil without an HTTP port.
 
 	namesMu sync.Mutex
-	asked   []string // names that clients have asked for, the latest last
+	asked   []string // The names that clients have requested, most recent last.
 }
 
 // NewEmbedded returns the Sentinel of a data node. The command table is built before the node is
@@ -59,7 +55,8 @@ func NewEmbedded(host Host, localNode func() *node.Node) *Embedded {
 // Command returns the SENTINEL command.
 func (s *Embedded) Command() *transport.Command { return s.command }
 
-// Watch looks at the other nodes until stop closes, in plain mode. A node alone has none, and may get some while it runs.
+// Watch monitors the other nodes until stop is closed. A single node first waits for others to
+// join. Watch disconnects the clients whenever demoted returns true.
 func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-chan struct{}) {
 	n := s.node()
 	s.retire = clients.Retire
@@ -86,7 +83,7 @@ func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-
 			n.Log().Info("this server is now a replica: its clients must ask for the new master")
 			clients.Retire()
 		}
-		next, changed := n.Pace.Next(sentinelLook, sentinelQuiet)
+		next, changed := n.Pace.Next(refreshInterval, quietRefreshInterval)
 		select {
 		case <-stop:
 			return
@@ -96,7 +93,7 @@ func (s *Embedded) Watch(clients *transport.Server, demoted func() bool, stop <-
 	}
 }
 
-// find implements sentinelSource, and remembers that a name was asked for.
+// find implements catalog, and remembers the requested name.
 func (s *Embedded) find(name string) *service {
 	if s.knows(name) {
 		return &s.service
@@ -104,12 +101,12 @@ func (s *Embedded) find(name string) *service {
 	return nil
 }
 
-// knows reports whether a name is that of the service, and remembers that it was asked for.
+// knows reports whether name refers to the service, and remembers that it was requested.
 func (s *Embedded) knows(name string) bool {
 	if configured := s.host.Config.Current().SentinelNames; len(configured) > 0 {
 		return slices.Contains(configured, name)
 	}
-	if !sayable(name) {
+	if !validName(name) {
 		return false
 	}
 	s.namesMu.Lock()
@@ -125,23 +122,23 @@ func (s *Embedded) knows(name string) bool {
 	return true
 }
 
-// learn implements sentinelProcess: it remembers names that clients of another node have asked for, as long as there is room.
+// learn implements serviceOwner. It ignores new names once the list is full.
 func (s *Embedded) learn(names []string) {
 	s.namesMu.Lock()
 	defer s.namesMu.Unlock()
 	for _, name := range names {
-		if len(s.asked) < maxSentinelNames && sayable(name) && !slices.Contains(s.asked, name) {
+		if len(s.asked) < maxSentinelNames && validName(name) && !slices.Contains(s.asked, name) {
 			s.asked = slices.Insert(s.asked, 0, name)
 		}
 	}
 }
 
-// sayable reports whether a name can stand in an event, whose words are separated by spaces.
-func sayable(name string) bool {
+// validName reports whether a name can appear in an event, whose fields are separated by spaces.
+func validName(name string) bool {
 	return name != "" && len(name) <= maxSentinelName && !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == 0x7f })
 }
 
-// names implements sentinelProcess.
+// names implements serviceOwner.
 func (s *Embedded) names() []string {
 	if configured := s.host.Config.Current().SentinelNames; len(configured) > 0 {
 		return configured
@@ -149,14 +146,14 @@ func (s *Embedded) names() []string {
 	s.namesMu.Lock()
 	defer s.namesMu.Unlock()
 	names := slices.Clone(s.asked)
-	if !slices.Contains(names, usualName) {
-		names = append(names, usualName)
+	if !slices.Contains(names, defaultName) {
+		names = append(names, defaultName)
 	}
 	slices.Sort(names)
 	return names
 }
 
-// all implements sentinelSource.
+// all implements catalog.
 func (s *Embedded) all() (all []namedService) {
 	for _, name := range s.names() {
 		all = append(all, namedService{name, &s.service})
@@ -164,22 +161,23 @@ func (s *Embedded) all() (all []namedService) {
 	return all
 }
 
-// id implements sentinelSource.
+// id implements catalog.
 func (s *Embedded) id() string { return s.node().ID() }
 
-// overTLS implements sentinelSource.
+// overTLS implements catalog.
 func (s *Embedded) overTLS(c *transport.Session) bool { return c.TLS() }
 
-// settings implements sentinelProcess: a data node has none of its own.
+// settings implements serviceOwner. A data node has no Sentinel settings.
 func (s *Embedded) settings() serviceSettings { return serviceSettings{} }
 
-// hostnames implements sentinelProcess.
+// hostnames implements serviceOwner.
 func (s *Embedded) hostnames() bool { return s.host.Config.Current().Announce.Endpoint == "hostname" }
 
-// itself implements sentinelProcess.
-func (s *Embedded) itself() sentinelAnswer {
-	priority, _ := strconv.Atoi(s.host.Config.Get("replica-priority")[0].Value) // Already validated.
-	a := sentinelAnswer{Run: s.host.RunID, Priority: priority}
+// identity implements serviceOwner.
+func (s *Embedded) identity() peerStatus {
+	// Already validated.
+	priority, _ := strconv.Atoi(s.host.Config.Get("replica-priority")[0].Value)
+	a := peerStatus{Run: s.host.RunID, Priority: priority}
 	if ports := s.ports.Load(); ports != nil {
 		a.Port = int(s.host.Config.Current().EffectiveMetricsPort())
 		a.Listened = ports.listened()
@@ -187,8 +185,8 @@ func (s *Embedded) itself() sentinelAnswer {
 	return a
 }
 
-// publish implements sentinelProcess.
-func (s *Embedded) publish(events []sentinelEvent) {
+// publish implements serviceOwner.
+func (s *Embedded) publish(events []event) {
 	ports := s.ports.Load()
 	if ports == nil {
 		return

@@ -11,29 +11,29 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The subcommands of SENTINEL that change settings where these are, on a process that only watches. What would change how
-// a data node does it is refused with the reason, unless it asks for what is so anyway: the nodes elect their leader by rules
-// of their own, and who thinks that he has changed them must not be left in that belief.
+// This file has the configuration subcommands of an Embedded. The nodes elect their leader by their
+// own rules, and an operator must not be led to believe that these have changed. A change is
+// therefore refused with a reason, unless it requests the value that is already in effect.
 
-// ownCommands returns those subcommands.
+// ownCommands returns the SENTINEL subcommands that are specific to a data node.
 func (s *Embedded) ownCommands() []*transport.Command {
 	const name = "master-name"
-	help := helpCommand(sentinelHelp)
+	help := helpCommand(embeddedHelp)
 	help.Flags = command.Loading | command.Stale
 	return []*transport.Command{
-		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows how the node announces itself.", s.config),
-		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows timing parameters.", s.debug),
-		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Has no effect, because the state is already on disk.", func(c *transport.Session, _ [][]byte) { c.OK() }),
-		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Adds a service name.", s.monitor),
-		sentinelSub("PENDING-SCRIPTS", 2, "2.8.4", "", "Returns an empty list: no scripts are called.", func(c *transport.Session, _ [][]byte) { c.Array(0) }),
-		sentinelSub("REMOVE", 3, "2.8.4", name, "Not supported.", s.remove),
-		sentinelSub("RESET", 3, "2.8.4", "pattern", "Forgets unreachable nodes.", s.reset),
-		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Accepts only the values that are already in effect.", s.set),
+		subcommand("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows how the node announces itself.", s.config),
+		subcommand("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows timing parameters.", s.debug),
+		subcommand("FLUSHCONFIG", 2, "2.8.4", "", "Has no effect, because the state is already on disk.", func(c *transport.Session, _ [][]byte) { c.OK() }),
+		subcommand("MONITOR", 6, "2.8.4", "name ip port quorum", "Adds a service name.", s.monitor),
+		subcommand("PENDING-SCRIPTS", 2, "2.8.4", "", "Returns an empty list: no scripts are called.", func(c *transport.Session, _ [][]byte) { c.Array(0) }),
+		subcommand("REMOVE", 3, "2.8.4", name, "Not supported.", s.remove),
+		subcommand("RESET", 3, "2.8.4", "pattern", "Forgets unreachable nodes.", s.reset),
+		subcommand("SET", -5, "2.8.4", name+" option value [option value ...]", "Accepts only the values that are already in effect.", s.set),
 		help,
 	}
 }
 
-var sentinelHelp = []string{
+var embeddedHelp = []string{
 	"SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 	"CKQUORUM <master-name>", "    Check whether a majority of the nodes is reachable.",
 	"CONFIG GET <param>", "    Show how this node announces itself.",
@@ -54,13 +54,13 @@ var sentinelHelp = []string{
 	"HELP", "    Prints this help.",
 }
 
-// sentinelOption is a setting of Sentinel's as it is here.
-type sentinelOption struct{ name, value, decides string }
+// fixedOption is a Sentinel option, its value, and the reason why it cannot be changed.
+type fixedOption struct{ name, value, reason string }
 
-// options returns those of a master.
-func (s *Embedded) options(v *sentinelView) []sentinelOption {
+// options returns the options of SENTINEL SET.
+func (s *Embedded) options(v *serviceView) []fixedOption {
 	const majority, users, scripts = "a majority of the nodes elects the leader", "the nodes do not use client passwords to reach each other", "no scripts are called"
-	return []sentinelOption{
+	return []fixedOption{
 		{"down-after-milliseconds", strconv.FormatInt(s.node().NodeTimeout().Milliseconds(), 10), "it is derived from cluster-node-timeout"},
 		{"failover-timeout", strconv.FormatInt(handOverLimit.Milliseconds(), 10), majority},
 		{"parallel-syncs", strconv.Itoa(max(v.nodes-1, 1)), "all nodes have the same log"},
@@ -88,7 +88,7 @@ func (s *Embedded) set(c *transport.Session, args [][]byte) {
 			c.Error("ERR Unknown option or number of arguments for SENTINEL SET '" + string(args[i][:min(len(args[i]), 128)]) + "'")
 			return
 		}
-		if refused := matches(option.name, string(args[i+1]), option.value, option.decides); refused != "" {
+		if refused := refuseChange(option.name, string(args[i+1]), option.value, option.reason); refused != "" {
 			c.Error(refused)
 			return
 		}
@@ -96,13 +96,13 @@ func (s *Embedded) set(c *transport.Session, args [][]byte) {
 	c.OK()
 }
 
-func find(options []sentinelOption, name string) (sentinelOption, bool) {
+func find(options []fixedOption, name string) (fixedOption, bool) {
 	for _, o := range options {
 		if strings.EqualFold(o.name, name) {
 			return o, true
 		}
 	}
-	return sentinelOption{}, false
+	return fixedOption{}, false
 }
 
 // config implements SENTINEL CONFIG GET pattern and CONFIG SET option value.
@@ -113,7 +113,7 @@ func (s *Embedded) config(c *transport.Session, args [][]byte) {
 		names = "yes"
 	}
 	const node = "use the cluster-announce-* and cluster-preferred-endpoint-type directives to set how a node is announced"
-	options := []sentinelOption{
+	options := []fixedOption{
 		{"resolve-hostnames", names, node},
 		{"announce-hostnames", names, node},
 		{"announce-ip", now.Announce.IP, node},
@@ -123,7 +123,7 @@ func (s *Embedded) config(c *transport.Session, args [][]byte) {
 	}
 	switch {
 	case word(args[2], "GET") && len(args) == 4:
-		var found []sentinelOption
+		var found []fixedOption
 		for _, o := range options {
 			if glob.Match(args[3], []byte(o.name), true) {
 				found = append(found, o)
@@ -140,7 +140,7 @@ func (s *Embedded) config(c *transport.Session, args [][]byte) {
 			c.Error("ERR Invalid argument '" + string(args[3][:min(len(args[3]), 128)]) + "' to SENTINEL CONFIG SET")
 			return
 		}
-		if refused := matches(option.name, string(args[4]), option.value, option.decides); refused != "" {
+		if refused := refuseChange(option.name, string(args[4]), option.value, option.reason); refused != "" {
 			c.Error(refused)
 			return
 		}
@@ -150,12 +150,12 @@ func (s *Embedded) config(c *transport.Session, args [][]byte) {
 	}
 }
 
-// debug implements SENTINEL DEBUG [parameter value ...]: those of Sentinel's times that there are here.
+// debug implements SENTINEL DEBUG [parameter value ...] for the timings that a data node has.
 func (s *Embedded) debug(c *transport.Session, args [][]byte) {
 	ms := func(n int64) string { return strconv.FormatInt(n, 10) }
 	const fixed = "it is fixed"
-	options := []sentinelOption{
-		{"PING-PERIOD", ms(sentinelAsk.Milliseconds()), fixed},
+	options := []fixedOption{
+		{"PING-PERIOD", ms(pingInterval.Milliseconds()), fixed},
 		{"DEFAULT-DOWN-AFTER", ms(s.node().NodeTimeout().Milliseconds()), "it is derived from cluster-node-timeout"},
 		{"DEFAULT-FAILOVER-TIMEOUT", ms(handOverLimit.Milliseconds()), fixed},
 	}
@@ -165,7 +165,7 @@ func (s *Embedded) debug(c *transport.Session, args [][]byte) {
 			c.Error("ERR Unknown option or number of arguments for SENTINEL DEBUG '" + string(args[i][:min(len(args[i]), 128)]) + "'")
 			return
 		}
-		if refused := matches(option.name, string(args[i+1]), option.value, option.decides); refused != "" {
+		if refused := refuseChange(option.name, string(args[i+1]), option.value, option.reason); refused != "" {
 			c.Error(refused)
 			return
 		}
@@ -181,7 +181,7 @@ func (s *Embedded) debug(c *transport.Session, args [][]byte) {
 	}
 }
 
-// reset implements SENTINEL RESET pattern: nodes that are gone are forgotten.
+// reset implements SENTINEL RESET pattern, which removes failed nodes.
 func (s *Embedded) reset(c *transport.Session, args [][]byte) {
 	v, known := s.view()
 	n := 0
@@ -196,7 +196,7 @@ func (s *Embedded) reset(c *transport.Session, args [][]byte) {
 	}
 	if n > 0 {
 		if err := s.forgetGone(); err != nil {
-			c.Error(failure(err))
+			c.Error(errorReply(err))
 			return
 		}
 	}
@@ -226,7 +226,7 @@ func (s *Embedded) monitor(c *transport.Session, args [][]byte) {
 	}
 }
 
-// remove implements SENTINEL REMOVE name. A name can't be taken away from applications that use it.
+// remove implements SENTINEL REMOVE name. It always fails, since applications may use the name.
 func (s *Embedded) remove(c *transport.Session, args [][]byte) {
 	switch {
 	case !slices.Contains(s.names(), string(args[2])):
@@ -238,10 +238,11 @@ func (s *Embedded) remove(c *transport.Session, args [][]byte) {
 	}
 }
 
-// matches returns an error unless a value is the one in force, which it names with what decides it.
-func matches(option, value, now, decides string) string {
+// refuseChange returns an error reply with the current value and the reason, or "" if value is
+// already in effect.
+func refuseChange(option, value, now, reason string) string {
 	if strings.EqualFold(value, now) {
 		return ""
 	}
-	return fmt.Sprintf("ERR '%s' is '%s' and can't be changed here: %s", option, now, decides)
+	return fmt.Sprintf("ERR '%s' is '%s' and can't be changed here: %s", option, now, reason)
 }

@@ -12,29 +12,29 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The port of the pages for clients that look for a Sentinel. Sessions are those of package transport, with a table that has
-// only what a Sentinel answers, and limits of their own: nothing that belongs there is large. Protected mode, users and
-// passwords are those of the client port; libraries have a password for Sentinels (sentinel_password).
+// Sentinel clients on the HTTP port get ordinary transport sessions, with a table of Sentinel
+// commands only and with small buffers. Protected mode, users and passwords are the same as on the
+// client port. Client libraries have a separate setting for that password (sentinel_password).
 //
-// There are two servers, as messages name the ports that their subscribers can connect to: one for clients with TLS.
+// Clients with TLS have their own server, because events name ports that subscribers connect to.
 
 const (
-	sentinelInput  = 64 << 10 // bytes of a command
-	sentinelOutput = 4 << 20  // bytes of unread replies or messages of one client
-	sentinelTotal  = 64 << 20 // of all clients' input, and of their output
+	maxCommandBytes = 64 << 10 // Per command.
+	maxOutputBytes  = 4 << 20  // Unread replies and messages per client.
+	maxTotalBytes   = 64 << 20 // The input of all clients, and likewise their output.
 )
 
-// sentinelPorts serve clients without TLS and with it.
-type sentinelPorts struct {
+// portServers holds the servers for clients without and with TLS.
+type portServers struct {
 	servers  [2]*transport.Server
 	users    *security.Users
-	revision atomic.Uint64 // of the users by which sessions were looked at
+	revision atomic.Uint64 // The revision of users that sessions were last checked against.
 }
 
 // AttachPort creates the servers for Sentinel clients, the first without TLS and the second with
 // TLS, and starts publishing events to them. The caller supplies their connections and closes them.
 func (s *Embedded) AttachPort(users *security.Users, log hclog.Logger) [2]*transport.Server {
-	ports := &sentinelPorts{users: users}
+	ports := &portServers{users: users}
 	ports.revision.Store(users.Revision())
 	limits := Limits(s.host.Config)
 	for i := range ports.servers {
@@ -52,19 +52,19 @@ func (s *Embedded) AttachPort(users *security.Users, log hclog.Logger) [2]*trans
 func (s *Embedded) DetachPort() { s.ports.Store(nil) }
 
 // publish sends a message to subscribers.
-func (p *sentinelPorts) publish(channel string, text func(tls bool) string) {
+func (p *portServers) publish(channel string, text func(tls bool) string) {
 	for i, s := range p.servers {
 		s.Publish([]byte(channel), []byte(text(i == 1)))
 	}
 }
 
-// listened reports whether somebody hears who leads.
-func (p *sentinelPorts) listened() bool {
+// listened reports whether any client subscribes to +switch-master.
+func (p *portServers) listened() bool {
 	return slices.ContainsFunc(p.servers[:], func(s *transport.Server) bool { return s.Listened(switchMaster) })
 }
 
 // review ends the sessions whose users were changed.
-func (p *sentinelPorts) review() {
+func (p *portServers) review() {
 	if p == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (p *sentinelPorts) review() {
 	}
 }
 
-// NoGroups is the router of sessions that have no data.
+// NoGroups is the router for sessions that have no access to data.
 type NoGroups struct{}
 
 func (NoGroups) Cluster() bool                       { return false }
@@ -90,17 +90,18 @@ func (NoGroups) Together([]uint16) bool              { return false }
 func (NoGroups) Redirect(int) string                 { return "ERR There is no data on this port" }
 func (g NoGroups) ForTLS() transport.Router          { return g }
 
-// Limits follow the configuration in who may come, and leave little room.
+// Limits returns the limits for Sentinel clients: small buffers, and connection settings that
+// follow the configuration.
 func Limits(cfg *config.Config) *transport.Limits {
 	l := transport.NewLimits()
 	for _, small := range []*atomic.Int64{&l.ProtoMaxBulkLen, &l.QueryBuffer, &l.UnauthenticatedQ} {
-		small.Store(sentinelInput)
+		small.Store(maxCommandBytes)
 	}
 	for _, output := range []*atomic.Int64{&l.OutputHard, &l.PubSubHard} {
-		output.Store(sentinelOutput)
+		output.Store(maxOutputBytes)
 	}
-	l.TotalInput.Store(sentinelTotal)
-	l.TotalOutput.Store(sentinelTotal)
+	l.TotalInput.Store(maxTotalBytes)
+	l.TotalOutput.Store(maxTotalBytes)
 	follow := func(s *config.Settings) {
 		l.MaxClients.Store(s.MaxClients)
 		l.ProtectedMode.Store(s.ProtectedMode)
@@ -117,6 +118,6 @@ func Limits(cfg *config.Config) *transport.Limits {
 // table returns the commands of the port.
 func (s *Embedded) table() *transport.Table {
 	info, role := s.host.Info, s.host.Role
-	info.Run, role.Run = sentinelCommands{s}.info(s.infoSections()), sentinelCommands{s}.role
-	return sentinelTable(sentinelPortCommands, dataSubcommands, &info, &role, s.command)
+	info.Run, role.Run = handlers{s}.info(s.infoSections()), handlers{s}.role
+	return newTable(embeddedSessionCommands, dataSubcommands, &info, &role, s.command)
 }

@@ -11,7 +11,7 @@ import (
 
 const severalNodes = "quorate-initial-nodes 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003"
 
-// TestSentinelNames: which names are those of the service.
+// TestSentinelNames checks which names refer to the service.
 func TestSentinelNames(t *testing.T) {
 	load := func(lines string) *Embedded {
 		cfg, err := config.Load(config.Invocation{Options: severalNodes + "\n" + lines}, nil, config.Options{})
@@ -34,7 +34,7 @@ func TestSentinelNames(t *testing.T) {
 			t.Fatal("a name isn't taken")
 		}
 	}
-	s.learn([]string{"other"}) // there is no room
+	s.learn([]string{"other"}) // The list is full.
 	if got := s.names(); len(got) != maxSentinelNames+1 || !slices.Contains(got, "orders") || slices.Contains(got, "n0") || slices.Contains(got, "other") {
 		t.Errorf("names that were asked for: %q", got)
 	}

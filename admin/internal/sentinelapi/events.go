@@ -10,45 +10,47 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// The events that subscribers of a Sentinel get, in its words and order. Programs wait for +switch-master, and people know
-// a failover by the lines around it, so there are all that can be said truthfully: who is down, that another node has been
-// elected, and by which term. One Sentinel of Redis leads a failover and publishes its steps; the others publish where
-// they have it from. Here the nodes elect their leader, so the Sentinel with the smallest ID, or the one that was asked to
-// fail over, publishes the steps.
+// Events have the wording and order of Redis Sentinel. Programs wait for +switch-master, and
+// operators recognize a failover by the events around it. Quorate publishes all of those that are
+// true here: which node is down, which was elected, and in which term.
+//
+// In Redis, the Sentinel that leads a failover publishes its steps, and the others name it as their
+// source. Here that role goes to the Sentinel with the lowest ID, or the one that was asked to fail
+// over.
 
-// switchMaster is the event at which clients go to another master.
+// switchMaster is the event that sends clients to a new primary.
 const switchMaster = "+switch-master"
 
-// sentinelText is the text of an event for a name of the service. It names ports, which are others for clients with TLS.
-type sentinelText func(name string, tls bool) string
+// eventText formats an event for a service name. Clients with TLS get different ports.
+type eventText func(name string, tls bool) string
 
-// sentinelEvent is a message to subscribers.
-type sentinelEvent struct {
+// event is a message to subscribers.
+type event struct {
 	channel string
-	text    sentinelText
+	text    eventText
 }
 
-// quietEvents are those that are logged as notices and run no script.
+// quietEvents are logged as notices and trigger no script.
 var quietEvents = []string{"+slave", "+sentinel", "+reboot", "+failover-state-send-slaveof-noone", "+failover-state-wait-promotion"}
 
-// loud reports whether an event is one that a person has to know of.
-func (e *sentinelEvent) loud() bool { return !slices.Contains(quietEvents, e.channel) }
+// loud reports whether an event needs an operator's attention.
+func (e *event) loud() bool { return !slices.Contains(quietEvents, e.channel) }
 
 func quorumText(votes, needed int) string { return fmt.Sprintf(" #quorum %d/%d", votes, needed) }
 
-// plainText is a text that names nothing.
-func plainText(text string) sentinelText { return func(string, bool) string { return text } }
+// plainText returns a text that is the same for all names and clients.
+func plainText(text string) eventText { return func(string, bool) string { return text } }
 
-// switched returns the events of a change of the leader. The caller holds s.mu.
-func (s *service) switched(n *node.Node, m *slots.Map, before, next *slots.Node, set *serviceSettings) (events []sentinelEvent) {
-	add := func(channel string, text sentinelText) { events = append(events, sentinelEvent{channel, text}) }
+// switched returns the events for a change of primary. The caller holds s.mu.
+func (s *service) switched(n *node.Node, m *slots.Map, before, next *slots.Node, set *serviceSettings) (events []event) {
+	add := func(channel string, text eventText) { events = append(events, event{channel, text}) }
 	master, chosen := s.ofMaster(before, ""), s.ofReplica(next, before)
 	if old := s.peers[before.ID]; old != nil && (!n.Linked(before.ID) || !old.down.IsZero()) {
 		if old.down.IsZero() {
 			add("+sdown", master)
 		}
 		if !s.agreed {
-			votes := len(m.Nodes)/2 + 1 // it took a majority
+			votes := len(m.Nodes)/2 + 1 // The election required a majority.
 			add("+odown", s.ofMaster(before, quorumText(max(votes, set.quorum), cmp.Or(set.quorum, votes))))
 		}
 	}
@@ -61,7 +63,7 @@ func (s *service) switched(n *node.Node, m *slots.Map, before, next *slots.Node,
 	if own {
 		add("+try-failover", master)
 	}
-	add("+vote-for-leader", plainText(fmt.Sprint(sentinelName(leads, s.process.itself().Sentinel, n), " ", epoch)))
+	add("+vote-for-leader", plainText(fmt.Sprint(sentinelID(leads, s.process.identity().Sentinel, n), " ", epoch)))
 	if own {
 		add("+elected-leader", master)
 		add("+failover-state-select-slave", master)
@@ -75,8 +77,8 @@ func (s *service) switched(n *node.Node, m *slots.Map, before, next *slots.Node,
 		add("+config-update-from", s.ofSentinel(leads, before))
 	}
 	add(switchMaster, func(name string, tls bool) string {
-		oldHost, oldPort := s.place(before, tls)
-		newHost, newPort := s.place(next, tls)
+		oldHost, oldPort := s.clientAddr(before, tls)
+		newHost, newPort := s.clientAddr(next, tls)
 		return fmt.Sprintf("%s %s %d %s %d", name, oldHost, oldPort, newHost, newPort)
 	})
 	for _, id := range m.NodeIDs() {
@@ -87,8 +89,9 @@ func (s *service) switched(n *node.Node, m *slots.Map, before, next *slots.Node,
 	return events
 }
 
-// reporter returns whether this process is the Sentinel that publishes the steps of a failover, and else which one is.
-func (s *service) reporter(n *node.Node) (own bool, leads *sentinelPeer) {
+// reporter reports whether this Sentinel publishes the steps of a failover, and otherwise returns
+// the one that does.
+func (s *service) reporter(n *node.Node) (own bool, leads *peer) {
 	self := n.Self()
 	for _, p := range s.peers {
 		if p.node != nil && p.Port != 0 && p.down.IsZero() && n.Linked(p.node.ID) && p.node.Witness == self.Witness && (leads == nil || p.node.ID < leads.node.ID) {
@@ -101,8 +104,8 @@ func (s *service) reporter(n *node.Node) (own bool, leads *sentinelPeer) {
 	return false, leads
 }
 
-// sentinelName returns the ID of a Sentinel, or of this process if that is none.
-func sentinelName(p *sentinelPeer, own string, n *node.Node) string {
+// sentinelID returns the Sentinel ID of p, or of this process if p is nil.
+func sentinelID(p *peer, own string, n *node.Node) string {
 	switch {
 	case p != nil && p.Sentinel != "":
 		return p.Sentinel
@@ -114,8 +117,8 @@ func sentinelName(p *sentinelPeer, own string, n *node.Node) string {
 	return n.ID()
 }
 
-// ofNode names a node by what it is at the moment.
-func (s *service) ofNode(p *sentinelPeer, master *slots.Node) sentinelText {
+// ofNode describes a node in its current role.
+func (s *service) ofNode(p *peer, master *slots.Node) eventText {
 	switch {
 	case p.node.ID == master.ID:
 		return s.ofMaster(master, "")
@@ -125,36 +128,36 @@ func (s *service) ofNode(p *sentinelPeer, master *slots.Node) sentinelText {
 	return s.ofReplica(p.node, master)
 }
 
-// ofMaster names a node that leads, as events do.
-func (s *service) ofMaster(n *slots.Node, more string) sentinelText {
+// ofMaster describes the primary in an event.
+func (s *service) ofMaster(n *slots.Node, more string) eventText {
 	return func(name string, tls bool) string {
-		host, port := s.place(n, tls)
+		host, port := s.clientAddr(n, tls)
 		return fmt.Sprintf("master %s %s %d%s", name, host, port, more)
 	}
 }
 
-// ofReplica names a node that follows another.
-func (s *service) ofReplica(n, master *slots.Node) sentinelText {
+// ofReplica describes a replica in an event.
+func (s *service) ofReplica(n, master *slots.Node) eventText {
 	return func(name string, tls bool) string {
-		host, port := s.place(n, tls)
-		masterHost, masterPort := s.place(master, tls)
+		host, port := s.clientAddr(n, tls)
+		masterHost, masterPort := s.clientAddr(master, tls)
 		return fmt.Sprintf("slave %s:%d %s %d @ %s %s %d", host, port, host, port, name, masterHost, masterPort)
 	}
 }
 
-// ofSentinel names a node as a Sentinel.
-func (s *service) ofSentinel(p *sentinelPeer, master *slots.Node) sentinelText {
-	id, at, n := sentinelName(p, "", nil), p.sentinelAnswer, p.node
+// ofSentinel describes a Sentinel in an event.
+func (s *service) ofSentinel(p *peer, master *slots.Node) eventText {
+	id, at, n := sentinelID(p, "", nil), p.peerStatus, p.node
 	return func(name string, tls bool) string {
-		host, port := s.sentinelPlace(n, &at, tls)
-		masterHost, masterPort := s.place(master, tls)
+		host, port := s.sentinelAddr(n, &at, tls)
+		masterHost, masterPort := s.clientAddr(master, tls)
 		return fmt.Sprintf("sentinel %s %s %d @ %s %s %d", id, host, port, name, masterHost, masterPort)
 	}
 }
 
-// sentinelPlace returns the host and port by which clients reach a node as a Sentinel.
-func (s *service) sentinelPlace(n *slots.Node, a *sentinelAnswer, tls bool) (host string, port int) {
-	if host, _ = s.place(n, tls); a.Host != "" {
+// sentinelAddr returns the host and port by which clients reach a node as a Sentinel.
+func (s *service) sentinelAddr(n *slots.Node, a *peerStatus, tls bool) (host string, port int) {
+	if host, _ = s.clientAddr(n, tls); a.Host != "" {
 		host = a.Host
 	}
 	return host, a.Port

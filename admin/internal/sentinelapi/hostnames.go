@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// What nodes are called. The slot map has their addresses, and the names that they announce. With announce-hostnames a Sentinel gives
-// names, as clients with TLS check them. The first master may announce none, or another one than "sentinel monitor" names. Redis
-// gives the one in the file then, and so does this. The file names it by host and port, and the nodes know each other by their IDs:
-// so the Sentinel remembers for which ID the name in the file stands.
+// The slot map has each node's address and announced hostname. With announce-hostnames, a Sentinel
+// returns hostnames, because TLS clients verify them. The first primary may announce no hostname,
+// or a different one than "sentinel monitor" has. Like Redis, the Sentinel then returns the
+// configured name. Nodes are identified by ID, so it remembers which ID that name stands for.
 
 // namedNode is the node that the configuration names.
 type namedNode struct {
@@ -22,8 +22,8 @@ type namedNode struct {
 	port     int
 }
 
-// nameLocked remembers which node the configuration names, once a master is known. A host that leads to none of them, such as the name
-// of a service in front of it, stands for the master. The caller holds s.mu.
+// nameLocked records which node the configuration names, once a primary is known. A host that
+// matches no node, such as a proxy, stands for the primary. The caller holds s.mu.
 func (s *service) nameLocked(m *slots.Map, set *serviceSettings) {
 	if set.host == "" || s.master == "" || s.named.Load() != nil {
 		return
@@ -35,20 +35,20 @@ func (s *service) nameLocked(m *slots.Map, set *serviceSettings) {
 	s.named.Store(&namedNode{id, set.host, set.port})
 }
 
-// configuredIn returns the ID of the node that was the master last by the configuration, or "".
+// configuredIn returns the ID of the node that the configuration names as the primary, or "".
 func (s *service) configuredIn(m *slots.Map, set *serviceSettings) string {
 	if set.host == "" {
 		return ""
 	}
 	for id, n := range m.Nodes {
-		if s.isAt(n, set.host, set.port) || hasPort(n, set.port) && slices.Contains(set.leadsTo, n.Host) {
+		if s.isAt(n, set.host, set.port) || hasPort(n, set.port) && slices.Contains(set.resolvedAddrs, n.Host) {
 			return id
 		}
 	}
 	return ""
 }
 
-// isAt reports whether a host and a port are those of a node.
+// isAt reports whether host and port refer to n.
 func (s *service) isAt(n *slots.Node, host string, port int) bool {
 	if k := s.named.Load(); k != nil && k.host == host && k.port == port {
 		return k.id == n.ID
@@ -58,8 +58,8 @@ func (s *service) isAt(n *slots.Node, host string, port int) bool {
 
 func hasPort(n *slots.Node, port int) bool { return n.Port == port || n.TLSPort == port }
 
-// place returns the host and port by which clients reach a node.
-func (s *service) place(n *slots.Node, tls bool) (host string, port int) {
+// clientAddr returns the host and port by which clients reach a node.
+func (s *service) clientAddr(n *slots.Node, tls bool) (host string, port int) {
 	host, port = n.Host, n.ClientPort(tls)
 	if s.process.hostnames() {
 		if k := s.named.Load(); k != nil && k.id == n.ID && !isAddress(k.host) {
@@ -68,7 +68,7 @@ func (s *service) place(n *slots.Node, tls bool) (host string, port int) {
 			host = n.Hostname
 		}
 	}
-	if port == 0 { // it has clients with TLS only
+	if port == 0 { // The node accepts only TLS clients.
 		port = n.TLSPort
 	}
 	return host, port
@@ -79,10 +79,10 @@ func isAddress(host string) bool {
 	return err == nil
 }
 
-// resolveLimit is how long the name of a host may take.
+// resolveLimit is the timeout of a DNS lookup.
 const resolveLimit = time.Second
 
-// resolve finds out where the host in the file leads. Without an answer only what nodes call themselves counts.
+// resolve looks up the configured host. If that fails, only announced names can match it.
 func (w *watched) resolve(ctx context.Context, host string) {
 	if isAddress(host) {
 		return
@@ -90,6 +90,6 @@ func (w *watched) resolve(ctx context.Context, host string) {
 	ctx, cancel := context.WithTimeout(ctx, resolveLimit)
 	defer cancel()
 	if found, err := net.DefaultResolver.LookupHost(ctx, host); err == nil {
-		w.leadsTo.Store(&found)
+		w.resolvedAddrs.Store(&found)
 	}
 }

@@ -7,13 +7,14 @@ import (
 )
 
 type namingProcess struct {
-	sentinelProcess
+	serviceOwner
 	hostNames bool
 }
 
 func (p namingProcess) hostnames() bool { return p.hostNames }
 
-// TestSentinelAnnouncedNames: the master has the name in the file, and others by those that they announce.
+// TestSentinelAnnouncedNames checks that the configured node keeps its configured name, and that
+// the others have the names that they announce.
 func TestSentinelAnnouncedNames(t *testing.T) {
 	m := &slots.Map{Nodes: map[string]*slots.Node{
 		"a": {ID: "a", Host: "10.0.0.1", Port: 6379},
@@ -26,16 +27,16 @@ func TestSentinelAnnouncedNames(t *testing.T) {
 		names   bool
 		a, b, c string
 	}{
-		{"its address leads to the former master", serviceSettings{host: "a.example", port: 6379, leadsTo: []string{"10.0.0.1"}}, true, "a.example", "b.example", "10.0.0.3"},
-		{"it leads to none of them", serviceSettings{host: "service", port: 6379, leadsTo: []string{"10.9.9.9"}}, true, "10.0.0.1", "b.example", "service"},
+		{"its address leads to the former master", serviceSettings{host: "a.example", port: 6379, resolvedAddrs: []string{"10.0.0.1"}}, true, "a.example", "b.example", "10.0.0.3"},
+		{"it leads to none of them", serviceSettings{host: "service", port: 6379, resolvedAddrs: []string{"10.9.9.9"}}, true, "10.0.0.1", "b.example", "service"},
 		{"it is announced", serviceSettings{host: "B.example", port: 6379}, true, "10.0.0.1", "B.example", "10.0.0.3"},
 		{"an address", serviceSettings{host: "10.0.0.2", port: 6379}, true, "10.0.0.1", "b.example", "10.0.0.3"},
-		{"addresses are asked for", serviceSettings{host: "a.example", port: 6379, leadsTo: []string{"10.0.0.1"}}, false, "10.0.0.1", "10.0.0.2", "10.0.0.3"},
+		{"addresses are asked for", serviceSettings{host: "a.example", port: 6379, resolvedAddrs: []string{"10.0.0.1"}}, false, "10.0.0.1", "10.0.0.2", "10.0.0.3"},
 	} {
 		s := &service{process: namingProcess{hostNames: c.names}, master: "c"}
 		s.nameLocked(m, &c.set)
 		for id, want := range map[string]string{"a": c.a, "b": c.b, "c": c.c} {
-			if host, port := s.place(m.Nodes[id], false); host != want || port != 6379 {
+			if host, port := s.clientAddr(m.Nodes[id], false); host != want || port != 6379 {
 				t.Errorf("%s: %s is shown as %s:%d, want %s", c.of, id, host, port, want)
 			}
 		}

@@ -8,16 +8,17 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// What a Sentinel says of itself: ROLE and INFO. And ROLE on the client port of a data node, where one that follows says so.
+// This file has a Sentinel's ROLE and INFO, and ROLE on the client port of a follower.
 //
-// Libraries look for the role that they expect of an address that they were given. For writes they get that of the node that
-// leads. Some read from replicas, by default or on demand, and check by ROLE that it is one (Predis, rueidis). INFO and HELLO
-// call every node a master, as all take writes: by INFO others decide whether they may write to a node whose address they
-// have from the configuration (StackExchange.Redis). So who checks a replica by INFO finds none (ioredis with the role
-// "slave"), and has to go without: reads of all nodes are the same.
+// Client libraries verify the role of each address that they get. For writes, they get the leader.
+// Some read from replicas and verify them with ROLE (Predis, rueidis), so followers reply "slave".
+// INFO and HELLO call every node a master, because all accept writes and some libraries use INFO to
+// decide whether they may write to a configured address (StackExchange.Redis). A library that
+// verifies replicas with INFO (ioredis with the role "slave") therefore finds none and must do
+// without. Reads return the same results on all nodes.
 
 // role implements ROLE.
-func (s sentinelCommands) role(c *transport.Session, _ [][]byte) {
+func (s handlers) role(c *transport.Session, _ [][]byte) {
 	all := s.all()
 	c.Array(2)
 	c.BulkString("sentinel")
@@ -27,7 +28,7 @@ func (s sentinelCommands) role(c *transport.Session, _ [][]byte) {
 	}
 }
 
-// WrapRole has ROLE among the commands of the client port say "slave" where another node leads.
+// WrapRole changes the ROLE entry in commands to reply "slave" while another node leads.
 func (s *Embedded) WrapRole(commands []*transport.Command) {
 	for _, c := range commands {
 		if c.Name != "ROLE" {
@@ -44,13 +45,13 @@ func (s *Embedded) WrapRole(commands []*transport.Command) {
 			if !v.master.down.IsZero() {
 				state = "connect"
 			}
-			host, port := s.place(v.master.node, session.TLS())
+			host, port := s.clientAddr(v.master.node, session.TLS())
 			session.Array(5)
 			session.BulkString("slave")
 			session.BulkString(host)
 			session.Int(int64(port))
 			session.BulkString(state)
-			session.Int(int64(s.answer().Applied))
+			session.Int(int64(s.status().Applied))
 		}
 	}
 }
@@ -71,8 +72,8 @@ func (t *infoText) add(name string, value any) {
 // oneLine prevents a user-supplied value from looking like a separate field.
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
-// info returns INFO [section ...] with the sections that a Sentinel has.
-func (s sentinelCommands) info(sections []section) func(*transport.Session, [][]byte) {
+// info returns a handler for INFO [section ...] with the given sections.
+func (s handlers) info(sections []section) func(*transport.Session, [][]byte) {
 	return func(c *transport.Session, args [][]byte) {
 		want := map[string]bool{}
 		for _, a := range args[1:] {
@@ -100,13 +101,13 @@ func (s *Embedded) infoSections() []section {
 		s.host.serverSection((*config.Settings).EffectiveMetricsPort),
 		s.host.section("Clients"),
 		s.host.section("CPU"),
-		{"Sentinel", sentinelCommands{s}.infoSentinel(nil)},
+		{"Sentinel", handlers{s}.infoSentinel(nil)},
 	}
 }
 
-// infoSentinel writes the section Sentinel. state says how many scripts run, how many there are, and what failures are
-// simulated; nil: nothing of this.
-func (s sentinelCommands) infoSentinel(state func() (running, queued int, fails int64)) func(*transport.Session, *infoText) {
+// infoSentinel returns the writer of the section Sentinel. state returns the script counts and the
+// failure simulation flags. If it is nil, all are zero.
+func (s handlers) infoSentinel(state func() (running, queued int, fails int64)) func(*transport.Session, *infoText) {
 	return func(c *transport.Session, f *infoText) {
 		running, queued, fails := 0, 0, int64(0)
 		if state != nil {
@@ -125,7 +126,7 @@ func (s sentinelCommands) infoSentinel(state func() (running, queued int, fails 
 			case !v.master.down.IsZero():
 				status = "sdown"
 			}
-			host, port := of.place(v.master.node, s.overTLS(c))
+			host, port := of.clientAddr(v.master.node, s.overTLS(c))
 			lines = append(lines, fmt.Sprintf("name=%s,status=%s,address=%s:%d,slaves=%d,sentinels=%d",
 				of.name, status, host, port, len(v.replicas()), len(v.otherSentinels())+1))
 		}

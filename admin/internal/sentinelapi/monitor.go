@@ -12,55 +12,55 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A node looks at the others as a Sentinel does. It asks each of them once a second who it is, more rarely while nothing changes, and it looks at the slot
-// map and at Raft's leader ten times a second while something changes, and otherwise once. What has changed since the last look is an event (sentinel_events.go).
+// A service pings each other node once a second, and less often while nothing changes. It checks
+// the slot map and the Raft leader ten times a second during changes, and otherwise once. Each
+// difference from the previous check becomes an event.
 //
-// A leader that dies is replaced long before it counts as down. Its connection breaks with its process, and the others
-// have elected a new one because they didn't hear from it: that is a majority which says that it is down, and +sdown and
-// +odown stand in front of +switch-master, as programs that raise alarms expect. A leader that gives its place away is
-// there, and neither is said of it.
+// A primary that crashes is replaced long before it would count as down. Its connections break, and
+// the election shows that a majority considers it down. So +sdown and +odown precede
+// +switch-master, as alerting tools expect. Neither is published after a planned handover.
 
 const (
-	sentinelLook  = 100 * time.Millisecond
-	sentinelQuiet = time.Second // in place of it while the nodes stay as they are
-	sentinelAsk   = time.Second // between two questions to a node, and how long it may take to answer
+	refreshInterval      = 100 * time.Millisecond
+	quietRefreshInterval = time.Second // Used while nothing changes.
+	pingInterval         = time.Second // Also the timeout of a ping.
 )
 
-var errQuestion = errors.New("this node does not understand the request")
+var errBadRequest = errors.New("this node does not understand the request")
 
-// sentinelQuestion is what a node asks another one.
-type sentinelQuestion struct {
-	Names    []string `json:"names,omitempty"`    // that its clients have asked for
-	HandOver bool     `json:"handover,omitempty"` // give your leadership to another node
-	Role     string   `json:"role,omitempty"`     // be this to your clients: see sentinel_roles.go
+// peerRequest is a request from one node to another.
+type peerRequest struct {
+	Names    []string `json:"names,omitempty"`    // Service names that the sender's clients use.
+	HandOver bool     `json:"handover,omitempty"` // Requests a leadership transfer.
+	Role     string   `json:"role,omitempty"`     // Requests a role change; see roles.go.
 }
 
-// sentinelAnswer is what a node says of itself.
-type sentinelAnswer struct {
-	Port     int    `json:"port"`    // for clients that look for a Sentinel; 0: none
-	Applied  uint64 `json:"applied"` // last entry of the log that it has applied
+// peerStatus is a node's reply to a peerRequest.
+type peerStatus struct {
+	Port     int    `json:"port"`    // The Sentinel port, or 0.
+	Applied  uint64 `json:"applied"` // The index of the last applied log entry.
 	Leads    bool   `json:"leads,omitempty"`
-	Follows  bool   `json:"follows,omitempty"` // it hears from a leader
+	Follows  bool   `json:"follows,omitempty"` // The node knows a leader.
 	HandOver string `json:"handover,omitempty"`
 
-	Sentinel string `json:"sentinel,omitempty"` // its ID as a Sentinel; "": that of the node
-	Host     string `json:"host,omitempty"`     // where it is as a Sentinel; "": where the node is
-	Run      string `json:"run,omitempty"`      // drawn at its start
-	Down     string `json:"down,omitempty"`     // ID of the master, if that doesn't answer it
+	Sentinel string `json:"sentinel,omitempty"` // The Sentinel ID. Empty means the node ID.
+	Host     string `json:"host,omitempty"`     // The Sentinel host. Empty means the node's host.
+	Run      string `json:"run,omitempty"`      // The run ID.
+	Down     string `json:"down,omitempty"`     // The primary's ID, if it appears to be down.
 	Priority int    `json:"priority,omitempty"` // replica-priority
 
-	Listened  bool  `json:"listened,omitempty"`   // clients hear from it who leads
-	DownAfter int64 `json:"down_after,omitempty"` // down-after-milliseconds of a process that watches
+	Listened  bool  `json:"listened,omitempty"`   // A client subscribes to +switch-master.
+	DownAfter int64 `json:"down_after,omitempty"` // A Process's down-after-milliseconds.
 }
 
-// watch looks at the nodes until ctx ends.
+// watch monitors the nodes until ctx is done.
 func (s *service) watch(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		s.look()
+		s.refresh()
 		for _, id := range s.due() {
-			wg.Go(func() { s.ask(ctx, id) }) // ends within sentinelAsk
+			wg.Go(func() { s.ping(ctx, id) }) // Ends within pingInterval.
 		}
 		next, changed := s.next()
 		select {
@@ -72,22 +72,22 @@ func (s *service) watch(ctx context.Context) {
 	}
 }
 
-// next returns when to look next, and what says that something has changed before.
+// next returns the timer for the next refresh, and a channel that signals an earlier change.
 func (s *service) next() (at <-chan time.Time, changed <-chan struct{}) {
 	n := s.node()
 	if n == nil || s.process.settings().askEvery > 0 {
-		return ticks.After(sentinelLook), nil
+		return ticks.After(refreshInterval), nil
 	}
-	return n.Pace.Next(sentinelLook, sentinelQuiet)
+	return n.Pace.Next(refreshInterval, quietRefreshInterval)
 }
 
-// due returns the nodes that are to be asked now.
+// due returns the nodes to ping now, and marks their pings as pending.
 func (s *service) due() (ids []string) {
-	period, set := sentinelAsk, s.process.settings()
+	period, set := pingInterval, s.process.settings()
 	if set.askEvery > 0 {
-		period = min(max(set.downAfter/2, sentinelLook), set.askEvery) // or each answer would be too old already
+		period = min(max(set.downAfter/2, refreshInterval), set.askEvery) // Faster than downAfter.
 	} else if n := s.node(); n != nil && n.Pace.Quiet() {
-		period = max(sentinelAsk, min(n.NodeTimeout()/5, 5*sentinelAsk))
+		period = max(pingInterval, min(n.NodeTimeout()/5, 5*pingInterval))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,26 +101,26 @@ func (s *service) due() (ids []string) {
 	return ids
 }
 
-// ask asks one node and notes the answer.
-func (s *service) ask(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, sentinelAsk)
+// ping requests a node's status and records it.
+func (s *service) ping(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, pingInterval)
 	defer cancel()
-	a, err := s.put(ctx, id, sentinelQuestion{Names: s.process.names()})
+	a, err := s.send(ctx, id, peerRequest{Names: s.process.names()})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.peers[id]
 	switch {
-	case p == nil: // it has left meanwhile
+	case p == nil: // The node has left in the meantime.
 	case err == nil:
 		p.rebooted = p.rebooted || p.Run != "" && a.Run != p.Run
-		p.asked, p.heard, p.sentinelAnswer = time.Time{}, time.Now(), a
+		p.asked, p.heard, p.peerStatus = time.Time{}, time.Now(), a
 	default:
 		p.asked = time.Time{}
 	}
 }
 
-// put puts a question to a node.
-func (s *service) put(ctx context.Context, id string, q sentinelQuestion) (a sentinelAnswer, err error) {
+// send sends a request to a node and returns its reply.
+func (s *service) send(ctx context.Context, id string, q peerRequest) (a peerStatus, err error) {
 	n := s.node()
 	if n == nil {
 		return a, errors.New("this process belongs to no server yet")
@@ -136,8 +136,8 @@ func (s *service) put(ctx context.Context, id string, q sentinelQuestion) (a sen
 	return a, json.Unmarshal(text, &a)
 }
 
-// look compares the nodes with how they were at the last look, and publishes what has changed.
-func (s *service) look() {
+// refresh compares the nodes with their previous state, and publishes the changes.
+func (s *service) refresh() {
 	n := s.node()
 	if n == nil {
 		return
@@ -146,17 +146,17 @@ func (s *service) look() {
 	if len(m.Nodes) == 0 {
 		return
 	}
-	leader := n.Leadership.PlainLeader() // clients connect to it at once
+	leader := n.Leadership.PlainLeader() // It must be serving: clients connect to it at once.
 	if leader == "" {
-		leader = s.saysItServes()
+		leader = s.servingLeader()
 	}
 	if led := m.Nodes[leader]; led != nil && led.Witness {
-		leader = "" // until a node with data has taken over
+		leader = "" // Wait until a data node has taken over.
 	}
 	set := s.process.settings()
 	s.order.Lock()
 	defer s.order.Unlock()
-	listened := s.process.itself().Listened
+	listened := s.process.identity().Listened
 	s.mu.Lock()
 	n.Forwarder.Listen(listened || s.listenedLocked())
 	n.Health.Tolerate(s.tolerateLocked(&set))
@@ -167,8 +167,8 @@ func (s *service) look() {
 	}
 }
 
-// listenedLocked reports whether clients may hear from another node who leads: one has subscribers, or is a process that only watches,
-// which nobody starts for clients that don't ask it.
+// listenedLocked reports whether clients may learn of a failover from another node. That node
+// either has subscribers, or is a standalone Sentinel, which exists only to be asked.
 func (s *service) listenedLocked() bool {
 	for _, p := range s.peers {
 		if p.Listened || p.Sentinel != "" && p.node != nil && p.node.Witness {
@@ -178,8 +178,9 @@ func (s *service) listenedLocked() bool {
 	return false
 }
 
-// saysItServes returns Raft's leader if that has answered that it takes writes: its news may have got lost, and the map be late.
-func (s *service) saysItServes() string {
+// servingLeader returns the Raft leader if its last status shows that it accepts writes. Its
+// announcement may have been lost, and the slot map may lag.
+func (s *service) servingLeader() string {
 	g := s.group()
 	if g == nil {
 		return ""
@@ -193,8 +194,8 @@ func (s *service) saysItServes() string {
 	return ""
 }
 
-// tolerateLocked returns for how long the nodes may be silent by those that watch them, 0 if nobody does. As in Redis the master
-// stays as long as one of them, whose voice may be needed, would keep it.
+// tolerateLocked returns the longest down-after time of all standalone Sentinels, or 0 if there are
+// none. As in Redis, the primary stays while a Sentinel whose vote may be needed would keep it.
 func (s *service) tolerateLocked(set *serviceSettings) time.Duration {
 	within := set.downAfter
 	for _, p := range s.peers {
@@ -203,10 +204,10 @@ func (s *service) tolerateLocked(set *serviceSettings) time.Duration {
 	return within
 }
 
-// compareLocked takes over a map and a leader, "" while none is known, and returns what is new.
-func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *serviceSettings, now time.Time) (events []sentinelEvent) {
+// compareLocked records a slot map and a leader ("" if unknown), and returns the resulting events.
+func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *serviceSettings, now time.Time) (events []event) {
 	if s.peers == nil {
-		s.peers = map[string]*sentinelPeer{}
+		s.peers = map[string]*peer{}
 	}
 	if s.master == "" {
 		s.master, s.since = s.configuredIn(m, set), now
@@ -224,15 +225,15 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 	if master == nil {
 		return events
 	}
-	// A process that stood still hasn't heard the others meanwhile. Redis calls that TILT.
-	s.clock.Longest = sentinelAsk
+	// A pause of this process does not count as silence of the others. Redis calls this TILT.
+	s.clock.Longest = pingInterval
 	_, lost := s.clock.Passed(now)
 	for _, p := range s.peers {
 		if p.heard = p.heard.Add(lost); p.heard.After(now) {
 			p.heard = now
 		}
 	}
-	add := func(channel string, text sentinelText) { events = append(events, sentinelEvent{channel, text}) }
+	add := func(channel string, text eventText) { events = append(events, event{channel, text}) }
 	for _, id := range m.NodeIDs() {
 		other := m.Nodes[id]
 		if id == n.ID() {
@@ -240,7 +241,7 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 		}
 		p := s.peers[id]
 		if p == nil {
-			p = &sentinelPeer{since: now, heard: now}
+			p = &peer{since: now, heard: now}
 			s.peers[id] = p
 			if id != s.master && !other.Witness {
 				add("+slave", s.ofReplica(other, master))
@@ -258,7 +259,7 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 				add("+reboot", text)
 			}
 		}
-		// Who is watched by a configuration counts as down by its times alone.
+		// A standalone Sentinel uses only its configured timeout.
 		silent := now.Sub(p.heard)
 		down := set.host == "" && (other.Failed || silent > n.NodeTimeout()) || set.host != "" && silent > set.downAfter
 		switch {
@@ -278,8 +279,8 @@ func (s *service) compareLocked(n *node.Node, m *slots.Map, leader string, set *
 	return append(events, s.agreeLocked(m, master, set)...)
 }
 
-// agreeLocked finds out whether enough Sentinels hold the master to be down.
-func (s *service) agreeLocked(m *slots.Map, master *slots.Node, set *serviceSettings) (events []sentinelEvent) {
+// agreeLocked checks whether a quorum of Sentinels considers the primary down.
+func (s *service) agreeLocked(m *slots.Map, master *slots.Node, set *serviceSettings) (events []event) {
 	needed, votes := set.quorum, 0
 	if needed == 0 {
 		needed = len(m.Nodes)/2 + 1
@@ -287,7 +288,8 @@ func (s *service) agreeLocked(m *slots.Map, master *slots.Node, set *serviceSett
 	if p := s.peers[s.master]; p != nil && !p.down.IsZero() {
 		votes++
 		for _, other := range s.peers {
-			if other.Down == s.master && other.down.IsZero() && (set.host == "" || other.node.Witness) { // Sentinels are asked, not replicas
+			if other.Down == s.master && other.down.IsZero() && (set.host == "" || other.node.Witness) {
+				// A Process does not count replicas.
 				votes++
 			}
 		}
@@ -295,10 +297,10 @@ func (s *service) agreeLocked(m *slots.Map, master *slots.Node, set *serviceSett
 	switch agreed := votes >= needed; {
 	case agreed && !s.agreed:
 		s.agreed = true
-		events = append(events, sentinelEvent{"+odown", s.ofMaster(master, quorumText(votes, needed))})
+		events = append(events, event{"+odown", s.ofMaster(master, quorumText(votes, needed))})
 	case !agreed && s.agreed:
 		s.agreed = false
-		events = append(events, sentinelEvent{"-odown", s.ofMaster(master, "")})
+		events = append(events, event{"-odown", s.ofMaster(master, "")})
 	}
 	return events
 }

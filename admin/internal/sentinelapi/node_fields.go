@@ -9,43 +9,45 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// How SENTINEL describes nodes: the fields of redis-server 7.0.15 --sentinel, in its order.
+// SENTINEL describes nodes with the fields of redis-server 7.0.15 --sentinel, in the same order.
 
-// sentinelFields are names and values in turn.
-type sentinelFields []string
+// fieldList holds alternating names and values.
+type fieldList []string
 
-func (f *sentinelFields) add(name string, value any) { *f = append(*f, name, fmt.Sprint(value)) }
+func (f *fieldList) add(name string, value any) { *f = append(*f, name, fmt.Sprint(value)) }
 
-func (f sentinelFields) write(c *transport.Session) {
+func (f fieldList) write(c *transport.Session) {
 	c.Map(len(f) / 2)
 	for _, text := range f {
 		c.BulkString(text)
 	}
 }
 
-// ago returns the milliseconds from a moment to the view's.
-func (v *sentinelView) ago(t time.Time) int64 { return max(v.now.Sub(t).Milliseconds(), 0) }
+// ago returns the milliseconds from t to the time of the view.
+func (v *serviceView) ago(t time.Time) int64 { return max(v.now.Sub(t).Milliseconds(), 0) }
 
-// downTime is after what time without an answer a node counts as down.
-func (s *service) downTime(v *sentinelView) time.Duration {
+// downTime returns how long a node may be silent before it counts as down.
+func (s *service) downTime(v *serviceView) time.Duration {
 	if v.downAfter > 0 {
 		return v.downAfter
 	}
-	return s.node().NodeTimeout() // a data node
+	return s.node().NodeTimeout() // This is a data node.
 }
 
-// unlinked reports whether there is no connection with a node. One that has died has none long before it counts as down, and clients
-// have to know: node-redis connects to a master without that flag, and if nobody is there it tries for ever.
-func (s *service) unlinked(v *sentinelView, p *sentinelPeer) bool {
+// unlinked reports whether there is no connection to a node. A crashed node is disconnected long
+// before it counts as down. Clients need the flag: without it, node-redis keeps trying to connect
+// to a dead primary forever.
+func (s *service) unlinked(v *serviceView, p *peer) bool {
 	n := s.node()
-	if n == nil || p.node.ID == "" { // only the configuration names it
+	if n == nil || p.node.ID == "" { // The node is known only from the configuration.
 		return !p.down.IsZero()
 	}
 	return p.node.ID != v.self && !n.Linked(p.node.ID)
 }
 
-// nodeFields are what all descriptions begin with. runID is what the node says of itself.
-func (s *service) nodeFields(v *sentinelView, name, host string, port int, kind, runID string, p *sentinelPeer) (f sentinelFields) {
+// nodeFields returns the fields that start every description. runID is the ID that the node
+// reports.
+func (s *service) nodeFields(v *serviceView, name, host string, port int, kind, runID string, p *peer) (f fieldList) {
 	var flags []string
 	pending, sent := 0, int64(0)
 	if !p.asked.IsZero() {
@@ -54,7 +56,8 @@ func (s *service) nodeFields(v *sentinelView, name, host string, port int, kind,
 	if !p.down.IsZero() {
 		flags = append(flags, "s_down")
 	}
-	agreed := kind == "master" && (v.agreed || p.node.Failed && v.host == "") // Sentinels agree on a master only
+	// Only a primary can be o_down.
+	agreed := kind == "master" && (v.agreed || p.node.Failed && v.host == "")
 	if agreed {
 		flags = append(flags, "o_down")
 	}
@@ -82,9 +85,9 @@ func (s *service) nodeFields(v *sentinelView, name, host string, port int, kind,
 	return f
 }
 
-// masterFields describes the node that leads, under one name of the service.
-func (s namedService) masterFields(v *sentinelView, tls bool) sentinelFields {
-	host, port := s.place(v.master.node, tls)
+// masterFields describes the primary under one service name.
+func (s namedService) masterFields(v *serviceView, tls bool) fieldList {
+	host, port := s.clientAddr(v.master.node, tls)
 	f := s.nodeFields(v, s.name, host, port, "master", cmp.Or(v.master.Run, v.master.node.ID), &v.master)
 	s.mu.Lock()
 	since := s.since
@@ -111,8 +114,8 @@ func (s namedService) masterFields(v *sentinelView, tls bool) sentinelFields {
 }
 
 // masters implements SENTINEL MASTERS.
-func (s sentinelCommands) masters(c *transport.Session, _ [][]byte) {
-	var found []sentinelFields
+func (s handlers) masters(c *transport.Session, _ [][]byte) {
+	var found []fieldList
 	for _, of := range s.all() {
 		if v, known := of.view(); known {
 			found = append(found, of.masterFields(&v, s.overTLS(c)))
@@ -125,13 +128,13 @@ func (s sentinelCommands) masters(c *transport.Session, _ [][]byte) {
 }
 
 // replicas implements SENTINEL REPLICAS name.
-func (s sentinelCommands) replicas(c *transport.Session, of namedService, v sentinelView) {
+func (s handlers) replicas(c *transport.Session, of namedService, v serviceView) {
 	tls := s.overTLS(c)
-	masterHost, masterPort := of.place(v.master.node, tls)
+	masterHost, masterPort := of.clientAddr(v.master.node, tls)
 	all := v.replicas()
 	c.Array(len(all))
 	for _, p := range all {
-		host, port := of.place(p.node, tls)
+		host, port := of.clientAddr(p.node, tls)
 		f := of.nodeFields(&v, fmt.Sprintf("%s:%d", host, port), host, port, "slave", cmp.Or(p.Run, p.node.ID), &p)
 		status, down := "ok", int64(0)
 		if !p.Follows && p.node.ID != v.self || !p.down.IsZero() {
@@ -152,12 +155,12 @@ func (s sentinelCommands) replicas(c *transport.Session, of namedService, v sent
 }
 
 // sentinels implements SENTINEL SENTINELS name.
-func (s sentinelCommands) sentinels(c *transport.Session, of namedService, v sentinelView) {
+func (s handlers) sentinels(c *transport.Session, of namedService, v serviceView) {
 	others := v.otherSentinels()
 	c.Array(len(others))
 	for _, p := range others {
-		host, port := of.sentinelPlace(p.node, &p.sentinelAnswer, s.overTLS(c))
-		id := sentinelName(&p, "", nil)
+		host, port := of.sentinelAddr(p.node, &p.peerStatus, s.overTLS(c))
+		id := sentinelID(&p, "", nil)
 		f := of.nodeFields(&v, id, host, port, "sentinel", id, &p)
 		f.add("last-hello-message", v.ago(p.heard))
 		f.add("voted-leader", "?")

@@ -16,53 +16,56 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// A process that only watches, started as Redis's Sentinel: redis-server sentinel.conf --sentinel. For each server that its
-// file names it is a witness: a node that belongs to that server's, votes when they elect their leader, and has no data. So
-// two servers and one such process are a majority when one of them fails. Who leads is decided there; what stands in the
-// file as times and quorum says when a server is reported as down, and how many must say so.
+// A standalone Sentinel starts like Redis's: redis-server sentinel.conf --sentinel. It joins each
+// configured server as a witness, a node that votes but serves no data. Two data nodes and one
+// Sentinel thus keep a majority if any one fails. Raft chooses the primary. The configured timeouts
+// and quorum determine when it is reported as down, and how many Sentinels must agree.
 //
-// As long as a server can't be reached or doesn't take the process in, that goes on trying, and answers by its configuration.
+// While a server is unreachable or refuses the witness, the Sentinel retries and answers from its
+// configuration.
 
-// Process is such a process. Safe for concurrent use.
+// Process is a standalone Sentinel. It is safe for concurrent use.
 type Process struct {
 	processCore
 
-	ctx  context.Context // ends with the process
+	ctx  context.Context // Done after Close.
 	stop context.CancelFunc
-	wg   sync.WaitGroup // one goroutine for each server that is watched, one that writes the file
+	wg   sync.WaitGroup // One goroutine per monitored server, and one for persist.
 
-	changing sync.Mutex // held while the configuration changes
+	changing sync.Mutex // Serializes configuration changes.
 
 	mu      sync.Mutex
-	watched map[string]*watched // by name
+	watched map[string]*watched // By service name.
 }
 
-// ProcessOptions are what a process that watches needs.
+// ProcessOptions configures a Process.
 type ProcessOptions struct {
 	Host
 	// ACL and Shutdown are the table entries of these commands. SHUTDOWN gets another handler.
 	ACL, Shutdown transport.Command
 	// Stop starts an orderly shutdown and returns immediately.
 	Stop func()
-	// Join returns a node that belongs to a server's, or is going to. place numbers the servers of the process.
+	// Join returns a witness that has joined the server m, or is joining it. place is the server's
+	// index within the process.
 	Join func(ctx context.Context, m *config.SentinelMaster, place int) (*node.Node, error)
-	// Forget puts aside what a node has on the disk that was closed for good.
+	// Forget moves aside the files of a witness that was closed permanently.
 	Forget func(name string) error
-	// Log takes the lines that people know from Redis: loud ones are warnings.
+	// Log writes a line in the wording of Redis Sentinel. If loud is set, it is a warning.
 	Log func(loud bool, line string)
 }
 
-// NewProcess returns a process that watches nothing before Start.
+// NewProcess returns a Sentinel that monitors nothing until Start is called.
 func NewProcess(o ProcessOptions) *Process {
 	p := &Process{watched: map[string]*watched{}}
 	p.o, p.dirty = o, make(chan struct{}, 1)
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.times.reset()
-	p.scripts = &scripts{times: &p.times, notify: p.say}
+	p.scripts = &scripts{times: &p.times, notify: p.notify}
 	return p
 }
 
-// Start begins to watch what the file names, and to publish events to the clients of srv. An error says that the file can't be written.
+// Start starts monitoring the configured servers and publishing events to the clients of srv. It
+// fails if the configuration file cannot be written.
 func (p *Process) Start(srv *transport.Server) error {
 	p.clients.Store(srv)
 	if p.conf().ID == "" {
@@ -75,22 +78,22 @@ func (p *Process) Start(srv *transport.Server) error {
 	if len(p.conf().Masters) == 0 {
 		p.o.Log(true, `this Sentinel monitors nothing: its file has no "sentinel monitor NAME ADDRESS PORT QUORUM" line. Add one with SENTINEL MONITOR`)
 	}
-	p.wg.Go(p.keep)
+	p.wg.Go(p.persist)
 	for _, m := range p.conf().Masters {
 		p.watch(m)
 	}
 	return nil
 }
 
-// Close ends all that the process does, but for its clients' sessions.
+// Close stops all background work. It does not close client sessions.
 func (p *Process) Close() {
 	p.stop()
 	p.wg.Wait()
 	p.scripts.close()
 }
 
-// change changes what the file says, and writes it. The error is about the writing: the change is in force nevertheless,
-// as in Redis. One of edit changes nothing.
+// change edits the configuration and saves it. If edit fails, nothing changes. If saving fails, the
+// change still takes effect, as in Redis.
 func (p *Process) change(edit func(*config.Sentinel) error) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
@@ -113,7 +116,7 @@ func (p *Process) writeLocked(next *config.Sentinel) error {
 	return nil
 }
 
-// watch begins to watch a server.
+// watch starts monitoring a server.
 func (p *Process) watch(m *config.SentinelMaster) {
 	w := &watched{p: &p.processCore, name: m.Name, done: make(chan struct{})}
 	w.process, w.started = w, time.Now()
@@ -126,14 +129,14 @@ func (p *Process) watch(m *config.SentinelMaster) {
 	}
 	p.watched[m.Name] = w
 	p.mu.Unlock()
-	p.report(w.name, []sentinelEvent{{"+monitor", plainText(fmt.Sprintf("master %s %s %d quorum %d", m.Name, m.Host, m.Port, m.Quorum))}})
-	p.wg.Go(func() { // owned by the process; stops with ctx
+	p.report(w.name, []event{{"+monitor", plainText(fmt.Sprintf("master %s %s %d quorum %d", m.Name, m.Host, m.Port, m.Quorum))}})
+	p.wg.Go(func() { // Owned by the Process. Stops with ctx.
 		defer close(w.done)
 		w.run(ctx)
 	})
 }
 
-// placeTaken reports whether one of the servers has a number. The caller holds p.mu.
+// placeTaken reports whether a monitored server has the given index. The caller holds p.mu.
 func (p *Process) placeTaken(place int) bool {
 	for _, w := range p.watched {
 		if w.place == place {
@@ -143,7 +146,7 @@ func (p *Process) placeTaken(place int) bool {
 	return false
 }
 
-// forget ends the watching of a server.
+// forget stops monitoring a server and waits until its witness is closed.
 func (p *Process) forget(name string) {
 	p.mu.Lock()
 	w := p.watched[name]
@@ -152,11 +155,11 @@ func (p *Process) forget(name string) {
 	if w != nil {
 		w.gone.Store(true)
 		w.cancel()
-		<-w.done // the name may be used again
+		<-w.done // The name may be reused at once.
 	}
 }
 
-// find implements sentinelSource.
+// find implements catalog.
 func (p *Process) find(name string) *service {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -166,7 +169,7 @@ func (p *Process) find(name string) *service {
 	return nil
 }
 
-// all implements sentinelSource.
+// all implements catalog.
 func (p *Process) all() (all []namedService) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,11 +180,11 @@ func (p *Process) all() (all []namedService) {
 	return all
 }
 
-// id implements sentinelSource.
+// id implements catalog.
 func (p *Process) id() string { return p.conf().ID }
 
-// keep writes into the file what is known of the servers, as long as the process runs.
-func (p *Process) keep() {
+// persist saves topology changes to the configuration file until the process closes.
+func (p *Process) persist() {
 	for {
 		select {
 		case <-p.ctx.Done():
@@ -189,15 +192,15 @@ func (p *Process) keep() {
 		case <-p.dirty:
 		}
 		p.changing.Lock()
-		if next := p.conf().Clone(); p.note(next) {
-			_ = p.writeLocked(next) // logged; the next change tries again
+		if next := p.conf().Clone(); p.recordTopology(next) {
+			_ = p.writeLocked(next) // The error is logged, and the next change retries.
 		}
 		p.changing.Unlock()
 	}
 }
 
-// note enters what is known into s, and reports whether something is new.
-func (p *Process) note(s *config.Sentinel) (changed bool) {
+// recordTopology stores the known nodes and epochs in s, and reports whether any changed.
+func (p *Process) recordTopology(s *config.Sentinel) (changed bool) {
 	for _, of := range p.all() {
 		m := s.Master(of.name)
 		if m == nil || of.node() == nil {
@@ -212,18 +215,18 @@ func (p *Process) note(s *config.Sentinel) (changed bool) {
 			return config.SentinelPeer{Host: host, Port: port, ID: id}
 		}
 		next := *m
-		if host, port := of.place(v.master.node, tls); !of.isAt(v.master.node, m.Host, m.Port) {
+		if host, port := of.clientAddr(v.master.node, tls); !of.isAt(v.master.node, m.Host, m.Port) {
 			next.Host, next.Port = host, port
 		}
 		next.ConfigEpoch, next.LeaderEpoch = v.epoch, v.epoch
 		next.Replicas, next.Sentinels = nil, nil
 		for _, r := range v.replicas() {
-			host, port := of.place(r.node, tls)
+			host, port := of.clientAddr(r.node, tls)
 			next.Replicas = append(next.Replicas, at(host, port, ""))
 		}
 		for _, o := range v.otherSentinels() {
-			host, port := of.sentinelPlace(o.node, &o.sentinelAnswer, tls)
-			next.Sentinels = append(next.Sentinels, at(host, port, sentinelName(&o, "", nil)))
+			host, port := of.sentinelAddr(o.node, &o.peerStatus, tls)
+			next.Sentinels = append(next.Sentinels, at(host, port, sentinelID(&o, "", nil)))
 		}
 		if next.Host != m.Host || next.Port != m.Port || next.ConfigEpoch != m.ConfigEpoch || !slices.Equal(next.Replicas, m.Replicas) || !slices.Equal(next.Sentinels, m.Sentinels) {
 			*m, changed = next, true
@@ -233,7 +236,8 @@ func (p *Process) note(s *config.Sentinel) (changed bool) {
 	return changed
 }
 
-// Dir returns where a process keeps its node of a server: below dir, apart from that of other processes there.
+// Dir returns the data directory of the witness for the named server. By default, it contains the
+// Sentinel's ID, so that several Sentinels can share a working directory.
 func Dir(s *config.Settings, name string) string {
 	base := s.DataPath()
 	if s.DataDir == "" {

@@ -7,18 +7,17 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The commands of a process that only watches: those that redis-server 7.0.15 --sentinel has. Whatever else is sent is an
-// unknown command.
+// A standalone Sentinel has exactly the commands of redis-server 7.0.15 --sentinel.
 
-// sentinelProcessSessions are the commands of sessions that such a process has.
-var sentinelProcessSessions = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "SUBSCRIBE", "UNSUBSCRIBE"}
+// processSessionCommands are the connection commands that a Process takes from package transport.
+var processSessionCommands = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "SUBSCRIBE", "UNSUBSCRIBE"}
 
-// helloChannel is where Sentinels of Redis announce themselves to each other.
+// helloChannel is the channel on which Redis Sentinels announce themselves.
 const helloChannel = "__sentinel__:hello"
 
 // Table returns the commands of the process.
 func (p *Process) Table() *transport.Table {
-	s := sentinelCommands{p}
+	s := handlers{p}
 	info, role, shutdown := p.o.Info, p.o.Role, p.o.Shutdown
 	info.Run, role.Run, shutdown.Run = s.info(p.infoSections()), s.role, p.shutdown
 	others := []*transport.Command{&p.o.ACL, &info, &role, &shutdown, sentinelCommand(p, p.ownCommands()...)}
@@ -28,10 +27,10 @@ func (p *Process) Table() *transport.Table {
 			others = append(others, c)
 		}
 	}
-	return sentinelTable(sentinelProcessSessions, []string{"MAINT_NOTIFICATIONS", "NO-TOUCH"}, others...)
+	return newTable(processSessionCommands, []string{"MAINT_NOTIFICATIONS", "NO-TOUCH"}, others...)
 }
 
-// publishHello implements PUBLISH, by which Sentinels of Redis introduce themselves. They decide nothing here.
+// publishHello implements PUBLISH. It accepts and ignores the announcements of Redis Sentinels.
 func publishHello(c *transport.Session, args [][]byte) {
 	if !bytes.Equal(args[1], []byte(helloChannel)) {
 		c.Error("ERR Only HELLO messages are accepted by Sentinel instances.")
@@ -40,7 +39,7 @@ func publishHello(c *transport.Session, args [][]byte) {
 	c.Int(1)
 }
 
-// shutdown implements SHUTDOWN. There is nothing to save: the options are Redis's.
+// shutdown implements SHUTDOWN. It accepts Redis's options, although there is nothing to save.
 func (p *Process) shutdown(c *transport.Session, args [][]byte) {
 	abort, save, nosave := false, false, false
 	for _, arg := range args[1:] {
@@ -68,14 +67,14 @@ func (p *Process) shutdown(c *transport.Session, args [][]byte) {
 	}
 }
 
-// infoSections are those of INFO.
+// infoSections returns the INFO sections of a standalone Sentinel.
 func (p *Process) infoSections() []section {
 	return []section{
 		p.o.serverSection((*config.Settings).ClientPort),
 		p.o.section("Clients"),
 		p.o.section("Stats"),
 		p.o.section("CPU"),
-		{"Sentinel", sentinelCommands{p}.infoSentinel(func() (int, int, int64) {
+		{"Sentinel", handlers{p}.infoSentinel(func() (int, int, int64) {
 			running, all := p.scripts.count()
 			return running, all, p.fails.Load()
 		})},

@@ -15,30 +15,30 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The subcommands of SENTINEL by which a process that only watches is configured while it runs. What they change is written
-// into its file before the answer. Checks, their order and texts are those of redis-server 7.0.15.
+// This file has the configuration subcommands of a Process. Each saves its change before it
+// replies. The checks, their order and their texts match redis-server 7.0.15.
 
-// ownCommands returns those subcommands.
+// ownCommands returns the SENTINEL subcommands that are specific to a standalone Sentinel.
 func (p *Process) ownCommands() []*transport.Command {
 	const name = "master-name"
 	flush := func(c *transport.Session, _ [][]byte) {
 		p.reply(c, p.change(func(*config.Sentinel) error { return nil }))
 	}
 	return []*transport.Command{
-		sentinelSub("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows or changes how the process announces itself.", p.config),
-		sentinelSub("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows or changes timing parameters.", p.debug),
-		sentinelSub("FLUSHCONFIG", 2, "2.8.4", "", "Writes the configuration file.", flush),
-		helpCommand(strings.Split(strings.TrimSpace(sentinelProcessText), "\n")),
-		sentinelSub("MONITOR", 6, "2.8.4", "name ip port quorum", "Starts monitoring a server.", p.monitor),
-		sentinelSub("PENDING-SCRIPTS", 2, "2.8.4", "", "Lists the scripts that run or wait.", p.scripts.pending),
-		sentinelSub("REMOVE", 3, "2.8.4", name, "Stops monitoring a server.", p.remove),
-		sentinelSub("RESET", 3, "2.8.4", "pattern", "Resets the state of the matching servers.", p.reset),
-		sentinelSub("SET", -5, "2.8.4", name+" option value [option value ...]", "Changes the monitoring settings of a server.", p.set),
-		sentinelSub("SIMULATE-FAILURE", -3, "3.2.0", "[crash-after-election | crash-after-promotion | help]", "Simulates a crash of this process during a failover.", p.simulateFailure),
+		subcommand("CONFIG", -3, "6.2.0", "<SET param value | GET param>", "Shows or changes how the process announces itself.", p.config),
+		subcommand("DEBUG", -2, "7.0.0", "[parameter value ...]", "Shows or changes timing parameters.", p.debug),
+		subcommand("FLUSHCONFIG", 2, "2.8.4", "", "Writes the configuration file.", flush),
+		helpCommand(strings.Split(strings.TrimSpace(processHelp), "\n")),
+		subcommand("MONITOR", 6, "2.8.4", "name ip port quorum", "Starts monitoring a server.", p.monitor),
+		subcommand("PENDING-SCRIPTS", 2, "2.8.4", "", "Lists the scripts that run or wait.", p.scripts.pending),
+		subcommand("REMOVE", 3, "2.8.4", name, "Stops monitoring a server.", p.remove),
+		subcommand("RESET", 3, "2.8.4", "pattern", "Resets the state of the matching servers.", p.reset),
+		subcommand("SET", -5, "2.8.4", name+" option value [option value ...]", "Changes the monitoring settings of a server.", p.set),
+		subcommand("SIMULATE-FAILURE", -3, "3.2.0", "[crash-after-election | crash-after-promotion | help]", "Simulates a crash of this process during a failover.", p.simulateFailure),
 	}
 }
 
-// reply answers a change.
+// reply writes OK or the error.
 func (p *Process) reply(c *transport.Session, err error) {
 	if err != nil {
 		c.Error("ERR " + err.Error())
@@ -47,8 +47,8 @@ func (p *Process) reply(c *transport.Session, err error) {
 	c.OK()
 }
 
-// short returns an argument as errors quote it.
-func short(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
+// truncate shortens an argument for an error reply.
+func truncate(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 
 // monitor implements SENTINEL MONITOR name ip port quorum.
 func (p *Process) monitor(c *transport.Session, args [][]byte) {
@@ -80,11 +80,11 @@ func (p *Process) monitor(c *transport.Session, args [][]byte) {
 	}
 }
 
-// removeLimit is how long the nodes of a server may take to do without one that leaves, or that is gone.
+// removeLimit is the timeout for removing a departing or failed node from a server.
 const removeLimit = 15 * time.Second
 
-// remove implements SENTINEL REMOVE name. The vote of this process counts as long as it belongs to the nodes: if it only went
-// away they would be one nearer to having no majority, for ever. So they take it first.
+// remove implements SENTINEL REMOVE name. It first removes the witness from the server. A voter
+// that merely disappeared would leave the server permanently closer to losing its majority.
 func (p *Process) remove(c *transport.Session, args [][]byte) {
 	name := string(args[2])
 	p.mu.Lock()
@@ -95,16 +95,16 @@ func (p *Process) remove(c *transport.Session, args [][]byte) {
 		return
 	}
 	v, known := w.view()
-	if n := w.member.Load(); known && n != nil && v.dataThere(n) {
+	if n := w.member.Load(); known && n != nil && v.linkedToData(n) {
 		ctx, cancel := context.WithTimeout(p.ctx, removeLimit)
 		defer cancel()
 		if err := n.Removal.RemoveMember(ctx, n.ID()); err != nil {
-			c.Error(failure(err))
+			c.Error(errorReply(err))
 			return
 		}
 	}
 	if known {
-		p.report(w.name, []sentinelEvent{{"-monitor", w.ofMaster(v.master.node, "")}})
+		p.report(w.name, []event{{"-monitor", w.ofMaster(v.master.node, "")}})
 	}
 	p.forget(name)
 	p.reply(c, p.change(func(s *config.Sentinel) error {
@@ -113,12 +113,12 @@ func (p *Process) remove(c *transport.Session, args [][]byte) {
 	}))
 }
 
-// dataThere reports whether n is connected with a node that has data.
-func (v *sentinelView) dataThere(n *node.Node) bool {
-	return slices.ContainsFunc(append(v.replicas(), v.master), func(p sentinelPeer) bool { return n.Linked(p.node.ID) })
+// linkedToData reports whether n is connected to a data node.
+func (v *serviceView) linkedToData(n *node.Node) bool {
+	return slices.ContainsFunc(append(v.replicas(), v.master), func(p peer) bool { return n.Linked(p.node.ID) })
 }
 
-// reset implements SENTINEL RESET pattern: nodes that are gone are forgotten.
+// reset implements SENTINEL RESET pattern, which removes failed nodes.
 func (p *Process) reset(c *transport.Session, args [][]byte) {
 	n := 0
 	var err error
@@ -128,19 +128,19 @@ func (p *Process) reset(c *transport.Session, args [][]byte) {
 		}
 		n++
 		if v, known := of.view(); known {
-			of.process.publish([]sentinelEvent{{"+reset-master", of.ofMaster(v.master.node, "")}})
+			of.process.publish([]event{{"+reset-master", of.ofMaster(v.master.node, "")}})
 		}
 		err = errors.Join(err, of.forgetGone())
 	}
 	if err != nil {
-		c.Error(failure(err))
+		c.Error(errorReply(err))
 		return
 	}
 	c.Int(int64(n))
 }
 
-// failure returns an error as clients get it.
-func failure(err error) string {
+// errorReply formats an error for a client.
+func errorReply(err error) string {
 	text := strings.ReplaceAll(err.Error(), "\n", "; ")
 	if strings.HasPrefix(text, "TRYAGAIN ") {
 		return text
@@ -148,7 +148,8 @@ func failure(err error) string {
 	return "ERR " + text
 }
 
-// set implements SENTINEL SET name option value ... As in Redis what stands in front of a mistake is changed.
+// set implements SENTINEL SET name option value [option value ...]. As in Redis, the options before
+// an invalid one take effect.
 func (p *Process) set(c *transport.Session, args [][]byte) {
 	name := string(args[2])
 	p.mu.Lock()
@@ -159,7 +160,7 @@ func (p *Process) set(c *transport.Session, args [][]byte) {
 		return
 	}
 	refused := ""
-	var events []sentinelEvent
+	var events []event
 	err := p.change(func(s *config.Sentinel) error {
 		m := s.Master(name)
 		if m == nil {
@@ -174,7 +175,7 @@ func (p *Process) set(c *transport.Session, args [][]byte) {
 					words[1] = "******"
 				}
 				v, _ := w.view()
-				events = append(events, sentinelEvent{"+set", w.ofMaster(v.master.node, " "+strings.Join(words, " "))})
+				events = append(events, event{"+set", w.ofMaster(v.master.node, " "+strings.Join(words, " "))})
 			}
 		}
 		if len(events) == 0 {
@@ -190,14 +191,14 @@ func (p *Process) set(c *transport.Session, args [][]byte) {
 	p.reply(c, err)
 }
 
-// setOption changes the option that args begin with, and returns its words, or an error.
+// setOption applies the first option in args. It returns the arguments used, or an error reply.
 func setOption(s *config.Sentinel, m *config.SentinelMaster, args [][]byte) (words []string, refused string) {
 	option := strings.ToLower(string(args[0]))
 	count := 2
 	if option == "rename-command" {
 		count = 3
 	}
-	unknown := "ERR Unknown option or number of arguments for SENTINEL SET '" + short(args[0]) + "'"
+	unknown := "ERR Unknown option or number of arguments for SENTINEL SET '" + truncate(args[0]) + "'"
 	if len(args) < count {
 		return nil, unknown
 	}
@@ -220,7 +221,7 @@ func setOption(s *config.Sentinel, m *config.SentinelMaster, args [][]byte) (wor
 	case errors.Is(err, config.ErrSentinelOption):
 		return nil, unknown
 	case err != nil:
-		return nil, "ERR Invalid argument '" + short(args[1]) + "' for SENTINEL SET '" + short(args[0]) + "'"
+		return nil, "ERR Invalid argument '" + truncate(args[1]) + "' for SENTINEL SET '" + truncate(args[0]) + "'"
 	}
 	for _, a := range args[:count] {
 		words = append(words, string(a))
@@ -236,9 +237,9 @@ func (p *Process) config(c *transport.Session, args [][]byte) {
 		refused := ""
 		err := p.change(func(s *config.Sentinel) error {
 			if !slices.Contains(announceOptions, option) {
-				refused = "ERR Invalid argument '" + short(args[3]) + "' to SENTINEL CONFIG SET"
+				refused = "ERR Invalid argument '" + truncate(args[3]) + "' to SENTINEL CONFIG SET"
 			} else if s.Announce(option, value) != nil {
-				refused = "ERR Invalid value '" + short(args[4]) + "' to SENTINEL CONFIG SET '" + short(args[3]) + "'"
+				refused = "ERR Invalid value '" + truncate(args[4]) + "' to SENTINEL CONFIG SET '" + truncate(args[3]) + "'"
 			}
 			if refused != "" {
 				return errors.New(refused)
@@ -254,7 +255,7 @@ func (p *Process) config(c *transport.Session, args [][]byte) {
 		s := p.conf()
 		yesNo := map[bool]string{true: "yes", false: "no"}
 		values := []string{yesNo[s.ResolveHostnames], yesNo[s.AnnounceHostnames], s.AnnounceIP, strconv.Itoa(s.AnnouncePort), s.User, s.Pass}
-		var found sentinelFields
+		var found fieldList
 		for i, option := range announceOptions {
 			if glob.Match(args[3], []byte(option), true) {
 				found.add(option, values[i])
@@ -266,16 +267,17 @@ func (p *Process) config(c *transport.Session, args [][]byte) {
 	}
 }
 
-// announceOptions are those of SENTINEL CONFIG.
+// announceOptions are the options of SENTINEL CONFIG.
 var announceOptions = []string{"resolve-hostnames", "announce-hostnames", "announce-ip", "announce-port", "sentinel-user", "sentinel-pass"}
 
-// What SENTINEL SIMULATE-FAILURE asks for, as INFO has it.
+// The flags of SENTINEL SIMULATE-FAILURE, as INFO reports them.
 const (
 	crashAfterElection  = 1
 	crashAfterPromotion = 2
 )
 
-// simulateFailure implements SENTINEL SIMULATE-FAILURE [CRASH-AFTER-ELECTION] [CRASH-AFTER-PROMOTION] [HELP].
+// simulateFailure implements SENTINEL SIMULATE-FAILURE [CRASH-AFTER-ELECTION]
+// [CRASH-AFTER-PROMOTION] [HELP].
 func (p *Process) simulateFailure(c *transport.Session, args [][]byte) {
 	p.fails.Store(0)
 	for _, a := range args[2:] {

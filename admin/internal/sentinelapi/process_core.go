@@ -17,20 +17,21 @@ type processCore struct {
 	clients atomic.Pointer[transport.Server] // Nil before Start.
 	scripts *scripts
 	fails   atomic.Int64 // The flags of SENTINEL SIMULATE-FAILURE.
-	times   sentinelTimes
+	times   timings
 	dirty   chan struct{} // Signals that the configuration file may be outdated. Capacity 1.
 }
 
-// conf returns what the file says, which nobody may change.
+// conf returns the current configuration. The caller must not modify it.
 func (p *processCore) conf() *config.Sentinel { return p.o.Config.Current().Sentinel }
 
-// overTLS implements sentinelSource: as in Redis all clients get the address by which the master is watched.
+// overTLS implements catalog. As in Redis, all clients get the kind of address that the Sentinel
+// itself uses to reach the primary.
 func (p *processCore) overTLS(*transport.Session) bool {
 	return p.o.Config.Current().TLS.Replication
 }
 
-// report logs events of a server, publishes them, and runs the scripts that wait for them.
-func (p *processCore) report(name string, events []sentinelEvent) {
+// report logs and publishes the events of the named server, and queues their scripts.
+func (p *processCore) report(name string, events []event) {
 	m := p.conf().Master(name)
 	for _, e := range events {
 		text := e.text(name, p.overTLS(nil))
@@ -43,7 +44,7 @@ func (p *processCore) report(name string, events []sentinelEvent) {
 		}
 		if e.channel == switchMaster && m != nil && m.ClientReconfigScript != "" {
 			role := "observer"
-			if slices.ContainsFunc(events, func(e sentinelEvent) bool { return e.channel == "+elected-leader" }) {
+			if slices.ContainsFunc(events, func(e event) bool { return e.channel == "+elected-leader" }) {
 				role = "leader"
 			}
 			if f := strings.Fields(text); len(f) == 5 {
@@ -58,15 +59,15 @@ func (p *processCore) report(name string, events []sentinelEvent) {
 	}
 }
 
-// say publishes an event that is about no server.
-func (p *processCore) say(channel, text string) {
+// notify logs and publishes an event that concerns no particular server.
+func (p *processCore) notify(channel, text string) {
 	p.o.Log(true, channel+" "+text)
 	if srv := p.clients.Load(); srv != nil {
 		srv.Publish([]byte(channel), []byte(text))
 	}
 }
 
-// simulate ends the process if an event is one at which it was asked to end.
+// simulate exits if SENTINEL SIMULATE-FAILURE requested a crash at this event.
 func (p *processCore) simulate(channel string) {
 	fails := p.fails.Load()
 	if channel == "+elected-leader" && fails&crashAfterElection != 0 || channel == "+promoted-slave" && fails&crashAfterPromotion != 0 {

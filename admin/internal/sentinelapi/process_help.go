@@ -1,7 +1,7 @@
 package sentinelapi
 
-// sentinelProcessText is what SENTINEL HELP says, as tools compare it with what they know of Redis 7.0.
-const sentinelProcessText = `
+// processHelp is the reply to SENTINEL HELP. Tools compare it with that of Redis 7.0.
+const processHelp = `
 SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:
 CKQUORUM <master-name>
     Check if the current Sentinel configuration is able to reach the quorum

@@ -24,7 +24,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// startProcess starts a process that watches servers which it can't reach, and returns it with its address and its log.
+// startProcess starts a Sentinel whose servers are unreachable. It also returns its address and a
+// function that reads its log.
 func startProcess(t *testing.T, conf string) (p *sentinelapi.Process, addr string, lines func() []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "sentinel.conf")
@@ -76,8 +77,8 @@ func waitFor(t *testing.T, what string, holds func() bool) {
 	poll.True(t, 20*time.Second, what, holds)
 }
 
-// TestSentinelProcessUnreached: a server that doesn't take the process in is named as the file names it, counts as down after
-// the configured time, and can be forgotten.
+// TestSentinelProcessUnreached checks that an unreachable server has its configured address, counts
+// as down after the configured time, and can be removed.
 func TestSentinelProcessUnreached(t *testing.T) {
 	p, addr, lines := startProcess(t, "sentinel monitor m 127.0.0.1 6379 2\nsentinel down-after-milliseconds m 50\n")
 	ask := func(words string) string {
@@ -117,7 +118,8 @@ func TestSentinelProcessUnreached(t *testing.T) {
 	}
 }
 
-// TestSentinelScripts: scripts get their arguments as they are, run again if they ask for it, and are killed in the end.
+// TestSentinelScripts checks that scripts get their arguments verbatim, are retried on request, and
+// are killed after the timeout.
 func TestSentinelScripts(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -129,7 +131,8 @@ func TestSentinelScripts(t *testing.T) {
 	}
 	said := filepath.Join(dir, "said")
 	notify := write("notify", fmt.Sprintf("for a in \"$@\"; do echo \"<$a>\"; done >>%s\n", said))
-	again := write("again", fmt.Sprintf("echo x >>%s/runs; test $(wc -l <%s/runs) -ge 3\n", dir, dir)) // its exit code is 1 at first
+	// It exits with 1 twice.
+	again := write("again", fmt.Sprintf("echo x >>%s/runs; test $(wc -l <%s/runs) -ge 3\n", dir, dir))
 	p, addr, lines := startProcess(t, "sentinel monitor m 127.0.0.1 6379 2\nsentinel notification-script m "+notify+"\n")
 	if got := line(t, dial(t, addr), "SENTINEL DEBUG script-retry-delay 1 script-max-runtime 300\r\n"); got != "+OK" {
 		t.Fatalf("DEBUG: %q", got)
@@ -155,7 +158,7 @@ func TestSentinelScripts(t *testing.T) {
 	waitFor(t, "a killed script waits for its next run", func() bool { running, all := p.CountScripts(); return running <= 1 && all == 1 })
 }
 
-// TestSentinelHasNoNode: a Sentinel answers what it shares with data nodes, and has no data itself.
+// TestSentinelHasNoNode checks that the commands shared with data nodes work without a node.
 func TestSentinelHasNoNode(t *testing.T) {
 	_, addr, _ := startProcess(t, "sentinel monitor m 127.0.0.1 6379 2\naclfile "+filepath.Join(t.TempDir(), "missing", "users.acl")+"\n")
 	for _, words := range []string{"INFO", "INFO all", "INFO everything", "INFO default", "INFO server", "INFO clients", "INFO stats", "INFO cpu", "INFO sentinel"} {
@@ -174,7 +177,7 @@ func TestSentinelHasNoNode(t *testing.T) {
 	}
 }
 
-// line sends something to a port and returns the first line of the answer, or the error.
+// line sends a request and returns the first line of the reply, or the error text.
 func line(t *testing.T, c net.Conn, send string) string {
 	t.Helper()
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
@@ -182,7 +185,8 @@ func line(t *testing.T, c net.Conn, send string) string {
 		return err.Error()
 	}
 	var text []byte
-	for b := make([]byte, 1); b[0] != '\n'; text = append(text, b[0]) { // what follows stays in the connection
+	for b := make([]byte, 1); b[0] != '\n'; text = append(text, b[0]) {
+		// Do not read past the line.
 		if _, err := c.Read(b); err != nil {
 			return err.Error()
 		}

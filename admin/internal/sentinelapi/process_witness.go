@@ -13,32 +13,32 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// watched is one server that is watched.
+// watched is one server that a Process monitors. It owns the witness that joins this server.
 type watched struct {
 	service
-	p       *processCore
-	name    string
-	place   int // numbers the servers of the process: their ports for nodes differ by it
-	member  atomic.Pointer[node.Node]
-	leadsTo atomic.Pointer[[]string] // the addresses of the host in the file
-	gone    atomic.Bool              // SENTINEL REMOVE
-	cancel  context.CancelFunc
-	done    chan struct{}
-	wg      sync.WaitGroup
+	p             *processCore
+	name          string
+	place         int // The index within the process, which selects the peer port.
+	member        atomic.Pointer[node.Node]
+	resolvedAddrs atomic.Pointer[[]string] // The addresses of the configured host.
+	gone          atomic.Bool              // Set by SENTINEL REMOVE.
+	cancel        context.CancelFunc
+	done          chan struct{}
+	wg            sync.WaitGroup
 }
 
-// retryJoin is how long the process waits before it asks a server again to take it in.
+// retryJoin is the delay between attempts to join a server.
 const retryJoin = time.Second
 
-// run belongs to the server's nodes and looks at them until ctx ends. If they have removed its node while that was away, it
-// begins anew with another one.
+// run joins the server and monitors it until ctx is done. If the server has removed the witness
+// while it was offline, run joins again with a new one.
 func (w *watched) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		n := w.join(ctx)
 		if n == nil {
 			return
 		}
-		err := w.belong(ctx, n)
+		err := w.participate(ctx, n)
 		if w.gone.Load() || ctx.Err() == nil {
 			err = errors.Join(err, w.p.o.Forget(w.name))
 		}
@@ -49,13 +49,13 @@ func (w *watched) run(ctx context.Context) {
 	}
 }
 
-// belong looks at the nodes that n belongs to until ctx ends or they have removed it.
-func (w *watched) belong(ctx context.Context, n *node.Node) error {
+// participate monitors the server through n until ctx is done or n is removed, and then closes n.
+func (w *watched) participate(ctx context.Context, n *node.Node) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n.Answer(w.serve)
 	w.member.Store(n)
-	w.wg.Go(func() { w.keepRoles(ctx) }) // both stop with ctx
+	w.wg.Go(func() { w.keepRoles(ctx) }) // Both goroutines stop with ctx.
 	w.wg.Go(func() {
 		select {
 		case <-n.Removal.MemberRemoved():
@@ -69,8 +69,8 @@ func (w *watched) belong(ctx context.Context, n *node.Node) error {
 	return n.Close()
 }
 
-// join tries until the process has a node there, nil if ctx ends before. A reason is logged when it is a new one, and again
-// each minute.
+// join retries until it has a witness, or returns nil when ctx is done. It logs an error when it
+// first occurs, and then once a minute.
 func (w *watched) join(ctx context.Context) *node.Node {
 	said, when := "", time.Time{}
 	for {
@@ -90,15 +90,15 @@ func (w *watched) join(ctx context.Context) *node.Node {
 			said, when = text, time.Now()
 			w.p.o.Log(true, fmt.Sprintf("cannot monitor master %s %s %d yet: %s", m.Name, m.Host, m.Port, text))
 		}
-		w.unseen()
+		w.reportUnreachable()
 		if !retry.Sleep(ctx, retryJoin) {
 			return nil
 		}
 	}
 }
 
-// unseen reports once that a server that was never reached is down.
-func (w *watched) unseen() {
+// reportUnreachable reports once that a server that was never reached is down.
+func (w *watched) reportUnreachable() {
 	v, _ := w.view()
 	w.mu.Lock()
 	first := w.since.IsZero() && v.master.node != nil && !v.master.down.IsZero()
@@ -107,38 +107,38 @@ func (w *watched) unseen() {
 	}
 	w.mu.Unlock()
 	if first {
-		w.p.report(w.name, []sentinelEvent{{"+sdown", w.ofMaster(v.master.node, "")}})
+		w.p.report(w.name, []event{{"+sdown", w.ofMaster(v.master.node, "")}})
 	}
 }
 
-// settings implements sentinelProcess.
+// settings implements serviceOwner.
 func (w *watched) settings() serviceSettings {
 	m := w.p.conf().Master(w.name)
-	if m == nil { // it is being forgotten
+	if m == nil { // The server is being removed.
 		m = config.NewSentinelMaster(w.name, "?", 0, 1)
 	}
-	var leadsTo []string
-	if a := w.leadsTo.Load(); a != nil {
-		leadsTo = *a
+	var resolvedAddrs []string
+	if a := w.resolvedAddrs.Load(); a != nil {
+		resolvedAddrs = *a
 	}
-	return serviceSettings{host: m.Host, port: m.Port, leadsTo: leadsTo, quorum: m.Quorum, parallelSyncs: m.ParallelSyncs, askEvery: w.p.times.get("ping-period"),
+	return serviceSettings{host: m.Host, port: m.Port, resolvedAddrs: resolvedAddrs, quorum: m.Quorum, parallelSyncs: m.ParallelSyncs, askEvery: w.p.times.get("ping-period"),
 		downAfter: time.Duration(m.DownAfter) * time.Millisecond, failoverTimeout: time.Duration(m.FailoverTimeout) * time.Millisecond,
 		notificationScript: m.NotificationScript, clientReconfigScript: m.ClientReconfigScript}
 }
 
-// names implements sentinelProcess.
+// names implements serviceOwner.
 func (w *watched) names() []string { return []string{w.name} }
 
-// learn implements sentinelProcess: the names are those of the file.
+// learn implements serviceOwner. A Process knows only its configured names.
 func (w *watched) learn([]string) {}
 
-// hostnames implements sentinelProcess.
+// hostnames implements serviceOwner.
 func (w *watched) hostnames() bool { return w.p.conf().AnnounceHostnames }
 
-// itself implements sentinelProcess.
-func (w *watched) itself() sentinelAnswer {
+// identity implements serviceOwner.
+func (w *watched) identity() peerStatus {
 	s := w.p.conf()
-	a := sentinelAnswer{Port: int(w.p.o.Config.Current().ClientPort()), Sentinel: s.ID, Host: s.AnnounceIP, Run: w.p.o.RunID}
+	a := peerStatus{Port: int(w.p.o.Config.Current().ClientPort()), Sentinel: s.ID, Host: s.AnnounceIP, Run: w.p.o.RunID}
 	if s.AnnouncePort != 0 {
 		a.Port = s.AnnouncePort
 	}
@@ -148,5 +148,5 @@ func (w *watched) itself() sentinelAnswer {
 	return a
 }
 
-// publish implements sentinelProcess.
-func (w *watched) publish(events []sentinelEvent) { w.p.report(w.name, events) }
+// publish implements serviceOwner.
+func (w *watched) publish(events []event) { w.p.report(w.name, events) }

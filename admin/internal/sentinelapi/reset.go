@@ -10,16 +10,17 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// SENTINEL RESET has the nodes of a server forget those that are gone. Who sends it goes on with the next node when it is answered. So
-// the answer waits for two things: a node that has just ended counts as failed only after a moment, and would be kept; and until the
-// votes are divided anew, one more node that ends may take the majority with it.
+// SENTINEL RESET removes failed nodes. An operator moves on to the next node after the reply, so
+// the command waits for two things. A node that has just stopped must be marked as failed, or it
+// would be kept. The votes must then be reassigned, or stopping another node could cost the
+// majority.
 
 const (
-	judgeLimit = 5 * time.Second // until a node that doesn't answer counts as failed
-	forgetPoll = 20 * time.Millisecond
+	failureDetectionTimeout = 5 * time.Second // The wait for a silent node to be marked as failed.
+	forgetPoll              = 20 * time.Millisecond
 )
 
-// forgetGone removes for good the nodes that don't answer, and has the others asked at the next look.
+// forgetGone permanently removes the failed nodes, and makes the pings of all others due.
 func (s *service) forgetGone() error {
 	n := s.node()
 	if n == nil {
@@ -27,9 +28,9 @@ func (s *service) forgetGone() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), removeLimit)
 	defer cancel()
-	judged, stop := context.WithTimeout(ctx, judgeLimit)
+	judged, stop := context.WithTimeout(ctx, failureDetectionTimeout)
 	silent := ""
-	until(judged, func() bool { silent = s.unjudged(n); return silent == "" })
+	until(judged, func() bool { silent = s.silentNode(n); return silent == "" })
 	stop()
 	m, removed := n.Map(), false
 	for _, id := range m.NodeIDs() {
@@ -37,7 +38,7 @@ func (s *service) forgetGone() error {
 			continue
 		}
 		err := n.Removal.RemoveMember(ctx, id)
-		if err != nil && !errors.Is(err, node.ErrNodeThere) { // one that is back stays
+		if err != nil && !errors.Is(err, node.ErrNodeThere) { // A node that has returned stays.
 			return err
 		}
 		removed = removed || err == nil
@@ -57,8 +58,9 @@ func (s *service) forgetGone() error {
 	return nil
 }
 
-// unjudged asks the nodes, and returns the address of one that doesn't answer and may still count as there, "" if there is none.
-func (s *service) unjudged(n *node.Node) string {
+// silentNode returns the address of a node that does not respond but is not marked as failed, or
+// "".
+func (s *service) silentNode(n *node.Node) string {
 	m := n.Map()
 	var ids []string
 	for id, other := range m.Nodes {
@@ -75,7 +77,7 @@ func (s *service) unjudged(n *node.Node) string {
 	return ""
 }
 
-// until repeats a check until it holds. False: ctx has ended before.
+// until polls until holds returns true. It returns false if ctx is done first.
 func until(ctx context.Context, holds func() bool) bool {
 	for !holds() {
 		if !retry.Sleep(ctx, forgetPoll) {

@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// After a failover Sentinels of Redis make the former master a replica of the new one when it comes back. Here it follows the
-// new leader anyway, and what is left to change is what it is to its clients: a replica refuses writes, and libraries look for
-// one by its role. The Sentinel that publishes the steps of failovers sees to it, once a node leads that came as a replica. Nodes
-// that were started as one server have no replicas, and stay as they are.
+// After a failover, Redis Sentinel turns the returning primary into a replica. Here that node
+// follows the new leader anyway, and only the role that clients see must change: a replica refuses
+// writes, and libraries find replicas by their role. The Sentinel that publishes the failover steps
+// changes the roles once a node leads that joined as a replica. Nodes that were started together as
+// one server have no such roles and are left alone.
 
 const (
 	roleMaster  = "master"
 	roleReplica = "slave"
 )
 
-// keepRoles has nodes take the role that they have in the elections, until ctx ends.
+// keepRoles keeps the roles that clients see in line with Raft's leadership until ctx is done.
 func (s *service) keepRoles(ctx context.Context) {
-	tick := time.NewTicker(sentinelAsk)
+	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -26,15 +27,15 @@ func (s *service) keepRoles(ctx context.Context) {
 		case <-tick.C:
 		}
 		if id, role := s.wrongRole(); id != "" {
-			limited, cancel := context.WithTimeout(ctx, sentinelAsk)
-			_, _ = s.put(limited, id, sentinelQuestion{Role: role}) // the next round looks again
+			limited, cancel := context.WithTimeout(ctx, pingInterval)
+			_, _ = s.send(limited, id, peerRequest{Role: role}) // The next round retries.
 			cancel()
 		}
 	}
 }
 
-// wrongRole returns a node that should have another role, "" if there is none. The leader comes last: as long as it counts as
-// a replica it is known that there are roles.
+// wrongRole returns a node that needs another role, or "". The leader comes last, because its
+// replica role is what shows that this server uses roles.
 func (s *service) wrongRole() (id, role string) {
 	v, known := s.view()
 	n := s.node()
@@ -50,7 +51,7 @@ func (s *service) wrongRole() (id, role string) {
 	for _, p := range v.replicas() {
 		if !p.node.Replica {
 			if !p.down.IsZero() {
-				return "", "" // until it is back
+				return "", "" // Wait until it returns.
 			}
 			return p.node.ID, roleReplica
 		}
@@ -58,18 +59,18 @@ func (s *service) wrongRole() (id, role string) {
 	return v.master.node.ID, roleMaster
 }
 
-// takeRole has this node be a master or a replica to its clients, if it is one.
+// takeRole sets the role that this node shows to clients, if it matches the node's Raft role.
 func (s *service) takeRole(ctx context.Context, role string) {
 	n, g := s.node(), s.group()
 	if n == nil || g == nil || g.Leading() != (role == roleMaster) {
-		return // that has changed meanwhile
+		return // The leadership has changed in the meantime.
 	}
 	var err error
 	if leader, _ := g.Leader(); role == roleMaster {
 		err = n.Replication.Lead(ctx)
 	} else if leader != "" {
 		if s.retire != nil && !n.Replication.IsReplica() {
-			s.retire() // the new master is known already: nobody needs to hear READONLY first
+			s.retire() // The new primary is known, so clients need not see READONLY first.
 		}
 		err = n.Replication.FollowMember(ctx, leader)
 	}

@@ -14,39 +14,40 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Scripts that the configuration of a Sentinel names, run as Redis runs them: with arguments and without a shell, one after
-// the other as long as there is room, killed after a minute, and again if they end by a signal or say so with the exit code 1.
+// Notification and reconfiguration scripts run as in Redis: without a shell, in order, and up to a
+// concurrency limit. A script is killed after a minute, and is retried if it dies from a signal or
+// exits with 1.
 
 const (
-	maxScripts        = 256 // that wait or run
+	maxScripts        = 256 // Queued or running.
 	maxRunningScripts = 16
-	maxScriptRuns     = 10 // of one
+	maxScriptRuns     = 10 // Attempts per invocation.
 	exitRetry         = 1
-	exitNoProgram     = 2 // what Redis's child ends with if the script can't be executed
+	exitNoProgram     = 2 // Redis's exit code for a script that cannot be executed.
 )
 
-// script is one call.
+// script is one invocation.
 type script struct {
 	argv    []string
 	runs    int
 	running bool
 	pid     int
-	at      time.Time // when it began, or is to begin again
+	at      time.Time // The start of the current or next attempt.
 }
 
-// scripts are the calls of a process.
+// scripts is the queue of invocations. It is safe for concurrent use.
 type scripts struct {
-	times  *sentinelTimes
+	times  *timings
 	notify func(channel, text string) // Publishes an event.
 
-	wg   sync.WaitGroup // one goroutine for each that runs
+	wg   sync.WaitGroup // One goroutine per running script.
 	mu   sync.Mutex
 	all  []*script
 	over bool
-	next *time.Timer // for what waits to be run again
+	next *time.Timer // Starts the next retry.
 }
 
-// add has a script called. If too many wait, the oldest of them is dropped.
+// add queues an invocation. If the queue is full, it drops the oldest one that is waiting.
 func (s *scripts) add(argv ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,7 +60,7 @@ func (s *scripts) add(argv ...string) {
 	s.beginLocked()
 }
 
-// beginLocked begins what may run now.
+// beginLocked starts the scripts that are due, up to the concurrency limit.
 func (s *scripts) beginLocked() {
 	if s.over {
 		return
@@ -82,7 +83,7 @@ func (s *scripts) beginLocked() {
 			one.running, one.at = true, now
 			one.runs++
 			running++
-			s.wg.Go(func() { s.run(one) }) // ends with the script, which has only so much time
+			s.wg.Go(func() { s.run(one) }) // Ends with the script, which has a timeout.
 		}
 	}
 	if s.next != nil {
@@ -97,7 +98,7 @@ func (s *scripts) beginLocked() {
 	}
 }
 
-// run calls a script once and decides what becomes of it.
+// run executes a script once, and then schedules a retry or removes it from the queue.
 func (s *scripts) run(one *script) {
 	cmd := &exec.Cmd{Path: one.argv[0], Args: one.argv, Stdout: os.Stdout, Stderr: os.Stderr}
 	code, signal := exitNoProgram, 0
@@ -108,7 +109,7 @@ func (s *scripts) run(one *script) {
 		limit := s.times.get("script-max-runtime")
 		kill := time.AfterFunc(limit, func() {
 			s.notify("-script-timeout", fmt.Sprintf("%s %d", one.argv[0], cmd.Process.Pid))
-			_ = cmd.Process.Kill() // it may have ended
+			_ = cmd.Process.Kill() // It may have exited already.
 		})
 		err = cmd.Wait()
 		kill.Stop()
@@ -128,7 +129,7 @@ func (s *scripts) run(one *script) {
 	s.beginLocked()
 }
 
-// exitOf returns how a process has ended.
+// exitOf returns the exit code or signal in an error of Wait.
 func exitOf(err error) (code, signal int) {
 	var ended *exec.ExitError
 	if !errors.As(err, &ended) {
@@ -140,7 +141,8 @@ func exitOf(err error) (code, signal int) {
 	return ended.ExitCode(), 0
 }
 
-// close begins nothing any more, and gives what runs a moment. As in Redis a script that takes longer outlives the process.
+// close stops starting scripts, and waits up to a second for running ones. As in Redis, a slower
+// script outlives the process.
 func (s *scripts) close() {
 	s.mu.Lock()
 	s.over = true
@@ -149,7 +151,7 @@ func (s *scripts) close() {
 	}
 	s.mu.Unlock()
 	done := make(chan struct{})
-	go func() { // ends with the scripts, or the process
+	go func() { // Ends with the scripts or the process.
 		s.wg.Wait()
 		close(done)
 	}()
@@ -159,7 +161,7 @@ func (s *scripts) close() {
 	}
 }
 
-// count returns how many scripts run, and how many there are.
+// count returns the number of running scripts, and the total including queued ones.
 func (s *scripts) count() (running, all int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

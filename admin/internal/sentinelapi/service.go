@@ -13,53 +13,52 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// service is a server of several nodes as a Sentinel sees it: the node that leads is the master, the others that have data are
-// its replicas. A data node has one, its own; a process that only watches (sentinel_process.go) has one for each line
-// "sentinel monitor". What is shown here is read from the slot map and from Raft, and decides nothing. Safe for concurrent
-// use.
+// service is a multi-node server as a Sentinel sees it: the leader is the master, and the other
+// data nodes are its replicas. An Embedded has one service, and a Process has one per "sentinel
+// monitor" line. Its state derives from the slot map and Raft. It is safe for concurrent use.
 type service struct {
-	node    func() *node.Node // that this process has there; nil as long as there is none
-	process sentinelProcess
+	node    func() *node.Node // Returns the local node, or nil while there is none.
+	process serviceOwner
 	started time.Time
-	handing atomic.Bool // this node gives its leadership away
-	retire  func()      // closes the connections of this node's clients; nil on a process that only watches
-	ordered atomic.Bool // a client of this process has asked for the failover that is under way
-	order   sync.Mutex  // held from a look until its events are published; before mu
+	handing atomic.Bool // This node is transferring its leadership.
+	retire  func()      // Disconnects the node's clients. Nil in a Process.
+	ordered atomic.Bool // A local client requested the current failover.
+	order   sync.Mutex  // Held from a refresh until its events are published. Lock it before mu.
 
-	named atomic.Pointer[namedNode] // nil before it is known, and on a data node
+	named atomic.Pointer[namedNode] // Nil until it is known, and on a data node.
 
 	mu     sync.Mutex
-	master string // ID of the node that leads, or that led last; "" before one is known
+	master string // The ID of the current or last primary, or "" if unknown.
 	since  time.Time
-	clock  store.RunningClock       // of looks
-	agreed bool                     // subscribers know that the master counts as down for a quorum
-	peers  map[string]*sentinelPeer // the other nodes, by ID; nil before the first look
+	clock  store.RunningClock // Detects pauses between refreshes.
+	agreed bool               // +odown has been published for the primary.
+	peers  map[string]*peer   // The other nodes by ID. Nil before the first refresh.
 }
 
-// sentinelProcess is what answers for a service as a Sentinel: a data node or a process that only watches.
-type sentinelProcess interface {
-	// settings are those by which the service is watched.
+// serviceOwner is what a service needs from the Sentinel that monitors it.
+type serviceOwner interface {
+	// settings returns the monitoring settings.
 	settings() serviceSettings
-	// names are those by which clients know the service.
+	// names returns the names that clients use for the service.
 	names() []string
-	// learn takes over names that clients of others have asked for.
+	// learn records names that clients of other nodes have requested.
 	learn(names []string)
-	// itself says how others see this process as a Sentinel.
-	itself() sentinelAnswer
-	// hostnames reports whether clients get names of hosts.
+	// identity returns the status fields that describe this Sentinel.
+	identity() peerStatus
+	// hostnames reports whether clients get hostnames instead of IP addresses.
 	hostnames() bool
-	// publish sends what has changed to subscribers of a service, and to whoever else wants to know.
-	publish([]sentinelEvent)
+	// publish sends events to subscribers and to any other destinations.
+	publish([]event)
 }
 
-// serviceSettings are what a line "sentinel ..." may say of a service. Zero: it follows from the nodes.
+// serviceSettings holds a service's "sentinel" directives. Zero values are derived from the nodes.
 type serviceSettings struct {
-	host    string // where the master was last, by the configuration
-	port    int
-	leadsTo []string // addresses of host, if that is a name
+	host          string // The last primary, according to the configuration.
+	port          int
+	resolvedAddrs []string // The addresses of host, if it is a hostname.
 
 	askEvery        time.Duration
-	downAfter       time.Duration // that a node hasn't answered
+	downAfter       time.Duration // How long a node may be silent.
 	failoverTimeout time.Duration
 	quorum          int
 	parallelSyncs   int
@@ -67,20 +66,20 @@ type serviceSettings struct {
 	notificationScript, clientReconfigScript string
 }
 
-// sentinelPeer is another node as this one sees it.
-type sentinelPeer struct {
+// peer is another node as this one sees it.
+type peer struct {
 	node     *slots.Node
-	since    time.Time // it is known
-	heard    time.Time // its last answer, or since
-	asked    time.Time // the question that it hasn't answered yet; zero: there is none
-	tried    time.Time // it was asked last
-	down     time.Time // since when it counts as down; zero: it doesn't
-	reported bool      // subscribers know of its port
-	rebooted bool      // it has another run ID than before, and no event has said so
-	sentinelAnswer
+	since    time.Time // When it was discovered.
+	heard    time.Time // When it last replied; initially since.
+	asked    time.Time // When the pending ping was sent, or zero.
+	tried    time.Time // When the last ping was sent.
+	down     time.Time // When it was marked as down, or zero.
+	reported bool      // +sentinel has been published.
+	rebooted bool      // Its run ID has changed, and +reboot is still due.
+	peerStatus
 }
 
-// group returns this node's replica of the one group, nil before it is open.
+// group returns the local replica of the first shard, or nil until it is open.
 func (s *service) group() *store.Replica {
 	if n := s.node(); n != nil {
 		return n.PlainReplica()
@@ -88,23 +87,23 @@ func (s *service) group() *store.Replica {
 	return nil
 }
 
-// sentinelView is what replies are made of: one moment.
-type sentinelView struct {
+// serviceView is a snapshot of a service, from which a reply is built.
+type serviceView struct {
 	serviceSettings
 	now    time.Time
-	master sentinelPeer
-	others []sentinelPeer // than the master, in the order of their IDs, witnesses included
-	epoch  uint64         // the leader's term
+	master peer
+	others []peer // All nodes except the primary, including witnesses, sorted by ID.
+	epoch  uint64 // The leader's term.
 	nodes  int
 	self   string
-	alone  bool // the node hears from less than a majority
-	agreed bool // a quorum holds the master to be down
+	alone  bool // This node reaches less than a majority.
+	agreed bool // A quorum considers the primary down.
 }
 
-// view looks at the nodes. It returns false if nothing says who leads.
-func (s *service) view() (sentinelView, bool) {
-	s.look()
-	v := sentinelView{serviceSettings: s.process.settings(), now: time.Now()}
+// view refreshes the service and returns a snapshot. It returns false if no primary is known.
+func (s *service) view() (serviceView, bool) {
+	s.refresh()
+	v := serviceView{serviceSettings: s.process.settings(), now: time.Now()}
 	n := s.node()
 	if n == nil {
 		v.configured(s.started)
@@ -119,11 +118,11 @@ func (s *service) view() (sentinelView, bool) {
 	defer s.mu.Unlock()
 	v.agreed = s.agreed
 	for _, id := range m.NodeIDs() {
-		p := sentinelPeer{node: m.Nodes[id], since: s.started, heard: v.now}
+		p := peer{node: m.Nodes[id], since: s.started, heard: v.now}
 		if known := s.peers[id]; known != nil {
 			p = *known
 		} else if id == v.self {
-			p.sentinelAnswer = s.answer()
+			p.peerStatus = s.status()
 		}
 		if id == s.master {
 			v.master = p
@@ -143,32 +142,32 @@ func (s *service) view() (sentinelView, bool) {
 		return v, v.master.node != nil
 	}
 	if v.alone && v.master.down.IsZero() && !n.Placement.Witness() {
-		v.master.down = v.now // whether it still leads isn't known
+		v.master.down = v.now // It may no longer be the leader.
 	}
 	return v, true
 }
 
-// configured has the view name the master that the configuration does, if it does: nobody has been heard of yet.
-func (v *sentinelView) configured(started time.Time) {
+// configured falls back to the configured primary, if any, while no node has been reached.
+func (v *serviceView) configured(started time.Time) {
 	if v.host == "" {
 		return
 	}
-	v.master = sentinelPeer{node: &slots.Node{Host: v.host, Port: v.port}, since: started, heard: started}
+	v.master = peer{node: &slots.Node{Host: v.host, Port: v.port}, since: started, heard: started}
 	if v.now.Sub(started) > v.downAfter {
 		v.master.down = started.Add(v.downAfter)
 	}
 }
 
-// needed is how many Sentinels have to hold the master to be down: those of the configuration, or a majority of the nodes.
-func (v *sentinelView) needed() int {
+// needed returns the configured quorum, or by default a majority of the nodes.
+func (v *serviceView) needed() int {
 	if v.quorum > 0 {
 		return v.quorum
 	}
 	return v.nodes/2 + 1
 }
 
-// replicas returns the nodes that have the master's data.
-func (v *sentinelView) replicas() (found []sentinelPeer) {
+// replicas returns the data nodes other than the primary.
+func (v *serviceView) replicas() (found []peer) {
 	for _, p := range v.others {
 		if !p.node.Witness {
 			found = append(found, p)
@@ -177,11 +176,12 @@ func (v *sentinelView) replicas() (found []sentinelPeer) {
 	return found
 }
 
-// otherSentinels returns the others that clients may ask for the master: processes that only watch, as these are what the
-// configuration of applications names, or the other nodes where there are none.
-func (v *sentinelView) otherSentinels() (found []sentinelPeer) {
-	all := append([]sentinelPeer{v.master}, v.others...)
-	watched := slices.ContainsFunc(all, func(p sentinelPeer) bool { return p.node.Sentinel() })
+// otherSentinels returns the other nodes that clients may ask for the primary. These are the
+// standalone Sentinels, which applications are configured with, or the data nodes if there are
+// none.
+func (v *serviceView) otherSentinels() (found []peer) {
+	all := append([]peer{v.master}, v.others...)
+	watched := slices.ContainsFunc(all, func(p peer) bool { return p.node.Sentinel() })
 	for _, p := range all {
 		if p.node.ID != v.self && p.Port != 0 && p.node.Sentinel() == watched {
 			found = append(found, p)
@@ -190,9 +190,9 @@ func (v *sentinelView) otherSentinels() (found []sentinelPeer) {
 	return found
 }
 
-// answer describes this node.
-func (s *service) answer() sentinelAnswer {
-	a := s.process.itself()
+// status describes this node.
+func (s *service) status() peerStatus {
+	a := s.process.identity()
 	a.DownAfter = s.process.settings().downAfter.Milliseconds()
 	if g := s.group(); g != nil {
 		leader, _ := g.Leader()
@@ -201,14 +201,14 @@ func (s *service) answer() sentinelAnswer {
 	return a
 }
 
-// serve answers another node.
+// serve answers a peerRequest.
 func (s *service) serve(ctx context.Context, question []byte) ([]byte, error) {
-	var q sentinelQuestion
+	var q peerRequest
 	if err := json.Unmarshal(question, &q); err != nil {
-		return nil, errQuestion
+		return nil, errBadRequest
 	}
 	s.process.learn(q.Names)
-	a := s.answer()
+	a := s.status()
 	s.mu.Lock()
 	if p := s.peers[s.master]; p != nil && !p.down.IsZero() {
 		a.Down = s.master

@@ -7,14 +7,15 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// sentinelPortCommands are the commands of sessions that a data node has on its port for clients of Sentinel.
-var sentinelPortCommands = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "QUIT", "SUBSCRIBE", "UNSUBSCRIBE"}
+// embeddedSessionCommands are the connection commands on a data node's Sentinel port.
+var embeddedSessionCommands = []string{"AUTH", "CLIENT", "COMMAND", "HELLO", "PING", "PSUBSCRIBE", "PUNSUBSCRIBE", "QUIT", "SUBSCRIBE", "UNSUBSCRIBE"}
 
-// dataSubcommands are those of CLIENT that are about data.
+// dataSubcommands are the subcommands of CLIENT that concern data.
 var dataSubcommands = []string{"CACHING", "GETREDIR", "PAUSE", "TRACKING", "TRACKINGINFO", "UNBLOCK", "UNPAUSE", "NO-TOUCH"}
 
-// sentinelTable returns a table of commands of sessions, by name, and others. CLIENT lacks the subcommands in without.
-func sentinelTable(ofSessions, without []string, others ...*transport.Command) *transport.Table {
+// newTable returns a table of the connection commands named in ofSessions, plus others. It omits
+// the subcommands of CLIENT that are named in without.
+func newTable(ofSessions, without []string, others ...*transport.Command) *transport.Table {
 	t := command.NewTable[transport.Handler]()
 	item := func(c *transport.Command) (h transport.Handler) {
 		if c.Run != nil {
