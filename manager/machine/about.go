@@ -15,14 +15,14 @@ type About struct {
 	Addresses                           []Address
 }
 
-// Address is one that this machine has.
+// Address is one IP address of this machine.
 type Address struct {
 	Address string `json:"address"`
 	Format  string `json:"format"`
 	Private bool   `json:"private"`
 }
 
-// About returns what this machine is.
+// About describes this machine.
 func (m *Manager) About() About {
 	a := About{Version: m.opt.Version, System: runtime.GOOS, SystemVersion: host.OwnPlatform().Version, Dir: m.opt.Dir, Memory: m.memory(), Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
 	for _, ip := range addresses() {
@@ -38,11 +38,11 @@ func (m *Manager) About() About {
 	return a
 }
 
-// HashPassword returns a password of a database's user as the server stores it.
+// HashPassword hashes a database user's password as the server does.
 func HashPassword(password string) string {
 	sum := sha256.Sum256([]byte(password))
 	return hex.EncodeToString(sum[:])
 }
 
-// Report is how a machine is, as it says itself.
+// Report is the status that a machine reports about itself.
 type Report = host.Report

@@ -24,18 +24,18 @@ type databaseUsers struct {
 	peers *peers
 }
 
-// Account is such a user.
+// Account is a database user that came with an adopted server.
 type Account struct {
 	Name string
-	// Off: he can't connect. Open: any password is right.
+	// Off means that the user is disabled. Open means that any password is accepted.
 	Off, Open bool
-	Rules     string // what he may do, as ACL SETUSER takes it
+	Rules     string // The permissions, in the syntax of ACL SETUSER.
 }
 
-// accountStates are the rules that say how a user connects, and not what he may do.
+// accountStates are the ACL rules that concern connecting instead of permissions.
 var accountStates = []string{"on", "off", "nopass", "sanitize-payload", "skip-sanitize-payload"}
 
-// read returns the users of a database but for default, and a member that can change them.
+// read returns the adopted users of a database, and a member that can change them.
 func (u *databaseUsers) read(ctx context.Context, id int) (s *state.State, d *state.Database, at *state.Member, all []*account, err error) {
 	s = u.State()
 	if d, err = requests.FindActive(s, id); err != nil {

@@ -13,14 +13,16 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Who the clients of a database are, and what they may do. The user default is part of what is wanted of a database. An adopted server may
-// have brought others, who live in its own settings only. All of them do everything with data that they could do there. What concerns the
-// server belongs to the manager: it would undo it, or could lose the database by it.
+// This file defines what the clients of a database may do. The default user is part of the
+// database's desired state, and an adopted server may have brought other users. All keep their
+// permissions on data. None may reconfigure the server, because the manager would undo the change
+// or could lose control of the database.
 
-// rights is the number of the rules (users.Withheld). Databases whose users have earlier ones get these: raise it when the rules change.
-const rights = 1
+// rulesVersion is the version of users.Withheld. Increment it when the rules change, so that
+// existing databases get the new ones.
+const rulesVersion = 1
 
-// defaultUser returns the rules of the user that clients are without a name.
+// defaultUser returns the ACL rules of the default user.
 func defaultUser(w *state.Wanted) []string {
 	rules := []string{"reset", "on"}
 	if w.Closed {
@@ -39,15 +41,16 @@ func defaultUser(w *state.Wanted) []string {
 	return append(rules, security.LimitedConfigSet)
 }
 
-// account is a user of a database, as ACL LIST describes him.
+// account is one user in the reply to ACL LIST.
 type account struct {
 	name      string
-	rules     []string // but for selectors
-	selectors []string // without their parentheses
+	rules     []string // Without the selectors.
+	selectors []string // Without their parentheses.
 }
 
-// parseAccounts reads the reply to ACL LIST as text: "[user default on ~* +@all user app on (~x +get)]". Names and patterns have no spaces, and no
-// rule is the word user. Selectors stand last, and a pattern in one may end with a parenthesis, too.
+// parseAccounts parses the reply to ACL LIST in text form, such as "[user default on ~* +@all user
+// app on (~x +get)]". Names and patterns contain no spaces, and no rule is the word "user".
+// Selectors come last, and a pattern in one may end with a parenthesis.
 func parseAccounts(text string) (all []*account) {
 	words := strings.Fields(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
 	for len(words) > 1 && words[0] == "user" {
@@ -70,15 +73,15 @@ func parseAccounts(text string) (all []*account) {
 	return all
 }
 
-// limited returns the command that takes from a user what nobody may do. may says which of the granted commands he has now: he keeps those, and
-// gets no others.
+// limited returns the command that revokes the withheld permissions from a user. may reports which
+// commands of users.Shown the user can run now. The user keeps these and gains none.
 func (a *account) limited(may func(command []string) bool) []any {
 	set := []any{"ACL", "SETUSER", a.name}
 	for _, rule := range users.Withheld {
 		set = append(set, rule)
 	}
 	for _, command := range users.Shown {
-		if may(command) { // they name no keys, so it doesn't matter which selector has allowed it
+		if may(command) { // They have no keys, so it does not matter which selector allows them.
 			set = append(set, users.GrantOf(command))
 		}
 	}
@@ -91,15 +94,15 @@ func (a *account) limited(may func(command []string) bool) []any {
 	return set
 }
 
-// Default returns the rules of the user default.
+// Default returns the ACL rules of the default user.
 func (u *databaseUsers) Default(w *state.Wanted) []string { return defaultUser(w) }
 
-// Limited reports whether the users of a database have the present rules.
-func (u *databaseUsers) Limited(d *state.Database) bool { return d.Rights >= rights }
+// Limited reports whether a database's users have the current rules.
+func (u *databaseUsers) Limited(d *state.Database) bool { return d.Rights >= rulesVersion }
 
-// Limit has the users of a database do no more than they may, if they have earlier rules.
+// Limit applies the current rules to a database's users if they have older ones.
 func (u *databaseUsers) Limit(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
-	if d.ID == state.System || d.Rights >= rights {
+	if d.ID == state.System || d.Rights >= rulesVersion {
 		return nil
 	}
 	replies, err := u.peers.Command(ctx, s, d, at, 0, [][]any{{"ACL", "LIST"}})
@@ -144,10 +147,10 @@ func (u *databaseUsers) Limit(ctx context.Context, s *state.State, d *state.Data
 	}
 	_, err = u.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
-		if then == nil || then.Rights >= rights {
+		if then == nil || then.Rights >= rulesVersion {
 			return nil, nil
 		}
-		then.Rights = rights
+		then.Rights = rulesVersion
 		return []system.Event{{Type: events.UsersLimited, Database: d.ID, Text: text}}, nil
 	})
 	return err

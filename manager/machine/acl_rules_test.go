@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// TestDefaultUser: clients do all with data, and nothing that concerns the server or has it connect elsewhere.
+// TestDefaultUser checks that clients have full access to data, but cannot reconfigure the server
+// or make it connect elsewhere.
 func TestDefaultUser(t *testing.T) {
 	got := strings.Join(defaultUser(&state.Wanted{Passwords: []string{"ab"}}), " ")
 	const want = "reset on #ab ~* &* +@all -@admin -migrate +client|list +client|kill +client|no-evict +config|get +lastsave " +
@@ -19,7 +20,7 @@ func TestDefaultUser(t *testing.T) {
 	}
 }
 
-// TestParseAccounts: users are told apart whatever they and their patterns are called.
+// TestParseAccounts checks that unusual names and patterns do not confuse the parser.
 func TestParseAccounts(t *testing.T) {
 	const list = `[user default on nopass ~* &* +@all user user on #ab ~x(y) resetchannels -@all +get user user2 off ~* (~a +get) ("~b)" &* +@all)]`
 	var got []string
@@ -39,7 +40,8 @@ func TestParseAccounts(t *testing.T) {
 	}
 }
 
-// TestLimitedAccount: a user loses what default loses, in all his selectors, and gets nothing that he didn't have.
+// TestLimitedAccount checks that a user loses the withheld permissions in all selectors, and gains
+// none.
 func TestLimitedAccount(t *testing.T) {
 	boss := parseAccounts(`[user boss on #ab ~* &* +@all (~a +@all)]`)[0]
 	app := parseAccounts(`[user app on #ab ~app:* resetchannels -@all +get +set]`)[0]

@@ -20,20 +20,20 @@ type admission struct {
 	leader atomic.Pointer[control.Leader] // Nil until the machine is in a cluster.
 }
 
-// started has a server serve clients when its users are as they should be.
+// started admits clients to a server, in the background, once its users are up to date.
 func (a *admission) started(server string) {
 	if a.ctx.Err() == nil {
 		a.spawn(func() { a.host.Admit(a.ctx, server) })
 	}
 }
 
-// settleRequest is what the leading manager is asked.
+// settleRequest asks the leading manager to update a database's users.
 type settleRequest struct {
 	Database int `json:"database"`
-	Machine  int `json:"machine"` // that asks
+	Machine  int `json:"machine"` // The sender.
 }
 
-// settle has the leading manager tell a database who may do what there.
+// settle asks the leading manager to update a database's users, and waits for it.
 func (a *admission) settle(ctx context.Context, database int) error {
 	s, own := a.State(), a.Machine()
 	if s == nil {
@@ -44,15 +44,16 @@ func (a *admission) settle(ctx context.Context, database int) error {
 		return a.settleHere(ctx, q)
 	}
 	err := a.peers.ask(ctx, s.Machines[s.Leader], http.MethodPost, "/settle", q, new(bool))
-	if err != nil && strings.Contains(err.Error(), "404 page not found") { // an earlier release: it tells databases their users by itself, and says nothing
+	if err != nil && strings.Contains(err.Error(), "404 page not found") {
+		// An older release updates the users without being asked.
 		return nil
 	}
 	return err
 }
 
-// settleHere is settle where the leading manager is.
+// settleHere handles a settleRequest on the leading manager.
 func (a *admission) settleHere(ctx context.Context, q *settleRequest) error {
-	if err := a.cluster.Load().Refresh(ctx); err != nil { // a majority confirms what is read
+	if err := a.cluster.Load().Refresh(ctx); err != nil { // A majority confirms this read.
 		return err
 	}
 	a.peers.meet(ctx, q.Machine)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Measured returns how all machines and databases were when they were last measured; nil: nobody has measured them yet.
+// Measured returns the latest metrics of all machines and databases, or nil if there are none yet.
 func (m *Manager) Measured() *figures.Last {
 	if k := m.Figures(); k != nil {
 		return k.Last()
@@ -18,12 +18,13 @@ func (m *Manager) Measured() *figures.Last {
 	return nil
 }
 
-// Regions returns how these are, by the IDs of databases that have some. Nobody asks before this machine is in a cluster.
+// Regions returns the status of each multi-region database by ID. The machine must be in a cluster.
 func (m *Manager) Regions(ctx context.Context) map[int]*roster.Status {
 	return m.regions.All(ctx, m.State())
 }
 
-// outageFile holds the alerts that this manager raised while it could not reach the system database.
+// outageFile holds the alerts that this manager raised while it could not reach the system
+// database.
 const outageFile = "outage.json"
 
 // WithLocalAlerts returns s with the alerts of an outage, which are not in the state yet.
@@ -34,17 +35,17 @@ func (m *Manager) WithLocalAlerts(s *state.State) *state.State {
 	return s
 }
 
-// saysSoIn is how long a manager that is to end may take to say so.
-const saysSoIn = 2 * time.Second
+// stopNoticeTimeout is the timeout of SayStop.
+const stopNoticeTimeout = 2 * time.Second
 
-// SayStop has the cluster know that this manager was told to end, and that nobody has to be woken if the whole machine is away in a moment. If most machines
-// don't answer nobody would know it anyway.
+// SayStop records that this manager is shutting down on request, so that a planned restart of the
+// machine triggers no alert. Without a majority, nothing can be recorded.
 func (m *Manager) SayStop() {
 	c := m.cluster.Load()
 	if c == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), saysSoIn)
+	ctx, cancel := context.WithTimeout(context.Background(), stopNoticeTimeout)
 	defer cancel()
 	if err := alerts.NoteStop(ctx, c, c.Machine()); err != nil {
 		m.opt.Log.Info("cannot notify the other machines that this manager is shutting down", "reason", err)

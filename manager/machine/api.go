@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// This file exports the operations of the parts. Users, Accounts, Jobs and Recoverer only group them
-// for importers. They hold no logic, and this package does not use them.
+// This file exports the operations of the parts. Users, Accounts, Jobs and Recoverer only group
+// them for importers. They hold no logic, and this package does not use them.
 
 // Operator returns the access that feature packages have to the cluster. A nil Manager returns an
 // unusable Operator, which is enough to list the routes of the REST API.

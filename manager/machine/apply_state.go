@@ -9,19 +9,19 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// stateApplier has this machine be as a state says: it is the cluster.Host.
+// stateApplier applies the cluster state to this machine. It implements cluster.Host.
 type stateApplier struct {
-	ctx   context.Context // of the manager
+	ctx   context.Context // Done when the manager closes.
 	id    int
 	host  *host.Host
 	peers *peers
 	log   hclog.Logger
 }
 
-// Removed has the machine leave the cluster.
-func (a stateApplier) Removed() { a.peers.dismissed.Store(true) }
+// Removed tells the monitor to take the machine out of the cluster.
+func (a stateApplier) Removed() { a.peers.removed.Store(true) }
 
-// Apply has the machine trust whom a state says, and run what it says.
+// Apply updates the trusted CAs and the running servers to match s.
 func (a stateApplier) Apply(s *state.State) {
 	if err := a.host.FollowAuthority(s, a.id, a.peers.connect); err != nil {
 		a.log.Error("cannot issue the machine's certificate", "reason", err)
@@ -29,5 +29,5 @@ func (a stateApplier) Apply(s *state.State) {
 	a.host.Apply(s, a.id)
 }
 
-// Sweep removes servers that the cluster doesn't know any more.
+// Sweep deletes the servers that are no longer in s.
 func (a stateApplier) Sweep(s *state.State) error { return a.host.Sweep(a.ctx, s, a.id) }

@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/manager/logins"
 )
 
-// Audit returns the file that has what people and programs have done.
+// Audit returns the audit log.
 func (m *Manager) Audit() *audit.Log { return m.audit }
 
-// watchLogins returns what writes there who was refused at databases.
+// watchLogins returns a watcher that copies the databases' ACL denials to the audit log.
 func (m *Manager) watchLogins() *logins.Watcher {
 	return &logins.Watcher{State: m.State, Machine: m.Machine, Servers: m.servers.Status,
 		Ask: func(ctx context.Context, server string, commands ...[]any) (texts []string, err error) {

@@ -26,13 +26,13 @@ func (m *Manager) connect() {
 	reports := &reporter{core: c, host: m.host, jobs: m.jobs, keeper: m.keeper}
 	m.peers = &peers{
 		ctx: c.ctx, cluster: &c.cluster, host: m.host, report: reports.report,
-		seen: map[int]sight{},
+		seen: map[int]contact{},
 	}
 
 	m.Surveyor = &survey.Surveyor{Cluster: &c.cluster, Machines: m.peers}
 	m.Requests = &requests.Requests{
 		Cluster: &c.cluster, Machines: m.peers, Surveyor: m.Surveyor,
-		Release: m.servers.Newest(), Rights: rights,
+		Release: m.servers.Newest(), Rights: rulesVersion,
 	}
 	m.operator = Operator{
 		core: c, servers: m.servers, peers: m.peers, logs: m.logs, keeper: m.keeper,

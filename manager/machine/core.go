@@ -26,7 +26,8 @@ type core struct {
 	restarting sync.Once
 }
 
-// State returns what this machine knows of the cluster, nil if it is in none. Nobody changes it.
+// State returns the last known cluster state, or nil if the machine is in no cluster. The caller
+// must not modify it.
 func (c *core) State() *state.State {
 	if current := c.cluster.Load(); current != nil {
 		return current.State()
@@ -34,7 +35,8 @@ func (c *core) State() *state.State {
 	return nil
 }
 
-// stored returns the state as the system database has it, or is to have it; nil like State.
+// stored is like State, but returns the state as the system database has it or is about to have it,
+// without newer addresses.
 func (c *core) stored() *state.State {
 	if current := c.cluster.Load(); current != nil {
 		return current.Stored()
@@ -42,7 +44,7 @@ func (c *core) stored() *state.State {
 	return nil
 }
 
-// Change edits the state: see cluster.Change.
+// Change edits the cluster state. See [cluster.Cluster.Change].
 func (c *core) Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
 	current := c.cluster.Load()
 	if current == nil {
@@ -51,8 +53,8 @@ func (c *core) Change(ctx context.Context, who string, edit func(*state.State) (
 	return current.Change(ctx, who, edit)
 }
 
-// AsOf returns when the state was last known to be the newest. It is the zero time if this process hasn't read the system database yet, and works by
-// the file.
+// AsOf returns when the state was last known to be current. It returns the zero time while the
+// manager has read only its local file.
 func (c *core) AsOf() time.Time {
 	if current := c.cluster.Load(); current != nil {
 		return current.AsOf()
@@ -60,7 +62,7 @@ func (c *core) AsOf() time.Time {
 	return time.Time{}
 }
 
-// Machine returns the number of this machine, 0 if it is in no cluster.
+// Machine returns this machine's ID, or 0 if it is in no cluster.
 func (c *core) Machine() int {
 	if current := c.cluster.Load(); current != nil {
 		return current.Machine()
@@ -68,12 +70,13 @@ func (c *core) Machine() int {
 	return 0
 }
 
-// Restart is closed when another manager has to begin in place of this one: the machine has left its cluster, and has nothing of it any more, or the
-// cluster goes on without most of its machines.
+// Restart returns a channel that is closed when the caller must close this manager and open a new
+// one. This happens after the machine has left its cluster and deleted its data, and after a
+// recovery from the loss of the majority.
 func (c *core) Restart() <-chan struct{} { return c.restart }
 
-// beginAnew has this manager end and another one begin in its place, with what the machines know then.
-func (c *core) beginAnew() { c.restarting.Do(func() { close(c.restart) }) }
+// requestRestart closes the channel of Restart. The next manager starts from the newest state.
+func (c *core) requestRestart() { c.restarting.Do(func() { close(c.restart) }) }
 
 func (c *core) path(name string) string { return filepath.Join(c.opt.Dir, name) }
 
@@ -88,7 +91,7 @@ func (c *core) memory() int64 {
 // spawn starts a goroutine that Manager.Close waits for. run must return when c.ctx is done.
 func (c *core) spawn(run func()) { c.wg.Go(run) }
 
-// Events returns what has happened in the cluster, the newest first.
+// Events returns entries of the cluster log, newest first.
 func (c *core) Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error) {
 	return c.cluster.Load().Events(ctx, most, since, until)
 }

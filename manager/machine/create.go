@@ -20,16 +20,17 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Place is what somebody says of a machine that comes to a cluster.
+// Place holds the network location of a machine that creates or joins a cluster.
 type Place struct {
-	Address  string // where the others reach it; "": its first address that isn't only its own
+	Address  string // For other machines. The default is the first routable address.
 	External []string
 	Zone     string
 }
 
 var (
 	clusterName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,62}[A-Za-z0-9])?$`)
-	userName    = regexp.MustCompile(`^[^\s@<>&":]{1,100}(@[^\s@<>&":]{1,100})?$`) // HTTP's Basic scheme ends it at a colon
+	// Basic authentication forbids a colon.
+	userName = regexp.MustCompile(`^[^\s@<>&":]{1,100}(@[^\s@<>&":]{1,100})?$`)
 )
 
 // Create implements [Manager.Create].
@@ -42,7 +43,7 @@ func (m *membership) Create(name, user, password string, p Place) *state.Problem
 	case checkPassword(password) != nil:
 		return checkPassword(password)
 	}
-	at, problem := m.here(p)
+	at, problem := m.describe(p)
 	if problem != nil {
 		return problem
 	}
@@ -78,8 +79,8 @@ func (m *membership) Create(name, user, password string, p Place) *state.Problem
 	})
 }
 
-// here describes this machine.
-func (m *membership) here(p Place) (*state.Machine, *state.Problem) {
+// describe validates p and returns this machine's entry for the cluster state.
+func (m *membership) describe(p Place) (*state.Machine, *state.Problem) {
 	p.Address = cmp.Or(p.Address, m.opt.Address, firstAddress())
 	ip := net.ParseIP(p.Address)
 	if ip == nil || ip.IsUnspecified() || ip.IsMulticast() {
@@ -88,7 +89,7 @@ func (m *membership) here(p Place) (*state.Machine, *state.Problem) {
 	if l, err := net.Listen("tcp", net.JoinHostPort(p.Address, "0")); err != nil {
 		return nil, state.Invalid("config_error", "%s is not an address of this machine: %v", p.Address, err)
 	} else {
-		_ = l.Close() // it was only to see whether that works
+		_ = l.Close() // The listener was only a probe.
 	}
 	if problem := state.CheckZone(p.Zone); problem != nil {
 		return nil, problem
@@ -126,14 +127,14 @@ func addresses() (all []net.IP) {
 	return all
 }
 
-// random returns an ID or secret that nobody can guess.
+// random generates an unguessable ID or secret.
 func random() (string, error) {
 	b := make([]byte, 20)
 	_, err := rand.Read(b)
 	return hex.EncodeToString(b), err
 }
 
-// checkPassword returns what is wrong with the password of a cluster's first administrator, nil if nothing is.
+// checkPassword validates the password of a cluster's first administrator.
 func checkPassword(password string) *state.Problem {
 	if len(password) < 8 || len(password) > 128 {
 		return state.Invalid("config_error", "the password must have 8 to 128 characters")

@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/manager/names"
 )
 
-// Names returns where clients of a database should connect, by its name in the cluster's domain: at the machines that answer. "" is the cluster.
+// Names resolves a database's name within the cluster's domain to the addresses of the machines
+// that are up. An empty host means the cluster itself. It also reports whether the name exists.
 func (m *Manager) Names(host string) ([]net.IP, bool) {
 	s := m.State()
 	if s == nil {
@@ -29,14 +30,14 @@ func (m *Manager) Names(host string) ([]net.IP, bool) {
 				if !slices.ContainsFunc(all, ip.Equal) {
 					all = append(all, ip)
 				}
-				break // one is enough: the outer one, if it has any
+				break // One address per machine is enough, and external ones come first.
 			}
 		}
 	}
 	return all, known
 }
 
-// Domain returns the cluster's name, "" if the machine is in none.
+// Domain returns the cluster's name, or "" if the machine is in no cluster.
 func (m *Manager) Domain() string {
 	if s := m.State(); s != nil {
 		return s.Cluster.Name

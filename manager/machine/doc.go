@@ -1,30 +1,36 @@
-// Package machine runs the manager of one machine. All managers of a cluster are alike: each runs
-// the servers that the cluster's state puts on its machine, and takes requests for the whole
-// cluster. The one beside the leader of the system database also brings databases from what they
-// are to what is wanted.
+// Package machine runs the manager of one machine.
 //
-// Here its parts are put together: the state (package cluster), what runs on the machine (host), what only the
-// leading manager does (control), what people ask for (requests), and how all machines are (survey).
+// All managers of a cluster are alike. Each runs the servers that the cluster state assigns to its
+// machine, and accepts requests for the whole cluster. The manager on the machine of the system
+// database's primary also moves the databases toward their desired state.
 //
-// Two other ways were open. Managers could have had a log of their own, and would then be a second store with a second consensus. The leader
-// could have started servers on other machines by itself; but a request that arrives late would start what was deleted meanwhile. So only a
-// machine's own manager starts, stops and deletes there, and it does what the state says.
+// # Structure
 //
-// Numbers of members are never used again, so that what isn't in the newest state can be deleted. A new member knows all others from its first
-// start, also those that are to leave: else it would begin an empty database. Somebody can have a machine go on from the newest of the files that
-// machines keep, as a new generation: what machines of an earlier one know doesn't count any more (generation.go).
+// [Manager] assembles the cluster state (package cluster), the local servers (host), the leading
+// manager's tasks (control), users' requests (requests) and the status of all machines (survey).
+// This package adds the parts that turn machines into a cluster. The types peers and peerServer
+// carry requests between managers. Machines enter and leave through membership and joinServer,
+// while monitor and recovery handle failed machines. Access control is divided among authenticator,
+// databaseUsers and admission. Feature packages reach the cluster through [Operator].
 //
-//   - machine.go: the manager, from its start to its end
-//   - create.go, join.go, leave.go: how a machine comes to a cluster, and that it was removed from it
-//   - follow.go: how the cluster's state (package cluster) reaches what runs here (package host)
-//   - addresses.go, names.go: where the machines are, and where clients connect
-//   - tasks.go: the list of what only the leading manager does; succeed.go: another one leads when it is gone
-//   - recover.go, generation.go: how a cluster goes on without most of its machines, and what those do that come back
-//   - jobs.go: processes that run once; figures.go: what is measured
-//   - alerts.go: what people are told by it; logs.go: what servers here have written
-//   - users.go: who logs in, and who can't for a while; access.go: what package users needs
-//   - crdbs.go: how another cluster knows this one, and what else package crdb needs
-//   - rights.go: servers that start let nobody in who has lost his rights
-//   - clients.go, accounts.go: what clients of databases may do, and users that an adopted server has brought
-//   - report.go, about.go: how this machine is; peers.go: the others; door.go: what they ask
+// Each part owns its state and locks. It gets the shared core and the few parts that it calls, as
+// connect.go shows, and never the Manager. One large type would need no wiring, but would hide
+// which code can touch which state. Separate packages would have to export the core and the
+// protocol between managers, which nothing else uses.
+//
+// # Design
+//
+// The state lives in the system database, which is an ordinary Quorate server. A separate log for
+// the managers would be a second store with a second consensus implementation.
+//
+// Only a machine's own manager starts, stops and deletes servers there, according to the state. If
+// the leading manager did so remotely, a delayed request could start a server that had been
+// deleted.
+//
+// Member IDs are never reused, so a server that is missing from the newest state can be deleted. A
+// new member knows all other members from its first start, including departing ones. Otherwise, it
+// would create an empty database.
+//
+// After the loss of a majority, an operator can continue from the newest state file as a new
+// generation. The state of earlier generations is then void (generation.go).
 package machine

@@ -13,18 +13,21 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Machines that were thought to be gone for good may come back, also most of them at once. With the state that they know they would serve a second
-// cluster beside the one that was recovered without them. So a manager that begins first asks the others whether they know a newer state, and
-// starts its servers by that; and one that runs begins anew when it hears of a later generation, as after a broken network is mended. Managers of
-// different generations don't operate each other's servers.
+// Machines that were considered lost may return, possibly a majority at once. With their old state,
+// they would form a second cluster beside the recovered one. Each recovery therefore starts a new
+// generation. A starting manager asks the others for a newer state before it starts its servers. A
+// running manager restarts when it learns of a later generation, as after a network partition.
+// Managers of different generations do not operate each other's servers.
 
-// asksFirst is how long a manager that begins waits for the others to say what has changed. Those that run have answered by then.
-const asksFirst = time.Second
+// catchUpTimeout is how long a starting manager waits for newer states. It is enough for the
+// managers that are running.
+const catchUpTimeout = time.Second
 
-// generationHeader names the generation of a manager that asks.
+// generationHeader carries the generation of a request's sender.
 const generationHeader = "Quorate-Generation"
 
-// catchUp returns the newest state that this machine can find before it starts its servers, nil if it isn't in the cluster any more.
+// catchUp returns the newest state that this machine can find before it starts its servers, or nil
+// if the machine has been removed.
 func (m *membership) catchUp(own *identity, s *state.State) (*state.State, error) {
 	at := m.addresses.Locate(s)
 	if err := m.host.FollowAuthority(at, own.Machine, m.peers.connect); err != nil {
@@ -44,11 +47,11 @@ func (m *membership) catchUp(own *identity, s *state.State) (*state.State, error
 	if err := newer.Save(m.path("state.json")); err != nil {
 		return nil, err
 	}
-	return newer, m.host.Sweep(m.ctx, newer, own.Machine) // what is left may have the ports of what is to start
+	return newer, m.host.Sweep(m.ctx, newer, own.Machine) // Obsolete servers may hold needed ports.
 }
 
-// freeSystem ends a member of the system database in whose place this machine has a new one, with the same port. Before the new state is in the system
-// database nothing else may go.
+// freeSystem deletes a local member of the system database that a recovery has replaced, because
+// the new member needs its port. Nothing else may be deleted until the new state is committed.
 func (m *membership) freeSystem(s *state.State, machine int) error {
 	member := s.Databases[state.System].RunsOn(machine)
 	if s.Recovery == nil || member == nil {
@@ -63,10 +66,10 @@ func (m *membership) freeSystem(s *state.State, machine int) error {
 	return err
 }
 
-// newest returns the newest state that another machine has, nil if none has a newer one than this. It returns errGone if this machine isn't in the
-// cluster any more.
+// newest returns the newest state of the other machines, or nil if none is newer than s. It returns
+// errGone if this machine has been removed.
 func (p *peers) newest(ctx context.Context, s *state.State, machine int) (*state.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, asksFirst)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	path := fmt.Sprintf("/state?from=%d&generation=%d&revision=%d", machine, s.Cluster.Generation, s.Revision)
 	var mu sync.Mutex
@@ -77,7 +80,7 @@ func (p *peers) newest(ctx context.Context, s *state.State, machine int) (*state
 		if id == machine {
 			continue
 		}
-		wg.Go(func() { // ends with its answer, at the latest when ctx does
+		wg.Go(func() { // Ends with the response or with ctx.
 			var other *state.State
 			err := p.ask(ctx, at, http.MethodGet, path, nil, &other)
 			mu.Lock()
@@ -95,7 +98,8 @@ func (p *peers) newest(ctx context.Context, s *state.State, machine int) (*state
 	return best, nil
 }
 
-// generation returns that of this machine: while only it knows the new one others are told the earlier one, 0.
+// generation returns the generation to report to other machines. It is 0 while only this machine
+// knows the new one.
 func generation(c *cluster.Cluster) int64 {
 	if c == nil || c.Stored().Recovery != nil {
 		return 0

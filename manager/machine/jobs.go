@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// newJobs returns who has those of this machine run.
+// newJobs returns the runner for this machine's jobs.
 func newJobs(c *core, set *servers.Set) *actions.Runner {
 	return &actions.Runner{Cluster: c, Fresh: func() bool { return !c.AsOf().IsZero() }, Log: c.opt.Log, Host: actions.Host{
 		Dir: c.opt.Dir, Program: set.Program(),
@@ -25,7 +25,7 @@ func newJobs(c *core, set *servers.Set) *actions.Runner {
 	}}
 }
 
-// readJobLog returns the end of what the process of an action has said.
+// readJobLog reads the end of an action's log from the machine that ran it.
 func (m *Manager) readJobLog(ctx context.Context, id string) (string, error) {
 	s := m.State()
 	a := s.Actions[id]
@@ -35,7 +35,7 @@ func (m *Manager) readJobLog(ctx context.Context, id string) (string, error) {
 	case a.Job == nil && a.Kind != state.RecoverDatabase:
 		return "", &state.Problem{Code: "no_log", Text: "this action is not a job and has no log of its own: see the cluster log", Missing: true}
 	case a.Machine == m.Machine():
-		return m.logs.readLogHere(a)
+		return m.logs.jobLog(a)
 	}
 	text := ""
 	err := m.peers.ask(ctx, s.Machines[a.Machine], http.MethodGet, "/joblog?id="+url.QueryEscape(id), nil, &text)

@@ -18,33 +18,37 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// A machine that joins knows the address of a member and an administrator's password, and no certificate. So both prove the password to each
-// other, without sending it, over a TLS connection that the proof is tied to: neither a machine that only claims to be a member nor one in
-// between learns anything. Then the new machine gets the state, with the authority that signs its certificate.
+// A joining machine has a member's address and an administrator's password, but no certificate.
+// Both sides therefore prove that they know the password, without sending it. The proof is bound to
+// the TLS connection, so neither an impostor nor a man in the middle learns the password. The new
+// machine then receives the state, including the CA that signs its certificate.
+//
+// Another cluster also has only a password, and uses the same handshake to obtain the CAs.
 
-// APIPort is where people and programs ask managers.
+// APIPort is the port of the REST API.
 const APIPort = 9443
 
-// JoinPath is the route by which machines join, on the port of the API.
+// JoinPath is the API route through which machines join.
 const JoinPath = "/v1/bootstrap/join"
 
-// ProofPath is the route by which another cluster learns the authorities of this one.
+// ProofPath is the API route through which another cluster obtains this cluster's CAs.
 const ProofPath = "/v1/cluster/proof"
 
-// joinMessage is what both sides send. Proof is a message of SCRAM-SHA-256-PLUS about the user's first password, and Proofs are those about the others,
-// which earlier releases don't know.
+// joinMessage is a handshake message in either direction. Proof is the SCRAM-SHA-256-PLUS message
+// for the user's first password. Proofs covers the other passwords, and older releases ignore it.
 type joinMessage struct {
 	Talk    string         `json:"talk,omitempty"`
 	Proof   string         `json:"proof"`
 	Proofs  []string       `json:"proofs,omitempty"`
 	Machine *state.Machine `json:"machine,omitempty"`
-	Format  int            `json:"format,omitempty"` // of the state, as far as the joining machine knows them
-	ID      int            `json:"id,omitempty"`
-	State   *state.State   `json:"state,omitempty"`
-	Trusted string         `json:"trusted,omitempty"` // for another cluster: the authorities of this one
+	// The newest state format that the sender knows.
+	Format  int          `json:"format,omitempty"`
+	ID      int          `json:"id,omitempty"`
+	State   *state.State `json:"state,omitempty"`
+	Trusted string       `json:"trusted,omitempty"` // This cluster's CAs, for another cluster.
 }
 
-// with returns the message with those of a proof, and messages gives them back.
+// with returns a copy of m that carries the given SCRAM messages.
 func (m joinMessage) with(messages []string) *joinMessage {
 	if len(messages) > 0 {
 		m.Proof, m.Proofs = messages[0], messages[1:]
@@ -59,7 +63,7 @@ func (m *membership) Join(nodes []string, user, password string, p Place) *state
 	if len(nodes) == 0 {
 		return state.Invalid("config_error", "the address of a machine in the cluster is required")
 	}
-	at, problem := m.here(p)
+	at, problem := m.describe(p)
 	if problem != nil {
 		return problem
 	}
@@ -76,7 +80,7 @@ func (m *membership) Join(nodes []string, user, password string, p Place) *state
 	})
 }
 
-// introduce has a member of the cluster take this machine in.
+// introduce asks a member to admit this machine, and returns the machine's ID and the state.
 func introduce(ctx context.Context, node, user, password string, at *state.Machine) (int, *state.State, error) {
 	answer, err := prove(ctx, apiAddress(node), JoinPath, user, password, joinMessage{Machine: at, Format: state.Format})
 	if err != nil {
@@ -88,7 +92,8 @@ func introduce(ctx context.Context, node, user, password string, at *state.Machi
 	return answer.ID, answer.State, nil
 }
 
-// apiAddress returns HOST:PORT for a host, an address or a URL. The console's port serves the API too.
+// apiAddress returns HOST:PORT for a host, an address or a URL. The console's port serves the API
+// too.
 func apiAddress(node string) string {
 	if u, err := url.Parse(node); err == nil && u.Host != "" {
 		node = u.Host
@@ -101,9 +106,10 @@ func apiAddress(node string) string {
 
 var impostor = &state.Problem{Code: "access_denied", Text: "the remote manager could not prove that it knows the password: check that the address belongs to your cluster"}
 
-// prove has this machine and another one prove a password to each other. It sends last with its last message, and returns the answer to that.
+// prove runs the client side of the handshake. It sends the fields of last with its final message,
+// and returns the response.
 func prove(ctx context.Context, node, path, user, password string, last joinMessage) (*joinMessage, error) {
-	// One connection for all of it, whoever is at its other end: that is for the proof to find out.
+	// The handshake uses a single connection. The proof, not a certificate, authenticates the peer.
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13}}
 	raw, err := d.DialContext(ctx, "tcp", node)
 	if err != nil {
@@ -125,12 +131,12 @@ func prove(ctx context.Context, node, path, user, password string, last joinMess
 		return conn, nil
 	}}}
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	answer, err := say(ctx, client, node, path, joinMessage{}.with(first))
+	answer, err := post(ctx, client, node, path, joinMessage{}.with(first))
 	if err != nil {
 		return nil, err
 	}
 	last.Talk = answer.Talk
-	if answer, err = say(ctx, client, node, path, last.with(claim.Step(answer.messages()))); err != nil {
+	if answer, err = post(ctx, client, node, path, last.with(claim.Step(answer.messages()))); err != nil {
 		return nil, err
 	}
 	if !claim.Right(answer.messages()) {
@@ -141,8 +147,8 @@ func prove(ctx context.Context, node, path, user, password string, last joinMess
 
 var denied = &state.Problem{Code: "access_denied", Text: "wrong user name or password, or the account is locked after failed logins"}
 
-// say sends a message and returns the answer.
-func say(ctx context.Context, client *http.Client, node, path string, msg *joinMessage) (*joinMessage, error) {
+// post sends a handshake message and returns the response.
+func post(ctx context.Context, client *http.Client, node, path string, msg *joinMessage) (*joinMessage, error) {
 	b, err := json.Marshal(msg)
 	if err != nil {
 		return nil, err
@@ -158,7 +164,7 @@ func say(ctx context.Context, client *http.Client, node, path string, msg *joinM
 	}
 	defer resp.Body.Close()
 	most := int64(1 << 20)
-	if msg.Machine != nil { // the answer has the state
+	if msg.Machine != nil { // The response contains the state.
 		most = 256 << 20
 	}
 	b, err = io.ReadAll(io.LimitReader(resp.Body, most))

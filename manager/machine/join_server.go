@@ -21,42 +21,42 @@ import (
 // cluster's identity to other clusters.
 type joinServer struct {
 	*core
-	up    func(machine int) bool
-	gate  func(s *state.State, u *state.User, remote string) *trust.Gate
-	talks talks
+	up         func(machine int) bool
+	gate       func(s *state.State, u *state.User, remote string) *trust.Gate
+	handshakes handshakes
 }
 
-// talks are proofs that have begun, each for a short time.
-type talks struct {
+// handshakes holds the handshakes in progress until they finish or expire.
+type handshakes struct {
 	mu  sync.Mutex
 	all map[string]*trust.Trial
 }
 
-// Most of them at a time, and how long one may take.
+// Limits on handshakes in progress.
 const (
-	maxTalks  = 100
-	talkLasts = 30 * time.Second
+	maxHandshakes    = 100
+	handshakeTimeout = 30 * time.Second
 )
 
-func (t *talks) begin(one *trust.Trial) (string, error) {
+func (t *handshakes) begin(one *trust.Trial) (string, error) {
 	id, err := random()
 	if err != nil {
 		return "", err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.all) >= maxTalks {
+	if len(t.all) >= maxHandshakes {
 		return "", &state.Problem{Code: "busy", Text: "too many machines are joining at once", Busy: true}
 	}
 	if t.all == nil {
 		t.all = map[string]*trust.Trial{}
 	}
 	t.all[id] = one
-	time.AfterFunc(talkLasts, func() { t.end(id) })
+	time.AfterFunc(handshakeTimeout, func() { t.end(id) })
 	return id, nil
 }
 
-func (t *talks) end(id string) *trust.Trial {
+func (t *handshakes) end(id string) *trust.Trial {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	one := t.all[id]
@@ -66,7 +66,7 @@ func (t *talks) end(id string) *trust.Trial {
 
 // Admit implements [Manager.Admit].
 func (j *joinServer) Admit(ctx context.Context, remote string, secure *tls.ConnectionState, body []byte) (any, error) {
-	return j.judge(remote, secure, body, func(s *state.State, u *state.User, with *state.Login, in *joinMessage) (joinMessage, error) {
+	return j.verify(remote, secure, body, func(s *state.State, u *state.User, with *state.Login, in *joinMessage) (joinMessage, error) {
 		if in.Machine == nil {
 			return joinMessage{}, denied
 		}
@@ -78,8 +78,9 @@ func (j *joinServer) Admit(ctx context.Context, remote string, secure *tls.Conne
 	})
 }
 
-// judge answers a message of prove. What proved returns goes with the last answer, if the password is right.
-func (j *joinServer) judge(remote string, secure *tls.ConnectionState, body []byte, proved func(*state.State, *state.User, *state.Login, *joinMessage) (joinMessage, error)) (any, error) {
+// verify answers one message of prove. If the password is correct, the final response includes the
+// result of proved.
+func (j *joinServer) verify(remote string, secure *tls.ConnectionState, body []byte, proved func(*state.State, *state.User, *state.Login, *joinMessage) (joinMessage, error)) (any, error) {
 	s := j.State()
 	if s == nil {
 		return nil, &state.Problem{Code: "config_error", Text: "the machine at that address is not in a cluster", Busy: true}
@@ -102,10 +103,10 @@ func (j *joinServer) judge(remote string, secure *tls.ConnectionState, body []by
 		if trial.User == "" {
 			return nil, unknown(s)
 		}
-		id, err := j.talks.begin(trial)
+		id, err := j.handshakes.begin(trial)
 		return joinMessage{Talk: id}.with(answer), err
 	}
-	trial := j.talks.end(in.Talk)
+	trial := j.handshakes.end(in.Talk)
 	if trial == nil {
 		return nil, denied
 	}
@@ -117,7 +118,7 @@ func (j *joinServer) judge(remote string, secure *tls.ConnectionState, body []by
 	if gate.Closed(time.Now()) {
 		return nil, denied
 	}
-	gate.Wrong(time.Now()) // until it is known better: many may prove something at the same time
+	gate.Wrong(time.Now()) // Count a failure first, because many attempts may run concurrently.
 	answer, right := trial.Step(in.messages()), trial.Right()
 	if right == nil {
 		return nil, denied
@@ -127,7 +128,7 @@ func (j *joinServer) judge(remote string, secure *tls.ConnectionState, body []by
 	return last.with(answer), err
 }
 
-// mayAdmit returns why somebody who has proved a password can't add a machine with it, nil if he can.
+// mayAdmit returns why an authenticated user cannot add a machine with this password, or nil.
 func mayAdmit(s *state.State, u *state.User, with *state.Login) *state.Problem {
 	rules := s.Cluster.Passwords()
 	switch {
@@ -139,8 +140,9 @@ func mayAdmit(s *state.State, u *state.User, with *state.Login) *state.Problem {
 	return nil
 }
 
-// unknown is the answer for a name that no user of the cluster has. A proof needs what follows from the password, and only the directory or the provider has
-// that; and to send them the password would show it to whoever claims to be a machine of the cluster.
+// unknown returns the error for a name that is not a local user. The handshake needs a verifier
+// derived from the password, which only the LDAP directory or identity provider has. Sending the
+// password instead would reveal it to any impostor.
 func unknown(s *state.State) *state.Problem {
 	if ldap.Of(s) == nil && sso.Of(s) == nil {
 		return denied
@@ -148,8 +150,9 @@ func unknown(s *state.State) *state.Problem {
 	return &state.Problem{Code: denied.Code, Text: denied.Text + ". Only local users can add machines or instances, not LDAP or single sign-on users: create one with \"quorate manager user create NAME --role Admin\""}
 }
 
-// admit gives a machine its number, and the system database a member there. One that joins again, as it has lost its disk, gets its number
-// back: the servers that it had get their data from the others.
+// admit assigns an ID to a machine and adds a member of the system database on it. A machine that
+// rejoins after losing its disk gets its old ID, and its servers restore their data from the
+// others.
 func (j *joinServer) admit(ctx context.Context, who string, at *state.Machine) (id int, now *state.State, err error) {
 	if net.ParseIP(at.Address) == nil || state.CheckZone(at.Zone) != nil || len(at.Name) > 255 || at.Memory < 0 {
 		return 0, nil, state.Invalid("config_error", "the joining machine sent an invalid description of itself")
@@ -181,7 +184,7 @@ func (j *joinServer) admit(ctx context.Context, who string, at *state.Machine) (
 
 // Identify implements [Manager.Identify].
 func (j *joinServer) Identify(remote string, secure *tls.ConnectionState, body []byte) (any, error) {
-	return j.judge(remote, secure, body, func(s *state.State, _ *state.User, _ *state.Login, _ *joinMessage) (joinMessage, error) {
+	return j.verify(remote, secure, body, func(s *state.State, _ *state.User, _ *state.Login, _ *joinMessage) (joinMessage, error) {
 		return joinMessage{Trusted: trust.Trusted(&s.Cluster)}, nil
 	})
 }

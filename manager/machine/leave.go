@@ -6,14 +6,15 @@ import (
 	"os"
 )
 
-// A machine that was removed from its cluster while it was away can't read that in the system database: it has no member there any more. It is
-// told by the others, who answer its questions with "gone". They may be wrong only if they know less than it does, as numbers of machines are
-// never used twice; so who says it has to know a newer state.
+// A machine that was removed while offline cannot learn this from the system database, where it no
+// longer has a member. Instead, the other managers answer its requests with 410 Gone. Machine IDs
+// are never reused, so they can be wrong only if their state is outdated. A manager therefore gives
+// this answer only if its state is newer than the caller's.
 
-// errGone is returned if another machine says that this one isn't in the cluster any more.
+// errGone is returned if another manager reports that this machine has been removed.
 var errGone = errors.New("this machine was removed from the cluster")
 
-// depart deletes what this machine has of its cluster.
+// depart deletes the cluster's servers and files from this machine, and requests a restart.
 func (m *membership) depart() {
 	select {
 	case <-m.restart:
@@ -21,7 +22,7 @@ func (m *membership) depart() {
 	default:
 	}
 	m.opt.Log.Warn("this machine was removed from its cluster; deleting its servers so that it can join another one")
-	err := os.Remove(m.path("machine.json")) // from here on it is in none, whatever happens
+	err := os.Remove(m.path("machine.json")) // This is the commit point of leaving.
 	names, failed := m.servers.Names()
 	failed = errors.Join(failed, m.host.StopRelay())
 	for _, name := range names {
@@ -35,5 +36,5 @@ func (m *membership) depart() {
 	if err = errors.Join(err, failed); err != nil {
 		m.opt.Log.Error("cannot delete all of the cluster's data from this machine", "reason", err)
 	}
-	m.beginAnew()
+	m.requestRestart()
 }

@@ -32,7 +32,7 @@ func newAuthenticator(c *core) *authenticator {
 	return a
 }
 
-// gate returns what stands before a user's password, for somebody at an address.
+// gate returns the lockout gate for a user who connects from remote.
 func (a *authenticator) gate(s *state.State, u *state.User, remote string) *trust.Gate {
 	from := trust.Origin(remote)
 	if !slices.Contains(u.Origins, from) {
@@ -52,7 +52,7 @@ func (a *authenticator) Login(s *state.State, u *state.User, password, remote st
 		data = HashPassword(password)
 	}
 	if from != "" && !slices.Contains(u.Origins, from) || data != "" && !slices.ContainsFunc(u.Logins(), func(l state.Login) bool { return l.Data == data }) {
-		a.welcome(u.Key(), from, password, data)
+		a.recordLogin(u.Key(), from, password, data)
 	}
 	return true, nil
 }
@@ -68,12 +68,13 @@ func (a *authenticator) PasswordExpired(s *state.State, u *state.User, password 
 	return false
 }
 
-// welcomesAgain is the pause after an address couldn't be written down: without a majority others would have to wait behind each attempt.
-const welcomesAgain = time.Minute
+// recordLoginRetryDelay is the pause after recordLogin fails. Without a majority, other changes
+// would otherwise queue behind each attempt.
+const recordLoginRetryDelay = time.Minute
 
-// welcome writes down where a user has logged in from, and for databases the password that was right if they need it now (data): it isn't known otherwise.
-// Nobody waits for that.
-func (a *authenticator) welcome(user, from, password, data string) {
+// recordLogin stores the origin of a login in the background. If data is not empty, it also stores
+// this hash of the password for the databases, since the password is known only during a login.
+func (a *authenticator) recordLogin(user, from, password, data string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.recording[user] || a.ctx.Err() != nil {
@@ -86,7 +87,7 @@ func (a *authenticator) welcome(user, from, password, data string) {
 			defer a.mu.Unlock()
 			delete(a.recording, user)
 		}()
-		if err := a.onUser(a.ctx, "", user, func(u *state.User) (what, text string) {
+		if err := a.editUser(a.ctx, "", user, func(u *state.User) (what, text string) {
 			if data != "" {
 				all := u.Logins()
 				for i := range all {
@@ -103,7 +104,7 @@ func (a *authenticator) welcome(user, from, password, data string) {
 			return what, text
 		}); err != nil {
 			a.opt.Log.Debug("cannot record a user's login address", "reason", err)
-			retry.Sleep(a.ctx, welcomesAgain)
+			retry.Sleep(a.ctx, recordLoginRetryDelay)
 		}
 	})
 }
@@ -139,14 +140,14 @@ func (a *authenticator) Unlock(ctx context.Context, who, user string) error {
 		})
 		return err
 	}
-	return a.onUser(ctx, who, user, func(u *state.User) (string, string) {
+	return a.editUser(ctx, who, user, func(u *state.User) (string, string) {
 		u.Unlocked++
 		return events.UserUnlocked, user
 	})
 }
 
-// onUser changes a user. edit returns what is written into the log, or nothing if there is nothing to change.
-func (a *authenticator) onUser(ctx context.Context, who, user string, edit func(*state.User) (what, text string)) error {
+// editUser changes a user. edit returns an event's type and text, or "" if nothing changed.
+func (a *authenticator) editUser(ctx context.Context, who, user string, edit func(*state.User) (what, text string)) error {
 	_, err := a.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		u := s.Cluster.User(user)
 		if u == nil {

@@ -22,10 +22,10 @@ type localLogs struct {
 	jobs    *actions.Runner
 }
 
-// logsIn is how long a machine may take to say what it has.
-const logsIn = 5 * time.Second
+// logTimeout is the timeout for reading a log.
+const logTimeout = 5 * time.Second
 
-// runsHere returns why a server isn't one of this machine, nil if it is.
+// runsHere returns an error unless server belongs to a user database on this machine.
 func (l *localLogs) runsHere(server string) error {
 	s := l.State()
 	for _, d := range s.Databases {
@@ -40,7 +40,8 @@ func (l *localLogs) serverLog(server string, most int) (string, error) {
 	if err := l.runsHere(server); err != nil {
 		return "", err
 	}
-	b, err := jobs.ReadLog(filepath.Join(l.opt.Dir, "servers", server), int64(most)) // the same files as those of jobs
+	// Jobs use the same layout.
+	b, err := jobs.ReadLog(filepath.Join(l.opt.Dir, "servers", server), int64(most))
 	return string(b), err
 }
 
@@ -52,7 +53,7 @@ func (l *localLogs) slowCommands(ctx context.Context, server string, most int) (
 	if c == nil {
 		return nil, errors.New("its server is not running")
 	}
-	ctx, cancel := context.WithTimeout(ctx, logsIn)
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	found, err := c.SlowLogGet(ctx, int64(most)).Result()
 	for _, one := range found {
@@ -61,18 +62,18 @@ func (l *localLogs) slowCommands(ctx context.Context, server string, most int) (
 	return all, err
 }
 
-// shownLog is how much of a job's log is shown, in bytes.
-const shownLog = 256 << 10
+// maxJobLogBytes is how much of a job's log is shown, in bytes.
+const maxJobLogBytes = 256 << 10
 
-func (l *localLogs) readLogHere(a *state.Action) (string, error) {
+func (l *localLogs) jobLog(a *state.Action) (string, error) {
 	if a.Job != nil {
-		b, err := l.jobs.ReadLog(a.ID, shownLog)
+		b, err := l.jobs.ReadLog(a.ID, maxJobLogBytes)
 		return string(b), err
 	}
 	d := l.State().Databases[a.Databases[0]]
 	if d == nil || d.MemberOn(l.Machine()) == nil {
-		return "", nil // it went with the database
+		return "", nil // The log was deleted with the database.
 	}
-	b, err := l.servers.ReadRecoveryLog(serverName(d.ID, d.MemberOn(l.Machine())), shownLog)
+	b, err := l.servers.ReadRecoveryLog(serverName(d.ID, d.MemberOn(l.Machine())), maxJobLogBytes)
 	return string(b), err
 }

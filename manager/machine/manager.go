@@ -30,28 +30,30 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// Ports of a machine, beside those of its databases.
+// The ports of a machine, in addition to those of its databases.
 const (
-	ManagerPort = 9446 // managers among themselves
+	ManagerPort = 9446 // For requests between managers.
 )
 
-// Options say where a manager works.
+// Options configures a Manager.
 type Options struct {
-	Dir     string   // of everything
-	Address string   // of this machine, if nobody says another one when it comes to a cluster
-	Program string   // that servers run: this one
-	Memory  int64    // bytes that databases may be promised; 0: what the machine has
-	Peers   []string // addresses of other machines, for a cluster whose machines all have other ones than before
+	Dir     string   // The directory for all files.
+	Address string   // The machine's address, unless Create or Join is given another.
+	Program string   // The path of this executable, which the servers run.
+	Memory  int64    // The bytes available to databases. 0 means all memory.
+	Peers   []string // Addresses of other machines, in case all addresses have changed.
 	Version string
 	Log     hclog.Logger
-	// PortOffset is added to all ports of this machine. Once it is in a cluster it can't be another one: the others know it.
+	// PortOffset is added to all ports of this machine. It cannot change once the machine is in a
+	// cluster, because the others rely on it.
 	PortOffset int
-	// Tasks returns further ones for the leading manager, of features that stand above this package; nil: there are none.
+	// Tasks returns additional tasks for the leading manager, from packages that import this one.
+	// It may be nil.
 	Tasks func(*Manager) []control.Task
 }
 
-// endsWithin is how long a manager may take to end.
-const endsWithin = 10 * time.Second
+// shutdownTimeout is how long Open waits for the previous manager to exit.
+const shutdownTimeout = 10 * time.Second
 
 // Manager is the manager of one machine. It assembles the parts, starts their background work, and
 // presents them to the REST API. It is safe for concurrent use.
@@ -85,7 +87,7 @@ type Manager struct {
 	outage  atomic.Pointer[alerts.Outage]
 }
 
-// Open takes the directory, and goes on where the last manager there has ended.
+// Open locks the directory and resumes from the state that the previous manager left there.
 func Open(o Options) (*Manager, error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -99,9 +101,9 @@ func Open(o Options) (*Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	// One that was just told to end needs a moment.
+	// The previous manager may still be shutting down.
 	for began := time.Now(); syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > endsWithin {
+		if time.Since(began) > shutdownTimeout {
 			return nil, errors.Join(fmt.Errorf("another manager is already using %s", o.Dir), lock.Close())
 		}
 	}
@@ -119,13 +121,13 @@ func Open(o Options) (*Manager, error) {
 	return m, nil
 }
 
-// begin has the manager work for a cluster.
+// begin connects to the system database and starts the background work for a cluster.
 func (m *Manager) begin(own *identity, s *state.State, addresses *cluster.AddressBook) error {
 	if err := m.host.FollowAuthority(addresses.Locate(s), own.Machine, m.peers.connect); err != nil {
 		return err
 	}
 	db := system.Open(m.servers.Socket(serverName(state.System, s.Databases[state.System].MemberOn(own.Machine))))
-	context.AfterFunc(m.ctx, func() { _ = db.Close() }) // else somebody would wait for news until they come
+	context.AfterFunc(m.ctx, func() { _ = db.Close() }) // Interrupts blocking reads.
 	c := cluster.New(cluster.Options{
 		Machine: own.Machine, Database: db, Addresses: addresses, File: m.path("state.json"), Log: m.opt.Log,
 		Host:  stateApplier{m.ctx, own.Machine, m.host, m.peers, m.opt.Log},
@@ -150,8 +152,8 @@ func (m *Manager) begin(own *identity, s *state.State, addresses *cluster.Addres
 	return nil
 }
 
-// keepCertified renews the machine's certificate in time. Who shows it reads it again: the API and the other managers' links at once, servers from
-// their files.
+// keepCertified renews the machine's certificate before it expires. The API and the connections
+// between managers use the new one at once, and servers reload it from their files.
 func (m *Manager) keepCertified() {
 	// The hour is measured by the wall clock, because timers stop while a machine is suspended.
 	checked := time.Now().Round(0)
@@ -167,17 +169,17 @@ func (m *Manager) keepCertified() {
 	}
 }
 
-// Certificate returns what the API shows: the machine's, or nil before it is in a cluster.
+// Certificate returns the machine's certificate for the API, or nil until it is in a cluster.
 func (m *Manager) Certificate() *tls.Certificate { return m.host.Certificate() }
 
-// Close ends the manager. The servers go on.
+// Close stops the manager. The servers keep running.
 func (m *Manager) Close() {
 	m.stop()
 	m.wg.Wait()
 	if m.servers != nil {
 		m.servers.Leave()
 	}
-	_ = m.lock.Close() // which gives the directory free
+	_ = m.lock.Close() // Unlocks the directory.
 }
 
 // serverName is the name of a member's server.
@@ -187,11 +189,12 @@ func serverName(database int, member *state.Member) string { return state.Server
 // The machine must be in a cluster.
 func (m *Manager) Latest(ctx context.Context) *state.State {
 	c := m.cluster.Load()
-	_ = c.Refresh(ctx) // a change reports the missing majority itself
+	_ = c.Refresh(ctx) // A later change reports the missing majority.
 	return c.State()
 }
 
-// Freshen has this machine know who may do what now, if it may have missed that and the system database answers.
+// Freshen reloads the state if it may have missed a change of permissions and the system database
+// is available.
 func (m *Manager) Freshen(ctx context.Context) {
 	if c := m.cluster.Load(); c != nil {
 		c.Freshen(ctx)

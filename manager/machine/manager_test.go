@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/test/ports"
 )
 
-// TestEndOnTheWay: a manager that is told to end on its way into a cluster ends, though it begins to answer the others only after that.
+// TestEndOnTheWay checks that a manager that is stopped while joining a cluster shuts down, even if
+// its peer server starts afterward.
 func TestEndOnTheWay(t *testing.T) {
 	program, err := os.Executable()
 	if err != nil {
@@ -34,14 +35,14 @@ func TestEndOnTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	ended := make(chan struct{})
-	go func() { // ends with what the manager has begun
+	go func() { // Ends with the manager's goroutines.
 		defer close(ended)
 		m.wg.Wait()
 	}()
 	select {
 	case <-ended:
 		m.Close()
-	case <-time.After(endsWithin):
+	case <-time.After(shutdownTimeout):
 		t.Fatal("it still answers")
 	}
 }

@@ -34,13 +34,13 @@ type membership struct {
 	progress Progress
 }
 
-// identity is which machine of which cluster this is.
+// identity is the content of machine.json.
 type identity struct {
 	Cluster string `json:"cluster"`
 	Machine int    `json:"machine"`
 }
 
-// resume has the servers run that the state file names, before anybody else answers.
+// resume starts the servers from the local state file, even if no other machine responds.
 func (m *membership) resume() error {
 	own := &identity{}
 	err := state.ReadJSON(m.path("machine.json"), own)
@@ -63,7 +63,7 @@ func (m *membership) resume() error {
 	if was := s.Machines[own.Machine].PortOffset; was != m.opt.PortOffset {
 		return fmt.Errorf("this machine joined its cluster with port offset %d, not %d: start its manager with --port-offset %[1]d", was, m.opt.PortOffset)
 	}
-	if err := m.ownAddress(s, own.Machine); err != nil {
+	if err := m.updateAddress(s, own.Machine); err != nil {
 		return err
 	}
 	if s, err = m.catchUp(own, s); s == nil || err != nil {
@@ -72,7 +72,7 @@ func (m *membership) resume() error {
 	return m.begin(own, s, m.addresses)
 }
 
-// clean removes what was left when a manager ended while it made or joined a cluster.
+// clean removes the remains of an interrupted Create or Join.
 func (m *membership) clean() error {
 	names, err := m.servers.Names()
 	if err != nil {
@@ -86,13 +86,13 @@ func (m *membership) clean() error {
 	return actions.RemoveAll(m.ctx, m.opt.Dir)
 }
 
-// ownAddress finds out whether this machine still has its address, and which one it has if not.
-func (m *membership) ownAddress(s *state.State, id int) error {
+// updateAddress checks whether this machine still has its address, and records the new one if not.
+func (m *membership) updateAddress(s *state.State, id int) error {
 	was := m.addresses.Locate(s).Machines[id].Address
 	at := m.opt.Address
 	if l, err := net.Listen("tcp", net.JoinHostPort(was, "0")); at == "" && err == nil {
 		at = was
-		_ = l.Close() // it was only to see whether that works
+		_ = l.Close() // The listener was only a probe.
 	}
 	if at == "" {
 		at = firstAddress()
@@ -105,7 +105,7 @@ func (m *membership) ownAddress(s *state.State, id int) error {
 	return err
 }
 
-// Steps of a machine on its way into a cluster, in the words of Redis Enterprise.
+// The values of Progress.State, as Redis Enterprise names them.
 const (
 	Idle      = "idle"
 	Creating  = "creating_cluster"
@@ -115,10 +115,10 @@ const (
 	Completed = "completed"
 )
 
-// Progress is how far a machine is on its way into a cluster.
+// Progress is the status of creating, joining or recovering a cluster.
 type Progress struct {
 	State      string
-	Code, Text string // of an error
+	Code, Text string // Set after an error.
 	Began, End time.Time
 }
 
@@ -130,7 +130,7 @@ func (m *membership) Progress() Progress {
 	if p.State == "" {
 		p.State = Idle
 	}
-	if m.State() != nil && p.State == Idle { // it came there before this process began
+	if m.State() != nil && p.State == Idle { // The machine joined before this process started.
 		p.State, p.Began = Completed, m.State().Cluster.Created
 		p.End = p.Began
 	}
@@ -140,7 +140,7 @@ func (m *membership) Progress() Progress {
 	return p
 }
 
-// start begins a way into a cluster, and goes it until it is done.
+// start runs a Create or Join in the background and records its outcome.
 func (m *membership) start(kind string, run func(context.Context) error) *state.Problem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -170,15 +170,16 @@ func (m *membership) start(kind string, run func(context.Context) error) *state.
 	return nil
 }
 
-// rollBack leaves nothing behind of a way that ended early.
+// rollBack cleans up after a failed Create or Join.
 func (m *membership) rollBack() error {
 	if m.cluster.Load() != nil {
-		return nil // it has arrived
+		return nil // The machine is already a member.
 	}
 	return m.clean()
 }
 
-// enter has this machine be one of a cluster. From the moment when machine.json is there it is one, whatever happens; before it none.
+// enter starts the local member of the system database and makes this machine part of the cluster.
+// Writing machine.json is the commit point. For a new cluster, first stores the initial state.
 func (m *membership) enter(ctx context.Context, s *state.State, machine int, first func(*system.DB) error) (err error) {
 	if m.addresses, err = cluster.OpenAddressBook(m.path("addresses.json")); err != nil {
 		return err
@@ -193,7 +194,7 @@ func (m *membership) enter(ctx context.Context, s *state.State, machine int, fir
 	}
 	db := system.Open(m.servers.Socket(name))
 	defer db.Close()
-	if err := m.answers(ctx, db, name, first != nil); err != nil {
+	if err := m.awaitSystemDatabase(ctx, db, name, first != nil); err != nil {
 		return err
 	}
 	if first != nil {
@@ -211,8 +212,9 @@ func (m *membership) enter(ctx context.Context, s *state.State, machine int, fir
 	return m.begin(own, s, m.addresses)
 }
 
-// answers waits for the system database on this machine, which is empty or has the state.
-func (m *membership) answers(ctx context.Context, db *system.DB, name string, empty bool) error {
+// awaitSystemDatabase waits until the local member of the system database returns the state. If
+// empty is set, an empty database is also accepted.
+func (m *membership) awaitSystemDatabase(ctx context.Context, db *system.DB, name string, empty bool) error {
 	for {
 		_, err := db.Load(ctx)
 		if err == nil || empty && errors.Is(err, system.ErrEmpty) {

@@ -8,10 +8,10 @@ import (
 	"github.com/quorate/quorate/manager/figures"
 )
 
-// Figures returns who measures this machine, and knows how the others are; nil before it is in a cluster.
+// Figures returns the collector of all machines' metrics, or nil until the machine is in a cluster.
 func (m *Manager) Figures() *figures.Keeper { return m.figures.Load() }
 
-// keepFigures begins to measure.
+// keepFigures starts collecting metrics.
 func (m *Manager) keepFigures(c *cluster.Cluster) {
 	k := figures.New(figures.Options{Dir: m.opt.Dir, Cluster: c, Operator: m.servers.Operator, Log: m.opt.Log,
 		Ask: func(ctx context.Context, machine int, path string, out any) error {
@@ -21,7 +21,7 @@ func (m *Manager) keepFigures(c *cluster.Cluster) {
 	m.spawn(func() { k.Run(m.ctx) })
 }
 
-// Placed returns where the shards of databases are, by their numbers.
+// Placed returns the slots, role and status of each shard by ID.
 func (m *Manager) Placed(ctx context.Context) map[int]figures.Shard {
 	all := map[int]figures.Shard{}
 	for _, one := range m.Survey(ctx).Shards {

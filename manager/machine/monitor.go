@@ -20,28 +20,29 @@ type monitor struct {
 	depart func() // Takes the machine out of its cluster.
 }
 
-// watch keeps looking whether the other machines are up.
+// watch polls the other machines until the manager closes or has to restart.
 func (m *monitor) watch() {
 	for m.ctx.Err() == nil {
 		m.peers.Look(m.ctx, false)
-		if m.peers.dismissed.Load() {
+		if m.peers.removed.Load() {
 			m.depart()
 			return
 		}
-		if m.peers.overtaken.Load() {
+		if m.peers.superseded.Load() {
 			m.opt.Log.Warn("the cluster was recovered without this machine; restarting the manager with the new state")
-			m.beginAnew()
+			m.requestRestart()
 			return
 		}
-		m.seek()
-		m.succeed()
-		retry.Sleep(m.ctx, pulseEvery)
+		m.findMoved()
+		m.takeOver()
+		retry.Sleep(m.ctx, pollInterval)
 	}
 }
 
-// seek looks for machines that don't answer where they were: at the addresses that their hosts' names have now, and that somebody has named. Those
-// with other port offsets may be at this machine's own.
-func (m *monitor) seek() {
+// findMoved looks for unresponsive machines at other addresses: those that their hostnames resolve
+// to, those in Options.Peers, and this machine's own, which they may share with another port
+// offset.
+func (m *monitor) findMoved() {
 	s := m.State()
 	own := s.Machines[m.Machine()]
 	for id, at := range s.Machines {
@@ -49,7 +50,7 @@ func (m *monitor) seek() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, 2*time.Second)
-		places, _ := net.DefaultResolver.LookupHost(ctx, at.Name) // most machines are away, and not elsewhere
+		places, _ := net.DefaultResolver.LookupHost(ctx, at.Name) // Most are down, not moved.
 		for _, place := range append(append(places, own.Address), m.opt.Peers...) {
 			there := &state.Machine{ID: id, Address: place, PortOffset: at.PortOffset}
 			if there.Is(at) || there.Is(own) {

@@ -28,25 +28,28 @@ type Operator struct {
 	requests *requests.Requests
 }
 
-// State returns what this machine knows of the cluster. Nobody changes it.
+// State returns the last known cluster state. The caller must not modify it.
 func (o Operator) State() *state.State { return o.core.State() }
 
-// Change edits the state, and returns the new one when it is stored. edit may be called again, and returns no events if there is nothing to change.
+// Change edits the state and returns the new one once it is stored. edit may be called repeatedly,
+// and returns no events if there is nothing to change.
 func (o Operator) Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
 	return o.core.Change(ctx, who, edit)
 }
 
-// Command has a member of a database run commands that change nothing, and returns their replies.
+// Command runs read-only commands on a member of a database and returns the replies.
 func (o Operator) Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error) {
 	return o.peers.Command(ctx, s, d, at, 0, commands)
 }
 
-// Operate has a member of a database run commands that change it, with the term of the manager that leads, and returns their replies.
+// Operate runs commands that modify a member of a database, with the leading manager's term, and
+// returns the replies.
 func (o Operator) Operate(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error) {
 	return o.peers.operate(ctx, s, d, at, commands...)
 }
 
-// Reachable returns the members of a database that answer, this machine's first, and those last that leave.
+// Reachable returns the members of a database whose machines are up. The local member comes first,
+// and departing members come last.
 func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
 	for _, at := range d.AskedFirst() {
 		switch {
@@ -60,16 +63,17 @@ func (o Operator) Reachable(d *state.Database) (all []*state.Member) {
 	return all
 }
 
-// SystemSocket returns the path of the socket of the system database's server on this machine.
+// SystemSocket returns the socket path of the local member of the system database.
 func (o Operator) SystemSocket() string {
 	member := o.State().Databases[state.System].MemberOn(o.core.Machine())
 	if member == nil {
-		return "" // the machine is leaving the cluster
+		return "" // The machine is leaving the cluster.
 	}
 	return o.servers.Socket(state.ServerName(state.System, member))
 }
 
-// Told returns up to which revision of the state databases know their users, as the leading manager says; 0 if it doesn't answer.
+// Told returns the state revision up to which the databases have received their users. It returns 0
+// if the leading manager does not respond.
 func (o Operator) Told(ctx context.Context) int64 {
 	s := o.core.State()
 	if s.Leader == o.core.Machine() {
@@ -82,7 +86,7 @@ func (o Operator) Told(ctx context.Context) int64 {
 	return r.Told
 }
 
-// Record writes an event into the log of the cluster. Nobody waits for that.
+// Record writes an event to the cluster log in the background.
 func (o Operator) Record(ctx context.Context, who string, e system.Event) {
 	if o.core.ctx.Err() != nil {
 		return
@@ -94,10 +98,11 @@ func (o Operator) Record(ctx context.Context, who string, e system.Event) {
 	})
 }
 
-// Complain writes into the log of this manager.
+// Complain writes a warning to this manager's log.
 func (o Operator) Complain(text string, why error) { o.core.opt.Log.Warn(text, "reason", why) }
 
-// Authorities returns those of the cluster at HOST:PORT, in PEM, after that has proved that it knows a user's password.
+// Authorities returns the PEM-encoded CAs of the cluster at address (HOST:PORT), once that cluster
+// has proved that it knows the user's password.
 func (Operator) Authorities(ctx context.Context, address, user, password string) (string, error) {
 	answer, err := prove(ctx, address, ProofPath, user, password, joinMessage{})
 	if err != nil {
@@ -106,33 +111,33 @@ func (Operator) Authorities(ctx context.Context, address, user, password string)
 	return answer.Trusted, nil
 }
 
-// CreateDatabase stores that a database is wanted: see package requests.
+// CreateDatabase adds a database to the desired state. See package requests.
 func (o Operator) CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...requests.Also) (*state.Database, error) {
 	return o.requests.CreateDatabase(ctx, who, id, w, try, also...)
 }
 
-// ChangeDatabase stores that something else is wanted of a database: see package requests.
+// ChangeDatabase edits the desired state of a database. See package requests.
 func (o Operator) ChangeDatabase(ctx context.Context, who string, id int, try bool, edit func(*state.Wanted) error, also ...requests.Also) (*state.Database, error) {
 	return o.requests.ChangeDatabase(ctx, who, id, try, edit, also...)
 }
 
-// DeleteDatabase stores that a database isn't wanted any more: see package requests.
+// DeleteDatabase requests the deletion of a database. See package requests.
 func (o Operator) DeleteDatabase(ctx context.Context, who string, id int) (*state.Database, error) {
 	return o.requests.DeleteDatabase(ctx, who, id)
 }
 
-// Machine returns the number of this machine.
+// Machine returns this machine's ID.
 func (o Operator) Machine() int { return o.core.Machine() }
 
-// Up reports whether a machine answers.
+// Up reports whether a machine has responded recently.
 func (o Operator) Up(machine int) bool { return o.peers.Up(machine) }
 
-// Events returns what has happened in the cluster, the newest first.
+// Events returns entries of the cluster log, newest first.
 func (o Operator) Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error) {
 	return o.core.Events(ctx, most, since, until)
 }
 
-// ServerLog returns the end of what a member's server has written.
+// ServerLog returns the end of a member's server log.
 func (o Operator) ServerLog(ctx context.Context, d *state.Database, at *state.Member, most int) (text string, err error) {
 	if at.Machine == o.core.Machine() {
 		return o.logs.serverLog(serverName(d.ID, at), most)
@@ -148,15 +153,15 @@ func (o Operator) SlowCommands(ctx context.Context, d *state.Database, at *state
 	return all, o.fetch(ctx, http.MethodGet, "/slowlog", d, at, most, &all)
 }
 
-// ForgetSlow has a member forget them.
+// ForgetSlow clears a member's slow log.
 func (o Operator) ForgetSlow(ctx context.Context, d *state.Database, at *state.Member) error {
 	_, err := o.peers.operate(ctx, o.core.State(), d, at, []any{"SLOWLOG", "RESET"})
 	return err
 }
 
-// fetch asks the manager beside a member about its server.
+// fetch requests a log from the manager on a member's machine.
 func (o Operator) fetch(ctx context.Context, method, path string, d *state.Database, at *state.Member, most int, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, logsIn)
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	q := url.Values{"server": {serverName(d.ID, at)}, "most": {strconv.Itoa(most)}}
 	return o.peers.ask(ctx, o.core.State().Machines[at.Machine], method, path+"?"+q.Encode(), nil, out)

@@ -14,17 +14,17 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Backups of databases are package backups. Here is how it reaches the machines.
+// This file has the methods of Operator through which package backups reaches the machines.
 
-// Runs reports whether a machine's manager knows a kind of job.
+// Runs reports whether a machine's manager supports a kind of job.
 func (o Operator) Runs(machine int, kind state.ActionKind) bool {
 	r := o.peers.Last(machine)
 	return machine == o.core.Machine() || r != nil && slices.Contains(r.JobKinds, kind)
 }
 
-// Progress returns how far jobs are now.
+// Progress returns a function that looks up a job's current status.
 func (o Operator) Progress(ctx context.Context) backups.Progress {
-	return func(a *state.Action) jobs.Status { // machines are only asked if there is a job
+	return func(a *state.Action) jobs.Status { // The machines are queried only if there is a job.
 		if at := o.surveyor.Survey(ctx).Machines[a.Machine]; at != nil {
 			return at.Jobs[a.ID]
 		}
@@ -32,7 +32,7 @@ func (o Operator) Progress(ctx context.Context) backups.Progress {
 	}
 }
 
-// Follows returns up to which revision a machine has done what the state says, as far as it has said so.
+// Follows returns the state revision that a machine last reported as applied.
 func (o Operator) Follows(machine int) int64 {
 	if r := o.peers.Last(machine); r != nil {
 		return r.Revision
@@ -40,7 +40,7 @@ func (o Operator) Follows(machine int) int64 {
 	return 0
 }
 
-// Infos returns what INFO says at the members of a database that answer.
+// Infos returns the INFO fields of the responding members of a database.
 func (o Operator) Infos(ctx context.Context, d *state.Database) (all []map[string]string) {
 	now := o.surveyor.Survey(ctx)
 	for _, at := range d.Members {
@@ -51,7 +51,8 @@ func (o Operator) Infos(ctx context.Context, d *state.Database) (all []map[strin
 	return all
 }
 
-// Look has a machine with a copy of a database look at a place for backups: this one if it has any.
+// Look inspects a backup location from a machine that has a replica of the database, preferably
+// this one.
 func (o Operator) Look(ctx context.Context, q *backups.Question) (string, error) {
 	s := o.core.State()
 	d := s.Databases[q.Database]
@@ -64,7 +65,8 @@ func (o Operator) Look(ctx context.Context, q *backups.Question) (string, error)
 	}
 	members := o.Reachable(d)
 	if len(members) == 0 && !q.Test && q.Location.Type != "mount_point" {
-		return newLooker(o.core.opt.Dir, o.servers).Look(ctx, q) // a URL leads to the same place from here, and who has lost the machines needs the backups
+		// A URL works from any machine, and backups matter most when the replicas are lost.
+		return newLooker(o.core.opt.Dir, o.servers).Look(ctx, q)
 	}
 	text, err := "", errors.New("no machine with a replica of the database is responding")
 	for _, at := range members {

@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// TestLookWithoutMachines: when all machines of a database are lost another one lists its backups, if they aren't in a directory that only those may have.
+// TestLookWithoutMachines checks that another machine lists the backups of a database whose
+// machines are all lost, unless the location is a directory that only they may have.
 func TestLookWithoutMachines(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "program")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho listed\n"), 0o700); err != nil {
@@ -30,7 +31,7 @@ func TestLookWithoutMachines(t *testing.T) {
 		s.Databases[1] = &state.Database{ID: 1, Status: state.Active, Members: []*state.Member{{ID: 1, Machine: 2, Joined: true}}}
 	})
 	m.cluster.Store(c.Cluster)
-	m.peers.seen[2] = sight{tried: true} // and it has never answered
+	m.peers.seen[2] = contact{tried: true} // It has never responded.
 	look := func(l *plan.Location) (string, error) {
 		return m.Operator().Look(t.Context(), &backups.Question{Database: 1, Location: l})
 	}

@@ -30,7 +30,8 @@ type peerServer struct {
 	admission *admission
 }
 
-// serve begins to answer the others, until m.ctx ends. It may have ended: a machine can be on its way into a cluster when its manager is stopped.
+// serve starts answering other managers until p.ctx is done. It may be done already, if the manager
+// was stopped while joining a cluster.
 func (p *peerServer) serve(metrics http.Handler) error {
 	s := p.State()
 	mux := http.NewServeMux()
@@ -43,16 +44,16 @@ func (p *peerServer) serve(metrics http.Handler) error {
 	mux.HandleFunc("GET /serverlog", p.serveLog)
 	mux.HandleFunc("GET /slowlog", p.serveLog)
 	mux.HandleFunc("POST /place", p.servePlace)
-	mux.HandleFunc("POST /operate", p.ofGeneration(p.serveOperate))
-	mux.HandleFunc("POST /settle", p.ofGeneration(p.serveSettle))
-	mux.HandleFunc("POST /restart", p.ofGeneration(p.serveRestart))
-	server := &http.Server{Handler: mux, TLSConfig: &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: p.peers.config}, ReadHeaderTimeout: answersIn, IdleTimeout: 2 * time.Minute, ErrorLog: p.opt.Log.StandardLogger(nil)}
+	mux.HandleFunc("POST /operate", p.requireGeneration(p.serveOperate))
+	mux.HandleFunc("POST /settle", p.requireGeneration(p.serveSettle))
+	mux.HandleFunc("POST /restart", p.requireGeneration(p.serveRestart))
+	server := &http.Server{Handler: mux, TLSConfig: &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: p.peers.config}, ReadHeaderTimeout: requestTimeout, IdleTimeout: 2 * time.Minute, ErrorLog: p.opt.Log.StandardLogger(nil)}
 	at := s.Machines[p.Machine()].Host(ManagerPort)
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return fmt.Errorf("listen for other managers: %w", err)
 	}
-	context.AfterFunc(p.ctx, func() { _ = server.Close() }) // what is under way is repeated
+	context.AfterFunc(p.ctx, func() { _ = server.Close() }) // Callers retry interrupted requests.
 	p.spawn(func() {
 		if err := server.ServeTLS(l, "", ""); !errors.Is(err, http.ErrServerClosed) {
 			p.opt.Log.Error("the listener for other managers failed", "reason", err)
@@ -66,20 +67,21 @@ func (p *peerServer) serveReport(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var seats map[int]cluster.MachineAddress
-	if json.Unmarshal([]byte(r.URL.Query().Get("seats")), &seats) == nil { // who asks may be where nobody would look for it
+	if json.Unmarshal([]byte(r.URL.Query().Get("seats")), &seats) == nil {
+		// The caller may have moved to an unknown address.
 		p.peers.learn(seats)
 	}
-	answer(w, p.reporter.report(r.Context(), r.URL.Query().Has("figures")))
+	writeJSON(w, p.reporter.report(r.Context(), r.URL.Query().Has("figures")))
 }
 
-// servePort says whether a database could have a port here: "" or who is in the way.
+// servePort responds with the reason why a port is unavailable here, or "".
 func (p *peerServer) servePort(w http.ResponseWriter, r *http.Request) {
 	port, err := strconv.Atoi(r.URL.Query().Get("port"))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answer(w, host.PortTaken(p.State().Machines[p.Machine()], port))
+	writeJSON(w, host.PortTaken(p.State().Machines[p.Machine()], port))
 }
 
 func (p *peerServer) serveOperate(w http.ResponseWriter, r *http.Request) {
@@ -93,7 +95,7 @@ func (p *peerServer) serveOperate(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, all)
+	writeJSON(w, all)
 }
 
 func (p *peerServer) serveRestart(w http.ResponseWriter, r *http.Request) {
@@ -106,23 +108,24 @@ func (p *peerServer) serveRestart(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, true)
+	writeJSON(w, true)
 }
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // who has asked is gone
+	_ = json.NewEncoder(w).Encode(v) // An error means that the caller has disconnected.
 }
 
-// serveReach says whether this machine reaches an address: "" or why not.
+// serveReach responds with the reason why this machine cannot reach an address, or "".
 func (p *peerServer) serveReach(w http.ResponseWriter, r *http.Request) {
-	answer(w, requests.Reach(r.Context(), r.URL.Query().Get("address")))
+	writeJSON(w, requests.Reach(r.Context(), r.URL.Query().Get("address")))
 }
 
-// gone reports whether a machine that asks isn't in the cluster any more, and answers that.
+// gone reports whether the caller has been removed from the cluster, and if so responds with 410
+// Gone. See leave.go.
 func (p *peerServer) gone(w http.ResponseWriter, r *http.Request) bool {
 	from, _ := strconv.Atoi(r.URL.Query().Get("from"))
-	generation, revision := known(r)
+	generation, revision := callerVersion(r)
 	s := p.State()
 	if s.Machines[from] != nil || s.Recovery != nil || !s.AfterRevision(generation, revision) {
 		return false
@@ -131,30 +134,32 @@ func (p *peerServer) gone(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// serveState answers with the state if it is newer than that of the manager that asks. What the system database doesn't have yet counts for nobody
-// else.
+// serveState responds with the state if it is newer than the caller's. It withholds a recovered
+// state that is not in the system database yet.
 func (p *peerServer) serveState(w http.ResponseWriter, r *http.Request) {
 	if p.gone(w, r) {
 		return
 	}
 	s := p.stored()
-	if generation, revision := known(r); s.Recovery != nil || !s.AfterRevision(generation, revision) {
+	if generation, revision := callerVersion(r); s.Recovery != nil || !s.AfterRevision(generation, revision) {
 		s = nil
 	}
-	answer(w, s)
+	writeJSON(w, s)
 }
 
-// known returns the generation and the revision of the state that a manager has when it asks.
-func known(r *http.Request) (generation, revision int64) {
-	generation, _ = strconv.ParseInt(r.URL.Query().Get("generation"), 10, 64) // earlier releases know none
+// callerVersion returns the generation and revision of the caller's state.
+func callerVersion(r *http.Request) (generation, revision int64) {
+	// Older releases send none.
+	generation, _ = strconv.ParseInt(r.URL.Query().Get("generation"), 10, 64)
 	revision, _ = strconv.ParseInt(r.URL.Query().Get("revision"), 10, 64)
 	return generation, revision
 }
 
-// ofGeneration has only managers of this one's generation change something here.
-func (p *peerServer) ofGeneration(run http.HandlerFunc) http.HandlerFunc {
+// requireGeneration rejects requests from managers of another generation.
+func (p *peerServer) requireGeneration(run http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		theirs, _ := strconv.ParseInt(r.Header.Get(generationHeader), 10, 64) // earlier releases know none
+		// Older releases send none.
+		theirs, _ := strconv.ParseInt(r.Header.Get(generationHeader), 10, 64)
 		if theirs != generation(p.cluster.Load()) {
 			http.Error(w, "the cluster was recovered, and one of the two machines has not learned of it yet", http.StatusConflict)
 			return
@@ -174,22 +179,22 @@ func (p *peerServer) serveSettle(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, true)
+	writeJSON(w, true)
 }
 
-// serveJobLog is readLogHere for another manager.
+// serveJobLog responds with the log of a local job.
 func (p *peerServer) serveJobLog(w http.ResponseWriter, r *http.Request) {
 	a := p.State().Actions[r.URL.Query().Get("id")]
 	if a == nil {
 		http.Error(w, "this machine does not know the action yet", http.StatusServiceUnavailable)
 		return
 	}
-	text, err := p.logs.readLogHere(a)
+	text, err := p.logs.jobLog(a)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, text)
+	writeJSON(w, text)
 }
 
 func (p *peerServer) serveLog(w http.ResponseWriter, r *http.Request) {
@@ -208,10 +213,10 @@ func (p *peerServer) serveLog(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, v)
+	writeJSON(w, v)
 }
 
-// servePlace looks at a place for another manager.
+// servePlace inspects a backup location for another manager.
 func (p *peerServer) servePlace(w http.ResponseWriter, r *http.Request) {
 	q := &backups.Question{}
 	err := json.NewDecoder(io.LimitReader(r.Body, maxMessage)).Decode(q)
@@ -224,5 +229,5 @@ func (p *peerServer) servePlace(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	answer(w, text)
+	writeJSON(w, text)
 }

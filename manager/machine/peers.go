@@ -23,40 +23,42 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Managers talk to each other on a port of their own, with certificates of the cluster's authority on both sides. There they ask how a machine
-// is, and the leading one operates servers, as an operator at that machine would. Here is who asks; door.go answers.
+// Managers communicate on ManagerPort with mutual TLS, using certificates from the cluster's CA.
+// They request each other's status, and the leading manager runs commands on servers as a local
+// operator would. This file is the client side, and peer_server.go is the server side.
 
 const (
-	pulseEvery = 2 * time.Second
-	downAfter  = 5 * time.Second // without an answer
-	answersIn  = 10 * time.Second
-	maxMessage = 64 << 20
+	pollInterval   = 2 * time.Second
+	downAfter      = 5 * time.Second // The silence after which a machine counts as down.
+	requestTimeout = 10 * time.Second
+	maxMessage     = 64 << 20
 )
 
-// peers are the managers of all machines, as this one knows them and can ask them. It is what package control needs of them.
+// peers sends requests to the managers of all machines and tracks which are up. Packages control,
+// requests and survey reach the machines through it. It is safe for concurrent use.
 type peers struct {
 	ctx     context.Context // Done when the manager closes.
 	host    *host.Host
-	cluster *atomic.Pointer[cluster.Cluster]                // nil: this machine isn't in one yet
-	report  func(ctx context.Context, figures bool) *Report // of this machine
+	cluster *atomic.Pointer[cluster.Cluster]                // Holds nil outside a cluster.
+	report  func(ctx context.Context, figures bool) *Report // Describes this machine.
 
-	dismissed atomic.Bool // somebody says that this machine isn't in the cluster any more
-	overtaken atomic.Bool // somebody knows a later generation
+	removed    atomic.Bool // This machine has been removed from the cluster.
+	superseded atomic.Bool // Another machine has a later generation.
 
 	mu     sync.Mutex
-	client *http.Client // nil until there is a cluster
-	secure *tls.Config  // of it; nil like client
-	seen   map[int]sight
+	client *http.Client // Nil until connect is called.
+	secure *tls.Config  // Likewise.
+	seen   map[int]contact
 }
 
-// sight is when a machine has answered last, and what.
-type sight struct {
+// contact holds the time and content of a machine's last response.
+type contact struct {
 	at     time.Time
-	tried  bool // since this manager began
+	tried  bool // It has been queried since this manager started.
 	report *Report
 }
 
-// connect has the others of a cluster be asked and answered by those who can prove that they belong to it.
+// connect configures TLS in both directions to trust only the members of the cluster.
 func (p *peers) connect(s *state.State) error {
 	secure, err := trust.Between(trust.Trusted(&s.Cluster), s.Cluster.ID, func() (*tls.Certificate, error) { return p.host.Certificate(), nil })
 	if err != nil {
@@ -68,11 +70,11 @@ func (p *peers) connect(s *state.State) error {
 	if p.client != nil {
 		p.client.CloseIdleConnections()
 	}
-	p.client = &http.Client{Timeout: answersIn, Transport: &http.Transport{TLSClientConfig: secure.Clone(), MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}}
+	p.client = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{TLSClientConfig: secure.Clone(), MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}}
 	return nil
 }
 
-// config returns how others are answered now: the cluster's authority may have been replaced.
+// config returns the current TLS configuration, which changes when the CA is replaced.
 func (p *peers) config(*tls.ClientHelloInfo) (*tls.Config, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,7 +116,8 @@ func (p *peers) ask(ctx context.Context, at *state.Machine, method, path string,
 	return json.Unmarshal(b, out)
 }
 
-// reportPath asks for a report, and says who asks and where machines are.
+// reportPath returns the path of a report request. It identifies the sender and carries the known
+// machine addresses.
 func (p *peers) reportPath(figures bool) string {
 	c := p.cluster.Load()
 	seats, err := json.Marshal(c.Addresses.All())
@@ -129,7 +132,7 @@ func (p *peers) reportPath(figures bool) string {
 	return path
 }
 
-// Look asks all machines how they are, and returns their reports. Those that don't answer have none.
+// Look queries all machines and returns the reports of those that respond.
 func (p *peers) Look(ctx context.Context, figures bool) map[int]*Report {
 	s := p.cluster.Load().State()
 	path := p.reportPath(figures)
@@ -140,7 +143,7 @@ func (p *peers) Look(ctx context.Context, figures bool) map[int]*Report {
 	all := map[int]*Report{}
 	for id, at := range s.Machines {
 		wg.Add(1)
-		go func() { // ends with its answer, at the latest when ctx does
+		go func() { // Ends with the response or with ctx.
 			defer wg.Done()
 			r := &Report{}
 			var err error
@@ -151,7 +154,7 @@ func (p *peers) Look(ctx context.Context, figures bool) map[int]*Report {
 			}
 			p.note(id, r, err)
 			if errors.Is(err, errGone) {
-				p.dismissed.Store(true)
+				p.removed.Store(true)
 			}
 			if err != nil {
 				return
@@ -159,7 +162,7 @@ func (p *peers) Look(ctx context.Context, figures bool) map[int]*Report {
 			if id != p.own() {
 				p.learn(r.Seats)
 				if r.Generation > s.Cluster.Generation {
-					p.overtaken.Store(true)
+					p.superseded.Store(true)
 				}
 			}
 			mu.Lock()
@@ -171,7 +174,7 @@ func (p *peers) Look(ctx context.Context, figures bool) map[int]*Report {
 	return all
 }
 
-// meet notes that a machine is up that asks something. Else that would only be known after the next look.
+// meet queries a machine that has sent a request, so that it counts as up before the next poll.
 func (p *peers) meet(ctx context.Context, id int) {
 	if p.Met(id) {
 		return
@@ -185,17 +188,17 @@ func (p *peers) note(id int, r *Report, err error) {
 	defer p.mu.Unlock()
 	was := p.seen[id]
 	if err == nil {
-		p.seen[id] = sight{at: time.Now(), tried: true, report: r}
+		p.seen[id] = contact{at: time.Now(), tried: true, report: r}
 		return
 	}
 	if was.at.IsZero() {
-		was.at = time.Now() // it may have joined a moment ago
+		was.at = time.Now() // It may have just joined.
 	}
 	was.tried = true
 	p.seen[id] = was
 }
 
-// own returns the number of this machine, 0 if it is in no cluster.
+// own returns this machine's ID, or 0 if it is in no cluster.
 func (p *peers) own() int {
 	if c := p.cluster.Load(); c != nil {
 		return c.Machine()
@@ -203,13 +206,14 @@ func (p *peers) own() int {
 	return 0
 }
 
-// Up reports whether a machine has answered lately.
+// Up reports whether a machine has responded recently.
 func (p *peers) Up(id int) bool { return p.Away(id) < downAfter }
 
-// Met reports whether a machine is up, and has answered since this manager began: one that nobody has asked yet may be gone.
+// Met reports whether a machine is up and has responded since this manager started. Up alone is
+// also true for a machine that has not been queried yet.
 func (p *peers) Met(id int) bool { return id == p.own() || p.Up(id) && p.Last(id) != nil }
 
-// Away returns for how long a machine hasn't answered; 0 also if nobody has tried.
+// Away returns how long a machine has been silent, or 0 if it has not been queried.
 func (p *peers) Away(id int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -219,17 +223,17 @@ func (p *peers) Away(id int) time.Duration {
 	return 0
 }
 
-// Last returns the last report of a machine, nil if there is none. That of this one is always new.
+// Last returns a machine's last report, or nil. The local report is always current.
 func (p *peers) Last(id int) *Report {
 	if id == p.own() {
-		return p.report(context.Background(), false) // it asks nobody
+		return p.report(context.Background(), false) // It sends no requests.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.seen[id].report
 }
 
-// Taken returns which machine can't give a port to a database, "" if all can.
+// Taken returns why a port is unavailable on one of the machines, or "" if it is free on all.
 func (p *peers) Taken(ctx context.Context, machines []int, port int) string {
 	for _, id := range machines {
 		text := ""
@@ -245,7 +249,7 @@ func (p *peers) Taken(ctx context.Context, machines []int, port int) string {
 	return ""
 }
 
-// Restart has a machine start a server again.
+// Restart restarts a server on a machine.
 func (p *peers) Restart(ctx context.Context, machine int, server string) error {
 	if machine == p.own() {
 		return p.host.Servers.Restart(server)
@@ -253,8 +257,8 @@ func (p *peers) Restart(ctx context.Context, machine int, server string) error {
 	return p.ask(ctx, p.cluster.Load().State().Machines[machine], http.MethodPost, "/restart", server, new(bool))
 }
 
-// Command has a member run commands wherever it is, and returns their replies. An error is the first that one of them answered. If they change
-// something term is that of the manager that leads, else 0.
+// Command runs commands on a local or remote member, and returns the replies or the first error.
+// term is the leading manager's term if the commands modify anything, and otherwise 0.
 func (p *peers) Command(ctx context.Context, s *state.State, d *state.Database, member *state.Member, term int64, commands [][]any) ([]string, error) {
 	o := &host.Operation{Server: serverName(d.ID, member), Term: term, Commands: commands}
 	var all []host.Outcome
@@ -277,7 +281,7 @@ func (p *peers) Command(ctx context.Context, s *state.State, d *state.Database, 
 	return texts, nil
 }
 
-// Reach returns why a machine doesn't reach an address, "" if it does.
+// Reach returns why a machine cannot reach an address, or "".
 func (p *peers) Reach(ctx context.Context, machine int, address string) string {
 	if machine == p.own() {
 		return requests.Reach(ctx, address)
@@ -302,7 +306,7 @@ func (p *peers) learn(all map[int]cluster.MachineAddress) {
 	}
 }
 
-// newer returns why another machine may have a newer state than this one, nil if none has.
+// newer returns an error if another machine has, or may have, a newer state than s.
 func (p *peers) newer(ctx context.Context, s *state.State) error {
 	own := p.own()
 	for id, r := range p.Look(ctx, false) {

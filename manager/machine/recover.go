@@ -19,17 +19,20 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// How a cluster goes on that has lost most of its machines for good, and databases that have lost most of their members. Somebody has to decide it:
-// nobody here can know whether the others burn or are only cut off.
+// A recovery lets a cluster continue after it has permanently lost most of its machines, and a
+// database after it has lost most of its members. An operator must request it, because a manager
+// cannot tell a destroyed machine from a network partition.
 //
-//  1. The machine that is asked writes a new generation of the newest state into its file, and begins anew. From here on it goes on by itself,
-//     whatever is killed.
-//  2. Its member of the system database is made a server of its own (package servers, recover.go), and gets that state.
-//  3. The other machines hear of the new generation (generation.go), and work by it: also those that come back later.
-//  4. Each database that has lost its majority goes on from one member, which its machine makes a server of its own. It gets new members as after any
-//     other loss.
+//  1. The machine that gets the request writes a new generation of the newest state to its file,
+//     and restarts its manager. From then on, the recovery continues even after a crash.
+//  2. Its member of the system database becomes a single-node server (manager/servers/recover.go)
+//     and receives that state.
+//  3. The other machines learn of the new generation and adopt it, including those that return
+//     later (generation.go).
+//  4. Each database that has lost its majority continues from one member, which becomes a
+//     single-node server. It then gets new members as after any other loss.
 //
-// To send the new state to the others was turned down: those that are away have to ask anyway.
+// The new state is not pushed to the other machines, because offline ones must fetch it anyway.
 
 // recovery plans and performs these steps. Its progress is stored in the cluster state.
 type recovery struct {
@@ -40,23 +43,23 @@ type recovery struct {
 
 // RecoveryPlan is what a recovery would do.
 type RecoveryPlan struct {
-	Renews    bool  // the system database has no majority: the cluster goes on without the machines that are away
-	Away      []int // machines that don't answer
-	From      int   // machine with the newest state
+	Renews    bool  // The system database has no majority, so a new generation starts.
+	Away      []int // The machines that do not respond.
+	From      int   // The machine with the newest state.
 	Revision  int64
 	Databases []DatabaseLoss
 	newest    *state.State
 }
 
-// DatabaseLoss is whether a database has lost its majority, and what a recovery would do then.
+// DatabaseLoss describes whether a database has lost its majority, and how it would be recovered.
 type DatabaseLoss struct {
 	Database *state.Database
-	Served   bool          // it has a majority, and goes on
-	Survivor *state.Member // from which it goes on; nil: it is served, or nobody who answers has its data
-	// Undecided is why nobody knows yet whether it has lost its majority. It isn't touched.
+	Served   bool          // It has a majority and needs no recovery.
+	Survivor *state.Member // The member to recover from. Nil if Served, or if none is reachable.
+	// Undecided explains why the status is still unknown. Such a database is left alone.
 	Undecided string
 
-	entries int64 // of the log that the survivor has
+	entries int64 // The number of log entries that Survivor has.
 }
 
 // Needed reports whether there is something to recover.
@@ -64,19 +67,19 @@ func (o *RecoveryPlan) Needed() bool {
 	return o.Renews || slices.ContainsFunc(o.Databases, func(f DatabaseLoss) bool { return f.Survivor != nil })
 }
 
-// looksAgain is the pause between two looks.
-const looksAgain = 300 * time.Millisecond
+// planRetryDelay is the pause between attempts to make a plan.
+const planRetryDelay = 300 * time.Millisecond
 
-// decidedWithin is how long servers may take until they know whether they have lost their majority, or have begun again.
-const decidedWithin = 25 * time.Second
+// planTimeout is how long servers get to restart or to detect that they have lost their majority.
+const planTimeout = 25 * time.Second
 
 // Plan implements [Recoverer.Plan].
 func (rc *recovery) Plan(ctx context.Context) (*RecoveryPlan, error) {
 	if s := rc.stored(); s != nil && s.Recovery != nil {
 		return nil, &state.Problem{Code: "already_recovering", Text: "a cluster recovery is already in progress", Busy: true}
 	}
-	for began := time.Now(); ; retry.Sleep(rc.ctx, looksAgain) {
-		last := time.Since(began) > decidedWithin
+	for began := time.Now(); ; retry.Sleep(rc.ctx, planRetryDelay) {
+		last := time.Since(began) > planTimeout
 		o, err := rc.look(ctx, last)
 		if err != nil || last {
 			return o, err
@@ -90,7 +93,7 @@ func (rc *recovery) Plan(ctx context.Context) (*RecoveryPlan, error) {
 	}
 }
 
-// look looks once. With last it takes for lost what has no leader.
+// look makes one attempt at a plan. If last is set, a database without a leader counts as lost.
 func (rc *recovery) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 	s := rc.stored()
 	if s == nil {
@@ -132,7 +135,7 @@ func (rc *recovery) look(ctx context.Context, last bool) (*RecoveryPlan, error) 
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, 8)
 	for i, id := range ids {
-		wg.Go(func() { // ends with the answers, at the latest when ctx does
+		wg.Go(func() { // Ends with the responses or with ctx.
 			turns <- struct{}{}
 			defer func() { <-turns }()
 			o.Databases[i] = rc.lossOf(ctx, o.newest.Databases[id], reports, last)
@@ -142,10 +145,12 @@ func (rc *recovery) look(ctx context.Context, last bool) (*RecoveryPlan, error) 
 	return o, ctx.Err()
 }
 
-// lossOf asks the members of a database whether it has a majority. Those whose managers don't answer may run all the same: the others know it.
+// lossOf asks a database's members whether it has a majority. A member may be running although its
+// manager does not respond, and the other members know that.
 func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[int]*Report, last bool) DatabaseLoss {
 	f := DatabaseLoss{Database: d}
-	if d.Status == state.Pending || d.Status == state.Failed || d.Status == state.Deleting { // nobody has data there, or wants it
+	if d.Status == state.Pending || d.Status == state.Failed || d.Status == state.Deleting {
+		// It has no data worth recovering.
 		f.Served = true
 		return f
 	}
@@ -153,9 +158,9 @@ func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[i
 	for _, member := range d.Members {
 		r := reports[member.Machine]
 		if r == nil || !slices.ContainsFunc(r.Servers, func(one servers.Status) bool { return one.Name == serverName(d.ID, member) }) {
-			continue // its machine is away, or its directory is gone
+			continue // Its machine is down, or its directory is gone.
 		}
-		if member.Recover != 0 && d.ID != state.System { // it is under way
+		if member.Recover != 0 && d.ID != state.System { // Its recovery is in progress.
 			f.Served = true
 			return f
 		}
@@ -171,7 +176,7 @@ func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[i
 			return DatabaseLoss{Database: d, Served: true}
 		case !now.Lost():
 			f.Undecided = "its replicas are electing a primary"
-		case member.Joined: // others may never have had all data
+		case member.Joined: // Other members may never have had all the data.
 			if entries := countEntries(texts[1]); f.Survivor == nil || entries > f.entries {
 				f.Survivor, f.entries = member, entries
 			}
@@ -186,7 +191,8 @@ func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[i
 	return f
 }
 
-// countEntries returns how many entries the logs of a member have had, all groups together, by its INFO: of two members the one with more is newer.
+// countEntries sums the last log indexes of all shards in a member's INFO. The member with the
+// higher sum is more up to date.
 func countEntries(info string) (all int64) {
 	for line := range strings.Lines(info) {
 		if !strings.HasPrefix(line, "group") {
@@ -194,7 +200,7 @@ func countEntries(info string) (all int64) {
 		}
 		for field := range strings.SplitSeq(line, ",") {
 			if last, ok := strings.CutPrefix(field, "last="); ok {
-				n, _ := strconv.ParseInt(last, 10, 64) // the server has written it
+				n, _ := strconv.ParseInt(last, 10, 64) // The server writes a valid number.
 				all += n
 			}
 		}
@@ -229,16 +235,16 @@ func (rc *recovery) Recover(ctx context.Context, who string) (*RecoveryPlan, err
 	return o, nil
 }
 
-// beginGeneration has this machine go on by the first state of a new generation.
+// beginGeneration saves the first state of a new generation and requests a restart.
 func (rc *recovery) beginGeneration(s *state.State) error {
 	if err := rc.cluster.Load().Replace(s); err != nil {
 		return fmt.Errorf("write the state of the new generation: %w", err)
 	}
-	rc.beginAnew()
+	rc.requestRestart()
 	return nil
 }
 
-// abandon has the databases that have lost their majority go on from their survivors.
+// abandon marks the databases that have lost their majority to continue from their survivors.
 func (o *RecoveryPlan) abandon(s *state.State, now time.Time) (happened []system.Event) {
 	for _, f := range o.Databases {
 		d := s.Databases[f.Database.ID]
@@ -270,8 +276,9 @@ func (o *RecoveryPlan) text(machine int) string {
 	return text
 }
 
-// beginEmpty has the system database begin anew if this machine's member of it can't go on alone, as its data is damaged or gone. The state is here;
-// only the log of what has happened is lost.
+// beginEmpty recreates the system database if the local member cannot be recovered, because its
+// data is damaged or missing. The state survives in the local file, and only the cluster log is
+// lost.
 func (rc *recovery) beginEmpty() {
 	s := rc.stored()
 	if s.Recovery == nil {
@@ -293,7 +300,8 @@ func (rc *recovery) beginEmpty() {
 	}
 }
 
-// conclude writes down what the recovery of a database has saved, when its member can go on alone. It reports whether there was something to do.
+// conclude records the outcome of a database's recovery once its survivor can run alone. It reports
+// whether a recovery was in progress.
 func (rc *recovery) conclude(ctx context.Context, d *state.Database) (bool, error) {
 	i := slices.IndexFunc(d.Members, func(member *state.Member) bool { return member.Recover != 0 })
 	if i < 0 {
@@ -310,7 +318,7 @@ func (rc *recovery) conclude(ctx context.Context, d *state.Database) (bool, erro
 	if at < 0 {
 		return true, control.Later(fmt.Sprintf("node %d is preparing its replica for recovery", member.Machine))
 	}
-	text, severity := saved(r.Servers[at].Recovery, member.Machine)
+	text, severity := describeRecovery(r.Servers[at].Recovery, member.Machine)
 	_, err := rc.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Loss == nil {
@@ -322,15 +330,15 @@ func (rc *recovery) conclude(ctx context.Context, d *state.Database) (bool, erro
 		}
 		same.Recover, then.Loss.Text, then.Reason = 0, text, ""
 		if then.Status == state.Recovering {
-			then.Status = state.Active // new members come when there is room
+			then.Status = state.Active // New members are added when machines have capacity.
 		}
 		return []system.Event{{Type: events.DatabaseRecovered, Severity: severity, Database: d.ID, Machine: member.Machine, Text: d.Wanted.Name + " " + text}}, nil
 	})
 	return true, err
 }
 
-// saved says what a recovery has saved, and how bad that is.
-func saved(r *servers.Recovery, machine int) (text, severity string) {
+// describeRecovery returns the text and severity of the event for a finished recovery.
+func describeRecovery(r *servers.Recovery, machine int) (text, severity string) {
 	switch {
 	case r.Problem != "":
 		return fmt.Sprintf("cannot be recovered from the replica on node %d: %s", machine, r.Problem), "ERROR"

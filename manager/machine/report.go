@@ -17,7 +17,7 @@ type reporter struct {
 	keeper *users.Keeper
 }
 
-// report describes this machine, with figures if they are wanted.
+// report describes this machine. It includes metrics if figures is set.
 func (rp *reporter) report(ctx context.Context, figures bool) *Report {
 	s := rp.State()
 	r := rp.host.Report(ctx, s, rp.Machine(), figures)

@@ -8,28 +8,29 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// The manager beside the leader of the system database leads. If it dies, or hangs, while the servers on its machine go on, nobody would: no database would be
-// repaired, and nobody told. So another manager has the database led from its own machine.
+// The leading manager is the one on the machine of the system database's primary. If it crashes or
+// hangs while that server keeps running, nothing would repair databases or send alerts. Another
+// manager therefore moves the primary to its own machine.
 
 const (
-	// leaderlessFor is for how long the leading manager may be away. One that is replaced by another release is back before.
-	leaderlessFor = 20 * time.Second
-	succeedsIn    = 10 * time.Second
+	// leaderlessFor is how long the leading manager may be silent. An upgrade takes less time.
+	leaderlessFor   = 20 * time.Second
+	takeoverTimeout = 10 * time.Second
 )
 
-// succeed has this machine lead the system database if the manager of the one that does is gone, and this is the first of the others.
-func (m *monitor) succeed() {
+// takeOver moves the system database's primary here if this manager is the successor.
+func (m *monitor) takeOver() {
 	c := m.cluster.Load()
 	if c == nil {
 		return
 	}
 	s := c.State()
-	if !m.successor(s) || time.Since(c.AsOf()) > leaderlessFor { // without a majority nobody can lead
+	if !m.successor(s) || time.Since(c.AsOf()) > leaderlessFor { // Leading requires a majority.
 		return
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, succeedsIn)
+	ctx, cancel := context.WithTimeout(m.ctx, takeoverTimeout)
 	defer cancel()
-	if leads, err := c.Leads(ctx); err != nil || leads { // then it is told as soon as it knows
+	if leads, err := c.Leads(ctx); err != nil || leads { // The state will show the new leader soon.
 		return
 	}
 	system, own := s.Databases[state.System], s.Machines[m.Machine()]
@@ -39,7 +40,7 @@ func (m *monitor) succeed() {
 	}
 	m.opt.Log.Warn("the leading manager is not responding; this manager is taking over", "machine", s.Leader)
 	all, err := m.host.Operate(ctx, &host.Operation{Server: serverName(state.System, at),
-		Commands: [][]any{{"FAILOVER", "TO", own.Address, own.Port(host.SystemPort), "TIMEOUT", succeedsIn.Milliseconds()}}})
+		Commands: [][]any{{"FAILOVER", "TO", own.Address, own.Port(host.SystemPort), "TIMEOUT", takeoverTimeout.Milliseconds()}}})
 	if err == nil && all[0].Error != "" {
 		m.opt.Log.Warn("this manager cannot take over yet", "reason", all[0].Error)
 	} else if err != nil {
@@ -47,7 +48,8 @@ func (m *monitor) succeed() {
 	}
 }
 
-// successor reports whether this manager is to take over.
+// successor reports whether the leading manager has failed and this machine has the lowest ID of
+// those that are up.
 func (m *monitor) successor(s *state.State) bool {
 	if s.Machines[s.Leader] == nil || m.peers.Away(s.Leader) < leaderlessFor {
 		return false

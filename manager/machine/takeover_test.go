@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// TestSuccessor: when the manager that leads is gone for good the first of the others takes over, and nobody while it may only be started again.
+// TestSuccessor checks that the first remaining manager replaces a failed leader, but not one that
+// may only be restarting.
 func TestSuccessor(t *testing.T) {
 	c := clustertest.New(t, 3)
 	m := &monitor{core: &core{}}
@@ -27,9 +28,9 @@ func TestSuccessor(t *testing.T) {
 		"it has left the cluster":  {9, map[int]time.Duration{9: time.Minute}, false},
 		"another one isn't needed": {2, map[int]time.Duration{3: time.Minute}, false},
 	} {
-		m.peers = &peers{cluster: &m.cluster, seen: map[int]sight{}}
+		m.peers = &peers{cluster: &m.cluster, seen: map[int]contact{}}
 		for id := 2; id <= 3; id++ {
-			m.peers.seen[id] = sight{at: time.Now().Add(-one.away[id]), tried: true, report: &Report{}}
+			m.peers.seen[id] = contact{at: time.Now().Add(-one.away[id]), tried: true, report: &Report{}}
 		}
 		s := c.State().Clone()
 		s.Leader = one.leader

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/manager/ldap"
 )
 
-// tasks is what the leading manager does: see package control. A feature that has a task adds it here.
+// tasks lists the work of the leading manager; see package control. Add new tasks here.
 func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 	databases := &control.Databases{Cluster: c, Machines: m.peers, Users: m.databaseUsers, Log: m.opt.Log, Recover: m.recovery.conclude}
 	all := []control.Task{
@@ -35,7 +35,7 @@ func (m *Manager) tasks(c *cluster.Cluster) []control.Task {
 	return all
 }
 
-// ofRights returns a task for which clients of a database wait that has just started.
+// ofRights marks a task that must finish before a starting server admits clients.
 func ofRights(t control.Task) control.Task {
 	t.Rights = true
 	return t
