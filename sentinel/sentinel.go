@@ -1,6 +1,3 @@
-// Package sentinel runs the program as a Sentinel, like redis-server sentinel.conf --sentinel.
-// admin.SentinelProcess describes what a Sentinel does in Quorate. This file builds the process,
-// runs it and closes it, and join.go has it belong to the servers that it watches.
 package sentinel
 
 import (

@@ -1,6 +1,3 @@
-// Package server assembles a server and manages its lifecycle. It has no logic of its own: each
-// file joins what the configuration says with one part of the server, and this one says in which
-// order that happens.
 package server
 
 import (
