@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -149,9 +150,9 @@ func (p *pair) compare() {
 }
 
 // ofOneReplica are the fields of a Machine that replicas needn't agree about.
-const ofOneReplica = " strangers bringing runs steps call step deny bar seen skip outgoing streaming foreign watches memory waiters commands rules redirect" +
-	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros dryRun flushed Stats interp running brought letAll letReads names renamed" +
-	" everywhere entryNames budget room dumps clock changed hits misses hosts "
+const ofOneReplica = " strangers bringing runs steps frame step deny access shardAnswers scriptFlushes skip outgoing streaming foreign watches memory waiters commands rules redirect" +
+	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros dryRun flushed Stats interp running brought letScripts letReads names renameSteps" +
+	" allShardsHeld entryNames budget room dumps clock changed hits misses hosts "
 
 // compareState fails unless all else that two machines know is the same. What a snapshot doesn't hold differs after one was restored, and
 // then commands do different things.
@@ -169,7 +170,7 @@ func compareState(t testing.TB, a, b *Machine) {
 				continue
 			case name == "m": // of a part: the machine itself
 				continue
-			case name == "Transfer", name == "Waiting", name == "Scripting":
+			case name == "Transfer", name == "Waiting", name == "Scripting", x.Type().Field(i).Anonymous:
 				compare(x.Field(i), y.Field(i))
 				continue
 			case name == "taking" && len(a.Transfer.taking)+len(b.Transfer.taking) == 0: // nil or not
@@ -239,6 +240,8 @@ func dumpValue(v *keyspace.Value) (parts []string) {
 		v.Hash().Each(two)
 	case keyspace.KindStream:
 		parts = dumpStream(v.Stream())
+	case keyspace.KindObject:
+		one(rdb.AppendWholeDump(nil, v))
 	}
 	return parts
 }
