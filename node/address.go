@@ -16,6 +16,11 @@ type Addresses struct {
 	renamed chan struct{} // what this node is called may have changed
 }
 
+// newAddresses returns the Addresses of a node.
+func newAddresses(n mapWriter) Addresses {
+	return Addresses{n: n, renamed: make(chan struct{}, 1)}
+}
+
 // What this node is called, in this order:
 //
 //   - what the operator announces (cluster-announce-ip and the like);

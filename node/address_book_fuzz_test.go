@@ -21,9 +21,9 @@ func FuzzAddressBook(f *testing.F) {
 		if err := os.WriteFile(filepath.Join(dir, datadir.AddressesFile), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n := newNode(Options{Dir: dir, Logger: hclog.NewNullLogger()})
-		n.Addresses.openBook()
-		for id, addr := range *n.Addresses.book.found.Load() {
+		ad := newAddresses(mapWriter{core: newCore(Options{Dir: dir, Logger: hclog.NewNullLogger()})})
+		ad.openBook()
+		for id, addr := range *ad.book.found.Load() {
 			if !datadir.IsID(id) || addr == "" {
 				t.Errorf("%q is at %q", id, addr)
 			}

@@ -95,3 +95,7 @@ func replaced(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, leadsNot) || strings.Contains(text, store.ErrNotLeader.Error()) || strings.Contains(text, store.ErrUncertain.Error())
 }
+
+// addService sets the handler for requests to a leader, both local and remote. It must be called
+// before the first request and before RegisterServices.
+func (l *leaders) addService(svc byte, serve service) { l.services[svc] = serve }

@@ -21,7 +21,7 @@ func TestAwaitSlotAfterDelSlots(t *testing.T) {
 	if err := s.DelSlots(ctx, []slots.Range{{First: 2, Last: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.awaitSlot(ctx, 2); err != nil {
+	if err := awaitSlotForTest(&c.nodes[0].Slots, ctx, 2); err != nil {
 		t.Fatal(err)
 	}
 }

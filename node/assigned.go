@@ -11,9 +11,6 @@ import (
 // redis-cli gives slots to nodes, and then asks each node who has them. It ends with an error if two answers differ. So who asks
 // for the nodes is answered when no node has slots that it is still to give away, and with a map as new as any of theirs.
 
-// svcAssigned: -> version of the map (8 bytes), 1 if slots wait to be given to nodes (1 byte).
-const svcAssigned byte = 155
-
 func (s *Slots) serveAssigned(_ string, _, dst []byte) []byte {
 	waits := byte(0)
 	if s.assigning.wait() != nil {

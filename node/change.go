@@ -132,7 +132,7 @@ func (w mapWriter) newestMap(ctx context.Context) (version uint64, ok bool) {
 		return w.Map().Version, c.Confirm() == nil
 	}
 	// The leader may be the very node that hangs, so that others take over.
-	ctx, cancel := context.WithTimeout(ctx, settingsPatience/10)
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	id, addr := c.Leader()
 	ok = id != "" && id != w.ID() && w.call(ctx, id, addr, svcVersion, struct{}{}, &version) == nil
@@ -163,4 +163,19 @@ func (w mapWriter) confirms(m *slots.Map) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	return w.mapIsNewest(ctx, m)
+}
+
+// registerServices registers the handlers that change the slot map and confirm its version.
+func (w mapWriter) registerServices() {
+	w.mux.Handle(svcControl, w.serveControl)
+	w.mux.Handle(svcVersion, func(context.Context, string, []byte) ([]byte, error) {
+		c := w.Control()
+		if c == nil {
+			return nil, errors.New("this node belongs to no cluster yet")
+		}
+		if err := c.Confirm(); err != nil {
+			return nil, err
+		}
+		return json.Marshal(w.Map().Version)
+	})
 }

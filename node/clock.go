@@ -10,9 +10,6 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// svcClock asks what time it is -> Unix time in ns (8 bytes). Nodes of earlier releases refuse it, and their clocks don't count.
-const svcClock byte = 206
-
 // Clock is a clock on which the nodes of a server agree: the median of theirs. So one machine whose clock is an hour off changes nothing where there
 // are three. It is for times that people name later, and no promise to clients rests on it.
 //
@@ -29,6 +26,16 @@ type Clock struct {
 	others  map[string]reading // of other nodes' clocks
 	asked   time.Time
 	waiting int // for answers to the first question; below 0: it wasn't asked
+}
+
+// newClock returns the Clock of a node.
+func newClock(n *core) Clock {
+	return Clock{n: n}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (c *Clock) registerServices() {
+	c.n.mux.HandleInline(svcClock, c.serve)
 }
 
 // reading is what another node has said.

@@ -17,9 +17,9 @@ func TestClock(t *testing.T) {
 		}
 		return true
 	})
-	c.nodes[1].Clock.wall = func() time.Time { return time.Now().Add(time.Hour) }
+	setWallClockForTest(&c.nodes[1].Clock, func() time.Time { return time.Now().Add(time.Hour) })
 	now := func(n *Node) (at time.Time, known bool) {
-		ms, known := n.Clock.At(n.Clock.now())
+		ms, known := n.Clock.At(wallClockForTest(&n.Clock))
 		return time.UnixMilli(ms), known
 	}
 	right := func(n *Node) bool {

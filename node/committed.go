@@ -18,11 +18,6 @@ import (
 // with few writes, that would cost as much as the writes. So a node asks for it while clients read there (READONLY).
 
 const (
-	svcCommitted byte = 190 // group (4 bytes), mark that is committed -> nothing
-	svcReaders   byte = 191 // clients read at the asking node -> nothing
-)
-
-const (
 	readersReported = 5 * time.Second        // how often a node says so
 	readersLast     = 3 * readersReported    // for how long others believe it
 	readersNew      = 200 * time.Millisecond // after which they surely go by it

@@ -28,16 +28,22 @@ type Repair struct {
 	renewals  sync.Map // origins of replicas that were renewed
 }
 
+// newRepair returns the Repair of a node.
+func newRepair(n *core, replicas *replicas) Repair {
+	return Repair{n: n, replicas: replicas}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (rp *Repair) registerServices() {
+	rp.n.mux.Handle(svcSum, rp.serveSum)
+	rp.n.mux.Handle(svcRenew, rp.serveRenew)
+}
+
 // Replicas are compared while they serve (store/compare.go). Each group's leader does that from time to time. If a majority of the
 // voters holds the same and one replica something else, that one is taken out of service: it gives up what it has and gets it from the
 // others (store/discard.go). Where no majority agrees nobody can say who is right, so that it is only reported.
 //
 // Some differences an entry shows before that: see diverged.go.
-
-const (
-	svcSum   byte = 192 // sumRequest as JSON -> sumReply as JSON
-	svcRenew byte = 193 // renewRequest as JSON -> nothing
-)
 
 type sumRequest struct {
 	Group uint32 `json:"group"`

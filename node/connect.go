@@ -1,51 +1,58 @@
 package node
 
-import (
-	"time"
-)
-
 // newNode returns a node whose parts have what they need: the core, and of other parts a few methods each. They stand in an order in which none
 // asks one below it, so there is no circle in which one waits for the other. What only the whole node can do, hosts and fields of functions say.
 func newNode(o Options) *Node {
 	c := newCore(o)
-	w := mapWriter{c}
-	n := &Node{mapWriter: w, replicas: newReplicas(c), leaders: &leaders{n: c}}
-	n.replicas.open, n.replicas.leads = n.openGroup, w.foundMap
+	w := mapWriter{core: c}
+	n := &Node{core: w, Pace: c.Pace}
+	host := lifecycle{n}
+	n.replicas = newReplicas(c, n.openGroup)
+	n.leaders = newLeaders(c)
+	n.Startup = newLoading(c)
+	n.Clock = newClock(c)
+
+	steps := &shifts{}
+	n.Moves = newMoves(w, n.leaders, steps)
+	n.swaps = newSwaps(w, n.leaders)
+
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)
 	n.Messages = Messages{hub: n.delivery, await: n.Forwarder.AwaitDelivery}
 
-	n.Memory = Memory{n: c}
-	n.Clock = Clock{n: c}
-	n.Security = LinkSecurity{n: c}
-	n.PubSub = PubSub{n: c, spread: newSpread(svcPublish), shardSpread: newSpread(svcShardPublish)}
-	n.Startup = Loading{n: c, opened: make(chan struct{})}
-	n.Repair = Repair{n: c, replicas: n.replicas}
-	n.Health = Health{n: c, leaders: n.leaders, replicas: n.replicas}
-	n.Addresses = Addresses{n: w, renamed: make(chan struct{}, 1)}
-	n.Settings = Settings{n: w, startup: &n.Startup, memory: &n.Memory}
-	n.OperatorTerms = OperatorTerms{n: w, settings: &n.Settings}
-	n.Moves = Moves{n: w, leaders: n.leaders, shifts: &shifts{}}
-	n.Leadership = Leadership{n: w, leaders: n.leaders, shifts: n.Moves.shifts, forwarder: n.Forwarder, health: &n.Health}
-	n.Router = Router{n: c, leaders: n.leaders, shifts: n.Moves.shifts, forwarder: n.Forwarder,
-		loading: &n.Startup, health: &n.Health, events: &n.PubSub}
-	n.Reads = Reads{n: c, leaders: n.leaders, forwarder: n.Forwarder, router: &n.Router, health: &n.Health, shard: &n.PubSub}
-	n.Files = Files{n: c, replicas: n.replicas, forwarder: n.Forwarder, router: &n.Router, reads: &n.Reads}
-	n.Placement = Placement{n: w, replicas: n.replicas, leaders: n.leaders, memory: &n.Memory, health: &n.Health, files: &n.Files}
-	n.Status = Status{n: w, health: &n.Health, moves: &n.Moves, placement: &n.Placement, files: &n.Files}
-	n.Join = Join{n: w, replicas: n.replicas, leaders: n.leaders, forwarder: n.Forwarder,
-		startup: &n.Startup, security: &n.Security, status: &n.Status, host: n}
-	n.Replacement = Replacement{n: w, addresses: &n.Addresses, security: &n.Security, join: &n.Join, host: n}
-	n.Bootstrap = Bootstrap{n: w, startup: &n.Startup, addresses: &n.Addresses, join: &n.Join, replacement: &n.Replacement, host: n}
-	n.Slots = Slots{n: w, leaders: n.leaders, join: &n.Join, bootstrap: &n.Bootstrap}
-	n.Replication = Replication{n: w, replicas: n.replicas, forwarder: n.Forwarder,
-		leadership: &n.Leadership, addresses: &n.Addresses, security: &n.Security, join: &n.Join, host: n, began: time.Now()}
-	n.Removal = Removal{n: w, replicas: n.replicas, leaders: n.leaders, join: &n.Join, placement: &n.Placement, status: &n.Status,
-		memberRemoval: memberRemoval{found: make(chan struct{})}}
-	n.departures = departures{n: w, join: &n.Join, removal: &n.Removal}
+	n.Memory = newMemory(c)
+	n.Health = newHealth(c, n.leaders, n.replicas)
 
-	n.leaders.services = n.Moves.services()
-	n.leaders.services[svcMark], n.leaders.services[svcSwap] = n.Reads.serveMark, n.serveSwap
+	n.Settings = newSettings(w, &n.Startup, &n.Memory)
+	n.OperatorTerms = newOperatorTerms(w, &n.Settings)
+
+	n.PubSub = newPubSub(c)
+	n.Router = newRouter(c, n.leaders, steps, n.Forwarder, &n.Startup, &n.Health, &n.PubSub)
+	n.Reads = newReads(c, n.leaders, n.Forwarder, &n.Router, &n.Health, &n.PubSub)
+
+	n.Repair = newRepair(c, n.replicas)
+	n.Files = newFiles(c, n.replicas, n.Forwarder, &n.Router, &n.Reads)
+
+	n.Leadership = newLeadership(w, n.leaders, steps, n.Forwarder, &n.Health)
+	n.Placement = newPlacement(w, n.replicas, n.leaders, &n.Memory, &n.Health, &n.Files)
+	n.Status = newStatus(w, &n.Health, &n.Moves, &n.Placement, &n.Files)
+
+	n.Security = newLinkSecurity(c)
+	n.Addresses = newAddresses(w)
+	n.Join = newJoin(w, n.replicas, n.leaders, n.Forwarder,
+		&n.Startup, &n.Security, &n.Status, host)
+	n.Replacement = newReplacement(w, &n.Addresses, &n.Security, &n.Join, host)
+	n.Bootstrap = newBootstrap(w, &n.Startup, &n.Addresses, &n.Join, &n.Replacement, host)
+	n.Replication = newReplication(w, n.replicas, n.Forwarder,
+		&n.Leadership, &n.Addresses, &n.Security, &n.Join, host)
+	n.Removal = newRemoval(w, n.replicas, n.leaders, &n.Join, &n.Placement, &n.Status)
+	n.departures = newDepartures(w, &n.Join, &n.Removal)
+
+	n.Slots = newSlots(w, n.leaders, &n.Join, &n.Bootstrap)
+
+	n.Moves.addLeaderServices()
+	n.swaps.addLeaderServices()
+	n.Reads.addLeaderServices()
 	return n
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -28,16 +29,17 @@ import (
 // mu guards what stands below it. It is held while the identity is written to the disk, so that no older one is written after a newer, and
 // for nothing else that waits; who holds it asks for no other lock. replicas.mu comes before it.
 type core struct {
-	opt     Options // as given, but for what a node alone learns when it meets others (Options.Meet)
-	log     hclog.Logger
-	disk    *store.Disk // the watch over the data directory; nil in a simulation
-	slotMap *slots.Control
-	process string        // distinguishes this process from another one with a copy of its files
-	mux     *peer.Mux     // links to other nodes; not to be looked at before clustered says that there may be some
-	changed chan struct{} // the map or a leadership changed: reconcile
-	Pace    *ticks.Pace   // of what looks at nodes, leaders and the map: they have changed lately, or not
-	stop    chan struct{} // closed when the node's end begins
-	wg      sync.WaitGroup
+	opt       Options // as given, but for what a node alone learns when it meets others (Options.Meet)
+	log       hclog.Logger
+	disk      *store.Disk // the watch over the data directory; nil in a simulation
+	slotMap   *slots.Control
+	process   string          // distinguishes this process from another one with a copy of its files
+	mux       *peer.Mux       // links to other nodes; not to be looked at before clustered says that there may be some
+	changed   chan struct{}   // the map or a leadership changed: reconcile
+	Pace      *ticks.Pace     // of what looks at nodes, leaders and the map: they have changed lately, or not
+	stop      <-chan struct{} // closed when the node's end begins
+	closeStop chan<- struct{} // The sending side of Stop.
+	wg        sync.WaitGroup
 
 	growth sync.Mutex // see alterMembership
 
@@ -66,9 +68,28 @@ func newCore(o Options) *core {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	c := &core{opt: o, log: o.Logger, process: datadir.NewID(), changed: make(chan struct{}, 1), Pace: &ticks.Pace{}, stop: make(chan struct{})}
+	stop := make(chan struct{})
+	c := &core{opt: o, log: o.Logger, process: datadir.NewID(),
+		changed: make(chan struct{}, 1), Pace: &ticks.Pace{}, stop: stop, closeStop: stop}
 	c.table.Store(newGroupTable(nil))
 	return c
+}
+
+// loadIdentity reads the node's identity from the data directory, or creates it for a new node.
+func (c *core) loadIdentity(mode string) (err error) {
+	c.id, err = datadir.LoadIdentity(c.opt.Dir, mode, c.log)
+	return err
+}
+
+// initialize derives the core's state from the loaded identity. It must be called before any other
+// goroutine uses the core. onMap is called with each new slot map.
+func (c *core) initialize(onMap func(*slots.Map)) {
+	c.several.Store(c.opt.Cluster || c.id.Cluster != "")
+	c.level.Store(int64(c.id.Version))
+	c.setID(c.id.Node)
+	c.setClusterID(c.id.Cluster)
+	c.self = c.called(c.opt.Self)
+	c.slotMap = slots.NewControl(onMap, c.opt.Fatal)
 }
 
 // ID returns the node's ID, 40 hexadecimal digits. It gets another one when it gives up its data to join others.
@@ -93,6 +114,9 @@ func (c *core) present(self slots.Node) (before slots.Node) {
 // is empty.
 func (c *core) Map() *slots.Map { return c.slotMap.Map() }
 
+// resetMap forgets the slot map. The control group must be closed.
+func (c *core) resetMap() { c.slotMap.Reset() }
+
 // Level returns the feature level in force.
 func (c *core) Level() rules.Level { return rules.Level(c.level.Load()) }
 
@@ -102,6 +126,9 @@ func (c *core) clusterMode() bool { return c.opt.Cluster && !c.opt.Plain }
 // clustered reports whether this node is one of several, or meant to be. A node alone in plain mode becomes that while it
 // runs: see grow.go.
 func (c *core) clustered() bool { return c.several.Load() }
+
+// setClustered records that the node is no longer standalone. Mux must be open.
+func (c *core) setClustered() { c.several.Store(true) }
 
 // oneServer reports whether this node is one of several that look like one server: plain mode on several nodes.
 func (c *core) oneServer() bool { return c.clustered() && !c.clusterMode() }
@@ -135,7 +162,7 @@ func (c *core) replica(group uint32) *store.Replica {
 	if g := c.Groups()[group]; g != nil {
 		return g.Replica
 	}
-	if w := c.witness.Load(); w != nil && group == plainGroup {
+	if w := c.witnessReplica(); w != nil && group == plainGroup {
 		return w.Replica
 	}
 	return nil
@@ -177,6 +204,9 @@ func (c *core) poke() {
 	}
 }
 
+// woken returns the channel on which the reconcile loop receives the signals of Wake.
+func (c *core) woken() <-chan struct{} { return c.changed }
+
 // call asks another node and decodes its JSON answer.
 func (c *core) call(ctx context.Context, id, addr string, svc byte, req, answer any) error {
 	return callBy(ctx, c.mux, id, addr, svc, req, answer)
@@ -213,7 +243,7 @@ func (c *core) end() bool {
 	if before {
 		return false
 	}
-	close(c.stop)
+	close(c.closeStop)
 	c.wg.Wait()
 	return true
 }
@@ -302,4 +332,22 @@ func (c *core) nowClustered() {
 	for _, f := range waiting {
 		f()
 	}
+}
+
+// meet completes the options of a node that was alone.
+func (c *core) meet() error {
+	if c.opt.Meet == nil {
+		return errors.New("this node cannot connect to other nodes")
+	}
+	o := c.opt
+	if err := c.opt.Meet(&o); err != nil {
+		return err
+	}
+	if len(o.InitialNodes) == 0 || c.opt.Self != o.Self {
+		o.InitialNodes = []Address{o.Self}
+	}
+	// One by one: the others are read all the time.
+	c.opt.Self, c.opt.InitialNodes, c.opt.Network, c.opt.Protection = o.Self, o.InitialNodes, o.Network, o.Protection
+	c.opt.Announced, c.opt.HostFor, c.opt.Endpoint = o.Announced, o.HostFor, o.Endpoint
+	return nil
 }

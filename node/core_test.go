@@ -54,7 +54,7 @@ func TestWhenClustered(t *testing.T) {
 	if calls != 0 {
 		t.Error("called while the node is alone")
 	}
-	c.several.Store(true)
+	c.setClustered()
 	c.nowClustered()
 	c.nowClustered()
 	c.WhenClustered(func() { calls += 10 })

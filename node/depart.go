@@ -30,17 +30,36 @@ type departure struct {
 
 // departures has this node leave its cluster for another one.
 type departures struct {
-	n    mapWriter
-	join interface {
-		beginMeeting(addr string, noted bool) (*meeting, error)
-	}
-	removal interface {
-		leaveWith(ctx context.Context, own []slots.Range) error
-		ReplicateNode(ctx context.Context, id string) error
-	}
+	n       mapWriter
+	join    departuresJoin
+	removal departuresRemoval
 
 	underWay atomic.Bool
 	master   atomic.Pointer[string] // the node whose replica this one is to be when that one has come; "": none
+}
+
+// The methods of other parts that departures calls.
+type (
+	departuresJoin interface {
+		beginMeeting(addr string, noted bool) (*meeting, error)
+	}
+	departuresRemoval interface {
+		leaveWith(ctx context.Context, own []slots.Range) error
+		ReplicateNode(ctx context.Context, id string) error
+	}
+)
+
+// newDepartures returns the departures of a node.
+func newDepartures(n mapWriter, join departuresJoin,
+	removal departuresRemoval) departures {
+	return departures{n: n, join: join, removal: removal}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (dp *departures) registerServices() {
+	if dp.n.clusterMode() {
+		dp.n.mux.Handle(svcDepart, dp.serve)
+	}
 }
 
 // serve implements svcDepart.

@@ -37,18 +37,10 @@ func (d *displacement) reply() string {
 }
 
 // Displaced reports whether another cluster serves in this node's place.
-func (r *Replacement) Displaced() bool { return r.n.displaced.Load() != nil }
+func (r *Replacement) Displaced() bool { return r.n.displacedBy() != nil }
 
 // Refusal returns the error reply of a node that serves nobody any more, "" if it may.
-func (r *Replacement) Refusal() string {
-	if d := r.n.displaced.Load(); d != nil {
-		return d.reply()
-	}
-	if r.n.removed() {
-		return r.n.removedReply()
-	}
-	return ""
-}
+func (r *Replacement) Refusal() string { return r.n.refusesAll() }
 
 // displace has this node serve no more.
 func (r *Replacement) displace(d *displacement) {
@@ -60,7 +52,7 @@ func (r *Replacement) displace(d *displacement) {
 
 // noteDisplacement writes down that this node is displaced, and reports whether that is news.
 func (r *Replacement) noteDisplacement(d *displacement) bool {
-	if !r.n.displaced.CompareAndSwap(nil, d) {
+	if !r.n.enterDisplaced(d) {
 		return false
 	}
 	path := filepath.Join(r.n.opt.Dir, datadir.DisplacedFile)
@@ -140,7 +132,7 @@ func (r *Replacement) mayLead(ctx context.Context) error {
 	case <-r.n.stop:
 		return errors.New("the node is stopping")
 	}
-	if d := r.n.displaced.Load(); d != nil {
+	if d := r.n.displacedBy(); d != nil {
 		return fmt.Errorf("superseded by cluster %s", d.Cluster)
 	}
 	return nil

@@ -31,7 +31,7 @@ func isSpare(m *slots.Map, id string) bool {
 }
 
 // spareVotes has others vote in the control group for nodes that are down or leave, so that the next failures find a majority.
-func (rm *Removal) spareVotes(ctx context.Context, m *slots.Map, c *store.Replica) {
+func (p *Placement) spareVotes(ctx context.Context, m *slots.Map, c *store.Replica) {
 	if len(m.Nodes) <= 3 {
 		return // all vote
 	}
@@ -44,31 +44,31 @@ func (rm *Removal) spareVotes(ctx context.Context, m *slots.Map, c *store.Replic
 		without.Nodes[id] = &as
 	}
 	if idle {
-		rm.placement.fixVotes(ctx, &without, c, rm.n.ID())
+		p.fixVotes(ctx, &without, c, p.n.ID())
 	}
 }
 
 // leadsForOthers reports whether this node leads a group of which it isn't to have a replica much longer.
-func (rm *Removal) leadsForOthers(m *slots.Map, mg *slots.Group) bool {
-	self := m.Nodes[rm.n.ID()]
-	return self != nil && self.Leaving || !slices.Contains(mg.Members, rm.n.ID())
+func (p *Placement) leadsForOthers(m *slots.Map, mg *slots.Group) bool {
+	self := m.Nodes[p.n.ID()]
+	return self != nil && self.Leaving || !slices.Contains(mg.Members, p.n.ID())
 }
 
 // giveAway gives a group to a voter that stays, before this node's own replica leaves: who removes itself as the leader has the group
 // wait for an election.
-func (rm *Removal) giveAway(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) bool {
+func (p *Placement) giveAway(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	for _, s := range g.Members() {
 		node := m.Nodes[slots.NodeOf(string(s.ID))]
-		if s.Suffrage != raft.Voter || node == nil || node.ID == rm.n.ID() || node.Failed || node.Leaving || !slices.Contains(mg.Members, node.ID) {
+		if s.Suffrage != raft.Voter || node == nil || node.ID == p.n.ID() || node.Failed || node.Leaving || !slices.Contains(mg.Members, node.ID) {
 			continue
 		}
 		if err := g.Transfer(ctx, string(s.ID), node.PeerAddr()); err != nil {
-			rm.n.log.Debug("leadership transfer failed", "group", mg.ID, "to", node.ID, "error", err)
+			p.n.log.Debug("leadership transfer failed", "group", mg.ID, "to", node.ID, "error", err)
 			continue
 		}
-		rm.n.log.Info("transferred leadership because this node is leaving", "group", mg.ID, "to", node.ID)
+		p.n.log.Info("transferred leadership because this node is leaving", "group", mg.ID, "to", node.ID)
 		return true
 	}
 	return false

@@ -22,18 +22,38 @@ type Files struct {
 	n         *core
 	replicas  *replicas
 	forwarder *forward.Forwarder
-	router    interface {
-		Route(slot int) (*store.Group, string)
-		Redirect(slot int) string
-		movedTo(slot int, to *slots.Node, tls bool) string
-	}
-	reads interface{ ledComplete() []*store.Group }
+	router    filesRouter
+	reads     filesReads
 
 	lent groupFiles
 
 	mu     sync.Mutex
 	loaded fsm.Loaded // what a node in plain mode began with
 	seeded bool       // and that was all that append-only files had
+}
+
+// The methods of other parts that Files calls.
+type (
+	filesRouter interface {
+		Route(slot int) (*store.Group, string)
+		Redirect(slot int) string
+		movedTo(slot int, to *slots.Node, tls bool) string
+	}
+	filesReads interface{ ledComplete() []*store.Group }
+)
+
+// newFiles returns the Files of a node.
+func newFiles(n *core, replicas *replicas,
+	forwarder *forward.Forwarder, router filesRouter, reads filesReads) Files {
+	return Files{n: n, replicas: replicas, forwarder: forwarder, router: router,
+		reads: reads}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (fl *Files) registerServices() {
+	if !fl.n.clusterMode() {
+		fl.n.mux.Handle(svcGroupFile, fl.serveGroupFile)
+	}
 }
 
 // ErrIncomplete is returned by Dump while a replica of this node is missing: a file

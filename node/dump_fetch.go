@@ -22,10 +22,6 @@ import (
 // On more than three nodes in plain mode a node lacks replicas of some groups. Its RDB file has their keys all the same: the node fetches
 // them as files of one group each, from nodes that have the replicas. Append-only files can't have them, as they go on with each write.
 
-// svcGroupFile has a node write a file of a group, or read on in one: groupFileRequest as JSON -> number and size of the file (8 bytes
-// each), and what it has from the offset on.
-const svcGroupFile byte = 203
-
 type groupFileRequest struct {
 	Group        uint32 `json:"group"`
 	Uncompressed bool   `json:"uncompressed,omitempty"`
@@ -256,3 +252,6 @@ func (fl *Files) fetchFrom(node *slots.Node, r groupFileRequest, f *os.File) (si
 	}
 	return size, nil
 }
+
+// closeExports closes the files that other nodes are fetching.
+func (fl *Files) closeExports() { fl.lent.close() }

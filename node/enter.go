@@ -48,7 +48,7 @@ func (j *Join) enter(cluster string, founding *slots.Image) error {
 	default:
 		return fmt.Errorf("node %s belongs to another cluster", j.n.ID())
 	}
-	j.n.clusterID.Store(&cluster)
+	j.n.setClusterID(cluster)
 	j.n.log.Info("this node belongs to a cluster", "cluster", cluster, "node", j.n.ID(), "founder", founding != nil)
 	err := j.replicas.openControl()
 	if err != nil && !j.n.stopping() {

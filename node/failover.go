@@ -15,9 +15,6 @@ import (
 // lets a replica take over that lacks writes if it is forced to; here leadership goes only to who has all of them, so
 // what can't be done in time isn't done.
 
-// svcLead asks the leader to give the group away: leadRequest as JSON -> nothing.
-const svcLead byte = 81
-
 // leadRequest names who is to lead; nobody: whoever can.
 type leadRequest struct {
 	Node string `json:"node"`

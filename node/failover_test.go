@@ -28,14 +28,14 @@ func TestFailoverToDeadNodeEnds(t *testing.T) {
 	t.Parallel()
 	c := startPlainNodes(t)
 	first, second, dead := c.nodes[0], c.nodes[1], c.nodes[2].ID()
-	c.moveLead(first, first.Leadership.transfer(first.ID()))
+	c.moveLead(first, transferForTest(&first.Leadership, first.ID()))
 	c.stop(2)
-	try := first.Leadership.transfer(dead)
-	if err := try(t.Context()); err == nil || errors.Is(err, errOutdated) {
+	try := transferForTest(&first.Leadership, dead)
+	if err := try(t.Context()); err == nil || errors.Is(err, errOutdatedForTest) {
 		t.Fatalf("the first attempt: %v", err)
 	}
-	c.moveLead(second, second.Leadership.transfer(second.ID()))
-	if err := try(t.Context()); !errors.Is(err, errOutdated) {
+	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
+	if err := try(t.Context()); !errors.Is(err, errOutdatedForTest) {
 		t.Errorf("the attempt after another failover: %v", err)
 	}
 }
@@ -46,11 +46,11 @@ func TestFailoverIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	c := startPlainNodes(t)
 	slow, first, second := c.nodes[0], c.nodes[1], c.nodes[2]
-	c.moveLead(second, second.Leadership.transfer(second.ID()))
+	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
 
-	try := slow.Leadership.transfer(first.ID())
+	try := transferForTest(&slow.Leadership, first.ID())
 	c.moveLead(first, try)
-	c.moveLead(second, second.Leadership.transfer(second.ID()))
+	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
 	c.wait("the slow node finishes", func() bool {
 		err := try(t.Context())
 		if errors.Is(err, errTaking) {

@@ -17,11 +17,7 @@ type failureDetector struct {
 	n         mapWriter
 	leaders   *leaders
 	health    *Health
-	placement interface {
-		replicasOf(m *slots.Map) int
-		groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport
-		agreedLevel(m *slots.Map) (level rules.Level, had bool)
-	}
+	placement failureDetectorPlacement
 
 	clock   store.RunningClock
 	seen    map[string]time.Time // when a node last answered
@@ -30,6 +26,23 @@ type failureDetector struct {
 	placed  map[uint32]uint64    // version of the map in which a group got its members; of others it is that of the first look
 	first   uint64
 	since   time.Time // when this node began to lead the control group; zero: it doesn't
+}
+
+// The methods of other parts that failureDetector calls.
+type (
+	failureDetectorPlacement interface {
+		replicasOf(m *slots.Map) int
+		groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport
+		agreedLevel(m *slots.Map) (level rules.Level, had bool)
+	}
+)
+
+// newFailureDetector returns the failureDetector of a node.
+func newFailureDetector(n mapWriter, leaders *leaders,
+	health *Health, placement failureDetectorPlacement) *failureDetector {
+	return &failureDetector{n: n, leaders: leaders, health: health, placement: placement,
+		seen: map[string]time.Time{}, greeted: map[string]time.Time{},
+		placed: map[uint32]uint64{}}
 }
 
 func (w *failureDetector) look(ctx context.Context, m *slots.Map) {

@@ -19,28 +19,48 @@ type Reads struct {
 	n         *core
 	leaders   *leaders
 	forwarder *forward.Forwarder
-	router    interface {
-		Led() []*store.Group
-		route(slot int, tls bool, wait time.Duration) (*store.Group, string)
-	}
-	health interface {
-		downReply(m *slots.Map, mg *slots.Group, what string) string
-	}
-	shard interface { // of which this node is a replica
-		Followed() []*store.Group
-		toFollow() []uint32
-	}
+	router    readsRouter
+	health    readsHealth
+	shard     readsShard
 
 	fresh     sync.Map // of *Fresh by group
 	lostParts lostParts
 	readers   readers
 }
 
+// The methods of other parts that Reads calls.
+type (
+	readsRouter interface {
+		Led() []*store.Group
+		route(slot int, tls bool, wait time.Duration) (*store.Group, string)
+	}
+	readsHealth interface {
+		downReply(m *slots.Map, mg *slots.Group, what string) string
+	}
+	readsShard interface { // of which this node is a replica
+		Followed() []*store.Group
+		toFollow() []uint32
+	}
+)
+
+// newReads returns the Reads of a node.
+func newReads(n *core, leaders *leaders,
+	forwarder *forward.Forwarder, router readsRouter, health readsHealth,
+	shard readsShard) Reads {
+	return Reads{n: n, leaders: leaders, forwarder: forwarder, router: router,
+		health: health, shard: shard}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (rd *Reads) registerServices() {
+	if rd.n.clusterMode() {
+		rd.n.mux.Handle(svcCommitted, rd.serveCommitted)
+		rd.n.mux.HandleInline(svcReaders, rd.serveReaders)
+	}
+}
+
 // Reads that are new at every replica (store/readindex.go). All that wait at a node share one question to the leader; the next
 // question is asked when the answer to the last one is there.
-
-// svcMark asks a group's leader (4 bytes) for its mark -> index, term of its entry, term, time (8 bytes each).
-const svcMark byte = 185
 
 const markSize = 32
 
@@ -251,3 +271,17 @@ func (f *FollowerReads) Unwatch(*fsm.Watch) {}
 
 // Acked implements transport.Group.
 func (f *FollowerReads) Acked(uint64) int { return 0 }
+
+// readHere runs a linearizable read on the local replica of a shard, and reports whether it could.
+func (rd *Reads) readHere(group uint32, u *fsm.Unit) bool {
+	if rd.n.Groups()[group] == nil {
+		return false
+	}
+	g, now, err := rd.followerReadsOf(group).catchUp()
+	return err == nil && g.ReadHere(u, now)
+}
+
+// addLeaderServices adds the requests that this part answers as the leader of a shard.
+func (rd *Reads) addLeaderServices() {
+	rd.leaders.addService(svcMark, rd.serveMark)
+}

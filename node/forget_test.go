@@ -33,64 +33,64 @@ func TestForget(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	start := func(dir string) *Node {
+	start := func(dir string) *replicas {
 		t.Helper()
 		id, err := datadir.ReadIdentity(dir)
 		check(err)
-		n := newNode(Options{Dir: dir, Logger: hclog.NewNullLogger()})
-		n.id = id
+		r := newReplicas(newCore(Options{Dir: dir, Logger: hclog.NewNullLogger()}), nil)
+		r.n.id = id
 		w, err := wal.Open(datadir.SharedLogDir(dir), wal.Options{})
 		check(err)
-		n.replicas.wal.Store(w)
-		n.opt.Files = func(g uint32, dir string) (*store.Files, error) {
-			f, err := store.OpenFiles(dir, true, n.log)
+		r.wal.Store(w)
+		r.n.opt.Files = func(g uint32, dir string) (*store.Files, error) {
+			f, err := store.OpenFiles(dir, true, r.n.log)
 			if err == nil {
-				f.Log = n.replicas.wal.Load().Group(g)
+				f.Log = r.sharedLog().Group(g)
 			}
 			return f, err
 		}
-		return n
+		return r
 	}
-	note := func(n *Node) error {
-		delete(n.id.Groups, 7)
-		n.id.GivenUp[7] = true
-		return n.id.Save()
+	note := func(r *replicas) error {
+		delete(r.n.id.Groups, 7)
+		r.n.id.GivenUp[7] = true
+		return r.n.id.Save()
 	}
-	for what, crash := range map[string]func(n *Node) error{
-		"complete":           func(n *Node) error { return n.replicas.forget(7) },
+	for what, crash := range map[string]func(r *replicas) error{
+		"complete":           func(r *replicas) error { return r.forget(7) },
 		"after the identity": note,
-		"after the log":      func(n *Node) error { return errors.Join(note(n), n.replicas.wal.Load().Drop(7)) },
-		"in the middle of the files": func(n *Node) error {
-			return errors.Join(note(n), n.replicas.wal.Load().Drop(7), os.Remove(filepath.Join(n.replicas.dirOf(7), "raft.db")))
+		"after the log":      func(r *replicas) error { return errors.Join(note(r), r.sharedLog().Drop(7)) },
+		"in the middle of the files": func(r *replicas) error {
+			return errors.Join(note(r), r.sharedLog().Drop(7), os.Remove(filepath.Join(r.dirOf(7), "raft.db")))
 		},
-		"after the files, but the log's end was lost": func(n *Node) error { return errors.Join(note(n), os.RemoveAll(n.replicas.dirOf(7))) },
+		"after the files, but the log's end was lost": func(r *replicas) error { return errors.Join(note(r), os.RemoveAll(r.dirOf(7))) },
 	} {
 		dir := t.TempDir()
 		check(os.CopyFS(dir, os.DirFS(base)))
-		n := start(dir)
-		check(crash(n))
-		check(n.replicas.wal.Load().Close())
+		r := start(dir)
+		check(crash(r))
+		check(r.sharedLog().Close())
 
-		n = start(dir)
-		check(n.replicas.check())
-		if _, err := os.Stat(n.replicas.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
+		r = start(dir)
+		check(r.check())
+		if _, err := os.Stat(r.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: the directory is left", what)
 		}
-		if last, _ := n.replicas.wal.Load().Group(7).LastIndex(); last != 0 {
+		if last, _ := r.sharedLog().Group(7).LastIndex(); last != 0 {
 			t.Errorf("%s: entries up to %d are left", what, last)
 		}
 		// What is opened in its place is empty.
-		n.disk = &store.Disk{} // it is asked only whether there is one
-		n.replicas.mu.Lock()
-		f, err := n.replicas.filesLocked(7, 2)
-		n.replicas.mu.Unlock()
+		r.n.disk = &store.Disk{} // it is asked only whether there is one
+		r.mu.Lock()
+		f, err := r.filesLocked(7, 2)
+		r.mu.Unlock()
 		if err != nil {
 			t.Fatalf("%s: nothing can be opened in its place: %v", what, err)
 		}
 		check(f.Log.StoreLogs([]*raft.Log{given[0]}))
 		check(f.Close())
-		check(n.replicas.forget(7))
-		check(n.replicas.wal.Load().Close())
+		check(r.forget(7))
+		check(r.sharedLog().Close())
 		if err := all.held(dir, datadir.LogShared); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -120,14 +120,13 @@ func TestGivenUpStaysAway(t *testing.T) {
 		}
 	}
 	change := func(members []string) error {
-		return c.nodes[0].change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
+		return c.nodes[0].core.change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
 	}
 	c.wait("the map takes the replica away", func() bool { return change(others) == nil })
 	gone := func(n *Node) bool {
-		n.replicas.mu.Lock()
-		defer n.replicas.mu.Unlock()
+		open, busy := n.replicas.stateForTest()
 		_, err := os.Stat(n.replicas.dirOf(group.ID))
-		return n.replicas.groups[group.ID] == nil && !n.replicas.busy[group.ID] && errors.Is(err, os.ErrNotExist)
+		return open[group.ID] == nil && !busy[group.ID] && errors.Is(err, os.ErrNotExist)
 	}
 	c.wait("the replica is deleted", func() bool { return gone(n) })
 
@@ -141,9 +140,8 @@ func TestGivenUpStaysAway(t *testing.T) {
 	}
 	n.runReplicas(old)
 	c.wait("what the old map gives the node is open", func() bool {
-		n.replicas.mu.Lock()
-		defer n.replicas.mu.Unlock()
-		return len(n.replicas.busy) == 0 && len(n.replicas.groups) > 0
+		open, busy := n.replicas.stateForTest()
+		return len(busy) == 0 && len(open) > 0
 	})
 	if !gone(n) {
 		t.Error("an older map has brought an empty replica to life")
@@ -194,7 +192,7 @@ func TestForgetWhatWasTakenMeanwhile(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(c.nodes[3].Map().NodeIDs()), func(n string) bool { return n == id })
 	c.stop(3)
 	c.wait("the map takes the replica away", func() bool {
-		return c.nodes[0].change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
+		return c.nodes[0].core.change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
 	})
 	c.start(3)
 	n := c.nodes[3]

@@ -22,32 +22,54 @@ import (
 
 // Bootstrap makes a cluster out of nodes that know of each other, and one of several out of a node that was alone.
 type Bootstrap struct {
-	n         mapWriter
-	startup   interface{ Loading() bool }
-	addresses interface {
+	n           mapWriter
+	startup     bootstrapStartup
+	addresses   bootstrapAddresses
+	join        bootstrapJoin
+	replacement bootstrapReplacement
+	host        bootstrapHost
+
+	sole *lateLink // of the one group of a node that was alone at its start
+}
+
+// The methods of other parts that Bootstrap calls.
+type (
+	bootstrapStartup   interface{ Loading() bool }
+	bootstrapAddresses interface {
 		askAll(ctx context.Context, places map[string]bool, missing []string) (map[string]hello, map[string]error)
 		entryIn(answers map[string]hello, before Address) Address
 		hintsFor(node string) []string
 	}
-	join interface {
+	bootstrapJoin interface {
 		enter(cluster string, founding *slots.Image) error
 		joinAs(ctx context.Context, id, addr string, self slots.Node) (bool, error)
 		mayAdmit(ctx context.Context) (done func(), err error)
-		meet() error
 		release(ctx context.Context) error
 	}
-	replacement interface {
+	bootstrapReplacement interface {
 		findSuccessor() bool
 		listen() (call vacancyCall, called, waits bool)
 		takePlace(ctx context.Context, call vacancyCall) error
 		withoutSlots(m *slots.Map)
 	}
-	host interface {
+	bootstrapHost interface {
 		openMux() error
 		beginClustered() // what only one of several does
 	}
+)
 
-	sole *lateLink // of the one group of a node that was alone at its start
+// newBootstrap returns the Bootstrap of a node.
+func newBootstrap(n mapWriter, startup bootstrapStartup,
+	addresses bootstrapAddresses, join bootstrapJoin,
+	replacement bootstrapReplacement, host bootstrapHost) Bootstrap {
+	return Bootstrap{n: n, startup: startup, addresses: addresses, join: join,
+		replacement: replacement, host: host}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (bt *Bootstrap) registerServices() {
+	bt.n.mux.Handle(svcFound, bt.serveFound)
+	bt.n.mux.Handle(svcJoin, bt.serveJoin)
 }
 
 // How a cluster comes into being. Every node is started with the same list of
@@ -88,7 +110,7 @@ func (bt *Bootstrap) become() {
 		}
 		if err != nil {
 			reason := strings.ReplaceAll(err.Error(), peer.ErrNotDelivered.Error()+": ", "")
-			bt.n.waiting.Store(&reason)
+			bt.n.setJoinFailure(reason)
 			if reason != reported && time.Now().After(next) {
 				reported, next = reason, time.Now().Add(5*time.Second)
 				bt.n.log.Warn("waiting to form or join a cluster", "reason", reported)

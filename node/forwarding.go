@@ -12,36 +12,36 @@ import (
 type forwarding struct{ *Node }
 
 func newForwarder(n *Node) *forward.Forwarder {
-	return forward.New(forwarding{n}, forward.Options{Cluster: n.clusterMode(), Databases: n.opt.Databases, Logger: n.log,
-		Tracker: n.opt.Tracker, OnServer: n.opt.OnServer, OnUnit: n.opt.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swapDatabases,
-		Machine: n.sharedOptions().Machine, Strict: n.opt.StrictPipelines, Delivery: n.delivery})
+	return forward.New(forwarding{n}, forward.Options{Cluster: n.core.clusterMode(), Databases: n.core.opt.Databases, Logger: n.core.log,
+		Tracker: n.core.opt.Tracker, OnServer: n.core.opt.OnServer, OnUnit: n.core.opt.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swaps.swapDatabases,
+		Machine: n.sharedOptions().Machine, Strict: n.core.opt.StrictPipelines, Delivery: n.delivery})
 }
 
 // refusal returns the reply to a command for which its group has returned an error.
 func (n *Node) refusal(err error) string {
-	if n.opt.ErrorReply == nil {
+	if n.core.opt.ErrorReply == nil {
 		return "ERR " + err.Error()
 	}
-	return n.opt.ErrorReply(err)
+	return n.core.opt.ErrorReply(err)
 }
 
 // Mux implements forward.Node.
-func (f forwarding) Mux() *peer.Mux { return f.mux }
+func (f forwarding) Mux() *peer.Mux { return f.core.mux }
 
 // Replica implements forward.Node.
 func (f forwarding) Replica(group uint32) *store.Group { return f.Groups()[group] }
 
 // Several implements forward.Node.
-func (f forwarding) Several() bool { return f.clustered() }
+func (f forwarding) Several() bool { return f.core.clustered() }
 
 // Cut implements forward.Node.
 func (f forwarding) Cut() bool { return f.Replication.Cut() }
 
 // Spawn implements forward.Node.
-func (f forwarding) Spawn(run func()) bool { return f.spawn(run) }
+func (f forwarding) Spawn(run func()) bool { return f.core.spawn(run) }
 
 // Stopping implements forward.Node.
-func (f forwarding) Stopping() <-chan struct{} { return f.stop }
+func (f forwarding) Stopping() <-chan struct{} { return f.core.stop }
 
 // Leader implements forward.Node.
 func (f forwarding) Leader(group uint32) *slots.Node {
@@ -52,7 +52,7 @@ func (f forwarding) Leader(group uint32) *slots.Node {
 			id = f.leaders.leaderOf(mg)
 		}
 	}
-	if r := f.replica(group); r != nil {
+	if r := f.core.replica(group); r != nil {
 		if now, _ := r.Leader(); now != "" || !f.Startup.Loading() { // a replica that loads may not have heard from any
 			id = now
 		}
@@ -66,9 +66,5 @@ func (f forwarding) Leader(group uint32) *slots.Node {
 
 // ReadHere implements forward.Node.
 func (f forwarding) ReadHere(group uint32, u *fsm.Unit) bool {
-	if f.Groups()[group] == nil {
-		return false
-	}
-	g, now, err := f.Reads.followerReadsOf(group).catchUp()
-	return err == nil && g.ReadHere(u, now)
+	return f.Reads.readHere(group, u)
 }

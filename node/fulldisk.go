@@ -57,7 +57,7 @@ func (h *Health) lookForRoom() store.Shortage {
 		return store.Enough
 	}
 	var log any
-	if w := h.replicas.wal.Load(); w != nil {
+	if w := h.replicas.sharedLog(); w != nil {
 		log = w
 	}
 	r := &h.room

@@ -98,7 +98,7 @@ func (bt *Bootstrap) grow(ctx context.Context) error {
 
 // open opens the port for other nodes of a node that was alone. Nobody uses it yet.
 func (bt *Bootstrap) open() error {
-	if err := bt.join.meet(); err != nil {
+	if err := bt.n.meet(); err != nil {
 		return err
 	}
 	bt.n.present(bt.n.called(bt.n.opt.Self))
@@ -110,7 +110,7 @@ func (bt *Bootstrap) becomeClustered() error {
 	if bt.n.stopping() {
 		return errors.Join(errStopping, bt.n.mux.Close())
 	}
-	bt.n.several.Store(true)
+	bt.n.setClustered()
 	for _, g := range bt.n.Groups() {
 		g.Startup.Whole() // whoever votes one day, this node has all
 	}
@@ -128,4 +128,11 @@ func (bt *Bootstrap) about() bool {
 	}
 	at := g.Startup.Following()
 	return at != nil && at.ID == ""
+}
+
+// newStandaloneLink returns the Raft transport for the shard of a standalone node. Bootstrap binds
+// it to the peer port when the node accepts other nodes.
+func (bt *Bootstrap) newStandaloneLink() *lateLink {
+	bt.sole = newLateLink()
+	return bt.sole
 }

@@ -70,7 +70,7 @@ func TestGrow(t *testing.T) {
 	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: a.ID(), Level: a.Level()}); err == nil {
 		t.Error("a node takes in itself")
 	}
-	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: b.ID(), Level: a.Level() - 1}); err == nil || a.clustered() {
+	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: b.ID(), Level: a.Level() - 1}); err == nil || a.core.clustered() {
 		t.Errorf("a node of an earlier release is taken in: %v", err)
 	}
 

@@ -72,7 +72,7 @@ func (c *core) noteLevel(l rules.Level) error {
 }
 
 // membership names a node as one of this node's cluster: it may leave with its ID (merge.go).
-func (c *core) membership(id string) string { return id + " " + *c.clusterID.Load() }
+func (c *core) membership(id string) string { return id + " " + c.advertisedCluster() }
 
 // removed reports whether this node was removed from its cluster.
 func (c *core) removed() bool {
@@ -117,3 +117,36 @@ func (c *core) take(next *datadir.Identity) {
 	defer c.mu.Unlock()
 	*c.id = *next
 }
+
+// setID changes the value that ID returns. It does not change the stored identity.
+func (c *core) setID(id string) { c.nodeID.Store(&id) }
+
+// advertisedCluster returns the cluster ID that this node presents to its peers, or "" if it has
+// none. It takes no lock, and follows the stored identity with a short delay.
+func (c *core) advertisedCluster() string { return *c.clusterID.Load() }
+
+// setClusterID changes the cluster ID that this node presents to its peers.
+func (c *core) setClusterID(id string) { c.clusterID.Store(&id) }
+
+// joinFailure returns why the last attempt to form or join a cluster failed, or nil.
+func (c *core) joinFailure() *string { return c.waiting.Load() }
+
+// setJoinFailure records why an attempt to form or join a cluster failed.
+func (c *core) setJoinFailure(reason string) { c.waiting.Store(&reason) }
+
+// enterRemoved records that the current cluster has removed the node with the given ID. It reports
+// whether this is new information.
+func (c *core) enterRemoved(id string) bool {
+	key := c.membership(id)
+	before := c.expelled.Swap(&key)
+	return before == nil || *before != key
+}
+
+// displacedBy returns the cluster that serves instead of this node, or nil.
+func (c *core) displacedBy() *displacement { return c.displaced.Load() }
+
+// setDisplaced restores the record that was read from disk, which may be nil.
+func (c *core) setDisplaced(d *displacement) { c.displaced.Store(d) }
+
+// enterDisplaced marks the node as superseded. It returns false if the node already was.
+func (c *core) enterDisplaced(d *displacement) bool { return c.displaced.CompareAndSwap(nil, d) }

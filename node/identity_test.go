@@ -155,7 +155,7 @@ func TestUnknownReplica(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := n.opt.Files(7, n.replicas.dirOf(7)) // as a crash leaves them before the identity names them
+	files, err := n.core.opt.Files(7, n.replicas.dirOf(7)) // as a crash leaves them before the identity names them
 	if err := errors.Join(err, files.Close(), n.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestUnknownReplica(t *testing.T) {
 	if _, err := os.Stat(n.replicas.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
 		t.Error("files that were never used are left:", err)
 	}
-	if files, err = n.opt.Files(7, n.replicas.dirOf(7)); err == nil {
+	if files, err = n.core.opt.Files(7, n.replicas.dirOf(7)); err == nil {
 		err = errors.Join(files.Stable.SetUint64([]byte("CurrentTerm"), 3), files.Close())
 	}
 	if err := errors.Join(err, n.Close()); err != nil {

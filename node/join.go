@@ -55,7 +55,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 		return ErrOthersThere
 	}
 	if !j.n.clustered() {
-		if err := j.meet(); err != nil {
+		if err := j.n.meet(); err != nil {
 			return err
 		}
 	}
@@ -65,24 +65,6 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 		return err
 	}
 	return j.begin(j.n.another("plain", self.ID, to.Cluster))
-}
-
-// meet completes the options of a node that was alone.
-func (j *Join) meet() error {
-	if j.n.opt.Meet == nil {
-		return errors.New("this node cannot connect to other nodes")
-	}
-	o := j.n.opt
-	if err := j.n.opt.Meet(&o); err != nil {
-		return err
-	}
-	if len(o.InitialNodes) == 0 || j.n.opt.Self != o.Self {
-		o.InitialNodes = []Address{o.Self}
-	}
-	// One by one: the others are read all the time.
-	j.n.opt.Self, j.n.opt.InitialNodes, j.n.opt.Network, j.n.opt.Protection = o.Self, o.InitialNodes, o.Network, o.Protection
-	j.n.opt.Announced, j.n.opt.HostFor, j.n.opt.Endpoint = o.Announced, o.HostFor, o.Endpoint
-	return nil
 }
 
 // joinAnew has this node give up its data and belong to a cluster under another ID. addrs are where its nodes may be.
@@ -135,10 +117,10 @@ func (j *Join) begin(next *datadir.Identity) error {
 	unpause := j.replicas.pause() // a replica that is being opened reads the ID more than once
 	before := j.n.ID()
 	was := j.n.clustered()
-	j.n.nodeID.Store(&next.Node)
+	j.n.setID(next.Node)
 	old := j.n.present(j.n.called(j.n.opt.Self))
 	back := func(err error) error {
-		j.n.nodeID.Store(&before)
+		j.n.setID(before)
 		j.n.present(old)
 		unpause()
 		return err
@@ -170,7 +152,7 @@ func (j *Join) replace(next *datadir.Identity, several bool) error {
 		return err
 	}
 	defer done()
-	if w := j.replicas.wal.Swap(nil); w != nil {
+	if w := j.replicas.takeSharedLog(); w != nil {
 		if err := w.Close(); err != nil {
 			j.n.log.Warn("cannot close the discarded log", "error", err)
 		}

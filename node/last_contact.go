@@ -23,13 +23,22 @@ type Health struct {
 	quorumLosses quorumLosses
 }
 
+// newHealth returns the Health of a node.
+func newHealth(n *core, leaders *leaders, replicas *replicas) Health {
+	return Health{n: n, leaders: leaders, replicas: replicas}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (h *Health) registerServices() {
+	h.n.mux.Handle(svcReaches, h.serveReaches)
+	h.n.mux.HandleInline(svcLeading, h.serveLeading)
+	h.n.mux.HandleInline(svcWriteTime, h.serveWriteTime)
+}
+
 // The leader of the control group says which nodes have failed. It greets them all the time: a machine without power closes no
 // connection. One that doesn't answer may be alive behind a link that has failed; then clients are to be sent there still, and
 // nobody is to take its place. So the others are asked as well, and a node has failed when most of those that live don't reach it,
 // as in Redis. In a large cluster a panel speaks for them.
-
-// svcReaches asks whether a node, given by its ID, answers -> 1 or 0.
-const svcReaches byte = 189
 
 // lastContacts is who has reached which nodes, and when. The zero value works; safe for concurrent use.
 type lastContacts struct {

@@ -14,9 +14,6 @@ import (
 // When the leader itself has failed, all lose it at about the same time, and one that notices later must not send clients to it:
 // only who has heard the leader within a part of the time after which others miss it may say so.
 
-// svcHeard asks who leads a group (4 bytes) -> its term (8 bytes), the node's ID; nothing if the node that is asked doesn't hear a leader.
-const svcHeard byte = 188
-
 const (
 	hintLasts = 500 * time.Millisecond
 	hintPause = 20 * time.Millisecond // between two questions for the same group

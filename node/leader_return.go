@@ -136,3 +136,7 @@ func (ld *Leadership) leadAsWanted(ctx context.Context, m *slots.Map, mg *slots.
 		ld.returning.last = time.Now()
 	}
 }
+
+// observeLeaders records which nodes lead and which are reachable. Only the reconcile loop calls
+// it.
+func (ld *Leadership) observeLeaders(m *slots.Map) { ld.returning.look(ld.n.core, m) }

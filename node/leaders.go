@@ -16,12 +16,9 @@ import (
 type Leadership struct {
 	n         mapWriter
 	leaders   *leaders
-	shifts    *shifts
+	shifts    leadershipShifts
 	forwarder *forward.Forwarder
-	health    interface {
-		lacksRoom(node string) bool
-		writesSlower(ctx context.Context, node *slots.Node) bool
-	}
+	health    leadershipHealth
 
 	failover  failover
 	next      successor
@@ -30,11 +27,31 @@ type Leadership struct {
 	returning returning
 }
 
+// The methods of other parts that Leadership calls.
+type (
+	leadershipShifts interface{ busy(group uint32) bool }
+	leadershipHealth interface {
+		lacksRoom(node string) bool
+		writesSlower(ctx context.Context, node *slots.Node) bool
+	}
+)
+
+// newLeadership returns the Leadership of a node.
+func newLeadership(n mapWriter, leaders *leaders,
+	shifts leadershipShifts, forwarder *forward.Forwarder, health leadershipHealth) Leadership {
+	return Leadership{n: n, leaders: leaders, shifts: shifts, forwarder: forwarder,
+		health: health}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (ld *Leadership) registerServices() {
+	if !ld.n.clusterMode() {
+		ld.n.mux.Handle(svcLead, ld.serveLead)
+	}
+}
+
 // Who leads a group stands in the map. After a failover that can be late: the leader of the control group may have ended with the
 // group's own. So a new leader also notifies all nodes by itself, and clients that ask any of them are sent to it at once.
-
-// svcLeads is sent by the new leader of a group: number of the group (4 bytes), its term (8 bytes) -> nothing.
-const svcLeads byte = 175
 
 // leaders knows who leads which group, by the map and by what this node has heard since, and asks them. Safe for concurrent use.
 type leaders struct {
@@ -47,6 +64,22 @@ type leaders struct {
 	asked  map[string]bool         // nodes that are being asked whether theirs has
 	others map[uint32]*leaderHint  // what other nodes say of groups whose leader this one doesn't hear
 	none   map[uint32]absence      // groups of the map for whose leaders clients are waiting, or were a moment ago
+}
+
+// newLeaders returns the leaders of a node.
+func newLeaders(n *core) *leaders {
+	return &leaders{n: n, services: map[byte]service{}}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (l *leaders) registerServices() {
+	for id, serve := range l.services {
+		l.n.mux.Handle(id, serve)
+	}
+	l.n.mux.HandleInline(svcLeads, l.serveLeads)
+	if l.n.clusterMode() {
+		l.n.mux.HandleInline(svcHeard, l.serveHeard)
+	}
 }
 
 // absence is how long a group has been without a leader in the eyes of those that wait for one.

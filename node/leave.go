@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/datadir"
-	"github.com/quorate/quorate/store"
 
 	"github.com/hashicorp/raft"
 
@@ -21,22 +20,12 @@ import (
 
 // Removal takes nodes out of the cluster: with their data given to others, or without if they are lost.
 type Removal struct {
-	n        mapWriter
-	replicas *replicas
-	leaders  *leaders
-	join     interface {
-		callOffMeetings()
-		joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error
-		restart(next *datadir.Identity) error
-	}
-	placement interface {
-		Redundancy() Redundancy
-		fixVotes(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool
-	}
-	status interface {
-		State(ctx context.Context) *State
-		figuresOf(ctx context.Context, m *slots.Map) map[uint32]*ledFigures
-	}
+	n         mapWriter
+	replicas  *replicas
+	leaders   *leaders
+	join      removalJoin
+	placement removalPlacement
+	status    removalStatus
 
 	memberRemoval memberRemoval
 	staying       atomic.Pointer[map[string]string] // where the others were when this node was removed from a server in plain mode. Never changed
@@ -44,14 +33,45 @@ type Removal struct {
 	leaves        atomic.Bool                       // in plain mode: this node is about to be removed, and is there
 }
 
+// The methods of other parts that Removal calls.
+type (
+	removalJoin interface {
+		callOffMeetings()
+		joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error
+		restart(next *datadir.Identity) error
+	}
+	removalPlacement interface {
+		Redundancy() Redundancy
+	}
+	removalStatus interface {
+		State(ctx context.Context) *State
+		figuresOf(ctx context.Context, m *slots.Map) map[uint32]*ledFigures
+	}
+)
+
+// newRemoval returns the Removal of a node.
+func newRemoval(n mapWriter, replicas *replicas, leaders *leaders,
+	join removalJoin, placement removalPlacement, status removalStatus) Removal {
+	return Removal{n: n, replicas: replicas, leaders: leaders, join: join,
+		placement: placement, status: status,
+		memberRemoval: memberRemoval{found: make(chan struct{})}}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (rm *Removal) registerServices() {
+	rm.n.mux.HandleInline(svcMember, rm.serveMember)
+	if rm.n.clusterMode() {
+		rm.n.mux.HandleInline(svcGone, rm.serveGone)
+	}
+	if !rm.n.clusterMode() {
+		rm.n.mux.Handle(svcRemoved, rm.serveRemoved)
+	}
+}
+
 // How nodes leave a cluster, and replicas a node. The map says first where replicas are to be. A node that loses one keeps it, with
 // its vote and its log, until the group's leader has another in its place: acknowledged writes may be on no other disk. Only
 // then is it deleted, and it never comes back (forget.go). A node that leaves is removed from the map when the map gives it no
 // replica any more.
-
-// svcMember asks the leader of a group whether a replica of the asking node, by its slots.GroupNumber (4 bytes), still has a part
-// in it: -> 0 or 1. Who doesn't lead answers nothing.
-const svcMember byte = 145
 
 func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	if len(req) != 4 {
@@ -103,7 +123,7 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
 	question := binary.BigEndian.AppendUint32(nil, slots.GroupNumber(group, life))
-	others := rm.others()
+	others := rm.othersKnown()
 	ask := func(id string) (free, said bool) {
 		answer, err := rm.n.mux.Call(ctx, id, others[id], svcMember, question)
 		said = err == nil && len(answer) == 1

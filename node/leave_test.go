@@ -20,7 +20,7 @@ func TestLeavesWhenNotNeeded(t *testing.T) {
 	m.Nodes[leaves].Leaving = true
 	first := m.Groups[plainGroup]
 	first.Members = slices.DeleteFunc(first.Members, func(id string) bool { return id == leaves })
-	if n.Placement.partWith(t.Context(), m, n.Control()) {
+	if advanceRemovalForTest(&n.Placement, t.Context(), m, n.Control()) {
 		t.Error("it is removed while other groups have replicas there")
 	}
 }

@@ -48,8 +48,8 @@ func (r releases) String() string {
 
 // Releases returns how many nodes run which release, "" while that isn't known. Nodes of the first release don't say theirs.
 func (n *Node) Releases() string {
-	if !n.clustered() {
-		return releases{n.opt.Release: 1}.String()
+	if !n.core.clustered() {
+		return releases{n.core.opt.Release: 1}.String()
 	}
 	return n.Placement.releases()
 }

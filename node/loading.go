@@ -12,10 +12,15 @@ import (
 
 // Loading is what a start still has to read.
 type Loading struct {
-	n       *core
-	loads   loads
+	n *core
+	loads
 	openErr error         // why; to be read once opened is closed
 	opened  chan struct{} // closed when the files are open, or could not be opened
+}
+
+// newLoading returns the Loading of a node.
+func newLoading(n *core) Loading {
+	return Loading{n: n, opened: make(chan struct{})}
 }
 
 // A node that starts loads: it reads its log, restores snapshots, and applies what
@@ -325,11 +330,30 @@ func (su *Loading) awaitReplay(group uint32, g *store.Group) {
 var errStopping = errors.New("the node is stopping")
 
 // awaitFiles waits until the node's files are open, and returns why they couldn't be, or errStopping.
-func (ld *Loading) awaitFiles() error {
+func (su *Loading) awaitFiles() error {
 	select {
-	case <-ld.opened:
-		return ld.openErr
-	case <-ld.n.stop:
+	case <-su.opened:
+		return su.openErr
+	case <-su.n.stop:
 		return errStopping
+	}
+}
+
+// finishOpening publishes the result of opening the node's files. It must be called exactly once.
+func (su *Loading) finishOpening(err error) {
+	su.openErr = err
+	close(su.opened)
+}
+
+// awaitOpened waits for the result of opening the node's files. It returns false if ctx ends first.
+func (su *Loading) awaitOpened(ctx context.Context) (bool, error) {
+	select {
+	case <-su.opened:
+		return true, su.openErr
+	case <-ctx.Done():
+		if !su.isOpen() { // both may be so, and clients have been served if it is
+			return false, nil
+		}
+		return true, su.openErr
 	}
 }

@@ -101,3 +101,10 @@ func (r *replicas) syncLog() error {
 	}
 	return errors.Join(w.SetSync(wal.Always), w.SetSync(r.n.opt.Fsync))
 }
+
+// sharedLog returns the log that all groups share. It returns nil if the log is not open, or if
+// each group has its own file.
+func (r *replicas) sharedLog() *wal.WAL { return r.wal.Load() }
+
+// takeSharedLog detaches and returns the shared log, which may be nil. The caller must close it.
+func (r *replicas) takeSharedLog() *wal.WAL { return r.wal.Swap(nil) }

@@ -30,6 +30,16 @@ type quorumLoss struct {
 	groups groupQuorumLosses
 }
 
+// newQuorumLoss returns the quorumLoss of a node.
+func newQuorumLoss(n *core, leaders *leaders, health *Health,
+	askRemoved func()) *quorumLoss {
+	return &quorumLoss{n: n, leaders: leaders, health: health, askRemoved: askRemoved}
+}
+
+// leaderlessSince returns when this node lost contact with the control leader, or the zero time if
+// it has contact.
+func (o *quorumLoss) leaderlessSince() time.Time { return o.since }
+
 func (o *quorumLoss) look() {
 	n := o.n
 	c := n.Control()

@@ -31,6 +31,11 @@ type Memory struct {
 	warned   bool                                  // that the old meaning holds; of reconcileLoop
 }
 
+// newMemory returns the Memory of a node.
+func newMemory(n *core) Memory {
+	return Memory{n: n}
+}
+
 // groupShare is what a group's data may take on a node that has more data than it may.
 type groupShare struct {
 	Bytes     int64 `json:"bytes"`
@@ -235,3 +240,7 @@ func (mem *Memory) learnShares(shares *map[uint32]groupShare) { mem.reported.Sto
 
 // hadData reports whether the node had replicas when it was started.
 func (mem *Memory) hadData() bool { return mem.had }
+
+// noteInitialReplicas records whether the node has replicas at startup. It is called once, after
+// the identity is loaded.
+func (mem *Memory) noteInitialReplicas() { mem.had = len(mem.n.identity().Groups) > 0 }

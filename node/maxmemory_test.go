@@ -39,7 +39,7 @@ func limited(t *testing.T, policy fsm.Policy, limit func(i int) int64) *cluster 
 	})
 	c.wait("all slots are served", c.serves)
 	for _, n := range c.nodes {
-		c.wait("maxmemory limits nodes", n.Memory.perNode.Load)
+		c.wait("maxmemory limits nodes", func() bool { return limitsNodeForTest(&n.Memory) })
 	}
 	return c
 }
@@ -57,7 +57,7 @@ func (c *cluster) kilobyte(key string) (reply string) {
 
 // held returns how much memory the data on a node take.
 func (c *cluster) held(i int) int64 {
-	bytes, _ := c.nodes[i].Memory.holds(controlGroup)
+	bytes, _ := usedMemoryForTest(&c.nodes[i].Memory, controlGroup)
 	return bytes
 }
 
@@ -211,7 +211,7 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		c.wait("the level rises", func() bool { return n.Level().Has(rules.NodeMemory) })
-		if n.Memory.LimitsNode() || n.Memory.perNode.Load() {
+		if n.Memory.LimitsNode() || limitsNodeForTest(&n.Memory) {
 			t.Fatal("maxmemory has another meaning with the new level")
 		}
 	}
@@ -222,7 +222,7 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, n := range c.nodes {
-			if n.Memory.LimitsNode() != limits || n.Memory.perNode.Load() != limits {
+			if n.Memory.LimitsNode() != limits || limitsNodeForTest(&n.Memory) != limits {
 				t.Errorf("after CONFIG SET %s maxmemory limits node %d: %v", name, i, n.Memory.LimitsNode())
 			}
 		}

@@ -23,18 +23,41 @@ type Join struct {
 	replicas  *replicas
 	leaders   *leaders
 	forwarder *forward.Forwarder
-	startup   interface{ awaitFiles() error }
-	security  interface {
-		visitor(self slots.Node, addr string) (*peer.Mux, error)
-	}
-	status interface {
-		figuresOf(ctx context.Context, m *slots.Map) map[uint32]*ledFigures
-	}
-	host host
+	startup   joinStartup
+	security  joinSecurity
+	status    joinStatus
+	host      host
 
 	joining  atomic.Bool // it becomes one of others in cluster mode
 	meetings meetings
 	ahead    leftAhead
+}
+
+// The methods of other parts that Join calls.
+type (
+	joinStartup  interface{ awaitFiles() error }
+	joinSecurity interface {
+		visitor(self slots.Node, addr string) (*peer.Mux, error)
+	}
+	joinStatus interface {
+		figuresOf(ctx context.Context, m *slots.Map) map[uint32]*ledFigures
+	}
+)
+
+// newJoin returns the Join of a node.
+func newJoin(n mapWriter, replicas *replicas, leaders *leaders,
+	forwarder *forward.Forwarder, startup joinStartup, security joinSecurity,
+	status joinStatus, host host) Join {
+	return Join{n: n, replicas: replicas, leaders: leaders, forwarder: forwarder,
+		startup: startup, security: security, status: status, host: host}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (j *Join) registerServices() {
+	if j.n.clusterMode() {
+		j.n.mux.Handle(svcInvite, j.serveInvite)
+		j.n.mux.Handle(svcYield, j.serveYield)
+	}
 }
 
 // host is the node as those see it that have it go on by another identity: see life.go.

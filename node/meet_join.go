@@ -22,9 +22,6 @@ import (
 // So it repeats the request until the answer is clear, and clients' commands wait meanwhile: with a key written here
 // it couldn't join any more, and its slots would belong to nobody.
 
-// svcInvite asks a free node to join: Invitation as JSON -> nothing.
-const svcInvite byte = 144
-
 const (
 	joins      = 30 * time.Second // the request to join others may take
 	heldFor    = 30 * time.Second // clients' commands wait at the most, while nobody answers whether they have entered this node

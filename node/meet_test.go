@@ -44,17 +44,9 @@ func startLoneWith(t *testing.T, n int, adjust func(i int, o *Options)) *cluster
 func meet(n *Node, addr string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	m, err := n.Join.beginMeeting(addr, false) // Meet doesn't tell of a refusal that takes more than answersMeet, as on a busy machine
-	if err != nil {
-		return err
-	}
-	select {
-	case <-m.done:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	n.await(ctx, func() bool { return n.Join.Met() == nil })
-	return errors.Join(m.err, ctx.Err())
+	err := meetAndWaitForTest(ctx, &n.Join, addr)
+	n.core.await(ctx, func() bool { return n.Join.Met() == nil })
+	return errors.Join(err, ctx.Err())
 }
 
 // one waits until all nodes are one cluster, in which every slot is served.
@@ -64,7 +56,7 @@ func (c *cluster) one() {
 		first := c.nodes[0].Map()
 		for _, n := range c.nodes {
 			m := n.Map()
-			if m.Cluster != first.Cluster || m.Nodes[n.ID()] == nil || len(m.Nodes) != len(c.nodes) || n.clusterNow() != m.Cluster {
+			if m.Cluster != first.Cluster || m.Nodes[n.ID()] == nil || len(m.Nodes) != len(c.nodes) || n.core.clusterNow() != m.Cluster {
 				return false
 			}
 		}
@@ -79,7 +71,7 @@ func TestMeetAtOnce(t *testing.T) {
 		c := startLone(t, size)
 		var all sync.WaitGroup
 		for i, n := range c.nodes {
-			addr := c.nodes[(i+1)%size].opt.Self.PeerAddr()
+			addr := c.nodes[(i+1)%size].core.opt.Self.PeerAddr()
 			all.Go(func() {
 				if err := meet(n, addr); err != nil {
 					t.Errorf("%d nodes: %v", size, err)
@@ -108,7 +100,7 @@ func TestMeetNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if err := meet(a, a.opt.Self.PeerAddr()); err != nil {
+	if err := meet(a, a.core.opt.Self.PeerAddr()); err != nil {
 		t.Errorf("itself: %v", err)
 	}
 	for what, addr := range map[string]string{"nobody": net.JoinHostPort("127.0.0.1", "1"), "no node": silent.Addr().String()} {
@@ -129,10 +121,10 @@ func TestMeetNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := meet(a, b.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "have keys") {
+	if err := meet(a, b.core.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "have keys") {
 		t.Errorf("both have keys: %v", err)
 	}
-	if err := meet(a, c.nodes[2].opt.Self.PeerAddr()); err != nil { // who has none joins
+	if err := meet(a, c.nodes[2].core.opt.Self.PeerAddr()); err != nil { // who has none joins
 		t.Error(err)
 	}
 	for _, n := range []*Node{a, b} {
@@ -156,11 +148,11 @@ func TestMeetAfterCrash(t *testing.T) {
 	if err := b.Slots.AddSlots(ctx, []slots.Range{{First: 101, Last: 16383}}); err != nil {
 		t.Fatal(err)
 	}
-	to := Invitation{PeerAddr: a.opt.Self.PeerAddr(), Cluster: a.Map().Cluster}
-	if err := b.Join.noteMeeting(to); err != nil {
+	to := Invitation{PeerAddr: a.core.opt.Self.PeerAddr(), Cluster: a.Map().Cluster}
+	if err := saveMeetingForTest(&b.Join, to); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Join.enroll(ctx, to, b.calledBy(to.PeerAddr), []slots.Range{{First: 101, Last: 16383}}); err != nil {
+	if err := enrollForTest(&b.Join, ctx, to, b.core.calledBy(to.PeerAddr), []slots.Range{{First: 101, Last: 16383}}); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(1)
@@ -192,10 +184,10 @@ func TestMeetOtherLevel(t *testing.T) {
 		if n == a {
 			other = b
 		}
-		if err := meet(n, other.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "feature level") {
+		if err := meet(n, other.core.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "feature level") {
 			t.Errorf("%v", err)
 		}
-		if len(a.Map().Nodes) != 1 || len(b.Map().Nodes) != 1 || a.clusterNow() == b.clusterNow() {
+		if len(a.Map().Nodes) != 1 || len(b.Map().Nodes) != 1 || a.core.clusterNow() == b.core.clusterNow() {
 			t.Fatal("they are one cluster")
 		}
 	}
@@ -214,8 +206,8 @@ func TestMeetAnswerLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	entered, lost := make(chan struct{}), 0
-	a.mux.Handle(svcJoin, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-		answer, err := a.Bootstrap.serveJoin(ctx, from, req)
+	a.core.mux.Handle(svcJoin, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+		answer, err := serveJoinForTest(&a.Bootstrap, ctx, from, req)
 		if err != nil || lost == 3 {
 			return answer, err
 		}
@@ -226,7 +218,7 @@ func TestMeetAnswerLost(t *testing.T) {
 	})
 	var all sync.WaitGroup
 	all.Go(func() {
-		if err := meet(b, a.opt.Self.PeerAddr()); err != nil {
+		if err := meet(b, a.core.opt.Self.PeerAddr()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -19,26 +19,49 @@ type Placement struct {
 	n        mapWriter
 	replicas *replicas
 	leaders  *leaders
-	memory   interface {
-		hadData() bool
-		shares() map[uint32]groupShare
-		learnShares(*map[uint32]groupShare)
-	}
-	health interface {
-		lookForRoom() store.Shortage
-		learnRoom(disks map[string]store.Shortage, all bool)
-		shortage(node string) store.Shortage
-		lookForMajorities()
-	}
-	files interface { // what this node has of what it should
-		complete() ([]*store.Group, error)
-	}
+	memory   placementMemory
+	health   placementHealth
+	files    placementFiles
 
 	lent          store.Lent // snapshots that witnesses fetch here
 	redundancy    redundancy
 	regrouping    regrouping
 	role          witnessRole
 	reportedVotes int // see reportVotes; of the reconcile loop
+}
+
+// The methods of other parts that Placement calls.
+type (
+	placementMemory interface {
+		hadData() bool
+		shares() map[uint32]groupShare
+		learnShares(*map[uint32]groupShare)
+	}
+	placementHealth interface {
+		lookForRoom() store.Shortage
+		learnRoom(disks map[string]store.Shortage, all bool)
+		shortage(node string) store.Shortage
+		lookForMajorities()
+	}
+	placementFiles interface { // what this node has of what it should
+		complete() ([]*store.Group, error)
+	}
+)
+
+// newPlacement returns the Placement of a node.
+func newPlacement(n mapWriter, replicas *replicas, leaders *leaders,
+	memory placementMemory, health placementHealth, files placementFiles) Placement {
+	return Placement{n: n, replicas: replicas, leaders: leaders, memory: memory,
+		health: health, files: files}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (p *Placement) registerServices() {
+	p.n.mux.Handle(svcRedundancy, p.serveRedundancy)
+	p.offerRegrouping()
+	if !p.n.clusterMode() {
+		p.offerSnapshots()
+	}
 }
 
 // How a group's members become those of the map. The group's leader takes one step at a time, and each

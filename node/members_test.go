@@ -66,7 +66,7 @@ func voting(members []raft.Server) (n int) {
 // says that the leader fails while a node takes over a vote.
 func (g *memberModel) apply(t *testing.T, s memberStep, half bool) {
 	t.Helper()
-	before := min(len(g.nodes), maxControlVoters) - voting(g.have)
+	before := min(len(g.nodes), maxControlVotersForTest) - voting(g.have)
 	at := func(id string) int {
 		return slices.IndexFunc(g.have, func(m raft.Server) bool { return string(m.ID) == id })
 	}
@@ -102,7 +102,7 @@ func (g *memberModel) apply(t *testing.T, s memberStep, half bool) {
 		}
 		addresses[m.Address] = true
 	}
-	missing := min(len(g.nodes), maxControlVoters) - voting(g.have)
+	missing := min(len(g.nodes), maxControlVotersForTest) - voting(g.have)
 	if missing > 1 || missing > before && !half {
 		t.Fatalf("a vote was taken away before another node had it: %+v, %v", s, g.have)
 	}
@@ -121,7 +121,7 @@ func TestMemberSteps(t *testing.T) {
 		for i := range size {
 			g.nodes = append(g.nodes, &slots.Node{ID: fmt.Sprint("id", -i), Host: "h", Port: i + 1, PeerPort: 10001 + i})
 			g.have = append(g.have, raft.Server{ID: raft.ServerID(g.nodes[i].ID), Address: raft.ServerAddress(g.nodes[i].PeerAddr())})
-			if i >= maxControlVoters {
+			if i >= maxControlVotersForTest {
 				g.have[i].Suffrage = raft.Nonvoter
 			}
 			g.ready[g.nodes[i].ID] = true
@@ -144,19 +144,19 @@ func TestMemberSteps(t *testing.T) {
 			case 2:
 				g.move(rng, i)
 			default:
-				g.apply(t, nextMemberStep(g.have, g.nodes, maxControlVoters), rng.IntN(4) == 0)
+				g.apply(t, nextMemberStep(g.have, g.nodes, maxControlVotersForTest), rng.IntN(4) == 0)
 			}
 			if !g.majority() {
 				t.Fatalf("no majority: %v, ready %v", g.have, g.ready)
 			}
 		}
 		for range 10 * size {
-			g.apply(t, nextMemberStep(g.have, g.nodes, maxControlVoters), false)
+			g.apply(t, nextMemberStep(g.have, g.nodes, maxControlVotersForTest), false)
 			for _, s := range g.have {
 				g.ready[string(s.ID)] = slices.ContainsFunc(g.nodes, func(n *slots.Node) bool { return n.ID == string(s.ID) })
 			}
 		}
-		if len(g.have) != size || voting(g.have) != min(size, maxControlVoters) {
+		if len(g.have) != size || voting(g.have) != min(size, maxControlVotersForTest) {
 			t.Fatalf("%d nodes end as %v", size, g.have)
 		}
 		for _, n := range g.nodes {

@@ -25,13 +25,6 @@ import (
 // otherwise. Each node notes on the disk what it is about to do, and goes on with it after a crash. If somebody writes a key meanwhile the node
 // that has it stays what it is, and says so.
 
-// svcDepart asks a node to leave its cluster and to meet others: departure as JSON -> nothing. svcYield asks a node to end its cluster, if that
-// has no keys: Invitation as JSON -> nothing.
-const (
-	svcDepart byte = 204
-	svcYield  byte = 205
-)
-
 // errClusterHasKeys is why a cluster can't end.
 var errClusterHasKeys = errors.New("its cluster has keys")
 

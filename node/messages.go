@@ -64,13 +64,13 @@ func messageKind(shard bool) delivery.Kind {
 
 // newDelivery returns the node's hub.
 func newDelivery(n *Node) *delivery.Hub {
-	return delivery.New(forwarding{n}, receivers{n.opt.Clients, func(group uint32, node string) {
+	return delivery.New(forwarding{n}, receivers{n.core.opt.Clients, func(group uint32, node string) {
 		n.Forwarder.Of(group).FollowPrimary(node)
-	}}, n.log.Named("messages"))
+	}}, n.core.log.Named("messages"))
 }
 
 // OneServer implements delivery.Node.
-func (f forwarding) OneServer() bool { return f.oneServer() }
+func (f forwarding) OneServer() bool { return f.core.oneServer() }
 
 // Primary implements delivery.Node.
 func (f forwarding) Primary() string {
@@ -124,13 +124,13 @@ func (r receivers) Disconnect(reason string) {
 
 // deliverMessages connects a group's machine to the hub. o must have its plain hooks already.
 func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
-	if n.clusterMode() || n.opt.Clients == nil {
+	if n.core.clusterMode() || n.core.opt.Clients == nil {
 		return
 	}
-	m := &shardMessages{n: n.core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
+	m := &shardMessages{n: n.core.core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
 	listening := o.Machine.Listening
 	o.Machine.Messages = m
-	o.Machine.Listening = func() bool { return listening() || n.opt.Notifies() && m.hub.Ordered() && m.hub.Wanted() }
+	o.Machine.Listening = func() bool { return listening() || n.core.opt.Notifies() && m.hub.Ordered() && m.hub.Wanted() }
 	o.AwaitDelivery = func() { n.Forwarder.AwaitDelivery() }
 }
 

@@ -22,6 +22,11 @@ type Moves struct {
 	underWay      movesUnderWay // how far moves of slots have got
 }
 
+// newMoves returns the Moves of a node.
+func newMoves(n mapWriter, leaders *leaders, shifts *shifts) Moves {
+	return Moves{n: n, leaders: leaders, shifts: shifts}
+}
+
 // Moves of slots (slots.Move). The map has them, and the leader of each group moves what its group has of them, some slots at a
 // time, of one move after the other. So a move goes on whoever dies, and nobody has to remember it.
 

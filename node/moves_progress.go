@@ -12,9 +12,6 @@ import (
 
 // How far moves of slots have got. The map has what has arrived; the leaders of the groups that have the slots know what is on its way.
 
-// svcMoving asks a node what it knows of the moves: nothing -> MoveProgress by move as JSON.
-const svcMoving byte = 160
-
 // MoveProgress is how far a move has got beyond what the map says of it.
 type MoveProgress struct {
 	Keys  int64 `json:"keys"`  // in the slots that are still to be moved

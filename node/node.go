@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/node/offline"
 
 	"github.com/quorate/quorate/node/datadir"
@@ -135,7 +136,7 @@ type OpenFiles func(group uint32, dir string) (*store.Files, error)
 
 // Node is one process's part of a cluster: the core, its replicas, and parts that don't know it. Methods are safe for concurrent use.
 type Node struct {
-	mapWriter
+	core     mapWriter
 	lock     *os.File
 	replicas *replicas
 	leaders  *leaders
@@ -143,6 +144,9 @@ type Node struct {
 	delivery *delivery.Hub
 
 	departures departures
+
+	// Pace slows down periodic checks while nodes, leaders and the slot map do not change.
+	Pace *ticks.Pace
 
 	// Each has its own state, and its own methods for other packages.
 	Messages    Messages
@@ -215,43 +219,37 @@ func Open(o Options) (*Node, error) {
 	if _, err := offline.FinishLocked(o.Dir, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), lock.Close())
 	}
-	if err = withRoom(func() (err error) { n.id, err = datadir.LoadIdentity(o.Dir, mode, o.Logger); return err }); err != nil {
+	if err = withRoom(func() error { return n.core.loadIdentity(mode) }); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	if n.opt.Files == nil {
-		n.disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
+	if n.core.opt.Files == nil {
+		n.core.disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
 	}
-	if n.id.Cluster != "" && !o.Cluster { // it has taken in others, or joined them
-		if err := n.Join.meet(); err != nil {
+	if n.core.clusterNow() != "" && !o.Cluster { // it has taken in others, or joined them
+		if err := n.core.meet(); err != nil {
 			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
 		}
 	}
-	n.several.Store(o.Cluster || n.id.Cluster != "")
-	n.level.Store(int64(n.id.Version))
-	n.Memory.had = len(n.id.Groups) > 0
-	id, cluster := n.id.Node, n.id.Cluster // copies: n.id changes under mu
-	n.nodeID.Store(&id)
-	n.clusterID.Store(&cluster)
-	n.self = n.called(n.opt.Self)
-	n.slotMap = slots.NewControl(func(m *slots.Map) {
-		n.Slots.released.note(m)
+	n.Memory.noteInitialReplicas()
+	n.core.initialize(func(m *slots.Map) {
+		n.Slots.observeMap(m)
 		n.Settings.notifyUsers(m)
 		n.Settings.wakeSettings()
-		n.poke()
+		n.core.poke()
 		n.Router.moved()
-	}, o.Fatal)
-	if n.clustered() {
-		if err := withRoom(n.openMux); err != nil {
-			close(n.Startup.opened)
+	})
+	if n.core.clustered() {
+		if err := withRoom(lifecycle{n}.openMux); err != nil {
+			n.Startup.finishOpening(nil)
 			return nil, errors.Join(err, n.Close())
 		}
 	}
-	n.Startup.loads.begin(startUp)
+	n.Startup.begin(startUp)
 	// Both owned by Node. They stop when all is loaded, or n.stop closes; Close waits.
-	n.spawn(n.openFiles)
-	n.spawn(n.Startup.reportProgress)
-	if n.clusterMode() && !o.Witness {
-		n.spawn(func() {
+	n.core.spawn(n.openFiles)
+	n.core.spawn(n.Startup.reportProgress)
+	if n.core.clusterMode() && !o.Witness {
+		n.core.spawn(func() {
 			n.Join.finishMeeting()
 			n.departures.finish()
 		})
@@ -262,48 +260,47 @@ func Open(o Options) (*Node, error) {
 // reportRoom logs that the disk is too full for writes, or no longer.
 func (n *Node) reportRoom(full bool, free int64) {
 	if full {
-		n.log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
+		n.core.log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
 		return
 	}
-	n.log.Info("there is enough free disk space again", "free", free)
+	n.core.log.Info("there is enough free disk space again", "free", free)
 }
 
 // PlainReplica returns this node's replica of the one group of plain mode, that of a witness, too; nil before it is open.
-func (n *Node) PlainReplica() *store.Replica { return n.replica(plainGroup) }
+func (n *Node) PlainReplica() *store.Replica { return n.core.replica(plainGroup) }
 
 // Disk returns the watch over the data directory, nil in a simulation.
-func (n *Node) Disk() *store.Disk { return n.disk }
+func (n *Node) Disk() *store.Disk { return n.core.disk }
 
 // Log returns the node's logger.
-func (n *Node) Log() hclog.Logger { return n.log }
+func (n *Node) Log() hclog.Logger { return n.core.log }
 
 // openFiles opens what the node has on its disk and reports through Loading.opened.
 func (n *Node) openFiles() {
-	defer n.Startup.loads.end(startUp)
-	if err := n.openAll(); err == nil && n.clustered() {
+	defer n.Startup.end(startUp)
+	if err := n.openAll(); err == nil && n.core.clustered() {
 		n.Startup.awaitReplicas()
-	} else if err == nil && !n.stopping() {
+	} else if err == nil && !n.core.stopping() {
 		n.awaitPlain()
-		n.spawn(n.beginShards)
+		n.core.spawn(n.beginShards)
 	}
 }
 
 // openAll opens the files, reports that, and returns the error if it couldn't.
 func (n *Node) openAll() error {
 	err := n.openState()
-	if n.stopping() {
+	if n.core.stopping() {
 		err = nil // that is why
 	}
-	n.Startup.openErr = err
-	close(n.Startup.opened)
+	n.Startup.finishOpening(err)
 	return err
 }
 
 func (n *Node) openState() error {
-	if n.disk != nil {
+	if n.core.disk != nil {
 		for _, step := range []func() error{n.replicas.openLog, n.Replication.finishAlone, n.replicas.check} { // each may write the identity
 			err := step()
-			for errors.Is(err, unix.ENOSPC) && !n.stopping() {
+			for errors.Is(err, unix.ENOSPC) && !n.core.stopping() {
 				n.replicas.awaitRoom("this node cannot start: the disk is full", err)
 				err = step()
 			}
@@ -312,7 +309,7 @@ func (n *Node) openState() error {
 			}
 		}
 	}
-	if n.clustered() {
+	if n.core.clustered() {
 		return n.openCluster()
 	}
 	return n.openPlain()
@@ -320,61 +317,24 @@ func (n *Node) openState() error {
 
 // Opened waits until the node has opened its files, in plain mode all of the snapshot
 // included, and returns the error if it couldn't. False means that ctx ended first.
-func (n *Node) Opened(ctx context.Context) (bool, error) {
-	select {
-	case <-n.Startup.opened:
-		return true, n.Startup.openErr
-	case <-ctx.Done():
-		if !n.Startup.isOpen() { // both may be so, and clients have been served if it is
-			return false, nil
-		}
-		return true, n.Startup.openErr
-	}
-}
-
-// maxLinks is how many connections a node has with others at the most: two with each of a thousand, and those for snapshots and large requests.
-const maxLinks = 4096
-
-func (n *Node) openMux() (err error) {
-	n.Addresses.openBook()
-	self := n.Self()
-	o := peer.Options{Addr: self.PeerAddr(), Listen: n.opt.Self.PeerAddr(), NodeID: n.ID(), Network: n.opt.Network,
-		ClusterID: func() string { return *n.clusterID.Load() }, Resolve: n.Addresses.whereIs, MaxFrame: 256 << 20, MaxIncoming: maxLinks, Logger: n.log.Named("peer")}
-	n.Health.bePatient(&o)
-	if err := n.Security.protect(&o); err != nil {
-		return err
-	}
-	if n.mux, err = peer.Open(o); err != nil {
-		return err
-	}
-	n.offerServices()
-	return nil
-}
+func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.awaitOpened(ctx) }
 
 func (n *Node) openCluster() error {
-	if id := n.identity(); id.Successor != nil {
-		n.spawn(func() { n.Replication.reclaim(*id.Successor) }) // owned by Node; stops when n.stop closes
+	if id := n.core.identity(); id.Successor != nil {
+		n.core.spawn(func() { n.Replication.reclaim(*id.Successor) }) // owned by Node; stops when n.stop closes
 	} else if id.Cluster != "" {
 		if err := n.replicas.openControl(); err != nil {
 			return err
 		}
 	}
-	n.beginClustered()
+	lifecycle{n}.beginClustered()
 	return nil
-}
-
-// beginClustered starts what one of several does all the time.
-func (n *Node) beginClustered() {
-	// All owned by Node. They stop when n.stop closes; Close waits.
-	for _, loop := range []func(){n.Bootstrap.become, n.Addresses.addressLoop, n.reconcileLoop, n.Placement.redundancyLoop, n.Security.proofLoop} {
-		n.spawn(loop)
-	}
 }
 
 // Close stops all replicas and leaves. Call HandOver first to spare the others
 // an election.
 func (n *Node) Close() error {
-	if !n.end() {
+	if !n.core.end() {
 		return nil
 	}
 	successor := n.Replication.findSuccessor()
@@ -383,22 +343,22 @@ func (n *Node) Close() error {
 		errs = append(errs, g.Close())
 	}
 	n.Replication.entrust(successor)
-	if w := n.witness.Load(); w != nil {
+	if w := n.core.witnessReplica(); w != nil {
 		errs = append(errs, w.Close())
 	}
-	if c := n.control.Load(); c != nil {
+	if c := n.Control(); c != nil {
 		errs = append(errs, c.Close())
 	}
-	n.Placement.lent.Close()
-	n.Files.lent.close()
-	if n.clustered() && n.mux != nil {
-		errs = append(errs, n.mux.Close())
+	n.Placement.closeSnapshots()
+	n.Files.closeExports()
+	if n.core.clustered() && n.core.mux != nil {
+		errs = append(errs, n.core.mux.Close())
 	}
-	if w := n.replicas.wal.Load(); w != nil {
+	if w := n.replicas.sharedLog(); w != nil {
 		errs = append(errs, w.Close())
 	}
-	if n.disk != nil {
-		n.disk.Close()
+	if n.core.disk != nil {
+		n.core.disk.Close()
 	}
 	return errors.Join(append(errs, n.lock.Close())...)
 }
@@ -407,7 +367,7 @@ func (n *Node) Close() error {
 // applied its log and elected itself, in cluster mode at once, since others may
 // serve what this node can't yet. False means that ctx ended first.
 func (n *Node) Ready(ctx context.Context) bool {
-	for !n.clustered() && n.Startup.Loading() {
+	for !n.core.clustered() && n.Startup.Loading() {
 		select {
 		case <-ctx.Done():
 			return !n.Startup.Loading()
@@ -419,8 +379,37 @@ func (n *Node) Ready(ctx context.Context) bool {
 
 // PeerConnections returns how many connections there are from and to other nodes.
 func (n *Node) PeerConnections() int {
-	if !n.Startup.isOpen() || !n.clustered() {
+	if !n.Startup.isOpen() || !n.core.clustered() {
 		return 0
 	}
-	return n.mux.Connections()
+	return n.core.mux.Connections()
 }
+
+// ID returns the node's ID, 40 hexadecimal digits. The ID changes when the node discards its data
+// to join another cluster.
+func (n *Node) ID() string { return n.core.ID() }
+
+// Self returns the node's description as it advertises it to other nodes.
+func (n *Node) Self() slots.Node { return n.core.Self() }
+
+// Map returns the newest committed slot map that this node knows. It is empty on a standalone node.
+func (n *Node) Map() *slots.Map { return n.core.Map() }
+
+// Level returns the active feature level.
+func (n *Node) Level() rules.Level { return n.core.Level() }
+
+// HighestLevel returns the highest feature level that this node accepts.
+func (n *Node) HighestLevel() rules.Level { return n.core.HighestLevel() }
+
+// Groups returns the local replicas of shards, by group ID. The caller must not modify the map.
+func (n *Node) Groups() map[uint32]*store.Group { return n.core.Groups() }
+
+// Control returns the local replica of the control group, or nil.
+func (n *Node) Control() *store.Replica { return n.core.Control() }
+
+// WhenClustered calls f once the node is no longer standalone, which may be immediately.
+func (n *Node) WhenClustered(f func()) { n.core.WhenClustered(f) }
+
+// WroteBeside reports whether the RDB file that starts with head was written by another server
+// whose data directory has the same parent as this one.
+func (n *Node) WroteBeside(head []byte) bool { return n.Files.WroteBeside(head) }

@@ -12,9 +12,19 @@ import (
 // OperatorTerms has the control group remember the terms of those who operate this server by programs: see slots.StaleTermError.
 type OperatorTerms struct {
 	n        mapWriter
-	settings interface {
+	settings operatorTermsSettings
+}
+
+// The methods of other parts that OperatorTerms calls.
+type (
+	operatorTermsSettings interface {
 		NewestSettings(ctx context.Context) bool
 	}
+)
+
+// newOperatorTerms returns the OperatorTerms of a node.
+func newOperatorTerms(n mapWriter, settings operatorTermsSettings) OperatorTerms {
+	return OperatorTerms{n: n, settings: settings}
 }
 
 // errNoTerms: a node that is alone has no control group, and whoever takes it in brings one with other terms.

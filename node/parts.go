@@ -103,7 +103,7 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 		return nil, problem
 	}
 	m, groups := rd.n.Map(), rd.n.Groups()
-	if m.Cluster == "" && *rd.n.clusterID.Load() != "" {
+	if m.Cluster == "" && rd.n.advertisedCluster() != "" {
 		return nil, errLoading // it has yet to read its map
 	}
 	var idle []Part // without slots, for functions and scripts without keys

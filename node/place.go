@@ -249,12 +249,12 @@ func exists(shared, master string) bool {
 
 // WroteBeside reports whether a server that has its data in the same directory as this one wrote the RDB file that begins with
 // head: then it is a copy, which such servers write over each other's as Redis's do.
-func (n *Node) WroteBeside(head []byte) bool {
+func (fl *Files) WroteBeside(head []byte) bool {
 	wrote := fsm.FileNode(bytes.NewReader(head))
-	dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(n.opt.Dir), datadir.Name+"*")) // none if the path has brackets
+	dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(fl.n.opt.Dir), datadir.Name+"*")) // none if the path has brackets
 	return wrote != "" && slices.ContainsFunc(dirs, func(dir string) bool {
 		id, err := datadir.ReadIdentity(dir)
-		return err == nil && dir != n.opt.Dir && id.Node == wrote
+		return err == nil && dir != fl.n.opt.Dir && id.Node == wrote
 	})
 }
 

@@ -12,9 +12,9 @@ import (
 func TestLostAfterChange(t *testing.T) {
 	t.Parallel()
 	const limit = time.Minute
-	n := newNode(Options{NodeTimeout: time.Second, ReplaceAfter: func() time.Duration { return limit }})
+	n := newCore(Options{NodeTimeout: time.Second, ReplaceAfter: func() time.Duration { return limit }})
 	began := time.Unix(1e9, 0)
-	w := &failureDetector{n: n.mapWriter, since: began, seen: map[string]time.Time{"dead": began.Add(-2 * limit), "alive": began}}
+	w := &failureDetector{n: mapWriter{core: n}, since: began, seen: map[string]time.Time{"dead": began.Add(-2 * limit), "alive": began}}
 	m := &slots.Map{Nodes: map[string]*slots.Node{"dead": {Failed: true}, "alive": {}}}
 	if lost := w.lost(m, began.Add(limit-1)); len(lost) > 0 {
 		t.Errorf("lost too early: %v", lost)

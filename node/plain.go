@@ -25,17 +25,17 @@ func (n *Node) awaitPlain() {
 	for g.Serving() == 0 {
 		g.Startup.Replaying() // has Loading show the log
 		select {
-		case <-n.stop:
+		case <-n.core.stop:
 			return
 		case <-time.After(2 * time.Millisecond):
 		}
 	}
 	n.Files.countLoaded(g)
-	if err := n.noteLevel(n.HighestLevel()); err != nil {
-		n.log.Warn("cannot raise the feature level", "error", err)
+	if err := n.core.noteLevel(n.HighestLevel()); err != nil {
+		n.core.log.Warn("cannot raise the feature level", "error", err)
 	}
 	if err := n.bringUpToDate(g, plainGroup); err != nil {
-		n.log.Warn("encoding thresholds that were changed during loading are not in effect", "error", err)
+		n.core.log.Warn("encoding thresholds that were changed during loading are not in effect", "error", err)
 	}
 }
 

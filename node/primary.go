@@ -62,7 +62,7 @@ func (ld *Leadership) letVote(members []raft.Server, id string, term uint64) err
 // Outside calls f, unless this node belongs to a cluster: then it returns ErrMember. It joins none meanwhile.
 func (r *Replication) Outside(cluster string, f func() error) error {
 	defer r.n.alterMembership()()
-	if cluster != "" && *r.n.clusterID.Load() == cluster {
+	if cluster != "" && r.n.advertisedCluster() == cluster {
 		return ErrMember
 	}
 	return f()
@@ -159,3 +159,7 @@ func (r *Replication) beReplica(ctx context.Context, is bool) error {
 		}
 	}
 }
+
+// nextLeader returns the node that should lead the first shard, which this node leads in the given
+// term. That is this node, unless a transfer to a learner is pending.
+func (ld *Leadership) nextLeader(term uint64) string { return ld.next.of(term, ld.n.ID()) }

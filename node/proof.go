@@ -20,6 +20,11 @@ type LinkSecurity struct {
 	visits     repeatFilter // for the log of visitor
 }
 
+// newLinkSecurity returns the LinkSecurity of a node.
+func newLinkSecurity(n *core) LinkSecurity {
+	return LinkSecurity{n: n}
+}
+
 // How nodes come to rely on what others prove (package peer says how they prove it). A secret is changed on one node
 // after the other, and a cluster of releases that proved nothing is upgraded in the same way. In both cases
 // the new is asked for as soon as every member has shown that it can give it, and not before: the former secret

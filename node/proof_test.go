@@ -82,7 +82,7 @@ func TestMachinesNeedProof(t *testing.T) {
 	if log.has("feature level: level=2") {
 		t.Error("the cluster began at an earlier level")
 	}
-	if err := c.nodes[0].Security.NeedsNoProof(); !errors.Is(err, errProofNeeded) {
+	if err := c.nodes[0].Security.NeedsNoProof(); !errors.Is(err, errProofNeededForTest) {
 		t.Errorf("doing without a secret: %v", err)
 	}
 }
@@ -117,7 +117,7 @@ func TestUpgradeOverNetwork(t *testing.T) {
 	}
 	c.setSecret("secret")
 	c.wait("the level rises", func() bool { return c.atLevel(rules.Newest) })
-	c.wait("only the secret counts", func() bool { return len(c.nodes[0].Security.protection.ring.Keys()) == 1 })
+	c.wait("only the secret counts", func() bool { return len(keyringForTest(&c.nodes[0].Security).Keys()) == 1 })
 	c.wait("the cluster serves", c.serves)
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -24,25 +25,25 @@ const (
 func (n *Node) reconcileLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	w := &failureDetector{n: n.mapWriter, leaders: n.leaders, health: &n.Health, placement: &n.Placement, seen: map[string]time.Time{}, greeted: map[string]time.Time{}, placed: map[uint32]uint64{}}
-	o := quorumLoss{n: n.core, leaders: n.leaders, health: &n.Health, askRemoved: n.Removal.askRemoved}
+	w := newFailureDetector(n.core, n.leaders, &n.Health, &n.Placement)
+	o := newQuorumLoss(n.core.core, n.leaders, &n.Health, n.Removal.askRemoved)
 	for calls := false; ; {
 		rarely := quietEvery
-		if calls || !o.since.IsZero() { // a new node listens for calls for a moment only, and what others say of a leader counts no longer
+		if calls || !o.leaderlessSince().IsZero() { // a new node listens for calls for a moment only, and what others say of a leader counts no longer
 			rarely = reconcileEvery
 		}
 		next, changed := n.Pace.Next(reconcileEvery, rarely)
 		select {
-		case <-n.stop:
+		case <-n.core.stop:
 			return
-		case <-n.changed:
+		case <-n.core.woken():
 		case <-changed:
 		case <-next:
 		}
 		calls = false
 		o.look()
-		n.Removal.lookWhetherGone(o.since)
-		if n.removed() {
+		n.Removal.lookWhetherGone(o.leaderlessSince())
+		if n.core.removed() {
 			n.replicas.rest()
 			continue
 		}
@@ -51,8 +52,8 @@ func (n *Node) reconcileLoop() {
 			calls = n.Replacement.callVacancies(m) // a node that has restarted learns the map with a leader only
 			continue
 		}
-		if err := n.noteLevel(m.Level); err != nil {
-			n.log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
+		if err := n.core.noteLevel(m.Level); err != nil {
+			n.core.log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
 		}
 		n.Memory.lookForMemory(n.Settings.SettingsRevision())
 		n.Memory.warnOfGroupMemory(m)
@@ -67,27 +68,17 @@ func (n *Node) reconcileLoop() {
 			n.leadNothing(ctx)
 			continue
 		}
-		n.Leadership.returning.look(n.core, m)
+		n.Leadership.observeLeaders(m)
 		n.leadGroups(ctx, m)
 		n.leadControl(ctx, m, w)
 		n.Placement.leadAsWitness(ctx, m)
 		n.Moves.tendSlots(m)
-		n.finishSwap(m)
+		n.swaps.finishSwap(m)
 		calls = n.Replacement.callVacancies(m)
 		n.Health.shedLeaderships(ctx, m)
 		n.Health.shedSlow(ctx, m)
 		w.look(ctx, m)
 	}
-}
-
-func cmpString(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 // runReplicas starts the replicas that the map gives this node, and stops and
@@ -100,13 +91,13 @@ func (n *Node) runReplicas(m *slots.Map) {
 // must not be one that the newest map has given to another node since: only the newest one counts, which its leader confirms.
 // A replica that is there needs nobody's word, and nor do starts that follow.
 func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
-	id := n.identity()
+	id := n.core.identity()
 	if !slices.ContainsFunc(m.GroupIDs(), func(group uint32) bool { return !id.Groups[group] && n.replicas.keeps(&id, m, group) }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	version, ok := n.newestMap(ctx)
+	version, ok := n.core.newestMap(ctx)
 	if !ok || !poll(ctx, func() bool { return n.Map().Version >= version }) {
 		return nil
 	}
@@ -130,7 +121,7 @@ func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 	g.View(func(m *fsm.Machine) {
 		hidden = m.Databases.Hidden(m.Keyspace())
 		have, at := m.Owned()
-		if have != nil || n.divides() {
+		if have != nil || n.core.divides() {
 			want, epoch := slotsOf(n.Map(), group)
 			// What the group has sealed may have another owner that this map doesn't know yet: see settle.
 			if want != nil && at <= epoch && (have == nil || *have != *want) {
@@ -140,14 +131,14 @@ func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 		ops = append(ops, n.Settings.limitOps(m)...)
 	})
 	if hidden >= 0 {
-		n.log.Warn("there are keys in databases that clients cannot select, "+
+		n.core.log.Warn("there are keys in databases that clients cannot select, "+
 			"because databases or cluster-databases was lowered", "group", group, "highest", hidden)
 	}
 	if len(ops) == 0 {
 		return nil
 	}
 	slices.SortFunc(ops, func(a, b fsm.Op) int {
-		return cmpString(string(a.Args[0])+string(a.Args[1]), string(b.Args[0])+string(b.Args[1]))
+		return strings.Compare(string(a.Args[0])+string(a.Args[1]), string(b.Args[0])+string(b.Args[1]))
 	})
 	return g.Propose(&fsm.Unit{Ops: ops})
 }
@@ -174,7 +165,7 @@ func (n *Node) reportLeaders(ctx context.Context, m *slots.Map) {
 		if term == 0 || mg == nil || mg.Leader == n.ID() && mg.Term == term {
 			continue
 		}
-		n.report(ctx, slots.Change{Leader: &slots.Leader{Group: id, Node: n.ID(), Term: term}})
+		n.core.report(ctx, slots.Change{Leader: &slots.Leader{Group: id, Node: n.ID(), Term: term}})
 	}
 }
 
@@ -187,16 +178,16 @@ func (n *Node) leadGroups(ctx context.Context, m *slots.Map) {
 		if g.Serving() == 0 || mg == nil {
 			continue
 		}
-		if n.oneServer() && id == plainGroup {
+		if n.core.oneServer() && id == plainGroup {
 			n.Placement.reportVotes(g.Replica, len(m.Nodes))
 			if !n.Placement.fixMembers(ctx, m, g.Replica, mg.Members, votesOf(g.Replica)) {
-				if n.Placement.fixVotes(ctx, m, g.Replica, n.Leadership.next.of(g.Serving(), n.ID())) {
-					n.poke()
+				if n.Placement.fixVotes(ctx, m, g.Replica, n.Leadership.nextLeader(g.Serving())) {
+					n.core.poke()
 				}
 			}
 			continue
 		}
-		if n.Removal.leadsForOthers(m, mg) && n.Removal.giveAway(ctx, m, mg, g) || n.Placement.fixMembers(ctx, m, g.Replica, mg.Servers(), len(mg.Members)) {
+		if n.Placement.leadsForOthers(m, mg) && n.Placement.giveAway(ctx, m, mg, g) || n.Placement.fixMembers(ctx, m, g.Replica, mg.Servers(), len(mg.Members)) {
 			continue
 		}
 		n.Leadership.leadAsWanted(ctx, m, mg, g)
@@ -209,7 +200,7 @@ func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *failureDetector
 	if c == nil || c.Serving() == 0 {
 		return
 	}
-	if mg := m.Groups[plainGroup]; n.oneServer() && mg != nil {
+	if mg := m.Groups[plainGroup]; n.core.oneServer() && mg != nil {
 		if !n.Placement.fixMembers(ctx, m, c, m.NodeIDs(), votesOf(c)) && mg.Leader != "" {
 			n.Placement.fixVotes(ctx, m, c, mg.Leader)
 		}
@@ -217,12 +208,12 @@ func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *failureDetector
 		want := w.controlNodesNow(m)
 		if !slices.Contains(want, n.ID()) {
 			if err := c.HandOver(ctx); err != nil {
-				n.log.Debug("cannot transfer leadership", "group", controlGroup, "error", err)
+				n.core.log.Debug("cannot transfer leadership", "group", controlGroup, "error", err)
 			}
 			return
 		}
 		if !n.Placement.fixMembers(ctx, m, c, want, controlVoters(len(want))) {
-			n.Removal.spareVotes(ctx, m, c)
+			n.Placement.spareVotes(ctx, m, c)
 		}
 	}
 }
@@ -241,7 +232,7 @@ func (n *Node) leadNothing(ctx context.Context) {
 	}
 	for _, r := range led {
 		if err := r.HandOver(ctx); err != nil { // nil where it doesn't lead
-			n.log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
+			n.core.log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
 		}
 	}
 }

@@ -24,9 +24,8 @@ func TestOlderMapBeginsNothing(t *testing.T) {
 		t.Fatal("the node has a replica of each group")
 	}
 	n.runReplicas(older)
-	n.replicas.mu.Lock()
-	defer n.replicas.mu.Unlock()
-	if id := n.identity(); n.replicas.busy[group] || n.replicas.groups[group] != nil || id.Groups[group] || id.GivenUp[group] {
+	open, busy := n.replicas.stateForTest()
+	if id := n.core.identity(); busy[group] || open[group] != nil || id.Groups[group] || id.GivenUp[group] {
 		t.Errorf("a replica of group %d was begun", group)
 	}
 }

@@ -157,7 +157,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 		return nil, errors.New("this node has been superseded by another cluster: see its log for the reason")
 	}
 	if c == nil {
-		if reason := p.n.waiting.Load(); reason != nil {
+		if reason := p.n.joinFailure(); reason != nil {
 			return nil, fmt.Errorf("%w: %s", errNoCluster, *reason)
 		}
 		return nil, errNoCluster

@@ -29,9 +29,6 @@ import (
 // nothing but the control group's election; but a data group whose nodes have all started anew serves only where the control group
 // has its majority.
 
-// svcRegroup asks what a node has of the data groups: nothing -> []copyReport as JSON.
-const svcRegroup byte = 201
-
 // regrouping is the recovery of groups without a majority while others serve.
 type regrouping struct {
 	heard atomic.Bool // this process has had the newest map since its start

@@ -146,7 +146,7 @@ func TestRegroup(t *testing.T) {
 		for {
 			select {
 			case line := <-said:
-				if strings.Contains(line, errNotHeard.Error()) {
+				if strings.Contains(line, errUnconfirmedForTest.Error()) {
 					return true
 				}
 			default:
@@ -173,7 +173,7 @@ func TestRegroup(t *testing.T) {
 	}
 	for _, i := range dead {
 		c.wait("what they had is deleted", func() bool {
-			self := c.nodes[i].identity()
+			self := c.nodes[i].core.identity()
 			for _, id := range []uint32{gone, fromFirst, fromLast} {
 				if self.Groups[id] && self.Life(id) == 1 {
 					return false
@@ -189,9 +189,7 @@ func TestRegroup(t *testing.T) {
 func (c *cluster) interruptRefound(i int, group uint32) (finish func()) {
 	c.t.Helper()
 	n := c.nodes[i]
-	n.replicas.mu.Lock()
-	n.replicas.busy[group] = true
-	n.replicas.mu.Unlock()
+	n.replicas.markBusyForTest(group)
 	return func() {
 		c.t.Helper()
 		var mg *slots.Group
@@ -202,11 +200,11 @@ func (c *cluster) interruptRefound(i int, group uint32) (finish func()) {
 			return ok
 		})
 		c.stop(i)
-		w, err := wal.Open(datadir.SharedLogDir(n.opt.Dir), wal.Options{})
+		w, err := wal.Open(datadir.SharedLogDir(n.core.opt.Dir), wal.Options{})
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		f, err := store.OpenFiles(n.replicas.dirOf(group), true, n.log)
+		f, err := store.OpenFiles(n.replicas.dirOf(group), true, n.core.log)
 		if err != nil {
 			c.t.Fatal(err)
 		}

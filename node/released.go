@@ -59,3 +59,6 @@ func (r *releasedSlots) has(slot int) bool {
 	defer r.mu.Unlock()
 	return r.all[slot]
 }
+
+// observeMap must be called with each new slot map, to track which slots were unassigned.
+func (s *Slots) observeMap(m *slots.Map) { s.released.note(m) }

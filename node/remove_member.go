@@ -26,9 +26,6 @@ import (
 // A node that was removed while it was away finds that out from the others when it is back. It joins them anew: all that was
 // acknowledged is with them, as its vote was taken by a majority that it belonged to.
 
-// svcRemoved asks whether a node was removed from the cluster: ID as JSON -> bool as JSON.
-const svcRemoved byte = 180
-
 var (
 	// ErrNodeThere says that a node isn't removed because it answers.
 	ErrNodeThere = errors.New("the node is reachable: only nodes that are down can be removed")
@@ -208,7 +205,7 @@ func (rm *Removal) askRemoved() {
 		return
 	}
 	// Who wasn't configured to be one of several is a replica then: another node has led meanwhile.
-	if err := rm.join.joinAnew(ctx, *rm.n.clusterID.Load(), slices.Collect(maps.Values(rm.othersKnown())), !rm.n.opt.Cluster); err != nil && !rm.n.stopping() {
+	if err := rm.join.joinAnew(ctx, rm.n.advertisedCluster(), slices.Collect(maps.Values(rm.othersKnown())), !rm.n.opt.Cluster); err != nil && !rm.n.stopping() {
 		rm.n.log.Warn("the other nodes have not accepted this node yet", "reason", err)
 	}
 }
@@ -219,5 +216,5 @@ func (rm *Removal) Rejoin(ctx context.Context) error {
 	if before := rm.staying.Load(); len(known) == 0 && before != nil {
 		known = *before
 	}
-	return rm.join.joinAnew(ctx, *rm.n.clusterID.Load(), slices.Collect(maps.Values(known)), true)
+	return rm.join.joinAnew(ctx, rm.n.advertisedCluster(), slices.Collect(maps.Values(known)), true)
 }

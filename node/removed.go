@@ -14,9 +14,6 @@ import (
 // have no vote where groups do without them, and clients get an error that says what has happened. CLUSTER RESET makes it a new
 // node, which can join again.
 
-// svcGone asks whether the asking node was removed: nothing -> 0 or 1.
-const svcGone byte = 165
-
 func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 	if slices.Contains(rm.n.Map().Gone, from) {
 		return append(dst, 1)
@@ -32,15 +29,12 @@ const errRemovedPlain = "CLUSTERDOWN This node was removed from its server. Run 
 	"rejoin that server, or delete its data to start a new one"
 
 // Removed reports whether this node was removed from its cluster.
-func (rm *Removal) Removed() bool {
-	gone := rm.n.expelled.Load()
-	return gone != nil && *gone == rm.n.membership(rm.n.ID())
-}
+func (rm *Removal) Removed() bool { return rm.n.removed() }
 
 // askWhetherGone asks the others whether they have removed this node, and doesn't wait for their answers.
 func (rm *Removal) askWhetherGone(id string) {
 	as := rm.n.membership(id)
-	for other, addr := range rm.others() {
+	for other, addr := range rm.othersKnown() {
 		rm.n.mux.Go(other, addr, svcGone, nil, reconcileEvery, func(answer []byte, err error) {
 			if err == nil && len(answer) == 1 && answer[0] == 1 && as == rm.n.membership(id) {
 				rm.noteGone(id)
@@ -95,26 +89,10 @@ func (rm *Removal) noteGone(id string) {
 			rm.n.log.Warn("cannot record that this node was removed: after its next start it will rejoin as a new node", "error", err)
 		}
 	}
-	as := rm.n.membership(id)
-	if before := rm.n.expelled.Swap(&as); before == nil || *before != as {
+	if rm.n.enterRemoved(id) {
 		rm.n.log.Warn("this node has stopped serving: " + rm.n.removedReply()[len("CLUSTERDOWN "):])
 		if rm.n.removed() { // it may have another ID by now
 			rm.ends()
 		}
 	}
-}
-
-// others returns the addresses of the other nodes that the map names or, while there is none, the control group's configuration.
-func (rm *Removal) others() map[string]string {
-	found := map[string]string{}
-	if c := rm.n.Control(); c != nil {
-		for _, s := range c.Members() {
-			found[string(s.ID)] = string(s.Address)
-		}
-	}
-	for id, node := range rm.n.Map().Nodes {
-		found[id] = node.PeerAddr()
-	}
-	delete(found, rm.n.ID())
-	return found
 }

@@ -19,7 +19,7 @@ func TestOneReplicaGivesUpAtATime(t *testing.T) {
 	}
 	var all sync.WaitGroup
 	for _, n := range c.nodes {
-		all.Go(func() { n.Repair.renewReplica(n.Router.GroupOf([]byte("kept")), "a test says so") })
+		all.Go(func() { rebuildReplicaForTest(&n.Repair, n.Router.GroupOf([]byte("kept")), "a test says so") })
 	}
 	all.Wait()
 	for _, n := range c.nodes {
@@ -56,7 +56,7 @@ func TestUnsoundReplicaHasNoSay(t *testing.T) {
 		}
 	}
 	group := leader.Router.GroupOf([]byte(key)).ID()
-	others[0].Repair.givingUp.Store(group, true)
+	discardingForTest(&others[0].Repair).Store(group, true)
 	leader.Router.GroupOf([]byte(key)).Comparison.Damage(0, []byte(key))
 	for _, cmd := range [][]string{{"DEL", key}, {"SET", key, "3"}, {"SET", key, "4"}} {
 		if _, err := c.do(cmd...); err != nil {
@@ -64,13 +64,13 @@ func TestUnsoundReplicaHasNoSay(t *testing.T) {
 		}
 	}
 	for _, n := range others {
-		c.wait("the followers refuse what it has proposed", func() bool { _, refused := n.Repair.refusals.Load(group); return refused })
+		c.wait("the followers refuse what it has proposed", func() bool { _, refused := refusalsForTest(&n.Repair).Load(group); return refused })
 	}
-	of, _ := others[1].Repair.refusals.Load(group)
-	if said, unsound := others[1].Repair.askAbout(t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*refusal)); said != unknown || !unsound {
+	of, _ := refusalsForTest(&others[1].Repair).Load(group)
+	if said, unsound := pollVotersForTest(&others[1].Repair, t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*refusalForTest)); said != noOpinionForTest || !unsound {
 		t.Errorf("opinion %d, unsound %v", said, unsound)
 	}
-	others[0].Repair.givingUp.Delete(group)
+	discardingForTest(&others[0].Repair).Delete(group)
 	c.wait("the leader is outvoted", func() bool { return leader.Repair.Compared().Renewed == 1 })
 	c.wait("all slots served", c.serves)
 }

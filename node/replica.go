@@ -16,22 +16,48 @@ type Replication struct {
 	n          mapWriter
 	replicas   *replicas
 	forwarder  *forward.Forwarder
-	leadership interface {
+	leadership replicationLeadership
+	addresses  replicationAddresses
+	security   replicationSecurity
+	join       replicationJoin
+	host       host
+
+	began time.Time
+}
+
+// The methods of other parts that Replication calls.
+type (
+	replicationLeadership interface {
 		Followers() []*slots.Node
 		giveLead(ctx context.Context, to string) error
 		hasLeft() bool
 		isLeaving() bool
 	}
-	addresses interface{ whereIs(id, addr string) string }
-	security  interface {
+	replicationAddresses interface{ whereIs(id, addr string) string }
+	replicationSecurity  interface {
 		visitor(self slots.Node, addr string) (*peer.Mux, error)
 	}
-	join interface {
+	replicationJoin interface {
 		joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error
 	}
-	host host
+)
 
-	began time.Time
+// newReplication returns the Replication of a node.
+func newReplication(n mapWriter, replicas *replicas,
+	forwarder *forward.Forwarder, leadership replicationLeadership,
+	addresses replicationAddresses, security replicationSecurity,
+	join replicationJoin, host host) Replication {
+	return Replication{n: n, replicas: replicas, forwarder: forwarder,
+		leadership: leadership, addresses: addresses, security: security, join: join,
+		host: host, began: time.Now()}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (r *Replication) registerServices() {
+	if !r.n.clusterMode() {
+		r.n.mux.Handle(svcEntrust, r.serveEntrust)
+		r.n.mux.Handle(svcReclaim, r.serveReclaim)
+	}
 }
 
 // A node that came by REPLICAOF (slots.Node.Replica) is a replica in its clients' eyes, as long as it doesn't lead. To the

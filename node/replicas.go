@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,8 +39,11 @@ type replicas struct {
 	leads func(ctx context.Context, control *store.Replica) error   // called when this node has begun to lead the control group
 }
 
-func newReplicas(n *core) *replicas {
-	return &replicas{n: n, groups: map[uint32]*store.Group{}, busy: map[uint32]bool{}}
+// newReplicas returns the replicas of a node.
+func newReplicas(n *core,
+	open func(group uint32, life int, members []raft.Server) error) *replicas {
+	return &replicas{n: n, open: open, leads: mapWriter{n}.foundMap,
+		groups: map[uint32]*store.Group{}, busy: map[uint32]bool{}}
 }
 
 // controlGroup is the number of the control group.
@@ -155,7 +159,7 @@ func controlFounders(founded map[string]string) []raft.Server {
 	for id, addr := range founded {
 		members = append(members, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(addr)})
 	}
-	slices.SortFunc(members, func(a, b raft.Server) int { return cmpString(string(a.ID), string(b.ID)) })
+	slices.SortFunc(members, func(a, b raft.Server) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	for i := range members {
 		if i >= maxControlVoters {
 			members[i].Suffrage = raft.Nonvoter

@@ -18,19 +18,37 @@ import (
 type Router struct {
 	n         *core
 	leaders   *leaders
-	shifts    *shifts
+	shifts    routerShifts
 	forwarder *forward.Forwarder
-	loading   interface {
+	loading   routerLoading
+	health    routerHealth
+	events    routerEvents
+}
+
+// The methods of other parts that Router calls.
+type (
+	routerShifts interface {
+		awaitHandOver(slot int, stop <-chan struct{})
+	}
+	routerLoading interface {
 		Loading() bool
 		LoadingSlot(slot int) bool
 	}
-	health interface {
+	routerHealth interface {
 		isCutOff() bool
 		downReply(m *slots.Map, mg *slots.Group, what string) string
 	}
-	events interface { // of keys, for nodes without a replica
+	routerEvents interface { // of keys, for nodes without a replica
 		spreadEvent(group uint32, channel, payload []byte)
 	}
+)
+
+// newRouter returns the Router of a node.
+func newRouter(n *core, leaders *leaders, shifts routerShifts,
+	forwarder *forward.Forwarder, loading routerLoading, health routerHealth,
+	events routerEvents) Router {
+	return Router{n: n, leaders: leaders, shifts: shifts, forwarder: forwarder,
+		loading: loading, health: health, events: events}
 }
 
 // errLoading is Redis's reply while it loads.

@@ -17,20 +17,6 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// The services that nodes offer each other beside Raft.
-const (
-	svcStatus  byte = iota + 1 // slots.GroupNumber (4 bytes) -> term, last index, applied index (8 bytes each), or nothing
-	svcHello                   // helloRequest as JSON -> hello as JSON
-	svcFound                   // image of the first map as JSON -> nothing
-	svcJoin                    // joinRequest as JSON -> joinReply as JSON
-	svcControl                 // change as JSON -> epoch of the map as JSON
-	svcVersion                 // -> version of the newest committed map as JSON
-	svcPublish                 // batch of published messages -> nothing; see spread.go
-	svcUsers                   // -> revision of the users in force (8 bytes)
-	// Nodes of the first release offer only those above.
-	svcRedundancy // redundancyReport as JSON -> redundancyAnswer as JSON
-)
-
 // hello is how a node presents itself to one that doesn't know it.
 type hello struct {
 	Node    string `json:"node"`
@@ -127,72 +113,38 @@ func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duratio
 
 // offerServices registers the node's side of the services.
 func (n *Node) offerServices() {
-	n.mux.HandleInline(svcStatus, n.serveStatus)
-	n.mux.HandleInline(svcUsers, func(_ string, _, dst []byte) []byte {
-		return binary.BigEndian.AppendUint64(dst, n.Settings.users.Load())
-	})
-	n.mux.Handle(svcHello, n.serveHello)
-	n.mux.Handle(svcFound, n.Bootstrap.serveFound)
-	n.mux.Handle(svcJoin, n.Bootstrap.serveJoin)
-	n.mux.Handle(svcControl, n.serveControl)
-	n.mux.Handle(svcPublish, n.PubSub.servePublish)
-	n.mux.Handle(svcRedundancy, n.Placement.serveRedundancy)
-	n.mux.Handle(svcGroupStates, n.Status.serveGroupStates)
-	n.mux.Handle(svcReaches, n.Health.serveReaches)
-	n.mux.HandleInline(svcLeading, n.Health.serveLeading)
-	n.mux.HandleInline(svcWriteTime, n.Health.serveWriteTime)
-	n.mux.HandleInline(svcClock, n.Clock.serve)
-	n.mux.Handle(svcSum, n.Repair.serveSum)
-	n.mux.Handle(svcRenew, n.Repair.serveRenew)
+	n.core.mux.HandleInline(svcStatus, n.serveStatus)
+	n.core.mux.Handle(svcHello, n.serveHello)
+	n.Settings.registerServices()
+	n.Bootstrap.registerServices()
+	n.core.registerServices()
+	n.PubSub.registerServices()
+	n.Placement.registerServices()
+	n.Status.registerServices()
+	n.Health.registerServices()
+	n.Clock.registerServices()
+	n.Repair.registerServices()
 	n.delivery.Offer()
 	n.Forwarder.Offer()
 	n.Lending.Offer()
 	n.Replacement.offerVacancies()
-	n.Placement.offerRegrouping()
-	for id, serve := range n.leaders.services {
-		n.mux.Handle(id, serve)
-	}
-	n.mux.HandleInline(svcMember, n.Removal.serveMember)
-	n.mux.HandleInline(svcLeads, n.leaders.serveLeads)
-	if n.clusterMode() {
-		n.mux.Handle(svcInvite, n.Join.serveInvite)
-		n.mux.Handle(svcDepart, n.departures.serve)
-		n.mux.Handle(svcYield, n.Join.serveYield)
-		n.mux.Handle(svcCommitted, n.Reads.serveCommitted)
-		n.mux.HandleInline(svcReaders, n.Reads.serveReaders)
-		n.mux.Handle(svcShardPublish, func(_ context.Context, from string, req []byte) ([]byte, error) {
-			return nil, n.PubSub.shardSpread.receive(from, req, n.opt.OnShardMessage)
-		})
-		n.mux.HandleInline(svcAssigned, n.Slots.serveAssigned)
-		n.mux.HandleInline(svcHeard, n.leaders.serveHeard)
-		n.mux.HandleInline(svcGone, n.Removal.serveGone)
-	}
-	n.mux.OnDown(func(id string) {
+	n.leaders.registerServices()
+	n.Removal.registerServices()
+	n.Join.registerServices()
+	n.departures.registerServices()
+	n.Reads.registerServices()
+	n.Slots.registerServices()
+	n.core.mux.OnDown(func(id string) {
 		n.Placement.reportSoon()
-		n.spawn(func() { n.Leadership.noteEnd(id) })
-		n.spawn(func() {
+		n.core.spawn(func() { n.Leadership.noteEnd(id) })
+		n.core.spawn(func() {
 			n.Forwarder.Lost(id)
 			n.Lending.Lost(id)
 		})
 	})
-	if !n.clusterMode() {
-		n.mux.Handle(svcLead, n.Leadership.serveLead)
-		n.mux.Handle(svcRemoved, n.Removal.serveRemoved)
-		n.mux.Handle(svcEntrust, n.Replication.serveEntrust)
-		n.mux.Handle(svcReclaim, n.Replication.serveReclaim)
-		n.Placement.offerSnapshots()
-		n.mux.Handle(svcGroupFile, n.Files.serveGroupFile)
-	}
-	n.mux.Handle(svcVersion, func(context.Context, string, []byte) ([]byte, error) {
-		c := n.Control()
-		if c == nil {
-			return nil, errors.New("this node belongs to no cluster yet")
-		}
-		if err := c.Confirm(); err != nil {
-			return nil, err
-		}
-		return json.Marshal(n.Map().Version)
-	})
+	n.Leadership.registerServices()
+	n.Replication.registerServices()
+	n.Files.registerServices()
 }
 
 // serveStatus answers from memory: it runs where the peer port is read.
@@ -204,7 +156,7 @@ func (n *Node) serveStatus(from string, req, dst []byte) []byte {
 		return dst
 	}
 	group, life := slots.GroupAndLife(binary.BigEndian.Uint32(req))
-	r := n.replica(group)
+	r := n.core.replica(group)
 	if r == nil || slots.LifeOf(r.Self()) != life {
 		return dst
 	}
@@ -229,8 +181,8 @@ func (n *Node) serveHello(_ context.Context, from string, req []byte) ([]byte, e
 	}
 	up, found := n.Addresses.answer(from, who)
 	self := n.Self()
-	return json.Marshal(hello{Node: n.ID(), Cluster: n.clusterNow(), Process: n.process, Level: n.HighestLevel(), Self: &self, Up: up,
-		Free: n.Join.free() && n.mayBeginAnew() == nil, Found: found, Supersedes: n.Replacement.supersedes(), Displaced: n.isDisplaced()})
+	return json.Marshal(hello{Node: n.ID(), Cluster: n.core.clusterNow(), Process: n.core.process, Level: n.HighestLevel(), Self: &self, Up: up,
+		Free: n.Join.free() && n.core.mayBeginAnew() == nil, Found: found, Supersedes: n.Replacement.supersedes(), Displaced: n.core.isDisplaced()})
 }
 
 func callBy(ctx context.Context, mux *peer.Mux, id, addr string, svc byte, req, answer any) error {
@@ -249,8 +201,27 @@ func callBy(ctx context.Context, mux *peer.Mux, id, addr string, svc byte, req, 
 }
 
 // No two services have one number: a map literal with the same key twice doesn't compile.
-var _ = map[byte]struct{}{svcStatus: {}, svcHello: {}, svcFound: {}, svcJoin: {}, svcControl: {}, svcVersion: {}, svcPublish: {}, svcUsers: {}, svcRedundancy: {},
-	forward.SvcUnit: {}, forward.SvcEndWait: {}, forward.SvcWaitEnded: {}, forward.SvcWatch: {}, forward.SvcUnwatch: {}, forward.SvcAcked: {}, forward.SvcReadIndex: {}, svcSettings: {}, svcAsk: {}, svcLead: {}, forward.SvcServer: {}, forward.SvcRest: {}, svcCheckSettings: {}, svcNewestSnapshot: {}, svcSnapshotPart: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {}, forward.SvcRoom: {},
-	svcTake: {}, svcInto: {}, svcOwn: {}, svcGive: {}, svcInvite: {}, svcMember: {}, svcAssigned: {}, svcMoving: {}, svcLeads: {}, svcRemoved: {}, svcEntrust: {}, svcReclaim: {}, svcMark: {}, svcGone: {}, svcGroupStates: {}, svcHeard: {}, svcReaches: {}, svcLeading: {},
-	svcCommitted: {}, svcReaders: {}, svcSum: {}, svcRenew: {}, svcShardPublish: {}, svcVacancy: {}, svcRegroup: {}, svcDepart: {}, svcYield: {}, svcGroupFile: {}, svcClock: {}, svcWriteTime: {},
-	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {}} // package lending's
+var _ = map[byte]struct{}{
+	svcStatus: {}, svcHello: {}, svcFound: {},
+	svcJoin: {}, svcControl: {}, svcVersion: {},
+	svcPublish: {}, svcUsers: {}, svcRedundancy: {},
+	svcSettings: {}, svcAsk: {}, svcLead: {},
+	svcCheckSettings: {}, svcNewestSnapshot: {}, svcSnapshotPart: {},
+	svcTake: {}, svcInto: {}, svcOwn: {},
+	svcGive: {}, svcInvite: {}, svcMember: {},
+	svcAssigned: {}, svcMoving: {}, svcLeads: {},
+	svcRemoved: {}, svcEntrust: {}, svcReclaim: {},
+	svcMark: {}, svcGone: {}, svcGroupStates: {},
+	svcHeard: {}, svcReaches: {}, svcLeading: {},
+	svcCommitted: {}, svcReaders: {}, svcSum: {},
+	svcRenew: {}, svcShardPublish: {}, svcVacancy: {},
+	svcRegroup: {}, svcDepart: {}, svcYield: {},
+	svcGroupFile: {}, svcClock: {}, svcWriteTime: {},
+	svcSwap: {}, forward.SvcUnit: {}, forward.SvcEndWait: {},
+	forward.SvcWaitEnded: {}, forward.SvcWatch: {}, forward.SvcUnwatch: {},
+	forward.SvcAcked: {}, forward.SvcReadIndex: {}, forward.SvcServer: {},
+	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
+	forward.SvcRoom: {},
+	// Package lending.
+	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
+}

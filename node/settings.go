@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,14 +19,33 @@ import (
 // Settings has directives and users that hold on all nodes.
 type Settings struct {
 	n       mapWriter
-	startup interface{ awaitFiles() error }
-	memory  interface {
-		limitGroups()
-		lookForMemory(settings uint64)
-	}
+	startup settingsStartup
+	memory  settingsMemory
 
 	settings atomic.Pointer[settings] // nil before FollowSettings
 	users    atomic.Uint64            // revision of the users that OnUsers got last
+}
+
+// The methods of other parts that Settings calls.
+type (
+	settingsStartup interface{ awaitFiles() error }
+	settingsMemory  interface {
+		limitGroups()
+		lookForMemory(settings uint64)
+	}
+)
+
+// newSettings returns the Settings of a node.
+func newSettings(n mapWriter, startup settingsStartup,
+	memory settingsMemory) Settings {
+	return Settings{n: n, startup: startup, memory: memory}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (st *Settings) registerServices() {
+	st.n.mux.HandleInline(svcUsers, func(_ string, _, dst []byte) []byte {
+		return binary.BigEndian.AppendUint64(dst, st.users.Load())
+	})
 }
 
 // Directives that hold on all nodes are in the slot map, at a revision. A change of them is an entry of the control group, which says the
@@ -34,12 +55,6 @@ type Settings struct {
 // One goroutine puts the newest revision in force, as that may wait for the disk or for other groups. Whoever changes
 // settings waits for the nodes that answer. One that doesn't gets them before it serves again: a new leader first asks for the
 // newest revision (catchUp), unless it has heard from the control group's leader all the time.
-
-// Numbers of services for settings; those that all releases know are in services.go.
-const (
-	svcSettings      byte = 64 + iota // revision as JSON -> settingsAnswer as JSON, when it is in force
-	svcCheckSettings                  // values by name as JSON -> nothing, or an error if the node can't take them
-)
 
 // settingsPatience is how long is waited for a node that answers and doesn't follow, and by a new leader for the newest
 // settings.
@@ -254,7 +269,7 @@ func (st *Settings) limitOps(m *fsm.Machine) (ops []fsm.Op) {
 			ops = append(ops, fsm.Limit(name, value))
 		}
 	}
-	slices.SortFunc(ops, func(a, b fsm.Op) int { return cmpString(string(a.Args[1]), string(b.Args[1])) })
+	slices.SortFunc(ops, func(a, b fsm.Op) int { return strings.Compare(string(a.Args[1]), string(b.Args[1])) })
 	return ops
 }
 
@@ -275,5 +290,13 @@ func (st *Settings) putLimitsInForce() {
 		if err := g.Propose(&fsm.Unit{Ops: ops}); err != nil {
 			st.n.log.Debug("encoding thresholds are not in effect yet", "group", id, "error", err)
 		}
+	}
+}
+
+// resetRevisions forgets the applied revisions, for a node that moves to another cluster.
+func (st *Settings) resetRevisions() {
+	st.users.Store(0)
+	if f := st.settings.Load(); f != nil {
+		f.put(settingsAnswer{})
 	}
 }

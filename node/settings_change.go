@@ -161,7 +161,7 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 				return ErrSettingsUncertain
 			}
 			return ErrSettingsNotMade
-		case <-time.After(usersPoll):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -209,5 +209,5 @@ func (st *Settings) askOthers(ctx context.Context, ask func(context.Context, *sl
 	if len(errs) == 0 {
 		return nil
 	}
-	return slices.MinFunc(errs, func(a, b error) int { return cmpString(a.Error(), b.Error()) })
+	return slices.MinFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 }

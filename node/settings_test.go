@@ -145,7 +145,7 @@ func TestRefusedSettingIsRetried(t *testing.T) {
 	f.mu.Lock()
 	delete(f.cannot, 2)
 	f.mu.Unlock()
-	c.wait("the setting is applied", func() bool { return len(c.nodes[2].Settings.settings.Load().answer().Refused) == 0 })
+	c.wait("the setting is applied", func() bool { return len(refusedForTest(&c.nodes[2].Settings)) == 0 })
 }
 
 // TestSettingsWithoutMajority: a change is refused or its outcome said to be unknown, and not made twice.
@@ -200,7 +200,7 @@ func TestSlowKeyDerivation(t *testing.T) {
 	go func() {
 		deriving.Wait()
 		close(ctx.done)
-		time.AfterFunc(settingsPatience, func() { close(derived) }) // The duration of the derivation.
+		time.AfterFunc(settingsTimeoutForTest, func() { close(derived) }) // The duration of the derivation.
 	}()
 	change := slots.Settings{Revision: 1, Secrets: map[string][][]byte{"masterauth": {[]byte("sealed")}}}
 	if err := c.nodes[0].Settings.SetSettings(ctx, change); err != nil {

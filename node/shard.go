@@ -7,9 +7,6 @@ import (
 
 // Subscribers of a shard channel are where the channel's slot is served, and at the replicas of that master, as in Redis 7.0.
 
-// svcShardPublish takes a batch of messages of SPUBLISH: see spread.go.
-const svcShardPublish byte = 150
-
 // HearsSlot reports whether clients of this node can subscribe to channels of a slot. It doesn't wait.
 func (p *PubSub) HearsSlot(slot int) bool {
 	if p.serves(slot) {

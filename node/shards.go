@@ -153,22 +153,22 @@ func (bt *Bootstrap) beSeveral() error {
 
 // beginShards gives a new server alone the groups that it was started with.
 func (n *Node) beginShards() {
-	if n.opt.InitialGroups < 2 || n.Memory.hadData() || n.clustered() {
+	if n.core.opt.InitialGroups < 2 || n.Memory.hadData() || n.core.clustered() {
 		return
 	}
 	if n.Bootstrap.initialShards(nil, rules.Newest) == 1 { // SetShards waits for the level
 		return
 	}
-	ctx, cancel := n.untilStop()
+	ctx, cancel := n.core.untilStop()
 	defer cancel()
 	for {
-		moves, err := n.Slots.SetShards(ctx, n.opt.InitialGroups, 0)
+		moves, err := n.Slots.SetShards(ctx, n.core.opt.InitialGroups, 0)
 		if err == nil || ctx.Err() != nil {
-			n.log.Info("dividing this server into its initial shards", "shards", n.opt.InitialGroups, "moves", len(moves))
+			n.core.log.Info("dividing this server into its initial shards", "shards", n.core.opt.InitialGroups, "moves", len(moves))
 			return
 		}
-		n.log.Warn("cannot divide this server into shards yet", "reason", err)
-		n.await(ctx, failedFor(moveAgain))
+		n.core.log.Warn("cannot divide this server into shards yet", "reason", err)
+		n.core.await(ctx, failedFor(moveAgain))
 	}
 }
 

@@ -35,17 +35,17 @@ func TestLeftKeysGo(t *testing.T) {
 	g := taker.Groups()[to]
 	set := fsm.SlotSet{}
 	set.Add(slot, slot)
-	for try, left := range []int{1, 2, purgeAtOnce + 1} {
-		before := fsm.Ticket(noMove, from, 1, 1, uint32(2*try+1))
-		must(proposeAll(g, fsm.Take(before, &set)))
+	for try, left := range []int{1, 2, purgeAtOnceForTest + 1} {
+		before := fsm.Ticket(noMoveForTest, from, 1, 1, uint32(2*try+1))
+		must(proposeAllForTest(g, fsm.Take(before, &set)))
 		var keys []fsm.Op
 		for i := range left {
 			keys = append(keys, fsm.Op{Cmd: commands["SET"], Args: [][]byte{[]byte("SET"), fmt.Append(nil, "{k}", i), []byte("old")}, Slot: -1})
 		}
-		must(proposeAll(g, []fsm.Op{fsm.Into(before, 1, keys)}))
-		req, err := json.Marshal(takeRequest{Group: to, Ticket: fsm.Ticket(noMove, from, 1, 1, uint32(2*try+2)), Slots: []slots.Range{{First: int(slot), Last: int(slot)}}})
+		must(proposeAllForTest(g, []fsm.Op{fsm.Into(before, 1, keys)}))
+		req, err := json.Marshal(takeRequestForTest{Group: to, Ticket: fsm.Ticket(noMoveForTest, from, 1, 1, uint32(2*try+2)), Slots: []slots.Range{{First: int(slot), Last: int(slot)}}})
 		must(err)
-		_, err = taker.Moves.serveTake(t.Context(), "", req)
+		_, err = serveTakeForTest(&taker.Moves, t.Context(), "", req)
 		must(err)
 		g.View(func(m *fsm.Machine) {
 			if n := m.Transfer.KeysIn(&set); n != 0 {

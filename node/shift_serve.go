@@ -17,13 +17,6 @@ import (
 
 // What the leaders of groups ask of each other while slots change their group.
 
-const (
-	svcTake byte = 140 + iota // takeRequest as JSON -> nothing: the group's leader makes ready for keys
-	svcInto                   // group (4 bytes), time, number of the piece (8 bytes each), length of the ticket (1 byte), ticket, keys (fsm.Outgoing) -> nothing
-	svcOwn                    // ownRequest as JSON -> nothing: the group's leader serves what the map gives it
-	svcGive                   // giveRequest as JSON -> slots with keys as JSON: the group's leader gives the others away
-)
-
 type takeRequest struct {
 	Group     uint32        `json:"group"`
 	Ticket    string        `json:"ticket"` // fsm.Ticket
@@ -214,7 +207,11 @@ func setOf(ranges []slots.Range) (set fsm.SlotSet) {
 	return set
 }
 
-// services returns by what the leaders of groups answer each other about slots.
-func (mvs *Moves) services() map[byte]service {
-	return map[byte]service{svcTake: mvs.serveTake, svcInto: mvs.serveInto, svcOwn: mvs.serveOwn, svcGive: mvs.serveGive, svcMoving: mvs.serveMoving}
+// addLeaderServices adds the requests that this part answers as the leader of a shard.
+func (mvs *Moves) addLeaderServices() {
+	mvs.leaders.addService(svcTake, mvs.serveTake)
+	mvs.leaders.addService(svcInto, mvs.serveInto)
+	mvs.leaders.addService(svcOwn, mvs.serveOwn)
+	mvs.leaders.addService(svcGive, mvs.serveGive)
+	mvs.leaders.addService(svcMoving, mvs.serveMoving)
 }

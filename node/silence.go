@@ -34,18 +34,15 @@ func (c *core) silence() time.Duration { return c.within() * 3 / 4 }
 
 // bePatient has links between nodes give up later where silence is no failure yet. On a busy machine an answer may take a second, and
 // so may a handshake: who ends the connection for that hears nothing at all. What is said is the default of peer.Options and more.
-func (h *Health) bePatient(o *peer.Options) {
-	within := h.n.within()
+func (c *core) bePatient(o *peer.Options) {
+	within := c.within()
 	o.DialTimeout = min(max(within/8, 750*time.Millisecond), 2*time.Second)
 	o.RPCTimeout = min(max(within/5, time.Second), 3*time.Second)
 	o.StallTimeout = min(max(within/4, 2*time.Second), 4*time.Second)
 }
 
 // Tolerate has a time in place of Options.ReplaceWithin: what those say that watch the nodes as Sentinels. 0: as configured.
-func (h *Health) Tolerate(within time.Duration) { h.n.tolerated.Store(int64(within)) }
-
-// svcLeading asks whether a node leads a group (4 bytes) -> 1 or 0.
-const svcLeading byte = 186
+func (h *Health) Tolerate(within time.Duration) { h.n.setFailoverTimeout(within) }
 
 // AskLeads asks the leader of the group whether it leads: see store/failure_detector.go. Its process may have been restarted so
 // fast that nobody has seen it end.
@@ -65,3 +62,6 @@ func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 	}
 	return append(dst, 0)
 }
+
+// setFailoverTimeout overrides Options.ReplaceWithin. Zero removes the override.
+func (c *core) setFailoverTimeout(d time.Duration) { c.tolerated.Store(int64(d)) }

@@ -15,18 +15,37 @@ import (
 
 // Slots does what operators say about slots: which node serves them, and which may have them.
 type Slots struct {
-	n       mapWriter
-	leaders *leaders
-	join    interface {
+	n         mapWriter
+	leaders   *leaders
+	join      slotsJoin
+	bootstrap slotsBootstrap
+
+	assigning assigning
+	released  releasedSlots
+}
+
+// The methods of other parts that Slots calls.
+type (
+	slotsJoin interface {
 		Pristine() bool
 		isJoining() bool
 		release(ctx context.Context) error
 		stayHere(ctx context.Context) (done func(), err error)
 	}
-	bootstrap interface{ beSeveral() error }
+	slotsBootstrap interface{ beSeveral() error }
+)
 
-	assigning assigning
-	released  releasedSlots
+// newSlots returns the Slots of a node.
+func newSlots(n mapWriter, leaders *leaders, join slotsJoin,
+	bootstrap slotsBootstrap) Slots {
+	return Slots{n: n, leaders: leaders, join: join, bootstrap: bootstrap}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (s *Slots) registerServices() {
+	if s.n.clusterMode() {
+		s.n.mux.HandleInline(svcAssigned, s.serveAssigned)
+	}
 }
 
 // What operators ask of a node about slots: to serve them, not to, and to move them to others.

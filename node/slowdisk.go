@@ -16,9 +16,6 @@ import (
 //
 // To answer when a majority has the entry, without the leader, was turned down: the library counts the leader among them (store/overlap.go).
 
-// svcWriteTime asks how long a write of the log takes -> nanoseconds (8 bytes), 0 if that isn't known. Nodes of earlier releases refuse it.
-const svcWriteTime byte = 207
-
 const (
 	slowerBy  = 4               // times as long as another disk takes
 	slowFor   = 2 * time.Second // a disk has to be slow, while it is written to: others write files of their own for a moment

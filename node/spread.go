@@ -19,6 +19,22 @@ type PubSub struct {
 	spread      *spread
 }
 
+// newPubSub returns the PubSub of a node.
+func newPubSub(n *core) PubSub {
+	return PubSub{n: n, spread: newSpread(svcPublish),
+		shardSpread: newSpread(svcShardPublish)}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (p *PubSub) registerServices() {
+	p.n.mux.Handle(svcPublish, p.servePublish)
+	if p.n.clusterMode() {
+		p.n.mux.Handle(svcShardPublish, func(_ context.Context, from string, req []byte) ([]byte, error) {
+			return nil, p.shardSpread.receive(from, req, p.n.opt.OnShardMessage)
+		})
+	}
+}
+
 // Messages of PUBLISH go to all nodes, and those of SPUBLISH to the slot's replicas (shard.go), over the peer link, not through a log: at
 // most once, in the order of their publisher, and nobody waits for them. A node
 // that can't be reached, or can't keep up, misses messages, as on the cluster

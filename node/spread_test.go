@@ -44,7 +44,7 @@ func TestSpread(t *testing.T) {
 		o.NodeTimeout = time.Minute
 	})
 	for _, n := range c.nodes {
-		n.PubSub.spread.limit = time.Minute
+		setDeliveryTimeoutForTest(&n.PubSub, time.Minute)
 	}
 	c.wait("the cluster serves", c.serves)
 	const publishers, messages = 2, 500
@@ -82,7 +82,7 @@ func TestSpread(t *testing.T) {
 			}
 		}
 	}
-	if err := c.nodes[0].PubSub.Spread(make([]byte, maxSpread), []byte("x")); err == nil {
+	if err := c.nodes[0].PubSub.Spread(make([]byte, maxMessageBytesForTest), []byte("x")); err == nil {
 		t.Error("a message over the limit was taken")
 	}
 	// A node that is gone costs the publisher nothing, and the others miss nothing.
@@ -100,9 +100,9 @@ func TestSpreadBatches(t *testing.T) {
 	t.Parallel()
 	seed := seeds.New(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	n := newNode(Options{})
+	ps := newPubSub(newCore(Options{}))
 	var got, want []string
-	n.opt.OnMessage = func(channel, payload []byte) { got = append(got, string(channel)+"="+string(payload)) }
+	ps.n.opt.OnMessage = func(channel, payload []byte) { got = append(got, string(channel)+"="+string(payload)) }
 	q := &spreadTo{}
 	var batches [][]byte
 	for range 300 {
@@ -110,17 +110,17 @@ func TestSpreadBatches(t *testing.T) {
 		q.waiting = appendMessage(q.waiting, channel, payload)
 		want = append(want, string(channel)+"="+string(payload))
 		if rnd.IntN(4) == 0 {
-			for b := n.PubSub.spread.cut(q); b != nil; b = n.PubSub.spread.cut(q) {
+			for b := ps.spread.cut(q); b != nil; b = ps.spread.cut(q) {
 				batches = append(batches, b)
 			}
 		}
 	}
-	for b := n.PubSub.spread.cut(q); b != nil; b = n.PubSub.spread.cut(q) {
+	for b := ps.spread.cut(q); b != nil; b = ps.spread.cut(q) {
 		batches = append(batches, b)
 	}
 	for _, b := range batches {
 		for range 1 + rnd.IntN(2) { // the second time it is old
-			if _, err := n.PubSub.servePublish(t.Context(), "a", bytes.Clone(b)); err != nil {
+			if _, err := ps.servePublish(t.Context(), "a", bytes.Clone(b)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -139,12 +139,12 @@ func FuzzServePublish(f *testing.F) {
 	f.Add(appendMessage(make([]byte, spreadHead), []byte("channel"), []byte("payload")))
 	f.Add([]byte("\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n := newNode(Options{})
-		n.opt.OnMessage = func(channel, payload []byte) {
+		ps := newPubSub(newCore(Options{}))
+		ps.n.opt.OnMessage = func(channel, payload []byte) {
 			if len(channel)+len(payload) > len(b) {
 				t.Error("more was delivered than came")
 			}
 		}
-		n.PubSub.servePublish(t.Context(), "a", b)
+		ps.servePublish(t.Context(), "a", b)
 	})
 }

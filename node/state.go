@@ -19,19 +19,38 @@ import (
 
 // Status says how the cluster is, for operators.
 type Status struct {
-	n      mapWriter
-	health interface {
+	n         mapWriter
+	health    statusHealth
+	moves     statusMoves
+	placement statusPlacement
+	files     statusFiles
+}
+
+// The methods of other parts that Status calls.
+type (
+	statusHealth interface {
 		answers(m *slots.Map, id string) bool
 		full(id string) bool
 		quorumLostSince(group uint32) time.Time
 	}
-	moves interface {
+	statusMoves interface {
 		Moving(ctx context.Context) map[string]MoveProgress
 	}
-	placement interface{ Redundancy() Redundancy }
-	files     interface {
+	statusPlacement interface{ Redundancy() Redundancy }
+	statusFiles     interface {
 		elsewhere(m *slots.Map, here []*store.Group) []uint32
 	}
+)
+
+// newStatus returns the Status of a node.
+func newStatus(n mapWriter, health statusHealth, moves statusMoves,
+	placement statusPlacement, files statusFiles) Status {
+	return Status{n: n, health: health, moves: moves, placement: placement, files: files}
+}
+
+// registerServices registers this part's handlers on the peer port.
+func (st *Status) registerServices() {
+	st.n.mux.Handle(svcGroupStates, st.serveGroupStates)
 }
 
 // State is the whole cluster as an operator wants to see it: CLUSTER STATE. Its JSON is for programs, too: members are added, and
@@ -126,9 +145,6 @@ type MoveState struct {
 	State     string        `json:"state"`      // moving, paused, completed, cancelled or failed
 	Error     string        `json:"error"`      // why it has ended early, or what went wrong last
 }
-
-// svcGroupStates asks a node for the groups that it leads: -> []groupFigures as JSON.
-const svcGroupStates byte = 170
 
 // groupFigures are what the leader of a group knows of it.
 type groupFigures struct {

@@ -64,7 +64,7 @@ func (ld *Leadership) ledBy(id string) (led []*store.Replica) {
 			led = append(led, g.Replica)
 		}
 	}
-	if w := ld.n.witness.Load(); w != nil {
+	if w := ld.n.witnessReplica(); w != nil {
 		if leader, _ := w.Leader(); leader == id {
 			led = append(led, w.Replica)
 		}

@@ -26,12 +26,6 @@ import (
 // primary that hands its place over at each stop was turned down: with Redis a replica stays one until it is configured otherwise,
 // and its clients may not write.
 
-// The services of this file.
-const (
-	svcEntrust byte = 181 // entrustment as JSON -> directory of the replica's data as JSON, "" if it lacks something
-	svcReclaim byte = 182 // ID of the cluster as JSON -> reclaimed as JSON
-)
-
 // reclaimed is what the replica answers to the primary that is back.
 type reclaimed struct {
 	Node    string `json:"node"`
@@ -43,7 +37,7 @@ const successorLimit = 3 * time.Second
 
 // lastEntry returns the end of the log of plain mode's group, zero if it isn't known.
 func (r *Replication) lastEntry() (at datadir.Entrustment) {
-	w := r.replicas.wal.Load()
+	w := r.replicas.sharedLog()
 	if w == nil {
 		return at
 	}
@@ -175,7 +169,7 @@ func (r *Replication) serveReclaim(_ context.Context, _ string, req []byte) ([]b
 // reclaim asks the replica, which may have taken over, until it has answered. Then this node goes on, or is its replica. Before
 // that nothing of its data is open.
 func (r *Replication) reclaim(of datadir.Successor) {
-	cluster := *r.n.clusterID.Load()
+	cluster := r.n.advertisedCluster()
 	for began, reported := time.Now(), (time.Time{}); ; {
 		if !r.waitsForSuccessor() {
 			return // REPLICAOF NO ONE FORCE

@@ -37,7 +37,7 @@ func TestHeir(t *testing.T) {
 		t.Helper()
 		c.wait("the replica has everything", func() bool { // a busy machine may only just have begun to copy
 			g := c.nodes[1-i].Groups()[plainGroup]
-			return g != nil && g.Startup.Complete() && c.nodes[0].Replication.lastEntry() == c.nodes[1].Replication.lastEntry()
+			return g != nil && g.Startup.Complete() && lastEntryForTest(&c.nodes[0].Replication) == lastEntryForTest(&c.nodes[1].Replication)
 		})
 		c.nodes[i].Leadership.HandOver(ctx)
 		c.stop(i)
@@ -50,12 +50,12 @@ func TestHeir(t *testing.T) {
 
 	write(0, "b")
 	leave(0)
-	if !c.nodes[1].Replication.entrusted() {
+	if !mayTakeOverForTest(&c.nodes[1].Replication) {
 		t.Fatal("the replica may not take over")
 	}
 	c.start(0)
 	write(0, "c")
-	if c.nodes[1].Replication.entrusted() {
+	if mayTakeOverForTest(&c.nodes[1].Replication) {
 		t.Error("the replica may take over beside its primary")
 	}
 	together()
@@ -87,7 +87,7 @@ func TestHeir(t *testing.T) {
 	write(1, "f")
 	c.start(0)
 	reads(0, "f")
-	if c.nodes[0].Replication.entrusted() {
+	if mayTakeOverForTest(&c.nodes[0].Replication) {
 		t.Error("the replica may take over after all")
 	}
 }

@@ -17,22 +17,22 @@ type transactions struct{ *Node }
 
 func newLending(n *Node) *lending.Coordinator {
 	o := n.sharedOptions()
-	if n.opt.OnEvent != nil { // reads over several groups cause keymiss events
-		o.Machine.Listening = n.opt.Listening
+	if n.core.opt.OnEvent != nil { // reads over several groups cause keymiss events
+		o.Machine.Listening = n.core.opt.Listening
 		o.Machine.Events = func(class byte, event string, db int, key []byte) {
-			if n.opt.WantsEvent(class) {
-				n.opt.OnEvent(class, event, db, key)
+			if n.core.opt.WantsEvent(class) {
+				n.core.opt.OnEvent(class, event, db, key)
 			}
 		}
 	}
-	o.Machine.ScriptLog = n.logScript
+	o.Machine.ScriptLog = n.core.logScript
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)
-	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.log.Named("lending")})
+	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.log.Named("lending")})
 }
 
 // Mux implements lending.Node.
-func (t transactions) Mux() *peer.Mux { return t.mux }
+func (t transactions) Mux() *peer.Mux { return t.core.mux }
 
 // Led implements lending.Node.
 func (t transactions) Led(group uint32) lending.Group {
@@ -65,10 +65,10 @@ func (t transactions) HeldWatch(node string, number uint64) *fsm.Watch {
 }
 
 // Spawn implements lending.Node.
-func (t transactions) Spawn(run func()) bool { return t.spawn(run) }
+func (t transactions) Spawn(run func()) bool { return t.core.spawn(run) }
 
 // Stopping implements lending.Node.
-func (t transactions) Stopping() <-chan struct{} { return t.stop }
+func (t transactions) Stopping() <-chan struct{} { return t.core.stop }
 
 // shardOf is a group as sessions use it.
 type shardOf struct {
@@ -81,9 +81,9 @@ func (s shardOf) Do(u *fsm.Unit) error { return s.n.Forwarder.DoAt(s.group, u) }
 
 // sharedOptions returns what the options of all groups have in common, for machines outside them.
 func (n *Node) sharedOptions() store.GroupOptions {
-	o := store.GroupOptions{Machine: fsm.Options{Databases: n.opt.Databases}}
-	if n.opt.Group != nil {
-		n.opt.Group(&o)
+	o := store.GroupOptions{Machine: fsm.Options{Databases: n.core.opt.Databases}}
+	if n.core.opt.Group != nil {
+		n.core.opt.Group(&o)
 	}
 	return o
 }

@@ -29,12 +29,11 @@ func (st *Settings) SetUsers(ctx context.Context, u slots.Users) error {
 	return nil
 }
 
-// usersPatience is how long is waited for nodes that answer and don't follow; one
-// that is cut off doesn't answer. usersPoll is the pause between two looks.
-const (
-	usersPatience = time.Second
-	usersPoll     = 5 * time.Millisecond
-)
+// usersPatience limits the wait for reachable nodes to apply a change of the users.
+const usersPatience = time.Second
+
+// pollInterval is the time between two checks of a polled condition.
+const pollInterval = 5 * time.Millisecond
 
 // awaitUsers waits until this node and the others have the revision in force: who
 // has changed a password may use it next.
@@ -86,7 +85,7 @@ func poll(ctx context.Context, ok func() bool) bool {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(usersPoll):
+		case <-time.After(pollInterval):
 		}
 	}
 	return true

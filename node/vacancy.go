@@ -24,16 +24,26 @@ import (
 // Replacement gives a lost node's place to a new node at its address, and has a cluster that was replaced by another one refuse to serve.
 type Replacement struct {
 	n         mapWriter
-	addresses interface {
+	addresses replacementAddresses
+	security  replacementSecurity
+	join      replacementJoin
+	host      host
+
+	vacancies vacancies
+}
+
+// The methods of other parts that Replacement calls.
+type (
+	replacementAddresses interface {
 		knownName(id string) string
 		members() map[string][]string
 		whereIs(id, addr string) string
 	}
-	security interface {
+	replacementSecurity interface {
 		keys() *peer.Keyring
 		memberNames() []string
 	}
-	join interface {
+	replacementJoin interface {
 		beginJoining() (end func())
 		enrollSurely(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range, entered bool) error
 		forgetMeeting() error
@@ -43,9 +53,13 @@ type Replacement struct {
 		noteMeeting(to Invitation) error
 		restart(next *datadir.Identity) error
 	}
-	host host
+)
 
-	vacancies vacancies
+// newReplacement returns the Replacement of a node.
+func newReplacement(n mapWriter, addresses replacementAddresses,
+	security replacementSecurity, join replacementJoin, host host) Replacement {
+	return Replacement{n: n, addresses: addresses, security: security, join: join,
+		host: host}
 }
 
 // A node whose disk was lost starts as a new one. If its configuration names no others, as after CLUSTER MEET, it would found a
@@ -72,9 +86,6 @@ type Replacement struct {
 // addresses of the cluster. A lost disk takes both along, and a new machine has neither. Nor can a new node look for others by
 // itself, as it knows no address. What the network lets through, the proofs of package peer decide: a cluster with another secret
 // calls in vain.
-
-// svcVacancy is how a cluster calls whoever answers at the address of a failed member: vacancyCall as JSON -> vacancyAnswer as JSON.
-const svcVacancy byte = 200
 
 // vacancyCall is what a member says at the address of another one.
 type vacancyCall struct {
@@ -145,7 +156,7 @@ func (r *Replacement) offerVacancies() {
 	v := &r.vacancies
 	v.opened, v.checked = time.Now(), make(chan struct{})
 	v.calling, v.left = map[string]bool{}, map[string]time.Time{}
-	r.n.displaced.Store(r.readDisplacement())
+	r.n.setDisplaced(r.readDisplacement())
 	r.n.mux.Handle(svcVacancy, r.serveVacancy)
 }
 

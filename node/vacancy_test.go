@@ -22,7 +22,7 @@ func startMet(t *testing.T, n int) *cluster {
 	c := startClusterWith(t, n, func(_ int, o *Options) { o.InitialNodes, o.NodeTimeout = nil, 700*time.Millisecond })
 	c.wait("each is a cluster of one", func() bool { return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Map().Cluster == "" }) })
 	for _, other := range c.nodes[1:] {
-		if err := meet(other, c.nodes[0].opt.Self.PeerAddr()); err != nil {
+		if err := meet(other, c.nodes[0].core.opt.Self.PeerAddr()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -59,7 +59,7 @@ func TestLostDiskOfAddedNode(t *testing.T) {
 	c.wipe(2)
 	c.start(2)
 	c.wait("the new node has the place of the old one", func() bool {
-		if own := c.nodes[2].clusterNow(); own != "" && own != cluster {
+		if own := c.nodes[2].core.clusterNow(); own != "" && own != cluster {
 			t.Fatal("the new node has founded a cluster of its own")
 		}
 		m := c.nodes[0].Map()
@@ -77,19 +77,19 @@ func TestLostDiskOfAddedNode(t *testing.T) {
 func TestLostDiskWhileOthersRestart(t *testing.T) {
 	t.Parallel()
 	c := startMet(t, 3)
-	cluster := c.nodes[0].clusterNow()
+	cluster := c.nodes[0].core.clusterNow()
 	c.wipe(2)
 	c.stop(0)
 	c.stop(1)
 	c.start(1)
-	<-c.nodes[1].Replacement.vacancies.checked // it has asked around
+	<-checkedForTest(&c.nodes[1].Replacement) // it has asked around
 	c.start(2)
-	c.wait("the new node was called", func() bool { _, called, _ := c.nodes[2].Replacement.listen(); return called })
-	if own := c.nodes[2].clusterNow(); own != "" {
+	c.wait("the new node was called", func() bool { _, called, _ := lastProbeForTest(&c.nodes[2].Replacement); return called })
+	if own := c.nodes[2].core.clusterNow(); own != "" {
 		t.Fatal("the new node has founded a cluster of its own")
 	}
 	c.start(0)
-	c.wait("the new node has joined", func() bool { return c.nodes[2].clusterNow() == cluster })
+	c.wait("the new node has joined", func() bool { return c.nodes[2].core.clusterNow() == cluster })
 	c.one()
 }
 
@@ -112,7 +112,7 @@ func TestCalledLate(t *testing.T) {
 		c.start(0)
 		c.start(1)
 		if !written {
-			c.wait("it joins", func() bool { return c.nodes[2].clusterNow() == cluster })
+			c.wait("it joins", func() bool { return c.nodes[2].core.clusterNow() == cluster })
 			c.one()
 			continue
 		}
@@ -149,7 +149,7 @@ func TestRemovedAndBegunAnew(t *testing.T) {
 		assigned, _ := c.nodes[2].Map().Assigned()
 		return assigned == 0 && c.nodes[2].Map().Claimed
 	})
-	if err := meet(c.nodes[0], c.nodes[2].opt.Self.PeerAddr()); err != nil {
+	if err := meet(c.nodes[0], c.nodes[2].core.opt.Self.PeerAddr()); err != nil {
 		t.Fatal(err)
 	}
 	c.one()
@@ -160,9 +160,9 @@ func TestHearsLateToHaveNoSlots(t *testing.T) {
 	t.Parallel()
 	c := startLone(t, 1)
 	n := c.nodes[0]
-	id, at := n.ID(), n.opt.Self.PeerAddr()
+	id, at := n.ID(), n.core.opt.Self.PeerAddr()
 	c.wait("it serves", func() bool { return n.Groups()[1] != nil && n.Groups()[1].Serving() != 0 })
-	n.Replacement.giveWayTo(vacancyCall{Cluster: datadir.NewID(), Node: datadir.NewID(), At: at, Place: place{Addr: at, Left: true}, Majority: true})
+	yieldToProbeForTest(&n.Replacement, probeRequestForTest{Cluster: datadir.NewID(), Node: datadir.NewID(), At: at, Place: probeTargetForTest{Addr: at, Left: true}, Majority: true})
 	c.wait("it has no slots", func() bool { m := n.Map(); assigned, _ := m.Assigned(); return m.Claimed && assigned == 0 })
 	c.wait("it can join others", func() bool { return n.Join.free() && n.ID() == id && len(n.Groups()) == 1 })
 }
@@ -191,14 +191,14 @@ func TestOldNodesReturn(t *testing.T) {
 			if g, _ := c.nodes[i].Router.Route(0); g != nil {
 				t.Fatal("an old node serves beside the new cluster")
 			}
-			return c.nodes[i].refusesAll() != ""
+			return c.nodes[i].core.refusesAll() != ""
 		})
 		c.refuses(i, "was recovered")
 	}
 	for i := range 2 {
 		c.wipe(i)
 		c.start(i) // node 1 is still there with old data when node 0 asks
-		c.wait("a wiped node joins the new cluster", func() bool { return c.nodes[i].clusterNow() == cluster })
+		c.wait("a wiped node joins the new cluster", func() bool { return c.nodes[i].core.clusterNow() == cluster })
 	}
 	c.one()
 	for k := range keys {
@@ -226,13 +226,13 @@ func TestOldPlainNodesReturn(t *testing.T) {
 	c.start(0)
 	c.start(1)
 	for i := range 2 {
-		c.wait("an old node is displaced", func() bool { return c.nodes[i].refusesAll() != "" })
+		c.wait("an old node is displaced", func() bool { return c.nodes[i].core.refusesAll() != "" })
 		if g, why := c.nodes[i].Router.Route(0); g != nil || !strings.Contains(why, "was recovered") {
 			t.Errorf("clients hear: %s", why)
 		}
 	}
 	n := c.nodes[1]
-	to := Invitation{PeerAddr: c.nodes[2].opt.Self.PeerAddr(), Cluster: c.nodes[2].Map().Cluster}
+	to := Invitation{PeerAddr: c.nodes[2].core.opt.Self.PeerAddr(), Cluster: c.nodes[2].Map().Cluster}
 	if err := n.Join.Accept(t.Context(), to); err == nil || !strings.Contains(err.Error(), "is not serving") {
 		t.Errorf("it gives up its data: %v", err)
 	}
@@ -244,9 +244,9 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 	c := startLone(t, 1)
 	n := c.nodes[0]
 	id := datadir.NewID()
-	at := n.opt.Self.PeerAddr()
-	good := vacancyCall{Cluster: datadir.NewID(), Node: datadir.NewID(), At: at, Place: place{Node: id, Addr: at}, Majority: true}
-	with := func(change func(*vacancyCall)) string {
+	at := n.core.opt.Self.PeerAddr()
+	good := probeRequestForTest{Cluster: datadir.NewID(), Node: datadir.NewID(), At: at, Place: probeTargetForTest{Node: id, Addr: at}, Majority: true}
+	with := func(change func(*probeRequestForTest)) string {
 		call := good
 		change(&call)
 		text, err := json.Marshal(call)
@@ -256,19 +256,19 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 		return string(text)
 	}
 	for _, req := range []string{"", "null", "[]", "{}", `{"cluster":1}`,
-		with(func(c *vacancyCall) { c.At = "" }), with(func(c *vacancyCall) { c.Cluster = "x" }), with(func(c *vacancyCall) { c.Place.Addr = "nowhere" })} {
-		if _, err := n.Replacement.serveVacancy(t.Context(), "", []byte(req)); err == nil {
+		with(func(c *probeRequestForTest) { c.At = "" }), with(func(c *probeRequestForTest) { c.Cluster = "x" }), with(func(c *probeRequestForTest) { c.Place.Addr = "nowhere" })} {
+		if _, err := serveProbeForTest(&n.Replacement, t.Context(), "", []byte(req)); err == nil {
 			t.Errorf("%q is taken", req)
 		}
 	}
 	for what, req := range map[string]string{
-		"a node that was recovered": with(func(c *vacancyCall) { c.Place.Node = n.ID() }),
-		"a minority":                with(func(c *vacancyCall) { c.Majority = false }),
+		"a node that was recovered": with(func(c *probeRequestForTest) { c.Place.Node = n.ID() }),
+		"a minority":                with(func(c *probeRequestForTest) { c.Majority = false }),
 	} {
-		if _, err := n.Replacement.serveVacancy(t.Context(), "", []byte(req)); err != nil {
+		if _, err := serveProbeForTest(&n.Replacement, t.Context(), "", []byte(req)); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
-		if n.Replacement.vacancies.yielding.Load() || n.refusesAll() != "" {
+		if yieldingForTest(&n.Replacement) || n.core.refusesAll() != "" {
 			t.Errorf("%s: it gives up its cluster", what)
 		}
 	}

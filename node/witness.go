@@ -54,12 +54,12 @@ func (p *Placement) runWitness(m *slots.Map) {
 	id := p.n.identity()
 	keeps := p.replicas.keeps(&id, m, plainGroup)
 	gone := id.Groups[plainGroup] && mg.Had(p.n.ID(), id.Life(plainGroup))
-	w := p.n.witness.Load()
+	w := p.n.witnessReplica()
 	switch {
 	case gone:
 		p.n.log.Info("removing a replica that is no longer assigned to this node", "group", plainGroup)
 		if w != nil {
-			p.n.witness.Store(nil)
+			p.n.setWitness(nil)
 			if err := w.Close(); err != nil {
 				p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
 			}
@@ -93,14 +93,14 @@ func (p *Placement) openWitness() error {
 	if err != nil {
 		return errors.Join(err, t.Close(), files.Close())
 	}
-	p.n.witness.Store(w)
+	p.n.setWitness(w)
 	return nil
 }
 
 // leadAsWitness does what the group needs of its leader while no data node can lead: one that has lost its disk gets the vote of
 // its former self first.
 func (p *Placement) leadAsWitness(ctx context.Context, m *slots.Map) {
-	w, mg := p.n.witness.Load(), m.Groups[plainGroup]
+	w, mg := p.n.witnessReplica(), m.Groups[plainGroup]
 	if w != nil && w.Serving() != 0 && mg != nil {
 		if !p.fixMembers(ctx, m, w.Replica, mg.Members, votesOf(w.Replica)) {
 			p.fixVotes(ctx, m, w.Replica, "") // a data node that learns needs its vote to lead

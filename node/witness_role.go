@@ -28,7 +28,7 @@ type witnessRole struct {
 const mapWithin = 5 * time.Second
 
 // witnesses reports whether this node has no data in memory because it is a witness.
-func (c *core) witnesses() bool { return c.opt.Witness || c.witness.Load() != nil }
+func (c *core) witnesses() bool { return c.opt.Witness || c.witnessReplica() != nil }
 
 // wantsToWitness reports whether the operator has this server be a witness.
 func (c *core) wantsToWitness() bool {
@@ -41,7 +41,7 @@ func (p *Placement) followRole(ctx context.Context, m *slots.Map) (witness, data
 	if p.role.first.IsZero() {
 		p.role.first = time.Now()
 	}
-	self, id, g, w := m.Nodes[n.ID()], n.identity(), n.Groups()[plainGroup], n.witness.Load()
+	self, id, g, w := m.Nodes[n.ID()], n.identity(), n.Groups()[plainGroup], n.witnessReplica()
 	switch {
 	case n.opt.Witness:
 		return true, false
@@ -108,7 +108,7 @@ func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 
 // leaveWitnessing loads the data of a witness into memory, while it goes on voting, and closes it then. It does nothing if this node is none.
 func (p *Placement) leaveWitnessing(o *store.GroupOptions) {
-	w := p.n.witness.Load()
+	w := p.n.witnessReplica()
 	if w == nil {
 		return
 	}
@@ -117,10 +117,20 @@ func (p *Placement) leaveWitnessing(o *store.GroupOptions) {
 	if err := w.Preload(o); err != nil && !p.n.stopping() {
 		p.n.log.Warn("cannot load the data while running as a witness: the node does not vote until loading finishes", "error", err)
 	}
-	if p.n.witness.CompareAndSwap(w, nil) {
+	if p.n.takeWitness(w) {
 		if err := w.Close(); err != nil {
 			p.n.log.Warn("closing a replica", "group", plainGroup, "error", err)
 		}
 	}
 	p.n.log.Info("this node is no longer a witness", "took", time.Since(began).Round(time.Millisecond))
 }
+
+// witnessReplica returns the open witness replica of the first shard, or nil.
+func (c *core) witnessReplica() *store.Witness { return c.witness.Load() }
+
+// setWitness publishes the witness replica, or removes it if w is nil.
+func (c *core) setWitness(w *store.Witness) { c.witness.Store(w) }
+
+// takeWitness removes w if it is still the published witness replica. If it returns true, the
+// caller must close w.
+func (c *core) takeWitness(w *store.Witness) bool { return c.witness.CompareAndSwap(w, nil) }

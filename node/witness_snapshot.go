@@ -14,12 +14,6 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Services by which a witness fetches snapshots of the one group of plain mode.
-const (
-	svcNewestSnapshot byte = 110 + iota // -> raft.SnapshotMeta as JSON, null if there is none
-	svcSnapshotPart                     // partRequest as JSON -> the bytes
-)
-
 // partRequest asks for what a snapshot has from an offset on.
 type partRequest struct {
 	ID     string `json:"id"`
@@ -95,3 +89,6 @@ func (s snapshotSource) Part(ctx context.Context, id string, offset int64) ([]by
 	}
 	return part, err
 }
+
+// closeSnapshots closes the snapshots that witnesses are fetching.
+func (p *Placement) closeSnapshots() { p.lent.Close() }

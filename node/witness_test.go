@@ -67,7 +67,7 @@ func TestWitnessFiles(t *testing.T) {
 		})
 	}
 	first := func() uint64 {
-		first, err := c.nodes[2].replicas.wal.Load().Group(plainGroup).FirstIndex()
+		first, err := c.nodes[2].replicas.sharedLog().Group(plainGroup).FirstIndex()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +120,7 @@ func TestWitnessAmongMembers(t *testing.T) {
 	c.wait("a change of users that does not wait for the witness", func() bool {
 		users := slots.Users{Revision: c.nodes[0].Map().Users.Revision + 1, All: []slots.User{{Name: []byte("u")}}}
 		began := time.Now()
-		return c.nodes[0].Settings.SetUsers(t.Context(), users) == nil && time.Since(began) < usersPatience
+		return c.nodes[0].Settings.SetUsers(t.Context(), users) == nil && time.Since(began) < usersTimeoutForTest
 	})
 	for i, n := range c.nodes[:2] {
 		c.wait(fmt.Sprintf("node %d knows the one node that could lead next", i), func() bool {
@@ -150,7 +150,7 @@ func TestWitnessRefused(t *testing.T) {
 	c := startCluster(t, 1)
 	c.wait("the cluster serves", c.serves)
 	who := slots.Node{ID: strings.Repeat("a", 40), Host: "h", Port: 1, PeerPort: 2, Witness: true}
-	if err := c.nodes[0].Bootstrap.mayWitness(&who); !errors.Is(err, errWitnessInCluster) {
+	if err := checkWitnessForTest(&c.nodes[0].Bootstrap, &who); !errors.Is(err, errWitnessInClusterForTest) {
 		t.Errorf("a witness for hash slots: %v", err)
 	}
 }

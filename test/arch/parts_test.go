@@ -6,7 +6,7 @@ import (
 )
 
 // adapters are types of package node by which packages below it see a node.
-var adapters = map[string]bool{"forwarding": true, "transactions": true, "shardOf": true}
+var adapters = map[string]bool{"forwarding": true, "transactions": true, "shardOf": true, "lifecycle": true}
 
 // TestPartsStandInOrder: node.newNode makes the parts of a node one after the other, and gives each only parts that are there already. So two
 // never wait for each other, and each can be understood with what stands above it. None has the node itself.
