@@ -2,10 +2,10 @@ package node
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -21,21 +21,7 @@ func TestAwaitSlotAfterDelSlots(t *testing.T) {
 	if err := s.DelSlots(ctx, []slots.Range{{First: 2, Last: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := awaitSlotForTest(&c.nodes[0].Slots, ctx, 2); err != nil {
+	if err := migration.AwaitSlotForTest(&c.nodes[0].Slots, ctx, 2); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// TestSetSlotEndsWithContext checks that a client who waits for a slot cannot delay a shutdown.
-func TestSetSlotEndsWithContext(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
-	neverFinishes := func() bool {
-		cancel()
-		return true
-	}
-	var a assigning
-	if err := a.want(ctx, 2, "node", neverFinishes); !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v, want %v", err, context.Canceled)
 	}
 }

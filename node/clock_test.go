@@ -3,6 +3,8 @@ package node
 import (
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
 )
 
 // TestClock: one machine's clock is an hour off, and all nodes agree on the time of the other two.
@@ -17,9 +19,9 @@ func TestClock(t *testing.T) {
 		}
 		return true
 	})
-	setWallClockForTest(&c.nodes[1].Clock, func() time.Time { return time.Now().Add(time.Hour) })
+	core.SetWallClockForTest(&c.nodes[1].Clock, func() time.Time { return time.Now().Add(time.Hour) })
 	now := func(n *Node) (at time.Time, known bool) {
-		ms, known := n.Clock.At(wallClockForTest(&n.Clock))
+		ms, known := n.Clock.At(core.WallClockForTest(&n.Clock))
 		return time.UnixMilli(ms), known
 	}
 	right := func(n *Node) bool {
@@ -37,13 +39,5 @@ func TestClock(t *testing.T) {
 	c.stop(0)
 	if !right(c.nodes[1]) || !right(c.nodes[2]) {
 		t.Error("with a node that fails the time is another one")
-	}
-}
-
-func TestMedian(t *testing.T) {
-	for want, all := range map[time.Duration][]time.Duration{3: {3}, 1: {5, 1}, 2: {9, 2, 1}, 4: {100, 4, 4, -100}} {
-		if got := median(all); got != want {
-			t.Errorf("%v of %v", got, all)
-		}
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -51,7 +51,7 @@ func startClusterWith(t *testing.T, n int, adjust func(i int, o *Options)) *clus
 	c := &cluster{t: t}
 	var addrs []Address
 	for i := range n {
-		addrs = append(addrs, Address{"127.0.0.1", 1 + i, freePort(t)})
+		addrs = append(addrs, Address{Host: "127.0.0.1", Port: 1 + i, PeerPort: freePort(t)})
 	}
 	level := hclog.Warn
 	if os.Getenv("QUORATE_NODE_LOG") != "" { // not with -v, which CI sets: the reason of a failure would be hard to find
@@ -392,7 +392,7 @@ func TestJoinWithoutRoom(t *testing.T) {
 	startClusterWith(t, 3, func(i int, o *Options) {
 		var asked atomic.Bool
 		o.Files = func(group uint32, dir string) (*store.Files, error) {
-			if i == 2 && group == controlGroup && !asked.Swap(true) {
+			if i == 2 && group == core.ControlGroup && !asked.Swap(true) {
 				return nil, unix.ENOSPC
 			}
 			return store.OpenFiles(dir, false, o.Logger)

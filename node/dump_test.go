@@ -157,7 +157,7 @@ func TestDumpMove(t *testing.T) {
 		})
 	}
 	c.wait("the map moves the replica", func() bool {
-		return c.nodes[0].core.change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
+		return c.nodes[0].core.Propose(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
 	})
 	for i := range c.nodes {
 		c.wait("a file of the new groups", func() bool { return slices.Equal(look(i), has(i)) })
@@ -173,11 +173,11 @@ func TestDumpIncomplete(t *testing.T) {
 	c.wait("all slots served", c.serves)
 	n := c.nodes[0]
 	c.wait("a file of all", func() bool { groups, _, err := dumped(t, n); return err == nil && len(groups) == 3 })
-	n.replicas.markBusyForTest(2) // as while it is rebuilt
+	n.replicas.MarkBusyForTest(2) // as while it is rebuilt
 	if _, _, err := dumped(t, n); err == nil || n.Files.Complete() || n.Files.HasData() {
 		t.Errorf("without group 2: %v", err)
 	}
-	n.replicas.release(2)
+	n.replicas.ReleaseReplica(2)
 	c.wait("a file of all again", func() bool { _, _, err := dumped(t, n); return err == nil && n.Files.Complete() && n.Files.HasData() })
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/placement"
 )
 
 // startPlainNodes starts a plain server of three nodes.
@@ -28,14 +30,14 @@ func TestFailoverToDeadNodeEnds(t *testing.T) {
 	t.Parallel()
 	c := startPlainNodes(t)
 	first, second, dead := c.nodes[0], c.nodes[1], c.nodes[2].ID()
-	c.moveLead(first, transferForTest(&first.Leadership, first.ID()))
+	c.moveLead(first, placement.TransferForTest(&first.Leadership, first.ID()))
 	c.stop(2)
-	try := transferForTest(&first.Leadership, dead)
-	if err := try(t.Context()); err == nil || errors.Is(err, errOutdatedForTest) {
+	try := placement.TransferForTest(&first.Leadership, dead)
+	if err := try(t.Context()); err == nil || errors.Is(err, placement.ErrOutdatedForTest) {
 		t.Fatalf("the first attempt: %v", err)
 	}
-	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
-	if err := try(t.Context()); !errors.Is(err, errOutdatedForTest) {
+	c.moveLead(second, placement.TransferForTest(&second.Leadership, second.ID()))
+	if err := try(t.Context()); !errors.Is(err, placement.ErrOutdatedForTest) {
 		t.Errorf("the attempt after another failover: %v", err)
 	}
 }
@@ -46,14 +48,14 @@ func TestFailoverIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	c := startPlainNodes(t)
 	slow, first, second := c.nodes[0], c.nodes[1], c.nodes[2]
-	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
+	c.moveLead(second, placement.TransferForTest(&second.Leadership, second.ID()))
 
-	try := transferForTest(&slow.Leadership, first.ID())
+	try := placement.TransferForTest(&slow.Leadership, first.ID())
 	c.moveLead(first, try)
-	c.moveLead(second, transferForTest(&second.Leadership, second.ID()))
+	c.moveLead(second, placement.TransferForTest(&second.Leadership, second.ID()))
 	c.wait("the slow node finishes", func() bool {
 		err := try(t.Context())
-		if errors.Is(err, errTaking) {
+		if errors.Is(err, placement.ErrTransferPending) {
 			t.Fatal("the first transfer was repeated")
 		}
 		return err == nil

@@ -9,93 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
-	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/store/wal"
 )
-
-// TestForget: a replica that is given up is gone at the next start, wherever a crash
-// interrupted its deletion; the others are untouched.
-func TestForget(t *testing.T) {
-	t.Parallel()
-	base := t.TempDir()
-	all := newMigrated(t, base)
-	given := all[7]
-	delete(all, 7)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	start := func(dir string) *replicas {
-		t.Helper()
-		id, err := datadir.ReadIdentity(dir)
-		check(err)
-		r := newReplicas(newCore(Options{Dir: dir, Logger: hclog.NewNullLogger()}), nil)
-		r.n.id = id
-		w, err := wal.Open(datadir.SharedLogDir(dir), wal.Options{})
-		check(err)
-		r.wal.Store(w)
-		r.n.opt.Files = func(g uint32, dir string) (*store.Files, error) {
-			f, err := store.OpenFiles(dir, true, r.n.log)
-			if err == nil {
-				f.Log = r.sharedLog().Group(g)
-			}
-			return f, err
-		}
-		return r
-	}
-	note := func(r *replicas) error {
-		delete(r.n.id.Groups, 7)
-		r.n.id.GivenUp[7] = true
-		return r.n.id.Save()
-	}
-	for what, crash := range map[string]func(r *replicas) error{
-		"complete":           func(r *replicas) error { return r.forget(7) },
-		"after the identity": note,
-		"after the log":      func(r *replicas) error { return errors.Join(note(r), r.sharedLog().Drop(7)) },
-		"in the middle of the files": func(r *replicas) error {
-			return errors.Join(note(r), r.sharedLog().Drop(7), os.Remove(filepath.Join(r.dirOf(7), "raft.db")))
-		},
-		"after the files, but the log's end was lost": func(r *replicas) error { return errors.Join(note(r), os.RemoveAll(r.dirOf(7))) },
-	} {
-		dir := t.TempDir()
-		check(os.CopyFS(dir, os.DirFS(base)))
-		r := start(dir)
-		check(crash(r))
-		check(r.sharedLog().Close())
-
-		r = start(dir)
-		check(r.check())
-		if _, err := os.Stat(r.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: the directory is left", what)
-		}
-		if last, _ := r.sharedLog().Group(7).LastIndex(); last != 0 {
-			t.Errorf("%s: entries up to %d are left", what, last)
-		}
-		// What is opened in its place is empty.
-		r.n.disk = &store.Disk{} // it is asked only whether there is one
-		r.mu.Lock()
-		f, err := r.filesLocked(7, 2)
-		r.mu.Unlock()
-		if err != nil {
-			t.Fatalf("%s: nothing can be opened in its place: %v", what, err)
-		}
-		check(f.Log.StoreLogs([]*raft.Log{given[0]}))
-		check(f.Close())
-		check(r.forget(7))
-		check(r.sharedLog().Close())
-		if err := all.held(dir, datadir.LogShared); err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-}
 
 // TestGivenUpStaysAway: a node that was taken out of a group and has deleted its replica
 // doesn't begin an empty one because of an older map, which is what it goes by at a start
@@ -120,12 +40,12 @@ func TestGivenUpStaysAway(t *testing.T) {
 		}
 	}
 	change := func(members []string) error {
-		return c.nodes[0].core.change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
+		return c.nodes[0].core.Propose(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
 	}
 	c.wait("the map takes the replica away", func() bool { return change(others) == nil })
 	gone := func(n *Node) bool {
-		open, busy := n.replicas.stateForTest()
-		_, err := os.Stat(n.replicas.dirOf(group.ID))
+		open, busy := n.replicas.StateForTest()
+		_, err := os.Stat(n.replicas.DirOf(group.ID))
 		return open[group.ID] == nil && !busy[group.ID] && errors.Is(err, os.ErrNotExist)
 	}
 	c.wait("the replica is deleted", func() bool { return gone(n) })
@@ -140,7 +60,7 @@ func TestGivenUpStaysAway(t *testing.T) {
 	}
 	n.runReplicas(old)
 	c.wait("what the old map gives the node is open", func() bool {
-		open, busy := n.replicas.stateForTest()
+		open, busy := n.replicas.StateForTest()
 		return len(busy) == 0 && len(open) > 0
 	})
 	if !gone(n) {
@@ -192,13 +112,13 @@ func TestForgetWhatWasTakenMeanwhile(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(c.nodes[3].Map().NodeIDs()), func(n string) bool { return n == id })
 	c.stop(3)
 	c.wait("the map takes the replica away", func() bool {
-		return c.nodes[0].core.change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
+		return c.nodes[0].core.Propose(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
 	})
 	c.start(3)
 	n := c.nodes[3]
 	c.wait("the replica is deleted, and the rest complete", func() bool {
-		_, err := os.Stat(n.replicas.dirOf(group.ID))
-		_, missing := n.Files.complete()
+		_, err := os.Stat(n.replicas.DirOf(group.ID))
+		_, missing := n.Files.CompleteGroups()
 		return errors.Is(err, os.ErrNotExist) && missing == nil
 	})
 }
@@ -224,7 +144,7 @@ func TestLostFiles(t *testing.T) {
 	}{
 		{func(dir string) error { return os.Remove(datadir.IdentityPath(dir)) }, "node.json is missing"},
 		{func(dir string) error {
-			return os.Truncate(filepath.Join(datadir.GroupDir(dir, plainGroup), "raft.db"), 0)
+			return os.Truncate(filepath.Join(datadir.GroupDir(dir, core.PlainGroup), "raft.db"), 0)
 		}, "the Raft log of shard 1 is missing"},
 	} {
 		copied := t.TempDir()
@@ -236,7 +156,7 @@ func TestLostFiles(t *testing.T) {
 				t.Errorf("%v, want %q", err, x.want)
 			}
 		}
-		if _, err := os.Stat(datadir.GroupDir(copied, plainGroup)); err != nil {
+		if _, err := os.Stat(datadir.GroupDir(copied, core.PlainGroup)); err != nil {
 			t.Error(err)
 		}
 	}

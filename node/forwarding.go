@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
@@ -12,47 +13,47 @@ import (
 type forwarding struct{ *Node }
 
 func newForwarder(n *Node) *forward.Forwarder {
-	return forward.New(forwarding{n}, forward.Options{Cluster: n.core.clusterMode(), Databases: n.core.opt.Databases, Logger: n.core.log,
-		Tracker: n.core.opt.Tracker, OnServer: n.core.opt.OnServer, OnUnit: n.core.opt.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swaps.swapDatabases,
-		Machine: n.sharedOptions().Machine, Strict: n.core.opt.StrictPipelines, Delivery: n.delivery})
+	return forward.New(forwarding{n}, forward.Options{Cluster: n.core.ClusterMode(), Databases: n.core.Options.Databases, Logger: n.core.Log,
+		Tracker: n.core.Options.Tracker, OnServer: n.core.Options.OnServer, OnUnit: n.core.Options.OnForwarded, Refusal: n.refusal, Across: n.Lending, Swap: n.swaps.SwapDatabases,
+		Machine: n.sharedOptions().Machine, Strict: n.core.Options.StrictPipelines, Delivery: n.delivery})
 }
 
 // refusal returns the reply to a command for which its group has returned an error.
 func (n *Node) refusal(err error) string {
-	if n.core.opt.ErrorReply == nil {
+	if n.core.Options.ErrorReply == nil {
 		return "ERR " + err.Error()
 	}
-	return n.core.opt.ErrorReply(err)
+	return n.core.Options.ErrorReply(err)
 }
 
 // Mux implements forward.Node.
-func (f forwarding) Mux() *peer.Mux { return f.core.mux }
+func (f forwarding) Mux() *peer.Mux { return f.core.Mux }
 
 // Replica implements forward.Node.
 func (f forwarding) Replica(group uint32) *store.Group { return f.Groups()[group] }
 
 // Several implements forward.Node.
-func (f forwarding) Several() bool { return f.core.clustered() }
+func (f forwarding) Several() bool { return f.core.Clustered() }
 
 // Cut implements forward.Node.
 func (f forwarding) Cut() bool { return f.Replication.Cut() }
 
 // Spawn implements forward.Node.
-func (f forwarding) Spawn(run func()) bool { return f.core.spawn(run) }
+func (f forwarding) Spawn(run func()) bool { return f.core.Spawn(run) }
 
 // Stopping implements forward.Node.
-func (f forwarding) Stopping() <-chan struct{} { return f.core.stop }
+func (f forwarding) Stopping() <-chan struct{} { return f.core.Stop }
 
 // Leader implements forward.Node.
 func (f forwarding) Leader(group uint32) *slots.Node {
 	m := f.Map()
 	id := ""
 	if mg := m.Groups[group]; mg != nil {
-		if id = mg.Leader; group != plainGroup {
-			id = f.leaders.leaderOf(mg)
+		if id = mg.Leader; group != core.PlainGroup {
+			id = f.leaders.LeaderOf(mg)
 		}
 	}
-	if r := f.core.replica(group); r != nil {
+	if r := f.core.Replica(group); r != nil {
 		if now, _ := r.Leader(); now != "" || !f.Startup.Loading() { // a replica that loads may not have heard from any
 			id = now
 		}
@@ -66,5 +67,5 @@ func (f forwarding) Leader(group uint32) *slots.Node {
 
 // ReadHere implements forward.Node.
 func (f forwarding) ReadHere(group uint32, u *fsm.Unit) bool {
-	return f.Reads.readHere(group, u)
+	return f.Reads.ReadHere(group, u)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -70,7 +71,7 @@ func TestGrow(t *testing.T) {
 	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: a.ID(), Level: a.Level()}); err == nil {
 		t.Error("a node takes in itself")
 	}
-	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: b.ID(), Level: a.Level() - 1}); err == nil || a.core.clustered() {
+	if _, _, err := a.Bootstrap.Admit(JoinRequest{ID: b.ID(), Level: a.Level() - 1}); err == nil || a.core.Clustered() {
 		t.Errorf("a node of an earlier release is taken in: %v", err)
 	}
 
@@ -90,7 +91,7 @@ func TestGrow(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.wait("the other has the data", func() bool {
-		g := b.Groups()[plainGroup]
+		g := b.Groups()[core.PlainGroup]
 		return g != nil && g.Startup.Complete() && a.Placement.Redundancy().Complete
 	})
 	stop.Store(true)
@@ -125,7 +126,7 @@ func TestGrow(t *testing.T) {
 	if err := a.Replication.Lead(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c.wait("one votes", func() bool { return a.Placement.Voters() == 1 && votesOf(a.Control()) == 1 })
+	c.wait("one votes", func() bool { return a.Placement.Voters() == 1 && core.VoterCount(a.Control()) == 1 })
 
 	c.stop(0)
 	if err := b.Replication.Lead(ctx); !errors.Is(err, ErrNoPrimary) {

@@ -15,7 +15,7 @@ func TestLastOfMajorityKeepsLead(t *testing.T) {
 	leaves, stays := c.nodes[0], c.nodes[2]
 	gone := c.nodes[1].ID()
 	c.stop(1)
-	c.wait("the others know that it is gone", func() bool { return !leaves.core.mux.Up(gone) })
+	c.wait("the others know that it is gone", func() bool { return !leaves.core.Mux.Up(gone) })
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if leaves.Leadership.HandOver(ctx) {

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store/checksum"
@@ -43,7 +43,7 @@ func runCommand(n *Node, args ...string) (string, error) {
 		b[i] = []byte(a)
 	}
 	w := &resp.Writer{Proto: 2}
-	err := n.Groups()[plainGroup].Do(&fsm.Unit{Ops: []fsm.Op{{Cmd: commands[args[0]], Args: b}}, Reply: w})
+	err := n.Groups()[core.PlainGroup].Do(&fsm.Unit{Ops: []fsm.Op{{Cmd: commands[args[0]], Args: b}}, Reply: w})
 	return string(w.Buf), err
 }
 
@@ -155,17 +155,17 @@ func TestUnknownReplica(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := n.core.opt.Files(7, n.replicas.dirOf(7)) // as a crash leaves them before the identity names them
+	files, err := n.core.Options.Files(7, n.replicas.DirOf(7)) // as a crash leaves them before the identity names them
 	if err := errors.Join(err, files.Close(), n.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if n, err = openPlain(t, dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(n.replicas.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(n.replicas.DirOf(7)); !errors.Is(err, os.ErrNotExist) {
 		t.Error("files that were never used are left:", err)
 	}
-	if files, err = n.core.opt.Files(7, n.replicas.dirOf(7)); err == nil {
+	if files, err = n.core.Options.Files(7, n.replicas.DirOf(7)); err == nil {
 		err = errors.Join(files.Stable.SetUint64([]byte("CurrentTerm"), 3), files.Close())
 	}
 	if err := errors.Join(err, n.Close()); err != nil {

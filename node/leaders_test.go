@@ -16,7 +16,7 @@ func TestPlainLeaderServes(t *testing.T) {
 		if from.Forwarder.Group().Here() == nil {
 			from = data[1]
 		}
-		c.wait("leadership moves", func() bool { return from.Leadership.giveLead(t.Context(), "") == nil })
+		c.wait("leadership moves", func() bool { return from.Leadership.RequestTransfer(t.Context(), "") == nil })
 		c.wait("the witness names the next leader", func() bool {
 			for range 1000 {
 				id := witness.Leadership.PlainLeader()

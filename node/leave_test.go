@@ -3,6 +3,9 @@ package node
 import (
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
 )
 
 // TestLeavesWhenNotNeeded: a node that leaves a cluster isn't removed from the map because one group does without it. Others may still
@@ -18,9 +21,9 @@ func TestLeavesWhenNotNeeded(t *testing.T) {
 	n, leaves := c.nodes[leads], c.nodes[(leads+1)%3].ID()
 	m := n.Map().Clone()
 	m.Nodes[leaves].Leaving = true
-	first := m.Groups[plainGroup]
+	first := m.Groups[core.PlainGroup]
 	first.Members = slices.DeleteFunc(first.Members, func(id string) bool { return id == leaves })
-	if advanceRemovalForTest(&n.Placement, t.Context(), m, n.Control()) {
+	if placement.AdvanceRemovalForTest(&n.Placement, t.Context(), m, n.Control()) {
 		t.Error("it is removed while other groups have replicas there")
 	}
 }

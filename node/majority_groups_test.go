@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -65,7 +66,7 @@ func TestGroupWithoutMajority(t *testing.T) {
 	for _, n := range c.nodes[2:] {
 		clients.Go(func() {
 			var reply string
-			if !poll(ctx, func() bool { // the first one waits for an election, or until the leader that is left misses the others
+			if !core.Poll(ctx, func() bool { // the first one waits for an election, or until the leader that is left misses the others
 				_, reply = n.Router.Route(slotOf(n, lost))
 				for _, other := range c.nodes[2:] { // which then says it itself
 					if self := other.Self(); reply == fmt.Sprintf("MOVED %d %s", slotOf(n, lost), self.Addr()) {

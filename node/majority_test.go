@@ -50,7 +50,7 @@ func TestLogsWhatItWaitsFor(t *testing.T) {
 	c.stop(0)
 	heard()
 	fresh := c.opts[0]
-	fresh.Dir, fresh.InitialNodes = t.TempDir(), []Address{fresh.Self, {"127.0.0.1", 7, freePort(t)}, {"127.0.0.1", 8, freePort(t)}}
+	fresh.Dir, fresh.InitialNodes = t.TempDir(), []Address{fresh.Self, {Host: "127.0.0.1", Port: 7, PeerPort: freePort(t)}, {Host: "127.0.0.1", Port: 8, PeerPort: freePort(t)}}
 	n, err := Open(fresh)
 	if err != nil {
 		t.Fatal(err)

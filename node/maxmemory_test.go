@@ -6,29 +6,13 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
-
-// TestShareOf: who has how much of a full node's memory.
-func TestShareOf(t *testing.T) {
-	check := func(what string, want, wantOthers, limit, used, total, growth, rivals int64) {
-		t.Helper()
-		if share, others := shareOf(limit, used, total, growth, rivals); share != want || others != wantOthers {
-			t.Errorf("%s: %d, and %d by others, want %d and %d", what, share, others, want, wantOthers)
-		}
-	}
-	check("what is free is for whoever comes", 400, 0, 1000, 100, 700, 0, 600)
-	check("at the limit a group keeps what it has", 250, 0, 1000, 250, 1000, 0, 750)
-	check("above it all give in proportion", 200, 800, 1000, 400, 2000, 0, 1600)
-	check("who has the best keys gives all", 300, 0, 1000, 400, 1100, 0, 0)
-	check("and pays for its growth", 250, 0, 1000, 250, 1000, 80, 0)
-	check("with keys like the others' it pays in proportion", 250+60, 60, 1000, 250, 1000, 80, 750)
-	check("but not for what is free", 125+60+10, 10, 1000, 125, 940, 80, 125)
-	check("however little it is", 1+1, 1, 1000, 1, 1000, 2, 999)
-}
 
 // limited starts a cluster of three nodes and three groups, whose node i may hold limit(i) bytes of data.
 func limited(t *testing.T, policy fsm.Policy, limit func(i int) int64) *cluster {
@@ -39,7 +23,7 @@ func limited(t *testing.T, policy fsm.Policy, limit func(i int) int64) *cluster 
 	})
 	c.wait("all slots are served", c.serves)
 	for _, n := range c.nodes {
-		c.wait("maxmemory limits nodes", func() bool { return limitsNodeForTest(&n.Memory) })
+		c.wait("maxmemory limits nodes", func() bool { return placement.LimitsNodeForTest(&n.Memory) })
 	}
 	return c
 }
@@ -57,7 +41,7 @@ func (c *cluster) kilobyte(key string) (reply string) {
 
 // held returns how much memory the data on a node take.
 func (c *cluster) held(i int) int64 {
-	bytes, _ := usedMemoryForTest(&c.nodes[i].Memory, controlGroup)
+	bytes, _ := placement.UsedMemoryForTest(&c.nodes[i].Memory, core.ControlGroup)
 	return bytes
 }
 
@@ -211,7 +195,7 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 	}
 	for _, n := range c.nodes {
 		c.wait("the level rises", func() bool { return n.Level().Has(rules.NodeMemory) })
-		if n.Memory.LimitsNode() || limitsNodeForTest(&n.Memory) {
+		if n.Memory.LimitsNode() || placement.LimitsNodeForTest(&n.Memory) {
 			t.Fatal("maxmemory has another meaning with the new level")
 		}
 	}
@@ -222,7 +206,7 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, n := range c.nodes {
-			if n.Memory.LimitsNode() != limits || limitsNodeForTest(&n.Memory) != limits {
+			if n.Memory.LimitsNode() != limits || placement.LimitsNodeForTest(&n.Memory) != limits {
 				t.Errorf("after CONFIG SET %s maxmemory limits node %d: %v", name, i, n.Memory.LimitsNode())
 			}
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -44,8 +46,8 @@ func startLoneWith(t *testing.T, n int, adjust func(i int, o *Options)) *cluster
 func meet(n *Node, addr string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	err := meetAndWaitForTest(ctx, &n.Join, addr)
-	n.core.await(ctx, func() bool { return n.Join.Met() == nil })
+	err := membership.MeetAndWaitForTest(ctx, &n.Join, addr)
+	n.core.WaitUntil(ctx, func() bool { return n.Join.Met() == nil })
 	return errors.Join(err, ctx.Err())
 }
 
@@ -56,7 +58,7 @@ func (c *cluster) one() {
 		first := c.nodes[0].Map()
 		for _, n := range c.nodes {
 			m := n.Map()
-			if m.Cluster != first.Cluster || m.Nodes[n.ID()] == nil || len(m.Nodes) != len(c.nodes) || n.core.clusterNow() != m.Cluster {
+			if m.Cluster != first.Cluster || m.Nodes[n.ID()] == nil || len(m.Nodes) != len(c.nodes) || n.core.CurrentCluster() != m.Cluster {
 				return false
 			}
 		}
@@ -71,7 +73,7 @@ func TestMeetAtOnce(t *testing.T) {
 		c := startLone(t, size)
 		var all sync.WaitGroup
 		for i, n := range c.nodes {
-			addr := c.nodes[(i+1)%size].core.opt.Self.PeerAddr()
+			addr := c.nodes[(i+1)%size].core.Options.Self.PeerAddr()
 			all.Go(func() {
 				if err := meet(n, addr); err != nil {
 					t.Errorf("%d nodes: %v", size, err)
@@ -100,7 +102,7 @@ func TestMeetNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if err := meet(a, a.core.opt.Self.PeerAddr()); err != nil {
+	if err := meet(a, a.core.Options.Self.PeerAddr()); err != nil {
 		t.Errorf("itself: %v", err)
 	}
 	for what, addr := range map[string]string{"nobody": net.JoinHostPort("127.0.0.1", "1"), "no node": silent.Addr().String()} {
@@ -121,10 +123,10 @@ func TestMeetNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := meet(a, b.core.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "have keys") {
+	if err := meet(a, b.core.Options.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "have keys") {
 		t.Errorf("both have keys: %v", err)
 	}
-	if err := meet(a, c.nodes[2].core.opt.Self.PeerAddr()); err != nil { // who has none joins
+	if err := meet(a, c.nodes[2].core.Options.Self.PeerAddr()); err != nil { // who has none joins
 		t.Error(err)
 	}
 	for _, n := range []*Node{a, b} {
@@ -148,11 +150,11 @@ func TestMeetAfterCrash(t *testing.T) {
 	if err := b.Slots.AddSlots(ctx, []slots.Range{{First: 101, Last: 16383}}); err != nil {
 		t.Fatal(err)
 	}
-	to := Invitation{PeerAddr: a.core.opt.Self.PeerAddr(), Cluster: a.Map().Cluster}
-	if err := saveMeetingForTest(&b.Join, to); err != nil {
+	to := Invitation{PeerAddr: a.core.Options.Self.PeerAddr(), Cluster: a.Map().Cluster}
+	if err := membership.SaveMeetingForTest(&b.Join, to); err != nil {
 		t.Fatal(err)
 	}
-	if err := enrollForTest(&b.Join, ctx, to, b.core.calledBy(to.PeerAddr), []slots.Range{{First: 101, Last: 16383}}); err != nil {
+	if err := membership.EnrollForTest(&b.Join, ctx, to, b.core.SelfFor(to.PeerAddr), []slots.Range{{First: 101, Last: 16383}}); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(1)
@@ -184,10 +186,10 @@ func TestMeetOtherLevel(t *testing.T) {
 		if n == a {
 			other = b
 		}
-		if err := meet(n, other.core.opt.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "feature level") {
+		if err := meet(n, other.core.Options.Self.PeerAddr()); err == nil || !strings.Contains(err.Error(), "feature level") {
 			t.Errorf("%v", err)
 		}
-		if len(a.Map().Nodes) != 1 || len(b.Map().Nodes) != 1 || a.core.clusterNow() == b.core.clusterNow() {
+		if len(a.Map().Nodes) != 1 || len(b.Map().Nodes) != 1 || a.core.CurrentCluster() == b.core.CurrentCluster() {
 			t.Fatal("they are one cluster")
 		}
 	}
@@ -206,8 +208,8 @@ func TestMeetAnswerLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	entered, lost := make(chan struct{}), 0
-	a.core.mux.Handle(svcJoin, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-		answer, err := serveJoinForTest(&a.Bootstrap, ctx, from, req)
+	a.core.Mux.Handle(core.SvcJoin, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+		answer, err := membership.ServeJoinForTest(&a.Bootstrap, ctx, from, req)
 		if err != nil || lost == 3 {
 			return answer, err
 		}
@@ -218,7 +220,7 @@ func TestMeetAnswerLost(t *testing.T) {
 	})
 	var all sync.WaitGroup
 	all.Go(func() {
-		if err := meet(b, a.core.opt.Self.PeerAddr()); err != nil {
+		if err := meet(b, a.core.Options.Self.PeerAddr()); err != nil {
 			t.Error(err)
 		}
 	})

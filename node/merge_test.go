@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -21,7 +22,7 @@ func pairs(t *testing.T) *cluster {
 		if err := master.Slots.AddSlots(ctx, []slots.Range{its}); err != nil {
 			t.Fatal(err)
 		}
-		if err := meet(replica, master.core.opt.Self.PeerAddr()); err != nil {
+		if err := meet(replica, master.core.Options.Self.PeerAddr()); err != nil {
 			t.Fatal(err)
 		}
 		c.wait("the replica knows its master", func() bool { return replica.Map().Nodes[master.ID()] != nil })
@@ -43,9 +44,9 @@ func TestClustersMeet(t *testing.T) {
 			ids = append(ids, n.ID())
 		}
 		done := make(chan error, 2)
-		go func() { done <- meet(c.nodes[2], c.nodes[0].core.opt.Self.PeerAddr()) }()
+		go func() { done <- meet(c.nodes[2], c.nodes[0].core.Options.Self.PeerAddr()) }()
 		if both {
-			go func() { done <- meet(c.nodes[0], c.nodes[2].core.opt.Self.PeerAddr()) }()
+			go func() { done <- meet(c.nodes[0], c.nodes[2].core.Options.Self.PeerAddr()) }()
 		} else {
 			done <- nil
 		}
@@ -80,7 +81,7 @@ func TestClustersWithKeysMeet(t *testing.T) {
 		for _, key := range keys {
 			c.wait("a key is written", func() bool { r, err := c.do("SET", key, "1"); return err == nil && r == "+OK\r\n" })
 		}
-		err := meet(c.nodes[2], c.nodes[0].core.opt.Self.PeerAddr())
+		err := meet(c.nodes[2], c.nodes[0].core.Options.Self.PeerAddr())
 		if len(keys) == 1 {
 			c.one()
 		} else if err == nil || len(c.nodes[0].Map().Nodes) != 2 || len(c.nodes[2].Map().Nodes) != 2 {
@@ -99,21 +100,21 @@ func TestLastNodeWaitsWhenInvited(t *testing.T) {
 	c := startLone(t, 3)
 	last, other, slow := c.nodes[0], c.nodes[1], c.nodes[2]
 	c.stop(2)
-	addDepartedForTest(&last.Join, slow.ID(), slow.core.opt.Self.PeerAddr())
-	invitation, err := json.Marshal(Invitation{PeerAddr: other.core.opt.Self.PeerAddr(), Cluster: other.Map().Cluster})
+	membership.AddDepartedForTest(&last.Join, slow.ID(), slow.core.Options.Self.PeerAddr())
+	invitation, err := json.Marshal(Invitation{PeerAddr: other.core.Options.Self.PeerAddr(), Cluster: other.Map().Cluster})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.wait("the invitation is answered", func() bool {
-		_, err = serveInviteForTest(&last.Join, t.Context(), other.ID(), invitation)
-		return !errors.Is(err, errJoiningForTest)
+		_, err = membership.ServeInviteForTest(&last.Join, t.Context(), other.ID(), invitation)
+		return !errors.Is(err, membership.ErrJoiningForTest)
 	})
-	if !errors.Is(err, errNotYetForTest) {
+	if !errors.Is(err, membership.ErrNotYetForTest) {
 		t.Fatalf("before the other node has left: %v", err)
 	}
 	c.start(2) // It belongs to another cluster.
 	c.wait("the invitation is accepted", func() bool {
-		_, err := serveInviteForTest(&last.Join, t.Context(), other.ID(), invitation)
+		_, err := membership.ServeInviteForTest(&last.Join, t.Context(), other.ID(), invitation)
 		return err == nil
 	})
 }

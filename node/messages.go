@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/delivery"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
@@ -10,22 +11,6 @@ import (
 // In plain mode on several nodes, the messages and keyspace events of shards go through package
 // delivery. A single node, cluster mode and entries below rules.OrderedMessages use the machine's
 // plain hooks instead: see watch.go and spread.go.
-
-// Clients are the clients of a node that receive messages. Safe for concurrent use.
-type Clients interface {
-	// Deliver queues a published message for this node's subscribers, and returns their number.
-	Deliver(shard bool, channel, payload []byte) int64
-	// DeliverEvent does the same for a keyspace event.
-	DeliverEvent(channel, payload []byte)
-	// Execute runs a request of Messages.Request and returns its result.
-	Execute(request []byte) int64
-	// Published reports a script's or transaction's PUBLISH, at the node that answers it.
-	Published(channel, payload []byte)
-	// HasListeners reports whether a client subscribes to something or tracks keys.
-	HasListeners() bool
-	// DisconnectListeners closes the connections of those clients.
-	DisconnectListeners(reason string)
-}
 
 // Messages is how sessions send messages to the clients of all nodes.
 type Messages struct {
@@ -64,20 +49,20 @@ func messageKind(shard bool) delivery.Kind {
 
 // newDelivery returns the node's hub.
 func newDelivery(n *Node) *delivery.Hub {
-	return delivery.New(forwarding{n}, receivers{n.core.opt.Clients, func(group uint32, node string) {
+	return delivery.New(forwarding{n}, receivers{n.core.Options.Clients, func(group uint32, node string) {
 		n.Forwarder.Of(group).FollowPrimary(node)
-	}}, n.core.log.Named("messages"))
+	}}, n.core.Log.Named("messages"))
 }
 
 // OneServer implements delivery.Node.
-func (f forwarding) OneServer() bool { return f.core.oneServer() }
+func (f forwarding) OneServer() bool { return f.core.PlainCluster() }
 
 // Primary implements delivery.Node.
 func (f forwarding) Primary() string {
 	if f.Forwarder.Here() != nil {
 		return f.ID()
 	}
-	if to := f.Leader(plainGroup); to != nil {
+	if to := f.Leader(core.PlainGroup); to != nil {
 		return to.ID
 	}
 	return ""
@@ -124,19 +109,19 @@ func (r receivers) Disconnect(reason string) {
 
 // deliverMessages connects a group's machine to the hub. o must have its plain hooks already.
 func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
-	if n.core.clusterMode() || n.core.opt.Clients == nil {
+	if n.core.ClusterMode() || n.core.Options.Clients == nil {
 		return
 	}
-	m := &shardMessages{n: n.core.core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
+	m := &shardMessages{n: n.core.Core, hub: n.delivery, group: group, events: o.Machine.Events, publish: o.Machine.Publish}
 	listening := o.Machine.Listening
 	o.Machine.Messages = m
-	o.Machine.Listening = func() bool { return listening() || n.core.opt.Notifies() && m.hub.Ordered() && m.hub.Wanted() }
+	o.Machine.Listening = func() bool { return listening() || n.core.Options.Notifies() && m.hub.Ordered() && m.hub.Wanted() }
 	o.AwaitDelivery = func() { n.Forwarder.AwaitDelivery() }
 }
 
 // shardMessages passes the messages of one group's machine on (fsm.Messages).
 type shardMessages struct {
-	n       *core
+	n       *core.Core
 	hub     *delivery.Hub
 	group   uint32
 	events  func(class byte, event string, db int, key []byte)
@@ -149,7 +134,7 @@ func (m *shardMessages) ordered(from fsm.Source) bool {
 	if from.Index == 0 {
 		return m.hub.Ordered()
 	}
-	return m.n.oneServer() && from.Level.Has(rules.OrderedMessages)
+	return m.n.PlainCluster() && from.Level.Has(rules.OrderedMessages)
 }
 
 func (m *shardMessages) emit(from fsm.Source, kind delivery.Kind, channel, payload []byte) {
@@ -161,8 +146,8 @@ func (m *shardMessages) Event(from fsm.Source, class byte, event string, db int,
 	switch {
 	case !m.ordered(from):
 		m.events(class, event, db, key)
-	case m.n.opt.Notifies():
-		m.n.opt.OnEventAway(class, event, db, key, func(channel, payload []byte) { m.emit(from, delivery.Event, channel, payload) })
+	case m.n.Options.Notifies():
+		m.n.Options.OnEventAway(class, event, db, key, func(channel, payload []byte) { m.emit(from, delivery.Event, channel, payload) })
 	}
 }
 
@@ -174,10 +159,10 @@ func (m *shardMessages) Publish(from fsm.Source, shard bool, channel, payload []
 		}
 		return
 	}
-	if from.Answered() || m.hub.Wanted() || m.n.opt.Clients.HasListeners() {
+	if from.Answered() || m.hub.Wanted() || m.n.Options.Clients.HasListeners() {
 		m.emit(from, messageKind(shard), channel, payload)
 	}
 	if from.Answered() && !shard {
-		m.n.opt.Clients.Published(channel, payload)
+		m.n.Options.Clients.Published(channel, payload)
 	}
 }

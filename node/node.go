@@ -4,146 +4,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"time"
-
-	"github.com/quorate/quorate/internal/ticks"
-	"github.com/quorate/quorate/node/offline"
-
-	"github.com/quorate/quorate/node/datadir"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/delivery"
+	"github.com/quorate/quorate/node/internal/membership"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/node/internal/storage"
 	"github.com/quorate/quorate/node/lending"
+	"github.com/quorate/quorate/node/offline"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/wal"
-	"github.com/quorate/quorate/transport/peer"
 )
-
-// Address names a node by its client address and its port for other nodes.
-type Address struct {
-	Host           string
-	Port, PeerPort int
-}
-
-// Addr returns the address for clients.
-func (a Address) Addr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
-
-// PeerAddr returns the address for other nodes.
-func (a Address) PeerAddr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.PeerPort)) }
-
-// Options configure a node.
-type Options struct {
-	Dir     string   // data directory; the node keeps everything below it
-	Lock    *os.File // on Dir, if it is taken already: see FindPlace
-	Self    Address  // what others get, unless Announced, InitialNodes or HostFor say better
-	Cluster bool     // several nodes from the start, or hash slots that clients see
-	// Plain, with Cluster, has several nodes look like one server of Redis's plain mode: see package forward.
-	Plain bool
-	// Meet completes the options of a node alone in plain mode when it is about to have links with others: Self, Network,
-	// Protection, and what the node is called. It is called before any of them is used, and again if that came to nothing.
-	// nil: it stays alone.
-	Meet func(*Options) error
-	// CallMissed calls a member at its address for clients, where a new server may have begun, and says where this node is. nil: nobody is
-	// called there.
-	CallMissed func(ctx context.Context, member, self slots.Node) error
-	// Announced returns what the operator has this node called, with zero fields where nothing is said. nil: nothing.
-	Announced func() slots.Node
-	// HostFor returns the host by which the node at an address, "host:port", reaches this one, "" if that isn't
-	// known. nil: Self.Host.
-	HostFor func(addr string) string
-	// Endpoint returns what clients are sent to: see slots.Node.Endpoint. nil: addresses.
-	Endpoint func() string
-	// InitialNodes are the nodes that form a new cluster, this one among them.
-	// A node that has them belongs to no cluster before they all answered. None: this node alone.
-	InitialNodes []Address
-	// Join has members of a cluster that this node is to belong to, of which any will do. It waits for one and forms no cluster
-	// itself. InitialNodes are nothing then.
-	Join []Address
-	// Witness has the node vote in plain mode without serving data: see witness.go. It needs Join.
-	Witness bool
-	// KeepsNoData reports whether a server is to be a witness now: see witness_role.go. nil: never.
-	KeepsNoData func() bool
-	// InitialGroups is the number of groups of a new cluster; 0: one per node, or one in plain mode.
-	InitialGroups int
-	// Seed is what a node in plain mode begins with that has no state yet.
-	Seed        Seed
-	Databases   int
-	Fsync       wal.Sync      // when the log is made durable
-	LogStore    string        // "shared": one log for all groups; "boltdb": one file a group
-	Timeout     time.Duration // pace of elections: see store.ReplicaOptions; 0: the default
-	NodeTimeout time.Duration // after which a node whose process has ended is marked as failed; 0: 2 s
-	// ReplaceWithin returns in what time a leader is replaced that is silent: see silence.go. nil, or less than some times Timeout: that.
-	ReplaceWithin func() time.Duration
-	// SpreadAfter is after what time a node that is back gets the groups again that it has led: see leader_return.go. nil or 0: at once.
-	SpreadAfter func() time.Duration
-	// Lease returns for how long a leader answers reads alone; nil or 0: it asks the others for each.
-	Lease func() time.Duration
-	Clock func() time.Duration // for that; nil: the system's monotonic clock
-	// ReplaceAfter is how long a node may be away until others get its replicas; nil or 0: for ever.
-	ReplaceAfter func() time.Duration
-	// CompareEvery is how often the replicas of a group are compared; nil or 0: never.
-	CompareEvery func() time.Duration
-	// SlowDisk is from which time for a write of the log a leader looks for a node with a faster disk; nil or 0: never.
-	SlowDisk func() time.Duration
-	// Evens reports whether replicas move to nodes that have fewer; nil: they do.
-	Evens   func() bool
-	Group   func(*store.GroupOptions) // adjusts the options of every data group
-	Release string                    // of this build
-	// EndsRemoved reports whether the process ends once this node was removed: then Removal.MemberRemoved says when. nil: it goes on.
-	EndsRemoved func() bool
-	MaxLevel    func() rules.Level                                 // highest feature level that the operator allows; nil or 0: the newest
-	Limits      func() map[string]int                              // thresholds of compact encodings that leaders put in force
-	Network     peer.Network                                       // nil: TCP
-	Files       OpenFiles                                          // nil: on disk; a simulation passes its own
-	DiskLimit   time.Duration                                      // how long the disk may take for one operation
-	MinFree     int64                                              // bytes that must stay free on the disk
-	OnSync      func(time.Duration)                                // gets the time that each log write took
-	Tracker     fsm.Tracker                                        // gets the changed keys; may be nil
-	OnEvent     func(class byte, event string, db int, key []byte) // keyspace events of groups that this node leads
-	Listening   func() bool                                        // whether OnEvent has to be called for anything; not nil with OnEvent
-	WantsEvent  func(class byte) bool                              // whether OnEvent has to be called; not nil with OnEvent
-	Notifies    func() bool                                        // whether OnEventAway has to be called for anything; nil: it hasn't
-	OnEventAway func(class byte, event string, db int, key []byte, // the same for nodes without a replica of the group
-		send func(channel, payload []byte))
-	// Clients are this node's subscribers and tracking clients, in plain mode; nil: it has none.
-	Clients Clients
-	// StrictPipelines reports whether pipelines keep their order between keys; nil: they do not.
-	StrictPipelines func() bool
-	OnMove          func()                           // slots or leaderships may have left this node; must not block
-	OnUsers         func(u slots.Users)              // the users of ACL were changed; must not block
-	OnMessage       func(channel, payload []byte)    // a message published on another node
-	OnShardMessage  func(channel, payload []byte)    // the same of SPUBLISH
-	OnServer        func(req []byte) ([]byte, error) // the server of another node asks this one's: transport.Server.Answer
-	OnForwarded     func(u *fsm.Unit, from string)   // this node has run a unit of another one's client, whose address it gets; may be nil
-	ErrorReply      func(error) string               // the reply to a command for which its group has returned an error
-	Protection      Protection                       // of the links between nodes
-	Fatal           func(error)                      // must not return
-	Logger          hclog.Logger
-}
-
-// OpenFiles opens the files of a group's replica.
-type OpenFiles func(group uint32, dir string) (*store.Files, error)
 
 // Node is one process's part of a cluster: the core, its replicas, and parts that don't know it. Methods are safe for concurrent use.
 type Node struct {
-	core     mapWriter
+	core     core.MapWriter
 	lock     *os.File
-	replicas *replicas
-	leaders  *leaders
-	swaps    swaps
+	replicas *core.Replicas
+	leaders  *core.Leaders
+	swaps    migration.Swaps
 	delivery *delivery.Hub
 
-	departures departures
+	departures membership.Departures
 
 	// Pace slows down periodic checks while nodes, leaders and the slot map do not change.
 	Pace *ticks.Pace
@@ -213,45 +107,45 @@ func Open(o Options) (*Node, error) {
 	n := newNode(o)
 	n.lock = lock
 	n.Pace.Stir() // others may have to hear of this node soon, or this one of them
-	if err := finishJoining(o.Dir); err != nil {
+	if err := membership.FinishJoining(o.Dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	if _, err := offline.FinishLocked(o.Dir, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), lock.Close())
 	}
-	if err = withRoom(func() error { return n.core.loadIdentity(mode) }); err != nil {
+	if err = storage.RetryWhileDiskFull(func() error { return n.core.LoadIdentity(mode) }); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	if n.core.opt.Files == nil {
-		n.core.disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
+	if n.core.Options.Files == nil {
+		n.core.Disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
 	}
-	if n.core.clusterNow() != "" && !o.Cluster { // it has taken in others, or joined them
-		if err := n.core.meet(); err != nil {
+	if n.core.CurrentCluster() != "" && !o.Cluster { // it has taken in others, or joined them
+		if err := n.core.CompletePeerOptions(); err != nil {
 			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
 		}
 	}
-	n.Memory.noteInitialReplicas()
-	n.core.initialize(func(m *slots.Map) {
-		n.Slots.observeMap(m)
-		n.Settings.notifyUsers(m)
-		n.Settings.wakeSettings()
-		n.core.poke()
-		n.Router.moved()
+	n.Memory.NoteInitialReplicas()
+	n.core.Initialize(func(m *slots.Map) {
+		n.Slots.ObserveMap(m)
+		n.Settings.NotifyUsers(m)
+		n.Settings.WakeSettings()
+		n.core.Wake()
+		n.Router.NotifyMoved()
 	})
-	if n.core.clustered() {
-		if err := withRoom(lifecycle{n}.openMux); err != nil {
-			n.Startup.finishOpening(nil)
+	if n.core.Clustered() {
+		if err := storage.RetryWhileDiskFull(lifecycle{n}.OpenMux); err != nil {
+			n.Startup.FinishOpening(nil)
 			return nil, errors.Join(err, n.Close())
 		}
 	}
-	n.Startup.begin(startUp)
+	n.Startup.BeginLoad(core.StartupLoad)
 	// Both owned by Node. They stop when all is loaded, or n.stop closes; Close waits.
-	n.core.spawn(n.openFiles)
-	n.core.spawn(n.Startup.reportProgress)
-	if n.core.clusterMode() && !o.Witness {
-		n.core.spawn(func() {
-			n.Join.finishMeeting()
-			n.departures.finish()
+	n.core.Spawn(n.openFiles)
+	n.core.Spawn(n.Startup.ReportProgress)
+	if n.core.ClusterMode() && !o.Witness {
+		n.core.Spawn(func() {
+			n.Join.FinishMeeting()
+			n.departures.FinishDeparture()
 		})
 	}
 	return n, nil
@@ -260,48 +154,48 @@ func Open(o Options) (*Node, error) {
 // reportRoom logs that the disk is too full for writes, or no longer.
 func (n *Node) reportRoom(full bool, free int64) {
 	if full {
-		n.core.log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
+		n.core.Log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
 		return
 	}
-	n.core.log.Info("there is enough free disk space again", "free", free)
+	n.core.Log.Info("there is enough free disk space again", "free", free)
 }
 
 // PlainReplica returns this node's replica of the one group of plain mode, that of a witness, too; nil before it is open.
-func (n *Node) PlainReplica() *store.Replica { return n.core.replica(plainGroup) }
+func (n *Node) PlainReplica() *store.Replica { return n.core.Replica(core.PlainGroup) }
 
 // Disk returns the watch over the data directory, nil in a simulation.
-func (n *Node) Disk() *store.Disk { return n.core.disk }
+func (n *Node) Disk() *store.Disk { return n.core.Disk }
 
 // Log returns the node's logger.
-func (n *Node) Log() hclog.Logger { return n.core.log }
+func (n *Node) Log() hclog.Logger { return n.core.Log }
 
 // openFiles opens what the node has on its disk and reports through Loading.opened.
 func (n *Node) openFiles() {
-	defer n.Startup.end(startUp)
-	if err := n.openAll(); err == nil && n.core.clustered() {
-		n.Startup.awaitReplicas()
-	} else if err == nil && !n.core.stopping() {
+	defer n.Startup.EndLoad(core.StartupLoad)
+	if err := n.openAll(); err == nil && n.core.Clustered() {
+		n.Startup.AwaitReplicas()
+	} else if err == nil && !n.core.Stopping() {
 		n.awaitPlain()
-		n.core.spawn(n.beginShards)
+		n.core.Spawn(n.beginShards)
 	}
 }
 
 // openAll opens the files, reports that, and returns the error if it couldn't.
 func (n *Node) openAll() error {
 	err := n.openState()
-	if n.core.stopping() {
+	if n.core.Stopping() {
 		err = nil // that is why
 	}
-	n.Startup.finishOpening(err)
+	n.Startup.FinishOpening(err)
 	return err
 }
 
 func (n *Node) openState() error {
-	if n.core.disk != nil {
-		for _, step := range []func() error{n.replicas.openLog, n.Replication.finishAlone, n.replicas.check} { // each may write the identity
+	if n.core.Disk != nil {
+		for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} { // each may write the identity
 			err := step()
-			for errors.Is(err, unix.ENOSPC) && !n.core.stopping() {
-				n.replicas.awaitRoom("this node cannot start: the disk is full", err)
+			for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
+				n.replicas.AwaitSpace("this node cannot start: the disk is full", err)
 				err = step()
 			}
 			if err != nil {
@@ -309,7 +203,7 @@ func (n *Node) openState() error {
 			}
 		}
 	}
-	if n.core.clustered() {
+	if n.core.Clustered() {
 		return n.openCluster()
 	}
 	return n.openPlain()
@@ -317,48 +211,48 @@ func (n *Node) openState() error {
 
 // Opened waits until the node has opened its files, in plain mode all of the snapshot
 // included, and returns the error if it couldn't. False means that ctx ended first.
-func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.awaitOpened(ctx) }
+func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.AwaitOpened(ctx) }
 
 func (n *Node) openCluster() error {
-	if id := n.core.identity(); id.Successor != nil {
-		n.core.spawn(func() { n.Replication.reclaim(*id.Successor) }) // owned by Node; stops when n.stop closes
+	if id := n.core.Identity(); id.Successor != nil {
+		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) }) // owned by Node; stops when n.stop closes
 	} else if id.Cluster != "" {
-		if err := n.replicas.openControl(); err != nil {
+		if err := n.replicas.OpenControl(); err != nil {
 			return err
 		}
 	}
-	lifecycle{n}.beginClustered()
+	lifecycle{n}.BeginClustered()
 	return nil
 }
 
 // Close stops all replicas and leaves. Call HandOver first to spare the others
 // an election.
 func (n *Node) Close() error {
-	if !n.core.end() {
+	if !n.core.EndTasks() {
 		return nil
 	}
-	successor := n.Replication.findSuccessor()
+	successor := n.Replication.FindSuccessor()
 	var errs []error
 	for _, g := range n.Groups() {
 		errs = append(errs, g.Close())
 	}
-	n.Replication.entrust(successor)
-	if w := n.core.witnessReplica(); w != nil {
+	n.Replication.PermitTakeover(successor)
+	if w := n.core.WitnessReplica(); w != nil {
 		errs = append(errs, w.Close())
 	}
 	if c := n.Control(); c != nil {
 		errs = append(errs, c.Close())
 	}
-	n.Placement.closeSnapshots()
-	n.Files.closeExports()
-	if n.core.clustered() && n.core.mux != nil {
-		errs = append(errs, n.core.mux.Close())
+	n.Placement.CloseSnapshots()
+	n.Files.CloseExports()
+	if n.core.Clustered() && n.core.Mux != nil {
+		errs = append(errs, n.core.Mux.Close())
 	}
-	if w := n.replicas.sharedLog(); w != nil {
+	if w := n.replicas.SharedLog(); w != nil {
 		errs = append(errs, w.Close())
 	}
-	if n.core.disk != nil {
-		n.core.disk.Close()
+	if n.core.Disk != nil {
+		n.core.Disk.Close()
 	}
 	return errors.Join(append(errs, n.lock.Close())...)
 }
@@ -367,7 +261,7 @@ func (n *Node) Close() error {
 // applied its log and elected itself, in cluster mode at once, since others may
 // serve what this node can't yet. False means that ctx ended first.
 func (n *Node) Ready(ctx context.Context) bool {
-	for !n.core.clustered() && n.Startup.Loading() {
+	for !n.core.Clustered() && n.Startup.Loading() {
 		select {
 		case <-ctx.Done():
 			return !n.Startup.Loading()
@@ -379,10 +273,10 @@ func (n *Node) Ready(ctx context.Context) bool {
 
 // PeerConnections returns how many connections there are from and to other nodes.
 func (n *Node) PeerConnections() int {
-	if !n.Startup.isOpen() || !n.core.clustered() {
+	if !n.Startup.IsOpen() || !n.core.Clustered() {
 		return 0
 	}
-	return n.core.mux.Connections()
+	return n.core.Mux.Connections()
 }
 
 // ID returns the node's ID, 40 hexadecimal digits. The ID changes when the node discards its data
@@ -413,3 +307,16 @@ func (n *Node) WhenClustered(f func()) { n.core.WhenClustered(f) }
 // WroteBeside reports whether the RDB file that starts with head was written by another server
 // whose data directory has the same parent as this one.
 func (n *Node) WroteBeside(head []byte) bool { return n.Files.WroteBeside(head) }
+
+// Releases returns how many nodes run which release, "" while that isn't known. Nodes of the first release don't say theirs.
+func (n *Node) Releases() string {
+	if !n.core.Clustered() {
+		return placement.ReleaseCounts{n.core.Options.Release: 1}.String()
+	}
+	return n.Placement.Releases()
+}
+
+// SetFsync changes appendfsync while the node runs. After an error the policy is
+// what it was, or the log has failed and the node with it. The log in bolt files is
+// always synced.
+func (n *Node) SetFsync(p wal.Sync) error { return n.replicas.SetFsync(p) }

@@ -10,9 +10,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorate/quorate/node/offline"
-
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/offline"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -149,8 +148,8 @@ func TestRecover(t *testing.T) {
 	c.wait("the new node is a member", func() bool { return c.nodes[2].Map().Nodes[c.nodes[0].ID()] != nil })
 	c.wait("and has the data", func() bool { return c.nodes[2].Placement.Redundancy().Complete && len(c.nodes[0].Groups()) == 3 })
 	c.start(1) // with the old data
-	c.wait("it hears that it serves no more", func() bool { return c.nodes[1].core.refusesAll() != "" })
-	if m := c.nodes[2].Map(); m.Nodes[c.nodes[1].ID()] != nil || c.nodes[1].core.advertisedCluster() != cluster {
+	c.wait("it hears that it serves no more", func() bool { return c.nodes[1].core.Refusal() != "" })
+	if m := c.nodes[2].Map(); m.Nodes[c.nodes[1].ID()] != nil || c.nodes[1].core.AdvertisedCluster() != cluster {
 		t.Errorf("a node with data of the old cluster has joined: %+v", m)
 	}
 	c.stop(1)

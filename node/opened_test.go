@@ -15,7 +15,7 @@ func TestOpenedAtTheEnd(t *testing.T) {
 	if opened, _ := n.Opened(ctx); opened {
 		t.Fatal("opened before it was")
 	}
-	n.Startup.finishOpening(nil)
+	n.Startup.FinishOpening(nil)
 	for range 100 {
 		if opened, err := n.Opened(ctx); !opened || err != nil {
 			t.Fatalf("opened %v, error %v", opened, err)

@@ -24,8 +24,8 @@ func TestOlderMapBeginsNothing(t *testing.T) {
 		t.Fatal("the node has a replica of each group")
 	}
 	n.runReplicas(older)
-	open, busy := n.replicas.stateForTest()
-	if id := n.core.identity(); busy[group] || open[group] != nil || id.Groups[group] || id.GivenUp[group] {
+	open, busy := n.replicas.StateForTest()
+	if id := n.core.Identity(); busy[group] || open[group] != nil || id.Groups[group] || id.GivenUp[group] {
 		t.Errorf("a replica of group %d was begun", group)
 	}
 }

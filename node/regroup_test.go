@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -121,7 +122,7 @@ func TestRegroup(t *testing.T) {
 	c.wait("the groups get new replicas", func() bool {
 		for _, id := range []uint32{fromFirst, fromLast} {
 			g := asks.Map().Groups[id]
-			if leader := c.nodes[c.leads(id)].Groups()[id]; len(g.Members) != 3 || leader == nil || len(votersIn(leader.Members())) != 3 {
+			if leader := c.nodes[c.leads(id)].Groups()[id]; len(g.Members) != 3 || leader == nil || len(core.VoterIDs(leader.Members())) != 3 {
 				return false
 			}
 		}
@@ -146,7 +147,7 @@ func TestRegroup(t *testing.T) {
 		for {
 			select {
 			case line := <-said:
-				if strings.Contains(line, errUnconfirmedForTest.Error()) {
+				if strings.Contains(line, placement.ErrUnconfirmedForTest.Error()) {
 					return true
 				}
 			default:
@@ -173,7 +174,7 @@ func TestRegroup(t *testing.T) {
 	}
 	for _, i := range dead {
 		c.wait("what they had is deleted", func() bool {
-			self := c.nodes[i].core.identity()
+			self := c.nodes[i].core.Identity()
 			for _, id := range []uint32{gone, fromFirst, fromLast} {
 				if self.Groups[id] && self.Life(id) == 1 {
 					return false
@@ -189,7 +190,7 @@ func TestRegroup(t *testing.T) {
 func (c *cluster) interruptRefound(i int, group uint32) (finish func()) {
 	c.t.Helper()
 	n := c.nodes[i]
-	n.replicas.markBusyForTest(group)
+	n.replicas.MarkBusyForTest(group)
 	return func() {
 		c.t.Helper()
 		var mg *slots.Group
@@ -200,11 +201,11 @@ func (c *cluster) interruptRefound(i int, group uint32) (finish func()) {
 			return ok
 		})
 		c.stop(i)
-		w, err := wal.Open(datadir.SharedLogDir(n.core.opt.Dir), wal.Options{})
+		w, err := wal.Open(datadir.SharedLogDir(n.core.Options.Dir), wal.Options{})
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		f, err := store.OpenFiles(n.replicas.dirOf(group), true, n.core.log)
+		f, err := store.OpenFiles(n.replicas.DirOf(group), true, n.core.Log)
 		if err != nil {
 			c.t.Fatal(err)
 		}

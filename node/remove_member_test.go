@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // TestDismiss has a witness leave for good while the replica is away, and then the replica be removed. The node that is left
@@ -47,30 +45,4 @@ func TestDismiss(t *testing.T) {
 		r, err := plain(c.nodes[1], "GET", "k")
 		return c.nodes[1].ID() != away && err == nil && r == "$3\r\none\r\n" && c.nodes[0].Placement.Redundancy().Complete && len(c.nodes[0].Map().Nodes) == 2
 	})
-}
-
-// TestLeastNeeded has the vote of a node that is away taken first, as long as the others can agree.
-func TestLeastNeeded(t *testing.T) {
-	t.Parallel()
-	server := func(ids string) (all []raft.Server) {
-		for _, id := range ids {
-			all = append(all, raft.Server{ID: raft.ServerID(string(id)), Suffrage: raft.Voter})
-		}
-		return all
-	}
-	for _, c := range []struct {
-		extra, have, up, want string
-		enough                bool
-	}{
-		{"bw", "abw", "abw", "b", true},
-		{"bw", "abw", "aw", "b", true},
-		{"wb", "abw", "aw", "b", true},
-		{"w", "abw", "aw", "w", false}, // the other two would both be needed
-		{"wx", "abwxy", "awy", "x", true},
-	} {
-		got, enough := leastNeeded(server(c.extra), server(c.have), func(id string) bool { return slices.Contains([]byte(c.up), id[0]) })
-		if string(got.ID) != c.want || enough != c.enough {
-			t.Errorf("of %s, %s to go and %s up: %s first, %v", c.have, c.extra, c.up, got.ID, enough)
-		}
-	}
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"sync"
 	"testing"
+
+	"github.com/quorate/quorate/node/internal/storage"
 )
 
 // TestOneReplicaGivesUpAtATime: all replicas of a group hear at the same moment that their state is wrong. What clients have
@@ -19,7 +21,7 @@ func TestOneReplicaGivesUpAtATime(t *testing.T) {
 	}
 	var all sync.WaitGroup
 	for _, n := range c.nodes {
-		all.Go(func() { rebuildReplicaForTest(&n.Repair, n.Router.GroupOf([]byte("kept")), "a test says so") })
+		all.Go(func() { storage.RebuildReplicaForTest(&n.Repair, n.Router.GroupOf([]byte("kept")), "a test says so") })
 	}
 	all.Wait()
 	for _, n := range c.nodes {
@@ -56,7 +58,7 @@ func TestUnsoundReplicaHasNoSay(t *testing.T) {
 		}
 	}
 	group := leader.Router.GroupOf([]byte(key)).ID()
-	discardingForTest(&others[0].Repair).Store(group, true)
+	storage.DiscardingForTest(&others[0].Repair).Store(group, true)
 	leader.Router.GroupOf([]byte(key)).Comparison.Damage(0, []byte(key))
 	for _, cmd := range [][]string{{"DEL", key}, {"SET", key, "3"}, {"SET", key, "4"}} {
 		if _, err := c.do(cmd...); err != nil {
@@ -64,13 +66,13 @@ func TestUnsoundReplicaHasNoSay(t *testing.T) {
 		}
 	}
 	for _, n := range others {
-		c.wait("the followers refuse what it has proposed", func() bool { _, refused := refusalsForTest(&n.Repair).Load(group); return refused })
+		c.wait("the followers refuse what it has proposed", func() bool { _, refused := storage.RefusalsForTest(&n.Repair).Load(group); return refused })
 	}
-	of, _ := refusalsForTest(&others[1].Repair).Load(group)
-	if said, unsound := pollVotersForTest(&others[1].Repair, t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*refusalForTest)); said != noOpinionForTest || !unsound {
+	of, _ := storage.RefusalsForTest(&others[1].Repair).Load(group)
+	if said, unsound := storage.PollVotersForTest(&others[1].Repair, t.Context(), others[1].Router.GroupOf([]byte(key)), of.(*storage.RefusalForTest)); said != storage.NoOpinionForTest || !unsound {
 		t.Errorf("opinion %d, unsound %v", said, unsound)
 	}
-	discardingForTest(&others[0].Repair).Delete(group)
+	storage.DiscardingForTest(&others[0].Repair).Delete(group)
 	c.wait("the leader is outvoted", func() bool { return leader.Repair.Compared().Renewed == 1 })
 	c.wait("all slots served", c.serves)
 }

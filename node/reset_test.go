@@ -10,7 +10,7 @@ import (
 func TestResetOfRemoved(t *testing.T) {
 	t.Parallel()
 	c := startClusterWith(t, 4, stays)
-	c.wait("all slots are served, and can move", func() bool { return c.serves() && c.nodes[0].core.mayMoveSlots() == nil })
+	c.wait("all slots are served, and can move", func() bool { return c.serves() && c.nodes[0].core.CheckSlotMoves() == nil })
 	was := c.nodes[3].ID()
 	if err := c.nodes[0].Removal.Forget(t.Context(), was, true); err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestResetOfRemoved(t *testing.T) {
 	if c.nodes[3].ID() == was {
 		t.Error("it keeps its ID")
 	}
-	if err := meet(c.nodes[3], c.nodes[0].core.opt.Self.PeerAddr()); err != nil {
+	if err := meet(c.nodes[3], c.nodes[0].core.Options.Self.PeerAddr()); err != nil {
 		t.Fatal(err)
 	}
 	c.one()
@@ -39,7 +39,7 @@ func TestResetWhileReplicaOpens(t *testing.T) {
 			t.Fatal(err)
 		}
 		for opening := false; !opening && len(n.Groups()) == 0 && !t.Failed(); runtime.Gosched() {
-			_, busy := n.replicas.stateForTest()
+			_, busy := n.replicas.StateForTest()
 			opening = len(busy) > 0
 		}
 	}

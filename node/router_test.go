@@ -32,7 +32,7 @@ func TestRedirectWithTLS(t *testing.T) {
 	leader := m.Nodes[m.Groups[m.Slots[other]].Leader]
 	for tls, port := range map[bool]int{true: leader.TLSPort, false: leader.Port} {
 		w := &resp.Writer{Proto: 2, TLS: tls}
-		c.nodes[0].Router.appendRedirect(w, uint16(other))
+		c.nodes[0].Router.AppendRedirect(w, uint16(other))
 		if want := fmt.Sprintf("-MOVED %d 127.0.0.1:%d\r\n", other, port); string(w.Buf) != want || port == 0 {
 			t.Errorf("TLS %v: %q, want %q", tls, w.Buf, strings.TrimSpace(want))
 		}

@@ -12,12 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/resp"
 )
 

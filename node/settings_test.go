@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -71,7 +73,7 @@ func (c *cluster) set(by int, name, value string) error {
 		if !errors.Is(err, slots.ErrSettingsChanged) {
 			return err
 		}
-		if !poll(ctx, func() bool { return n.Settings.SettingsRevision() > revision }) {
+		if !core.Poll(ctx, func() bool { return n.Settings.SettingsRevision() > revision }) {
 			return ctx.Err()
 		}
 	}
@@ -145,7 +147,7 @@ func TestRefusedSettingIsRetried(t *testing.T) {
 	f.mu.Lock()
 	delete(f.cannot, 2)
 	f.mu.Unlock()
-	c.wait("the setting is applied", func() bool { return len(refusedForTest(&c.nodes[2].Settings)) == 0 })
+	c.wait("the setting is applied", func() bool { return len(settings.RefusedForTest(&c.nodes[2].Settings)) == 0 })
 }
 
 // TestSettingsWithoutMajority: a change is refused or its outcome said to be unknown, and not made twice.
@@ -200,7 +202,7 @@ func TestSlowKeyDerivation(t *testing.T) {
 	go func() {
 		deriving.Wait()
 		close(ctx.done)
-		time.AfterFunc(settingsTimeoutForTest, func() { close(derived) }) // The duration of the derivation.
+		time.AfterFunc(settings.SettingsTimeoutForTest, func() { close(derived) }) // The duration of the derivation.
 	}()
 	change := slots.Settings{Revision: 1, Secrets: map[string][][]byte{"masterauth": {[]byte("sealed")}}}
 	if err := c.nodes[0].Settings.SetSettings(ctx, change); err != nil {

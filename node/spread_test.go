@@ -1,14 +1,12 @@
 package node
 
 import (
-	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/node/internal/routing"
 )
 
 // heardMessages collects what a node has heard.
@@ -44,7 +42,7 @@ func TestSpread(t *testing.T) {
 		o.NodeTimeout = time.Minute
 	})
 	for _, n := range c.nodes {
-		setDeliveryTimeoutForTest(&n.PubSub, time.Minute)
+		routing.SetDeliveryTimeoutForTest(&n.PubSub, time.Minute)
 	}
 	c.wait("the cluster serves", c.serves)
 	const publishers, messages = 2, 500
@@ -82,7 +80,7 @@ func TestSpread(t *testing.T) {
 			}
 		}
 	}
-	if err := c.nodes[0].PubSub.Spread(make([]byte, maxMessageBytesForTest), []byte("x")); err == nil {
+	if err := c.nodes[0].PubSub.Spread(make([]byte, routing.MaxMessageBytesForTest), []byte("x")); err == nil {
 		t.Error("a message over the limit was taken")
 	}
 	// A node that is gone costs the publisher nothing, and the others miss nothing.
@@ -94,57 +92,4 @@ func TestSpread(t *testing.T) {
 		}
 	}
 	c.wait("the other node hears on", func() bool { return heard[1].count() == before+messages })
-}
-
-func TestSpreadBatches(t *testing.T) {
-	t.Parallel()
-	seed := seeds.New(t)
-	rnd := rand.New(rand.NewPCG(seed, 1))
-	ps := newPubSub(newCore(Options{}))
-	var got, want []string
-	ps.n.opt.OnMessage = func(channel, payload []byte) { got = append(got, string(channel)+"="+string(payload)) }
-	q := &spreadTo{}
-	var batches [][]byte
-	for range 300 {
-		channel, payload := make([]byte, rnd.IntN(5)), make([]byte, rnd.IntN(3)*rnd.IntN(80_000))
-		q.waiting = appendMessage(q.waiting, channel, payload)
-		want = append(want, string(channel)+"="+string(payload))
-		if rnd.IntN(4) == 0 {
-			for b := ps.spread.cut(q); b != nil; b = ps.spread.cut(q) {
-				batches = append(batches, b)
-			}
-		}
-	}
-	for b := ps.spread.cut(q); b != nil; b = ps.spread.cut(q) {
-		batches = append(batches, b)
-	}
-	for _, b := range batches {
-		for range 1 + rnd.IntN(2) { // the second time it is old
-			if _, err := ps.servePublish(t.Context(), "a", bytes.Clone(b)); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if len(got) != len(want) {
-		t.Fatalf("%d messages, want %d", len(got), len(want))
-	}
-	for i := range want {
-		if got[i] != want[i] {
-			t.Fatalf("message %d differs", i)
-		}
-	}
-}
-
-func FuzzServePublish(f *testing.F) {
-	f.Add(appendMessage(make([]byte, spreadHead), []byte("channel"), []byte("payload")))
-	f.Add([]byte("\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		ps := newPubSub(newCore(Options{}))
-		ps.n.opt.OnMessage = func(channel, payload []byte) {
-			if len(channel)+len(payload) > len(b) {
-				t.Error("more was delivered than came")
-			}
-		}
-		ps.servePublish(t.Context(), "a", b)
-	})
 }

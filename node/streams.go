@@ -14,7 +14,7 @@ import (
 // ServeStreams sets who serves the connections that other nodes open by OpenStream. In plain mode nobody opens any.
 func (n *Node) ServeStreams(f func(net.Conn)) {
 	if n.Router.Cluster() {
-		n.core.mux.HandleStreams(f)
+		n.core.Mux.HandleStreams(f)
 	}
 }
 
@@ -27,7 +27,7 @@ func (n *Node) OpenStream(name string) (net.Conn, error) {
 	case to.ID == n.ID():
 		return nil, nil
 	}
-	c, err := n.core.mux.OpenStream(to.ID, to.PeerAddr())
+	c, err := n.core.Mux.OpenStream(to.ID, to.PeerAddr())
 	if err != nil {
 		return nil, fmt.Errorf("node %s at %s is unreachable: %w", to.ID, to.PeerAddr(), err)
 	}

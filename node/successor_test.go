@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/membership"
 )
 
 // TestHeir: the replica of a pair takes over when its primary was stopped in an orderly way, and only then. The primary goes on
@@ -36,8 +39,8 @@ func TestHeir(t *testing.T) {
 	leave := func(i int) {
 		t.Helper()
 		c.wait("the replica has everything", func() bool { // a busy machine may only just have begun to copy
-			g := c.nodes[1-i].Groups()[plainGroup]
-			return g != nil && g.Startup.Complete() && lastEntryForTest(&c.nodes[0].Replication) == lastEntryForTest(&c.nodes[1].Replication)
+			g := c.nodes[1-i].Groups()[core.PlainGroup]
+			return g != nil && g.Startup.Complete() && membership.LastEntryForTest(&c.nodes[0].Replication) == membership.LastEntryForTest(&c.nodes[1].Replication)
 		})
 		c.nodes[i].Leadership.HandOver(ctx)
 		c.stop(i)
@@ -50,12 +53,12 @@ func TestHeir(t *testing.T) {
 
 	write(0, "b")
 	leave(0)
-	if !mayTakeOverForTest(&c.nodes[1].Replication) {
+	if !membership.MayTakeOverForTest(&c.nodes[1].Replication) {
 		t.Fatal("the replica may not take over")
 	}
 	c.start(0)
 	write(0, "c")
-	if mayTakeOverForTest(&c.nodes[1].Replication) {
+	if membership.MayTakeOverForTest(&c.nodes[1].Replication) {
 		t.Error("the replica may take over beside its primary")
 	}
 	together()
@@ -87,7 +90,7 @@ func TestHeir(t *testing.T) {
 	write(1, "f")
 	c.start(0)
 	reads(0, "f")
-	if mayTakeOverForTest(&c.nodes[0].Replication) {
+	if membership.MayTakeOverForTest(&c.nodes[0].Replication) {
 		t.Error("the replica may take over after all")
 	}
 }

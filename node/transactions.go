@@ -3,8 +3,6 @@ package node
 import (
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/lending"
 	"github.com/quorate/quorate/slots"
@@ -17,22 +15,22 @@ type transactions struct{ *Node }
 
 func newLending(n *Node) *lending.Coordinator {
 	o := n.sharedOptions()
-	if n.core.opt.OnEvent != nil { // reads over several groups cause keymiss events
-		o.Machine.Listening = n.core.opt.Listening
+	if n.core.Options.OnEvent != nil { // reads over several groups cause keymiss events
+		o.Machine.Listening = n.core.Options.Listening
 		o.Machine.Events = func(class byte, event string, db int, key []byte) {
-			if n.core.opt.WantsEvent(class) {
-				n.core.opt.OnEvent(class, event, db, key)
+			if n.core.Options.WantsEvent(class) {
+				n.core.Options.OnEvent(class, event, db, key)
 			}
 		}
 	}
-	o.Machine.ScriptLog = n.core.logScript
+	o.Machine.ScriptLog = n.core.LogScript
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)
-	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.log.Named("lending")})
+	return lending.New(transactions{n}, lending.Options{Machine: o.Machine, Logger: n.core.Log.Named("lending")})
 }
 
 // Mux implements lending.Node.
-func (t transactions) Mux() *peer.Mux { return t.core.mux }
+func (t transactions) Mux() *peer.Mux { return t.core.Mux }
 
 // Led implements lending.Node.
 func (t transactions) Led(group uint32) lending.Group {
@@ -65,10 +63,10 @@ func (t transactions) HeldWatch(node string, number uint64) *fsm.Watch {
 }
 
 // Spawn implements lending.Node.
-func (t transactions) Spawn(run func()) bool { return t.core.spawn(run) }
+func (t transactions) Spawn(run func()) bool { return t.core.Spawn(run) }
 
 // Stopping implements lending.Node.
-func (t transactions) Stopping() <-chan struct{} { return t.core.stop }
+func (t transactions) Stopping() <-chan struct{} { return t.core.Stop }
 
 // shardOf is a group as sessions use it.
 type shardOf struct {
@@ -81,15 +79,9 @@ func (s shardOf) Do(u *fsm.Unit) error { return s.n.Forwarder.DoAt(s.group, u) }
 
 // sharedOptions returns what the options of all groups have in common, for machines outside them.
 func (n *Node) sharedOptions() store.GroupOptions {
-	o := store.GroupOptions{Machine: fsm.Options{Databases: n.core.opt.Databases}}
-	if n.core.opt.Group != nil {
-		n.core.opt.Group(&o)
+	o := store.GroupOptions{Machine: fsm.Options{Databases: n.core.Options.Databases}}
+	if n.core.Options.Group != nil {
+		n.core.Options.Group(&o)
 	}
 	return o
-}
-
-// logScript writes a message of redis.log, or a warning about a script, to the node's log.
-func (c *core) logScript(level int, text string) {
-	levels := [...]hclog.Level{hclog.Trace, hclog.Debug, hclog.Info, hclog.Warn}
-	c.log.Log(levels[level], "script", "message", hclog.Quote(text))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -47,14 +48,14 @@ func TestVotesMove(t *testing.T) {
 		}
 		m := slots.NewMap()
 		m.Nodes = nodes
-		got := plainVotersForTest(m, have, c.first)
+		got := placement.PlainVotersForTest(m, have, c.first)
 		slices.Sort(got)
 		if fmt.Sprint(got) != "["+c.want+"]" {
 			t.Errorf("%s leads %s: %v vote, want %s", c.first, c.nodes, got, c.want)
 		}
 	}
 	for nodes, want := range []int{1: 1, 2: 1, 3: 3, 4: 3, 5: 5, 6: 5, 9: 5} {
-		if got := oddVotersForTest(nodes); nodes > 0 && want > 0 && got != want {
+		if got := placement.OddVotersForTest(nodes); nodes > 0 && want > 0 && got != want {
 			t.Errorf("of %d nodes %d vote, want %d", nodes, got, want)
 		}
 	}

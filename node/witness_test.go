@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/membership"
+	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -67,7 +70,7 @@ func TestWitnessFiles(t *testing.T) {
 		})
 	}
 	first := func() uint64 {
-		first, err := c.nodes[2].replicas.sharedLog().Group(plainGroup).FirstIndex()
+		first, err := c.nodes[2].replicas.SharedLog().Group(core.PlainGroup).FirstIndex()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +123,7 @@ func TestWitnessAmongMembers(t *testing.T) {
 	c.wait("a change of users that does not wait for the witness", func() bool {
 		users := slots.Users{Revision: c.nodes[0].Map().Users.Revision + 1, All: []slots.User{{Name: []byte("u")}}}
 		began := time.Now()
-		return c.nodes[0].Settings.SetUsers(t.Context(), users) == nil && time.Since(began) < usersTimeoutForTest
+		return c.nodes[0].Settings.SetUsers(t.Context(), users) == nil && time.Since(began) < settings.UsersTimeoutForTest
 	})
 	for i, n := range c.nodes[:2] {
 		c.wait(fmt.Sprintf("node %d knows the one node that could lead next", i), func() bool {
@@ -131,12 +134,12 @@ func TestWitnessAmongMembers(t *testing.T) {
 			return len(followers) == 1
 		})
 	}
-	if err := c.nodes[0].Leadership.giveLead(t.Context(), w); err == nil {
+	if err := c.nodes[0].Leadership.RequestTransfer(t.Context(), w); err == nil {
 		t.Error("leadership is given to a witness")
 	}
 	c.wait("leadership goes to the other data node", func() bool {
 		before := c.nodes[0].Forwarder.Group().Here() != nil
-		return c.nodes[0].Leadership.giveLead(t.Context(), "") == nil && (c.nodes[0].Forwarder.Group().Here() != nil) != before
+		return c.nodes[0].Leadership.RequestTransfer(t.Context(), "") == nil && (c.nodes[0].Forwarder.Group().Here() != nil) != before
 	})
 }
 
@@ -150,7 +153,7 @@ func TestWitnessRefused(t *testing.T) {
 	c := startCluster(t, 1)
 	c.wait("the cluster serves", c.serves)
 	who := slots.Node{ID: strings.Repeat("a", 40), Host: "h", Port: 1, PeerPort: 2, Witness: true}
-	if err := checkWitnessForTest(&c.nodes[0].Bootstrap, &who); !errors.Is(err, errWitnessInClusterForTest) {
+	if err := membership.CheckWitnessForTest(&c.nodes[0].Bootstrap, &who); !errors.Is(err, membership.ErrWitnessInClusterForTest) {
 		t.Errorf("a witness for hash slots: %v", err)
 	}
 }

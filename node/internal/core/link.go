@@ -1,0 +1,76 @@
+package core
+
+import (
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// link is a group's transport with the question that confirms reads.
+type link struct {
+	*peer.GroupTransport
+	mux    *peer.Mux
+	group  uint32
+	number [4]byte // of the first life of a replica
+}
+
+// NewLink returns the transport of a life of this node's replica.
+func NewLink(mux *peer.Mux, group uint32, life int) *link {
+	return linkOf(mux, mux.Group(slots.GroupNumber(group, life)), group)
+}
+
+func linkOf(mux *peer.Mux, t *peer.GroupTransport, group uint32) *link {
+	l := &link{GroupTransport: t, mux: mux, group: group}
+	binary.BigEndian.PutUint32(l.number[:], group)
+	return l
+}
+
+// AskStatus implements store.Transport.
+func (l *link) AskStatus(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(store.Status, error)) {
+	l.ask(id, addr, limit, nil, answer)
+}
+
+// AskPromise asks also for the promise that a read lease rests on: see store/lease.go.
+func (l *link) AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, want store.Promise, answer func(store.Status, error)) {
+	var more []byte
+	for _, n := range []uint64{want.Term, want.Number, uint64(want.Hold)} {
+		more = binary.BigEndian.AppendUint64(more, n)
+	}
+	l.ask(id, addr, limit, more, answer)
+}
+
+func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, more []byte, answer func(store.Status, error)) {
+	req := l.number[:]
+	if life := slots.LifeOf(string(id)); life > 1 {
+		req = binary.BigEndian.AppendUint32(nil, slots.GroupNumber(l.group, life))
+	}
+	if more != nil {
+		req = append(append([]byte(nil), req...), more...)
+	}
+	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcStatus, req, limit, func(b []byte, err error) {
+		if err == nil && len(b) < 24 {
+			err = errors.New("that node has no replica of this shard")
+		}
+		if err != nil {
+			answer(store.Status{}, err)
+			return
+		}
+		answer(store.Status{Term: binary.BigEndian.Uint64(b), LastIndex: binary.BigEndian.Uint64(b[8:]), Applied: binary.BigEndian.Uint64(b[16:]),
+			Promised: len(b) == 25 && b[24] == 1}, nil)
+	})
+}
+
+// AskLeads asks the leader of the group whether it leads: see store/failure_detector.go. Its process may have been restarted so
+// fast that nobody has seen it end.
+func (l *link) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(leads bool, err error)) {
+	req := binary.BigEndian.AppendUint32(nil, l.group)
+	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcLeading, req, limit, func(b []byte, err error) {
+		answer(len(b) == 1 && b[0] == 1, err)
+	})
+}

@@ -1,0 +1,156 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/store/wal"
+)
+
+// A damaged log isn't the end of a node whose groups have other voters: it goes on without the damaged
+// part, and its replicas recover (store/recovering.go). Where nobody else has what may be lost, the operator
+// decides, by "quorate log repair".
+//
+// The damaged files are kept for who wants to look into them. They can be as large as the whole log, which then grows again beside them, so
+// a disk that was large enough would be full until somebody comes. They go when the disk is short of room, and the groups have all that was
+// in them. That isn't put off until the replicas have recovered: they may need the room for it.
+
+// openShared opens the shared log, repaired if others can bring its replicas up to date.
+func (r *Replicas) openShared(o wal.Options) (*wal.WAL, error) {
+	dir := datadir.SharedLogDir(r.n.Options.Dir)
+	w, err := wal.Open(dir, o)
+	var damage *wal.DamageError
+	if !errors.As(err, &damage) {
+		return w, err
+	}
+	id := r.n.Identity()
+	kept, err := (&logRepair{dir: r.n.Options.Dir, id: &id, reason: err.Error()}).run()
+	if err != nil {
+		if r.n.Clustered() {
+			err = fmt.Errorf("%w. If other nodes have replicas of its shards, you can also wipe the whole data directory to rejoin as a new node", err)
+		}
+		return nil, err
+	}
+	r.n.Log.Error("the log was damaged: this node continues without the damaged part, and votes again once it has caught up",
+		"file", damage.File, "offset", damage.Offset, "reason", damage.What, "kept", kept)
+	return wal.Open(dir, o)
+}
+
+// DeleteDamaged deletes the files that repairs have kept, unless they may have what no other node has. The disk is short of room.
+func (r *Replicas) DeleteDamaged() {
+	w := r.wal.Load()
+	if w == nil {
+		return
+	}
+	for group := range r.n.Identity().Groups {
+		if replica := r.n.Replica(group); replica == nil || !replica.Covered() {
+			return
+		}
+	}
+	deleted, err := w.DeleteDamaged()
+	if len(deleted) > 0 {
+		r.n.Log.Warn("deleted damaged log files because the disk is low on space and other nodes have their entries", "files", deleted)
+	}
+	if err != nil {
+		r.n.Log.Debug("cannot delete the damaged log files; retrying at the next disk check", "error", err)
+	}
+}
+
+// RepairLog has a stopped node go on without what a damaged part of its log held. dir is its data directory.
+// With vote its replicas vote at once, also where others could bring them up to date first.
+func RepairLog(dir string, vote bool, out io.Writer) error {
+	if _, err := os.Stat(datadir.IdentityPath(dir)); err != nil {
+		return fmt.Errorf("no node data: %w", err)
+	}
+	lock, err := datadir.LockDir(dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	r := logRepair{dir: dir, alone: true, vote: vote, reason: "quorate log repair", out: out}
+	if r.id, err = datadir.ReadIdentity(dir); err != nil {
+		return err
+	}
+	var kept []string
+	if r.id.Log == datadir.LogShared {
+		if kept, err = r.run(); err != nil {
+			return err
+		}
+	}
+	if !r.damaged {
+		fmt.Fprintln(out, "The log is not damaged.")
+	}
+	for _, name := range kept {
+		fmt.Fprintf(out, "The damaged data is kept as %s.\n", name)
+	}
+	if vote {
+		for _, g := range r.groups() {
+			if err := store.SetRecovering(datadir.GroupDir(dir, g), ""); err != nil {
+				return fmt.Errorf("group %d: %w", g, err)
+			}
+		}
+		fmt.Fprintln(out, "All replicas on this node will vote after its next start.")
+	}
+	return datadir.KeepOwner(dir)
+}
+
+// logRepair is one repair of a node's shared log.
+type logRepair struct {
+	dir    string // the data directory
+	id     *datadir.Identity
+	alone  bool // also where a replica has no others to ask
+	vote   bool // its replicas needn't recover
+	reason string
+	out    io.Writer // gets what is left; nil: nobody does
+
+	damaged bool // set by run
+}
+
+func (r *logRepair) groups() []uint32 { return slices.Sorted(maps.Keys(r.id.Groups)) }
+
+func (r *logRepair) run() (kept []string, err error) {
+	return wal.Repair(datadir.SharedLogDir(r.dir), r.prepare)
+}
+
+// prepare looks at the log as it will be, and has the replicas recover that have somebody to ask.
+func (r *logRepair) prepare(w *wal.WAL) error {
+	r.damaged = true
+	var ask []uint32
+	for _, g := range r.groups() {
+		l := w.Group(g)
+		voters, err := store.Voters(datadir.GroupDir(r.dir, g), l)
+		if err != nil {
+			return fmt.Errorf("%s; the replica of shard %d cannot start without the entries after the damage: %w", r.reason, g, err)
+		}
+		alone := r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
+		switch {
+		case alone && !r.alone:
+			return fmt.Errorf("%s. Acknowledged writes after that point may be lost, and no other node has them: "+
+				`restore a backup, or continue without them by running "quorate log repair --dir %s"`, r.reason, r.dir)
+		case alone && len(voters) == 0:
+			return fmt.Errorf("nothing would be left of shard %d: restore a backup, or wipe the data directory to start empty", g)
+		case !alone && !r.vote:
+			ask = append(ask, g)
+		}
+		if r.out != nil {
+			last, err := l.LastIndex()
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(r.out, "The log of group %d now ends with entry %d.\n", g, last)
+		}
+	}
+	for _, g := range ask {
+		if err := store.SetRecovering(datadir.GroupDir(r.dir, g), r.reason); err != nil {
+			return fmt.Errorf("group %d: %w", g, err)
+		}
+	}
+	return nil
+}

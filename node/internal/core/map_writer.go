@@ -1,0 +1,181 @@
+package core
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// MapWriter is a core that can have the slot map changed: by this node if it leads the control group, else by the node that does.
+type MapWriter struct{ *Core }
+
+// Nobody can change the map at the moment: it is as it was.
+var (
+	ErrNoCluster = errors.New("this node belongs to no cluster yet")
+	errNoControl = errors.New("the control group has no leader at the moment")
+	errNotInLead = errors.New("not the leader of the control group")
+)
+
+// Propose has a change of the map made: by this node if it leads the control
+// group, else by the node that does.
+func (w MapWriter) Propose(ctx context.Context, ch slots.Change) error {
+	_, err := w.ProposeEpoch(ctx, ch)
+	return err
+}
+
+// ProposeEpoch is change, and returns the epoch of the map in which it is made.
+func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uint64, err error) {
+	if ch.Version == 0 {
+		ch.Version = rules.OrFirst(w.Map().Level)
+	}
+	if err := w.stamp(ctx, &ch); err != nil {
+		return 0, err
+	}
+	c := w.Control()
+	if c == nil {
+		return 0, ErrNoCluster
+	}
+	if c.Leading() {
+		body, err := json.Marshal(ch)
+		if err != nil {
+			return 0, err
+		}
+		return w.applyChange(ctx, c, body)
+	}
+	id, addr := c.Leader()
+	if id == "" || id == w.ID() {
+		return 0, errNoControl
+	}
+	body, err := json.Marshal(ch)
+	if err != nil {
+		return 0, err
+	}
+	answer, err := w.Mux.Call(ctx, id, addr, SvcControl, body)
+	if err == nil && len(answer) > 0 { // nodes of the first releases don't say
+		err = json.Unmarshal(answer, &epoch)
+	}
+	return epoch, err
+}
+
+// TryPropose has a change made, if it can be made now; the caller comes again.
+func (w MapWriter) TryPropose(ctx context.Context, ch slots.Change) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := w.Propose(ctx, ch); err != nil {
+		w.Log.Debug("the slot map was not changed", "error", err)
+	}
+}
+
+func (w MapWriter) serveControl(ctx context.Context, _ string, req []byte) ([]byte, error) {
+	c := w.Control()
+	if c == nil || !c.Leading() {
+		return nil, errNotInLead
+	}
+	epoch, err := w.applyChange(ctx, c, req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(epoch)
+}
+
+func (w MapWriter) applyChange(ctx context.Context, c *store.Replica, body []byte) (epoch uint64, err error) {
+	if err := w.mayJoin(ctx, body); err != nil {
+		return 0, err
+	}
+	answer, err := c.ApplyWithin(ctx, body)
+	if err != nil {
+		return 0, err
+	}
+	if refused, ok := answer.(error); ok {
+		return 0, refused
+	}
+	c.Spread() // who changes users waits for all nodes
+	epoch, _ = answer.(uint64)
+	return epoch, nil
+}
+
+// foundMap enters the first map, if the control group, which this node has begun to lead, has none yet.
+func (w MapWriter) foundMap(_ context.Context, control *store.Replica) error {
+	defer w.Wake()
+	id := w.Identity()
+	if w.Map().Cluster != "" || id.Founding == nil || control == nil {
+		return nil
+	}
+	return w.Propose(context.Background(), slots.Change{Found: id.Founding})
+}
+
+// stamp enters the operator's term into a change that he causes.
+func (w MapWriter) stamp(ctx context.Context, ch *slots.Change) error {
+	term := slots.TermOf(ctx)
+	if term == 0 {
+		return nil
+	}
+	if now := rules.OrFirst(w.Map().Level); !now.Has(rules.OperatorTerm) { // older members would take the change without looking at the term
+		return &rules.NeededError{What: "CLIENT OPERATOR-TERM", Level: rules.OperatorTerm, Now: now}
+	}
+	ch.Term = term
+	return nil
+}
+
+// NewestVersion returns the version of the newest committed map, if the control group's leader answers.
+func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) {
+	c := w.Control()
+	if c == nil {
+		return 0, false
+	}
+	if c.Leading() {
+		return w.Map().Version, c.Confirm() == nil
+	}
+	// The leader may be the very node that hangs, so that others take over.
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	id, addr := c.Leader()
+	ok = id != "" && id != w.ID() && w.Call(ctx, id, addr, SvcVersion, struct{}{}, &version) == nil
+	return version, ok
+}
+
+// MapIsNewest reports whether a map is the newest committed one: the leader of
+// the control group confirms that it leads and compares. A replica must not be
+// removed because of a map that is out of date here.
+func (w MapWriter) MapIsNewest(ctx context.Context, m *slots.Map) bool {
+	c := w.Control()
+	if c == nil {
+		return false
+	}
+	if c.Leading() {
+		return c.Confirm() == nil && w.Map().Version == m.Version
+	}
+	id, addr := c.Leader()
+	var version uint64
+	if id == "" || w.Call(ctx, id, addr, SvcVersion, struct{}{}, &version) != nil {
+		return false
+	}
+	return version == m.Version
+}
+
+// ConfirmNewest is mapIsNewest within a moment.
+func (w MapWriter) ConfirmNewest(m *slots.Map) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return w.MapIsNewest(ctx, m)
+}
+
+// RegisterServices registers the handlers that change the slot map and confirm its version.
+func (w MapWriter) RegisterServices() {
+	w.Mux.Handle(SvcControl, w.serveControl)
+	w.Mux.Handle(SvcVersion, func(context.Context, string, []byte) ([]byte, error) {
+		c := w.Control()
+		if c == nil {
+			return nil, errors.New("this node belongs to no cluster yet")
+		}
+		if err := c.Confirm(); err != nil {
+			return nil, err
+		}
+		return json.Marshal(w.Map().Version)
+	})
+}

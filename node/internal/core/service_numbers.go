@@ -1,0 +1,137 @@
+package core
+
+// Service numbers identify the requests that nodes send each other besides Raft's. They are part of
+// the wire format and must never change. Each comment gives "request -> response", and named types
+// are encoded as JSON. The packages forward, lending and delivery define further numbers.
+
+// Basic services. The first release offers only the numbers 1 to 8.
+const (
+	// SvcStatus returns a replica's position: slots.GroupNumber (4 bytes) -> term, last index and
+	// applied index (8 bytes each), or nothing.
+	SvcStatus byte = 1
+	// SvcHello identifies a node: HelloRequest -> Hello.
+	SvcHello byte = 2
+	// SvcControl proposes a change to the control leader: slots.Change -> the new epoch as JSON.
+	SvcControl byte = 5
+	// SvcVersion confirms the newest committed slot map: nothing -> its version as JSON.
+	SvcVersion byte = 6
+	// SvcAsk carries opaque requests for the layers above package node.
+	SvcAsk byte = 80
+	// SvcLeads announces a new leader: group (4 bytes), term (8 bytes) -> nothing.
+	SvcLeads byte = 175
+	// SvcLeading asks whether the node leads a group: group (4 bytes) -> 1 or 0.
+	SvcLeading byte = 186
+	// SvcHeard asks who leads a group: group (4 bytes) -> term (8 bytes) and node ID, or nothing if
+	// the node has no contact with a leader.
+	SvcHeard byte = 188
+	// SvcClock reads the clock: nothing -> Unix nanoseconds (8 bytes). Older releases reject it, so
+	// their clocks are ignored.
+	SvcClock byte = 206
+)
+
+// Services of package settings.
+const (
+	// SvcUsers returns the applied revision of the users: nothing -> 8 bytes.
+	SvcUsers byte = 8
+	// SvcSettings waits until a revision is applied: revision as JSON -> settingsAnswer.
+	SvcSettings byte = 64
+	// SvcCheckSettings validates directives: values by name as JSON -> nothing, or an error.
+	SvcCheckSettings byte = 65
+)
+
+// Services of package migration.
+const (
+	// SvcTake prepares the target shard for incoming keys: takeRequest -> nothing.
+	SvcTake byte = 140
+	// SvcInto delivers a chunk: group (4 bytes), time and chunk number (8 bytes each), ticket
+	// length (1 byte), ticket, keys (fsm.Outgoing) -> nothing.
+	SvcInto byte = 141
+	// SvcOwn makes a shard serve the slots that the map assigns to it: ownRequest -> nothing.
+	SvcOwn byte = 142
+	// SvcGive makes a shard give up empty slots: GiveRequest -> the slots that stay because they
+	// have keys, as JSON.
+	SvcGive byte = 143
+	// SvcAssigned reports pending slot assignments: nothing -> map version (8 bytes), then 1 if any
+	// are pending (1 byte).
+	SvcAssigned byte = 155
+	// SvcMoving reports on migrations: nothing -> MoveProgress by migration ID.
+	SvcMoving byte = 160
+	// SvcSwap swaps two databases in one shard: swapRequest -> nothing.
+	SvcSwap byte = 195
+)
+
+// Services of package routing.
+const (
+	// SvcPublish delivers PUBLISH messages: batch -> nothing.
+	SvcPublish byte = 7
+	// SvcShardPublish delivers SPUBLISH messages: batch -> nothing.
+	SvcShardPublish byte = 150
+	// SvcMark returns a leader's read index: group (4 bytes) -> index, term of that entry, current
+	// term and time (8 bytes each).
+	SvcMark byte = 185
+	// SvcCommitted announces a commit: group (4 bytes), mark -> nothing.
+	SvcCommitted byte = 190
+	// SvcReaders announces that clients read from the sender's replicas: nothing -> nothing.
+	SvcReaders byte = 191
+)
+
+// Services of package storage.
+const (
+	// SvcSum starts or polls a replica's digest: sumRequest -> sumReply.
+	SvcSum byte = 192
+	// SvcRenew asks a replica to rebuild itself: renewRequest -> nothing.
+	SvcRenew byte = 193
+	// SvcGroupFile creates or continues an RDB export of one shard: groupFileRequest -> file number
+	// and size (8 bytes each), then the data from the requested offset.
+	SvcGroupFile byte = 203
+)
+
+// Services of package placement.
+const (
+	// SvcRedundancy reports to the control leader: redundancyReport -> redundancyAnswer.
+	SvcRedundancy byte = 9
+	// SvcLead asks the leader to transfer leadership: leadRequest -> nothing.
+	SvcLead byte = 81
+	// SvcNewestSnapshot describes the first shard's newest snapshot to a witness: nothing ->
+	// raft.SnapshotMeta, or null.
+	SvcNewestSnapshot byte = 110
+	// SvcSnapshotPart reads from that snapshot: partRequest -> bytes.
+	SvcSnapshotPart byte = 111
+	// SvcGroupStates describes the groups that the node leads: nothing -> []groupStats.
+	SvcGroupStates byte = 170
+	// SvcReaches asks whether the node can reach another one: node ID -> 1 or 0.
+	SvcReaches byte = 189
+	// SvcRegroup describes the node's replicas for shard recovery: nothing -> []copyReport.
+	SvcRegroup byte = 201
+	// SvcWriteTime returns the log's write latency: nothing -> nanoseconds (8 bytes), or 0 if
+	// unknown. Older releases reject it.
+	SvcWriteTime byte = 207
+)
+
+// Services of package membership.
+const (
+	// SvcFound delivers the initial slot map: slots.Image -> nothing.
+	SvcFound byte = 3
+	// SvcJoin adds the sender to the cluster: joinRequest -> joinReply.
+	SvcJoin byte = 4
+	// SvcInvite asks an empty single node to join: Invitation -> nothing.
+	SvcInvite byte = 144
+	// SvcMember asks a leader whether the sender's replica is still a member: slots.GroupNumber (4
+	// bytes) -> 1 or 0, or nothing if the node does not lead.
+	SvcMember byte = 145
+	// SvcGone asks whether the sender was removed: nothing -> 1 or 0.
+	SvcGone byte = 165
+	// SvcRemoved asks whether a node was removed: ID as JSON -> bool as JSON.
+	SvcRemoved byte = 180
+	// SvcEntrust allows the replica of a pair to take over: datadir.Entrustment -> the replica's
+	// data directory as JSON, or "" if it lacks entries.
+	SvcEntrust byte = 181
+	// SvcReclaim revokes that permission: cluster ID as JSON -> reclaimed.
+	SvcReclaim byte = 182
+	// SvcProbe probes the address of a missing member: probeRequest -> probeResponse.
+	SvcProbe byte = 200
+	// SvcDepart moves a node to another cluster: departure -> nothing.
+	SvcDepart byte = 204
+	// SvcYield asks a node to dissolve its cluster if it has no keys: Invitation -> nothing.
+	SvcYield byte = 205
+)

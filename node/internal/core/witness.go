@@ -1,0 +1,23 @@
+package core
+
+import (
+	"github.com/quorate/quorate/store"
+)
+
+// IsWitness reports whether this node has no data in memory because it is a witness.
+func (c *Core) IsWitness() bool { return c.Options.Witness || c.WitnessReplica() != nil }
+
+// WantsToWitness reports whether the operator has this server be a witness.
+func (c *Core) WantsToWitness() bool {
+	return c.Options.KeepsNoData != nil && !c.ClusterMode() && c.Options.KeepsNoData()
+}
+
+// WitnessReplica returns the open witness replica of the first shard, or nil.
+func (c *Core) WitnessReplica() *store.Witness { return c.witness.Load() }
+
+// SetWitness publishes the witness replica, or removes it if w is nil.
+func (c *Core) SetWitness(w *store.Witness) { c.witness.Store(w) }
+
+// TakeWitness removes w if it is still the published witness replica. If it returns true, the
+// caller must close w.
+func (c *Core) TakeWitness(w *store.Witness) bool { return c.witness.CompareAndSwap(w, nil) }

@@ -1,0 +1,462 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// Bootstrap makes a cluster out of nodes that know of each other, and one of several out of a node that was alone.
+type Bootstrap struct {
+	n           core.MapWriter
+	startup     bootstrapStartup
+	addresses   bootstrapAddresses
+	join        bootstrapJoin
+	replacement bootstrapReplacement
+	host        bootstrapHost
+
+	sole *core.LateLink // of the one group of a node that was alone at its start
+}
+
+// The methods of other parts that Bootstrap calls.
+type (
+	bootstrapStartup   interface{ Loading() bool }
+	bootstrapAddresses interface {
+		askAll(ctx context.Context, places map[string]bool, missing []string) (map[string]core.Hello, map[string]error)
+		entryIn(answers map[string]core.Hello, before core.Address) core.Address
+		hintsFor(node string) []string
+	}
+	bootstrapJoin interface {
+		enter(cluster string, founding *slots.Image) error
+		joinAs(ctx context.Context, id, addr string, self slots.Node) (bool, error)
+		mayAdmit(ctx context.Context) (done func(), err error)
+		ReleaseDefaultSlots(ctx context.Context) error
+	}
+	bootstrapReplacement interface {
+		findSuccessor() bool
+		lastProbe() (call probeRequest, called, waits bool)
+		takePlace(ctx context.Context, call probeRequest) error
+		withoutSlots(m *slots.Map)
+	}
+	bootstrapHost interface {
+		OpenMux() error
+		BeginClustered() // what only one of several does
+	}
+)
+
+// NewBootstrap returns the Bootstrap of a node.
+func NewBootstrap(n core.MapWriter, startup bootstrapStartup,
+	addresses bootstrapAddresses, join bootstrapJoin,
+	replacement bootstrapReplacement, host bootstrapHost) Bootstrap {
+	return Bootstrap{n: n, startup: startup, addresses: addresses, join: join,
+		replacement: replacement, host: host}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (bt *Bootstrap) RegisterServices() {
+	bt.n.Mux.Handle(core.SvcFound, bt.serveFound)
+	bt.n.Mux.Handle(core.SvcJoin, bt.serveJoin)
+}
+
+// How a cluster comes into being. Every node is started with the same list of
+// addresses (quorate-initial-nodes). A node that belongs to no cluster asks
+// all of them who they are:
+//
+//   - one belongs to a cluster: this node asks to join it;
+//   - none does, all have answered, and this node is the first of the list: it
+//     draws the cluster's ID, makes the first map and hands it to all of them;
+//   - otherwise it asks again a little later.
+//
+// Of a long list only the first node asks all each time. The others ask that one and a few more, and all only if one of these belongs to a cluster.
+//
+// Whoever receives the first map writes it down before it acts on it, so that
+// a crash in between is repaired by asking again. Founders bootstrap the
+// groups with the same members; later nodes start empty and are added.
+//
+// A tool that connects to all nodes and drives them was turned down: it could crash halfway, and a node that
+// was wiped needs the list anyway. By it the node finds the cluster, as a new node with a new ID, and takes the
+// place of the one that had its address and is lost (slots/address.go). The price is that a cluster begins only when the first node of
+// the list is up.
+
+// askEvery is the pause between two attempts to form or join a cluster.
+const askEvery = 200 * time.Millisecond
+
+// FormOrJoin forms or joins a cluster, however long it takes, and then looks whether the cluster
+// finds this node.
+func (bt *Bootstrap) FormOrJoin() {
+	if bt.replacement.findSuccessor() {
+		return
+	}
+	defer bt.lookForSelf()
+	reported, next := "", time.Now().Add(bt.n.Options.NodeTimeout)
+	for {
+		done, err := bt.tryBecome()
+		if done {
+			return
+		}
+		if err != nil {
+			reason := strings.ReplaceAll(err.Error(), peer.ErrNotDelivered.Error()+": ", "")
+			bt.n.SetJoinFailure(reason)
+			if reason != reported && time.Now().After(next) {
+				reported, next = reason, time.Now().Add(5*time.Second)
+				bt.n.Log.Warn("waiting to form or join a cluster", "reason", reported)
+			}
+		}
+		select {
+		case <-bt.n.Stop:
+			return
+		case <-time.After(max(askEvery, time.Duration(len(bt.n.Options.InitialNodes))*perQuestion)):
+		}
+	}
+}
+
+// lookForSelf makes sure that no other process has this node's identity: it would have a copy of the data,
+// both could vote, and this one ends. It looks where the cluster knows this node. If nobody or another node answers
+// there, this one has moved, and the others learn where it is (address.go). As long as no leader has found it, that is logged.
+func (bt *Bootstrap) lookForSelf() {
+	began, reported := time.Now(), time.Time{}
+	for {
+		select {
+		case <-bt.n.Stop:
+			return
+		default:
+		}
+		addr := bt.knownAs()
+		here, err := bt.isAt(addr)
+		if here {
+			return
+		}
+		for _, place := range bt.addresses.hintsFor(bt.n.ID()) {
+			if place != addr {
+				_, _ = bt.isAt(place) // another process with this ID ends this one
+			}
+		}
+		leader, others := "", false
+		if c := bt.n.Control(); c != nil {
+			leader, _ = c.Leader()
+			others = len(c.Members()) > 1
+		}
+		if leader != "" && (leader != bt.n.ID() || others) {
+			return // the leader has found this node, or is it and was elected by others
+		}
+		if err != nil && time.Since(began) > bt.n.Options.NodeTimeout && time.Since(reported) > 10*time.Second {
+			reported = time.Now()
+			self := bt.n.Self()
+			bt.n.Log.Warn("this node's address has changed, and it has not found a majority of the other nodes yet",
+				"known-at", addr, "now-at", self.PeerAddr(), "reason", err)
+			if leader != "" {
+				return // the cluster works: perhaps only this node can't reach its own address
+			}
+		}
+		select {
+		case <-bt.n.Stop:
+			return
+		case <-time.After(askEvery):
+		}
+	}
+}
+
+// isAt reports whether this process answers at an address, and why not. It doesn't return if another one with this node's
+// identity does.
+func (bt *Bootstrap) isAt(addr string) (bool, error) {
+	if addr == "" {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	var h core.Hello
+	err := bt.n.Call(ctx, "", addr, core.SvcHello, struct{}{}, &h)
+	switch {
+	case err != nil:
+		return false, err
+	case h.Process == bt.n.ProcessID:
+		return true, nil
+	case h.Node == bt.n.ID():
+		bt.n.Options.Fatal(fmt.Errorf("another process is running as node %s at %s: %s is a copy of its data", h.Node, addr, bt.n.Options.Dir))
+	}
+	return false, fmt.Errorf("node %s responds at that address", h.Node)
+}
+
+// knownAs returns where other nodes look for this one, "" if that isn't known here yet.
+func (bt *Bootstrap) knownAs() string {
+	if self := bt.n.Map().Nodes[bt.n.ID()]; self != nil {
+		return self.PeerAddr()
+	}
+	if id := bt.n.Identity(); id.Founding != nil {
+		return id.Founding.Founded[bt.n.ID()]
+	}
+	return ""
+}
+
+func (bt *Bootstrap) tryBecome() (done bool, err error) {
+	if bt.n.CurrentCluster() != "" {
+		return true, nil
+	}
+	ctx, cancel := bt.n.StopContext()
+	defer cancel()
+	ctx, cancel = context.WithTimeout(ctx, 2*time.Second+time.Duration(len(bt.n.Options.InitialNodes))*5*perQuestion)
+	defer cancel()
+	if bt.hasOwnData() {
+		err := bt.foundAlone(ctx)
+		return err == nil, err
+	}
+	if call, called, waits := bt.replacement.lastProbe(); called {
+		err := bt.replacement.takePlace(ctx, call)
+		return err == nil, err
+	} else if waits {
+		return false, nil
+	}
+	if err := bt.askSome(ctx); err != nil {
+		return false, err
+	}
+	places := map[string]bool{}
+	for _, a := range bt.n.Options.InitialNodes {
+		places[a.PeerAddr()] = true
+	}
+	answers, errs := bt.addresses.askAll(ctx, places, nil)
+	var missing []string
+	var why error
+	founders := make([]*slots.Node, 0, len(bt.n.Options.InitialNodes))
+	var said []core.Hello
+	old := ""
+	for _, a := range bt.n.Options.InitialNodes {
+		h, ok := answers[a.PeerAddr()]
+		switch {
+		case !ok:
+			missing, why = append(missing, a.Addr()), moreTelling(why, errs[a.PeerAddr()])
+		case h.Displaced || isSuperseded(answers, h.Cluster):
+			old = a.Addr()
+		case h.Node != bt.n.ID() && h.Cluster != "":
+			return bt.joinBy(ctx, h.Node, a.PeerAddr(), bt.addresses.entryIn(answers, core.Address{}))
+		}
+		said = append(said, h)
+		founders = append(founders, &slots.Node{ID: h.Node, Host: a.Host, Port: a.Port, PeerPort: a.PeerPort, Replica: h.Self != nil && h.Self.Replica})
+	}
+	if bt.n.Options.Join != nil {
+		return false, errors.Join(errNobodyToJoin, why)
+	}
+	if old != "" {
+		return false, fmt.Errorf("another cluster has superseded the cluster of %s, and none of the reachable initial nodes belongs to it", old)
+	}
+	if missing != nil {
+		return false, fmt.Errorf("no answer from %s: %w", strings.Join(missing, ", "), why)
+	}
+	if founders[0].ID != bt.n.ID() {
+		return false, errNotFormed
+	}
+	level := foundedAt(said)
+	m, err := slots.Found(datadir.NewID(), founders, bt.InitialShards(founders, level))
+	if err != nil {
+		return false, err
+	}
+	m.Level = level
+	bt.replacement.withoutSlots(m)
+	err = bt.handOut(ctx, m.Image(), founders)
+	return err == nil, err
+}
+
+// moreTelling chooses between the errors of two nodes. A node that refuses this one, for example
+// because of a wrong masterauth, explains more than a node that is down.
+func moreTelling(earlier, later error) error {
+	if op := (*net.OpError)(nil); earlier != nil && errors.As(later, &op) && op.Op == "dial" {
+		return earlier
+	}
+	return later
+}
+
+var errNotFormed = errors.New("the first of the initial nodes has not formed the cluster yet")
+
+// askSome returns why it isn't worth asking all nodes of a long list, nil if it is.
+func (bt *Bootstrap) askSome(ctx context.Context) error {
+	all := bt.n.Options.InitialNodes
+	if len(all) <= 2*core.SampleSize {
+		return nil
+	}
+	first := all[0].PeerAddr()
+	places := map[string]bool{first: true}
+	for range othersAtOnce {
+		places[all[rand.IntN(len(all))].PeerAddr()] = true
+	}
+	answers, errs := bt.addresses.askAll(ctx, places, nil)
+	for _, h := range answers {
+		if h.Cluster != "" && h.Node != bt.n.ID() {
+			return nil
+		}
+	}
+	if errs[first] != nil {
+		return fmt.Errorf("no answer from %s: %w", all[0].Addr(), errs[first])
+	}
+	if answers[first].Node != bt.n.ID() {
+		return errNotFormed
+	}
+	return nil
+}
+
+// handOut hands the first map to the founders. This node, which is the first, gets it before the others: if it crashes after these have the map, they are
+// found to belong to the cluster and this node joins as the founder it is.
+func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders []*slots.Node) error {
+	text, err := json.Marshal(image)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(founders))
+	hand := func(i int) {
+		if _, err := bt.n.Mux.Call(ctx, founders[i].ID, founders[i].PeerAddr(), core.SvcFound, text); err != nil {
+			errs[i] = fmt.Errorf("send the initial slot map to %s: %w", founders[i].Addr(), err)
+		}
+	}
+	if hand(0); errs[0] != nil {
+		return errs[0]
+	}
+	var wg sync.WaitGroup
+	room := make(chan struct{}, 2*core.SampleSize)
+	for i := 1; i < len(founders); i++ {
+		room <- struct{}{}
+		wg.Go(func() { // ends with ctx; waited for below
+			hand(i)
+			<-room
+		})
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+// isSuperseded reports whether one of the nodes that have answered belongs to a cluster that was recovered from another one.
+func isSuperseded(answers map[string]core.Hello, cluster string) bool {
+	for _, h := range answers {
+		if cluster != "" && slices.Contains(h.Supersedes, cluster) {
+			return true
+		}
+	}
+	return false
+}
+
+var errNobodyToJoin = errors.New("none of the nodes to join belongs to a cluster")
+
+// serveFound takes the first map from the node that made it.
+func (bt *Bootstrap) serveFound(_ context.Context, _ string, req []byte) ([]byte, error) {
+	var im slots.Image
+	if err := json.Unmarshal(req, &im); err != nil {
+		return nil, err
+	}
+	if bt.hasOwnData() {
+		return nil, errOwnData
+	}
+	return nil, bt.join.enter(im.Cluster, &im)
+}
+
+// joinBy asks a member of a cluster to be let in. entry is this node's in the list of initial nodes, if it was found.
+func (bt *Bootstrap) joinBy(ctx context.Context, id, addr string, entry core.Address) (bool, error) {
+	self := bt.n.Self()
+	if entry != (core.Address{}) {
+		self = bt.n.SelfAt(entry)
+	}
+	return bt.join.joinAs(ctx, id, addr, self)
+}
+
+// serveJoin lets a node in: a founder that missed the founding gets the first
+// map, any other is entered into the map and added to the groups from there.
+func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byte, error) {
+	var who joinRequest
+	if err := json.Unmarshal(req, &who); err != nil {
+		return nil, err
+	}
+	if in := rules.OrFirst(bt.n.Map().Level); rules.OrFirst(who.Level) < in {
+		return nil, fmt.Errorf("this cluster has feature level %d, but node %s supports at most %d: upgrade that node, or raise its quorate-feature-level",
+			in, who.Addr(), rules.OrFirst(who.Level))
+	}
+	if len(who.ID) != 40 || who.Host == "" || who.Port == 0 || who.PeerPort == 0 {
+		return nil, fmt.Errorf("a node without ID or address: %+v", who.Node)
+	}
+	if err := bt.checkWitness(&who.Node); err != nil {
+		return nil, err
+	}
+	id := bt.n.Identity()
+	founding, cluster := id.Founding, id.Cluster
+	if cluster == "" {
+		return nil, errors.New("this node belongs to no cluster")
+	}
+	if founding != nil && founding.Founded[who.ID] != "" {
+		return json.Marshal(joinReply{cluster, founding})
+	}
+	done, err := bt.join.mayAdmit(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if who.Slots != nil {
+		if err := bt.join.ReleaseDefaultSlots(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := bt.n.Propose(ctx, slots.Change{Join: &who.Node, Slots: who.Slots}); err != nil {
+		return nil, err
+	}
+	core.Poll(ctx, func() bool { return bt.n.Map().Nodes[who.ID] != nil }) // it isn't alone any more, and joins nobody
+	return json.Marshal(joinReply{Cluster: cluster})
+}
+
+// joinRequest is what a node says that wants to belong to the cluster.
+type joinRequest struct {
+	slots.Node
+	Level rules.Level   `json:"level,omitempty"` // the highest that it takes; 0: the first
+	Slots []slots.Range `json:"slots,omitempty"` // that it was given before it has met the others
+}
+
+// joinReply is the answer to a node that wants to belong to the cluster.
+type joinReply struct {
+	Cluster string `json:"cluster"`
+	// Founding is set if the node is one of the founders and missed it.
+	Founding *slots.Image `json:"founding,omitempty"`
+}
+
+// InitialShards returns with how many groups a new server of these nodes begins, none for one that is alone, at a level.
+func (bt *Bootstrap) InitialShards(nodes []*slots.Node, level rules.Level) int {
+	if bt.n.Options.InitialGroups < 2 || !bt.n.Options.Plain && len(nodes) > 0 {
+		return bt.n.Options.InitialGroups
+	}
+	err := migration.CheckShardCount(nodes, bt.n.Options.InitialGroups)
+	if !level.Has(rules.Shards) {
+		err = migration.ShardsLevelError(level)
+	}
+	if err != nil {
+		bt.n.Log.Error("this server starts with one shard instead of the number in quorate-initial-groups", "asked", bt.n.Options.InitialGroups, "reason", err)
+		return 1
+	}
+	return bt.n.Options.InitialGroups
+}
+
+var (
+	errWitnessInCluster = errors.New("a witness can vote only in a single-shard server in plain mode, but this cluster has hash slots")
+	errWitnessTooEarly  = errors.New("this cluster's feature level does not support witnesses: upgrade all nodes, or raise quorate-feature-level")
+)
+
+// checkWitness returns why a node can't become a member, if it is a witness. A server that can't be one yet comes as a usual node.
+func (bt *Bootstrap) checkWitness(who *slots.Node) error {
+	switch {
+	case !who.Witness:
+		return nil
+	case who.Serves && (!bt.n.PlainCluster() || bt.n.Map().TakesWitness() != nil):
+		who.Witness, who.Serves = false, false // it has its data until it can be one
+	case !bt.n.PlainCluster():
+		return errWitnessInCluster
+	case !rules.OrFirst(bt.n.Map().Level).Has(rules.TakesInNodes):
+		return errWitnessTooEarly
+	}
+	return nil
+}

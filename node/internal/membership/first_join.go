@@ -1,0 +1,71 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+)
+
+// How a node that belongs to no cluster comes to belong to one.
+
+// enter makes this node belong to a cluster, on disk first.
+func (j *Join) enter(cluster string, founding *slots.Image) error {
+	if err := j.startup.AwaitFiles(); err != nil { // other nodes can ask before this one has its files
+		return err
+	}
+	if founding != nil {
+		m, err := founding.Map()
+		if err != nil {
+			return err
+		}
+		if m.Nodes[j.n.ID()] == nil {
+			return errors.New("the initial slot map does not include this node")
+		}
+	}
+	if cluster == "" {
+		return errors.New("the cluster has no ID")
+	}
+	before := ""
+	if err := j.n.UpdateIdentity(func(next *datadir.Identity) bool {
+		if before = next.Cluster; before != "" {
+			return false
+		}
+		if founding != nil && founding.Level > next.Version {
+			next.Version, next.Needs = founding.Level, founding.Level.Release()
+		}
+		next.Cluster, next.Founding = cluster, founding
+		return true
+	}); err != nil {
+		return err
+	}
+	switch before {
+	case "":
+	case cluster:
+		return nil
+	default:
+		return fmt.Errorf("node %s belongs to another cluster", j.n.ID())
+	}
+	j.n.SetClusterID(cluster)
+	j.n.Log.Info("this node belongs to a cluster", "cluster", cluster, "node", j.n.ID(), "founder", founding != nil)
+	err := j.replicas.OpenControl()
+	if err != nil && !j.n.Stopping() {
+		j.n.Options.Fatal(fmt.Errorf("start the control group: %w", err)) // the next start tries again
+	}
+	return err
+}
+
+// joinAs asks a member of a cluster to be let in, by what this node is called.
+func (j *Join) joinAs(ctx context.Context, id, addr string, self slots.Node) (bool, error) {
+	var reply joinReply
+	if err := j.n.Call(ctx, id, addr, core.SvcJoin, joinRequest{self, j.n.HighestLevel(), nil}, &reply); err != nil {
+		return false, fmt.Errorf("join the cluster of %s: %w", addr, err)
+	}
+	if err := j.enter(reply.Cluster, reply.Founding); err != nil {
+		return false, err
+	}
+	return true, nil
+}

@@ -1,0 +1,67 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
+)
+
+// settledPoll is the pause between two questions to all leaders.
+const settledPoll = 50 * time.Millisecond
+
+// AwaitSettled waits until no group of a server in plain mode counts on a member that was removed, and the others can do without one
+// of them, if they could before: who removes several, or goes on with an upgrade, may take the next step then. Members that are down
+// aren't waited for.
+func (rm *Removal) AwaitSettled(ctx context.Context, removed string) error {
+	for {
+		why := Unsettled(rm.status.State(ctx), removed)
+		if why == "" {
+			return nil
+		}
+		if rm.n.Sleep(ctx, settledPoll); ctx.Err() != nil || rm.n.Stopping() {
+			return fmt.Errorf("TRYAGAIN the node was removed, but the other nodes are not ready for the next change yet: %s", why)
+		}
+	}
+}
+
+// Unsettled returns what is still to come after a member of a server in plain mode was removed, "" if nothing. It is a pure function.
+func Unsettled(s *placement.State, removed string) string {
+	down := map[string]bool{}
+	for _, node := range s.Nodes {
+		if !node.Up {
+			down[node.ID] = true
+		}
+	}
+	for _, g := range s.Groups {
+		if g.Leader == "" {
+			return fmt.Sprintf("group %d has no leader at the moment", g.ID)
+		}
+		votes, lost, spare := 0, 0, 0
+		for _, m := range g.Members {
+			switch {
+			case m.Node == removed:
+				return fmt.Sprintf("shard %d still lists it as a member", g.ID)
+			case m.Voter && !m.Up && !down[m.Node]:
+				return fmt.Sprintf("a voter of shard %d does not respond", g.ID)
+			case m.Voter && !m.Up:
+				lost++
+			case !m.Voter && m.Up:
+				spare++
+			}
+			if m.Voter {
+				votes++
+			}
+		}
+		// In these all nodes have a replica, and voters.go says who votes: an odd number, and nobody who is down while another one learns.
+		if g.ID <= core.PlainGroup && (votes%2 == 0 || lost > 0 && spare > 0) {
+			return fmt.Sprintf("the voters of shard %d are being reassigned", g.ID)
+		}
+	}
+	if len(down) == 0 && s.Complete != "yes" {
+		return s.Reason
+	}
+	return ""
+}

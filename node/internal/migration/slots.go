@@ -1,0 +1,194 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+)
+
+// Slots does what operators say about slots: which node serves them, and which may have them.
+type Slots struct {
+	n         core.MapWriter
+	leaders   *core.Leaders
+	join      slotsJoin
+	bootstrap slotsBootstrap
+
+	assigning assigning
+	released  releasedSlots
+}
+
+// The methods of other parts that Slots calls.
+type (
+	slotsJoin interface {
+		Pristine() bool
+		IsJoining() bool
+		ReleaseDefaultSlots(ctx context.Context) error
+		BlockJoins(ctx context.Context) (done func(), err error)
+	}
+	slotsBootstrap interface{ EnsureClustered() error }
+)
+
+// NewSlots returns the Slots of a node.
+func NewSlots(n core.MapWriter, leaders *core.Leaders, join slotsJoin,
+	bootstrap slotsBootstrap) Slots {
+	return Slots{n: n, leaders: leaders, join: join, bootstrap: bootstrap}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (s *Slots) RegisterServices() {
+	if s.n.ClusterMode() {
+		s.n.Mux.HandleInline(core.SvcAssigned, s.serveAssigned)
+	}
+}
+
+// What operators ask of a node about slots: to serve them, not to, and to move them to others.
+
+// AddSlots has a node serve slots that nobody serves: CLUSTER ADDSLOTS. redis-cli --cluster fix sends one slot after the other,
+// which are served together in a moment.
+func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
+	inRow := time.Since(s.assigning.lastAdded()) < rowEnds
+	defer s.assigning.noteAdded()
+	if inRow && slots.Count(ranges) == 1 {
+		return s.SetSlot(ctx, ranges[0].First, s.n.ID())
+	}
+	done, err := s.join.BlockJoins(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := s.n.CheckSlotMoves(); err != nil {
+		return err
+	}
+	if err := s.n.ConfirmMaster(ctx, s.n.ID()); err != nil {
+		return err
+	}
+	if s.join.Pristine() || !s.n.Map().Claimed {
+		if err := s.join.ReleaseDefaultSlots(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.n.AssignFree(ctx, s.n.ID(), ranges); err != nil {
+		return err
+	}
+	return s.awaitSlot(ctx, ranges[0].First)
+}
+
+// DelSlots has nobody serve slots any more. Their keys stay where they are, in case that the same node gets the slots again.
+func (s *Slots) DelSlots(ctx context.Context, ranges []slots.Range) error {
+	done, err := s.join.BlockJoins(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if err := s.n.CheckSlotMoves(); err != nil {
+		return err
+	}
+	m := s.n.Map()
+	for _, id := range m.GroupIDs() {
+		its := slots.RangesWhere(func(slot int) bool {
+			for _, r := range ranges {
+				if r.First <= slot && slot <= r.Last {
+					return m.Slots[slot] == id
+				}
+			}
+			return false
+		})
+		if its == nil {
+			continue
+		}
+		// Scripts for Redis tell each node, at the same moment: then another one has done it.
+		if err := s.leaders.CallWithRetry(ctx, id, core.SvcGive, GiveRequest{Group: id, Slots: its}); err != nil && !s.n.NewestHas(ctx, unserved(its)) {
+			return err
+		}
+	}
+	s.n.NewestHas(ctx, unserved(ranges)) // else this node would take it for a command of others
+	s.released.forget(ranges)
+	return nil
+}
+
+// unserved returns whether a map has nobody serve slots.
+func unserved(ranges []slots.Range) func(*slots.Map) bool {
+	return func(m *slots.Map) bool {
+		return !slices.ContainsFunc(ranges, func(r slots.Range) bool {
+			return slices.ContainsFunc(m.Slots[r.First:r.Last+1], func(group uint32) bool { return group != 0 })
+		})
+	}
+}
+
+// awaitSlot waits until a slot is served by whom the map says.
+func (s *Slots) awaitSlot(ctx context.Context, slot int) error {
+	if err := s.n.AwaitApplied(ctx, func(m *slots.Map) bool { return m.Slots[slot] != 0 }); err != nil {
+		return err
+	}
+	m := s.n.Map()
+	group := m.Slots[slot]
+	if group == 0 { // a later DELSLOTS has removed it
+		return nil
+	}
+	return s.leaders.CallWithRetry(ctx, group, core.SvcOwn, ownRequest{group, m.RangesOf(group), m.Epoch})
+}
+
+// MoveSlots begins to move slots with their keys to a node, and returns the ID of the move.
+func (s *Slots) MoveSlots(ctx context.Context, to string, ranges []slots.Range, rate int64) (string, error) {
+	if err := s.n.CheckSlotMoves(); err != nil {
+		return "", err
+	}
+	if m := s.n.Map(); !s.n.ClusterMode() && m.HomeOf(to) == nil { // the node gets a group
+		if err := s.mayShard(len(m.Groups) + 1); err != nil {
+			return "", err
+		}
+	}
+	if err := s.n.ConfirmMaster(ctx, to); err != nil {
+		return "", err
+	}
+	id := datadir.NewID()
+	err := s.n.ProposeUntil(ctx, slots.Change{Move: &slots.Move{ID: id, Node: to, Slots: ranges, Rate: rate, Began: time.Now().UnixMilli()}},
+		func(m *slots.Map) bool { return m.MoveOf(id) != nil })
+	if err != nil {
+		return "", err
+	}
+	if !core.Poll(ctx, func() bool { return s.n.Map().MoveOf(id) != nil }) {
+		return "", ctx.Err()
+	}
+	return id, nil
+}
+
+// AwaitMove waits for the end of a move, and returns why it has ended early, if it has.
+func (s *Slots) AwaitMove(ctx context.Context, id string) error {
+	for {
+		switch mv := s.n.Map().MoveOf(id); {
+		case mv == nil || mv.State == "completed":
+			return nil
+		case mv.Ended != 0 && mv.Error != "":
+			return errors.New(mv.Error)
+		case mv.Ended != 0:
+			return fmt.Errorf("the move was %s", mv.State)
+		}
+		select {
+		case <-s.n.Stop:
+			return errors.New("the node is stopping")
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(core.LeaderPoll):
+		}
+	}
+}
+
+// SteerMove changes the rate of a move, pauses it or has it go on.
+func (s *Slots) SteerMove(ctx context.Context, id string, rate int64, paused bool) error {
+	return s.n.ProposeRetry(ctx, slots.Change{Move: &slots.Move{ID: id, Rate: rate, Paused: paused}})
+}
+
+// CancelMove ends a move. Slots that have been moved stay where they are.
+func (s *Slots) CancelMove(ctx context.Context, id string) error {
+	return s.n.ProposeUntil(ctx, slots.Change{EndMove: &slots.EndMove{ID: id, State: "cancelled", At: time.Now().UnixMilli()}}, func(m *slots.Map) bool {
+		mv := m.MoveOf(id)
+		return mv == nil || mv.State == "cancelled"
+	})
+}

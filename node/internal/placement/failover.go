@@ -1,0 +1,280 @@
+package placement
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// FAILOVER in plain mode on several nodes. Whichever node is asked has the leader give the group to another one. Redis
+// lets a replica take over that lacks writes if it is forced to; here leadership goes only to who has all of them, so
+// what can't be done in time isn't done.
+
+// leadRequest names who is to lead; nobody: whoever can.
+type leadRequest struct {
+	Node string `json:"node"`
+	// After, if not 0, is also satisfied if Node led in a later term and has since stepped down.
+	After uint64 `json:"after,omitempty"`
+}
+
+// failover is the one that is under way, if there is one. Safe for concurrent use.
+type failover struct {
+	mu  sync.Mutex
+	now *attempt // nil: none is
+}
+
+// attempt is one call of Failover.
+type attempt struct{ cancel context.CancelFunc }
+
+// begin notes an attempt, unless another one is under way.
+func (f *failover) begin(a *attempt) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.now != nil {
+		return false
+	}
+	f.now = a
+	return true
+}
+
+// end forgets an attempt, nil for any, and returns the one that was under way until now.
+func (f *failover) end(a *attempt) (was *attempt) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a == nil || f.now == a {
+		was, f.now = f.now, nil
+	}
+	return was
+}
+
+func (f *failover) underWay() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now != nil
+}
+
+// FailoverRetryDelay is the pause between two attempts to give leadership to a node that isn't ready for it.
+const FailoverRetryDelay = 50 * time.Millisecond
+
+// confirmTimeout limits the wait for a node to say whether it leads.
+const confirmTimeout = time.Second
+
+// Failover has another node lead from now on, the named one or with "" any, and returns at once. It goes on until it has
+// succeeded, limit has passed (0: none) or AbortFailover is called. False: one is under way already.
+func (ld *Leadership) Failover(to string, limit time.Duration) bool {
+	if limit == 0 {
+		limit = 1<<63 - 1
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	a := &attempt{cancel}
+	if !ld.failover.begin(a) {
+		cancel()
+		return false
+	}
+	// Owned by Node. Stops with ctx, or when n.stop closes; Close waits.
+	if !ld.n.Spawn(func() {
+		defer ld.failover.end(a)
+		defer cancel()
+		ld.fail(ctx, to)
+	}) {
+		cancel() // the node is closing, and gives everything away
+		ld.failover.end(a)
+	}
+	return true
+}
+
+// FailingOver reports whether a failover is under way.
+func (ld *Leadership) FailingOver() bool { return ld.failover.underWay() }
+
+// AbortFailover ends the failover that is under way, and reports whether there was one.
+func (ld *Leadership) AbortFailover() bool {
+	a := ld.failover.end(nil)
+	if a != nil {
+		a.cancel()
+	}
+	return a != nil
+}
+
+// errOutdated ends a failover whose target would otherwise take over whenever it returns.
+var errOutdated = errors.New("the primary changed while the target was unreachable")
+
+// transfer returns a function that makes one attempt to transfer leadership. It is called until it
+// returns nil or errOutdated. It avoids undoing a later FAILOVER that another node has received:
+// a target that has led since the first attempt counts as a success, and an election cancels the
+// transfer to an unreachable target.
+func (ld *Leadership) transfer(to string) func(context.Context) error {
+	var began uint64 // the term of the first attempt
+	return func(ctx context.Context) error {
+		var term uint64
+		if g := ld.n.Groups()[core.PlainGroup]; g != nil && to != "" {
+			term = store.HistoryOf(g).Term()
+		}
+		if began == 0 {
+			began = term
+		} else if err := ld.confirm(ctx, leadRequest{Node: to, After: began}); err == nil {
+			return nil
+		} else if term > began && !core.MatchesAny(err, store.ErrNotLeader) {
+			return errOutdated
+		}
+		return ld.RequestTransfer(ctx, to)
+	}
+}
+
+// confirm asks r.Node itself whether it leads, or has led after the term r.After. If it answers
+// that it has not, the error mentions store.ErrNotLeader.
+func (ld *Leadership) confirm(ctx context.Context, r leadRequest) error {
+	if r.Node == ld.n.ID() {
+		return ld.answerLead(ctx, r)
+	}
+	node := ld.n.Map().Nodes[r.Node]
+	if node == nil {
+		return errNoMember
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	return ld.n.Call(ctx, node.ID, node.PeerAddr(), core.SvcLead, r, nil)
+}
+
+var errNoMember = errors.New("the node is no longer a member")
+
+func (ld *Leadership) fail(ctx context.Context, to string) {
+	try := ld.transfer(to)
+	for {
+		err := try(ctx)
+		if err == nil {
+			ld.n.Log.Info("transferred leadership as requested", "to", to)
+			return
+		}
+		if err == errOutdated {
+			ld.n.Log.Warn("leadership transfer was cancelled", "to", to, "error", err)
+			return
+		}
+		pause := FailoverRetryDelay
+		if err == ErrTransferPending {
+			pause = askAgain
+		}
+		ld.n.Log.Debug("leadership transfer has not succeeded yet", "to", to, "error", err)
+		select {
+		case <-ld.n.Stop:
+			return
+		case <-ctx.Done():
+			ld.n.Log.Warn("leadership transfer timed out", "to", to, "error", err)
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+// ErrTransferPending: leadership was given away, and the node that is to have it hasn't said yet that it leads. What others know of the leader
+// can be of the past.
+var ErrTransferPending = errors.New("the target node is not the primary yet")
+
+// RequestTransfer makes one attempt, here or at the node that leads.
+func (ld *Leadership) RequestTransfer(ctx context.Context, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	asked := ld.n.ID()
+	var err error
+	if ld.forwarder.Here() != nil {
+		err = ld.lead(ctx, to)
+	} else if leader := ld.forwarder.Leader(); leader != nil {
+		asked, err = leader.ID, ld.n.Call(ctx, leader.ID, leader.PeerAddr(), core.SvcLead, leadRequest{Node: to}, nil)
+	} else {
+		err = errors.New("no leader is known")
+	}
+	if err == nil && to != "" && to != asked {
+		err = ErrTransferPending
+	}
+	return err
+}
+
+// lead has another node lead the group that this one leads.
+func (ld *Leadership) lead(ctx context.Context, to string) error {
+	g := ld.n.Groups()[core.PlainGroup]
+	if g == nil || g.Serving() == 0 {
+		return store.ErrNotLeader
+	}
+	if to == "" {
+		return g.HandOver(ctx)
+	}
+	node := ld.n.Map().Nodes[to]
+	switch {
+	case to == ld.n.ID():
+		return nil
+	case node == nil:
+		return errNoMember
+	case node.Witness:
+		return errors.New("a witness cannot serve clients")
+	}
+	if err := ld.letVote(g.Members(), to, g.Serving()); err != nil {
+		return err
+	}
+	return g.Transfer(ctx, to, node.PeerAddr())
+}
+
+func (ld *Leadership) serveLead(ctx context.Context, _ string, req []byte) ([]byte, error) {
+	var r leadRequest
+	if err := json.Unmarshal(req, &r); err != nil {
+		return nil, err
+	}
+	return nil, ld.answerLead(ctx, r)
+}
+
+// answerLead handles a leadRequest at this node.
+func (ld *Leadership) answerLead(ctx context.Context, r leadRequest) error {
+	g := ld.n.Groups()[core.PlainGroup]
+	if r.After != 0 && r.Node == ld.n.ID() && g != nil && store.HistoryOf(g).Served() > r.After {
+		return nil
+	}
+	return ld.lead(ctx, r.Node)
+}
+
+// Followers returns the nodes that could lead the one group of plain mode next.
+func (ld *Leadership) Followers() []*slots.Node { return ld.dataNodesExcept(ld.presumedLeader()) }
+
+// FailoverTargets is like Followers, but leaves out the presumed leader only if that node confirms
+// that it leads. Shortly after a failover, this node may not have heard of the new leader yet.
+func (ld *Leadership) FailoverTargets(ctx context.Context) []*slots.Node {
+	leader := ld.presumedLeader()
+	if ld.confirm(ctx, leadRequest{Node: leader}) != nil {
+		leader = ""
+	}
+	return ld.dataNodesExcept(leader)
+}
+
+// presumedLeader returns the ID of the node that leads as far as this node knows, or "".
+func (ld *Leadership) presumedLeader() string {
+	mg := ld.n.Map().Groups[core.PlainGroup]
+	switch {
+	case ld.forwarder.Group() == nil || mg == nil:
+		return ""
+	case ld.forwarder.Here() != nil:
+		return ld.n.ID()
+	}
+	if leader := ld.forwarder.Leader(); leader != nil {
+		return leader.ID
+	}
+	return mg.Leader
+}
+
+// dataNodesExcept returns the members of plain mode's group, without witnesses and the given node.
+func (ld *Leadership) dataNodesExcept(except string) []*slots.Node {
+	m := ld.n.Map()
+	mg := m.Groups[core.PlainGroup]
+	if ld.forwarder.Group() == nil || mg == nil {
+		return nil
+	}
+	var out []*slots.Node
+	for _, id := range mg.Members {
+		if node := m.Nodes[id]; node != nil && id != except && !node.Witness {
+			out = append(out, node)
+		}
+	}
+	return out
+}

@@ -1,0 +1,171 @@
+package placement
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// FailureDetector is what the leader of the control group does besides: it watches
+// which nodes answer, and gives groups that lack a replica a new one.
+type FailureDetector struct {
+	n         core.MapWriter
+	leaders   *core.Leaders
+	health    *Health
+	placement failureDetectorPlacement
+
+	clock   store.RunningClock
+	seen    map[string]time.Time // when a node last answered
+	greeted map[string]time.Time // when it was last asked to
+	polled  core.Rotation        // when the others were last asked about one that has failed
+	placed  map[uint32]uint64    // version of the map in which a group got its members; of others it is that of the first look
+	first   uint64
+	since   time.Time // when this node began to lead the control group; zero: it doesn't
+}
+
+// The methods of other parts that failureDetector calls.
+type (
+	failureDetectorPlacement interface {
+		replicasOf(m *slots.Map) int
+		groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport
+		agreedLevel(m *slots.Map) (level rules.Level, had bool)
+	}
+)
+
+// NewFailureDetector returns the failureDetector of a node.
+func NewFailureDetector(n core.MapWriter, leaders *core.Leaders,
+	health *Health, placement failureDetectorPlacement) *FailureDetector {
+	return &FailureDetector{n: n, leaders: leaders, health: health, placement: placement,
+		seen: map[string]time.Time{}, greeted: map[string]time.Time{},
+		placed: map[uint32]uint64{}}
+}
+
+func (w *FailureDetector) Check(ctx context.Context, m *slots.Map) {
+	n := w.n
+	c := n.Control()
+	now := time.Now()
+	// What this node has missed while it stood still says nothing of others.
+	w.clock.Longest = max(n.SilenceTimeout()/8, 4*core.ReconcileInterval)
+	_, lost := w.clock.Passed(now)
+	for id, at := range w.seen {
+		if w.seen[id] = at.Add(lost); w.seen[id].After(now) {
+			w.seen[id] = now
+		}
+	}
+	if c == nil || c.Serving() == 0 {
+		clear(w.seen)
+		clear(w.greeted)
+		clear(w.placed)
+		w.first, w.since = m.Version, time.Time{}
+		return
+	}
+	if w.since.IsZero() {
+		w.first, w.since = n.Map().Version, now // m may be from before it led
+	}
+	w.health.lastContacts.keep(m.Nodes)
+	w.polled.Keep(func(id string) bool { return m.Nodes[id] != nil })
+	for _, id := range m.NodeIDs() {
+		node := m.Nodes[id]
+		if failed := w.failed(m, node, now); failed != node.Failed {
+			n.Log.Info("node state", "node", id, "failed", failed)
+			n.TryPropose(ctx, slots.Change{Failed: &slots.Failed{Node: id, Failed: failed}})
+			return
+		}
+	}
+	if !n.ClusterMode() && w.addReplica(ctx, m) {
+		return
+	}
+	if n.Sharded() && rules.OrFirst(m.Level).Has(rules.MovesSlots) {
+		w.placeReplicas(ctx, m, now)
+	} else if n.ClusterMode() && w.addReplica(ctx, m) {
+		return
+	}
+	w.raiseLevel(ctx, m)
+}
+
+// addReplica gives a group that lacks a replica one, and reports whether there was such a group.
+func (w *FailureDetector) addReplica(ctx context.Context, m *slots.Map) bool {
+	n := w.n
+	for _, id := range m.GroupIDs() {
+		g := m.Groups[id]
+		if len(g.Members) >= w.placement.replicasOf(m) || !n.ClusterMode() && id != core.PlainGroup {
+			continue
+		}
+		if add := fewestReplicas(m, g); add != "" {
+			n.Log.Info("adding a replica to a shard", "group", strconv.Itoa(int(id)), "node", add)
+			n.TryPropose(ctx, slots.Change{Members: &slots.Members{Group: id, Nodes: append(slices.Clone(g.Members), add)}})
+			return true
+		}
+	}
+	return false
+}
+
+// failed reports whether a node hasn't been reached for too long. Unless its process has ended it may only be busy, all the more
+// where a connection to it stands.
+func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) bool {
+	n, id := w.n, node.ID
+	if id == n.ID() {
+		w.seen[id] = now
+		return false
+	}
+	if c := n.Control(); c != nil && c.Hears(id) {
+		w.health.lastContacts.add(id, n.ID())
+	} else if now.Sub(w.greeted[id]) >= core.ReconcileInterval {
+		w.greeted[id] = now
+		w.health.greet(node)
+	}
+	if at := w.health.lastContacts.last(id, n.ID()); at.After(w.seen[id]) {
+		w.seen[id] = at
+	} else if w.seen[id].IsZero() {
+		w.seen[id] = now // give it the whole time from here on
+	}
+	limit := n.Options.NodeTimeout
+	if n.Mux.Up(id) {
+		limit *= 3
+	}
+	if w.leaders.ExitTime(id).IsZero() {
+		limit = max(limit, n.SilenceTimeout())
+	}
+	silent := now.Sub(w.seen[id])
+	// The others are asked early, so that they have answered when the time is over.
+	if silent > n.Options.NodeTimeout/2 && w.health.reachedByOthers(m, id, !node.Failed || w.pollsAgain(id)) && silent > limit {
+		w.seen[id] = now.Add(-limit) // it fails when they don't reach it either
+		return false
+	}
+	// A new leader goes by the map until the node answers.
+	return silent > limit || node.Failed && w.health.lastContacts.last(id, n.ID()).Before(w.since)
+}
+
+// pollEvery is how often the others are asked about a node that has failed. If it is back this node will mostly know before them.
+const pollEvery = 3 * time.Second
+
+func (w *FailureDetector) pollsAgain(id string) bool {
+	return len(w.polled.Next([]string{id}, 1, func(string) time.Duration { return pollEvery })) > 0
+}
+
+// fewestReplicas returns the live node outside the group with the fewest
+// replicas, "" if there is none.
+func fewestReplicas(m *slots.Map, g *slots.Group) string {
+	load := map[string]int{}
+	for _, other := range m.Groups {
+		for _, id := range other.Members {
+			load[id]++
+		}
+	}
+	best := ""
+	for _, id := range m.NodeIDs() {
+		if m.Nodes[id].Failed || slices.Contains(g.Members, id) || slices.Contains(g.Removed, id) {
+			continue
+		}
+		if best == "" || load[id] < load[best] {
+			best = id
+		}
+	}
+	return best
+}

@@ -1,0 +1,69 @@
+package placement
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// positionsWithin is how long other nodes may take to say how far they are.
+const positionsWithin = 100 * time.Millisecond
+
+// Position is a replica of a group.
+type Position struct {
+	Node  string
+	Group uint32
+}
+
+// Positions asks how far replicas have applied their groups' logs. One whose node doesn't answer, or hasn't the replica yet, is
+// missing.
+func (st *Status) Positions(m *slots.Map, of []Position) map[Position]uint64 {
+	type answer struct {
+		of Position
+		at uint64
+		ok bool
+	}
+	answers, found := make(chan answer, len(of)), map[Position]uint64{}
+	asked := 0
+	for _, p := range of {
+		to := m.Nodes[p.Node]
+		switch {
+		case p.Node == st.n.ID():
+			if r := st.n.Replica(p.Group); r != nil {
+				found[p] = r.Status().Applied
+			}
+			continue
+		case to == nil || to.Failed:
+			continue
+		}
+		asked++
+		st.n.Mux.Go(p.Node, to.PeerAddr(), core.SvcStatus, binary.BigEndian.AppendUint32(nil, p.Group), positionsWithin, func(b []byte, err error) {
+			if err != nil || len(b) != 24 {
+				answers <- answer{}
+				return
+			}
+			answers <- answer{p, binary.BigEndian.Uint64(b[16:]), true}
+		})
+	}
+	for range asked {
+		if a := <-answers; a.ok {
+			found[a.of] = a.at
+		}
+	}
+	return found
+}
+
+// Links returns the connections with other members.
+func (st *Status) Links() []peer.Connection {
+	m := st.n.Map()
+	var all []peer.Connection
+	for _, c := range st.n.Mux.Established() {
+		if c.Node != st.n.ID() && m.Nodes[c.Node] != nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}

@@ -1,0 +1,89 @@
+package placement
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// A witness in a cluster of plain mode: a node that makes two data nodes a quorum of three. It belongs to the cluster as all nodes do,
+// with a replica of the control group like theirs. Of the one data group it has a store.Witness, which isn't among
+// the node's groups: whoever looks there for data or for a leader that serves finds none.
+
+// Witness reports whether this node votes without having data. It is a Sentinel's, and serves no clients.
+func (p *Placement) Witness() bool { return p.n.Options.Witness }
+
+// IsWitness reports whether the map has a member as a witness.
+func (p *Placement) IsWitness(id raft.ServerID) bool {
+	node := p.n.Map().Nodes[slots.NodeOf(string(id))]
+	return node != nil && node.Witness
+}
+
+// RunWitness starts the replica of a witness when the map gives it one, and deletes it when it has been taken away.
+func (p *Placement) RunWitness(m *slots.Map) {
+	mg := m.Groups[core.PlainGroup]
+	if mg == nil {
+		return
+	}
+	id := p.n.Identity()
+	keeps := p.replicas.ShouldHave(&id, m, core.PlainGroup)
+	gone := id.Groups[core.PlainGroup] && mg.Had(p.n.ID(), id.Life(core.PlainGroup))
+	w := p.n.WitnessReplica()
+	switch {
+	case gone:
+		p.n.Log.Info("removing a replica that is no longer assigned to this node", "group", core.PlainGroup)
+		if w != nil {
+			p.n.SetWitness(nil)
+			if err := w.Close(); err != nil {
+				p.n.Log.Warn("closing a replica", "group", core.PlainGroup, "error", err)
+			}
+		}
+		if err := p.replicas.Forget(core.PlainGroup); err != nil {
+			p.n.Log.Warn("deleting a replica", "group", core.PlainGroup, "error", err)
+		}
+	case keeps && w == nil:
+		if err := p.openWitness(); err != nil && !p.n.Stopping() {
+			p.n.Options.Fatal(err)
+		}
+	}
+}
+
+// openWitness opens the replica of a witness. That takes no longer than a look at its log.
+func (p *Placement) openWitness() error {
+	files, _, err := p.replicas.OpenFiles(core.PlainGroup, 1)
+	if err != nil {
+		return err
+	}
+	t := core.NewLink(p.n.Mux, core.PlainGroup, 1)
+	o := store.WitnessOptions{Sources: p.snapshotSources,
+		Replica: store.ReplicaOptions{Group: core.PlainGroup, NodeID: p.n.ID(), Files: files, Disk: p.n.Disk, Transport: t, Witness: p.IsWitness,
+			Logger: p.n.Log.Named("group-" + strconv.Itoa(int(core.PlainGroup))), Timeout: p.n.Options.Timeout, Silence: p.n.SilenceTimeout, OnLeaderKnown: p.n.Pace.Stir}}
+	if p.n.Options.Group != nil { // what it says of the log holds for a witness, too
+		g := store.GroupOptions{Replica: o.Replica}
+		p.n.Options.Group(&g)
+		o.Replica, o.SnapshotBytes = g.Replica, g.SnapshotBytes
+	}
+	w, err := store.OpenWitness(o)
+	if err != nil {
+		return errors.Join(err, t.Close(), files.Close())
+	}
+	p.n.SetWitness(w)
+	return nil
+}
+
+// LeadAsWitness does what the group needs of its leader while no data node can lead: one that has lost its disk gets the vote of
+// its former self first.
+func (p *Placement) LeadAsWitness(ctx context.Context, m *slots.Map) {
+	w, mg := p.n.WitnessReplica(), m.Groups[core.PlainGroup]
+	if w != nil && w.Serving() != 0 && mg != nil {
+		if !p.ReconcileMembers(ctx, m, w.Replica, mg.Members, core.VoterCount(w.Replica)) {
+			p.ReconcileVoters(ctx, m, w.Replica, "") // a data node that learns needs its vote to lead
+		}
+	}
+}

@@ -1,0 +1,288 @@
+package routing
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// Reads serves what is read without the group's leader, or without naming a key.
+type Reads struct {
+	n         *core.Core
+	leaders   *core.Leaders
+	forwarder *forward.Forwarder
+	router    readsRouter
+	health    readsHealth
+	shard     readsShard
+
+	fresh     sync.Map // of *Fresh by group
+	lostParts lostParts
+	readers   readers
+}
+
+// The methods of other parts that Reads calls.
+type (
+	readsRouter interface {
+		Led() []*store.Group
+		route(slot int, tls bool, wait time.Duration) (*store.Group, string)
+	}
+	readsHealth interface {
+		GroupDownReply(m *slots.Map, mg *slots.Group, what string) string
+	}
+	readsShard interface { // of which this node is a replica
+		Followed() []*store.Group
+		toFollow() []uint32
+	}
+)
+
+// NewReads returns the Reads of a node.
+func NewReads(n *core.Core, leaders *core.Leaders,
+	forwarder *forward.Forwarder, router readsRouter, health readsHealth,
+	shard readsShard) Reads {
+	return Reads{n: n, leaders: leaders, forwarder: forwarder, router: router,
+		health: health, shard: shard}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (rd *Reads) RegisterServices() {
+	if rd.n.ClusterMode() {
+		rd.n.Mux.Handle(core.SvcCommitted, rd.serveCommitted)
+		rd.n.Mux.HandleInline(core.SvcReaders, rd.serveReaders)
+	}
+}
+
+// Reads that are new at every replica (store/readindex.go). All that wait at a node share one question to the leader; the next
+// question is asked when the answer to the last one is there.
+
+const markSize = 32
+
+var errMark = errors.New("malformed mark")
+
+func appendMark(b []byte, m store.Mark) []byte {
+	for _, n := range []uint64{m.Index, m.Entry, m.Term, uint64(m.Time)} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+func readMark(b []byte) store.Mark {
+	return store.Mark{Index: binary.BigEndian.Uint64(b), Entry: binary.BigEndian.Uint64(b[8:]), Term: binary.BigEndian.Uint64(b[16:]),
+		Time: int64(binary.BigEndian.Uint64(b[24:]))}
+}
+
+// marks collects reads for the next question.
+type marks struct {
+	mu      sync.Mutex
+	asking  bool
+	waiting *question
+}
+
+// question is one question and what came of it.
+type question struct {
+	done chan struct{}
+	mark store.Mark
+	err  error
+}
+
+// get returns the answer to a question that is asked after this call.
+func (m *marks) get(ask func() (store.Mark, error)) (store.Mark, error) {
+	m.mu.Lock()
+	q := m.waiting
+	if q == nil {
+		q = &question{done: make(chan struct{})}
+		m.waiting = q
+	}
+	first := !m.asking
+	m.asking = true
+	m.mu.Unlock()
+	if first {
+		m.next(ask)
+	}
+	<-q.done
+	return q.mark, q.err
+}
+
+// next asks for those that wait now, and leaves it to another goroutine to go on for those that have come meanwhile.
+func (m *marks) next(ask func() (store.Mark, error)) {
+	m.mu.Lock()
+	q := m.waiting
+	m.waiting = nil
+	if q == nil {
+		m.asking = false
+		m.mu.Unlock()
+		return
+	}
+	m.mu.Unlock()
+	q.mark, q.err = ask()
+	close(q.done)
+	m.mu.Lock()
+	idle := m.waiting == nil
+	if idle {
+		m.asking = false
+	}
+	m.mu.Unlock()
+	if !idle {
+		go m.next(ask) // Owned by those that wait for it. Ends when nobody does.
+	}
+}
+
+// LeaseDuration returns for how long a leader answers reads alone. Nodes of earlier levels promise nothing.
+func (rd *Reads) LeaseDuration() time.Duration {
+	if rd.n.Options.Lease == nil || !rd.n.Level().Has(rules.ReadLease) {
+		return 0
+	}
+	return rd.n.Options.Lease()
+}
+
+// FollowerReads is this node's replica of a group that another node leads. Its reads show all that was acknowledged before; it does
+// nothing else.
+type FollowerReads struct {
+	replicaReads
+	n       *core.Core
+	leaders *core.Leaders
+	group   uint32
+	marks   marks
+}
+
+// FollowerReplica returns this node's replica of a slot's group for reads that must be new, nil if there is none.
+func (rd *Reads) FollowerReplica(slot int) *FollowerReads {
+	g := rd.n.GroupOfSlot(slot)
+	if g == nil {
+		return nil
+	}
+	return rd.followerReadsOf(g.ID())
+}
+
+func (rd *Reads) followerReadsOf(group uint32) *FollowerReads {
+	if f, ok := rd.fresh.Load(group); ok {
+		return f.(*FollowerReads)
+	}
+	f, _ := rd.fresh.LoadOrStore(group, &FollowerReads{n: rd.n, leaders: rd.leaders, group: group})
+	return f.(*FollowerReads)
+}
+
+// Do implements transport.Group.
+func (f *FollowerReads) Do(u *fsm.Unit) error {
+	if u.Writes() {
+		return store.ErrNotLeader
+	}
+	g, now, err := f.catchUp()
+	if err != nil {
+		return err
+	}
+	return g.DoLinearizable(u, now)
+}
+
+// catchUp waits until the replica has all that was acknowledged before this call. now is the time by the leader's clock.
+func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
+	if g = f.n.Groups()[f.group]; g == nil {
+		return nil, 0, store.ErrNoQuorum
+	}
+	mark, err := f.marks.get(f.ask)
+	if err != nil {
+		return nil, 0, store.ErrNoQuorum // it was only a question
+	}
+	if err := g.Reach(mark, core.RedirectWait); err != nil {
+		return nil, 0, store.ErrNoQuorum
+	}
+	return g, mark.Time, nil
+}
+
+// Refresh has this node's replica apply all that was acknowledged before the call, if another node leads and answers: what a client
+// has seen at one of several plain nodes, the next command finds at each.
+func (rd *Reads) Refresh() {
+	f := rd.forwarder.Group()
+	if f == nil || f.Here() != nil {
+		return
+	}
+	if to := f.Leader(); to == nil || !rd.n.Mux.Up(to.ID) {
+		return
+	}
+	if fresh := rd.FollowerReplica(0); fresh != nil {
+		_, _, _ = fresh.catchUp() // without an answer what is here has to do
+	}
+}
+
+// Recent is Followed after each replica has applied what its leader had acknowledged before the call. Where that one is known to be
+// away, or doesn't answer, what is here has to do.
+func (rd *Reads) Recent() []*store.Group {
+	all := rd.shard.Followed()
+	var wait sync.WaitGroup
+	for _, g := range all {
+		wait.Go(func() { rd.catchUp(g) })
+	}
+	wait.Wait()
+	return all
+}
+
+// catchUp has this node's replica apply all that was acknowledged before the call, if another node leads and answers.
+func (rd *Reads) catchUp(g *store.Group) {
+	if leader, _ := g.Leader(); leader != g.Self() && rd.n.Mux.Up(slots.NodeOf(leader)) {
+		_, _, _ = rd.followerReadsOf(g.ID()).catchUp()
+	}
+}
+
+// ask asks the leader for its mark.
+func (f *FollowerReads) ask() (m store.Mark, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
+	defer cancel()
+	b, err := f.leaders.SendToLeader(ctx, f.group, core.SvcMark, binary.BigEndian.AppendUint32(nil, f.group))
+	if err != nil {
+		return m, err
+	}
+	if len(b) != markSize {
+		return m, errMark
+	}
+	return readMark(b), nil
+}
+
+// serveMark implements svcMark.
+func (rd *Reads) serveMark(_ context.Context, _ string, req []byte) ([]byte, error) {
+	if len(req) != 4 {
+		return nil, errors.New("malformed read index request")
+	}
+	g, err := rd.leaders.LedGroup(binary.BigEndian.Uint32(req))
+	if err != nil {
+		return nil, err
+	}
+	m, err := g.Mark()
+	if err != nil {
+		return nil, err
+	}
+	return appendMark(nil, m), nil
+}
+
+// DoStale implements transport.Group.
+func (f *FollowerReads) DoStale(u *fsm.Unit) error { return f.Do(u) }
+
+// Watch implements transport.Group. What is watched, the leader watches.
+func (f *FollowerReads) Watch(*fsm.Watch, int, [][]byte) error { return store.ErrNotLeader }
+
+// Unwatch implements transport.Group.
+func (f *FollowerReads) Unwatch(*fsm.Watch) {}
+
+// Acked implements transport.Group.
+func (f *FollowerReads) Acked(uint64) int { return 0 }
+
+// ReadHere runs a linearizable read on the local replica of a shard, and reports whether it could.
+func (rd *Reads) ReadHere(group uint32, u *fsm.Unit) bool {
+	if rd.n.Groups()[group] == nil {
+		return false
+	}
+	g, now, err := rd.followerReadsOf(group).catchUp()
+	return err == nil && g.ReadHere(u, now)
+}
+
+// AddLeaderServices adds the requests that this part answers as the leader of a shard.
+func (rd *Reads) AddLeaderServices() {
+	rd.leaders.AddService(core.SvcMark, rd.serveMark)
+}

@@ -1,0 +1,20 @@
+package routing
+
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
+)
+
+// replicaReads is the part of transport.Group that is about writes and their scripts, for a replica that only reads: the
+// leader decides about them, and nothing waits here.
+type replicaReads struct{}
+
+func (replicaReads) WriteRefusal() fsm.WriteRefusal          { return fsm.NoRefusal }
+func (replicaReads) OutOfMemory() bool                       { return false }
+func (replicaReads) Short() bool                             { return false }
+func (replicaReads) MakeRoom()                               {}
+func (replicaReads) WorthTrying(*fsm.Command, [][]byte) bool { return false }
+func (replicaReads) OutlivesLeader() bool                    { return false }
+func (replicaReads) ScriptAccess(c *fsm.Command, _ [][]byte) (command.Access, bool) {
+	return c.Access(), false
+}

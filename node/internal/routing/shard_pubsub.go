@@ -1,0 +1,104 @@
+package routing
+
+import (
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// Subscribers of a shard channel are where the channel's slot is served, and at the replicas of that master, as in Redis 7.0.
+
+// HearsSlot reports whether clients of this node can subscribe to channels of a slot. It doesn't wait.
+func (p *PubSub) HearsSlot(slot int) bool {
+	if p.serves(slot) {
+		return true
+	}
+	m := p.n.Map()
+	self := m.Nodes[p.n.ID()]
+	return self != nil && replicates(m, self, m.Serving(slot))
+}
+
+// serves reports whether this node serves a slot at this moment. It doesn't wait.
+func (p *PubSub) serves(slot int) bool {
+	if !p.n.ClusterMode() {
+		return true
+	}
+	mg := p.n.Map().Serving(slot)
+	if mg == nil {
+		return false
+	}
+	g := p.n.Groups()[mg.ID]
+	return g != nil && g.Serving() != 0
+}
+
+// replicates reports whether a node is a replica of the master that a group belongs to. While the group elects its leader it
+// still is.
+func replicates(m *slots.Map, n *slots.Node, g *slots.Group) bool {
+	if g == nil || n.Of == "" {
+		return false
+	}
+	of := m.MasterOf(n)
+	return g.Preferred == n.Of || of != nil && g.Leader == of.ID
+}
+
+// SpreadShard hands a message of SPUBLISH to the other nodes that hear the slot. It doesn't wait for them.
+func (p *PubSub) SpreadShard(slot int, channel, payload []byte) error {
+	return p.spreadTo(p.shardSpread, func(m *slots.Map, to *slots.Node) bool {
+		g := m.Serving(slot)
+		return g != nil && (g.Leader == to.ID || replicates(m, to, g))
+	}, channel, payload)
+}
+
+// Followed returns this node's replicas of the groups that its master leads, if it is a replica. What is read there may be old.
+func (p *PubSub) Followed() (all []*store.Group) {
+	groups := p.n.Groups()
+	for _, id := range p.toFollow() {
+		if g := groups[id]; g != nil {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// toFollow returns the groups that this node's master leads, if it is a replica. It may have yet to join them.
+func (p *PubSub) toFollow() (all []uint32) {
+	m := p.n.Map()
+	self := m.Nodes[p.n.ID()]
+	if !p.n.ClusterMode() || self == nil || self.Of == "" {
+		return nil
+	}
+	for _, id := range m.GroupIDs() {
+		if len(m.RangesOf(id)) > 0 && replicates(m, self, m.Groups[id]) {
+			all = append(all, id)
+		}
+	}
+	return all
+}
+
+// InShard reports whether this node is a replica in cluster mode.
+func (p *PubSub) InShard() bool {
+	m := p.n.Map()
+	self := m.Nodes[p.n.ID()]
+	return p.n.ClusterMode() && self != nil && m.MasterOf(self) != nil
+}
+
+// ShardUpstream returns how this node, if it is a replica in cluster mode, stands with its master, and how far it is in the log.
+func (p *PubSub) ShardUpstream() (up core.Upstream, applied uint64, ok bool) {
+	m := p.n.Map()
+	self := m.Nodes[p.n.ID()]
+	if !p.n.ClusterMode() || self == nil || m.MasterOf(self) == nil {
+		return up, 0, false
+	}
+	up.Primary = m.MasterOf(self)
+	up.Up = !up.Primary.Failed
+	for _, g := range p.Followed() {
+		leader, _ := g.Leader()
+		up.Up, up.Syncing = up.Up && leader != "" && !g.Startup.Absent(), up.Syncing || g.Startup.Absent()
+		up.Heard = g.Raft().LastContact
+		applied = max(applied, g.Status().Applied)
+	}
+	if applied == 0 && len(p.toFollow()) > 0 { // it hasn't begun
+		up.Up, up.Syncing = false, true
+	}
+	return up, applied, true
+}

@@ -1,0 +1,213 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// CheckSettings asks the other nodes whether they can take values. Those that don't answer aren't waited for.
+func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte) error {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	return st.askOthers(ctx, func(ctx context.Context, other *slots.Node) error {
+		err := st.n.Call(ctx, other.ID, other.PeerAddr(), core.SvcCheckSettings, values, nil)
+		if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) && !remote.Refused {
+			return fmt.Errorf("node %s: %w", other.Addr(), err)
+		}
+		return nil
+	})
+}
+
+// SetSettings has the control group make a change of the settings, and waits for the nodes that can be reached to have it in
+// force. slots.ErrSettingsChanged and slots.ErrUsersChanged say that another change was faster. A *SettingsRefusedError says that it is made and
+// that a node can't follow. After ErrSettingsNotMade nothing has changed.
+func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
+	f := st.settings.Load()
+	if f == nil {
+		return ErrSettingsNotMade
+	}
+	name := datadir.NewID()
+	s.Changes = []string{name}
+	if err := st.propose(ctx, &s, name); err != nil {
+		return err
+	}
+	applying, cancel := applyContext(ctx, &s)
+	defer cancel()
+	refusal := func(at string, a settingsAnswer) error {
+		if a.Revision != s.Revision { // a later one has its own answers
+			return nil
+		}
+		for directive, why := range a.Refused {
+			_, named := s.Values[directive]
+			_, secret := s.Secrets[directive]
+			if named || secret {
+				return &SettingsRefusedError{at, directive, why}
+			}
+		}
+		return nil
+	}
+	err := st.askOthers(ctx, func(ctx context.Context, other *slots.Node) error {
+		a, reached := st.awaitOther(ctx, applying, other, s.Revision)
+		switch {
+		case !reached:
+			return nil // it asks before it serves again
+		case a.Revision < s.Revision:
+			return ErrSettingsUncertain
+		}
+		return refusal(other.Addr(), a)
+	})
+	self := st.n.Self()
+	if a := f.await(applying, s.Revision); a.Revision < s.Revision {
+		err = ErrSettingsUncertain
+	} else if own := refusal(self.Addr(), a); own != nil {
+		err = own
+	}
+	if s.Users != nil {
+		st.awaitUsers(applying, s.Users.Revision)
+	}
+	return err
+}
+
+// deriveLimit is how long nodes may take to apply a committed change that contains secrets. Each
+// node derives keys from a new masterauth, which is deliberately slow and takes several seconds on
+// an overloaded machine.
+const deriveLimit = 30 * time.Second
+
+// applyContext returns the context in which to wait for nodes to apply the committed change s. If
+// s contains secrets, the context outlasts the deadline of ctx, but not its cancellation.
+func applyContext(ctx context.Context, s *slots.Settings) (context.Context, context.CancelFunc) {
+	if len(s.Secrets) == 0 {
+		return context.WithCancel(ctx)
+	}
+	longer, cancel := context.WithTimeout(context.WithoutCancel(ctx), deriveLimit)
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return longer, func() { stop(); cancel() }
+}
+
+// awaitOther waits until another node has applied a revision, and returns the node's last answer.
+// It waits for a node that answers until applying ends. It waits for a silent node until ctx ends
+// or the control group's leader marks the node as failed.
+func (st *Settings) awaitOther(ctx, applying context.Context, other *slots.Node, revision uint64) (a settingsAnswer, reached bool) {
+	for {
+		once, cancel := context.WithTimeout(applying, settingsTimeout)
+		err := st.n.Call(once, other.ID, other.PeerAddr(), core.SvcSettings, revision, &a)
+		cancel()
+		if now := st.n.Map().Nodes[other.ID]; err != nil && (errors.Is(err, peer.ErrNotDelivered) || now == nil || now.Failed) {
+			return a, false
+		}
+		if err == nil && a.Revision >= revision || err != nil && ctx.Err() != nil || applying.Err() != nil {
+			return a, err == nil
+		}
+	}
+}
+
+// SettingsRefusedError says that a node can't put a value in force that the cluster has agreed on.
+type SettingsRefusedError struct{ Node, Directive, Reason string }
+
+// Error implements error.
+func (e *SettingsRefusedError) Error() string { return "node " + e.Node + ": " + e.Reason }
+
+// propose enters a change, again and again until it is known what became of it.
+func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string) error {
+	sent := false // it may be in a log
+	for {
+		c, reachable := st.n.Control(), false
+		if c != nil {
+			leader, _ := c.Leader()
+			reachable = c.Leading() || leader != "" && leader != st.n.ID()
+		}
+		if reachable {
+			err := st.n.Propose(ctx, slots.Change{Settings: s})
+			if err == nil {
+				return nil
+			}
+			if stale := slots.StaleTerm(err); stale != nil && !sent {
+				return stale
+			}
+			for _, known := range []error{slots.ErrSettingsChanged, slots.ErrUsersChanged} {
+				if !strings.Contains(err.Error(), known.Error()) {
+					continue
+				}
+				// By another change, or by this one, whose first answer was lost.
+				if sent && st.madeBefore(ctx, s.Revision, name) {
+					return nil
+				}
+				return known
+			}
+			sent = sent || !notMade(err)
+		}
+		if st.n.Map().Settings.Made(name) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			if sent {
+				return ErrSettingsUncertain
+			}
+			return ErrSettingsNotMade
+		case <-time.After(core.PollInterval):
+		}
+	}
+}
+
+// notMade reports whether an error of change says for certain that nothing was entered.
+func notMade(err error) bool {
+	if planted.On(planted.UncertainSettingsRefused) {
+		return true
+	}
+	if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) {
+		return remote.Msg != store.ErrUncertain.Error()
+	}
+	for _, certain := range []error{peer.ErrNotDelivered, store.ErrNotLeader, store.ErrNoQuorum, store.ErrNoSpace, store.ErrClosed} {
+		if errors.Is(err, certain) {
+			return true
+		}
+	}
+	return false
+}
+
+// madeBefore waits for the revision that a change was to make, and reports whether it was that one.
+func (st *Settings) madeBefore(ctx context.Context, revision uint64, name string) bool {
+	core.Poll(ctx, func() bool { s := st.n.Map().Settings; return s != nil && s.Revision >= revision })
+	return st.n.Map().Settings.Made(name)
+}
+
+// askOthers asks all other nodes that can be reached, and returns one of their errors.
+func (st *Settings) askOthers(ctx context.Context, ask func(context.Context, *slots.Node) error) error {
+	var asked sync.WaitGroup
+	var errs []error
+	var mu sync.Mutex
+	for _, other := range st.n.Map().Nodes {
+		if other.ID == st.n.ID() || other.Failed {
+			continue
+		}
+		asked.Go(func() {
+			if err := ask(ctx, other); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				errs = append(errs, err)
+			}
+		})
+	}
+	asked.Wait()
+	if len(errs) == 0 {
+		return nil
+	}
+	return slices.MinFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+}

@@ -1,0 +1,59 @@
+package storage
+
+import (
+	"errors"
+	"io"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/store"
+)
+
+// Backup returns a file of the group that serves a slot, with its size, and with all that was acknowledged there before the call: the file
+// says in its Origin what it has. In cluster mode the group must be led by this node, in plain mode this node must have a replica; else
+// redirect is the error reply that sends a client elsewhere.
+func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64, redirect string, err error) {
+	part, done, redirect, err := fl.backupPart(slot, kind)
+	if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) {
+		return nil, 0, fl.router.Redirect(slot), nil
+	}
+	if err != nil || redirect != "" {
+		return nil, 0, redirect, err
+	}
+	defer done()
+	if part.Term == 0 { // deposed in that moment
+		return nil, 0, fl.router.Redirect(slot), nil
+	}
+	file, size, err = fl.snapshotFile(kind, []fsm.SnapshotPart{part})
+	return file, size, "", err
+}
+
+// backupPart opens the snapshot for Backup.
+func (fl *Files) backupPart(slot int, kind fsm.File) (part fsm.SnapshotPart, done func(), redirect string, err error) {
+	if fl.n.PlainCluster() {
+		if redirect = fl.n.Refusal(); redirect != "" {
+			return part, nil, redirect, nil
+		}
+		m := fl.n.Map()
+		group := core.PlainGroup
+		if m.Sharded() {
+			group = m.Slots[slot]
+		}
+		if fl.n.Groups()[group] == nil {
+			if leader := fl.n.Map().LeaderOf(m.Groups[group]); leader != nil && leader.ID != fl.n.ID() {
+				return part, nil, fl.router.MovedTo(slot, leader, false), nil
+			}
+			return part, nil, core.ErrLoading, nil
+		}
+		part, done, err = fl.partOf(group, kind)
+		return part, done, "", err
+	}
+	g, redirect := fl.router.Route(slot)
+	if g == nil {
+		return part, nil, redirect, nil
+	}
+	var term uint64
+	part, done, err = g.Follow(kind, func() { term = g.Serving() })
+	part.Group, part.Term = g.ID(), term
+	return part, done, "", err
+}

@@ -1,0 +1,222 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/store"
+)
+
+// Files reads and writes RDB and append-only files: what a node begins with, dumps and backups.
+type Files struct {
+	n         *core.Core
+	replicas  *core.Replicas
+	forwarder *forward.Forwarder
+	router    filesRouter
+	reads     filesReads
+
+	lent groupFiles
+
+	mu     sync.Mutex
+	loaded fsm.Loaded // what a node in plain mode began with
+	seeded bool       // and that was all that append-only files had
+}
+
+// The methods of other parts that Files calls.
+type (
+	filesRouter interface {
+		Route(slot int) (*store.Group, string)
+		Redirect(slot int) string
+		MovedTo(slot int, to *slots.Node, tls bool) string
+	}
+	filesReads interface{ LedGroups() []*store.Group }
+)
+
+// NewFiles returns the Files of a node.
+func NewFiles(n *core.Core, replicas *core.Replicas,
+	forwarder *forward.Forwarder, router filesRouter, reads filesReads) Files {
+	return Files{n: n, replicas: replicas, forwarder: forwarder, router: router,
+		reads: reads}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (fl *Files) RegisterServices() {
+	if !fl.n.ClusterMode() {
+		fl.n.Mux.Handle(core.SvcGroupFile, fl.serveGroupFile)
+	}
+}
+
+// ErrIncomplete is returned by Dump while a replica of this node is missing: a file
+// without it would be taken for the whole.
+var ErrIncomplete = errors.New("this node does not currently have all its data")
+
+// Dump writes what this node has as one RDB file: in plain mode all data, some of which it may fetch from others, in cluster mode
+// what its replicas have, whether they lead or not: all that was acknowledged before, as far as
+// the leaders answer. Others go on meanwhile.
+//
+// A file with the groups alone that the node leads was turned down: a group whose leader changes between two nodes' saves would
+// be in no file. So the files of several nodes overlap, and "quorate backup" is what has each key once. While a replica is missing
+// a save waits for it and then fails, and the file from before stays: one that silently lacks a group would be worse.
+//
+// begin, if not nil, is called for each group at the moment whose state the file has, and all
+// with the last of them.
+func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all func()) error {
+	groups, err := fl.CompleteGroups()
+	if err != nil {
+		return err
+	}
+	file.Node = fl.n.ID()
+	if fl.n.Clustered() {
+		catchUp(groups)
+	}
+	away := fl.RemoteShards(fl.n.Map(), groups)
+	if len(away) > 0 && file.AOFBase {
+		return fl.Whole()
+	}
+	fetched, gone, err := fl.fetch(away, file)
+	defer gone()
+	if err != nil {
+		return err
+	}
+	var parts []fsm.SnapshotPart
+	for i, g := range groups {
+		part, done, err := g.Export(file, func(of *fsm.Stats, changes int64) {
+			if begin != nil {
+				begin(LogPosition{Group: g.ID(), Of: of, Changes: changes})
+			}
+			if all != nil && i == len(groups)-1 {
+				all()
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("%w: group %d: %w", ErrIncomplete, g.ID(), err)
+		}
+		defer done()
+		parts = append(parts, part)
+	}
+	if now, err := fl.CompleteGroups(); err != nil || !slices.Equal(now, groups) {
+		return errors.Join(fmt.Errorf("%w: its shards have changed", ErrIncomplete), err)
+	}
+	if err := fl.allSlots(parts, fetched); err != nil {
+		return err
+	}
+	if !fl.n.ClusterMode() {
+		for i := range parts {
+			parts[i].Group = 0 // it says nothing of groups
+		}
+	}
+	if len(groups) == 0 {
+		file.Now = time.Now().UnixMilli()
+	}
+	return fsm.WriteFile(store.Pace(w, groups...), file, parts, fetched...)
+}
+
+// LogPosition is the moment whose state of a group a file has.
+type LogPosition struct {
+	Group   uint32
+	Of      *fsm.Stats // whose count Changes is (store.Group.Changes)
+	Changes int64
+}
+
+// catchUp waits until the replicas have what their leaders have, as far as these answer.
+func catchUp(groups []*store.Group) {
+	var wg sync.WaitGroup
+	for _, g := range groups {
+		// Ends within the limit; waited for below.
+		wg.Go(func() { g.CatchUp(time.Second) })
+	}
+	wg.Wait()
+}
+
+// Complete reports whether Dump would have all that it should have.
+func (fl *Files) Complete() bool {
+	_, err := fl.CompleteGroups()
+	return err == nil
+}
+
+// HasData reports whether Dump would have all of at least one group.
+func (fl *Files) HasData() bool {
+	groups, err := fl.CompleteGroups()
+	return err == nil && len(groups) > 0
+}
+
+// CompleteGroups returns the data groups of which this node is to have a replica, by number, or
+// ErrIncomplete. A replica that is being given up is waited for until it is gone.
+func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
+	m := fl.n.Map()
+	if fl.n.Clustered() && m.Cluster == "" {
+		return nil, fmt.Errorf("%w: the slot map is not known yet", ErrIncomplete)
+	}
+	var ids []uint32
+	self := fl.n.Identity()
+	for id := range self.Groups {
+		if id != core.ControlGroup {
+			ids = append(ids, id)
+		}
+	}
+	for id := range m.Groups {
+		if !self.Groups[id] && fl.replicas.ShouldHave(&self, m, id) {
+			ids = append(ids, id)
+		}
+	}
+	if fl.n.IsWitness() && !fl.n.Options.Witness {
+		return nil, nil // it fetches what a file is to have
+	}
+	slices.Sort(ids)
+	usable := fl.replicas.Usable()
+	for _, id := range ids {
+		switch g := usable[id]; {
+		case g == nil && planted.On(planted.FileLacksGroup):
+		case g == nil:
+			return nil, fmt.Errorf("%w: the replica of shard %d is being opened, rebuilt or removed", ErrIncomplete, id)
+		case !g.Startup.Complete():
+			return nil, fmt.Errorf("%w: the replica of shard %d is behind", ErrIncomplete, id)
+		default:
+			groups = append(groups, g)
+		}
+	}
+	return groups, nil
+}
+
+// allSlots returns ErrIncomplete if a slot of the groups in a file is in none of its parts: at their moments it was on its way between
+// two of them. What was fetched can't leave a slot out that another part has, too.
+func (fl *Files) allSlots(parts []fsm.SnapshotPart, fetched []*fsm.FetchedPart) error {
+	if !fl.n.Sharded() {
+		return nil
+	}
+	m := fl.n.Map()
+	var missing []string
+	for slot := range uint16(hashslot.Count) {
+		mine, there, came := !fl.n.ClusterMode() && m.Slots[slot] != 0, false, 0
+		for _, p := range parts {
+			mine = mine || p.Group == m.Slots[slot]
+			there = there || p.Slots() == nil || p.Slots().Has(slot)
+		}
+		for _, p := range fetched {
+			if p.Slots.Has(slot) {
+				came++
+			}
+		}
+		if mine && !there && came == 0 || came > 1 || came == 1 && there {
+			missing = append(missing, fmt.Sprint(slot))
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	if len(missing) > 5 {
+		missing = append(missing[:5], "...")
+	}
+	return fmt.Errorf("%w: slots %s were moving to another shard", ErrIncomplete, strings.Join(missing, ", "))
+}

@@ -1,0 +1,238 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/aof"
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/store"
+)
+
+// A seeder puts the content of files into an empty machine.
+type seeder func(*fsm.Machine, fsm.Options) error
+
+// Seed gives the group of a node in plain mode its first state, if there are files for
+// that and no data yet.
+func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupOptions) (*fsm.Machine, error) {
+	if fl.n.Clustered() || members == nil {
+		return nil, nil
+	}
+	unwritten, err := files.Unwritten()
+	if err != nil {
+		return nil, err
+	}
+	name, load, err := fl.seeder(o.Loading)
+	if err != nil {
+		return nil, err
+	}
+	if load == nil {
+		return nil, nil
+	}
+	if !unwritten {
+		fl.n.Log.Info("files not loaded: this node already has data", "files", name)
+		return nil, nil
+	}
+	var limits map[string]int
+	if fl.n.Options.Limits != nil {
+		limits = fl.n.Options.Limits()
+	}
+	start, like := time.Now(), o.Machine
+	like.Level = fl.n.HighestLevel() // as which the node is going to serve
+	m, err := files.Seed(func(m *fsm.Machine, o fsm.Options) error {
+		if err := load(m, o); err != nil {
+			return err
+		}
+		return fl.n.RaiseLevel(o.Level)
+	}, members, like, o.Loading, limits)
+	if err != nil {
+		return nil, fmt.Errorf("load %s as the initial data: %w", name, err)
+	}
+	fl.n.Log.Info("loaded the initial data from another server's files", "files", name, "keys", fl.LoadedData().Keys, "expired", fl.LoadedData().Expired, "took", time.Since(start))
+	return m, nil
+}
+
+// LoadedData returns what a node in plain mode began with.
+func (fl *Files) LoadedData() fsm.Loaded {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.loaded
+}
+
+// CountLoaded counts what the group of a node in plain mode has when it has applied its log, unless it began with files.
+func (fl *Files) CountLoaded(g *store.Group) {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	if fl.loaded != (fsm.Loaded{}) {
+		return
+	}
+	g.View(func(m *fsm.Machine) {
+		expired := int64(m.Keyspace().Expired(time.Now().UnixMilli()))
+		fl.loaded.Keys, fl.loaded.Expired = int64(m.Keyspace().Len())-expired, expired
+	})
+}
+
+// note notes what a node in plain mode begins with, and whether that is all that append-only files had.
+func (fl *Files) note(loaded fsm.Loaded, seeded bool) {
+	if loaded.Modules != "" {
+		fl.n.Log.Warn(rdb.ModulesWarning, "modules", loaded.Modules)
+	}
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	fl.loaded, fl.seeded = loaded, seeded
+}
+
+// seeder returns who loads the files that are there, and their name; nil: there are none.
+func (fl *Files) seeder(p *store.Loading) (name string, load seeder, err error) {
+	if dir := fl.n.Options.Seed.AOF; dir != (aof.Dir{}) {
+		m, err := dir.Manifest()
+		if err != nil {
+			return "", nil, err
+		}
+		if own, err := fl.WroteDir(dir, m); err != nil {
+			return "", nil, err
+		} else if own {
+			m = m.Superseded()
+		}
+		if dir.Single(m) || m != nil && len(m.Files()) > 0 {
+			return dir.Path, func(to *fsm.Machine, o fsm.Options) error { return fl.seedAOF(to, o, m, p) }, nil
+		}
+	}
+	if name = fl.n.Options.Seed.RDB; name == "" {
+		return "", nil, nil
+	}
+	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
+		return "", nil, nil
+	}
+	if head, err := ReadHead(name); err != nil || fl.Wrote(head) {
+		return "", nil, err
+	}
+	return name, func(to *fsm.Machine, o fsm.Options) error { return fl.seedRDB(to, o, p) }, nil
+}
+
+func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error {
+	f, err := descriptors.Open(fl.n.Options.Seed.RDB)
+	if err != nil {
+		return err
+	}
+	read := make(chan struct{})
+	var wg sync.WaitGroup
+	// Owned by this call, which ends it. A file may keep its reader waiting.
+	wg.Go(func() {
+		select {
+		case <-fl.n.Stop:
+		case <-read:
+		}
+		_ = f.Close() // it was only read
+	})
+	defer wg.Wait()
+	defer close(read)
+	st, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	loaded, err := m.Load(l.RDB(f, st.Size()), time.Now().UnixMilli(), false, o)
+	if err != nil {
+		return err
+	}
+	fl.note(loaded, false)
+	// Written down before the data is: if the node ends in between, the next start loads the file again.
+	return fl.n.UpdateIdentity(func(next *datadir.Identity) bool {
+		next.Beside = datadir.Stamp(st)
+		return true
+	})
+}
+
+func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *store.Loading) error {
+	dir, start := fl.n.Options.Seed.AOF, time.Now()
+	if dir.Single(files) {
+		next, err := dir.Upgrade(files)
+		if err != nil {
+			return err
+		}
+		files = next
+		fl.n.Log.Info(fmt.Sprintf("Successfully migrated an old-style AOF file (%s) into the AOF directory (%s).", dir.Name, filepath.Base(dir.Path)))
+	}
+	o.Tail = true // of a base of Redis 6 and older
+	l := &loader{m: m, opt: o, progress: p, log: fl.n.Log}
+	l.replay = fsm.NewReplay(m, time.Now().UnixMilli(), o.Level, l.failed)
+	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, fl.n.Log)
+	if err == nil {
+		err = l.err
+	}
+	if err != nil {
+		return err
+	}
+	if l.failures > logFailures {
+		fl.n.Log.Error(fmt.Sprintf("%d commands in the append-only files failed: the data differs from that of the server that wrote them", l.failures))
+	}
+	l.replay.Done()
+	fl.note(l.loaded, whole)
+	fl.n.Log.Info(fmt.Sprintf("DB loaded from append only file: %.3f seconds", time.Since(start).Seconds()))
+	return nil
+}
+
+// loader puts what append-only files say into a machine.
+type loader struct {
+	m        *fsm.Machine
+	opt      fsm.Options
+	progress *store.Loading
+	replay   *fsm.Replay
+	log      hclog.Logger
+	loaded   fsm.Loaded // of the base
+	failures int        // commands that were answered with an error
+	err      error
+}
+
+// logFailures is how many failed commands are in the log, each.
+const logFailures = 20
+
+// failed says in the log that a command has failed which had succeeded where the file was written. The words are Redis's, as people look
+// for them.
+func (l *loader) failed(command, reply string) {
+	if l.failures++; l.failures <= logFailures {
+		l.log.Error(fmt.Sprintf("== CRITICAL == This server is sending an error to its AOF-loading-client: '%.1024s' after processing the command '%.64s'", reply, strings.ToLower(command)))
+	}
+}
+
+// RDB implements aof.Loader. Nothing expires: an increment may say that a key of the
+// base stays.
+func (l *loader) RDB(r io.Reader) (int64, error) {
+	if l.err != nil {
+		return 0, l.err
+	}
+	var err error
+	l.loaded, err = l.m.Load(l.progress.RDB(r, 0), 0, false, l.opt)
+	return l.loaded.Bytes, err
+}
+
+// Command implements aof.Loader.
+func (l *loader) Command(args [][]byte) error {
+	if l.err == nil {
+		l.err = l.replay.Command(args)
+	}
+	return l.err
+}
+
+// End implements aof.Loader.
+func (l *loader) End() bool {
+	if l.err != nil {
+		return false
+	}
+	unfinished, err := l.replay.End()
+	l.err = err
+	return unfinished
+}

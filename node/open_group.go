@@ -1,0 +1,171 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// Where the replicas of groups are, and how those of the data are opened.
+
+// openGroup opens this node's replica of a data group and, if members are
+// given, founds the group with them; on a replica that has state that does nothing.
+// It takes as long as the loading of a snapshot; the caller has marked the group as busy. life is the one that a new replica has;
+// one that is there has its own.
+func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
+	if id := n.core.Identity(); !n.core.IsFirstShard(group) && !id.Groups[group] && !n.Startup.IsLoading(core.StartupLoad) {
+		n.Startup.IgnoreLoad(group)
+	}
+	o := n.groupOptions(group)
+	o.Loading = &store.Loading{Stop: n.core.Stop}
+	skip, err := n.Repair.LoadPoison(group)
+	if err != nil {
+		return err
+	}
+	if o.Machine.Skip = skip; n.core.IsFirstShard(group) {
+		n.Placement.LeaveWitnessing(&o)
+	}
+	files, life, err := n.replicas.OpenFiles(group, life)
+	for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
+		n.replicas.AwaitSpace(fmt.Sprintf("the replica of shard %d cannot start: the disk is full", group), err)
+		files, life, err = n.replicas.OpenFiles(group, life)
+	}
+	if err != nil {
+		return err
+	}
+	if life > 1 {
+		members = nil // the group was founded before
+	}
+	var t core.GroupLink
+	if n.core.Clustered() {
+		t = core.NewLink(n.core.Mux, group, life)
+	} else {
+		t = n.Bootstrap.NewStandaloneLink()
+	}
+	o.Replica.NodeID, o.Replica.Files, o.Replica.Transport = slots.ServerID(n.ID(), life), files, t
+	n.Startup.BeginLoad(group)
+	n.Startup.TrackLoad(group, o.Loading)
+	loading := true // until awaitReplay sees to it
+	defer func() {
+		if loading {
+			n.Startup.EndLoad(group)
+		}
+	}()
+	if o.Begun, err = n.Files.Seed(files, members, &o); err != nil {
+		return errors.Join(err, t.Close(), files.Close())
+	}
+	g, err := store.OpenGroup(o)
+	if err != nil {
+		return errors.Join(err, t.Close(), files.Close())
+	}
+	n.replicas.Add(g) // Close, which waits for this, will close it
+	if n.core.Options.Tracker != nil {
+		n.core.Options.Tracker.Replaced() // nobody announced changes before
+	}
+	if members != nil {
+		if err := g.Bootstrap(members); err != nil {
+			return err
+		}
+		if err := n.replicas.SyncLog(); err != nil {
+			return err
+		}
+	}
+	if !n.core.Clustered() && !slices.ContainsFunc(g.Members(), func(s raft.Server) bool { return string(s.ID) == n.ID() }) {
+		return fmt.Errorf("node %s (this node, according to %s) is not a voter in its own Raft group: "+
+			"either that file is damaged, or the log and snapshot are missing from %s. "+
+			"Restore the files, or wipe the whole data directory to start as a new node", n.ID(), datadir.IdentityPath(n.core.Options.Dir), n.core.Options.Dir)
+	}
+	core.CampaignIfSoleVoter(t, g.Members(), g.Self())
+	if n.core.Clustered() {
+		// Owned by Node. Stops when the log was applied, or n.stop closes.
+		loading = !n.core.Spawn(func() { n.Startup.AwaitReplay(group, g) })
+		if n.core.IsFirstShard(group) && n.core.PlainCluster() {
+			n.core.Spawn(func() { n.Join.AwaitSync(g) }) // likewise, when the replica has all, or with it
+		}
+	}
+	return nil
+}
+
+// groupOptions returns the options that all data groups share, without files and transport.
+func (n *Node) groupOptions(group uint32) store.GroupOptions {
+	opened := time.Now()
+	o := store.GroupOptions{
+		Replica: store.ReplicaOptions{Group: group, NodeID: n.ID(), Disk: n.core.Disk,
+			Logger: n.core.Log.Named("group-" + strconv.FormatUint(uint64(group), 10)), Timeout: n.core.Options.Timeout, Silence: n.core.SilenceTimeout, Witness: n.Placement.IsWitness, OnLeaderKnown: n.Pace.Stir,
+			Successor: func(id raft.ServerID) bool {
+				return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
+			}, Lease: n.Reads.LeaseDuration, Clock: n.core.Options.Clock},
+		Machine: fsm.Options{Databases: n.core.Options.Databases, Cluster: n.core.ClusterMode(), Shard: !n.core.ClusterMode() && group != core.PlainGroup, Redirect: n.Router.AppendRedirect,
+			Clock:     func() int64 { return int64(time.Since(opened)) },
+			ScriptLog: n.core.LogScript,
+			Events:    n.Router.GroupEvents(group), Listening: n.Router.GroupListening(group), Tracker: n.Forwarder.Of(group).Tracker()},
+		OnLeader: func(ctx context.Context, g *store.Group) error {
+			if err := n.Replacement.MayLead(ctx); err != nil {
+				return err
+			}
+			if err := n.Placement.MayServe(ctx, g); err != nil {
+				return err
+			}
+			n.Settings.NewestSettings(ctx)
+			if err := n.bringUpToDate(g, group); err != nil {
+				return err
+			}
+			if !n.core.IsFirstShard(group) {
+				n.core.Spawn(func() { n.Leadership.Announce(ctx, g) }) // stops with the leadership
+			}
+			if n.core.ClusterMode() {
+				n.core.Spawn(func() { n.Reads.NotifyCommitted(ctx, g) }) // stops with the leadership
+			}
+			if n.core.Clustered() && n.core.Options.CompareEvery != nil {
+				n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) }) // stops with the leadership
+			}
+			n.Lending.Recover(group)
+			n.core.Wake() // to have the new leader entered into the map
+			if !n.core.ClusterMode() && n.core.Options.Tracker != nil {
+				n.Forwarder.Of(group).Lead()
+				n.core.Options.Tracker.Replaced() // what clients have read elsewhere, they got no messages about
+				n.delivery.Lead(group)
+			}
+			return nil
+		},
+		OnFollower: n.onFollower,
+		OnDebt:     func() { n.Lending.Recover(group) },
+		OnGrowth:   func() { n.Memory.HandleGrowth(group) },
+		Level:      n.Level,
+		OnPanic:    func(g *store.Group, e *fsm.PanicError) { n.Repair.HandlePanic(group, g, e) },
+	}
+	if n.core.Clustered() {
+		o.OnDiverged = n.Repair.HandleDivergence
+	}
+	if n.core.Options.Group != nil {
+		n.core.Options.Group(&o)
+	}
+	n.deliverMessages(group, &o)
+	o.Machine.Share = n.Memory.ShareMemory(group)
+	return o
+}
+
+// onFollower: what clients of this node have read from the group, they won't be
+// notified of any longer.
+func (n *Node) onFollower(g *store.Group) {
+	n.Reads.NoteLeadershipLost(g.ID())
+	n.Forwarder.Of(g.ID()).Follow()
+	n.delivery.Follow(g.ID())
+	if n.core.Options.Tracker != nil {
+		n.core.Options.Tracker.Replaced()
+	}
+	n.Router.NotifyMoved()
+	n.core.Wake()
+}
