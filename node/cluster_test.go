@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -96,16 +97,19 @@ func (c *cluster) stop(i int) {
 
 func (c *cluster) wait(what string, ok func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			for _, n := range c.nodes {
-				if n != nil {
-					c.t.Logf("map of %s: %+v", n.ID()[:6], n.Map().Image())
-				}
-			}
-			c.t.Fatalf("timed out waiting: %s", what)
+	reached := false
+	defer func() {
+		if reached {
+			return
 		}
-	}
+		for _, n := range c.nodes {
+			if n != nil {
+				c.t.Logf("map of %s: %+v", n.ID()[:6], n.Map().Image())
+			}
+		}
+	}()
+	poll.True(c.t, time.Minute, what, ok)
+	reached = true
 }
 
 // serves reports whether all running nodes agree that every slot is served, and

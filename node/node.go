@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/forward"
@@ -262,10 +263,8 @@ func (n *Node) Close() error {
 // serve what this node can't yet. False means that ctx ended first.
 func (n *Node) Ready(ctx context.Context) bool {
 	for !n.core.Clustered() && n.Startup.Loading() {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 2*time.Millisecond) {
 			return !n.Startup.Loading()
-		case <-time.After(2 * time.Millisecond):
 		}
 	}
 	return true

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,10 +24,8 @@ func (n *Node) awaitPlain() {
 	g := n.Groups()[core.PlainGroup]
 	for g.Serving() == 0 {
 		g.Startup.Replaying() // has Loading show the log
-		select {
-		case <-n.core.Stop:
+		if !n.core.Sleep(context.Background(), 2*time.Millisecond) {
 			return
-		case <-time.After(2 * time.Millisecond):
 		}
 	}
 	n.Files.CountLoaded(g)
@@ -59,6 +58,6 @@ func (n *Node) beginShards() {
 			return
 		}
 		n.core.Log.Warn("cannot divide this server into shards yet", "reason", err)
-		n.core.WaitUntil(ctx, core.Elapsed(migration.RetryDelay))
+		n.core.Sleep(ctx, migration.RetryDelay)
 	}
 }

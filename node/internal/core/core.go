@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/rules"
@@ -274,25 +275,15 @@ func (c *Core) StopContext() (ctx context.Context, cancel context.CancelFunc) {
 }
 
 // Sleep waits, unless ctx ends or the node stops.
-func (c *Core) Sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	case <-c.Stop:
-	}
+func (c *Core) Sleep(ctx context.Context, d time.Duration) bool {
+	return retry.SleepOrStop(ctx, c.Stop, d)
 }
 
 // WaitUntil looks every other moment whether something is so, until it is, ctx ends or the node stops.
 func (c *Core) WaitUntil(ctx context.Context, so func() bool) {
 	for !so() {
-		select {
-		case <-ctx.Done():
+		if !c.Sleep(ctx, LeaderPoll) {
 			return
-		case <-c.Stop:
-			return
-		case <-time.After(LeaderPoll):
 		}
 	}
 }

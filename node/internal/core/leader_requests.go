@@ -80,12 +80,11 @@ func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body
 		if time.Now().After(deadline) {
 			return nil, err
 		}
-		select {
-		case <-ctx.Done():
+		if !l.n.Sleep(ctx, LeaderPoll) {
+			if l.n.Stopping() {
+				return nil, errors.New("the node is stopping")
+			}
 			return nil, errors.Join(ctx.Err(), err)
-		case <-l.n.Stop:
-			return nil, errors.New("the node is stopping")
-		case <-time.After(LeaderPoll):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
 )
 
@@ -131,10 +132,8 @@ func (su *Loading) AwaitClients(ctx context.Context) {
 		if time.Since(began) > patience || !su.alone() && su.outside() {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 2*time.Millisecond) {
 			return
-		case <-time.After(2 * time.Millisecond):
 		}
 	}
 }
@@ -282,10 +281,8 @@ const replayTimeout = 2 * time.Second
 // map, once it is known, has done; but not for others to send it the map.
 func (su *Loading) AwaitReplicas() {
 	for opened := time.Now(); time.Since(opened) < replayTimeout && !su.reopened(); {
-		select {
-		case <-su.n.Stop:
+		if !su.n.Sleep(context.Background(), replayPoll) {
 			return
-		case <-time.After(replayPoll):
 		}
 	}
 }
@@ -318,10 +315,8 @@ func (su *Loading) AwaitReplay(group uint32, g *store.Group) {
 		default:
 			su.loads.EndLoad(group)
 		}
-		select {
-		case <-su.n.Stop:
+		if !su.n.Sleep(context.Background(), replayPoll) {
 			return
-		case <-time.After(replayPoll):
 		}
 	}
 }

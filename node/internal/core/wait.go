@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Elapsed returns a condition that is so after a while.
@@ -32,10 +34,8 @@ const PollInterval = 5 * time.Millisecond
 // Poll looks until ok or until ctx ends, which is false.
 func Poll(ctx context.Context, ok func() bool) bool {
 	for !ok() {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, PollInterval) {
 			return false
-		case <-time.After(PollInterval):
 		}
 	}
 	return true

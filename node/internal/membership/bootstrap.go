@@ -117,10 +117,8 @@ func (bt *Bootstrap) FormOrJoin() {
 				bt.n.Log.Warn("waiting to form or join a cluster", "reason", reported)
 			}
 		}
-		select {
-		case <-bt.n.Stop:
+		if !bt.n.Sleep(context.Background(), max(askEvery, time.Duration(len(bt.n.Options.InitialNodes))*perQuestion)) {
 			return
-		case <-time.After(max(askEvery, time.Duration(len(bt.n.Options.InitialNodes))*perQuestion)):
 		}
 	}
 }
@@ -163,10 +161,8 @@ func (bt *Bootstrap) lookForSelf() {
 				return // the cluster works: perhaps only this node can't reach its own address
 			}
 		}
-		select {
-		case <-bt.n.Stop:
+		if !bt.n.Sleep(context.Background(), askEvery) {
 			return
-		case <-time.After(askEvery):
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (j *Join) mayAdmit(ctx context.Context) (done func(), err error) {
 		if j.joining.Load() {
 			return nil, errJoining
 		}
-		if j.n.WaitUntil(ctx, core.Elapsed(core.LeaderPoll)); ctx.Err() != nil || j.n.Stopping() {
+		if j.n.Sleep(ctx, core.LeaderPoll); ctx.Err() != nil || j.n.Stopping() {
 			return nil, errJoining
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/offline"
@@ -77,10 +78,8 @@ func (r *Replication) FindSuccessor() *slots.Node {
 		case binary.BigEndian.Uint64(answer[8:]) >= g.Status().LastIndex:
 			return found
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, core.LeaderPoll) {
 			return nil
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }
@@ -194,10 +193,8 @@ func (r *Replication) RevokeTakeover(of datadir.Successor) {
 				"stopped: start it, or run REPLICAOF NO ONE FORCE to continue without it",
 				"replica", of.Addr, "reason", err)
 		}
-		select {
-		case <-r.n.Stop:
+		if !r.n.Sleep(context.Background(), askEvery) {
 			return
-		case <-time.After(askEvery):
 		}
 	}
 }

@@ -54,12 +54,11 @@ func (r *Replication) Lead(ctx context.Context) error {
 		if time.Since(heard) > r.n.Options.NodeTimeout {
 			return ErrNoPrimary
 		}
-		select {
-		case <-r.n.Stop:
-			return errors.New("the node is stopping")
-		case <-ctx.Done():
+		if !r.n.Sleep(ctx, placement.FailoverRetryDelay/2) {
+			if r.n.Stopping() {
+				return errors.New("the node is stopping")
+			}
 			return errors.Join(ErrNoPrimary, err)
-		case <-time.After(placement.FailoverRetryDelay / 2):
 		}
 	}
 	return r.beReplica(ctx, false)
@@ -82,12 +81,11 @@ func (r *Replication) FollowMember(ctx context.Context, id string) error {
 			if err := r.leadership.RequestTransfer(ctx, id); err != nil && ctx.Err() != nil {
 				return err
 			}
-			select {
-			case <-r.n.Stop:
-				return errors.New("the node is stopping")
-			case <-ctx.Done():
+			if !r.n.Sleep(ctx, placement.FailoverRetryDelay/2) {
+				if r.n.Stopping() {
+					return errors.New("the node is stopping")
+				}
 				return ctx.Err()
-			case <-time.After(placement.FailoverRetryDelay / 2):
 			}
 		}
 	}
@@ -107,12 +105,8 @@ func (r *Replication) beReplica(ctx context.Context, is bool) error {
 		if err == nil || slots.StaleTerm(err) != nil {
 			return err
 		}
-		select {
-		case <-r.n.Stop:
+		if !r.n.Sleep(ctx, placement.FailoverRetryDelay) {
 			return err
-		case <-ctx.Done():
-			return err
-		case <-time.After(placement.FailoverRetryDelay):
 		}
 	}
 }

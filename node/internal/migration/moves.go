@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -242,7 +243,7 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 		case <-ctx.Done():
 		}
 	}()
-	term, again := g.Serving(), RetryDelay
+	term, backoff := g.Serving(), retry.Backoff{Min: RetryDelay, Max: moveLast}
 	for term != 0 && g.Serving() == term && ctx.Err() == nil {
 		m := mvs.n.Map()
 		moved, failed := false, false
@@ -262,12 +263,11 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 		}
 		switch {
 		case moved:
-			again = RetryDelay
+			backoff.Reset()
 		case !failed:
 			return
 		default:
-			mvs.n.WaitUntil(ctx, core.Elapsed(again))
-			again = min(2*again, moveLast)
+			mvs.n.Sleep(ctx, backoff.Next())
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -65,7 +64,7 @@ func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) erro
 			return mvs.own(g, group, sealed)
 		}
 		// Clients wait for it, perhaps while the control group elects a leader.
-		if mvs.n.WaitUntil(ctx, core.Elapsed(tryGuard)); ctx.Err() != nil || mvs.n.Stopping() || g.Serving() == 0 {
+		if mvs.n.Sleep(ctx, tryGuard); ctx.Err() != nil || mvs.n.Stopping() || g.Serving() == 0 {
 			return err
 		}
 	}

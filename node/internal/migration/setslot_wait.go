@@ -83,7 +83,7 @@ func (s *Slots) AwaitAgreement(atMost time.Duration) {
 						}
 					}
 				}
-				s.n.WaitUntil(ctx, core.Elapsed(askWaiting))
+				s.n.Sleep(ctx, askWaiting)
 			}
 		})
 	}

@@ -170,12 +170,11 @@ func (s *Slots) AwaitMove(ctx context.Context, id string) error {
 		case mv.Ended != 0:
 			return fmt.Errorf("the move was %s", mv.State)
 		}
-		select {
-		case <-s.n.Stop:
-			return errors.New("the node is stopping")
-		case <-ctx.Done():
+		if !s.n.Sleep(ctx, core.LeaderPoll) {
+			if s.n.Stopping() {
+				return errors.New("the node is stopping")
+			}
 			return ctx.Err()
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }

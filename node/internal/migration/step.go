@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -340,10 +341,7 @@ func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) 
 
 // restAsLong waits for as long as something has taken that began then.
 func restAsLong(ctx context.Context, began time.Time) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Since(began)):
-	}
+	retry.Sleep(ctx, time.Since(began))
 }
 
 // send sends a piece of the keys, which may have none: it also has the time up to which clients have seen keys expire.

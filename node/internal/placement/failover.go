@@ -160,13 +160,12 @@ func (ld *Leadership) fail(ctx context.Context, to string) {
 			pause = askAgain
 		}
 		ld.n.Log.Debug("leadership transfer has not succeeded yet", "to", to, "error", err)
-		select {
-		case <-ld.n.Stop:
-			return
-		case <-ctx.Done():
+		if !ld.n.Sleep(ctx, pause) {
+			if ld.n.Stopping() {
+				return
+			}
 			ld.n.Log.Warn("leadership transfer timed out", "to", to, "error", err)
 			return
-		case <-time.After(pause):
 		}
 	}
 }

@@ -71,12 +71,8 @@ func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 			return
 		}
 		ld.n.TryPropose(ctx, slots.Change{Leader: &slots.Leader{Group: g.ID(), Node: ld.n.ID(), Term: term}})
-		select {
-		case <-ctx.Done():
+		if !ld.n.Sleep(ctx, reportAgain) {
 			return
-		case <-ld.n.Stop:
-			return
-		case <-time.After(reportAgain):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
 )
@@ -31,10 +32,8 @@ const (
 // node's replicas of the groups that it led needn't wait for its silence.
 func (ld *Leadership) HandleDisconnect(id string) {
 	if ld.n.IsBystander(id) {
-		select {
-		case <-ld.n.Stop:
+		if !ld.n.Sleep(context.Background(), core.BystanderDelay+rand.N(core.BystanderDelay)) {
 			return
-		case <-time.After(core.BystanderDelay + rand.N(core.BystanderDelay)):
 		}
 		if ld.n.Mux.Up(id) {
 			return
@@ -84,7 +83,7 @@ const askAgain = 3 * time.Millisecond
 // ended finds out whether the process of a node has ended. It gives up when the node's silence would be over.
 func (ld *Leadership) ended(id string) bool {
 	began, closed := time.Now(), time.Since(ld.n.Mux.Heard(id)) < usedLately
-	pause := askAgain
+	backoff := retry.Backoff{Min: askAgain, Max: askPause}
 	for time.Since(began) < max(ld.n.SilenceTimeout(), askWithin) {
 		to := ld.n.Map().Nodes[id]
 		if to == nil || ld.n.Mux.Up(id) {
@@ -104,12 +103,9 @@ func (ld *Leadership) ended(id string) bool {
 		case closed && time.Since(began) > vanishedAfter:
 			return true
 		}
-		select {
-		case <-ld.n.Stop:
+		if !ld.n.Sleep(context.Background(), backoff.Next()) {
 			return false
-		case <-time.After(pause):
 		}
-		pause = min(2*pause, askPause)
 	}
 	return false
 }

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -226,10 +226,8 @@ func (p *Placement) Regroup(ctx context.Context, group uint32, node string) erro
 		if err == nil || !strings.Contains(err.Error(), slots.ErrChanged.Error()) || try == 5 {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, core.ReconcileInterval) {
 			return err
-		case <-time.After(core.ReconcileInterval):
 		}
 	}
 }

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -51,10 +52,8 @@ func (rd *Reads) PartsLed() (all []Part, problem string) {
 		if rd.n.Map().HomeOf(rd.n.ID()) == nil || time.Since(arrived) > core.RedirectWait || rd.leaders.MarkMissing(ownGroup) > core.RedirectWait {
 			return nil, ""
 		}
-		select {
-		case <-rd.n.Stop:
+		if !rd.n.Sleep(context.Background(), core.LeaderPoll) {
 			return nil, ""
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }
@@ -243,10 +242,8 @@ func (c *Copy) Do(u *fsm.Unit) error {
 		if !errors.Is(err, store.ErrNotLeader) || u.Writes() || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-c.n.Stop:
+		if !c.n.Sleep(context.Background(), core.LeaderPoll) {
 			return store.ErrClosed
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sort"
@@ -123,10 +124,8 @@ func (rt *Router) route(slot int, tls bool, wait time.Duration) (*store.Group, s
 		} else if late {
 			return nil, rt.health.GroupDownReply(m, mg, "this slot")
 		}
-		select {
-		case <-rt.n.Stop:
+		if !rt.n.Sleep(context.Background(), core.LeaderPoll) {
 			return nil, core.ErrClusterDown
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }
@@ -149,10 +148,8 @@ func (rt *Router) awaitServing(g *store.Group) {
 		return // nearly always, and without a look at the clock
 	}
 	for deadline := time.Now().Add(core.RedirectWait); g.Serving() == 0 && time.Now().Before(deadline); {
-		select {
-		case <-rt.n.Stop:
+		if !rt.n.Sleep(context.Background(), core.LeaderPoll) {
 			return
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }
@@ -225,10 +222,8 @@ func (rt *Router) awaitStepDown(slot int) {
 	}
 	term := g.Serving()
 	for deadline := time.Now().Add(core.RedirectWait); term != 0 && g.Serving() == term && time.Now().Before(deadline); {
-		select {
-		case <-rt.n.Stop:
+		if !rt.n.Sleep(context.Background(), core.LeaderPoll) {
 			return
-		case <-time.After(core.LeaderPoll):
 		}
 	}
 }

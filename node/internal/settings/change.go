@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
@@ -155,13 +156,11 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 		if st.n.Map().Settings.Made(name) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, core.PollInterval) {
 			if sent {
 				return ErrSettingsUncertain
 			}
 			return ErrSettingsNotMade
-		case <-time.After(core.PollInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -147,12 +148,12 @@ func (st *Settings) followSettings(f *appliedSettings) {
 	if st.startup.AwaitFiles() == core.ErrStopping { // appendfsync is about the log
 		return
 	}
-	var retry <-chan time.Time // nil: nothing is refused
-	pause, due := firstSettingsRetry, false
+	var again <-chan time.Time // nil: nothing is refused
+	backoff, due := retry.Backoff{Min: firstSettingsRetry, Max: lastSettingsRetry}, false
 	for {
 		if s, have := st.n.Map().Settings, f.answer().Revision; s != nil && (s.Revision > have || due && s.Revision == have) {
 			if s.Revision > have {
-				pause = firstSettingsRetry
+				backoff.Reset()
 			}
 			if !st.n.Map().LimitsNodes() {
 				st.memory.LimitGroups()
@@ -161,8 +162,8 @@ func (st *Settings) followSettings(f *appliedSettings) {
 			st.memory.UpdateLimitScope(s.Revision)
 			st.putLimitsInForce()
 			f.put(settingsAnswer{s.Revision, refused})
-			if retry, due = nil, false; len(refused) > 0 {
-				retry, pause = time.After(pause), min(2*pause, lastSettingsRetry)
+			if again, due = nil, false; len(refused) > 0 {
+				again = time.After(backoff.Next())
 			}
 			continue
 		}
@@ -171,7 +172,7 @@ func (st *Settings) followSettings(f *appliedSettings) {
 		case <-st.n.Stop:
 			return
 		case <-f.wake:
-		case <-retry:
+		case <-again:
 			due = true
 		case <-changed:
 			st.putLimitsInForce() // likewise

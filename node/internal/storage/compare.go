@@ -142,12 +142,11 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 		return err
 	}
 	for len(waiting) > 0 {
-		select {
-		case <-ctx.Done():
+		if !rp.n.Sleep(ctx, compareLook) {
+			if rp.n.Stopping() {
+				return nil
+			}
 			return ctx.Err()
-		case <-rp.n.Stop:
-			return nil
-		case <-time.After(compareLook):
 		}
 		for _, m := range members {
 			id := string(m.ID)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/datadir"
 )
 
@@ -83,10 +84,8 @@ func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (
 			reported = true
 			log.Info("waiting for another server to finish shutting down, because it may own this data", "directory", shared, "reason", why)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
 			return &Place{Dir: shared}, nil // the server ends before it opens it
-		case <-time.After(20 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
 			return &Place{Dir: shared}, nil // which says by whom it is locked

@@ -152,10 +152,8 @@ func (rp *Repair) reportDiverged(g *store.Group, members []raft.Server, r *refus
 		if all {
 			return
 		}
-		select {
-		case <-rp.n.Stop:
+		if !rp.n.Sleep(context.Background(), compareLook) {
 			return
-		case <-time.After(compareLook):
 		}
 	}
 }

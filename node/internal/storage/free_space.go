@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -32,10 +33,8 @@ func AwaitRoom(ctx context.Context, dir string, log hclog.Logger) error {
 			log.Warn("this server cannot start because the disk is full; it continues when space is freed", "dir", dir)
 			reported = true
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, firstPause) {
 			return fmt.Errorf("%s: %w", dir, unix.ENOSPC)
-		case <-time.After(firstPause):
 		}
 	}
 }
