@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/node/internal/storage"
 )
 
-// newNode returns a node whose parts have what they need: the core, and of other parts a few methods each. They stand in an order in which none
-// asks one below it, so there is no circle in which one waits for the other. What only the whole node can do, hosts and fields of functions say.
+// newNode creates the parts of a node. Each part gets the core, and small interfaces to parts that
+// were created before it, so parts never wait for each other in a cycle. Operations that involve
+// the whole node reach a part as a function or through lifecycle.
 func newNode(o Options) *Node {
 	c := core.NewCore(o)
 	w := core.MapWriter{Core: c}

@@ -5,14 +5,15 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// What a node does while it runs to belong to another cluster (join.go) or to one of its own (alone.go): it closes its
-// replicas, changes its files, and opens them anew. Clients stay connected, and their commands wait.
+// To move to another cluster while it runs, a node closes its replicas, changes its files and
+// reopens them. Clients stay connected, and their commands wait.
 
 // lifecycle gives the membership parts the operations that involve the whole node. It is a separate
 // type so that these operations stay out of the API of Node.
 type lifecycle struct{ *Node }
 
-// Halt closes all replicas, and opens none before renew. done is to be called at the end.
+// Halt closes all replicas, and none opens until Restart. The caller must call done when it has
+// finished.
 func (n lifecycle) Halt() (done func(), err error) {
 	done, ok := n.core.DelayClose()
 	if !ok {
@@ -20,14 +21,15 @@ func (n lifecycle) Halt() (done func(), err error) {
 	}
 	if err := core.CloseAll(n.replicas.Halt(func() {
 		n.Forwarder.FollowAll()
-		n.core.SetClustered() // commands wait for the other nodes from here on
+		n.core.SetClustered() // From here on, commands wait for the other nodes.
 	})); err != nil {
 		n.core.Log.Warn("cannot close this node's previous replicas", "error", err)
 	}
 	return done, nil
 }
 
-// Restart goes on by the identity that the node has now. several says whether it was one of several before.
+// Restart resumes operation under the current identity. several tells whether the node was already
+// clustered.
 func (n lifecycle) Restart(several bool) error {
 	n.core.ResetMap()
 	n.Settings.ResetRevisions()
@@ -50,9 +52,11 @@ func (n lifecycle) Restart(several bool) error {
 	return nil
 }
 
-// maxLinks is how many connections a node has with others at the most: two with each of a thousand, and those for snapshots and large requests.
+// maxLinks limits incoming peer connections. It allows two for each of a thousand nodes, plus those
+// for snapshots and large requests.
 const maxLinks = 4096
 
+// OpenMux opens the peer port and registers all services.
 func (n lifecycle) OpenMux() (err error) {
 	n.Addresses.OpenBook()
 	self := n.Self()
@@ -69,9 +73,9 @@ func (n lifecycle) OpenMux() (err error) {
 	return nil
 }
 
-// BeginClustered starts what one of several does all the time.
+// BeginClustered starts the background loops of a clustered node.
 func (n lifecycle) BeginClustered() {
-	// All owned by Node. They stop when n.stop closes; Close waits.
+	// They exit when the node stops, and Close waits for them.
 	for _, loop := range []func(){n.Bootstrap.FormOrJoin, n.Addresses.AddressLoop, n.reconcileLoop, n.Placement.RedundancyLoop, n.Security.ProofLoop} {
 		n.core.Spawn(loop)
 	}

@@ -10,7 +10,7 @@ import (
 
 // In plain mode on several nodes, the messages and keyspace events of shards go through package
 // delivery. A single node, cluster mode and entries below rules.OrderedMessages use the machine's
-// plain hooks instead: see watch.go and spread.go.
+// plain hooks instead: see package routing.
 
 // Messages is how sessions send messages to the clients of all nodes.
 type Messages struct {

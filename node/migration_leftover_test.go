@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// TestLeftKeysGo: before keys of a slot come to a group, those are deleted that an attempt before has left there, however many. The others may have
-// been deleted since where they were.
+// TestLeftKeysGo checks that a target shard deletes all keys of an earlier attempt before a
+// migration step. The source may have deleted them since.
 func TestLeftKeysGo(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {

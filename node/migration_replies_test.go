@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// TestKeptRepliesMove: a command that ran once before its slot moved doesn't run again in the other group.
+// TestKeptRepliesMove checks that a command that ran before its slot moved does not run again in
+// the target shard.
 func TestKeptRepliesMove(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)

@@ -29,7 +29,8 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// Node is one process's part of a cluster: the core, its replicas, and parts that don't know it. Methods are safe for concurrent use.
+// Node is one process's membership in a cluster. It assembles the parts in its fields, which do not
+// refer back to it. Its methods are safe for concurrent use.
 type Node struct {
 	core     core.MapWriter
 	lock     *os.File
@@ -43,7 +44,7 @@ type Node struct {
 	// Pace slows down periodic checks while nodes, leaders and the slot map do not change.
 	Pace *ticks.Pace
 
-	// Each has its own state, and its own methods for other packages.
+	// Each part owns its state and has its own API.
 	Messages    Messages
 	Forwarder   *forward.Forwarder
 	Lending     *lending.Coordinator
@@ -73,9 +74,9 @@ type Node struct {
 	OperatorTerms OperatorTerms
 }
 
-// Open starts a node and returns while it loads its state: see Opened. In plain mode
-// it serves as soon as it has applied its log and elected itself; in cluster mode it forms or joins its
-// cluster in the background.
+// Open starts a node and returns while it is still loading its state (see Opened). A standalone
+// node serves as soon as it has replayed its log and elected itself. A clustered node forms or
+// joins its cluster in the background.
 func Open(o Options) (*Node, error) {
 	if o.NodeTimeout == 0 {
 		o.NodeTimeout = 2 * time.Second
@@ -90,10 +91,11 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.New("a witness joins a server in plain mode and needs the address of one of its nodes")
 	}
 	if len(o.Join) > 0 {
-		o.InitialNodes = append(slices.Clone(o.Join), o.Self) // where it looks for them, and for itself
+		// Discovery looks for the members and for this node's own entry.
+		o.InitialNodes = append(slices.Clone(o.Join), o.Self)
 	}
 	if len(o.InitialNodes) == 0 {
-		o.InitialNodes = []Address{o.Self} // alone
+		o.InitialNodes = []Address{o.Self}
 	}
 	mode := "plain"
 	if o.Cluster && !o.Plain {
@@ -107,7 +109,7 @@ func Open(o Options) (*Node, error) {
 	}
 	n := newNode(o)
 	n.lock = lock
-	n.Pace.Stir() // others may have to hear of this node soon, or this one of them
+	n.Pace.Stir() // Check frequently at first, so that the nodes find each other soon.
 	if err := membership.FinishJoining(o.Dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -120,7 +122,7 @@ func Open(o Options) (*Node, error) {
 	if n.core.Options.Files == nil {
 		n.core.Disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
 	}
-	if n.core.CurrentCluster() != "" && !o.Cluster { // it has taken in others, or joined them
+	if n.core.CurrentCluster() != "" && !o.Cluster { // The node became clustered at run time.
 		if err := n.core.CompletePeerOptions(); err != nil {
 			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
 		}
@@ -140,7 +142,7 @@ func Open(o Options) (*Node, error) {
 		}
 	}
 	n.Startup.BeginLoad(core.StartupLoad)
-	// Both owned by Node. They stop when all is loaded, or n.stop closes; Close waits.
+	// These goroutines exit when loading is complete or the node stops.
 	n.core.Spawn(n.openFiles)
 	n.core.Spawn(n.Startup.ReportProgress)
 	if n.core.ClusterMode() && !o.Witness {
@@ -152,7 +154,7 @@ func Open(o Options) (*Node, error) {
 	return n, nil
 }
 
-// reportRoom logs that the disk is too full for writes, or no longer.
+// reportRoom logs when the disk becomes too full for writes, and when it recovers.
 func (n *Node) reportRoom(full bool, free int64) {
 	if full {
 		n.core.Log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
@@ -161,16 +163,17 @@ func (n *Node) reportRoom(full bool, free int64) {
 	n.core.Log.Info("there is enough free disk space again", "free", free)
 }
 
-// PlainReplica returns this node's replica of the one group of plain mode, that of a witness, too; nil before it is open.
+// PlainReplica returns the local replica of the first shard, which may be a witness, or nil if it
+// is not open.
 func (n *Node) PlainReplica() *store.Replica { return n.core.Replica(core.PlainGroup) }
 
-// Disk returns the watch over the data directory, nil in a simulation.
+// Disk returns the monitor of the data directory, or nil in a simulation.
 func (n *Node) Disk() *store.Disk { return n.core.Disk }
 
 // Log returns the node's logger.
 func (n *Node) Log() hclog.Logger { return n.core.Log }
 
-// openFiles opens what the node has on its disk and reports through Loading.opened.
+// openFiles opens the node's files and tracks the initial load.
 func (n *Node) openFiles() {
 	defer n.Startup.EndLoad(core.StartupLoad)
 	if err := n.openAll(); err == nil && n.core.Clustered() {
@@ -181,11 +184,11 @@ func (n *Node) openFiles() {
 	}
 }
 
-// openAll opens the files, reports that, and returns the error if it couldn't.
+// openAll opens the files, and publishes and returns the result.
 func (n *Node) openAll() error {
 	err := n.openState()
 	if n.core.Stopping() {
-		err = nil // that is why
+		err = nil // Shutdown caused the error.
 	}
 	n.Startup.FinishOpening(err)
 	return err
@@ -193,7 +196,8 @@ func (n *Node) openAll() error {
 
 func (n *Node) openState() error {
 	if n.core.Disk != nil {
-		for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} { // each may write the identity
+		// Each step may write the identity.
+		for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} {
 			err := step()
 			for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
 				n.replicas.AwaitSpace("this node cannot start: the disk is full", err)
@@ -210,13 +214,14 @@ func (n *Node) openState() error {
 	return n.openPlain()
 }
 
-// Opened waits until the node has opened its files, in plain mode all of the snapshot
-// included, and returns the error if it couldn't. False means that ctx ended first.
+// Opened waits until the node has opened its files, including the whole snapshot in plain mode, and
+// returns any error. It returns false if ctx ends first.
 func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.AwaitOpened(ctx) }
 
 func (n *Node) openCluster() error {
 	if id := n.core.Identity(); id.Successor != nil {
-		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) }) // owned by Node; stops when n.stop closes
+		// Exits at the latest when the node stops.
+		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) })
 	} else if id.Cluster != "" {
 		if err := n.replicas.OpenControl(); err != nil {
 			return err
@@ -226,8 +231,7 @@ func (n *Node) openCluster() error {
 	return nil
 }
 
-// Close stops all replicas and leaves. Call HandOver first to spare the others
-// an election.
+// Close stops the node and closes its replicas. Call Leadership.HandOver first to avoid elections.
 func (n *Node) Close() error {
 	if !n.core.EndTasks() {
 		return nil
@@ -258,9 +262,9 @@ func (n *Node) Close() error {
 	return errors.Join(append(errs, n.lock.Close())...)
 }
 
-// Ready waits until the node can answer clients: in plain mode until it has
-// applied its log and elected itself, in cluster mode at once, since others may
-// serve what this node can't yet. False means that ctx ended first.
+// Ready waits until the node can answer clients. A standalone node must first replay its log and
+// elect itself. A clustered node is ready at once, because other nodes may serve what it cannot.
+// Ready returns false if ctx ends first.
 func (n *Node) Ready(ctx context.Context) bool {
 	for !n.core.Clustered() && n.Startup.Loading() {
 		if !retry.Sleep(ctx, 2*time.Millisecond) {
@@ -270,7 +274,7 @@ func (n *Node) Ready(ctx context.Context) bool {
 	return true
 }
 
-// PeerConnections returns how many connections there are from and to other nodes.
+// PeerConnections returns the number of incoming and outgoing peer connections.
 func (n *Node) PeerConnections() int {
 	if !n.Startup.IsOpen() || !n.core.Clustered() {
 		return 0
@@ -307,7 +311,8 @@ func (n *Node) WhenClustered(f func()) { n.core.WhenClustered(f) }
 // whose data directory has the same parent as this one.
 func (n *Node) WroteBeside(head []byte) bool { return n.Files.WroteBeside(head) }
 
-// Releases returns how many nodes run which release, "" while that isn't known. Nodes of the first release don't say theirs.
+// Releases returns how many nodes run each release, or "" if that is not known yet. The first
+// release does not report its version.
 func (n *Node) Releases() string {
 	if !n.core.Clustered() {
 		return placement.ReleaseCounts{n.core.Options.Release: 1}.String()
@@ -315,7 +320,6 @@ func (n *Node) Releases() string {
 	return n.Placement.Releases()
 }
 
-// SetFsync changes appendfsync while the node runs. After an error the policy is
-// what it was, or the log has failed and the node with it. The log in bolt files is
-// always synced.
+// SetFsync changes appendfsync at run time. After an error, either the policy is unchanged or the
+// log has failed and stops the node. Bolt logs are always synced.
 func (n *Node) SetFsync(p wal.Sync) error { return n.replicas.SetFsync(p) }

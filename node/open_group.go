@@ -18,12 +18,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Where the replicas of groups are, and how those of the data are opened.
+// This file opens the replicas of shards and connects their callbacks to the node's parts.
 
-// openGroup opens this node's replica of a data group and, if members are
-// given, founds the group with them; on a replica that has state that does nothing.
-// It takes as long as the loading of a snapshot; the caller has marked the group as busy. life is the one that a new replica has;
-// one that is there has its own.
+// openGroup opens the local replica of a shard, which takes as long as loading its snapshot. The
+// caller must have marked the group as busy. If the replica is new, life is its incarnation, and
+// members, if given, bootstrap the group. An existing replica ignores both.
 func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	if id := n.core.Identity(); !n.core.IsFirstShard(group) && !id.Groups[group] && !n.Startup.IsLoading(core.StartupLoad) {
 		n.Startup.IgnoreLoad(group)
@@ -46,7 +45,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 		return err
 	}
 	if life > 1 {
-		members = nil // the group was founded before
+		members = nil // The group was already bootstrapped.
 	}
 	var t core.GroupLink
 	if n.core.Clustered() {
@@ -57,7 +56,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	o.Replica.NodeID, o.Replica.Files, o.Replica.Transport = slots.ServerID(n.ID(), life), files, t
 	n.Startup.BeginLoad(group)
 	n.Startup.TrackLoad(group, o.Loading)
-	loading := true // until awaitReplay sees to it
+	loading := true // Until AwaitReplay takes over.
 	defer func() {
 		if loading {
 			n.Startup.EndLoad(group)
@@ -70,9 +69,9 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	if err != nil {
 		return errors.Join(err, t.Close(), files.Close())
 	}
-	n.replicas.Add(g) // Close, which waits for this, will close it
+	n.replicas.Add(g) // Close waits for this function and then closes the replica.
 	if n.core.Options.Tracker != nil {
-		n.core.Options.Tracker.Replaced() // nobody announced changes before
+		n.core.Options.Tracker.Replaced() // Earlier changes sent no invalidations.
 	}
 	if members != nil {
 		if err := g.Bootstrap(members); err != nil {
@@ -89,10 +88,11 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 	}
 	core.CampaignIfSoleVoter(t, g.Members(), g.Self())
 	if n.core.Clustered() {
-		// Owned by Node. Stops when the log was applied, or n.stop closes.
+		// The goroutine exits when the log is replayed or the node stops.
 		loading = !n.core.Spawn(func() { n.Startup.AwaitReplay(group, g) })
 		if n.core.IsFirstShard(group) && n.core.PlainCluster() {
-			n.core.Spawn(func() { n.Join.AwaitSync(g) }) // likewise, when the replica has all, or with it
+			// Exits when the replica has caught up or is closed.
+			n.core.Spawn(func() { n.Join.AwaitSync(g) })
 		}
 	}
 	return nil
@@ -123,19 +123,23 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 				return err
 			}
 			if !n.core.IsFirstShard(group) {
-				n.core.Spawn(func() { n.Leadership.Announce(ctx, g) }) // stops with the leadership
+				// Exits when leadership is lost.
+				n.core.Spawn(func() { n.Leadership.Announce(ctx, g) })
 			}
 			if n.core.ClusterMode() {
-				n.core.Spawn(func() { n.Reads.NotifyCommitted(ctx, g) }) // stops with the leadership
+				// Exits when leadership is lost.
+				n.core.Spawn(func() { n.Reads.NotifyCommitted(ctx, g) })
 			}
 			if n.core.Clustered() && n.core.Options.CompareEvery != nil {
-				n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) }) // stops with the leadership
+				// Exits when leadership is lost.
+				n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) })
 			}
 			n.Lending.Recover(group)
-			n.core.Wake() // to have the new leader entered into the map
+			n.core.Wake() // Record the new leader in the slot map.
 			if !n.core.ClusterMode() && n.core.Options.Tracker != nil {
 				n.Forwarder.Of(group).Lead()
-				n.core.Options.Tracker.Replaced() // what clients have read elsewhere, they got no messages about
+				// Clients get no invalidations for keys that they read from the previous leader.
+				n.core.Options.Tracker.Replaced()
 				n.delivery.Lead(group)
 			}
 			return nil
@@ -157,8 +161,8 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	return o
 }
 
-// onFollower: what clients of this node have read from the group, they won't be
-// notified of any longer.
+// onFollower is called when a shard loses leadership. Clients no longer get invalidations for the
+// keys that they have read from it.
 func (n *Node) onFollower(g *store.Group) {
 	n.Reads.NoteLeadershipLost(g.ID())
 	n.Forwarder.Of(g.ID()).Follow()

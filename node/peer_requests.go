@@ -7,16 +7,16 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// Questions that the layers above ask those of other nodes. To this package they are bytes.
+// The layers above this package can send opaque requests to their counterparts on other nodes.
 
-// Answer has the questions of other nodes answered. Until it is called they get an error.
+// Answer sets the handler for requests sent with Ask. Until it is called, these requests fail.
 func (n *Node) Answer(answer func(ctx context.Context, question []byte) ([]byte, error)) {
 	n.WhenClustered(func() {
 		n.core.Mux.Handle(core.SvcAsk, func(ctx context.Context, _ string, question []byte) ([]byte, error) { return answer(ctx, question) })
 	})
 }
 
-// Ask asks another node and returns its answer.
+// Ask sends a request to another node and returns the response.
 func (n *Node) Ask(ctx context.Context, id string, question []byte) ([]byte, error) {
 	to := n.Map().Nodes[id]
 	if to == nil || !n.core.Clustered() {
@@ -25,7 +25,8 @@ func (n *Node) Ask(ctx context.Context, id string, question []byte) ([]byte, err
 	return n.core.Mux.Call(ctx, id, to.PeerAddr(), core.SvcAsk, question)
 }
 
-// Heard returns when this node last heard of another one, zero if it isn't known, as of itself.
+// Heard returns when this node last received data from another one. It returns the zero time if
+// that is unknown or id is this node.
 func (n *Node) Heard(id string) time.Time {
 	if !n.core.Clustered() || id == n.ID() {
 		return time.Time{}
@@ -33,10 +34,11 @@ func (n *Node) Heard(id string) time.Time {
 	return n.core.Mux.Heard(id)
 }
 
-// Linked reports whether there is a connection with another node. It breaks at once when the process there dies.
+// Linked reports whether there is a connection to another node. The connection breaks as soon as
+// that node's process exits.
 func (n *Node) Linked(id string) bool { return n.core.Clustered() && n.core.Mux.Up(id) }
 
-// NodeTimeout is after what time a node that doesn't answer counts as failed.
+// NodeTimeout returns how long a node may be unresponsive before it counts as failed.
 func (n *Node) NodeTimeout() time.Duration {
 	return max(n.core.Options.NodeTimeout, n.core.FailoverTimeout())
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// The reconcile loop makes this node what the map says and reports to the map
-// what it can't know: it runs after every change and a few times a second. Each
-// step looks at the state and does at most a little; what fails is tried again.
+// The reconcile loop brings this node in line with the slot map and reports local state back to it.
+// It runs after every change and a few times a second. Each step does a small amount of work, and
+// the next round retries whatever failed.
 
 func (n *Node) reconcileLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -26,7 +26,8 @@ func (n *Node) reconcileLoop() {
 	o := placement.NewQuorumMonitor(n.core.Core, n.leaders, &n.Health, n.Removal.RejoinIfRemoved)
 	for calls := false; ; {
 		rarely := core.QuietInterval
-		if calls || !o.LeaderlessSince().IsZero() { // a new node listens for calls for a moment only, and what others say of a leader counts no longer
+		// A new node waits only briefly for probes, and leader hints expire just as fast.
+		if calls || !o.LeaderlessSince().IsZero() {
 			rarely = core.ReconcileInterval
 		}
 		next, changed := n.Pace.Next(core.ReconcileInterval, rarely)
@@ -46,7 +47,8 @@ func (n *Node) reconcileLoop() {
 		}
 		m := n.Map()
 		if m.Cluster == "" {
-			calls = n.Replacement.ProbeMissing(m) // a node that has restarted learns the map with a leader only
+			// A restarted node learns the map only when there is a leader.
+			calls = n.Replacement.ProbeMissing(m)
 			continue
 		}
 		if err := n.core.RaiseLevel(m.Level); err != nil {
@@ -61,7 +63,8 @@ func (n *Node) reconcileLoop() {
 		}
 		n.Placement.ReconcileRecoveries(m)
 		n.reportLeaders(ctx, m)
-		if n.Leadership.HasLeft() || m.Nodes[n.ID()] == nil { // clients aren't sent to who isn't in the map
+		// Clients cannot be redirected to a node that is not in the map.
+		if n.Leadership.HasLeft() || m.Nodes[n.ID()] == nil {
 			n.leadNothing(ctx)
 			continue
 		}
@@ -78,15 +81,16 @@ func (n *Node) reconcileLoop() {
 	}
 }
 
-// runReplicas starts the replicas that the map gives this node, and stops and
-// deletes those it has taken away.
+// runReplicas starts the replicas that the map gives this node, and stops and deletes those it has
+// taken away.
 func (n *Node) runReplicas(m *slots.Map) {
 	n.replicas.Reconcile(m, n.Removal.ReleasedGroups(m), n.beginnings(m))
 }
 
-// beginnings returns the groups of which this node is to have a replica that it hasn't begun. An empty replica can vote, so it
-// must not be one that the newest map has given to another node since: only the newest one counts, which its leader confirms.
-// A replica that is there needs nobody's word, and nor do starts that follow.
+// beginnings returns the shards for which this node may create a replica. An empty replica can
+// vote, so it must not be created from an old map that has since been changed. Only a map that the
+// control leader confirms as the newest counts. Reopening an existing replica needs no
+// confirmation.
 func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
 	id := n.core.Identity()
 	if !slices.ContainsFunc(m.GroupIDs(), func(group uint32) bool { return !id.Groups[group] && n.replicas.ShouldHave(&id, m, group) }) {
@@ -110,8 +114,8 @@ func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
 	return begins
 }
 
-// bringUpToDate puts into the group's own state what its new leader knows from
-// elsewhere: the slots the map gives it and the configured thresholds.
+// bringUpToDate proposes the slots from the map and the configured encoding thresholds to a shard
+// that this node has begun to lead.
 func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 	var ops []fsm.Op
 	hidden := -1
@@ -120,7 +124,8 @@ func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 		have, at := m.Owned()
 		if have != nil || n.core.Sharded() {
 			want, epoch := migration.SlotsOf(n.Map(), group)
-			// What the group has sealed may have another owner that this map doesn't know yet: see settle.
+			// Sealed slots may have a new owner that this map does not show yet. Package migration
+			// resolves them.
 			if want != nil && at <= epoch && (have == nil || *have != *want) {
 				ops = append(ops, fsm.Own(want, epoch)...)
 			}
@@ -140,7 +145,7 @@ func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 	return g.Propose(&fsm.Unit{Ops: ops})
 }
 
-// reportLeaders has this node entered into the map for each group it leads.
+// reportLeaders records this node in the slot map as the leader of the shards that it leads.
 func (n *Node) reportLeaders(ctx context.Context, m *slots.Map) {
 	for id, g := range n.Groups() {
 		term := g.Serving()
@@ -152,9 +157,9 @@ func (n *Node) reportLeaders(ctx context.Context, m *slots.Map) {
 	}
 }
 
-// leadGroups does what only a group's leader can do: make the members those
-// of the map, one change at a time, and give the group to its preferred leader. The first group of plain mode
-// stays where it is, as each change of the leader is a pause.
+// leadGroups does the leader's work for each shard: it reconciles the members, one change at a
+// time, and transfers leadership to the preferred node. The first shard in plain mode stays where
+// it is, because each transfer pauses clients.
 func (n *Node) leadGroups(ctx context.Context, m *slots.Map) {
 	for id, g := range n.Groups() {
 		mg := m.Groups[id]
@@ -201,8 +206,8 @@ func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *placement.Failu
 	}
 }
 
-// leadNothing gives away what has come to this node while it leaves, which may take as
-// long as the writing of its RDB file.
+// leadNothing transfers any leadership that this node gains while it shuts down, which can take as
+// long as writing its RDB file.
 func (n *Node) leadNothing(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -214,7 +219,7 @@ func (n *Node) leadNothing(ctx context.Context) {
 		led = append(led, c)
 	}
 	for _, r := range led {
-		if err := r.HandOver(ctx); err != nil { // nil where it doesn't lead
+		if err := r.HandOver(ctx); err != nil { // HandOver returns nil on a follower.
 			n.core.Log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// startMet starts nodes that became one cluster by CLUSTER MEET: their configuration names no others.
+// startMet starts nodes without configured peers and joins them with CLUSTER MEET.
 func startMet(t *testing.T, n int) *cluster {
 	c := startClusterWith(t, n, func(_ int, o *Options) { o.InitialNodes, o.NodeTimeout = nil, 700*time.Millisecond })
 	c.wait("each is a cluster of one", func() bool { return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Map().Cluster == "" }) })
@@ -32,7 +32,7 @@ func startMet(t *testing.T, n int) *cluster {
 	return c
 }
 
-// wipe stops a node and has it lose its disk.
+// wipe stops a node and discards its data.
 func (c *cluster) wipe(i int) {
 	c.stop(i)
 	c.opts[i].Dir = c.t.TempDir()
@@ -47,7 +47,8 @@ func (c *cluster) refuses(i int, why string) {
 	})
 }
 
-// TestLostDiskOfAddedNode: a node whose configuration names no others takes the place that it had, and never serves alone.
+// TestLostDiskOfAddedNode checks that a wiped node without configured peers replaces its former
+// self and never serves alone.
 func TestLostDiskOfAddedNode(t *testing.T) {
 	t.Parallel()
 	c := startMet(t, 3)
@@ -72,8 +73,8 @@ func TestLostDiskOfAddedNode(t *testing.T) {
 	}
 }
 
-// TestLostDiskWhileOthersRestart: a node that has just started again knows the slot map only with a leader. It calls all the same, and the
-// one without its disk waits for the others.
+// TestLostDiskWhileOthersRestart checks that a restarted node probes even without a leader or slot
+// map, and that the wiped node waits for the cluster.
 func TestLostDiskWhileOthersRestart(t *testing.T) {
 	t.Parallel()
 	c := startMet(t, 3)
@@ -82,7 +83,7 @@ func TestLostDiskWhileOthersRestart(t *testing.T) {
 	c.stop(0)
 	c.stop(1)
 	c.start(1)
-	<-membership.CheckedForTest(&c.nodes[1].Replacement) // it has asked around
+	<-membership.CheckedForTest(&c.nodes[1].Replacement) // Wait for its startup probes.
 	c.start(2)
 	c.wait("the new node was called", func() bool { _, called, _ := membership.LastProbeForTest(&c.nodes[2].Replacement); return called })
 	if own := c.nodes[2].core.CurrentCluster(); own != "" {
@@ -93,8 +94,8 @@ func TestLostDiskWhileOthersRestart(t *testing.T) {
 	c.one()
 }
 
-// TestCalledLate: a node that has founded a cluster of its own before the others could call it joins them if nobody has written to
-// it, and else refuses clients and keeps what it has.
+// TestCalledLate checks that a node probed after creating its own cluster joins if it is empty, and
+// otherwise keeps its data and rejects clients.
 func TestCalledLate(t *testing.T) {
 	t.Parallel()
 	c := startMet(t, 3)
@@ -121,7 +122,7 @@ func TestCalledLate(t *testing.T) {
 		c.stop(0)
 		c.stop(1)
 		c.start(2)
-		c.refuses(2, "at the address of a member") // nobody calls it now
+		c.refuses(2, "at the address of a member") // No node probes it now.
 		c.stop(2)
 		if err := os.Remove(filepath.Join(c.opts[2].Dir, datadir.DisplacedFile)); err != nil {
 			t.Fatal(err)
@@ -131,8 +132,8 @@ func TestCalledLate(t *testing.T) {
 	}
 }
 
-// TestRemovedAndBegunAnew: clients may still look for others at the address of a node that was removed. So a new one there serves
-// nobody until it is asked to, and can be added.
+// TestRemovedAndBegunAnew checks that a new node at a removed node's address, which clients may
+// still use, starts without slots and can be added.
 func TestRemovedAndBegunAnew(t *testing.T) {
 	t.Parallel()
 	c := startMet(t, 3)
@@ -145,7 +146,7 @@ func TestRemovedAndBegunAnew(t *testing.T) {
 	c.wipe(2)
 	c.start(2)
 	c.wait("it is alone", func() bool { return c.nodes[2].Map().Cluster != "" })
-	c.wait("it has no slots", func() bool { // on a busy machine it hears late that it is to have none
+	c.wait("it has no slots", func() bool { // On a busy machine, the probe can be late.
 		assigned, _ := c.nodes[2].Map().Assigned()
 		return assigned == 0 && c.nodes[2].Map().Claimed
 	})
@@ -155,7 +156,7 @@ func TestRemovedAndBegunAnew(t *testing.T) {
 	c.one()
 }
 
-// TestHearsLateToHaveNoSlots: the same of a node that serves already, and that nobody has used.
+// TestHearsLateToHaveNoSlots checks the same for an unused node that is already serving.
 func TestHearsLateToHaveNoSlots(t *testing.T) {
 	t.Parallel()
 	c := startLone(t, 1)
@@ -167,8 +168,8 @@ func TestHearsLateToHaveNoSlots(t *testing.T) {
 	c.wait("it can join others", func() bool { return n.Join.IsEmptyAndAlone() && n.ID() == id && len(n.Groups()) == 1 })
 }
 
-// TestOldNodesReturn: when a cluster was recovered, a majority of its old nodes that comes back serves nobody, and those that are
-// wiped join the new cluster, whichever of the nodes they ask first.
+// TestOldNodesReturn checks that a returning majority of a superseded cluster does not serve, and
+// that wiped nodes join the new cluster whichever node they contact first.
 func TestOldNodesReturn(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -197,7 +198,7 @@ func TestOldNodesReturn(t *testing.T) {
 	}
 	for i := range 2 {
 		c.wipe(i)
-		c.start(i) // node 1 is still there with old data when node 0 asks
+		c.start(i) // Node 1 is still there with old data when node 0 asks.
 		c.wait("a wiped node joins the new cluster", func() bool { return c.nodes[i].core.CurrentCluster() == cluster })
 	}
 	c.one()
@@ -209,7 +210,8 @@ func TestOldNodesReturn(t *testing.T) {
 	}
 }
 
-// TestOldPlainNodesReturn: the same holds in plain mode, and what a displaced node has isn't given up by mistake.
+// TestOldPlainNodesReturn checks the same in plain mode, and that a superseded node's data is not
+// discarded by accident.
 func TestOldPlainNodesReturn(t *testing.T) {
 	t.Parallel()
 	c := startClusterWith(t, 3, func(_ int, o *Options) { o.Plain = true })
@@ -238,7 +240,7 @@ func TestOldPlainNodesReturn(t *testing.T) {
 	}
 }
 
-// TestCallsThatMakeNoSense: what others send changes nothing, and neither does a call for another node.
+// TestCallsThatMakeNoSense checks that malformed probes and probes for other nodes have no effect.
 func TestCallsThatMakeNoSense(t *testing.T) {
 	t.Parallel()
 	c := startLone(t, 1)
@@ -278,7 +280,8 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 	c.wait("it serves", func() bool { _, served := n.Map().Assigned(); return served == hashslot.Count })
 }
 
-// TestPlainMembersAreCalled: a node in plain mode that has restarted alone knows no slot map, and calls the others where their clients do.
+// TestPlainMembersAreCalled checks that a plain-mode node that restarts alone, without a slot map,
+// probes the others on their client ports.
 func TestPlainMembersAreCalled(t *testing.T) {
 	t.Parallel()
 	var called sync.Map

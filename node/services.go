@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// offerServices registers the node's side of the services.
+// offerServices registers the handlers of all parts on the peer port.
 func (n *Node) offerServices() {
 	n.core.Mux.HandleInline(core.SvcStatus, n.serveStatus)
 	n.core.Mux.Handle(core.SvcHello, n.serveHello)
@@ -48,10 +48,10 @@ func (n *Node) offerServices() {
 	n.Files.RegisterServices()
 }
 
-// serveStatus answers from memory: it runs where the peer port is read.
+// serveStatus implements core.SvcStatus. It runs on the connection's read loop and must not block.
 func (n *Node) serveStatus(from string, req, dst []byte) []byte {
-	// Who doesn't answer isn't given leadership: without this the new leader
-	// would hand it back to its preferred node, which is about to end.
+	// A leaving node reports no status, so that it gets no leadership. Otherwise, the new leader
+	// would hand it back to this preferred node just before it stops.
 	promise := len(req) == 28
 	if !promise && len(req) != 4 || n.Leadership.IsLeaving() {
 		return dst
@@ -74,7 +74,7 @@ func (n *Node) serveStatus(from string, req, dst []byte) []byte {
 	return dst
 }
 
-// serveHello says who this node is, and hears who asks.
+// serveHello describes this node and records the sender's address.
 func (n *Node) serveHello(_ context.Context, from string, req []byte) ([]byte, error) {
 	var who core.HelloRequest
 	if err := json.Unmarshal(req, &who); err != nil {
@@ -86,7 +86,7 @@ func (n *Node) serveHello(_ context.Context, from string, req []byte) ([]byte, e
 		Free: n.Join.IsEmptyAndAlone() && n.core.CheckMayDiscard() == nil, Found: found, Supersedes: n.Replacement.Supersedes(), Displaced: n.core.IsSuperseded()})
 }
 
-// No two services have one number: a map literal with the same key twice doesn't compile.
+// This literal does not compile if two services share a number.
 var _ = map[byte]struct{}{
 	core.SvcStatus: {}, core.SvcHello: {}, core.SvcFound: {},
 	core.SvcJoin: {}, core.SvcControl: {}, core.SvcVersion: {},

@@ -12,18 +12,18 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// openPlain starts the one group of plain mode: a single voter that elects
-// itself. Nothing listens for other nodes.
+// openPlain opens the shard of a standalone node, whose single voter elects itself. The peer port
+// stays closed.
 func (n *Node) openPlain() error {
 	return n.openGroup(core.PlainGroup, 1, []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.ID()), Address: core.PlainAddr}})
 }
 
-// awaitPlain waits until the group has applied its log and serves: only then is there a
-// complete state. Thresholds that were changed meanwhile are put in force.
+// awaitPlain waits until the shard has replayed its log and serves, because only then is its state
+// complete. It then applies encoding thresholds that changed in the meantime.
 func (n *Node) awaitPlain() {
 	g := n.Groups()[core.PlainGroup]
 	for g.Serving() == 0 {
-		g.Startup.Replaying() // has Loading show the log
+		g.Startup.Replaying() // Updates the loading progress.
 		if !n.core.Sleep(context.Background(), 2*time.Millisecond) {
 			return
 		}
@@ -37,16 +37,16 @@ func (n *Node) awaitPlain() {
 	}
 }
 
-// Loaded returns what the RDB file had that the node began with, or else what its snapshot
-// and its log have made of it, in plain mode. It is complete once the node doesn't load any more.
+// Loaded returns statistics of the data loaded at startup in plain mode, from an RDB file or from
+// the snapshot and log. They are complete once loading has finished.
 func (n *Node) Loaded() fsm.Loaded { return n.Files.LoadedData() }
 
-// beginShards gives a new server alone the groups that it was started with.
+// beginShards divides a new standalone server into its configured number of shards.
 func (n *Node) beginShards() {
 	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() || n.core.Clustered() {
 		return
 	}
-	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 { // SetShards waits for the level
+	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 { // SetShards waits for the level.
 		return
 	}
 	ctx, cancel := n.core.StopContext()

@@ -10,22 +10,25 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Clock is a clock on which the nodes of a server agree: the median of theirs. So one machine whose clock is an hour off changes nothing where there
-// are three. It is for times that people name later, and no promise to clients rests on it.
+// Clock gives the time on which the nodes of a server agree: the median of their clocks. With three
+// machines, one clock that is an hour off has no effect. It provides timestamps that users refer to
+// later. No guarantee to clients depends on it.
 //
-// It may be ahead of the others by as long as a question and its answer take, and is never behind them: what is said to have happened by a time has.
+// It can be ahead of the other nodes by one round trip, but is never behind them. An event that is
+// stamped with a time has therefore happened by that time.
 //
-// A node asks the others only while somebody wants to know, every few seconds; between that their clocks go on as this one's does. Of one that doesn't answer
-// the last answer counts: with it the clock would change just when a node fails.
+// A node polls its peers every few seconds, and only while the clock is in use. In between, it
+// assumes that their clocks advance like its own. An unresponsive node keeps its last reading,
+// because the time would otherwise jump just when a node fails.
 type Clock struct {
 	n    *Core
-	wall func() time.Time // nil: the system's clock
+	wall func() time.Time // If nil, the system clock is used.
 
 	mu      sync.Mutex
-	began   time.Time          // offsets are from here
-	others  map[string]reading // of other nodes' clocks
+	began   time.Time          // The reference point for offsets.
+	others  map[string]reading // Readings by node ID.
 	asked   time.Time
-	waiting int // for answers to the first question; below 0: it wasn't asked
+	waiting int // Outstanding responses of the first poll; negative before that poll.
 }
 
 // NewClock returns the Clock of a node.
@@ -38,21 +41,22 @@ func (c *Clock) RegisterServices() {
 	c.n.Mux.HandleInline(SvcClock, c.serve)
 }
 
-// reading is what another node has said.
+// reading is a sample of another node's clock.
 type reading struct {
-	offset time.Duration // of its clock, from the time that has passed since the beginning
-	took   time.Duration // from the question to the answer
+	offset time.Duration // Its clock minus the time elapsed since Clock.began.
+	took   time.Duration // Round-trip time.
 	at     time.Time
 }
 
 const (
-	clockEvery  = 5 * time.Second // between two questions
-	clockWithin = time.Second     // for an answer: one that takes longer says little
-	clockLasts  = time.Minute     // for which an answer counts for more than a slower one
-	clockNodes  = 9               // whose clocks count: in a large cluster the same few for all
+	clockEvery  = 5 * time.Second // Polling interval.
+	clockWithin = time.Second     // Request timeout. A slower response is too imprecise.
+	clockLasts  = time.Minute     // How long a reading takes precedence over slower ones.
+	clockNodes  = 9               // Number of clocks used. All nodes choose the same ones.
 )
 
-// At returns what time it was, in Unix ms, at a moment of this process. False: the others haven't said their time yet.
+// At converts a local time to the agreed time in Unix milliseconds. It returns false until the
+// first poll has completed.
 func (c *Clock) At(moment time.Time) (ms int64, known bool) {
 	m := c.n.Map()
 	others := c.counted(m)
@@ -97,13 +101,14 @@ func (c *Clock) now() time.Time {
 	return time.Now()
 }
 
-// median returns the one in the middle, or the earlier of two there: all nodes choose the same.
+// median returns the middle value, or the lower of the two middle values, so that all nodes choose
+// the same.
 func median(all []time.Duration) time.Duration {
 	slices.Sort(all)
 	return all[(len(all)-1)/2]
 }
 
-// counted returns the other nodes whose clocks count.
+// counted returns the other nodes whose clocks are used.
 func (c *Clock) counted(m *slots.Map) (all []*slots.Node) {
 	if !c.n.Clustered() {
 		return nil
@@ -117,7 +122,7 @@ func (c *Clock) counted(m *slots.Map) (all []*slots.Node) {
 	return all
 }
 
-// answered notes the time of another node. It was read when the question had been asked, or later.
+// answered records another node's time, which was read no earlier than asked.
 func (c *Clock) answered(id string, asked time.Time, b []byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +135,7 @@ func (c *Clock) answered(id string, asked time.Time, b []byte, err error) {
 	c.others[id] = reading{time.Duration(binary.BigEndian.Uint64(b)) - asked.Sub(c.began), took, now}
 }
 
-// serve implements svcClock.
+// serve implements SvcClock.
 func (c *Clock) serve(_ string, _, dst []byte) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(c.now().UnixNano()))
 }

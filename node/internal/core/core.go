@@ -22,51 +22,53 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Core is what all parts of a node stand on: who it is, what it knows of its cluster, its links to other nodes, its replicas to look at, and
-// its end. It has no way back to Node or to a part. So a part can be read, and tested, with the core and the few questions that it has
-// for others, which its fields name.
+// Core holds what all parts of a node share: its identity, the slot map, the peer connections, a
+// view of the open replicas, and the shutdown signal. It has no reference to the node or to any
+// part, so a part can be read and tested with only a Core and its own interfaces.
 //
-// What only one part asks for isn't here. Who changes the slot map has a mapWriter, which is a core that can do that, and who opens or closes
-// replicas has the replicas.
+// State that only one part needs does not belong here. Changing the slot map requires a MapWriter,
+// and opening or closing replicas requires Replicas.
 //
-// mu guards what stands below it. It is held while the identity is written to the disk, so that no older one is written after a newer, and
-// for nothing else that waits; who holds it asks for no other lock. replicas.mu comes before it.
+// mu guards the fields in its block. It is held while the identity is written, so that an older
+// identity never overwrites a newer one, but during no other blocking operation. Its holder must
+// not acquire another lock. Replicas.mu is acquired before it.
 type Core struct {
-	Options   Options // as given, but for what a node alone learns when it meets others (Options.Meet)
-	Log       hclog.Logger
-	Disk      *store.Disk // the watch over the data directory; nil in a simulation
-	slotMap   *slots.Control
-	ProcessID string          // distinguishes this process from another one with a copy of its files
-	Mux       *peer.Mux       // links to other nodes; not to be looked at before clustered says that there may be some
-	changed   chan struct{}   // the map or a leadership changed: reconcile
-	Pace      *ticks.Pace     // of what looks at nodes, leaders and the map: they have changed lately, or not
-	Stop      <-chan struct{} // closed when the node's end begins
+	Options Options // Read-only outside this package. See CompletePeerOptions.
+	Log     hclog.Logger
+	Disk    *store.Disk // Monitors the data directory; nil in a simulation.
+	slotMap *slots.Control
+	// Distinguishes this process from one that runs on a copy of its files.
+	ProcessID string
+	Mux       *peer.Mux       // Peer connections. Use it only after Clustered has returned true.
+	changed   chan struct{}   // Wakes the reconcile loop.
+	Pace      *ticks.Pace     // Slows down periodic checks while nothing changes.
+	Stop      <-chan struct{} // Closed when shutdown begins.
 	closeStop chan<- struct{} // The sending side of Stop.
 	wg        sync.WaitGroup
 
-	membershipMu sync.Mutex // see alterMembership
+	membershipMu sync.Mutex // See LockMembership.
 
 	mu     sync.Mutex
-	id     *datadir.Identity // see identity and update
+	id     *datadir.Identity // See Identity and UpdateIdentity.
 	self   slots.Node
 	closed bool
-	later  []func() // see WhenClustered
+	later  []func() // See WhenClustered.
 
-	// For reading without a lock.
-	nodeID     atomic.Pointer[string] // see ID
-	clusterID  atomic.Pointer[string] // by which other nodes know this one; "" before it belongs to a cluster
-	several    atomic.Bool            // see clustered
-	level      atomic.Int64           // see Level
-	tolerated  atomic.Int64           // see Health.Tolerate
+	// These fields are read without a lock.
+	nodeID     atomic.Pointer[string] // See ID.
+	clusterID  atomic.Pointer[string] // See AdvertisedCluster.
+	several    atomic.Bool            // See Clustered.
+	level      atomic.Int64           // See Level.
+	tolerated  atomic.Int64           // See SetFailoverTimeout.
 	table      atomic.Pointer[groupTable]
-	control    atomic.Pointer[store.Replica] // nil until this node belongs to a cluster
-	witness    atomic.Pointer[store.Witness] // of the one group of plain mode; nil unless this node is one
-	expelled   atomic.Pointer[string]        // membership of this node when it was removed from its cluster; nil: never
-	superseded atomic.Pointer[Supersession]  // who serves instead of this node; nil: nobody
-	waiting    atomic.Pointer[string]        // why the last attempt to form or join a cluster failed
+	control    atomic.Pointer[store.Replica] // Nil until this node belongs to a cluster.
+	witness    atomic.Pointer[store.Witness] // Nil unless this node is a witness.
+	expelled   atomic.Pointer[string]        // The MembershipKey that was removed, or nil.
+	superseded atomic.Pointer[Supersession]  // See SupersededBy.
+	waiting    atomic.Pointer[string]        // See JoinFailure.
 }
 
-// NewCore returns the core of a node that has yet to read its identity.
+// NewCore returns a Core. Call LoadIdentity and then Initialize before using it.
 func NewCore(o Options) *Core {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
@@ -95,17 +97,18 @@ func (c *Core) Initialize(onMap func(*slots.Map)) {
 	c.slotMap = slots.NewControl(onMap, c.Options.Fatal)
 }
 
-// ID returns the node's ID, 40 hexadecimal digits. It gets another one when it gives up its data to join others.
+// ID returns the node's ID, 40 hexadecimal digits. The ID changes when the node discards its data
+// to join another cluster.
 func (c *Core) ID() string { return *c.nodeID.Load() }
 
-// Self returns the node as it presents itself.
+// Self returns the node's advertised description.
 func (c *Core) Self() slots.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.self
 }
 
-// SetSelf has the node present itself in another way from now on, and returns how it did before.
+// SetSelf replaces the node's advertised description and returns the previous one.
 func (c *Core) SetSelf(self slots.Node) (before slots.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,37 +116,39 @@ func (c *Core) SetSelf(self slots.Node) (before slots.Node) {
 	return before
 }
 
-// Map returns the newest committed slot map this node knows. In plain mode it
-// is empty.
+// Map returns the newest committed slot map that this node knows. It is empty on a standalone node.
 func (c *Core) Map() *slots.Map { return c.slotMap.Map() }
 
 // ResetMap forgets the slot map. The control group must be closed.
 func (c *Core) ResetMap() { c.slotMap.Reset() }
 
-// Level returns the feature level in force.
+// Level returns the active feature level.
 func (c *Core) Level() rules.Level { return rules.Level(c.level.Load()) }
 
 // ClusterMode reports whether hash slots are visible to clients.
 func (c *Core) ClusterMode() bool { return c.Options.Cluster && !c.Options.Plain }
 
-// Clustered reports whether this node is one of several, or meant to be. A node alone in plain mode becomes that while it
-// runs: see grow.go.
+// Clustered reports whether this node belongs to a cluster or is configured to. A standalone node
+// can become clustered while it runs.
 func (c *Core) Clustered() bool { return c.several.Load() }
 
 // SetClustered records that the node is no longer standalone. Mux must be open.
 func (c *Core) SetClustered() { c.several.Store(true) }
 
-// PlainCluster reports whether this node is one of several that look like one server: plain mode on several nodes.
+// PlainCluster reports whether this node is clustered in plain mode, where all nodes appear as one
+// server.
 func (c *Core) PlainCluster() bool { return c.Clustered() && !c.ClusterMode() }
 
-// Sharded reports whether keys are divided among groups: in cluster mode, and where a server in plain mode has several.
+// Sharded reports whether keys are routed by slot: in cluster mode, or in plain mode with several
+// shards.
 func (c *Core) Sharded() bool { return c.ClusterMode() || c.Map().Sharded() }
 
-// IsFirstShard reports whether a group is the one that a server in plain mode begins with. All its nodes have a replica of it, and who leads
-// it is the server's master. Other groups have their replicas and leaders as in cluster mode.
+// IsFirstShard reports whether group is the initial shard of a plain-mode server. Every node has a
+// replica of that shard, and its leader is the server's primary. Other shards are placed as in
+// cluster mode.
 func (c *Core) IsFirstShard(group uint32) bool { return !c.ClusterMode() && group == PlainGroup }
 
-// Groups returns the data groups with a replica here, by ID.
+// Groups returns the local replicas of shards, by group ID. The caller must not modify the map.
 func (c *Core) Groups() map[uint32]*store.Group { return c.table.Load().byID }
 
 // GroupOfSlot returns this node's replica of the slot's group, or nil.
@@ -157,7 +162,7 @@ func (c *Core) GroupOfSlot(slot int) *store.Group {
 // Control returns the replica of the control group, or nil.
 func (c *Core) Control() *store.Replica { return c.control.Load() }
 
-// Replica returns the replica of any group here, the control group included.
+// Replica returns the local replica of any group, including the control group, or nil.
 func (c *Core) Replica(group uint32) *store.Replica {
 	if group == ControlGroup {
 		return c.Control()
@@ -171,13 +176,14 @@ func (c *Core) Replica(group uint32) *store.Replica {
 	return nil
 }
 
-// groupTable holds the data groups with a replica here.
+// groupTable is an immutable index of the local shard replicas.
 type groupTable struct {
 	byID map[uint32]*store.Group
-	few  []*store.Group // all of them, if they aren't many: each command looks for its own
+	// All replicas, if there are at most fewGroups. Every command does this lookup.
+	few []*store.Group
 }
 
-// fewGroups is up to how many a list is quicker than a map.
+// fewGroups is the largest size at which a linear search beats a map.
 const fewGroups = 8
 
 func newGroupTable(groups map[uint32]*store.Group) *groupTable {
@@ -188,7 +194,7 @@ func newGroupTable(groups map[uint32]*store.Group) *groupTable {
 	return t
 }
 
-// group returns a group's replica here, or nil.
+// group returns the local replica of a shard, or nil.
 func (t *groupTable) group(id uint32) *store.Group {
 	for _, g := range t.few {
 		if g.ID() == id {
@@ -198,7 +204,7 @@ func (t *groupTable) group(id uint32) *store.Group {
 	return t.byID[id]
 }
 
-// Wake wakes the reconcile loop, and has others look more often for a while.
+// Wake triggers the reconcile loop and temporarily speeds up other periodic checks.
 func (c *Core) Wake() {
 	c.Pace.Stir()
 	select {
@@ -210,12 +216,12 @@ func (c *Core) Wake() {
 // Woken returns the channel on which the reconcile loop receives the signals of Wake.
 func (c *Core) Woken() <-chan struct{} { return c.changed }
 
-// Call asks another node and decodes its JSON answer.
+// Call sends a JSON request to another node and decodes the response.
 func (c *Core) Call(ctx context.Context, id, addr string, svc byte, req, answer any) error {
 	return CallJSON(ctx, c.Mux, id, addr, svc, req, answer)
 }
 
-// Spawn runs f in a goroutine that Close waits for. Once the node is closed it returns false.
+// Spawn runs f in a goroutine that shutdown waits for. It returns false if shutdown has begun.
 func (c *Core) Spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +232,7 @@ func (c *Core) Spawn(f func()) bool {
 	return true
 }
 
-// DelayClose has Close wait until done is called. Once the node is closed ok is false.
+// DelayClose makes shutdown wait until done is called. It returns false if shutdown has begun.
 func (c *Core) DelayClose() (done func(), ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,7 +243,8 @@ func (c *Core) DelayClose() (done func(), ok bool) {
 	return c.wg.Done, true
 }
 
-// EndTasks has the node end: what it has spawned is over when it returns. False: somebody else has called it before.
+// EndTasks closes Stop and waits for all spawned goroutines. It returns false if it was called
+// before.
 func (c *Core) EndTasks() bool {
 	c.mu.Lock()
 	before := c.closed
@@ -251,7 +258,7 @@ func (c *Core) EndTasks() bool {
 	return true
 }
 
-// Stopping reports whether Close was called.
+// Stopping reports whether shutdown has begun.
 func (c *Core) Stopping() bool {
 	select {
 	case <-c.Stop:
@@ -261,10 +268,10 @@ func (c *Core) Stopping() bool {
 	}
 }
 
-// StopContext returns a context that ends when the node stops. cancel has to be called.
+// StopContext returns a context that is cancelled at shutdown. The caller must call cancel.
 func (c *Core) StopContext() (ctx context.Context, cancel context.CancelFunc) {
 	ctx, cancel = context.WithCancel(context.Background())
-	go func() { // Owned by the caller. Stops with ctx.
+	go func() { // Exits when ctx ends.
 		select {
 		case <-c.Stop:
 			cancel()
@@ -274,12 +281,12 @@ func (c *Core) StopContext() (ctx context.Context, cancel context.CancelFunc) {
 	return ctx, cancel
 }
 
-// Sleep waits, unless ctx ends or the node stops.
+// Sleep waits for d and returns true. It returns false as soon as ctx ends or the node stops.
 func (c *Core) Sleep(ctx context.Context, d time.Duration) bool {
 	return retry.SleepOrStop(ctx, c.Stop, d)
 }
 
-// WaitUntil looks every other moment whether something is so, until it is, ctx ends or the node stops.
+// WaitUntil polls a condition until it holds, ctx ends or the node stops.
 func (c *Core) WaitUntil(ctx context.Context, so func() bool) {
 	for !so() {
 		if !c.Sleep(ctx, LeaderPoll) {
@@ -288,14 +295,14 @@ func (c *Core) WaitUntil(ctx context.Context, so func() bool) {
 	}
 }
 
-// LockMembership keeps others from changing to which cluster this node belongs, or whether it is one of several, until done is called:
-// `defer n.alterMembership()()`.
+// LockMembership prevents other goroutines from changing which cluster this node belongs to, if
+// any, until done is called.
 func (c *Core) LockMembership() (done func()) {
 	c.membershipMu.Lock()
 	return c.membershipMu.Unlock
 }
 
-// TryLockMembership is alterMembership for who doesn't wait: ok is false while somebody else does.
+// TryLockMembership is like LockMembership, but returns false instead of waiting.
 func (c *Core) TryLockMembership() (done func(), ok bool) {
 	if !c.membershipMu.TryLock() {
 		return nil, false
@@ -303,7 +310,7 @@ func (c *Core) TryLockMembership() (done func(), ok bool) {
 	return c.membershipMu.Unlock, true
 }
 
-// WhenClustered calls f as soon as this node is one of several, perhaps now.
+// WhenClustered calls f once the node is clustered, which may be immediately.
 func (c *Core) WhenClustered(f func()) {
 	c.mu.Lock()
 	alone := !c.Clustered()
@@ -316,7 +323,8 @@ func (c *Core) WhenClustered(f func()) {
 	}
 }
 
-// RunClusteredHooks calls what has waited for this node to be one of several, which it is now.
+// RunClusteredHooks calls the functions that WhenClustered has deferred. The node must be
+// clustered.
 func (c *Core) RunClusteredHooks() {
 	c.mu.Lock()
 	waiting := c.later
@@ -327,7 +335,7 @@ func (c *Core) RunClusteredHooks() {
 	}
 }
 
-// CompletePeerOptions completes the options of a node that was alone.
+// CompletePeerOptions calls Options.Meet to fill in the peer options of a node that was standalone.
 func (c *Core) CompletePeerOptions() error {
 	if c.Options.Meet == nil {
 		return errors.New("this node cannot connect to other nodes")
@@ -339,17 +347,19 @@ func (c *Core) CompletePeerOptions() error {
 	if len(o.InitialNodes) == 0 || c.Options.Self != o.Self {
 		o.InitialNodes = []Address{o.Self}
 	}
-	// One by one: the others are read all the time.
+	// Assign only these fields, because the others are read concurrently.
 	c.Options.Self, c.Options.InitialNodes, c.Options.Network, c.Options.Protection = o.Self, o.InitialNodes, o.Network, o.Protection
 	c.Options.Announced, c.Options.HostFor, c.Options.Endpoint = o.Announced, o.HostFor, o.Endpoint
 	return nil
 }
 
+// ErrStopping means that shutdown interrupted an operation.
 var ErrStopping = errors.New("the node is stopping")
 
-// PlainGroup is the number of the group that plain mode begins with, mostly the only one.
+// PlainGroup is the ID of the first shard in plain mode, which is usually the only one.
 const PlainGroup = slots.FirstGroup
 
+// CallJSON sends a JSON request over mux and decodes the response, unless answer is nil.
 func CallJSON(ctx context.Context, mux *peer.Mux, id, addr string, svc byte, req, answer any) error {
 	body, err := json.Marshal(req)
 	if err != nil {

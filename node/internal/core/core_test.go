@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// TestUpdateIdentity: what a node is changes on the disk first, and not at all after an error.
+// TestUpdateIdentity checks that the identity changes on disk first, and not at all after an error.
 func TestUpdateIdentity(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -32,7 +32,7 @@ func TestUpdateIdentity(t *testing.T) {
 	if err != nil || !saved.Groups[1] || !c.Identity().Groups[1] {
 		t.Errorf("group 1 isn't noted: %v on the disk, error %v", saved.Groups, err)
 	}
-	c.Identity().Groups[2] = true // a copy
+	c.Identity().Groups[2] = true // A copy.
 	if err := c.UpdateIdentity(func(next *datadir.Identity) bool { next.Groups[3] = true; return false }); err != nil {
 		t.Error(err)
 	}
@@ -47,7 +47,7 @@ func TestUpdateIdentity(t *testing.T) {
 	}
 }
 
-// TestWhenClustered: what waits for a node to be one of several is called once, when it is.
+// TestWhenClustered checks that each hook runs once, when the node becomes clustered.
 func TestWhenClustered(t *testing.T) {
 	c, calls := NewCore(Options{}), 0
 	c.WhenClustered(func() { calls++ })
@@ -63,7 +63,7 @@ func TestWhenClustered(t *testing.T) {
 	}
 }
 
-// TestEnd: the end of a node waits for what it has begun, and nothing begins afterwards.
+// TestEnd checks that shutdown waits for running tasks and rejects new ones.
 func TestEnd(t *testing.T) {
 	c, ended := NewCore(Options{}), false
 	if !c.Spawn(func() { <-c.Stop; ended = true }) {
@@ -73,7 +73,7 @@ func TestEnd(t *testing.T) {
 	if !ok {
 		t.Fatal("a node that runs doesn't wait")
 	}
-	go func() { <-c.Stop; done() }() // ends with the node
+	go func() { <-c.Stop; done() }() // Ends with the node.
 	if !c.EndTasks() || !ended {
 		t.Error("the end didn't wait")
 	}

@@ -6,17 +6,19 @@ import (
 	"time"
 )
 
-// What a node asks of others has a bound that doesn't depend on how many they are. Else a cluster's work grows with the square of its size, and
-// most of all when nodes are late because they have too much to do. So those who would ask everybody ask a few: the same ones where an opinion is
-// wanted (panel), and one after the other where each has to be asked some time (turns).
+// The number of requests that a node sends must not depend on the cluster's size. Otherwise, the
+// total work grows quadratically, especially when nodes are slow because they are overloaded. A
+// node therefore asks a fixed sample if it needs an opinion (SampleSize), and takes turns if it
+// must eventually contact everyone (Rotation).
 
-// SampleSize is how many nodes are asked for their opinion.
+// SampleSize is the number of nodes that are asked for an opinion.
 const SampleSize = 8
 
-// Rotation is when each was asked last. The zero value works.
+// Rotation records when each target was last contacted. The zero value is ready to use.
 type Rotation map[string]time.Time
 
-// Next returns those who are asked now: so many at the most, first who has waited longest, and nobody before his pause is over. pause may be nil.
+// Next selects up to most targets, preferring those that have waited longest, and marks them as
+// contacted. It skips targets whose pause has not elapsed. pause may be nil.
 func (t *Rotation) Next(all []string, most int, pause func(string) time.Duration) []string {
 	if *t == nil {
 		*t = Rotation{}
@@ -33,14 +35,15 @@ func (t *Rotation) Next(all []string, most int, pause func(string) time.Duration
 	return due
 }
 
-// Keep forgets all but those for whom stays is true.
+// Keep drops the targets for which stays returns false.
 func (t Rotation) Keep(stays func(string) bool) {
 	maps.DeleteFunc(t, func(id string, _ time.Time) bool { return !stays(id) })
 }
 
-// IsBystander reports whether nothing waits for what this node does about the loss of another one: in a large cluster, where the two have no data group in
-// common and neither has a say in the control group. Hundreds of these notice the same end in the same moment, and they take their time: on shared
-// processors those who elect would wait for them.
+// IsBystander reports whether nothing depends on this node's reaction to the loss of another. That
+// is so in a large cluster if they share no shard, this node is no control voter, and the other is
+// not the control leader. Hundreds of bystanders notice an exit at once. They delay their reaction,
+// so that they do not take shared CPUs from the nodes that hold elections.
 func (c *Core) IsBystander(id string) bool {
 	m, control := c.Map(), c.Control()
 	if len(m.Nodes) <= 2*SampleSize || control == nil {
@@ -57,5 +60,5 @@ func (c *Core) IsBystander(id string) bool {
 	return true
 }
 
-// BystanderDelay is how long a bystander does nothing at the least, and half of the most.
+// BystanderDelay is the minimum delay of a bystander. The maximum is twice as long.
 const BystanderDelay = time.Second

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestTurns: few are asked at a time, each gets its turn, and none before its pause is over.
+// TestTurns checks that a Rotation limits each round, reaches every target and respects pauses.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked Rotation

@@ -6,15 +6,16 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// The feature level says by which rules a cluster, or a node alone, stores and sends (package rules). It rises
-// when all nodes have a build that knows the next, and no operator holds it. So a new build among old ones behaves
-// as they do, and until the level rises each node can go back to the build it had.
+// The feature level selects the storage and wire formats (see package rules). It rises when all
+// nodes support the next level and no operator limits it. Until then, a new build behaves like the
+// old ones, and every node can be rolled back.
 //
-// In a cluster the level is in the slot map, and its rise is an entry of the control group's log by the new
-// level: a build that doesn't know it stops there. A node alone has it in its identity. That is also where a node of
-// a cluster notes it, as its version: an older build looks at that first, and touches nothing.
+// A cluster stores the level in its slot map. The entry that raises it is written at the new level,
+// so a build that does not support it stops there. Every node, clustered or standalone, also stores
+// the level as the version of its identity. An older build checks that first and leaves the data
+// untouched.
 
-// HighestLevel returns the level that this node agrees to.
+// HighestLevel returns the highest feature level that this node accepts.
 func (c *Core) HighestLevel() rules.Level {
 	highest := c.provenLevel()
 	if c.Options.MaxLevel != nil {
@@ -25,7 +26,8 @@ func (c *Core) HighestLevel() rules.Level {
 	return highest
 }
 
-// UnprovenPeers returns the addresses of the other members that don't stand as asked for.
+// UnprovenPeers returns the addresses of the other members whose authentication state does not
+// satisfy well.
 func (c *Core) UnprovenPeers(m *slots.Map, well func(peer.ProofState) bool) []string {
 	var out []string
 	for _, id := range m.NodeIDs() {
@@ -36,8 +38,8 @@ func (c *Core) UnprovenPeers(m *slots.Map, well func(peer.ProofState) bool) []st
 	return out
 }
 
-// provenLevel returns the highest level at which this node could still talk to all members: from rules.ProvenNodes on
-// they have to prove who they are, if they are on other machines.
+// provenLevel returns the highest level at which this node could still talk to all members. From
+// rules.ProvenNodes on, members on other machines must authenticate.
 func (c *Core) provenLevel() rules.Level {
 	if !c.Clustered() || c.Level().Has(rules.ProvenNodes) {
 		return rules.Newest

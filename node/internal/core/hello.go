@@ -5,28 +5,32 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Hello is how a node presents itself to one that doesn't know it.
+// Hello is a node's description of itself, in response to SvcHello.
 type Hello struct {
 	Node    string `json:"node"`
 	Cluster string `json:"cluster"`
-	Process string `json:"process"` // drawn at each start
+	Process string `json:"process"` // Generated at each start.
 
-	Level rules.Level `json:"level,omitempty"` // the highest that the node agrees to; 0: the first
-	// Nodes of the first releases don't say these.
-	Self *slots.Node `json:"self,omitempty"` // what the node is called
-	Up   []string    `json:"up,omitempty"`   // nodes of its map that it is connected with
+	Level rules.Level `json:"level,omitempty"` // The highest accepted level. Zero means the first.
+	// Early releases omit the following fields.
+	Self *slots.Node `json:"self,omitempty"` // The node's advertised description.
+	Up   []string    `json:"up,omitempty"`   // The members that it is connected to.
 
-	Free bool `json:"free,omitempty"` // the node is alone and has no keys, and would join others in cluster mode
+	// It is alone and empty, and could join a cluster in cluster mode.
+	Free bool `json:"free,omitempty"`
 
-	// Found has where the nodes that are looked for have answered, by ID.
+	// Found has the addresses of the nodes in HelloRequest.Find, by ID.
 	Found map[string][]string `json:"found,omitempty"`
 
-	Supersedes []string `json:"supersedes,omitempty"` // clusters from which the node's own was recovered
-	Displaced  bool     `json:"displaced,omitempty"`  // the node serves nobody and takes nobody in: see displaced.go
+	// Clusters from which its cluster was recovered.
+	Supersedes []string `json:"supersedes,omitempty"`
+	// It is superseded, so it neither serves nor admits nodes.
+	Displaced bool `json:"displaced,omitempty"`
 }
 
-// HelloRequest is what a node says that asks another who it is. Nodes of the first releases say nothing.
+// HelloRequest is the request of SvcHello. Early releases send an empty one.
 type HelloRequest struct {
-	Self *slots.Node `json:"self,omitempty"` // what the node is called
-	Find []string    `json:"find,omitempty"` // nodes that it looks for: itself is one, as another may have its ID
+	Self *slots.Node `json:"self,omitempty"` // The node's advertised description.
+	// Nodes to locate. It includes the sender, to detect a duplicate of its ID.
+	Find []string `json:"find,omitempty"`
 }

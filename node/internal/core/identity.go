@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Who this node is, and to whom it belongs. The identity stands in a file of its own (datadir.Identity), which is written before
-// anything follows from it. Whether the node still is what it says there, others may know better: they may have removed it, or have put
-// another one in its place.
+// The identity (datadir.Identity) records the node's ID, its cluster and its replicas. Every change
+// is persisted before the node acts on it. Other nodes can still invalidate it, by removing or
+// superseding this node.
 
-// Identity returns the node's identity as it is now. To change what it returns changes nothing: see update.
+// Identity returns a copy of the node's identity. Use UpdateIdentity to change it.
 func (c *Core) Identity() datadir.Identity {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -25,8 +25,9 @@ func copyOf(id *datadir.Identity) datadir.Identity {
 	return next
 }
 
-// UpdateIdentity changes the node's identity, on the disk first: after an error it is as it was. change gets a copy, and returns false if
-// there is nothing to write. The lock is held: it must neither wait nor ask for the identity.
+// UpdateIdentity changes the identity, on disk first, so that an error leaves it unchanged. change
+// modifies a copy and returns false if there is nothing to write. It runs with the lock held, so it
+// must not block or read the identity through the Core.
 func (c *Core) UpdateIdentity(change func(next *datadir.Identity) bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,20 +42,21 @@ func (c *Core) UpdateIdentity(change func(next *datadir.Identity) bool) error {
 	return nil
 }
 
-// NewIdentity returns the identity that this node is about to have, in a cluster and under an ID that it has there. It has no replica yet.
+// NewIdentity returns an identity without replicas for the given node ID and cluster.
 func (c *Core) NewIdentity(mode, id, cluster string) *datadir.Identity {
 	return &datadir.Identity{Version: c.Level(), Needs: c.Level().Release(), Node: id, Mode: mode, Log: c.Options.LogStore, Cluster: cluster,
 		Groups: map[uint32]bool{}, GivenUp: map[uint32]bool{}}
 }
 
-// CurrentCluster returns the cluster to which this node belongs by its identity, "" if it belongs to none.
+// CurrentCluster returns the cluster ID in the identity, or "" if the node belongs to no cluster.
 func (c *Core) CurrentCluster() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.id.Cluster
 }
 
-// RaiseLevel writes a higher level into the node's identity, before anything is written by it.
+// RaiseLevel persists a higher feature level in the identity, before any data is written at that
+// level.
 func (c *Core) RaiseLevel(l rules.Level) error {
 	if l <= c.Level() {
 		return nil
@@ -71,7 +73,8 @@ func (c *Core) RaiseLevel(l rules.Level) error {
 	return nil
 }
 
-// MembershipKey names a node as one of this node's cluster: it may leave with its ID (merge.go).
+// MembershipKey combines a node ID with the current cluster ID. The node ID alone is ambiguous,
+// because a node keeps it when clusters merge.
 func (c *Core) MembershipKey(id string) string { return id + " " + c.AdvertisedCluster() }
 
 // Removed reports whether this node was removed from its cluster.
@@ -83,7 +86,7 @@ func (c *Core) Removed() bool {
 // IsSuperseded reports whether another cluster serves in this node's place.
 func (c *Core) IsSuperseded() bool { return c.superseded.Load() != nil }
 
-// Refusal returns the error reply of a node that serves nobody any more, "" if it may.
+// Refusal returns the error reply of a removed or superseded node, or "" if the node may serve.
 func (c *Core) Refusal() string {
 	if d := c.superseded.Load(); d != nil {
 		return d.Reply()
@@ -94,7 +97,7 @@ func (c *Core) Refusal() string {
 	return ""
 }
 
-// RemovedReply returns the reply to commands at this node once it was removed.
+// RemovedReply returns the error reply of a removed node.
 func (c *Core) RemovedReply() string {
 	if c.ClusterMode() {
 		return errRemoved
@@ -102,7 +105,8 @@ func (c *Core) RemovedReply() string {
 	return errRemovedPlain
 }
 
-// CheckMayDiscard returns an error if this node is displaced: nobody else may have its data.
+// CheckMayDiscard returns an error if this node is superseded, because it may hold the only copy of
+// its data.
 func (c *Core) CheckMayDiscard() error {
 	if !c.IsSuperseded() {
 		return nil
@@ -111,7 +115,7 @@ func (c *Core) CheckMayDiscard() error {
 		"start it as a new node, stop it, delete %s and start it again", c.Options.Dir)
 }
 
-// TakeIdentity has the node be another one from now on, by an identity that is on the disk already.
+// TakeIdentity switches to an identity that is already on disk.
 func (c *Core) TakeIdentity(next *datadir.Identity) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,16 +155,16 @@ func (c *Core) SetSuperseded(d *Supersession) { c.superseded.Store(d) }
 // EnterSuperseded marks the node as superseded. It returns false if the node already was.
 func (c *Core) EnterSuperseded(d *Supersession) bool { return c.superseded.CompareAndSwap(nil, d) }
 
-// Supersession says who serves instead of this node.
+// Supersession identifies the cluster that serves instead of this node.
 type Supersession struct {
 	Cluster string `json:"cluster"`
-	At      string `json:"at"` // one of its members, for clients
-	// Superseded says that the cluster was recovered from that of this node; else this node has begun anew at the address of one of
-	// its members.
+	At      string `json:"at"` // The client address of one of its members.
+	// Superseded is true if that cluster was recovered from this node's cluster. Otherwise, this
+	// node started as a new node at the address of one of its members.
 	Superseded bool `json:"superseded,omitempty"`
 }
 
-// Reply returns the error that clients get.
+// Reply returns the error reply for clients.
 func (d *Supersession) Reply() string {
 	if d.Superseded {
 		return "CLUSTERDOWN This node's cluster was recovered without it and now runs at " + d.At + ". If no data is missing there, delete this node's data so that it can join that cluster"

@@ -14,17 +14,17 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// ErrNotAway says that a new node has to wait for its place. Other nodes get it as text.
+// ErrNotAway means that a new node must wait before it replaces a member. Peers match its text.
 var ErrNotAway = errors.New("hasn't been away for long enough to be taken for lost")
 
-// mayJoin looks for the members whose place a new node would take, before the leader of the control group
-// proposes the change: see slots/address.go. One that is found anywhere lives, and has only moved or can't be reached
-// from here.
+// mayJoin checks the members that a joining node would replace, before the control leader proposes
+// the join (see slots/address.go). A member that any node can reach is alive: it has only moved, or
+// is unreachable from here.
 func (w MapWriter) mayJoin(ctx context.Context, change []byte) error {
 	var ch slots.Change
 	m := w.Map()
 	if json.Unmarshal(change, &ch) != nil || ch.Join == nil || !max(ch.Version, m.Level).Has(rules.NodeAddresses) {
-		return nil // the state machine says what is wrong, if anything
+		return nil // The state machine rejects invalid changes.
 	}
 	for _, old := range m.Claims(ch.Join) {
 		lives := w.lives(ctx, m, old.Node)
@@ -39,7 +39,7 @@ func (w MapWriter) mayJoin(ctx context.Context, change []byte) error {
 	return nil
 }
 
-// lives reports whether this node or one that answers it is connected with a member.
+// lives reports whether this node, or any node that responds, is connected to the member.
 func (w MapWriter) lives(ctx context.Context, m *slots.Map, old *slots.Node) bool {
 	if old.ID == w.ID() || w.Mux.Up(old.ID) {
 		return true
@@ -52,7 +52,7 @@ func (w MapWriter) lives(ctx context.Context, m *slots.Map, old *slots.Node) boo
 		if id == w.ID() {
 			continue
 		}
-		// Ends with the answer, for which there is a limit; waited for below.
+		// Bounded by the timeout and awaited below.
 		wg.Go(func() {
 			var h Hello
 			if w.Call(ctx, id, node.PeerAddr(), SvcHello, struct{}{}, &h) == nil && (id == old.ID || slices.Contains(h.Up, old.ID)) {

@@ -12,23 +12,25 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// LateLink is the transport of a group that has begun alone. It leads nowhere until the node has links with others, and then
-// to them: the library keeps the transport that it was started with. The timeouts are those of several nodes from the start,
-// since the library can't change the leader's lease; so a group of one stands for election by itself at once
-// (standIfSole).
+// LateLink is the Raft transport of a shard on a standalone node. It is unconnected until Bind is
+// called, and exists because hashicorp/raft cannot replace its transport. The library cannot change
+// the leader lease either, so the shard uses cluster timeouts from the start and relies on
+// CampaignIfSoleVoter for a fast first election.
 type LateLink struct {
-	requests   chan raft.RPC
-	heartbeats func(uint64, raft.ServerID) (uint64, bool) // set before anybody can bind
-	guard      func(candidate string) bool                // likewise
-	ballots    func(request any)                          // likewise
-	to         atomic.Pointer[link]                       // nil: there are no others
+	requests chan raft.RPC
+	// This and the next two fields are set before Bind can be called.
+	heartbeats func(uint64, raft.ServerID) (uint64, bool)
+	guard      func(candidate string) bool
+	ballots    func(request any)
+	to         atomic.Pointer[link] // Nil while the node is standalone.
 }
 
 var errAlone = errors.New("this node is alone")
 
+// NewLateLink returns an unbound link.
 func NewLateLink() *LateLink { return &LateLink{requests: peer.Requests()} }
 
-// Bind connects the group with its replicas on other nodes.
+// Bind connects the group to its replicas on other nodes.
 func (l *LateLink) Bind(mux *peer.Mux, group uint32) {
 	to := linkOf(mux, mux.GroupOn(group, l.requests), group)
 	to.SetHeartbeats(l.heartbeats)
@@ -37,20 +39,20 @@ func (l *LateLink) Bind(mux *peer.Mux, group uint32) {
 	l.to.Store(to)
 }
 
-// Unbind takes bind back, before anybody has joined.
+// Unbind undoes Bind, before any node has joined.
 func (l *LateLink) Unbind() {
 	if to := l.to.Swap(nil); to != nil {
-		_ = to.Close() // never fails
+		_ = to.Close() // It never fails.
 	}
 }
 
 // SetHeartbeats implements store.Transport.
 func (l *LateLink) SetHeartbeats(f func(uint64, raft.ServerID) (uint64, bool)) { l.heartbeats = f }
 
-// SetVoteGuard is GroupTransport's.
+// SetVoteGuard stores the vote guard for peer.GroupTransport.
 func (l *LateLink) SetVoteGuard(refuses func(string) bool) { l.guard = refuses }
 
-// AskPromise is link's.
+// AskPromise requests a lease promise through the bound link.
 func (l *LateLink) AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, want store.Promise, answer func(store.Status, error)) {
 	if to := l.to.Load(); to != nil {
 		to.AskPromise(id, addr, limit, want, answer)
@@ -59,7 +61,7 @@ func (l *LateLink) AskPromise(id raft.ServerID, addr raft.ServerAddress, limit t
 	answer(store.Status{}, store.ErrNoQuorum)
 }
 
-// SetBallots keeps what sees requests for votes: see peer.GroupTransport.
+// SetBallots stores the observer of vote requests for peer.GroupTransport.
 func (l *LateLink) SetBallots(f func(request any)) { l.ballots = f }
 
 // AskStatus implements store.Transport.
@@ -71,7 +73,8 @@ func (l *LateLink) AskStatus(id raft.ServerID, addr raft.ServerAddress, limit ti
 	answer(store.Status{}, store.ErrNoQuorum)
 }
 
-// Own is GroupTransport's. Alone there is nobody who could be silent.
+// Own delegates to peer.GroupTransport. A standalone node does not need it, because it has no peer
+// that could fall silent.
 func (l *LateLink) Own(request any) (raft.RPCResponse, error) {
 	if to := l.to.Load(); to != nil {
 		return to.Own(request)
@@ -79,7 +82,7 @@ func (l *LateLink) Own(request any) (raft.RPCResponse, error) {
 	return raft.RPCResponse{}, errAlone
 }
 
-// AskLeads is link's.
+// AskLeads asks a peer through the bound link whether it leads.
 func (l *LateLink) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(bool, error)) {
 	if to := l.to.Load(); to != nil {
 		to.AskLeads(id, addr, limit, answer)
@@ -88,13 +91,13 @@ func (l *LateLink) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit tim
 	answer(false, errAlone)
 }
 
-// Stand has the replica stand for election at once.
+// Stand makes the replica start an election immediately.
 func (l *LateLink) Stand() { peer.Stand(l.requests) }
 
 // Consumer implements raft.Transport.
 func (l *LateLink) Consumer() <-chan raft.RPC { return l.requests }
 
-// LocalAddr implements raft.Transport. Others find the node by its ID.
+// LocalAddr implements raft.Transport. Peers find the node by its ID instead.
 func (l *LateLink) LocalAddr() raft.ServerAddress { return PlainAddr }
 
 // EncodePeer implements raft.Transport.
@@ -111,7 +114,7 @@ func (l *LateLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raf
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// through has another node asked, if there are any.
+// through calls ask with the bound link, or fails if there is none.
 func (l *LateLink) through(ask func(*link) error) error {
 	if to := l.to.Load(); to != nil {
 		return ask(to)
@@ -150,7 +153,7 @@ func (l *LateLink) Close() error {
 	return nil
 }
 
-// CampaignIfSoleVoter has a replica that needs no other's vote stand for election at once: there is nobody to wait for.
+// CampaignIfSoleVoter starts an election immediately if the replica is the only voter.
 func CampaignIfSoleVoter(t interface{ Stand() }, members []raft.Server, self string) {
 	sole := false
 	for _, s := range members {
@@ -166,11 +169,11 @@ func CampaignIfSoleVoter(t interface{ Stand() }, members []raft.Server, self str
 	}
 }
 
-// GroupLink is what a data group is connected by.
+// GroupLink is the Raft transport of a shard.
 type GroupLink interface {
 	store.Transport
 	Stand()
 }
 
-// PlainAddr is the address of the one replica, which nobody dials.
+// PlainAddr is the Raft address of a standalone replica. It is never dialed.
 const PlainAddr = "plain"

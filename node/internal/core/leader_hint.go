@@ -7,27 +7,29 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A link between two nodes can fail while a third reaches both. Then no election comes, as the majority hears the leader; but
-// the node that doesn't would reply to its clients that the cluster is down, though they may reach the leader well. So a node that
-// misses a leader asks the others whom they hear.
+// The link between two nodes can fail while a third reaches both. There is no election, because the
+// majority still hears the leader. The isolated follower would report that the cluster is down,
+// although its clients may be able to reach the leader. A node without a leader therefore asks its
+// peers for a hint.
 //
-// When the leader itself has failed, all lose it at about the same time, and one that notices later must not send clients to it:
-// only who has heard the leader within a part of the time after which others miss it may say so.
+// If the leader itself has failed, a peer that has not noticed yet must not direct clients to it. A
+// node therefore gives a hint only if it has heard the leader within a fraction of the election
+// timeout.
 
 const (
 	hintLasts = 500 * time.Millisecond
-	hintPause = 20 * time.Millisecond // between two questions for the same group
+	hintPause = 20 * time.Millisecond // Minimum interval between requests for one group.
 )
 
-// leaderHint is what others have said of a group's leader.
+// leaderHint is a group's leader according to other nodes.
 type leaderHint struct {
-	node  string // "": none has named one
+	node  string // Empty if no peer has named one.
 	term  uint64
 	said  time.Time
 	asked time.Time
 }
 
-// HintedLeader returns the leader that others hear, "" if none has named one a moment ago.
+// HintedLeader returns the leader from a recent hint, or "".
 func (l *Leaders) HintedLeader(group uint32) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,7 +39,7 @@ func (l *Leaders) HintedLeader(group uint32) string {
 	return ""
 }
 
-// mayAsk reports whether it is time for another question, and notes it.
+// mayAsk reports whether another request is due, and if so records it.
 func (l *Leaders) mayAsk(group uint32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +58,7 @@ func (l *Leaders) mayAsk(group uint32) bool {
 	return true
 }
 
-// said notes an answer. An older term counts when nothing newer has been said for a while.
+// said records a hint. An older term is accepted only after the newer hint has expired.
 func (l *Leaders) said(group uint32, node string, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,7 +67,8 @@ func (l *Leaders) said(group uint32, node string, term uint64) {
 	}
 }
 
-// RequestHints asks the nodes that have a replica of a group who leads it. It doesn't wait: see leaderHeard.
+// RequestHints asks a group's members who leads it, without blocking. HintedLeader returns the
+// result.
 func (l *Leaders) RequestHints(m *slots.Map, group uint32, members []string) {
 	if !l.mayAsk(group) {
 		return
@@ -88,7 +91,7 @@ func (l *Leaders) RequestHints(m *slots.Map, group uint32, members []string) {
 	}
 }
 
-// serveHeard runs where the peer port is read.
+// serveHeard runs on the connection's read loop and must not block.
 func (l *Leaders) serveHeard(_ string, req, dst []byte) []byte {
 	if len(req) != 4 {
 		return dst

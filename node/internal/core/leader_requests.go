@@ -11,14 +11,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Questions to the leader of a group, wherever it is. Each may come twice.
+// Requests to a group's leader are routed to whichever node leads. They can be delivered twice, so
+// their handlers must be idempotent.
 
 type service = func(ctx context.Context, from string, req []byte) ([]byte, error)
 
-// NotLeaderPrefix is how the answer of a node begins that doesn't lead a group any more.
+// NotLeaderPrefix starts the error of a node that no longer leads a group. Peers match this text.
 const NotLeaderPrefix = "this node doesn't lead group"
 
-// LedGroup returns a group that this node leads.
+// LedGroup returns the local replica of a shard, or an error if this node does not lead it.
 func (l *Leaders) LedGroup(group uint32) (*store.Group, error) {
 	if g := l.n.Groups()[group]; g != nil && g.Serving() != 0 {
 		return g, nil
@@ -26,7 +27,8 @@ func (l *Leaders) LedGroup(group uint32) (*store.Group, error) {
 	return nil, fmt.Errorf("%s %d", NotLeaderPrefix, group)
 }
 
-// CallLeader asks the leader of a group, which may be this node. answer may be nil.
+// CallLeader sends a JSON request to the leader of a group, which may be this node. answer may be
+// nil.
 func (l *Leaders) CallLeader(ctx context.Context, group uint32, svc byte, req, answer any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -39,7 +41,8 @@ func (l *Leaders) CallLeader(ctx context.Context, group uint32, svc byte, req, a
 	return json.Unmarshal(b, answer)
 }
 
-// CallWithRetry is askLeader for a request without an answer that waits for an election until ctx ends.
+// CallWithRetry is like CallLeader for a request without a response, but retries across elections
+// until ctx ends.
 func (l *Leaders) CallWithRetry(ctx context.Context, group uint32, svc byte, req any) error {
 	for {
 		err := l.CallLeader(ctx, group, svc, req, nil)
@@ -52,8 +55,8 @@ func (l *Leaders) CallWithRetry(ctx context.Context, group uint32, svc byte, req
 	}
 }
 
-// SendToLeader sends a request to the leader of a group and returns the answer. An election is waited for: all of these requests may
-// come twice.
+// SendToLeader sends a raw request to the leader of a group and returns the response. It retries
+// during an election, so the request may be delivered twice.
 func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body []byte) (answer []byte, err error) {
 	for deadline := time.Now().Add(RedirectWait); ; {
 		id := ""
@@ -89,7 +92,8 @@ func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body
 	}
 }
 
-// replaced reports whether an error, perhaps of another node, says that a group has another leader now, or soon.
+// replaced reports whether a local or remote error means that the group's leader has changed or is
+// changing.
 func replaced(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, NotLeaderPrefix) || strings.Contains(text, store.ErrNotLeader.Error()) || strings.Contains(text, store.ErrUncertain.Error())

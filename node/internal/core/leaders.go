@@ -8,23 +8,25 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Who leads a group stands in the map. After a failover that can be late: the leader of the control group may have ended with the
-// group's own. So a new leader also notifies all nodes by itself, and clients that ask any of them are sent to it at once.
+// The slot map records each group's leader, but it can lag after a failover, because the control
+// leader may have failed too. A new leader therefore also notifies all nodes directly, so that they
+// can redirect clients at once.
 
-// Leaders knows who leads which group, by the map and by what this node has heard since, and asks them. Safe for concurrent use.
+// Leaders tracks the leader of each group, from the slot map and newer announcements, and sends
+// requests to leaders. It is safe for concurrent use.
 type Leaders struct {
 	n        *Core
-	services map[byte]service // by which the leaders of groups answer each other, by number; fixed before the first question
+	services map[byte]service // Handlers by service number. Fixed before the first request.
 
 	mu     sync.Mutex
-	heard  map[uint32]slots.Leader // by group, of those in the map
-	ended  map[string]time.Time    // when the processes of nodes have ended that haven't been seen since
-	asked  map[string]bool         // nodes that are being asked whether theirs has
-	others map[uint32]*leaderHint  // what other nodes say of groups whose leader this one doesn't hear
-	none   map[uint32]absence      // groups of the map for whose leaders clients are waiting, or were a moment ago
+	heard  map[uint32]slots.Leader // Announced leaders of the groups in the map.
+	ended  map[string]time.Time    // Exit times of nodes that have not reconnected.
+	asked  map[string]bool         // Nodes with an exit check in progress.
+	others map[uint32]*leaderHint  // Hints for groups whose leader this node cannot hear.
+	none   map[uint32]absence      // Groups for whose leader clients have recently waited.
 }
 
-// NewLeaders returns the leaders of a node.
+// NewLeaders returns the Leaders of a node.
 func NewLeaders(n *Core) *Leaders {
 	return &Leaders{n: n, services: map[byte]service{}}
 }
@@ -40,14 +42,14 @@ func (l *Leaders) RegisterServices() {
 	}
 }
 
-// absence is how long a group has been without a leader in the eyes of those that wait for one.
+// absence is a period in which waiting clients have found a group without a leader.
 type absence struct{ since, seen time.Time }
 
-// absenceLasts is for how long it counts when nobody looks.
+// absenceLasts is how long an absence is remembered after it was last observed.
 const absenceLasts = 500 * time.Millisecond
 
-// MarkMissing notes that a group has no leader, and returns for how long that has been so. Once the first clients have waited in
-// vain, others needn't.
+// MarkMissing records that a group has no leader and returns for how long. Once the first clients
+// have timed out, later ones need not wait.
 func (l *Leaders) MarkMissing(group uint32) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,14 +66,14 @@ func (l *Leaders) MarkMissing(group uint32) time.Duration {
 	return now.Sub(a.since)
 }
 
-// MarkFound notes that a group has a leader.
+// MarkFound records that a group has a leader.
 func (l *Leaders) MarkFound(group uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.none, group)
 }
 
-// serveLeads runs where the peer port is read.
+// serveLeads runs on the connection's read loop and must not block.
 func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 	if len(req) != 12 {
 		return dst
@@ -92,7 +94,7 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 	return dst
 }
 
-// LeaderOf returns the node that leads a group by the map or by what the node has said itself, whichever is newer.
+// LeaderOf returns a group's leader from the slot map or an announcement, whichever is newer.
 func (l *Leaders) LeaderOf(mg *slots.Group) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,7 +105,8 @@ func (l *Leaders) LeaderOf(mg *slots.Group) string {
 	return mg.Leader
 }
 
-// TryExitCheck reports whether nobody finds out yet whether the process of a node has ended; then looked must follow.
+// TryExitCheck reserves the check whether a node's process has exited. If it returns true, the
+// caller must call ExitCheckDone.
 func (l *Leaders) TryExitCheck(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,13 +118,14 @@ func (l *Leaders) TryExitCheck(id string) bool {
 	return !was
 }
 
+// ExitCheckDone ends the check that TryExitCheck reserved.
 func (l *Leaders) ExitCheckDone(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.asked, id)
 }
 
-// MarkExited remembers that the process of a node has ended.
+// MarkExited records that a node's process has exited.
 func (l *Leaders) MarkExited(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,7 +135,8 @@ func (l *Leaders) MarkExited(id string) {
 	l.ended[id] = time.Now()
 }
 
-// ExitTime returns when the process of a node has ended, as far as this one has seen, and zero once the node is back.
+// ExitTime returns when a node's process was seen to exit, or the zero time if it was not or has
+// reconnected.
 func (l *Leaders) ExitTime(id string) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,7 +146,8 @@ func (l *Leaders) ExitTime(id string) time.Time {
 	return l.ended[id]
 }
 
-// RecentlyExited reports whether the process of a node has ended a moment ago, and the node isn't back. After NodeTimeout the map says how it is.
+// RecentlyExited reports whether a node's process exited within NodeTimeout and has not
+// reconnected. After that time, the slot map has its state.
 func (l *Leaders) RecentlyExited(id string) bool {
 	at := l.ExitTime(id)
 	return !at.IsZero() && time.Since(at) <= l.n.Options.NodeTimeout

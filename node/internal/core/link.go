@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// link is a group's transport with the question that confirms reads.
+// link is a group's Raft transport, extended with the status requests that confirm reads.
 type link struct {
 	*peer.GroupTransport
 	mux    *peer.Mux
 	group  uint32
-	number [4]byte // of the first life of a replica
+	number [4]byte // The encoded group number of a replica's first incarnation.
 }
 
-// NewLink returns the transport of a life of this node's replica.
+// NewLink returns the transport for an incarnation of a local replica.
 func NewLink(mux *peer.Mux, group uint32, life int) *link {
 	return linkOf(mux, mux.Group(slots.GroupNumber(group, life)), group)
 }
@@ -36,7 +36,8 @@ func (l *link) AskStatus(id raft.ServerID, addr raft.ServerAddress, limit time.D
 	l.ask(id, addr, limit, nil, answer)
 }
 
-// AskPromise asks also for the promise that a read lease rests on: see store/lease.go.
+// AskPromise is like AskStatus, and also requests the promise on which a read lease depends. See
+// store/lease.go.
 func (l *link) AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, want store.Promise, answer func(store.Status, error)) {
 	var more []byte
 	for _, n := range []uint64{want.Term, want.Number, uint64(want.Hold)} {
@@ -66,8 +67,8 @@ func (l *link) ask(id raft.ServerID, addr raft.ServerAddress, limit time.Duratio
 	})
 }
 
-// AskLeads asks the leader of the group whether it leads: see store/failure_detector.go. Its process may have been restarted so
-// fast that nobody has seen it end.
+// AskLeads asks the presumed leader whether it still leads (see store/failure_detector.go). Its
+// process may have restarted too quickly for the exit to be noticed.
 func (l *link) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(leads bool, err error)) {
 	req := binary.BigEndian.AppendUint32(nil, l.group)
 	l.mux.Go(slots.NodeOf(string(id)), string(addr), SvcLeading, req, limit, func(b []byte, err error) {

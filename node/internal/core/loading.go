@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Loading is what a start still has to read.
+// Loading tracks the progress of loading the node's data.
 type Loading struct {
 	n *Core
 	loads
-	openErr error         // why; to be read once opened is closed
-	opened  chan struct{} // closed when the files are open, or could not be opened
+	openErr error         // Valid once opened is closed.
+	opened  chan struct{} // Closed when opening the files has succeeded or failed.
 }
 
 // NewLoading returns the Loading of a node.
@@ -23,28 +23,29 @@ func NewLoading(n *Core) Loading {
 	return Loading{n: n, opened: make(chan struct{})}
 }
 
-// A node that starts loads: it reads its log, restores snapshots, and applies what
-// the log has behind them. In plain mode it loads until it serves. In a
-// cluster it loads until its replicas are open and while one of them loads, and not while
-// it waits for others, to form the cluster or to say what is committed: that is -CLUSTERDOWN. Keys of groups that other
-// nodes lead are redirected meanwhile.
+// At startup, a node reads its log, restores snapshots and replays the remaining entries. A
+// standalone node counts as loading until it serves. A clustered node counts as loading until its
+// replicas are open, and while any of them loads. Waiting for other nodes, to form the cluster or
+// to learn the commit index, is reported as CLUSTERDOWN instead. Keys of shards that other nodes
+// lead are redirected in the meantime.
 //
-// A follower that gets a snapshot drops its state before it reads the new one: with both it would need twice the memory, and
-// only READONLY sessions notice. DEBUG RELOAD does likewise, but with NOSAVE there are two states, as the file must be known to be
-// good before anything changes.
+// A follower drops its state before it installs a snapshot. Keeping both would double its memory
+// use, and only READONLY sessions notice the gap. DEBUG RELOAD does the same, except with NOSAVE,
+// where the file must be validated before anything changes.
 
-// loads is what a node is loading.
+// loads is the set of loads in progress.
 type loads struct {
-	n atomic.Int32 // things under way
+	n atomic.Int32 // The size of busy.
 
 	mu     sync.Mutex
-	since  time.Time                 // when the first of them began
-	busy   map[uint32]bool           // groups under way; startUp stands for the node
-	groups map[uint32]*store.Loading // of all groups since loading began
-	fresh  map[uint32]bool           // groups that have come to a node which serves: clients don't wait for those
+	since  time.Time                 // When the first load began.
+	busy   map[uint32]bool           // Groups being loaded, or StartupLoad.
+	groups map[uint32]*store.Loading // Progress of all groups since loading began.
+	// Groups added to a serving node. Clients do not wait for them.
+	fresh map[uint32]bool
 }
 
-// IgnoreLoad has a group not count.
+// IgnoreLoad excludes a group from the node's loading state.
 func (l *loads) IgnoreLoad(group uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,10 +55,10 @@ func (l *loads) IgnoreLoad(group uint32) {
 	l.fresh[group] = true
 }
 
-// StartupLoad is the number of no group: it stands for the opening of the node's files.
+// StartupLoad is a pseudo group ID that stands for opening the node's files.
 const StartupLoad = ^uint32(0)
 
-// BeginLoad notes that something is under way.
+// BeginLoad records the start of a load.
 func (l *loads) BeginLoad(what uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +72,7 @@ func (l *loads) BeginLoad(what uint32) {
 	l.n.Store(int32(len(l.busy)))
 }
 
-// TrackLoad adds the progress of a group that is under way.
+// TrackLoad registers the progress of a group that is being loaded.
 func (l *loads) TrackLoad(group uint32, p *store.Loading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +82,7 @@ func (l *loads) TrackLoad(group uint32, p *store.Loading) {
 	l.groups[group] = p
 }
 
-// EndLoad notes that something isn't under way any more.
+// EndLoad records the end of a load.
 func (l *loads) EndLoad(what uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +90,7 @@ func (l *loads) EndLoad(what uint32) {
 	l.n.Store(int32(len(l.busy)))
 }
 
-// IsLoading reports whether a group is under way.
+// IsLoading reports whether a group is being loaded.
 func (l *loads) IsLoading(group uint32) bool {
 	if l.n.Load() == 0 {
 		return false
@@ -102,7 +103,7 @@ func (l *loads) IsLoading(group uint32) bool {
 // Loading reports whether this node is loading.
 func (su *Loading) Loading() bool { return su.loads.n.Load() > 0 }
 
-// IsOpen reports whether the files are open, or couldn't be opened.
+// IsOpen reports whether opening the files has succeeded or failed.
 func (su *Loading) IsOpen() bool {
 	select {
 	case <-su.opened:
@@ -112,17 +113,19 @@ func (su *Loading) IsOpen() bool {
 	}
 }
 
-// How long clients wait at the most until a node answers them although it doesn't serve yet: longer if it is alone and
-// has little to load, which is done soon unless the machine is busy. redis-server doesn't answer either while it loads little.
+// These timeouts limit how long clients are held back at startup. A single node with little data
+// holds them longer, because it finishes soon unless the machine is busy. Redis does not respond
+// during a short load either.
 const (
 	loadingTimeout   = time.Second
 	smallLoadTimeout = 10 * time.Second
-	littleData       = 16 << 20 // bytes
+	littleData       = 16 << 20 // Bytes.
 )
 
-// AwaitClients returns when clients may be served: those that come before are queued by the system. Who waits for
-// the first PONG of an empty server writes next, and is to hear neither LOADING nor CLUSTERDOWN. A node that
-// returns to its cluster first learns where to send clients: many client libraries give up after a few LOADING.
+// AwaitClients returns when the node should accept clients. The operating system queues earlier
+// connections. A client that gets its first PONG from an empty server will write next, and must see
+// neither LOADING nor CLUSTERDOWN. A restarting cluster member first learns where to redirect
+// clients, because many client libraries give up after a few LOADING errors.
 func (su *Loading) AwaitClients(ctx context.Context) {
 	for began := time.Now(); !su.answersAll(); {
 		patience := loadingTimeout
@@ -138,17 +141,19 @@ func (su *Loading) AwaitClients(ctx context.Context) {
 	}
 }
 
-// outside reports whether this node belongs to no cluster yet: others may be long in coming.
+// outside reports whether this node belongs to no cluster yet, in which case the wait could be
+// long.
 func (su *Loading) outside() bool {
 	return su.n.CurrentCluster() == ""
 }
 
-// alone reports whether this node belongs to nobody else, as far as it knows.
+// alone reports whether this node knows of no other nodes.
 func (su *Loading) alone() bool {
 	return !su.n.Clustered() || len(su.n.Options.InitialNodes) == 1 && su.n.Options.InitialNodes[0] == su.n.Options.Self && len(su.n.Map().Nodes) <= 1
 }
 
-// answersAll reports whether this node serves all slots or knows who does, or never will: its files can't be opened.
+// answersAll reports whether this node can serve or redirect every slot, or never will because it
+// failed to open or has stopped serving.
 func (su *Loading) answersAll() bool {
 	if su.IsOpen() && su.openErr != nil || su.n.Refusal() != "" {
 		return true
@@ -168,30 +173,31 @@ func (su *Loading) answersAll() bool {
 // LoadingFiles reports whether this node is loading a file, not its log.
 func (su *Loading) LoadingFiles() bool { return su.Loading() && su.Progress().From != store.FromLog }
 
-// LoadingSlot reports whether this node has a replica of the slot's group that is
-// loading, or gets another state from its leader.
+// LoadingSlot reports whether the local replica of a slot's shard is loading or installing a
+// snapshot.
 func (su *Loading) LoadingSlot(slot int) bool {
 	if !su.n.Clustered() {
 		return su.Loading()
 	}
 	id := su.n.Map().Slots[slot]
-	if su.loads.IsLoading(id) || id == ControlGroup && su.loads.IsLoading(StartupLoad) { // no map yet
+	// There is no slot map yet.
+	if su.loads.IsLoading(id) || id == ControlGroup && su.loads.IsLoading(StartupLoad) {
 		return true
 	}
 	g := su.n.Groups()[id]
 	return g != nil && g.Startup.Absent()
 }
 
-// Progress is how far a node has got with loading.
+// Progress describes how much a node has loaded.
 type Progress struct {
 	Since       time.Time
-	From        store.Source // what is read, of the group that is furthest behind
-	Done, Total int64        // bytes, of files and of the log behind them
+	From        store.Source // The source of the group that is furthest behind.
+	Done, Total int64        // Bytes of the files and the log entries after them.
 	Keys        int64
-	UsedMemory  int64 // what the server that wrote the RDB file had in use
+	UsedMemory  int64 // Memory use of the server that wrote the RDB file.
 }
 
-// Progress returns how far the node has got with loading.
+// Progress returns how much the node has loaded.
 func (su *Loading) Progress() Progress { return su.loads.progress() }
 
 func (l *loads) progress() (p Progress) {
@@ -212,8 +218,7 @@ func (l *loads) progress() (p Progress) {
 	return p
 }
 
-// ReportProgress writes to the log how far the node is: nothing if it is through at
-// once, and a line a second at the most.
+// ReportProgress logs the loading progress at most once a second. A fast load logs nothing.
 func (su *Loading) ReportProgress() {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
@@ -237,7 +242,7 @@ func (su *Loading) ReportProgress() {
 		}
 		p := su.Progress()
 		if p.From == store.FromNothing && su.IsOpen() {
-			continue // it waits for others, which the log has from outage
+			continue // The node is waiting for peers, which the quorum monitor logs.
 		}
 		percent := 0.0
 		if p.Total > 0 {
@@ -252,7 +257,7 @@ func (su *Loading) ReportProgress() {
 	}
 }
 
-// started reports whether there is nothing left that a start could have to load.
+// started reports whether startup has nothing left to load.
 func (su *Loading) started() bool {
 	if !su.IsOpen() {
 		return false
@@ -260,7 +265,7 @@ func (su *Loading) started() bool {
 	groups := su.n.Groups()
 	for id := range su.n.Identity().Groups {
 		g := groups[id]
-		if id == ControlGroup || su.n.IsWitness() { // which loads nothing
+		if id == ControlGroup || su.n.IsWitness() { // These load no data.
 			continue
 		}
 		if g == nil {
@@ -273,12 +278,12 @@ func (su *Loading) started() bool {
 	return true
 }
 
-// replayTimeout is how long a replica that was opened counts as loading although no leader
-// has said yet how far its log is committed: about the time of an election.
+// replayTimeout is how long an opened replica counts as loading before a leader has told it the
+// commit index. It is about the duration of an election.
 const replayTimeout = 2 * time.Second
 
-// AwaitReplicas waits until the replicas that this node has are being opened, which the
-// map, once it is known, has done; but not for others to send it the map.
+// AwaitReplicas waits until all local replicas are being opened, which happens once the slot map is
+// known. It gives up after replayTimeout instead of waiting for peers to send the map.
 func (su *Loading) AwaitReplicas() {
 	for opened := time.Now(); time.Since(opened) < replayTimeout && !su.reopened(); {
 		if !su.n.Sleep(context.Background(), replayPoll) {
@@ -287,7 +292,7 @@ func (su *Loading) AwaitReplicas() {
 	}
 }
 
-// reopened reports whether all replicas that this node has are open, or being opened.
+// reopened reports whether all local replicas are open or being opened.
 func (su *Loading) reopened() bool {
 	groups := su.n.Groups()
 	for id := range su.n.Identity().Groups {
@@ -298,10 +303,10 @@ func (su *Loading) reopened() bool {
 	return true
 }
 
-// replayPoll is the pause between two looks at how far a log was applied.
+// replayPoll is the interval between checks of the replay progress.
 const replayPoll = 10 * time.Millisecond
 
-// AwaitReplay watches the log of a replica that was just opened being applied.
+// AwaitReplay keeps the loading state up to date until a newly opened replica has replayed its log.
 func (su *Loading) AwaitReplay(group uint32, g *store.Group) {
 	defer su.loads.EndLoad(group)
 	for opened := time.Now(); ; {
@@ -321,7 +326,8 @@ func (su *Loading) AwaitReplay(group uint32, g *store.Group) {
 	}
 }
 
-// AwaitFiles waits until the node's files are open, and returns why they couldn't be, or errStopping.
+// AwaitFiles waits until the node's files are open. It returns the error from opening them, or
+// ErrStopping.
 func (su *Loading) AwaitFiles() error {
 	select {
 	case <-su.opened:
@@ -343,7 +349,8 @@ func (su *Loading) AwaitOpened(ctx context.Context) (bool, error) {
 	case <-su.opened:
 		return true, su.openErr
 	case <-ctx.Done():
-		if !su.IsOpen() { // both may be so, and clients have been served if it is
+		// If both are ready, report the files as open, because clients may have been served.
+		if !su.IsOpen() {
 			return false, nil
 		}
 		return true, su.openErr

@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// OpenLog opens the node's log as configured. A node keeps the kind it began
-// with: the other one would find no entries.
+// OpenLog opens the node's log. A node must keep its log format, because the other format would
+// find no entries.
 func (r *Replicas) OpenLog() error {
 	kind, groups, err := r.logKind()
 	if err != nil {
 		return err
 	}
 	r.n.Options.Files = func(_ uint32, dir string) (*store.Files, error) {
-		// Always synced: term and vote are in the same file, and a power failure can
-		// leave a bolt file that wasn't synced unreadable.
+		// Always sync: the file also holds the term and vote, and a power failure can corrupt an
+		// unsynced bolt file.
 		return store.OpenFiles(dir, true, r.n.Log)
 	}
 	if kind != datadir.LogShared {
@@ -45,7 +45,7 @@ func (r *Replicas) OpenLog() error {
 	return nil
 }
 
-// logKind returns the kind of the node's log, and how many groups are in it.
+// logKind returns the node's log format and the number of groups in the log.
 func (r *Replicas) logKind() (kind string, groups int, err error) {
 	if err := r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		if next.Log != "" {
@@ -67,6 +67,7 @@ func (r *Replicas) logKind() (kind string, groups int, err error) {
 	return id.Log, len(id.Groups), nil
 }
 
+// SetFsync changes the fsync policy of the shared log. Bolt logs are always synced.
 func (r *Replicas) SetFsync(p wal.Sync) error {
 	w := r.wal.Load()
 	switch {
@@ -84,8 +85,8 @@ func (r *Replicas) SetFsync(p wal.Sync) error {
 	return errors.New("the log is being opened")
 }
 
-// SyncLog makes durable what is in the log, whatever the policy for writes: without its first entry
-// a group has no members.
+// SyncLog makes the log durable regardless of the fsync policy. A group that lost its first entry
+// would have no members.
 func (r *Replicas) SyncLog() error {
 	w := r.wal.Load()
 	r.fsync.Lock()

@@ -20,10 +20,9 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// MigrateLog moves the log of a node that is stopped from one kind to the other:
-// "shared" or "boltdb". dir is its data directory. The old log stays as it is until
-// the new one is complete, synced and compared, and the identity says which one counts; so
-// after a crash, or when ctx ends, the node starts with one or the other, and a
+// MigrateLog converts the log of the stopped node in dir to the "shared" or "boltdb" format. The
+// old log is untouched until the new one is complete, synced and verified, and the identity selects
+// which one is valid. After a crash or cancellation, the node starts with one or the other, and a
 // second call finishes the work.
 func MigrateLog(ctx context.Context, dir, to string, progress io.Writer) error {
 	m := &logConversion{dir: dir, to: to, progress: progress, step: func(string) error { return ctx.Err() }}
@@ -34,13 +33,13 @@ func MigrateLog(ctx context.Context, dir, to string, progress io.Writer) error {
 type logConversion struct {
 	dir, to  string
 	progress io.Writer
-	step     func(what string) error // called before each step; an error ends the run there
+	step     func(what string) error // Called before each step; an error ends the run there.
 
 	id     *datadir.Identity
 	groups []uint32
 }
 
-// migrateBytes is about how much is copied in one write.
+// migrateBytes is the approximate size of one write.
 const migrateBytes = 1 << 20
 
 func (m *logConversion) run() error {
@@ -59,7 +58,7 @@ func (m *logConversion) run() error {
 		return err
 	}
 	if m.id.Log == "" && len(m.id.Groups) > 0 {
-		m.id.Log = datadir.LogBolt // there was no other kind when it was written
+		m.id.Log = datadir.LogBolt // The identity predates the shared log.
 	}
 	m.groups = slices.Sorted(maps.Keys(m.id.Groups))
 	if m.id.Log != m.to && m.id.Log != "" {
@@ -90,14 +89,14 @@ func (m *logConversion) run() error {
 	return nil
 }
 
-// toShared writes the shared log aside and then gives it its name.
+// toShared writes the shared log to a temporary directory and renames it.
 func (m *logConversion) toShared() error {
 	final := datadir.SharedLogDir(m.dir)
 	aside := final + ".new"
 	if err := m.step("begin"); err != nil {
 		return err
 	}
-	// What an earlier run has left; none of it counts.
+	// Remove the leftovers of an earlier run.
 	if err := errors.Join(descriptors.RemoveAll(aside), descriptors.RemoveAll(final)); err != nil {
 		return err
 	}
@@ -109,7 +108,7 @@ func (m *logConversion) toShared() error {
 		err = os.Rename(aside, final)
 	}
 	if err != nil {
-		return errors.Join(err, descriptors.RemoveAll(aside)) // the disk may be full
+		return errors.Join(err, descriptors.RemoveAll(aside)) // The disk may be full.
 	}
 	return datadir.SyncDir(m.dir)
 }
@@ -139,12 +138,13 @@ func (m *logConversion) writeShared(dir string) (err error) {
 	return nil
 }
 
-// toBolt fills the file that each group has anyway, for term and vote.
+// toBolt copies the log into the bolt file that each group already has for its term and vote.
 func (m *logConversion) toBolt() (err error) {
 	if err := m.step("begin"); err != nil {
 		return err
 	}
-	if there, err := wal.Exists(datadir.SharedLogDir(m.dir)); len(m.groups) > 0 && err == nil && !there { // opening it would make a new one
+	// Opening it would create an empty log.
+	if there, err := wal.Exists(datadir.SharedLogDir(m.dir)); len(m.groups) > 0 && err == nil && !there {
 		return fmt.Errorf("the log is missing from %s", datadir.SharedLogDir(m.dir))
 	}
 	w, err := wal.Open(datadir.SharedLogDir(m.dir), wal.Options{})
@@ -169,7 +169,7 @@ func (m *logConversion) toBolt() (err error) {
 	return nil
 }
 
-// clean deletes what the other kind has left. It doesn't count any more.
+// clean deletes the obsolete log of the other format.
 func (m *logConversion) clean() error {
 	if err := m.step("clean"); err != nil {
 		return err
@@ -185,7 +185,7 @@ func (m *logConversion) clean() error {
 	return nil
 }
 
-// withBolt opens the bolt file of a group, which must be there.
+// withBolt calls do with a group's bolt log, which must exist.
 func (m *logConversion) withBolt(group uint32, do func(raft.LogStore) error) error {
 	dir := datadir.GroupDir(m.dir, group)
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err != nil {

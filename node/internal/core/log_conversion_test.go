@@ -22,10 +22,10 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// migrated are the entries of each group of the node that the tests move about.
+// migrated holds the expected log entries of each group.
 type migrated map[uint32][]*raft.Log
 
-// newMigrated makes the data of a stopped node whose log is shared.
+// newMigrated creates the data directory of a stopped node with a shared log.
 func newMigrated(t *testing.T, dir string) migrated {
 	t.Helper()
 	id := &datadir.Identity{Version: 1, Node: datadir.NewID(), Mode: "plain", Log: datadir.LogShared, Groups: map[uint32]bool{0: true, 1: true, 7: true}, Path: datadir.IdentityPath(dir)}
@@ -45,11 +45,11 @@ func newMigrated(t *testing.T, dir string) migrated {
 		check(f.Stable.SetUint64([]byte("CurrentTerm"), uint64(g)+3))
 		check(f.Close())
 	}
-	for i := uint64(1); i <= 2500; i++ { // more than one write's worth, and trimmed
+	for i := uint64(1); i <= 2500; i++ { // More than one write's worth, and trimmed.
 		e := &raft.Log{Index: i, Term: 1 + i/1000, Type: raft.LogType(i % 3), Data: bytes.Repeat([]byte{byte(i)}, int(i)%900), Extensions: []byte("x")[:i%2]}
 		all[1] = append(all[1], e)
 	}
-	for some := range slices.Chunk(all[1], 100) { // one sync for each
+	for some := range slices.Chunk(all[1], 100) { // One sync for each.
 		check(w.Group(1).StoreLogs(some))
 	}
 	check(w.Group(1).DeleteRange(1, 300))
@@ -61,7 +61,7 @@ func newMigrated(t *testing.T, dir string) migrated {
 	return all
 }
 
-// held returns an error unless the node's log is of a kind and complete.
+// held returns an error unless the node's log has the given format and is complete.
 func (all migrated) held(dir, kind string) (err error) {
 	id, err := datadir.ReadIdentity(dir)
 	if err != nil {
@@ -119,8 +119,8 @@ func (all migrated) held(dir, kind string) (err error) {
 	return nil
 }
 
-// TestMigrateLog moves a log there and back, stopping at every step once: the old log
-// is whole until the new one counts, and a second run finishes.
+// TestMigrateLog converts a log in both directions and interrupts each step once. The old log must
+// stay intact until the switch, and a second run must finish the work.
 func TestMigrateLog(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -143,7 +143,7 @@ func TestMigrateLog(t *testing.T) {
 			n := 0
 			m := &logConversion{dir: dir, to: to, progress: io.Discard, step: func(string) error {
 				if n++; n == at {
-					move(aside, kept) // a crash deletes nothing
+					move(aside, kept) // A crash deletes nothing.
 					return crash
 				}
 				return nil
@@ -170,7 +170,7 @@ func TestMigrateLog(t *testing.T) {
 		if steps < 6 {
 			t.Errorf("to %s: stopped at %d steps only", to, steps)
 		}
-		// Nothing is left of the other kind.
+		// No files of the other format remain.
 		if _, err := os.Stat(datadir.SharedLogDir(dir)); (err == nil) != (to == datadir.LogShared) {
 			t.Errorf("to %s: the directory of the shared log: %v", to, err)
 		}
@@ -192,7 +192,7 @@ func TestMigrateLog(t *testing.T) {
 	}
 }
 
-// TestMigrateLogNoRoom: what was written until the disk was full doesn't go on taking its room.
+// TestMigrateLogNoRoom checks that a conversion that fills the disk deletes its partial output.
 func TestMigrateLogNoRoom(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -216,7 +216,7 @@ func TestMigrateLogNoRoom(t *testing.T) {
 	}
 }
 
-// TestMigrateLogRefuses what it must not touch.
+// TestMigrateLogRefuses checks that invalid conversions are rejected.
 func TestMigrateLogRefuses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -246,7 +246,7 @@ func TestMigrateLogRefuses(t *testing.T) {
 	if err := MigrateLog(ctx, dir, datadir.LogBolt, io.Discard); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	// A log that is damaged is not moved in part.
+	// A damaged log is not partially converted.
 	segments, _ := filepath.Glob(filepath.Join(datadir.SharedLogDir(dir), "*.log"))
 	text, err := os.ReadFile(segments[0])
 	if err != nil {
@@ -277,8 +277,8 @@ func TestMigrateLogRefuses(t *testing.T) {
 	refused("log of group 7 is missing", datadir.LogBolt)
 }
 
-// TestMigrateLogOfAnother: root may move the log of a server that runs as another user, who must be
-// able to read it then.
+// TestMigrateLogOfAnother checks that the files keep their owner when root converts another user's
+// log.
 func TestMigrateLogOfAnother(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

@@ -14,15 +14,16 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// A damaged log isn't the end of a node whose groups have other voters: it goes on without the damaged
-// part, and its replicas recover (store/recovering.go). Where nobody else has what may be lost, the operator
-// decides, by "quorate log repair".
+// A node survives a damaged log if its groups have other voters. It drops the damaged part, and its
+// replicas recover from the others (see store/recovering.go). If no other node has the entries, the
+// operator must decide by running "quorate log repair".
 //
-// The damaged files are kept for who wants to look into them. They can be as large as the whole log, which then grows again beside them, so
-// a disk that was large enough would be full until somebody comes. They go when the disk is short of room, and the groups have all that was
-// in them. That isn't put off until the replicas have recovered: they may need the room for it.
+// The damaged files are kept for inspection. They can be as large as the whole log, which grows
+// again beside them, so they could fill an otherwise sufficient disk. They are therefore deleted
+// when space is low and the groups have all their entries. That does not wait for the replicas to
+// recover, because recovery may need the space.
 
-// openShared opens the shared log, repaired if others can bring its replicas up to date.
+// openShared opens the shared log. It repairs damage if other nodes can restore the lost entries.
 func (r *Replicas) openShared(o wal.Options) (*wal.WAL, error) {
 	dir := datadir.SharedLogDir(r.n.Options.Dir)
 	w, err := wal.Open(dir, o)
@@ -43,7 +44,8 @@ func (r *Replicas) openShared(o wal.Options) (*wal.WAL, error) {
 	return wal.Open(dir, o)
 }
 
-// DeleteDamaged deletes the files that repairs have kept, unless they may have what no other node has. The disk is short of room.
+// DeleteDamaged frees disk space by deleting the files that repairs have kept, unless they may hold
+// the only copy of some entries.
 func (r *Replicas) DeleteDamaged() {
 	w := r.wal.Load()
 	if w == nil {
@@ -63,8 +65,8 @@ func (r *Replicas) DeleteDamaged() {
 	}
 }
 
-// RepairLog has a stopped node go on without what a damaged part of its log held. dir is its data directory.
-// With vote its replicas vote at once, also where others could bring them up to date first.
+// RepairLog drops the damaged part of the log of the stopped node in dir. If vote is set, its
+// replicas vote immediately instead of first recovering from other nodes.
 func RepairLog(dir string, vote bool, out io.Writer) error {
 	if _, err := os.Stat(datadir.IdentityPath(dir)); err != nil {
 		return fmt.Errorf("no node data: %w", err)
@@ -103,14 +105,14 @@ func RepairLog(dir string, vote bool, out io.Writer) error {
 
 // logRepair is one repair of a node's shared log.
 type logRepair struct {
-	dir    string // the data directory
+	dir    string // The data directory.
 	id     *datadir.Identity
-	alone  bool // also where a replica has no others to ask
-	vote   bool // its replicas needn't recover
+	alone  bool // Repair even if a replica has no peers to recover from.
+	vote   bool // Let the replicas vote without recovering.
 	reason string
-	out    io.Writer // gets what is left; nil: nobody does
+	out    io.Writer // Receives a summary of the remaining log. It may be nil.
 
-	damaged bool // set by run
+	damaged bool // Set by run.
 }
 
 func (r *logRepair) groups() []uint32 { return slices.Sorted(maps.Keys(r.id.Groups)) }
@@ -119,7 +121,8 @@ func (r *logRepair) run() (kept []string, err error) {
 	return wal.Repair(datadir.SharedLogDir(r.dir), r.prepare)
 }
 
-// prepare looks at the log as it will be, and has the replicas recover that have somebody to ask.
+// prepare checks the log as it will be after the repair, and marks replicas that have peers as
+// recovering.
 func (r *logRepair) prepare(w *wal.WAL) error {
 	r.damaged = true
 	var ask []uint32

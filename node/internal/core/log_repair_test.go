@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// newDamaged makes the data of a stopped node of a cluster with a replica of group 1, whose voters are given. The
-// last of the three entries is damaged.
+// newDamaged creates the data directory of a stopped cluster node with a replica of group 1 and the
+// given voters. The last of its three entries is damaged.
 func newDamaged(t *testing.T, dir string, voters ...raft.ServerID) *datadir.Identity {
 	t.Helper()
 	id := &datadir.Identity{Version: 1, Node: strings.Repeat("a", 40), Mode: "cluster", Log: datadir.LogShared, Groups: map[uint32]bool{1: true}, Path: datadir.IdentityPath(dir)}
@@ -47,8 +47,8 @@ func newDamaged(t *testing.T, dir string, voters ...raft.ServerID) *datadir.Iden
 	return id
 }
 
-// TestRepairLog: a node repairs its log by itself only where each replica has others to ask, and then these
-// recover. The operator can have it go on in any case.
+// TestRepairLog checks that automatic repair requires peers for every replica and marks the
+// replicas as recovering, and that an operator can always force it.
 func TestRepairLog(t *testing.T) {
 	t.Parallel()
 	self := raft.ServerID(strings.Repeat("a", 40))

@@ -14,23 +14,24 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Commands that change the cluster wait for an election instead of failing because of it: to a client the server is slow for a moment,
-// while redis-cli --cluster gives up half way after an error. What isn't known to be done is tried again, so each of these changes is
-// harmless the second time.
+// Commands that change the cluster wait for an election instead of failing. A client only sees a
+// short delay, whereas an error would make redis-cli --cluster abort halfway. Changes with an
+// unknown outcome are retried, so they must be safe to repeat.
 
 const (
-	attemptTakes = 10 * time.Second // at the most, until the change is tried again: its leader may be dead
+	attemptTakes = 10 * time.Second // Timeout of one attempt, in case the leader has died.
 	attemptAgain = 20 * time.Millisecond
-	// electionTakes is how long commands wait for a leader that nobody waits longer for.
+	// ElectionWait is how long commands without a longer timeout wait for a leader.
 	ElectionWait = 15 * time.Second
 )
 
-// ProposeRetry is change that waits for a leader of the control group until ctx ends.
+// ProposeRetry is like Propose, but retries across elections until ctx ends.
 func (w MapWriter) ProposeRetry(ctx context.Context, ch slots.Change) error {
 	return w.ProposeUntil(ctx, ch, nil)
 }
 
-// ProposeUntil is insist for a change that is refused when it is made already. made reports whether a map has it.
+// ProposeUntil is like ProposeRetry for a change that is rejected if it was already made. made
+// reports whether a map contains the change.
 func (w MapWriter) ProposeUntil(ctx context.Context, ch slots.Change, made func(*slots.Map) bool) error {
 	unclear := false
 	for {
@@ -45,12 +46,14 @@ func (w MapWriter) ProposeUntil(ctx context.Context, ch slots.Change, made func(
 			unclear = true
 		case unclear && made != nil && w.NewestHas(ctx, made):
 			return nil
-		case unclear && slots.StaleTerm(err) != nil: // an attempt before may have been made in time
+		case unclear && slots.StaleTerm(err) != nil:
+			// An earlier attempt may have committed while the term was valid.
 			return store.ErrUncertain
 		default:
 			return err
 		}
-		if w.Sleep(ctx, attemptAgain); ctx.Err() != nil || w.Stopping() || w.Removed() { // who was removed hears of no leader
+		// A removed node never hears from a leader.
+		if w.Sleep(ctx, attemptAgain); ctx.Err() != nil || w.Stopping() || w.Removed() {
 			return err
 		}
 	}
@@ -71,7 +74,7 @@ func (w MapWriter) AwaitApplied(ctx context.Context, made func(*slots.Map) bool)
 	return ctx.Err()
 }
 
-// NewestHas reports whether the newest map has something.
+// NewestHas reports whether the newest slot map satisfies made.
 func (w MapWriter) NewestHas(ctx context.Context, made func(*slots.Map) bool) bool {
 	for {
 		version, known := w.NewestVersion(ctx)
@@ -82,18 +85,19 @@ func (w MapWriter) NewestHas(ctx context.Context, made func(*slots.Map) bool) bo
 	}
 }
 
-// NoLeaderErrors are errors by which a change wasn't made because the group had no leader.
+// NoLeaderErrors lists the errors that mean a change was not made because the group had no leader.
 var NoLeaderErrors = []error{ErrNoCluster, errNoControl, errNotInLead, store.ErrNotLeader, store.ErrClosed, store.ErrNoQuorum, store.ErrLoading, peer.ErrNotDelivered}
 
-// UncertainErrors are errors by which nobody knows whether a change was made.
+// UncertainErrors lists the errors after which the outcome of a change is unknown.
 var UncertainErrors = []error{store.ErrUncertain, peer.ErrTimeout, peer.ErrConnectionLost, context.DeadlineExceeded, context.Canceled}
 
-// MatchesAny reports whether an error is one of those, or has the text of one: another node may have said it.
+// MatchesAny reports whether err wraps one of the given errors or contains its text, as an error
+// from another node does.
 func MatchesAny(err error, these ...error) bool {
 	return err != nil && slices.ContainsFunc(these, func(one error) bool { return errors.Is(err, one) || strings.Contains(err.Error(), one.Error()) })
 }
 
-// AssignFree gives a node slots that nobody serves.
+// AssignFree assigns unassigned slots to a node.
 func (w MapWriter) AssignFree(ctx context.Context, id string, its []slots.Range) error {
 	return w.ProposeUntil(ctx, slots.Change{Assign: id, Slots: its}, func(m *slots.Map) bool {
 		home := m.HomeOf(id)
@@ -103,7 +107,7 @@ func (w MapWriter) AssignFree(ctx context.Context, id string, its []slots.Range)
 	})
 }
 
-// ReclaimFree gives this node those of its slots again that nobody serves.
+// ReclaimFree assigns to this node those of the given slots that are unassigned.
 func (w MapWriter) ReclaimFree(ctx context.Context, own []slots.Range) error {
 	m := w.Map()
 	free := slots.RangesWhere(func(slot int) bool {
@@ -115,7 +119,7 @@ func (w MapWriter) ReclaimFree(ctx context.Context, own []slots.Range) error {
 	return w.AssignFree(ctx, w.ID(), free)
 }
 
-// CheckSlotMoves returns why slots can't change their group yet.
+// CheckSlotMoves returns an error if the cluster cannot move slots yet.
 func (w MapWriter) CheckSlotMoves() error {
 	m := w.Map()
 	if m.Cluster == "" {
@@ -129,8 +133,9 @@ func (w MapWriter) CheckSlotMoves() error {
 	return nil
 }
 
-// ConfirmMaster has a replica that leads in the place of its master keep that place. Clients see a master there, and what they give
-// it must not depend on when the former master comes back. For other nodes it does nothing.
+// ConfirmMaster makes the promotion permanent if the node is a replica that leads in place of its
+// primary. Clients see it as a primary, so what they assign to it must not depend on when the
+// former primary returns. It does nothing for other nodes.
 func (w MapWriter) ConfirmMaster(ctx context.Context, id string) error {
 	m := w.Map()
 	if node := m.Nodes[id]; node == nil || node.Of == "" || m.MasterOf(node) != nil {

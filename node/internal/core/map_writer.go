@@ -11,24 +11,24 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// MapWriter is a core that can have the slot map changed: by this node if it leads the control group, else by the node that does.
+// MapWriter is a Core that can also change the slot map. It proposes changes locally if this node
+// leads the control group, and sends them to the leader otherwise.
 type MapWriter struct{ *Core }
 
-// Nobody can change the map at the moment: it is as it was.
+// These errors mean that the slot map cannot be changed right now and was not changed.
 var (
 	ErrNoCluster = errors.New("this node belongs to no cluster yet")
 	errNoControl = errors.New("the control group has no leader at the moment")
 	errNotInLead = errors.New("not the leader of the control group")
 )
 
-// Propose has a change of the map made: by this node if it leads the control
-// group, else by the node that does.
+// Propose makes one attempt to commit a change of the slot map.
 func (w MapWriter) Propose(ctx context.Context, ch slots.Change) error {
 	_, err := w.ProposeEpoch(ctx, ch)
 	return err
 }
 
-// ProposeEpoch is change, and returns the epoch of the map in which it is made.
+// ProposeEpoch is like Propose, and returns the epoch of the resulting map.
 func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uint64, err error) {
 	if ch.Version == 0 {
 		ch.Version = rules.OrFirst(w.Map().Level)
@@ -56,13 +56,14 @@ func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uin
 		return 0, err
 	}
 	answer, err := w.Mux.Call(ctx, id, addr, SvcControl, body)
-	if err == nil && len(answer) > 0 { // nodes of the first releases don't say
+	if err == nil && len(answer) > 0 { // Early releases send no epoch.
 		err = json.Unmarshal(answer, &epoch)
 	}
 	return epoch, err
 }
 
-// TryPropose has a change made, if it can be made now; the caller comes again.
+// TryPropose proposes a change with a short timeout and only logs a failure. The caller retries
+// later.
 func (w MapWriter) TryPropose(ctx context.Context, ch slots.Change) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -94,12 +95,13 @@ func (w MapWriter) applyChange(ctx context.Context, c *store.Replica, body []byt
 	if refused, ok := answer.(error); ok {
 		return 0, refused
 	}
-	c.Spread() // who changes users waits for all nodes
+	c.Spread() // Replicate promptly: a change of the users waits for all nodes.
 	epoch, _ = answer.(uint64)
 	return epoch, nil
 }
 
-// foundMap enters the first map, if the control group, which this node has begun to lead, has none yet.
+// foundMap commits the initial slot map if there is none. It is called when this node becomes the
+// control leader.
 func (w MapWriter) foundMap(_ context.Context, control *store.Replica) error {
 	defer w.Wake()
 	id := w.Identity()
@@ -109,20 +111,22 @@ func (w MapWriter) foundMap(_ context.Context, control *store.Replica) error {
 	return w.Propose(context.Background(), slots.Change{Found: id.Founding})
 }
 
-// stamp enters the operator's term into a change that he causes.
+// stamp copies the operator term from ctx into the change.
 func (w MapWriter) stamp(ctx context.Context, ch *slots.Change) error {
 	term := slots.TermOf(ctx)
 	if term == 0 {
 		return nil
 	}
-	if now := rules.OrFirst(w.Map().Level); !now.Has(rules.OperatorTerm) { // older members would take the change without looking at the term
+	// Older members would apply the change without checking the term.
+	if now := rules.OrFirst(w.Map().Level); !now.Has(rules.OperatorTerm) {
 		return &rules.NeededError{What: "CLIENT OPERATOR-TERM", Level: rules.OperatorTerm, Now: now}
 	}
 	ch.Term = term
 	return nil
 }
 
-// NewestVersion returns the version of the newest committed map, if the control group's leader answers.
+// NewestVersion returns the version of the newest committed slot map, if the control leader
+// responds.
 func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) {
 	c := w.Control()
 	if c == nil {
@@ -131,7 +135,7 @@ func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) 
 	if c.Leading() {
 		return w.Map().Version, c.Confirm() == nil
 	}
-	// The leader may be the very node that hangs, so that others take over.
+	// Keep the timeout short: the control leader may be the hung node that caused a failover.
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	id, addr := c.Leader()
@@ -139,9 +143,8 @@ func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) 
 	return version, ok
 }
 
-// MapIsNewest reports whether a map is the newest committed one: the leader of
-// the control group confirms that it leads and compares. A replica must not be
-// removed because of a map that is out of date here.
+// MapIsNewest reports whether m is the newest committed slot map. The control leader confirms its
+// leadership before it responds. A replica must never be removed because of a stale map.
 func (w MapWriter) MapIsNewest(ctx context.Context, m *slots.Map) bool {
 	c := w.Control()
 	if c == nil {
@@ -158,7 +161,7 @@ func (w MapWriter) MapIsNewest(ctx context.Context, m *slots.Map) bool {
 	return version == m.Version
 }
 
-// ConfirmNewest is mapIsNewest within a moment.
+// ConfirmNewest is like MapIsNewest with a timeout of one second.
 func (w MapWriter) ConfirmNewest(m *slots.Map) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

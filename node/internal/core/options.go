@@ -18,6 +18,171 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
+// Address is a node's host with its client and peer ports.
+type Address struct {
+	Host           string
+	Port, PeerPort int
+}
+
+// Addr returns the address for clients.
+func (a Address) Addr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
+
+// PeerAddr returns the address for other nodes.
+func (a Address) PeerAddr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.PeerPort)) }
+
+// Options configure a node.
+type Options struct {
+	// The data directory, which holds all of the node's files.
+	Dir string
+	// The lock on Dir, if the caller already holds it. See node.FindPlace.
+	Lock *os.File
+	// The advertised address, unless Announced, InitialNodes or HostFor override it.
+	Self Address
+	// Start clustered. Without Plain, clients see hash slots.
+	Cluster bool
+	// Plain, together with Cluster, makes all nodes appear as one non-cluster Redis server. See
+	// package forward.
+	Plain bool
+	// Meet fills in Self, Network, Protection and the advertised address when a standalone node is
+	// about to connect to peers. It is called before they are used, and again if the attempt fails.
+	// If it is nil, the node stays standalone.
+	Meet func(*Options) error
+	// CallMissed contacts the client address of a missing member, where a new server may have
+	// started, and passes on this node's address. It may be nil.
+	CallMissed func(ctx context.Context, member, self slots.Node) error
+	// Announced returns the values of the announce directives, with zero fields for those that are
+	// not set. It may be nil.
+	Announced func() slots.Node
+	// HostFor returns the host at which the peer at addr ("host:port") can reach this node, or ""
+	// if unknown. If it is nil, Self.Host is used.
+	HostFor func(addr string) string
+	// Endpoint returns the preferred endpoint type for redirects (see slots.Node.Endpoint). If it
+	// is nil, addresses are used.
+	Endpoint func() string
+	// InitialNodes lists the nodes that form a new cluster, including this one. The cluster forms
+	// only when all have responded. An empty list means this node alone.
+	InitialNodes []Address
+	// Join lists members of an existing cluster. The node waits until it can join through any of
+	// them, and never forms a cluster itself. InitialNodes is then ignored.
+	Join []Address
+	// Witness makes the node vote in plain mode without serving data. It requires Join.
+	Witness bool
+	// KeepsNoData reports whether the server should currently act as a witness. Nil means never.
+	KeepsNoData func() bool
+	// InitialGroups is the number of shards of a new cluster. Zero means one per node, or one in
+	// plain mode.
+	InitialGroups int
+	// Seed names the files from which a new plain-mode node loads its initial data.
+	Seed      Seed
+	Databases int
+	// When the log is synced.
+	Fsync wal.Sync
+	// "shared" for one log for all groups, or "boltdb" for one file per group.
+	LogStore string
+	// The election timeout (see store.ReplicaOptions). Zero means the default.
+	Timeout time.Duration
+	// Time after which an exited node is marked as failed. Zero means 2 s.
+	NodeTimeout time.Duration
+	// ReplaceWithin returns the time within which a silent leader is replaced (see timeouts.go). A
+	// small multiple of Timeout is the minimum and the default.
+	ReplaceWithin func() time.Duration
+	// SpreadAfter returns how long a returning node must be up before it gets its leaderships back.
+	// Nil or zero means immediately.
+	SpreadAfter func() time.Duration
+	// Lease returns the duration of a leader's read lease. With nil or zero, each read contacts a
+	// majority.
+	Lease func() time.Duration
+	// The clock for leases. Nil means the system's monotonic clock.
+	Clock func() time.Duration
+	// ReplaceAfter returns how long a node may be down before its replicas are reassigned. Nil or
+	// zero means forever.
+	ReplaceAfter func() time.Duration
+	// CompareEvery returns the interval between replica comparisons. Nil or zero disables them.
+	CompareEvery func() time.Duration
+	// SlowDisk returns the log write latency from which a leader looks for a node with a faster
+	// disk. Nil or zero disables that.
+	SlowDisk func() time.Duration
+	// Evens reports whether replicas are rebalanced to nodes that have fewer. Nil means true.
+	Evens func() bool
+	// Adjusts the options of every shard.
+	Group func(*store.GroupOptions)
+	// The version of this build.
+	Release string
+	// EndsRemoved reports whether the process should exit once the node is removed, which
+	// Removal.MemberRemoved then signals. Nil means false.
+	EndsRemoved func() bool
+	// Caps the feature level. Nil or zero means the newest.
+	MaxLevel func() rules.Level
+	// Returns the thresholds of compact encodings, which leaders apply.
+	Limits func() map[string]int
+	// Nil means TCP.
+	Network peer.Network
+	// Nil means files on disk. Simulations replace it.
+	Files OpenFiles
+	// Timeout of one disk operation.
+	DiskLimit time.Duration
+	// Bytes that must stay free on the disk.
+	MinFree int64
+	// Receives the duration of each log write.
+	OnSync func(time.Duration)
+	// Receives the changed keys. It may be nil.
+	Tracker fsm.Tracker
+	// Receives the keyspace events of shards that this node leads.
+	OnEvent func(class byte, event string, db int, key []byte)
+	// Reports whether OnEvent wants any events. Required with OnEvent.
+	Listening func() bool
+	// Reports whether OnEvent wants a class of events. Required with OnEvent.
+	WantsEvent func(class byte) bool
+	// Reports whether OnEventAway wants any events. Nil means false.
+	Notifies func() bool
+	// Like OnEvent, for nodes without a replica of the shard.
+	OnEventAway func(class byte, event string, db int, key []byte,
+		send func(channel, payload []byte))
+	// Clients holds this node's subscribers and tracking clients in plain mode. It may be nil.
+	Clients Clients
+	// StrictPipelines reports whether pipelines keep their order between keys. Nil means false.
+	StrictPipelines func() bool
+	// Called when slots or leaderships may have left this node. It must not block.
+	OnMove func()
+	// Called when the ACL users change. It must not block.
+	OnUsers func(u slots.Users)
+	// Receives PUBLISH messages from other nodes.
+	OnMessage func(channel, payload []byte)
+	// Receives SPUBLISH messages from other nodes.
+	OnShardMessage func(channel, payload []byte)
+	// Handles requests from other nodes' servers. See transport.Server.Answer.
+	OnServer func(req []byte) ([]byte, error)
+	// Called after running a forwarded batch, with the client's address. It may be nil.
+	OnForwarded func(u *fsm.Unit, from string)
+	// Converts a shard's error to a reply.
+	ErrorReply func(error) string
+	// Authenticates peer connections.
+	Protection Protection
+	// Handles a fatal error. It must not return.
+	Fatal  func(error)
+	Logger hclog.Logger
+}
+
+// OpenFiles opens the files of a group's replica.
+type OpenFiles func(group uint32, dir string) (*store.Files, error)
+
+// Protection holds the credentials with which nodes authenticate each other.
+type Protection struct {
+	Secret string // The value of masterauth at startup. See LinkSecurity.SetSecret.
+	// Certificates enables TLS between nodes, and may be nil. Its names need not include the
+	// members' hosts.
+	Certificates *peer.Certificates
+}
+
+// Seed names Redis files that a plain-mode node loads as its initial data, as long as no client has
+// written to it. The first one that exists is used. Files that the node wrote itself are ignored,
+// because they contain nothing new.
+type Seed struct {
+	AOF       aof.Dir // Ignored if zero.
+	Truncated bool    // The last file of AOF may end in the middle of a command.
+	RDB       string  // Ignored if empty.
+}
+
 // Clients are the clients of a node that receive messages. Safe for concurrent use.
 type Clients interface {
 	// Deliver queues a published message for this node's subscribers, and returns their number.
@@ -32,125 +197,4 @@ type Clients interface {
 	HasListeners() bool
 	// DisconnectListeners closes the connections of those clients.
 	DisconnectListeners(reason string)
-}
-
-// Address names a node by its client address and its port for other nodes.
-type Address struct {
-	Host           string
-	Port, PeerPort int
-}
-
-// Addr returns the address for clients.
-func (a Address) Addr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
-
-// PeerAddr returns the address for other nodes.
-func (a Address) PeerAddr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.PeerPort)) }
-
-// Options configure a node.
-type Options struct {
-	Dir     string   // data directory; the node keeps everything below it
-	Lock    *os.File // on Dir, if it is taken already: see FindPlace
-	Self    Address  // what others get, unless Announced, InitialNodes or HostFor say better
-	Cluster bool     // several nodes from the start, or hash slots that clients see
-	// Plain, with Cluster, has several nodes look like one server of Redis's plain mode: see package forward.
-	Plain bool
-	// Meet completes the options of a node alone in plain mode when it is about to have links with others: Self, Network,
-	// Protection, and what the node is called. It is called before any of them is used, and again if that came to nothing.
-	// nil: it stays alone.
-	Meet func(*Options) error
-	// CallMissed calls a member at its address for clients, where a new server may have begun, and says where this node is. nil: nobody is
-	// called there.
-	CallMissed func(ctx context.Context, member, self slots.Node) error
-	// Announced returns what the operator has this node called, with zero fields where nothing is said. nil: nothing.
-	Announced func() slots.Node
-	// HostFor returns the host by which the node at an address, "host:port", reaches this one, "" if that isn't
-	// known. nil: Self.Host.
-	HostFor func(addr string) string
-	// Endpoint returns what clients are sent to: see slots.Node.Endpoint. nil: addresses.
-	Endpoint func() string
-	// InitialNodes are the nodes that form a new cluster, this one among them.
-	// A node that has them belongs to no cluster before they all answered. None: this node alone.
-	InitialNodes []Address
-	// Join has members of a cluster that this node is to belong to, of which any will do. It waits for one and forms no cluster
-	// itself. InitialNodes are nothing then.
-	Join []Address
-	// Witness has the node vote in plain mode without serving data: see witness.go. It needs Join.
-	Witness bool
-	// KeepsNoData reports whether a server is to be a witness now: see witness_role.go. nil: never.
-	KeepsNoData func() bool
-	// InitialGroups is the number of groups of a new cluster; 0: one per node, or one in plain mode.
-	InitialGroups int
-	// Seed is what a node in plain mode begins with that has no state yet.
-	Seed        Seed
-	Databases   int
-	Fsync       wal.Sync      // when the log is made durable
-	LogStore    string        // "shared": one log for all groups; "boltdb": one file a group
-	Timeout     time.Duration // pace of elections: see store.ReplicaOptions; 0: the default
-	NodeTimeout time.Duration // after which a node whose process has ended is marked as failed; 0: 2 s
-	// ReplaceWithin returns in what time a leader is replaced that is silent: see silence.go. nil, or less than some times Timeout: that.
-	ReplaceWithin func() time.Duration
-	// SpreadAfter is after what time a node that is back gets the groups again that it has led: see leader_return.go. nil or 0: at once.
-	SpreadAfter func() time.Duration
-	// Lease returns for how long a leader answers reads alone; nil or 0: it asks the others for each.
-	Lease func() time.Duration
-	Clock func() time.Duration // for that; nil: the system's monotonic clock
-	// ReplaceAfter is how long a node may be away until others get its replicas; nil or 0: for ever.
-	ReplaceAfter func() time.Duration
-	// CompareEvery is how often the replicas of a group are compared; nil or 0: never.
-	CompareEvery func() time.Duration
-	// SlowDisk is from which time for a write of the log a leader looks for a node with a faster disk; nil or 0: never.
-	SlowDisk func() time.Duration
-	// Evens reports whether replicas move to nodes that have fewer; nil: they do.
-	Evens   func() bool
-	Group   func(*store.GroupOptions) // adjusts the options of every data group
-	Release string                    // of this build
-	// EndsRemoved reports whether the process ends once this node was removed: then Removal.MemberRemoved says when. nil: it goes on.
-	EndsRemoved func() bool
-	MaxLevel    func() rules.Level                                 // highest feature level that the operator allows; nil or 0: the newest
-	Limits      func() map[string]int                              // thresholds of compact encodings that leaders put in force
-	Network     peer.Network                                       // nil: TCP
-	Files       OpenFiles                                          // nil: on disk; a simulation passes its own
-	DiskLimit   time.Duration                                      // how long the disk may take for one operation
-	MinFree     int64                                              // bytes that must stay free on the disk
-	OnSync      func(time.Duration)                                // gets the time that each log write took
-	Tracker     fsm.Tracker                                        // gets the changed keys; may be nil
-	OnEvent     func(class byte, event string, db int, key []byte) // keyspace events of groups that this node leads
-	Listening   func() bool                                        // whether OnEvent has to be called for anything; not nil with OnEvent
-	WantsEvent  func(class byte) bool                              // whether OnEvent has to be called; not nil with OnEvent
-	Notifies    func() bool                                        // whether OnEventAway has to be called for anything; nil: it hasn't
-	OnEventAway func(class byte, event string, db int, key []byte, // the same for nodes without a replica of the group
-		send func(channel, payload []byte))
-	// Clients are this node's subscribers and tracking clients, in plain mode; nil: it has none.
-	Clients Clients
-	// StrictPipelines reports whether pipelines keep their order between keys; nil: they do not.
-	StrictPipelines func() bool
-	OnMove          func()                           // slots or leaderships may have left this node; must not block
-	OnUsers         func(u slots.Users)              // the users of ACL were changed; must not block
-	OnMessage       func(channel, payload []byte)    // a message published on another node
-	OnShardMessage  func(channel, payload []byte)    // the same of SPUBLISH
-	OnServer        func(req []byte) ([]byte, error) // the server of another node asks this one's: transport.Server.Answer
-	OnForwarded     func(u *fsm.Unit, from string)   // this node has run a unit of another one's client, whose address it gets; may be nil
-	ErrorReply      func(error) string               // the reply to a command for which its group has returned an error
-	Protection      Protection                       // of the links between nodes
-	Fatal           func(error)                      // must not return
-	Logger          hclog.Logger
-}
-
-// OpenFiles opens the files of a group's replica.
-type OpenFiles func(group uint32, dir string) (*store.Files, error)
-
-// Protection is how a node and others prove that they belong to the cluster.
-type Protection struct {
-	Secret string // masterauth, as of the start; see SetSecret
-	// Certificates are for TLS between nodes; nil: none. The hosts of members needn't be among its names.
-	Certificates *peer.Certificates
-}
-
-// Seed names files of Redis's with which a node in plain mode begins as long as no client has
-// written to it. The first that is there counts; none: it begins empty. The node's own files don't
-// count: they have nothing that it hasn't.
-type Seed struct {
-	AOF       aof.Dir // zero: not looked at
-	Truncated bool    // the last file of AOF may end in the middle of a command
-	RDB       string  // "": not looked at
 }

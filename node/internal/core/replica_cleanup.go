@@ -15,17 +15,16 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// Forget deletes what this node has of a group whose replica isn't its own any
-// more, for good. The identity goes first: what a crash
-// leaves of a replica that it names as removed is deleted at the next start. Without its files, the identity
-// would say that they are lost.
+// Forget permanently deletes the local replica of a group. It updates the identity first, so that
+// the next start deletes whatever a crash leaves behind. In the opposite order, the missing files
+// would look like data loss.
 //
-// A replica that was removed never comes back to this node, whatever a map says. At a start the control group's log is
-// applied entry by entry, so older maps pass by that still name the node as a member. An empty replica under the old
-// ID could vote, and bring a leader about who lacks what the deleted log had acknowledged. To wait for
-// a confirmed map was turned down: each start would depend on the control group's quorum, and the answer could be old at
-// once. The map keeps the same list (slots.Group.Former), so that the group's place goes to another node, or to this
-// machine under a new ID.
+// A removed replica never returns to this node, whatever a map says. At startup, replaying the
+// control log produces old maps that still list the node. An empty replica under the old ID could
+// vote for a leader that lacks entries which the deleted log had acknowledged. Waiting for a
+// confirmed map would not do: every start would depend on the control group's quorum, and the
+// answer could be stale at once. The map keeps the same list (slots.Group.Former), so that the
+// replica goes to another node, or to this machine under a new ID.
 func (r *Replicas) Forget(group uint32) error {
 	if err := r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		delete(next.Groups, group)
@@ -44,14 +43,15 @@ func (r *Replicas) DeleteFiles(group uint32) error {
 			return fmt.Errorf("delete the log of shard %d: %w", group, err)
 		}
 	}
-	// The log first: it is found by the directory.
+	// The log must go first, because cleanup finds it through the directory.
 	return descriptors.RemoveAll(r.DirOf(group))
 }
 
-// CheckFiles compares the replicas that are on the disk with those that the identity names, before any is opened.
-// What is left of one that was removed is deleted, and so are files that were never used: a crash has kept
-// the identity from naming them. Any other difference is damage. Then nothing is deleted, and no group is
-// founded again: this node's vote could bring a leader about who lacks what was acknowledged.
+// CheckFiles compares the replicas on disk with those in the identity, before any is opened. It
+// deletes the remains of removed replicas, and unused files that a crash kept out of the identity.
+// Any other difference is corruption, which it reports without deleting that replica or
+// bootstrapping the group again: this node's vote could elect a leader that lacks acknowledged
+// entries.
 func (r *Replicas) CheckFiles() error {
 	id, found := r.n.Identity(), map[uint32]bool{}
 	names, err := descriptors.ReadDir(r.n.Options.Dir)
@@ -103,11 +103,11 @@ func (r *Replicas) CheckFiles() error {
 	case missing != nil:
 		return r.lost(missing[0])
 	}
-	// One that an earlier release has written, without a checksum, is as it should be.
+	// An identity that an older release wrote without a checksum is now verified.
 	return r.n.UpdateIdentity((*datadir.Identity).TakeUnsigned)
 }
 
-// used reports whether a replica that the identity doesn't name has ever had anything.
+// used reports whether a replica that is not in the identity has ever stored anything.
 func (r *Replicas) used(group uint32) (bool, error) {
 	if w := r.wal.Load(); w != nil {
 		if last, err := w.Group(group).LastIndex(); err != nil || last > 0 {
@@ -122,7 +122,7 @@ func (r *Replicas) used(group uint32) (bool, error) {
 	return used, errors.Join(err, f.Close())
 }
 
-// lost returns an error if the files of a replica that this node has are gone.
+// lost returns an error if the files of a registered replica are missing.
 func (r *Replicas) lost(group uint32) error {
 	dir := r.DirOf(group)
 	if info, err := os.Stat(filepath.Join(dir, "raft.db")); (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) && !planted.On(planted.WipedReplicaVotes) {

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// TestForget: a replica that is given up is gone at the next start, wherever a crash
-// interrupted its deletion; the others are untouched.
+// TestForget checks that the next start completes an interrupted deletion of a replica, and leaves
+// the other replicas intact.
 func TestForget(t *testing.T) {
 	t.Parallel()
 	base := t.TempDir()
@@ -74,8 +74,8 @@ func TestForget(t *testing.T) {
 		if last, _ := r.SharedLog().Group(7).LastIndex(); last != 0 {
 			t.Errorf("%s: entries up to %d are left", what, last)
 		}
-		// What is opened in its place is empty.
-		r.n.Disk = &store.Disk{} // it is asked only whether there is one
+		// A new replica of the same group is empty.
+		r.n.Disk = &store.Disk{} // It only has to be non-nil.
 		r.mu.Lock()
 		f, err := r.filesLocked(7, 2)
 		r.mu.Unlock()

@@ -20,26 +20,30 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// Replicas has the replicas of groups on this node: it opens them, closes them, and deletes what the map has taken away. What the core
-// shows of them is to look at.
+// Replicas opens, closes and deletes the local replicas. Core offers a read-only view of them.
 type Replicas struct {
 	n   *Core
-	wal atomic.Pointer[wal.WAL] // the log that all groups share; nil with one file a group, and before it is open
+	wal atomic.Pointer[wal.WAL] // See SharedLog.
 
-	fsync sync.Mutex // held while the policy of wal changes; guards Options.Fsync from then on
+	// Serializes changes of the fsync policy, and guards Options.Fsync once the log is open.
+	fsync sync.Mutex
 
-	// mu guards what stands below it, and is held while a replica's files are opened: one after the other.
+	// mu guards the fields in this block. It is held while a replica's files are opened, which
+	// serializes that.
 	mu      sync.Mutex
-	groups  map[uint32]*store.Group // of data groups
-	busy    map[uint32]bool         // groups whose replica is being opened or deleted
-	resting bool                    // none is opened: the node is about to have another identity
+	groups  map[uint32]*store.Group // The open shards.
+	busy    map[uint32]bool         // Groups whose replica is being opened or deleted.
+	resting bool                    // No replica may open, because the identity is changing.
 
 	// Fixed before the first replica is opened.
-	open  func(group uint32, life int, members []raft.Server) error // opens one of a data group that is marked as busy: Node.openGroup
-	leads func(ctx context.Context, control *store.Replica) error   // called when this node has begun to lead the control group
+	//
+	// Opens a shard that is marked as busy.
+	open func(group uint32, life int, members []raft.Server) error
+	// Called when this node becomes the control leader.
+	leads func(ctx context.Context, control *store.Replica) error
 }
 
-// NewReplicas returns the replicas of a node.
+// NewReplicas returns the Replicas of a node.
 func NewReplicas(n *Core,
 	open func(group uint32, life int, members []raft.Server) error) *Replicas {
 	return &Replicas{n: n, open: open, leads: MapWriter{n}.foundMap,
@@ -52,7 +56,8 @@ const ControlGroup = datadir.ControlGroup
 // DirOf returns the directory of a group's replica.
 func (r *Replicas) DirOf(group uint32) string { return datadir.GroupDir(r.n.Options.Dir, group) }
 
-// OpenFiles opens the files of a replica that is about to be opened, and returns which life it has: life is that of a new one.
+// OpenFiles opens a replica's files and returns its incarnation, which is life if the replica is
+// new.
 func (r *Replicas) OpenFiles(group uint32, life int) (*store.Files, int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,8 +66,8 @@ func (r *Replicas) OpenFiles(group uint32, life int) (*store.Files, int, error) 
 	return f, id.Life(group), err
 }
 
-// filesLocked opens a group's files, after making sure that this node either
-// never had the replica or still has it.
+// filesLocked opens a group's files, after making sure that this node either never had the replica
+// or still has it.
 func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 	id := r.n.Identity()
 	if id.Groups[group] && r.n.Disk != nil {
@@ -71,7 +76,7 @@ func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 		}
 	}
 	if id.GivenUp[group] {
-		// Deleting the former one may have failed: nothing of it may be in the next.
+		// An earlier deletion may have failed, and the new replica must not inherit any state.
 		if err := r.DeleteFiles(group); err != nil {
 			return nil, err
 		}
@@ -88,13 +93,13 @@ func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 	} else if reason != "" {
 		r.n.Log.Info("a replica is starting without a log or snapshots", "group", group, "reason", reason)
 	}
-	// After an error it is tried again when the disk has room.
+	// If this fails on a full disk, the caller retries.
 	if err := r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		if next.Groups[group] {
 			return false
 		}
 		next.Groups[group] = true
-		delete(next.GivenUp, group) // whoever begins a new one knows of the old one
+		delete(next.GivenUp, group) // The new incarnation supersedes the removed one.
 		next.SetLife(group, life)
 		return true
 	}); err != nil {
@@ -103,14 +108,14 @@ func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 	return f, nil
 }
 
-// AwaitSpace waits a moment before files are made for which the disk had no room. A process that ended instead would
-// begin again and again, and lead nothing meanwhile.
+// AwaitSpace logs that the disk is full and waits before the caller retries. Exiting instead would
+// cause a restart loop in which the node leads nothing.
 func (r *Replicas) AwaitSpace(what string, err error) {
 	r.n.Log.Warn(what, "error", err)
 	r.n.Sleep(context.Background(), beginAgain)
 }
 
-// beginAgain is the pause between two attempts to make a replica's files on a full disk.
+// beginAgain is the delay between attempts to create files on a full disk.
 const beginAgain = 5 * time.Second
 
 // OpenControl starts the replica of the control group.
@@ -137,7 +142,7 @@ func (r *Replicas) openControlLocked() error {
 	r.n.control.Store(c)
 	if id := r.n.Identity(); id.Founding != nil {
 		members := controlFounders(id.Founding.Founded)
-		// A learner gets the first members with the log.
+		// A learner receives the initial configuration through the log.
 		if slices.ContainsFunc(members, func(s raft.Server) bool { return string(s.ID) == r.n.ID() && s.Suffrage == raft.Voter }) {
 			err = c.Bootstrap(members)
 		}
@@ -146,14 +151,16 @@ func (r *Replicas) openControlLocked() error {
 	return err
 }
 
-// openedControl returns the replica of the control group once openControl is through: it may lead before that.
+// openedControl returns the control replica after OpenControl has finished. The replica may become
+// leader before that.
 func (r *Replicas) openedControl() *store.Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.n.Control()
 }
 
-// controlFounders returns the first members of the control group: voters on a few nodes, learners on the rest.
+// controlFounders returns the first members of the control group: voters on a few nodes, learners
+// on the rest.
 func controlFounders(founded map[string]string) []raft.Server {
 	var members []raft.Server
 	for id, addr := range founded {
@@ -168,11 +175,12 @@ func controlFounders(founded map[string]string) []raft.Server {
 	return members
 }
 
-// maxControlVoters is the number of nodes that vote in the control group.
+// maxControlVoters is the maximum number of voters in the control group.
 const maxControlVoters = 5
 
-// ControlVoters returns how many of so many nodes are to vote in the control group. An even number tolerates no more
-// failures than one less, and needs one node more to agree. A cluster that was founded with four voters keeps them.
+// ControlVoters returns the number of control group voters for a cluster size. An even number
+// tolerates no more failures than one fewer, but needs a larger majority. A cluster that was
+// created with four voters keeps them.
 func ControlVoters(nodes int) int {
 	if nodes > 2 && nodes < maxControlVoters {
 		return 3
@@ -180,7 +188,7 @@ func ControlVoters(nodes int) int {
 	return min(nodes, maxControlVoters)
 }
 
-// Add shows a data group's replica, which is open from now on. Close closes it.
+// Add publishes an opened shard replica. The node closes it at shutdown.
 func (r *Replicas) Add(g *store.Group) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,7 +214,7 @@ func (r *Replicas) IsBusy(group uint32) bool {
 // publishLocked makes the set of groups visible to routing.
 func (r *Replicas) publishLocked() { r.n.table.Store(newGroupTable(maps.Clone(r.groups))) }
 
-// Usable returns the replicas of data groups that are open, and neither being opened again nor deleted.
+// Usable returns the open shard replicas that are not being reopened or deleted.
 func (r *Replicas) Usable() map[uint32]*store.Group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -215,8 +223,8 @@ func (r *Replicas) Usable() map[uint32]*store.Group {
 	return open
 }
 
-// ClaimReplica marks a replica as busy: the caller closes it, and opens it again by openBusy. False: it isn't this node's any more, or somebody
-// else does something of the kind.
+// ClaimReplica marks a replica as busy, so that the caller can close it and call OpenBusy. It
+// returns false if the replica is no longer current or is already busy.
 func (r *Replicas) ClaimReplica(g *store.Group) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -227,8 +235,8 @@ func (r *Replicas) ClaimReplica(g *store.Group) bool {
 	return true
 }
 
-// OpenBusy opens a replica that was marked as busy. An error because the node stops is
-// none.
+// OpenBusy opens a replica that is marked as busy and clears the mark. It ignores errors during
+// shutdown.
 func (r *Replicas) OpenBusy(group uint32, life int, members []raft.Server) error {
 	err := r.open(group, life, members)
 	r.ReleaseReplica(group)
@@ -238,15 +246,16 @@ func (r *Replicas) OpenBusy(group uint32, life int, members []raft.Server) error
 	return err
 }
 
+// ReleaseReplica clears a replica's busy mark.
 func (r *Replicas) ReleaseReplica(group uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.busy, group)
 }
 
-// Reopen closes a replica that can't be used any more and opens it from its files.
+// Reopen closes a failed replica and opens it again from its files.
 func (r *Replicas) Reopen(g *store.Group) error {
-	// Closing answers what is in flight; an error of it changes nothing.
+	// Closing completes the requests in flight. Continue even if it fails.
 	if err := g.Close(); err != nil {
 		r.n.Log.Warn("cannot close the failed replica", "group", g.ID(), "error", err)
 	}
@@ -261,8 +270,9 @@ func (r *Replicas) Reopen(g *store.Group) error {
 	return r.OpenBusy(g.ID(), 1, nil)
 }
 
-// Reconcile starts the replicas that the map gives this node, and stops and deletes those it has taken away. free are the groups that do
-// without this node's replica, and begins those of which it may begin one.
+// Reconcile starts the replicas that the map assigns to this node, and deletes those that it has
+// unassigned. free holds the shards that have released the local replica, and begins those for
+// which a replica may be created.
 func (r *Replicas) Reconcile(m *slots.Map, free, begins map[uint32]bool) {
 	for id, g := range r.compare(m, free, begins) {
 		r.n.Log.Info("removing a replica that is no longer assigned to this node", "group", id)
@@ -278,7 +288,8 @@ func (r *Replicas) Reconcile(m *slots.Map, free, begins map[uint32]bool) {
 	}
 }
 
-// compare is follow, but leaves it to the caller to close, delete and release what was taken away: nil stands for a replica that isn't open.
+// compare starts the assigned replicas and returns the unassigned ones, which the caller must
+// close, delete and release. A nil value stands for a replica that is not open.
 func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map[uint32]*store.Group) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -289,15 +300,15 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 	id := r.n.Identity()
 	for group, g := range r.groups {
 		if r.busy[group] {
-			continue // later
+			continue // Retry in the next round.
 		}
 		if !r.ShouldHave(&id, m, group) && free[group] && r.lostTo(&id, m, group) {
 			gone[group] = g
 			delete(r.groups, group)
-			r.busy[group] = true // until it is deleted
+			r.busy[group] = true // Until it is deleted.
 		}
 	}
-	// What was taken away while the node was down isn't open.
+	// Replicas that were unassigned while the node was down are not open.
 	for group := range id.Groups {
 		if r.groups[group] == nil && !r.busy[group] && free[group] && r.lostTo(&id, m, group) {
 			gone[group] = nil
@@ -311,9 +322,9 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 			continue
 		}
 		if !id.Groups[group] && !begins[group] {
-			continue // the map may be an old one: they come one after the other at a start
+			continue // This may be an old map that is being replayed at startup.
 		}
-		// Owned by Node. Ends when the replica is open, which n.stop cuts short.
+		// The goroutine exits when the replica is open or the node stops.
 		if r.n.Spawn(func() { r.start(m, mg) }) {
 			r.busy[group] = true
 		}
@@ -322,8 +333,7 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 	return gone
 }
 
-// start starts a replica that the map gives this node. Those of several groups
-// are loaded beside each other.
+// start opens an assigned replica. Different shards load concurrently.
 func (r *Replicas) start(m *slots.Map, mg *slots.Group) {
 	var members []raft.Server
 	if slices.Contains(mg.Initial, r.n.ID()) {
@@ -337,19 +347,20 @@ func (r *Replicas) start(m *slots.Map, mg *slots.Group) {
 	r.n.Wake()
 }
 
-// lostTo reports whether a map has taken this node's replica of a group away. That an older map doesn't name the node as a member
-// yet says nothing; that it was one stays true.
+// lostTo reports whether a map has unassigned the local replica. Absence from an old map proves
+// nothing, but a record as a former member is permanent.
 func (r *Replicas) lostTo(id *datadir.Identity, m *slots.Map, group uint32) bool {
 	mg := m.Groups[group]
 	if mg == nil {
-		return group != ControlGroup && group <= m.Last // with its group
+		return group != ControlGroup && group <= m.Last // The whole shard was deleted.
 	}
 	return mg.Had(r.n.ID(), id.Life(group))
 }
 
-// ShouldHave reports whether this node, by its identity, is to have a replica of a group: one that the map gives it, or one that
-// it has while the map doesn't name the node at all. Then another one has begun at its address with an empty
-// disk, and the votes of the old disk, should that be put back, count until the new one has them.
+// ShouldHave reports whether this node should have a replica of a shard. That is so if the map
+// assigns it one, or if it has one while the map does not list the node at all. In the second case,
+// a node with an empty disk has replaced it and the old disk was then put back. The old votes count
+// until the new node has taken them over.
 func (r *Replicas) ShouldHave(id *datadir.Identity, m *slots.Map, group uint32) bool {
 	if m.Nodes[r.n.ID()] == nil {
 		return id.Groups[group]
@@ -360,15 +371,15 @@ func (r *Replicas) ShouldHave(id *datadir.Identity, m *slots.Map, group uint32) 
 	}
 	switch life := mg.Life(r.n.ID()); {
 	case id.Groups[group]:
-		return life <= id.Life(group) // an older map names an earlier one
+		return life <= id.Life(group) // An old map lists an earlier incarnation.
 	case id.GivenUp[group]:
 		return life > id.Life(group)
 	}
 	return true
 }
 
-// Halt takes all replicas out of service, once none is being opened or deleted, and opens none before resume. first is called before they
-// are gone for others. The caller closes them.
+// Halt waits until no replica is busy, unpublishes all replicas, and returns them for the caller to
+// close. It calls first just before they disappear. No replica opens until Resume.
 func (r *Replicas) Halt(first func()) []io.Closer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -377,8 +388,8 @@ func (r *Replicas) Halt(first func()) []io.Closer {
 	return r.takeLocked()
 }
 
-// PauseOpening waits until no replica is being opened or deleted. None is opened afterwards, until undo or
-// resume is called.
+// PauseOpening waits until no replica is being opened or deleted. No replica opens afterwards until
+// undo or Resume is called.
 func (r *Replicas) PauseOpening() (undo func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -415,7 +426,7 @@ func (r *Replicas) takeLocked() (all []io.Closer) {
 	return all
 }
 
-// Resume opens replicas again after halt, that of the control group at once.
+// Resume allows replicas to open after Halt, and opens the control group immediately.
 func (r *Replicas) Resume() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -423,12 +434,13 @@ func (r *Replicas) Resume() error {
 	return r.openControlLocked()
 }
 
-// CloseRemoved closes the replicas of a node that was removed: they would ask the others for votes for ever. The files stay until it is reset.
+// CloseRemoved closes the replicas of a removed node, which would otherwise request votes forever.
+// The files remain until the node is reset.
 func (r *Replicas) CloseRemoved() {
 	r.mu.Lock()
 	if r.resting || r.n.Stopping() || len(r.busy) > 0 {
 		r.mu.Unlock()
-		return // later
+		return // Retry in the next round.
 	}
 	all := r.takeLocked()
 	r.mu.Unlock()
@@ -437,6 +449,7 @@ func (r *Replicas) CloseRemoved() {
 	}
 }
 
+// CloseAll closes all values and joins their errors.
 func CloseAll(all []io.Closer) error {
 	var errs []error
 	for _, one := range all {
@@ -445,8 +458,8 @@ func CloseAll(all []io.Closer) error {
 	return errors.Join(errs...)
 }
 
-// ChangingIdentity reports whether this node is about to have another identity, or has its ID already and nothing else of it. m is its map and id
-// its ID at that moment.
+// ChangingIdentity returns the slot map and the node ID, and reports whether a change of identity
+// was in progress when it read them.
 func (r *Replicas) ChangingIdentity() (m *slots.Map, id string, between bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -455,7 +468,7 @@ func (r *Replicas) ChangingIdentity() (m *slots.Map, id string, between bool) {
 	return m, id, r.resting || id != now.Node
 }
 
-// VoterIDs returns the IDs of those members of a group that vote.
+// VoterIDs returns the IDs of the voting members.
 func VoterIDs(members []raft.Server) (ids []string) {
 	for _, s := range members {
 		if s.Suffrage == raft.Voter {
@@ -465,7 +478,7 @@ func VoterIDs(members []raft.Server) (ids []string) {
 	return ids
 }
 
-// VoterCount returns how many vote in a group.
+// VoterCount returns the number of voters in a group.
 func VoterCount(r *store.Replica) (votes int) {
 	for _, s := range r.Members() {
 		if s.Suffrage == raft.Voter {

@@ -4,7 +4,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// SelfAt returns the node as it presents itself if it has an address and the operator says nothing else.
+// SelfAt returns this node's description at the given address, with the announce directives
+// applied.
 func (c *Core) SelfAt(as Address) slots.Node {
 	self := slots.Node{ID: c.ID(), Host: as.Host, Port: as.Port, PeerPort: as.PeerPort, Witness: c.Options.Witness}
 	if c.WantsToWitness() {
@@ -27,7 +28,7 @@ func (c *Core) SelfAt(as Address) slots.Node {
 	return self
 }
 
-// SelfFor returns this node as it presents itself to the one at an address.
+// SelfFor returns this node's description as advertised to the peer at addr.
 func (c *Core) SelfFor(addr string) slots.Node {
 	as := c.Options.Self
 	if c.Options.HostFor != nil {

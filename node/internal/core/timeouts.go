@@ -6,15 +6,16 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// How long others may be silent. Silence is no proof of anything: a busy machine, a network that is being changed, a virtual machine
-// on its way to another host. Redis waits for cluster-node-timeout in a cluster, and a Sentinel for down-after-milliseconds, and so
-// does this node, for leaders as for the mark of nodes that have failed. Where a process has ended its system says so: then nobody
-// waits (succession.go).
+// Silence does not prove a failure: the machine may be busy, the network may be changing, or a
+// virtual machine may be migrating. Redis Cluster waits for cluster-node-timeout, and Sentinel for
+// down-after-milliseconds. This node uses the same values, both to replace leaders and to mark
+// nodes as failed. A process exit is reported by its operating system and needs no wait (see
+// package placement).
 //
-// The next leader is to be there within that time, as programs that raise alarms go by it. So silence ends a quarter before it, which
-// is enough for some elections.
+// Monitoring tools expect a new leader within that time. Silence is therefore tolerated for only
+// three quarters of it, which leaves time for a few elections.
 
-// FailoverTimeout returns the time in which somebody who is silent is replaced.
+// FailoverTimeout returns the time within which a silent node is replaced.
 func (c *Core) FailoverTimeout() time.Duration {
 	if d := c.tolerated.Load(); d > 0 {
 		return time.Duration(d)
@@ -25,11 +26,13 @@ func (c *Core) FailoverTimeout() time.Duration {
 	return c.Options.ReplaceWithin()
 }
 
-// SilenceTimeout returns how long a node may be silent until it counts as failed, and a leader until there is an election.
+// SilenceTimeout returns how long a node may be silent before it counts as failed, or a leader
+// before an election starts.
 func (c *Core) SilenceTimeout() time.Duration { return c.FailoverTimeout() * 3 / 4 }
 
-// SetPeerTimeouts has links between nodes give up later where silence is no failure yet. On a busy machine an answer may take a second, and
-// so may a handshake: who ends the connection for that hears nothing at all. What is said is the default of peer.Options and more.
+// SetPeerTimeouts scales the timeouts of peer connections with the failover timeout, never below
+// the defaults of peer.Options. On a busy machine, a response or a handshake can take a second, and
+// closing the connection would only lose all contact.
 func (c *Core) SetPeerTimeouts(o *peer.Options) {
 	within := c.FailoverTimeout()
 	o.DialTimeout = min(max(within/8, 750*time.Millisecond), 2*time.Second)
@@ -40,14 +43,15 @@ func (c *Core) SetPeerTimeouts(o *peer.Options) {
 // SetFailoverTimeout overrides Options.ReplaceWithin. Zero removes the override.
 func (c *Core) SetFailoverTimeout(d time.Duration) { c.tolerated.Store(int64(d)) }
 
+// The intervals of the reconcile loop, from which other periodic checks derive theirs.
 const (
 	ReconcileInterval = 250 * time.Millisecond
-	QuietInterval     = 4 * ReconcileInterval // while nothing changes and nobody writes
+	QuietInterval     = 4 * ReconcileInterval // Used while nothing changes and no client writes.
 )
 
-// RedirectWait is how long a command may wait for a group without a known
-// leader: about the time of an election. Then the client hears CLUSTERDOWN, with the nodes that are missing. One that the group has refused has waited for the
-// group already, for up to groupWait.
+// RedirectWait is how long a command waits for a shard without a known leader, about the duration
+// of an election. The client then gets CLUSTERDOWN with the missing nodes. A command that the shard
+// has rejected has already waited there for up to GroupWait.
 const (
 	RedirectWait = 1400 * time.Millisecond
 	GroupWait    = 600 * time.Millisecond

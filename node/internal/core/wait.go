@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Elapsed returns a condition that is so after a while.
+// Elapsed returns a condition that becomes true after d.
 func Elapsed(d time.Duration) func() bool {
 	end := time.Now().Add(d)
 	return func() bool { return time.Now().After(end) }
 }
 
-// LeaderPoll is how often a command that waits for a group's leader looks for it: each look is cheap, and each pause is
-// one more in which a client has no answer.
+// LeaderPoll is how often a waiting command checks for a leader. Checks are cheap, and any delay
+// adds to the client's latency.
 const LeaderPoll = time.Millisecond
 
-// PollFast waits for what takes a moment, for which clients wait.
+// PollFast is like Poll with a much shorter interval, for brief waits that delay clients.
 func PollFast(ctx context.Context, so func() bool) bool {
 	for !so() {
 		if ctx.Err() != nil {
@@ -31,7 +31,7 @@ func PollFast(ctx context.Context, so func() bool) bool {
 // PollInterval is the time between two checks of a polled condition.
 const PollInterval = 5 * time.Millisecond
 
-// Poll looks until ok or until ctx ends, which is false.
+// Poll checks ok every PollInterval until it holds. It returns false if ctx ends first.
 func Poll(ctx context.Context, ok func() bool) bool {
 	for !ok() {
 		if !retry.Sleep(ctx, PollInterval) {

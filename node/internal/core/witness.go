@@ -7,7 +7,7 @@ import (
 // IsWitness reports whether this node has no data in memory because it is a witness.
 func (c *Core) IsWitness() bool { return c.Options.Witness || c.WitnessReplica() != nil }
 
-// WantsToWitness reports whether the operator has this server be a witness.
+// WantsToWitness reports whether this server is configured to be a witness.
 func (c *Core) WantsToWitness() bool {
 	return c.Options.KeepsNoData != nil && !c.ClusterMode() && c.Options.KeepsNoData()
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Addresses knows what this node is called, and where the others are.
+// Addresses determines this node's advertised address and tracks the addresses of the other nodes.
 type Addresses struct {
 	n       core.MapWriter
-	book    book          // where other nodes are
-	renamed chan struct{} // what this node is called may have changed
+	book    book          // Addresses of the other nodes.
+	renamed chan struct{} // Signals that the advertised address may have changed.
 }
 
 // NewAddresses returns the Addresses of a node.
@@ -22,17 +22,18 @@ func NewAddresses(n core.MapWriter) Addresses {
 	return Addresses{n: n, renamed: make(chan struct{}, 1)}
 }
 
-// What this node is called, in this order:
+// A node takes its advertised address from the first of these sources that applies:
 //
-//   - what the operator announces (cluster-announce-ip and the like);
-//   - its entry in the list of initial nodes: the one at which this process answers, which also finds it behind
-//     a port that is mapped, and by a name;
-//   - the host by which it reaches the others.
+//   - The announce directives, such as cluster-announce-ip.
+//   - The entry of the initial node list at which this process responds. This also works behind a
+//     port mapping and with a host name.
+//   - The local address that the node uses to reach its peers.
 //
-// Any of them may change while the node is away or runs. It then reports its new address, and the slot map follows, from
-// rules.NodeAddresses on. Before, the map keeps the address that the node came with.
+// The address can change while the node is running or stopped. From rules.NodeAddresses on, the
+// node reports the change and the slot map is updated. At lower levels, the map keeps the address
+// with which the node joined.
 
-// AddressLoop keeps the address book, and what the cluster knows of this node's address.
+// AddressLoop keeps the address book and this node's address in the slot map up to date.
 func (ad *Addresses) AddressLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -52,7 +53,7 @@ func (ad *Addresses) AddressLoop() {
 	}
 }
 
-// Renamed says that what this node is called may have changed. It doesn't wait.
+// Renamed signals that the advertised address may have changed. It does not block.
 func (ad *Addresses) Renamed() {
 	select {
 	case ad.renamed <- struct{}{}:
@@ -60,7 +61,7 @@ func (ad *Addresses) Renamed() {
 	}
 }
 
-// rename finds out what this node is called now.
+// rename recomputes the advertised address.
 func (ad *Addresses) rename(s *search) {
 	as := ad.n.Options.Self
 	other := s.elsewhere()
@@ -78,7 +79,7 @@ func (ad *Addresses) rename(s *search) {
 	}
 }
 
-// reportAddress has the map follow if it has another address for this node.
+// reportAddress updates the slot map if it has an outdated address for this node.
 func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	m, self := ad.n.Map(), ad.n.Self()
 	known := m.Nodes[self.ID]
@@ -96,7 +97,7 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	case self.Addr() == known.Addr() && self.PeerAddr() == known.PeerAddr():
 		s.moved = time.Time{}
 	case s.moved.IsZero():
-		s.moved = time.Now() // a new cluster may just be about to take the address
+		s.moved = time.Now() // A new cluster may be about to accept the address.
 	case time.Since(s.moved) > heldAddress && !s.reported:
 		s.reported = true
 		ad.n.Log.Warn("this node's address has changed, but the cluster cannot record that until all "+
@@ -105,7 +106,8 @@ func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
 	}
 }
 
-// heldAddress is how long a node waits for the feature level before it says that its address isn't taken.
+// heldAddress is how long a node waits for the feature level to rise before it warns that its new
+// address cannot be recorded.
 const heldAddress = 10 * time.Second
 
 func isLoopback(host string) bool {

@@ -18,31 +18,37 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
-// Where the other nodes are. The slot map says it, but only a cluster with a leader can change the map, and Raft's
-// configurations are changed after the map. So each node finds the others itself: it asks at every address where one
-// may be who answers there, and keeps what it learns. Every connection to a node goes where it was found last.
+// The slot map has the address of every node, but changing the map requires a leader, and the Raft
+// configurations change even later. Each node therefore discovers its peers itself: it sends a
+// hello to every candidate address and stores who responds. Connections to a node always use the
+// address where it was last found.
 //
-// Places to ask are those of the map, of the control group's configuration and of the first map, the names that nodes
-// announce, the list of initial nodes, what nodes say of themselves when they ask, and where others have found the one that
-// is missing: two that move at the same time have nothing but common acquaintances. Names are resolved anew each time.
-// So nodes that all come back with other addresses find each other if they have names; and a node that
-// comes back alone is found because it asks the others.
+// Candidates come from the slot map, the control group's configuration, the initial map, announced
+// host names, the initial node list, incoming hellos, and hints from other nodes. Hints are the
+// only way for two nodes that move at the same time to find each other. Host names are resolved on
+// every attempt, so nodes with names find each other even if all addresses change. A single node
+// that moves is found because it contacts the others.
 //
-// An address counts only once the node has answered there: what a node says of itself may be wrong, or lead only to
-// some of the others. While it answers where it was, that place stays, unless the same process answers at the one it says.
+// An address is used only after the node has responded there, because an advertised address may be
+// wrong or reachable from only some peers. A working address is kept unless the same process also
+// responds at its advertised address.
 
-// book holds where other nodes are. Safe for concurrent use.
+// book holds the addresses of other nodes. All maps are keyed by node ID. It is safe for concurrent
+// use.
 type book struct {
-	found atomic.Pointer[map[string]string] // by ID, where a node has answered last; replaced, never changed
+	found atomic.Pointer[map[string]string] // Where each node last responded. Copy on write.
 
-	mu    sync.Mutex
-	names map[string]string   // by ID, a name that leads to a node, with its port: what the map says, for when it can't be read; replaced, never changed
-	said  map[string]string   // by ID, where a member says that it is
-	all   map[string][]string // by ID, every place at which it has answered when it was last asked; the lists never change
-	hints map[string][]string // by ID, where others have found members that are missing here, and nodes with the ID of this one
+	mu sync.Mutex
+	// Host name and port from the slot map, for when the map is unavailable. Copy on write.
+	names map[string]string
+	said  map[string]string // The address that each member advertises.
+	// All addresses that responded in the last round. The slices are immutable.
+	all map[string][]string
+	// Where peers have found missing members, or a node with this node's ID.
+	hints map[string][]string
 }
 
-// OpenBook reads what was found before. It is only of use: a file that can't be read is as none.
+// OpenBook loads the saved addresses. They are only a cache, so an unreadable file counts as empty.
 func (ad *Addresses) OpenBook() {
 	found, names := map[string]string{}, map[string]string{}
 	saved, err := datadir.ReadAddresses(ad.n.Options.Dir)
@@ -61,7 +67,7 @@ func (ad *Addresses) OpenBook() {
 	ad.book.found.Store(&found)
 }
 
-// keepBook replaces what was found, and the names.
+// keepBook replaces the discovered addresses and host names, and saves them if they changed.
 func (ad *Addresses) keepBook(found, names map[string]string) {
 	if !ad.book.replace(found, names) {
 		return
@@ -82,8 +88,8 @@ func (ad *Addresses) keepBook(found, names map[string]string) {
 	}
 }
 
-// Resolve returns where to connect to a node, for which the caller has an address that may be old. It is called for
-// each message to another node.
+// Resolve returns the address to dial for a node. addr is the caller's possibly outdated address.
+// It is called for every message to a peer.
 func (ad *Addresses) Resolve(id, addr string) string {
 	if id == "" {
 		return addr
@@ -97,23 +103,23 @@ func (ad *Addresses) Resolve(id, addr string) string {
 	return addr
 }
 
-// knownName returns the name by which a node was found last, "" if it has none.
+// knownName returns the last known host name of a node, or "".
 func (ad *Addresses) knownName(id string) string {
 	host, _, _ := net.SplitHostPort(ad.book.allNames()[id])
 	return host
 }
 
-// heard notes where a node says that it is.
+// heard records the address that a node advertises.
 func (ad *Addresses) heard(id string, self *slots.Node) {
 	if self == nil || self.Host == "" || self.PeerPort == 0 || id == ad.n.ID() || !ad.isMember(id) {
 		return
 	}
 	if addr := self.PeerAddr(); ad.book.says(id, addr) && ad.Resolve(id, "") != addr {
-		ad.Renamed() // wakes the loop that looks
+		ad.Renamed() // Wake the discovery loop.
 	}
 }
 
-// isMember reports whether members has a node.
+// isMember reports whether the result of members includes the node.
 func (ad *Addresses) isMember(id string) bool {
 	if ad.n.Map().Nodes[id] != nil {
 		return true
@@ -126,7 +132,7 @@ func (ad *Addresses) isMember(id string) bool {
 	return leader == "" && slices.ContainsFunc(c.Members(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// members returns the other members of the cluster, by ID, with the addresses that are written down for them.
+// members returns the recorded addresses of the other cluster members, by node ID.
 func (ad *Addresses) members() map[string][]string {
 	out := map[string][]string{}
 	add := func(id, addr string) {
@@ -145,7 +151,7 @@ func (ad *Addresses) members() map[string][]string {
 		return out
 	}
 	if leader, _ := c.Leader(); leader != "" {
-		return out // the map is complete, and has no node that was replaced
+		return out // The map is complete and contains no replaced nodes.
 	}
 	for _, s := range c.Members() {
 		add(string(s.ID), string(s.Address))
@@ -158,7 +164,7 @@ func (ad *Addresses) members() map[string][]string {
 	return out
 }
 
-// nameOf returns the name that a node announces, with its port for other nodes, "" if it has none.
+// nameOf returns a node's announced host name with its peer port, or "" if it has no name.
 func nameOf(node *slots.Node) string {
 	if node.Hostname == "" {
 		return ""
@@ -166,8 +172,8 @@ func nameOf(node *slots.Node) string {
 	return net.JoinHostPort(node.Hostname, strconv.Itoa(node.PeerPort))
 }
 
-// AnswerHello hears who asks, and returns where those have answered that he looks for. Who doesn't say where he is himself gets the members that this node is
-// connected with instead.
+// AnswerHello records the sender's address and returns the addresses of the nodes that it is
+// looking for. If the request has no sender address, it returns the connected members instead.
 func (ad *Addresses) AnswerHello(from string, who core.HelloRequest) (up []string, found map[string][]string) {
 	if who.Self != nil {
 		ad.heard(from, who.Self)
@@ -181,10 +187,10 @@ func (ad *Addresses) AnswerHello(from string, who core.HelloRequest) (up []strin
 	return up, nil
 }
 
-// hintsFor returns where others have found a node.
+// hintsFor returns the addresses at which peers have found a node.
 func (ad *Addresses) hintsFor(id string) []string { return ad.book.places(id).hints }
 
-// replace replaces what was found, and the names. False: it was the same before.
+// replace sets the discovered addresses and host names, and reports whether they changed.
 func (b *book) replace(found, names map[string]string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -196,14 +202,14 @@ func (b *book) replace(found, names map[string]string) bool {
 	return !same
 }
 
-// allNames returns the names that lead to nodes, by ID.
+// allNames returns the host names by node ID.
 func (b *book) allNames() map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.names
 }
 
-// says notes where a member says that it is, and reports whether that is news.
+// says records a member's advertised address and reports whether it changed.
 func (b *book) says(id, addr string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -212,9 +218,9 @@ func (b *book) says(id, addr string) bool {
 	return before != addr
 }
 
-// placesOf are where a node may be beside what is written down.
+// placesOf holds candidate addresses of a node besides the recorded ones.
 type placesOf struct {
-	said  string // by itself; "": it has said nothing
+	said  string // Advertised by the node itself, or "".
 	hints []string
 }
 
@@ -224,7 +230,7 @@ func (b *book) places(id string) placesOf {
 	return placesOf{b.said[id], slices.Clone(b.hints[id])}
 }
 
-// answeredAt returns where nodes have answered when they were last asked, those that have.
+// answeredAt returns the addresses at which the given nodes responded in their last round.
 func (b *book) answeredAt(ids []string) map[string][]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -237,7 +243,7 @@ func (b *book) answeredAt(ids []string) map[string][]string {
 	return found
 }
 
-// looked notes at which places nodes have answered, and forgets what those say that are no members.
+// looked records where nodes responded, and drops the entries of nodes that are no longer members.
 func (b *book) looked(at map[string][]string, members map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -247,7 +253,7 @@ func (b *book) looked(at map[string][]string, members map[string][]string) {
 	maps.DeleteFunc(b.said, func(id, _ string) bool { return members[id] == nil })
 }
 
-// hear notes where others have found nodes.
+// hear records address hints from peers.
 func (b *book) hear(hints map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

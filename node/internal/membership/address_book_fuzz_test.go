@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// FuzzAddressBook: a file of addresses is of use or isn't; it never keeps a node from starting.
+// FuzzAddressBook checks that no content of the address file prevents startup.
 func FuzzAddressBook(f *testing.F) {
 	id := datadir.NewID()
 	for _, seed := range []string{`{"nodes":{"` + id + `":{"found":"127.0.0.1:1","name":"a:1"}}}`, `{"nodes":null}`, `{"nodes":{"x":{}},"crc":""}`, `[]`, "", "\x00"} {

@@ -11,38 +11,41 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// A look asks a bounded number of questions, however large the cluster is (turns.go): of the members that are missing or have said that they are elsewhere,
-// and of the others those whose turn it is. Who has been missing for long is asked for more rarely. When it comes back it asks the others itself.
+// A discovery round sends a bounded number of requests, whatever the cluster's size. It contacts
+// members that are missing or advertise a new address, and a few others in rotation. A member that
+// has been missing for long is tried less often, because it contacts the others when it returns.
 
 const (
-	soughtAtOnce = 16 // members that a look searches for, and entries of the list of initial nodes that it tries
-	othersAtOnce = 4  // members that it asks besides
+	soughtAtOnce = 16 // Missing members, and initial node entries, tried per round.
+	othersAtOnce = 4  // Additional members contacted per round.
 
-	lookEvery   = 5 * time.Second // while nobody is missing: whoever gets another address loses its connections, which stirs
-	seekLongest = 2 * time.Second // between two searches for the same member
+	// Interval while no member is missing. An address change breaks connections, which triggers a
+	// round.
+	lookEvery   = 5 * time.Second
+	seekLongest = 2 * time.Second // Longest interval between searches for one member.
 )
 
-// search looks for the other nodes. It belongs to one goroutine.
+// search is the state of address discovery. One goroutine owns it.
 type search struct {
 	ad      *Addresses
 	members map[string]*sought
-	asked   core.Rotation     // members
-	tried   core.Rotation     // entries of the list of initial nodes
-	leadsTo map[string]string // who has answered at these
-	entry   core.Address      // of this node in that list, if it was found
+	asked   core.Rotation     // Members.
+	tried   core.Rotation     // Entries of the initial node list.
+	leadsTo map[string]string // The node that responded at each entry.
+	entry   core.Address      // This node's entry, if found.
 
-	moved    time.Time // since when the map has an old address that it can't change
-	reported bool      // and that was logged
+	moved    time.Time // Since when the map has had an old address that cannot be updated.
+	reported bool      // Whether that was logged.
 }
 
-// sought is what a search knows of a member.
+// sought is the discovery state of one member.
 type sought struct {
-	missing time.Time // since when it hasn't answered; zero: it has at its last turn
-	said    string    // where it had said that it is by then
-	far     bool      // this node was a bystander when it lost it
+	missing time.Time // When it stopped responding, or zero if it responded last time.
+	said    string    // Its advertised address at the last attempt.
+	far     bool      // Whether this node was a bystander when it lost contact.
 }
 
-// pause returns how long it is from one search for a missing member to the next.
+// pause returns the interval between searches for a missing member.
 func (m *sought) pause() time.Duration {
 	if m.far {
 		return seekLongest
@@ -52,7 +55,7 @@ func (m *sought) pause() time.Duration {
 
 func newSearch(ad *Addresses) *search { return &search{ad: ad, members: map[string]*sought{}} }
 
-// look asks once, and returns when it is time for the next look.
+// look runs one discovery round and returns the delay until the next.
 func (s *search) look(ctx context.Context) time.Duration {
 	ad := s.ad
 	members := ad.members()
@@ -82,7 +85,7 @@ func (s *search) look(ctx context.Context) time.Duration {
 	return next
 }
 
-// choose returns the members that a look asks, and those of them that are missing.
+// choose returns the members to contact in this round, and those of them that are missing.
 func (s *search) choose(members map[string][]string) (chosen, missing []string) {
 	maps.DeleteFunc(s.members, func(id string, _ *sought) bool { return members[id] == nil })
 	s.asked.Keep(func(id string) bool { return members[id] != nil })
@@ -95,13 +98,13 @@ func (s *search) choose(members map[string][]string) (chosen, missing []string) 
 		}
 		if m.missing.IsZero() && !s.ad.n.Mux.Up(id) {
 			if m.missing, m.far = time.Now(), s.ad.n.IsBystander(id); m.far {
-				s.asked.Next([]string{id}, 1, nil) // as if it had just been asked
+				s.asked.Next([]string{id}, 1, nil) // Treat it as just contacted.
 			}
 		}
 		switch said := s.ad.book.places(id).said; {
 		case !m.missing.IsZero():
 			if missing = append(missing, id); said != m.said || s.ad.n.Mux.Up(id) {
-				delete(s.asked, id) // it is back
+				delete(s.asked, id) // It is back.
 			}
 		case said != m.said && said != s.ad.Resolve(id, ""):
 			moved = append(moved, id)
@@ -113,8 +116,9 @@ func (s *search) choose(members map[string][]string) (chosen, missing []string) 
 	return slices.Concat(missing, s.asked.Next(moved, soughtAtOnce, nil), s.asked.Next(others, othersAtOnce, nil)), missing
 }
 
-// entries returns the entries of the list of initial nodes at which a look asks: this node's own, and if somebody is sought some at which no member has
-// answered that is there. The first look asks at all: until it has found its own, a node may call itself otherwise than the others know it.
+// entries returns the initial node entries to contact: this node's own and, while a member is
+// missing, some that do not belong to a reachable member. The first round contacts all of them,
+// because a node may advertise the wrong address until it has found its own entry.
 func (s *search) entries(seeking bool) map[string]bool {
 	places, most := map[string]bool{}, soughtAtOnce
 	if s.leadsTo == nil {
@@ -136,7 +140,7 @@ func (s *search) entries(seeking bool) map[string]bool {
 	return places
 }
 
-// note enters the answers into the book.
+// note records the responses in the address book.
 func (s *search) note(members map[string][]string, asked []string, answers map[string]core.Hello) {
 	ad := s.ad
 	for _, a := range ad.n.Options.InitialNodes {
@@ -149,7 +153,7 @@ func (s *search) note(members map[string][]string, asked []string, answers map[s
 		at[id] = nil
 	}
 	for addr, h := range answers {
-		// One that is there and wasn't asked for stays where it is.
+		// A reachable member that was not part of this round keeps its address.
 		if m := s.members[h.Node]; m != nil && (!m.missing.IsZero() || slices.Contains(asked, h.Node)) {
 			at[h.Node] = append(at[h.Node], addr)
 		}
@@ -168,7 +172,8 @@ func (s *search) note(members map[string][]string, asked []string, answers map[s
 	ad.keepBook(found, ad.names(members))
 }
 
-// names returns the names of the members: those of the map, and for whom it doesn't name yet those from before.
+// names returns the members' host names from the slot map, or the saved name for a member that is
+// not in the map yet.
 func (ad *Addresses) names(members map[string][]string) map[string]string {
 	out, m, before := map[string]string{}, ad.n.Map(), ad.book.allNames()
 	for id := range members {
@@ -183,8 +188,8 @@ func (ad *Addresses) names(members map[string][]string) map[string]string {
 	return out
 }
 
-// whereFound returns the address at which a node has answered, "" if it hasn't: the one from before, if the same process
-// isn't also where it says.
+// whereFound returns the address at which a node responded, or "". It prefers the previous address,
+// unless the same process also responded at its advertised address.
 func whereFound(answers map[string]core.Hello, id, before string) string {
 	if h, ok := answers[before]; ok && h.Node == id {
 		if h.Self == nil {
@@ -203,8 +208,9 @@ func whereFound(answers map[string]core.Hello, id, before string) string {
 	return ""
 }
 
-// entryIn returns which of the initial nodes this one is: the one at which it answers. before is what it was, which a name
-// remains while nobody else answers there: it may not be resolved at the moment.
+// entryIn returns the initial node entry at which this process responds. If the previous entry is a
+// host name and no other node responds there, it is kept, because name resolution may be failing
+// temporarily.
 func (ad *Addresses) entryIn(answers map[string]core.Hello, before core.Address) core.Address {
 	for _, a := range ad.n.Options.InitialNodes {
 		if answers[a.PeerAddr()].Process == ad.n.ProcessID {
@@ -217,7 +223,7 @@ func (ad *Addresses) entryIn(answers map[string]core.Hello, before core.Address)
 	return before
 }
 
-// elsewhere returns the address of a member that isn't on this machine, "" if there is none.
+// elsewhere returns the address of a member on another machine, or "".
 func (s *search) elsewhere() string {
 	found := *s.ad.book.found.Load()
 	for _, id := range slices.Sorted(maps.Keys(found)) {
@@ -228,24 +234,25 @@ func (s *search) elsewhere() string {
 	return ""
 }
 
-// perQuestion is how much longer it may take to ask many for each of them, and how much later they are asked again.
+// perQuestion is added to the timeout and the retry interval for each address contacted.
 const perQuestion = 10 * time.Millisecond
 
-// maxHints is how many places another node may name for one that is missing.
+// maxHints limits the hints that one peer can give for one missing node.
 const maxHints = 4
 
-// askAll asks at all places at once who is there, and says where this node is. errs has why there was no answer,
-// and the book where others have found this node and those that are missing.
+// askAll sends a hello with this node's address to all places concurrently, and returns the
+// responses and errors by address. It stores the hints for this node and the missing ones in the
+// book.
 func (ad *Addresses) askAll(ctx context.Context, places map[string]bool, missing []string) (answers map[string]core.Hello, errs map[string]error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second+time.Duration(len(places))*perQuestion)
 	defer cancel()
 	self := ad.n.Self()
 	find := append(slices.Clip(missing), self.ID)
 	answers, errs = map[string]core.Hello{}, map[string]error{}
-	var mu sync.Mutex // guards both
+	var mu sync.Mutex // Guards answers and errs.
 	var wg sync.WaitGroup
 	for addr := range places {
-		// Ends with the answer, for which there is a limit; waited for below.
+		// Bounded by the timeout and awaited below.
 		wg.Go(func() {
 			var h core.Hello
 			err := ad.n.Call(ctx, "", addr, core.SvcHello, core.HelloRequest{Self: &self, Find: find}, &h)

@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Bootstrap makes a cluster out of nodes that know of each other, and one of several out of a node that was alone.
+// Bootstrap forms a cluster from the initial nodes, or turns a standalone node into a cluster.
 type Bootstrap struct {
 	n           core.MapWriter
 	startup     bootstrapStartup
@@ -30,7 +30,7 @@ type Bootstrap struct {
 	replacement bootstrapReplacement
 	host        bootstrapHost
 
-	sole *core.LateLink // of the one group of a node that was alone at its start
+	sole *core.LateLink // The shard's transport, if the node started standalone.
 }
 
 // The methods of other parts that Bootstrap calls.
@@ -55,7 +55,7 @@ type (
 	}
 	bootstrapHost interface {
 		OpenMux() error
-		BeginClustered() // what only one of several does
+		BeginClustered() // Starts the background loops of a clustered node.
 	}
 )
 
@@ -73,31 +73,30 @@ func (bt *Bootstrap) RegisterServices() {
 	bt.n.Mux.Handle(core.SvcJoin, bt.serveJoin)
 }
 
-// How a cluster comes into being. Every node is started with the same list of
-// addresses (quorate-initial-nodes). A node that belongs to no cluster asks
-// all of them who they are:
+// All nodes of a new cluster start with the same address list (quorate-initial-nodes). A node
+// without a cluster sends a hello to each address:
 //
-//   - one belongs to a cluster: this node asks to join it;
-//   - none does, all have answered, and this node is the first of the list: it
-//     draws the cluster's ID, makes the first map and hands it to all of them;
-//   - otherwise it asks again a little later.
+//   - If one node belongs to a cluster, this node joins it.
+//   - If all respond, none belongs to a cluster, and this node is first in the list, it generates
+//     the cluster ID and the initial slot map, and sends them to the others.
+//   - Otherwise, it retries.
 //
-// Of a long list only the first node asks all each time. The others ask that one and a few more, and all only if one of these belongs to a cluster.
+// With a long list, only the first node always contacts every address. The others contact the first
+// node and a small sample, and the rest only if one of those belongs to a cluster.
 //
-// Whoever receives the first map writes it down before it acts on it, so that
-// a crash in between is repaired by asking again. Founders bootstrap the
-// groups with the same members; later nodes start empty and are added.
+// A node persists the initial map before acting on it, so a retry recovers from a crash. The
+// founding nodes bootstrap each group with the same members. Later nodes start empty and are added.
 //
-// A tool that connects to all nodes and drives them was turned down: it could crash halfway, and a node that
-// was wiped needs the list anyway. By it the node finds the cluster, as a new node with a new ID, and takes the
-// place of the one that had its address and is lost (slots/address.go). The price is that a cluster begins only when the first node of
-// the list is up.
+// An external tool could drive the bootstrap instead, but it could crash halfway, and a wiped node
+// needs the list anyway. Such a node finds the cluster through the list, joins under a new ID, and
+// replaces the lost node at its address (see slots/address.go). The drawback is that a cluster
+// forms only when the first node in the list is up.
 
 // askEvery is the pause between two attempts to form or join a cluster.
 const askEvery = 200 * time.Millisecond
 
-// FormOrJoin forms or joins a cluster, however long it takes, and then looks whether the cluster
-// finds this node.
+// FormOrJoin retries until this node belongs to a cluster, and then verifies that the cluster can
+// find it.
 func (bt *Bootstrap) FormOrJoin() {
 	if bt.replacement.findSuccessor() {
 		return
@@ -123,9 +122,10 @@ func (bt *Bootstrap) FormOrJoin() {
 	}
 }
 
-// lookForSelf makes sure that no other process has this node's identity: it would have a copy of the data,
-// both could vote, and this one ends. It looks where the cluster knows this node. If nobody or another node answers
-// there, this one has moved, and the others learn where it is (address.go). As long as no leader has found it, that is logged.
+// lookForSelf checks that no other process has this node's identity. With a copy of the data, both
+// could vote, so this process exits if it finds one. It contacts the address that the cluster has
+// for this node. If nothing or a different node responds, this node has moved (see address.go), and
+// it logs a warning until a leader has found it.
 func (bt *Bootstrap) lookForSelf() {
 	began, reported := time.Now(), time.Time{}
 	for {
@@ -141,7 +141,7 @@ func (bt *Bootstrap) lookForSelf() {
 		}
 		for _, place := range bt.addresses.hintsFor(bt.n.ID()) {
 			if place != addr {
-				_, _ = bt.isAt(place) // another process with this ID ends this one
+				_, _ = bt.isAt(place) // Exits the process if it finds a duplicate.
 			}
 		}
 		leader, others := "", false
@@ -150,7 +150,7 @@ func (bt *Bootstrap) lookForSelf() {
 			others = len(c.Members()) > 1
 		}
 		if leader != "" && (leader != bt.n.ID() || others) {
-			return // the leader has found this node, or is it and was elected by others
+			return // The leader has found this node, or other nodes have elected it.
 		}
 		if err != nil && time.Since(began) > bt.n.Options.NodeTimeout && time.Since(reported) > 10*time.Second {
 			reported = time.Now()
@@ -158,7 +158,7 @@ func (bt *Bootstrap) lookForSelf() {
 			bt.n.Log.Warn("this node's address has changed, and it has not found a majority of the other nodes yet",
 				"known-at", addr, "now-at", self.PeerAddr(), "reason", err)
 			if leader != "" {
-				return // the cluster works: perhaps only this node can't reach its own address
+				return // The cluster works. This node may only be unable to reach its own address.
 			}
 		}
 		if !bt.n.Sleep(context.Background(), askEvery) {
@@ -167,8 +167,8 @@ func (bt *Bootstrap) lookForSelf() {
 	}
 }
 
-// isAt reports whether this process answers at an address, and why not. It doesn't return if another one with this node's
-// identity does.
+// isAt reports whether this process responds at addr, and if not, why. It does not return if
+// another process with this node's identity responds.
 func (bt *Bootstrap) isAt(addr string) (bool, error) {
 	if addr == "" {
 		return false, nil
@@ -188,7 +188,8 @@ func (bt *Bootstrap) isAt(addr string) (bool, error) {
 	return false, fmt.Errorf("node %s responds at that address", h.Node)
 }
 
-// knownAs returns where other nodes look for this one, "" if that isn't known here yet.
+// knownAs returns the peer address that the cluster has for this node, or "" if it is not known
+// yet.
 func (bt *Bootstrap) knownAs() string {
 	if self := bt.n.Map().Nodes[bt.n.ID()]; self != nil {
 		return self.PeerAddr()
@@ -277,7 +278,8 @@ func moreTelling(earlier, later error) error {
 
 var errNotFormed = errors.New("the first of the initial nodes has not formed the cluster yet")
 
-// askSome returns why it isn't worth asking all nodes of a long list, nil if it is.
+// askSome contacts a sample of a long initial node list. It returns nil if contacting all nodes is
+// worthwhile, and the reason otherwise.
 func (bt *Bootstrap) askSome(ctx context.Context) error {
 	all := bt.n.Options.InitialNodes
 	if len(all) <= 2*core.SampleSize {
@@ -303,8 +305,8 @@ func (bt *Bootstrap) askSome(ctx context.Context) error {
 	return nil
 }
 
-// handOut hands the first map to the founders. This node, which is the first, gets it before the others: if it crashes after these have the map, they are
-// found to belong to the cluster and this node joins as the founder it is.
+// handOut sends the initial slot map to the founding nodes, starting with this one. If this node
+// crashes after the others have the map, it finds their cluster and joins as a founder.
 func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders []*slots.Node) error {
 	text, err := json.Marshal(image)
 	if err != nil {
@@ -323,7 +325,7 @@ func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders [
 	room := make(chan struct{}, 2*core.SampleSize)
 	for i := 1; i < len(founders); i++ {
 		room <- struct{}{}
-		wg.Go(func() { // ends with ctx; waited for below
+		wg.Go(func() { // Bounded by ctx and awaited below.
 			hand(i)
 			<-room
 		})
@@ -332,7 +334,8 @@ func (bt *Bootstrap) handOut(ctx context.Context, image *slots.Image, founders [
 	return cmp.Or(errs...)
 }
 
-// isSuperseded reports whether one of the nodes that have answered belongs to a cluster that was recovered from another one.
+// isSuperseded reports whether any responding node belongs to a cluster that was recovered from the
+// given one.
 func isSuperseded(answers map[string]core.Hello, cluster string) bool {
 	for _, h := range answers {
 		if cluster != "" && slices.Contains(h.Supersedes, cluster) {
@@ -344,7 +347,7 @@ func isSuperseded(answers map[string]core.Hello, cluster string) bool {
 
 var errNobodyToJoin = errors.New("none of the nodes to join belongs to a cluster")
 
-// serveFound takes the first map from the node that made it.
+// serveFound receives the initial slot map.
 func (bt *Bootstrap) serveFound(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var im slots.Image
 	if err := json.Unmarshal(req, &im); err != nil {
@@ -356,7 +359,8 @@ func (bt *Bootstrap) serveFound(_ context.Context, _ string, req []byte) ([]byte
 	return nil, bt.join.enter(im.Cluster, &im)
 }
 
-// joinBy asks a member of a cluster to be let in. entry is this node's in the list of initial nodes, if it was found.
+// joinBy asks a cluster member to add this node. entry is this node's entry in the initial node
+// list, if known.
 func (bt *Bootstrap) joinBy(ctx context.Context, id, addr string, entry core.Address) (bool, error) {
 	self := bt.n.Self()
 	if entry != (core.Address{}) {
@@ -365,8 +369,8 @@ func (bt *Bootstrap) joinBy(ctx context.Context, id, addr string, entry core.Add
 	return bt.join.joinAs(ctx, id, addr, self)
 }
 
-// serveJoin lets a node in: a founder that missed the founding gets the first
-// map, any other is entered into the map and added to the groups from there.
+// serveJoin admits a node. A founder that missed the bootstrap receives the initial map. Any other
+// node is added to the slot map, and from there to the groups.
 func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var who joinRequest
 	if err := json.Unmarshal(req, &who); err != nil {
@@ -403,25 +407,29 @@ func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byt
 	if err := bt.n.Propose(ctx, slots.Change{Join: &who.Node, Slots: who.Slots}); err != nil {
 		return nil, err
 	}
-	core.Poll(ctx, func() bool { return bt.n.Map().Nodes[who.ID] != nil }) // it isn't alone any more, and joins nobody
+	// Once its map has a second node, this node cannot join another cluster.
+	core.Poll(ctx, func() bool { return bt.n.Map().Nodes[who.ID] != nil })
 	return json.Marshal(joinReply{Cluster: cluster})
 }
 
-// joinRequest is what a node says that wants to belong to the cluster.
+// joinRequest asks a cluster to add a node.
 type joinRequest struct {
 	slots.Node
-	Level rules.Level   `json:"level,omitempty"` // the highest that it takes; 0: the first
-	Slots []slots.Range `json:"slots,omitempty"` // that it was given before it has met the others
+	// The highest accepted level. Zero means the first.
+	Level rules.Level `json:"level,omitempty"`
+	// Slots that were assigned to it before the meeting.
+	Slots []slots.Range `json:"slots,omitempty"`
 }
 
-// joinReply is the answer to a node that wants to belong to the cluster.
+// joinReply is the response to a joinRequest.
 type joinReply struct {
 	Cluster string `json:"cluster"`
-	// Founding is set if the node is one of the founders and missed it.
+	// Founding is set if the node is a founder that missed the bootstrap.
 	Founding *slots.Image `json:"founding,omitempty"`
 }
 
-// InitialShards returns with how many groups a new server of these nodes begins, none for one that is alone, at a level.
+// InitialShards returns the number of shards for a new server with these nodes at a feature level.
+// nodes is empty for a standalone node.
 func (bt *Bootstrap) InitialShards(nodes []*slots.Node, level rules.Level) int {
 	if bt.n.Options.InitialGroups < 2 || !bt.n.Options.Plain && len(nodes) > 0 {
 		return bt.n.Options.InitialGroups
@@ -442,13 +450,14 @@ var (
 	errWitnessTooEarly  = errors.New("this cluster's feature level does not support witnesses: upgrade all nodes, or raise quorate-feature-level")
 )
 
-// checkWitness returns why a node can't become a member, if it is a witness. A server that can't be one yet comes as a usual node.
+// checkWitness returns an error if a joining witness cannot be admitted. A server that cannot be a
+// witness yet joins as a data node.
 func (bt *Bootstrap) checkWitness(who *slots.Node) error {
 	switch {
 	case !who.Witness:
 		return nil
 	case who.Serves && (!bt.n.PlainCluster() || bt.n.Map().TakesWitness() != nil):
-		who.Witness, who.Serves = false, false // it has its data until it can be one
+		who.Witness, who.Serves = false, false // It keeps its data until it can become a witness.
 	case !bt.n.PlainCluster():
 		return errWitnessInCluster
 	case !rules.OrFirst(bt.n.Map().Level).Has(rules.TakesInNodes):

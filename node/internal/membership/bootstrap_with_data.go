@@ -10,26 +10,26 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A node alone in plain mode that is started again with quorate-initial-nodes becomes the first of several. Its data is
-// the group's, so it doesn't wait for the others: it founds the cluster by itself, and serves. The others find it as nodes
-// that come later do, and get replicas.
+// A standalone node that restarts with quorate-initial-nodes becomes the first node of a cluster.
+// Its data becomes the shard's data, so it creates the cluster and serves without waiting for the
+// others. They join like any later node and receive replicas.
 
 var errOwnData = errors.New("this node has data of its own, so it must be the one that creates the cluster")
 
-// hasOwnData reports whether this node was alone until now, and has data.
+// hasOwnData reports whether this node was standalone until now and has data.
 func (bt *Bootstrap) hasOwnData() bool {
 	id := bt.n.Identity()
 	return bt.n.PlainCluster() && id.Cluster == "" && id.Groups[core.PlainGroup]
 }
 
-// foundAlone makes the node the only one of a new cluster, unless another one has formed one already: two sets of data
-// don't become one.
+// foundAlone creates a single-node cluster. It fails if another initial node already belongs to a
+// cluster, because two data sets cannot be merged.
 func (bt *Bootstrap) foundAlone(ctx context.Context) error {
 	self := bt.n.Self()
 	for _, a := range bt.n.Options.InitialNodes {
 		var h core.Hello
 		if err := bt.n.Call(ctx, "", a.PeerAddr(), core.SvcHello, struct{}{}, &h); err != nil {
-			continue // it comes later
+			continue // That node joins later.
 		}
 		switch {
 		case h.Node == bt.n.ID():

@@ -10,11 +10,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// How a node that belongs to no cluster comes to belong to one.
+// This file handles a node that does not belong to any cluster yet.
 
-// enter makes this node belong to a cluster, on disk first.
+// enter makes this node a member of a cluster, and persists that first.
 func (j *Join) enter(cluster string, founding *slots.Image) error {
-	if err := j.startup.AwaitFiles(); err != nil { // other nodes can ask before this one has its files
+	// A request can arrive before the files are open.
+	if err := j.startup.AwaitFiles(); err != nil {
 		return err
 	}
 	if founding != nil {
@@ -53,12 +54,13 @@ func (j *Join) enter(cluster string, founding *slots.Image) error {
 	j.n.Log.Info("this node belongs to a cluster", "cluster", cluster, "node", j.n.ID(), "founder", founding != nil)
 	err := j.replicas.OpenControl()
 	if err != nil && !j.n.Stopping() {
-		j.n.Options.Fatal(fmt.Errorf("start the control group: %w", err)) // the next start tries again
+		// The next start tries again.
+		j.n.Options.Fatal(fmt.Errorf("start the control group: %w", err))
 	}
 	return err
 }
 
-// joinAs asks a member of a cluster to be let in, by what this node is called.
+// joinAs asks a cluster member to add this node with the given description.
 func (j *Join) joinAs(ctx context.Context, id, addr string, self slots.Node) (bool, error) {
 	var reply joinReply
 	if err := j.n.Call(ctx, id, addr, core.SvcJoin, joinRequest{self, j.n.HighestLevel(), nil}, &reply); err != nil {

@@ -10,20 +10,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A replica whose primary is gone for good goes on alone with what it has, if a person says so (REPLICAOF NO ONE FORCE). What the
-// primary had acknowledged and not sent is lost then, as with Redis. The node founds a cluster of its own, in which the old
-// one has no vote, and to which it isn't connected: if the primary comes back there are two servers, and the one that gets
-// REPLICAOF gives up its data.
+// REPLICAOF NO ONE FORCE promotes a replica whose primary is permanently lost. As in Redis, writes
+// that the primary acknowledged but did not replicate are lost. The node creates a new cluster that
+// has no connection to the old primary. If that primary returns, there are two independent servers,
+// and the one that receives REPLICAOF discards its data.
 //
-// The identity says first that this is so. The rest can be repeated, and is, if a crash comes between.
+// The decision is first stored in the identity. The remaining steps are idempotent and are repeated
+// after a crash.
 
-// ErrPrimaryThere says that a node doesn't go on alone because leadership can move to it.
+// ErrPrimaryThere rejects a forced promotion because a normal leadership transfer is possible.
 var ErrPrimaryThere = errors.New("the primary is reachable: use REPLICAOF NO ONE to promote this server without losing acknowledged writes")
 
-// GoAlone has this node go on alone with what it has.
+// GoAlone makes this node continue as an independent server with the data that it has.
 func (r *Replication) GoAlone(ctx context.Context) error { return r.goAlone(ctx, false) }
 
-// goAlone is GoAlone, or with entrusted has the node do so only if its primary was stopped and has left everything to it.
+// goAlone implements GoAlone. If entrusted is set, it proceeds only if the primary permitted a
+// takeover when it shut down.
 func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	defer r.n.LockMembership()()
 	if entrusted && !r.mayTakeOver() {
@@ -31,13 +33,13 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	}
 	f := r.forwarder.Group()
 	if f == nil || f.Here() != nil {
-		return nil // it leads
+		return nil // This node already leads.
 	}
 	g := r.n.Groups()[core.PlainGroup]
 	switch to := f.Leader(); {
 	case to != nil && r.n.Mux.Up(to.ID):
 		return ErrPrimaryThere
-	case r.waitsForSuccessor(): // it has led
+	case r.waitsForSuccessor(): // This node was the primary.
 	case g == nil || !g.Startup.Complete():
 		return fmt.Errorf("this server has never completed a sync with the primary. Its previous data is kept in %s until it does", datadir.ReplacedDir)
 	}
@@ -64,7 +66,8 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 		return err
 	}
 	if err := r.leaveOthers(); err != nil && !r.n.Stopping() {
-		r.n.Options.Fatal(fmt.Errorf("continue as a single server: %w", err)) // the next start goes on
+		// The next start resumes.
+		r.n.Options.Fatal(fmt.Errorf("continue as a single server: %w", err))
 		return err
 	}
 	r.n.Log.Warn("continuing as a single server, with the data replicated from the primary so far", "cluster", m.Cluster)
@@ -74,7 +77,7 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	return nil
 }
 
-// hasShards reports whether the keys are divided among several groups, as far as this node knows.
+// hasShards reports whether the server has several shards, as far as this node knows.
 func (r *Replication) hasShards() bool {
 	for id := range r.n.Identity().Groups {
 		if id != core.ControlGroup && id != core.PlainGroup {
@@ -96,7 +99,8 @@ func (r *Replication) leaveOthers() error {
 	return r.host.Restart(true)
 }
 
-// FinishAlone makes this node the only one of its group, if it was asked to go on alone. Nothing is open.
+// FinishAlone completes a pending forced promotion by making this node the only member of its
+// shard. No replica may be open.
 func (r *Replication) FinishAlone() error {
 	id := r.n.Identity()
 	if !id.Alone {

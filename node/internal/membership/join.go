@@ -17,30 +17,32 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A node in plain mode that is to be another server's replica gives up its data and joins that server's cluster, while it
-// runs and without a connection to a client closing. It does so under a new ID: the votes and the promises of the old one
-// are those of its old data, and it may come back to a cluster that it has belonged to.
+// A plain-mode node that becomes another server's replica discards its data and joins that server's
+// cluster, without restarting or closing client connections. It takes a new ID, because the old
+// ID's votes and acknowledgments belong to the old data, and the node may be returning to a former
+// cluster.
 //
-// Nothing of its own changes before the other cluster has entered it into its map. Then the next identity is written to a
-// file of its own, which is the point of no return: a crash from here on is made up for at the next start. Everything that
-// was there moves to a directory beside, and is deleted when the node has the cluster's data. To delete it at once was turned
-// down: the only other copy might be lost before it is here.
+// Nothing changes locally until the other cluster has added the node to its map. The node then
+// writes its next identity to a separate file. This is the commit point: after a crash, the next
+// start completes the join. The old files move to a separate directory and are deleted only when
+// the node has the cluster's data, because the only other copy could be lost before the sync
+// completes.
 
-// Invitation is what a server answers to a node that introduces itself.
+// Invitation is a server's response to a node that introduces itself.
 type Invitation struct {
-	PeerAddr string // where it listens for other nodes
+	PeerAddr string // The server's peer address.
 	Cluster  string
-	Witness  bool // what the node is to be
+	Witness  bool // Whether the node joins as a witness.
 }
 
-// ErrMember says that a node belongs to the cluster already that it was invited to.
+// ErrMember means that the node already belongs to the inviting cluster.
 var ErrMember = errors.New("both nodes already belong to the same server")
 
-// ErrOthersThere says that a node doesn't leave its cluster because others of it live.
+// ErrOthersThere means that the node cannot leave its cluster because other members are running.
 var ErrOthersThere = errors.New("this server has several nodes")
 
-// Accept has this node give up its data and belong to the cluster that it was invited to.
-// After an error it is as it was.
+// Accept discards this node's data and joins the inviting cluster. An error leaves the node
+// unchanged.
 func (j *Join) Accept(ctx context.Context, to Invitation) error {
 	defer j.n.LockMembership()()
 	m := j.n.Map()
@@ -67,7 +69,8 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 	return j.begin(j.n.NewIdentity("plain", self.ID, to.Cluster))
 }
 
-// joinAnew has this node give up its data and belong to a cluster under another ID. addrs are where its nodes may be.
+// joinAnew discards this node's data and joins a cluster under a new ID. addrs are candidate
+// addresses of its members.
 func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error {
 	defer j.n.LockMembership()()
 	err := errors.New("no address of the other nodes is known")
@@ -81,7 +84,7 @@ func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, rep
 	return err
 }
 
-// enroll has the cluster enter this node, by the name that it is going to have, with slots that it brings.
+// enroll asks a cluster to add this node under its future description, with the given slots.
 func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range) error {
 	if err := j.n.CheckMayDiscard(); err != nil {
 		return err
@@ -108,13 +111,14 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 	return nil
 }
 
-// begin begins a new life by another identity. An error says that nothing has changed; what can't be undone ends the process,
-// and the next start goes on.
+// begin switches the node to a new identity. An error means that nothing has changed. A failure
+// after the commit point exits the process, and the next start resumes.
 func (j *Join) begin(next *datadir.Identity) error {
 	if err := j.n.CheckMayDiscard(); err != nil {
 		return err
 	}
-	unpause := j.replicas.PauseOpening() // a replica that is being opened reads the ID more than once
+	// A replica that is being opened reads the ID more than once.
+	unpause := j.replicas.PauseOpening()
 	before := j.n.ID()
 	was := j.n.Clustered()
 	j.n.SetID(next.Node)
@@ -145,7 +149,7 @@ func (j *Join) begin(next *datadir.Identity) error {
 	return nil
 }
 
-// replace stops what the node has, puts it aside, and starts anew.
+// replace closes the replicas, moves their files aside, and restarts under the new identity.
 func (j *Join) replace(next *datadir.Identity, several bool) error {
 	done, err := j.host.Halt()
 	if err != nil {
@@ -168,8 +172,8 @@ func (j *Join) replace(next *datadir.Identity, several bool) error {
 	return j.host.Restart(several)
 }
 
-// AwaitSync waits until a replica that was opened has all that its leader has, in plain mode, where it may stay a learner.
-// What the node had before it joined the others is of no more use then.
+// AwaitSync waits until a newly opened replica has caught up in plain mode, where it may remain a
+// learner. It then deletes the data that the node had before it joined.
 func (j *Join) AwaitSync(g *store.Group) {
 	for j.forwarder.Await() != nil {
 		select {
@@ -189,11 +193,13 @@ func (j *Join) AwaitSync(g *store.Group) {
 		j.n.Log.Warn("cannot delete the data that this node had before it joined", "error", err)
 		return
 	}
-	j.n.Log.Info("MASTER <-> REPLICA sync: Finished with success") // as in Redis's log, where scripts look for it
+	// Scripts look for this line from Redis's log.
+	j.n.Log.Info("MASTER <-> REPLICA sync: Finished with success")
 }
 
-// FinishJoining puts aside what a node had, if it was about to join others, and gives it its next identity. It can be
-// repeated. What was put aside before is from when the node last had data, and stays: then what is here goes.
+// FinishJoining completes a pending join: it moves the old files aside and installs the next
+// identity. It is idempotent. If an earlier join left files aside, they are the node's last
+// complete data, so they are kept and the current files are deleted.
 func FinishJoining(dir string) error {
 	next := filepath.Join(dir, datadir.NextIdentity)
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
@@ -213,7 +219,7 @@ func FinishJoining(dir string) error {
 	if _, err := os.Stat(datadir.IdentityPath(aside)); err == nil {
 		put = func(name string) error { return descriptors.RemoveAll(filepath.Join(dir, name)) }
 	}
-	identity := "" // goes last: by it a repetition sees how far this has got
+	identity := "" // The identity moves last, which tells a retry how far this got.
 	for _, e := range names {
 		switch name := e.Name(); {
 		case name == filepath.Base(datadir.IdentityPath(dir)):

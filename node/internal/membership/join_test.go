@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// TestFinishJoining: whenever a crash comes while a node puts aside what it had, the next start has its next identity, and its last
-// data is there.
+// TestFinishJoining checks that a crash at any point of a join leaves the node with its next
+// identity and its last data.
 func TestFinishJoining(t *testing.T) {
 	t.Parallel()
 	write := func(path string) {
@@ -29,7 +29,7 @@ func TestFinishJoining(t *testing.T) {
 			}
 		}
 	}
-	for moved := range 4 { // files that went aside before the crash
+	for moved := range 4 { // The number of files moved before the crash.
 		dir := t.TempDir()
 		for i, name := range []string{"log/1", "group-1/raft.db", "node.json"} {
 			if i < moved {
@@ -51,7 +51,7 @@ func TestFinishJoining(t *testing.T) {
 			t.Errorf("after %d files: the identity is %q, %v", moved, text, err)
 		}
 
-		// It joins others before it had any data: what was put aside stays.
+		// The node joins again before it has synced, so the earlier data is kept.
 		write(filepath.Join(dir, "group-1/raft.db"))
 		write(filepath.Join(dir, datadir.NextIdentity))
 		if err := FinishJoining(dir); err != nil {

@@ -14,11 +14,12 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// LinkSecurity has nodes prove to each other that they belong together, and changes how they do it while they run.
+// LinkSecurity manages the credentials with which nodes authenticate each other, and rotates them
+// at run time.
 type LinkSecurity struct {
 	n          *core.Core
 	protection protection
-	visits     repeatFilter // for the log of visitor
+	visits     repeatFilter // Filters the warnings of outbound links.
 }
 
 // NewLinkSecurity returns the LinkSecurity of a node.
@@ -26,29 +27,31 @@ func NewLinkSecurity(n *core.Core) LinkSecurity {
 	return LinkSecurity{n: n}
 }
 
-// How nodes come to rely on what others prove (package peer says how they prove it). A secret is changed on one node
-// after the other, and a cluster of releases that proved nothing is upgraded in the same way. In both cases
-// the new is asked for as soon as every member has shown that it can give it, and not before: the former secret
-// is accepted until all know the present one, and the cluster's feature level stays below rules.ProvenNodes until each
-// node is sure of all others. For that a node connects to members that it would have nothing to say to.
+// Package peer implements the authentication itself. This file decides when to require it. Secrets
+// are rotated one node at a time, and so are upgrades from releases without authentication. In both
+// cases, the new credential becomes mandatory only after every member has presented it. The
+// previous secret is accepted until all members know the current one, and the feature level stays
+// below rules.ProvenNodes until each node has authenticated all others. To find out, a node also
+// connects to members that it would not otherwise contact.
 
-// proofEvery is the pause between two looks at what members have proved.
+// proofEvery is the interval between checks of the members' authentication.
 const proofEvery = 500 * time.Millisecond
 
-// A former secret that is still accepted is logged after secretPatience, and again after secretReminder.
+// A previous secret that is still accepted is logged after secretWarnAfter, and then every
+// secretReminder.
 const (
 	secretWarnAfter = 10 * time.Second
 	secretReminder  = 10 * time.Minute
 )
 
-// protection is what a node knows of it.
+// protection holds the accepted keys.
 type protection struct {
-	changing sync.Mutex // held while the secret changes; guards secrets
+	changing sync.Mutex // Held while the secret changes; guards secrets.
 	secrets  *secrets
 	ring     *peer.Keyring
 }
 
-// Protect completes the options of the port for other nodes.
+// Protect adds the credentials to the options of the peer port.
 func (sec *LinkSecurity) Protect(o *peer.Options) error {
 	var err error
 	if sec.protection.secrets, err = loadSecrets(sec.n.Options.Dir, peer.NewKey(sec.n.Options.Protection.Secret), sec.n.CurrentCluster() != "", sec.n.Log); err != nil {
@@ -63,7 +66,7 @@ func (sec *LinkSecurity) Protect(o *peer.Options) error {
 	return nil
 }
 
-// memberNames returns the hosts and names of all members, and of those that the node forms a cluster with.
+// memberNames returns the hosts and host names of all members and initial nodes.
 func (sec *LinkSecurity) memberNames() []string {
 	var names []string
 	for _, a := range sec.n.Options.InitialNodes {
@@ -75,11 +78,11 @@ func (sec *LinkSecurity) memberNames() []string {
 	return names
 }
 
-// errProofNeeded refuses to do without what members on other machines are known by.
+// errProofNeeded rejects disabling the authentication that remote members need.
 var errProofNeeded = errors.New("nodes on other machines need masterauth or tls-cluster to prove that they belong to the cluster")
 
-// NeedsNoProof returns an error if there are members on other machines, which would be shut out without a secret and
-// without TLS.
+// NeedsNoProof returns an error if members on other machines would be locked out without a secret
+// or TLS.
 func (sec *LinkSecurity) NeedsNoProof() error {
 	if !sec.n.Clustered() || !sec.n.Level().Has(rules.ProvenNodes) {
 		return nil
@@ -90,14 +93,15 @@ func (sec *LinkSecurity) NeedsNoProof() error {
 	return nil
 }
 
-// TrySecureLinks returns an error if there are members that this node can't talk to by TLS: they would be shut out if it
-// asked for that.
+// TrySecureLinks returns an error if a member cannot be reached over TLS, so that requiring TLS
+// would lock it out.
 func (sec *LinkSecurity) TrySecureLinks() error {
-	if !sec.n.Clustered() || !sec.n.Level().Has(rules.ProvenNodes) { // earlier releases don't know TLS, and may stay without
+	// Older releases lack TLS and may continue without it.
+	if !sec.n.Clustered() || !sec.n.Level().Has(rules.ProvenNodes) {
 		return nil
 	}
 	var errs []error
-	var mu sync.Mutex // guards errs
+	var mu sync.Mutex // Guards errs.
 	var wg sync.WaitGroup
 	for id, m := range sec.n.Map().Nodes {
 		if id == sec.n.ID() {
@@ -115,18 +119,19 @@ func (sec *LinkSecurity) TrySecureLinks() error {
 	if errs == nil {
 		return nil
 	}
-	return errs[0] // clients get one line
+	return errs[0] // An error reply is a single line.
 }
 
-// SetSecret puts another masterauth in force; "" is none. The one before it is accepted until all members know the new one.
+// SetSecret changes masterauth, where "" means none. The previous secret is accepted until all
+// members know the new one.
 func (sec *LinkSecurity) SetSecret(secret string) error {
 	if !sec.n.Clustered() {
-		return nil // nobody connects to a node alone
+		return nil // A standalone node has no peers.
 	}
 	return sec.protection.use(peer.NewKey(secret))
 }
 
-// use puts another key in force. The one before it is still accepted.
+// use makes key the current key. The previous one remains accepted.
 func (p *protection) use(key peer.Key) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
@@ -137,7 +142,7 @@ func (p *protection) use(key peer.Key) error {
 	return nil
 }
 
-// ProofLoop connects to members as long as there is something that they have yet to prove.
+// ProofLoop connects to members until all have authenticated with the current credentials.
 func (sec *LinkSecurity) ProofLoop() {
 	var r reminder
 	for {
@@ -171,13 +176,13 @@ func (sec *LinkSecurity) ProofLoop() {
 	}
 }
 
-// reminder says when to log for whom a former secret is still accepted.
+// reminder limits the rate of warnings about a previous secret.
 type reminder struct {
 	began, last time.Time
 	who         string
 }
 
-// due reports whether to log it now. Who changes the secret on all nodes takes a moment.
+// due reports whether to warn now. It first leaves the operator time to update all nodes.
 func (r *reminder) due(who string, now time.Time) bool {
 	if r.began.IsZero() {
 		r.began = now
@@ -189,7 +194,7 @@ func (r *reminder) due(who string, now time.Time) bool {
 	return true
 }
 
-// meetMembers connects to the members that there is no connection to, and waits for them.
+// meetMembers connects to all unconnected members and waits for the results.
 func (sec *LinkSecurity) meetMembers(m *slots.Map) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*proofEvery)
 	defer cancel()
@@ -201,14 +206,15 @@ func (sec *LinkSecurity) meetMembers(m *slots.Map) {
 		addr := m.Nodes[id].PeerAddr()
 		wg.Go(func() {
 			var h core.Hello
-			_ = sec.n.Call(ctx, id, addr, core.SvcHello, struct{}{}, &h) // who doesn't answer has proved nothing
+			// A member that does not respond stays unauthenticated.
+			_ = sec.n.Call(ctx, id, addr, core.SvcHello, struct{}{}, &h)
 		})
 	}
 	wg.Wait()
 }
 
-// forgetSecrets leaves only the secret in force. Where there was none before, a node of an earlier release may still come
-// back, until the level forbids it.
+// forgetSecrets drops all previous secrets. If there was no secret before, unauthenticated nodes of
+// older releases are still accepted until the feature level forbids it.
 func (sec *LinkSecurity) forgetSecrets() {
 	changed, err := sec.protection.forget(!sec.n.Level().Has(rules.ProvenNodes))
 	switch {
@@ -219,7 +225,7 @@ func (sec *LinkSecurity) forgetSecrets() {
 	}
 }
 
-// forget leaves only the key in force, and with none also that of nodes without a secret.
+// forget keeps only the current key and, if none is set, the key for nodes without a secret.
 func (p *protection) forget(none bool) (changed bool, err error) {
 	p.changing.Lock()
 	defer p.changing.Unlock()
@@ -234,7 +240,7 @@ func (p *protection) forget(none bool) (changed bool, err error) {
 	return true, nil
 }
 
-// foundedAt returns the highest level that all founders take.
+// foundedAt returns the highest level that all founding nodes accept.
 func foundedAt(founders []core.Hello) rules.Level {
 	level := rules.Newest
 	for _, h := range founders {
@@ -243,5 +249,5 @@ func foundedAt(founders []core.Hello) rules.Level {
 	return level
 }
 
-// keys returns those by which nodes prove that they belong together.
+// keys returns the keyring for peer authentication.
 func (sec *LinkSecurity) keys() *peer.Keyring { return sec.protection.ring }

@@ -12,12 +12,12 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// TestSecretFile: what a node accepts after a start, by what it knew before.
+// TestSecretFile checks which keys a node accepts after a restart.
 func TestSecretFile(t *testing.T) {
 	t.Parallel()
 	a, b, none := peer.Key{1}, peer.Key{2}, peer.Key{}
 	for name, c := range map[string]struct {
-		before []peer.Key // nil: there is no file
+		before []peer.Key // Nil: there is no file.
 		member bool
 		now    peer.Key
 		want   []peer.Key
@@ -38,7 +38,7 @@ func TestSecretFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for range 2 { // the second start finds what the first has left
+		for range 2 { // The second start finds what the first has left.
 			got, err := loadSecrets(dir, c.now, c.member, hclog.NewNullLogger())
 			if err != nil || !slices.Equal(got.ring().Keys(), c.want) {
 				t.Errorf("%s: %v, %v", name, got, err)
@@ -57,7 +57,8 @@ func TestSecretFile(t *testing.T) {
 	}
 }
 
-// TestReminder: a former secret is named in the log after a moment, when those that need it change, and now and then.
+// TestReminder checks that a previous secret is logged after a delay, when its users change, and
+// periodically.
 func TestReminder(t *testing.T) {
 	t.Parallel()
 	var r reminder

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Join has this node belong to others at run time: by CLUSTER MEET, and as the replica of another server.
+// Join moves a running node into another cluster, for CLUSTER MEET and REPLICAOF.
 type Join struct {
 	n         core.MapWriter
 	replicas  *core.Replicas
@@ -30,7 +30,7 @@ type Join struct {
 	status    joinStatus
 	host      host
 
-	joining  atomic.Bool // it becomes one of others in cluster mode
+	joining  atomic.Bool // Whether a join is in progress in cluster mode.
 	meetings meetings
 	ahead    leftAhead
 }
@@ -62,24 +62,27 @@ func (j *Join) RegisterServices() {
 	}
 }
 
-// host is the node as those see it that have it go on by another identity: see life.go.
+// host provides the operations on the whole node that a change of identity needs.
 type host interface {
 	Halt() (done func(), err error)
 	Restart(several bool) error
 	OpenMux() error
 }
 
-// CLUSTER MEET. Each node of cluster mode that is started alone is a cluster of one, which serves all slots, so that it can be
-// used at once. Two clusters become one if one of them is a single node without keys: that one gives up what it has, which is
-// nothing but the slots that it was asked to serve, and joins the other. It keeps its ID, which redis-cli has noted: a node that
-// has never belonged to the other cluster has promised nothing there. A cluster of several nodes without keys ends first (merge.go).
+// This file implements CLUSTER MEET. A cluster-mode node that starts alone forms a single-node
+// cluster and serves all slots, so it is usable at once. Two clusters can merge if one is a single
+// node without keys. That node joins the other cluster and brings only its explicitly assigned
+// slots. It keeps its ID, which redis-cli has already recorded. That is safe because it has never
+// voted or acknowledged anything in the other cluster. An empty cluster of several nodes is
+// dissolved first (see merge.go).
 //
-// To merge clusters that both have keys was turned down: who has which slot would be decided by chance, and keys lost.
+// Two clusters that both have keys cannot merge, because slot ownership would be arbitrary and keys
+// would be lost.
 
 const (
-	answersHello = 10 * time.Second // a node may take to say who it is
-	meetSure     = time.Second      // after which two clusters are what they look like
-	mapComes     = time.Second      // a node that has just joined waits for its map at a time
+	answersHello = 10 * time.Second // Timeout of a hello.
+	meetSure     = time.Second      // How long an uncertain refusal must persist to be final.
+	mapComes     = time.Second      // How long one attempt waits for the slot map after a join.
 )
 
 // IsEmptyAndAlone reports whether this node is alone in cluster mode and has no keys.
@@ -96,19 +99,19 @@ func (j *Join) IsEmptyAndAlone() bool {
 	return true
 }
 
-// Pristine reports whether this node is a lone one that nobody has used or configured.
+// Pristine reports whether this node is alone and has no keys or assigned slots.
 func (j *Join) Pristine() bool { return !j.n.Map().Claimed && j.IsEmptyAndAlone() }
 
-// errNobodyThere says that no node answers at the address of a meeting.
+// errNobodyThere means that no node responds at the address.
 var errNobodyThere = errors.New("no node answers at")
 
-// errNotYet says that what a meeting waits for is under way.
+// errNotYet means that the meeting is still in progress.
 var errNotYet = errors.New("TRYAGAIN the nodes are currently joining each other")
 
-// permanentError is why two nodes can't become members of one cluster, however often they try.
+// permanentError explains why two nodes can never form one cluster.
 type permanentError struct {
 	why  string
-	sure bool // else it may only look like that, for a moment
+	sure bool // If false, the condition may be transient.
 }
 
 func (e *permanentError) Error() string { return e.why }
@@ -117,8 +120,9 @@ func never(sure bool, format string, args ...any) error {
 	return &permanentError{fmt.Sprintf(format, args...), sure}
 }
 
-// Meet makes this node and the one at an address members of one cluster: CLUSTER MEET. It returns when that is so, or when it can't be.
-// If neither is clear in a moment it returns nil, and the node goes on by itself (meetings.go).
+// Meet implements CLUSTER MEET for the node at addr. It returns when both nodes are in one cluster,
+// or when that has proved impossible. If neither happens quickly, it returns nil and continues in
+// the background (see meet_retry.go).
 func (j *Join) Meet(ctx context.Context, addr string) error {
 	m, err := j.beginMeeting(addr, false)
 	if err != nil {
@@ -136,8 +140,8 @@ func (j *Join) Meet(ctx context.Context, addr string) error {
 	return nil
 }
 
-// meetNow takes the next step of a meeting. It returns nil when both nodes are members of one cluster, as both of them say, and a
-// *permanentError if they never will be.
+// meetNow performs the next step of a meeting. It returns nil once both nodes report the same
+// cluster, and a *permanentError if they never will.
 func (j *Join) meetNow(ctx context.Context, addr string) error {
 	if !j.soonMember(ctx, j.n.ID()) {
 		return errNotYet
@@ -158,7 +162,8 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 		return fmt.Errorf("%w %s: %w", errNobodyThere, addr, err)
 	}
 	m := j.n.Map()
-	level := max(j.n.Level(), rules.OrFirst(m.Level)) // the node notes that of the map a moment later
+	// The node's own level follows the map with a delay.
+	level := max(j.n.Level(), rules.OrFirst(m.Level))
 	switch {
 	case h.Node == j.n.ID():
 		return nil
@@ -177,18 +182,18 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 		if err := j.joinCluster(ctx, Invitation{PeerAddr: addr, Cluster: h.Cluster}); err != nil {
 			return err
 		}
-		return errNotYet // the next look shows whether the others count this node
+		return errNotYet // The next attempt verifies the membership.
 	case h.Free:
 		within, cancel := context.WithTimeout(ctx, joins)
 		defer cancel()
-		// It closes its connections when it joins, this one as well, so an error says little.
+		// The other node closes its connections when it joins, so an error is inconclusive.
 		err := core.CallJSON(within, mux, h.Node, addr, core.SvcInvite, Invitation{PeerAddr: self.PeerAddr(), Cluster: m.Cluster}, nil)
 		return errors.Join(errNotYet, err)
 	}
 	return j.mergeWith(ctx, Invitation{PeerAddr: addr, Cluster: h.Cluster}, h, self)
 }
 
-// haveMet returns nil if another node with this cluster's ID is a member, and not one that was removed.
+// haveMet returns nil if a node with this cluster's ID is a current member, and not a removed one.
 func (j *Join) haveMet(ctx context.Context, id, addr string) error {
 	switch {
 	case slices.Contains(j.n.Map().Gone, id):
@@ -198,11 +203,12 @@ func (j *Join) haveMet(ctx context.Context, id, addr string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapComes)
 	defer cancel()
-	core.Poll(ctx, func() bool { return j.n.Mux.Up(id) || j.n.Stopping() }) // so that commands which follow find it
+	// Let subsequent commands find a connection.
+	core.Poll(ctx, func() bool { return j.n.Mux.Up(id) || j.n.Stopping() })
 	return nil
 }
 
-// soonMember waits a moment until the map names a node, and reports whether it does.
+// soonMember waits briefly until the slot map lists a node, and reports whether it does.
 func (j *Join) soonMember(ctx context.Context, id string) (named bool) {
 	ctx, cancel := context.WithTimeout(ctx, mapComes)
 	defer cancel()
@@ -210,7 +216,8 @@ func (j *Join) soonMember(ctx context.Context, id string) (named bool) {
 	return named
 }
 
-// refusalOf returns why a node is there and doesn't speak with this one, as with another masterauth, nil if it may be away.
+// refusalOf returns err if it shows that a running node rejects this one, for example because of a
+// different masterauth. It returns nil if the node may only be down.
 func refusalOf(err error) error {
 	if errors.As(err, new(net.Error)) || errors.As(err, new(*peer.RemoteError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, peer.ErrTimeout) || errors.Is(err, peer.ErrClosed) || errors.Is(err, peer.ErrConnectionLost) ||

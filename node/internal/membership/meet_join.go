@@ -18,33 +18,33 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// How a node without keys joins the cluster that it has met. The others enter it into their map together with the slots that it was
-// asked to serve, and only then it gives up its own cluster of one. From its request on they may count on it, whatever it hears.
-// So it repeats the request until the answer is clear, and clients' commands wait meanwhile: with a key written here
-// it couldn't join any more, and its slots would belong to nobody.
+// An empty node joins in two steps. The cluster adds it to the slot map together with its assigned
+// slots, and only then does the node abandon its single-node cluster. Once the request is sent, the
+// cluster may depend on the node even if the response is lost. The node therefore retries until the
+// outcome is certain, and holds back client commands in the meantime. A key written now would
+// prevent the join and leave its slots unserved.
 
 const (
-	joins      = 30 * time.Second // the request to join others may take
-	heldFor    = 30 * time.Second // clients' commands wait at the most, while nobody answers whether they have entered this node
+	joins      = 30 * time.Second // Timeout of a join request.
+	heldFor    = 30 * time.Second // How long client commands are held while the outcome is unknown.
 	askJoining = 50 * time.Millisecond
 )
 
-// errJoining says that a node can't take in another one because it is about to join others itself. Two nodes that meet each
-// other at the same moment would change places otherwise.
+// errJoining means that a node cannot admit another because it is itself joining a cluster.
+// Otherwise, two nodes that meet each other simultaneously would swap clusters.
 var errJoining = errors.New("TRYAGAIN the node is joining others at the moment")
 
-// errOther says that a node belongs to others than it did when it was asked to be met.
+// errOther means that the target node has changed its cluster since the meeting began.
 var errOther = errors.New("another cluster answers")
 
-// errNotJoined is how an error of enroll begins if the request to join was sent.
+// errNotJoined wraps the errors of the join request itself in enroll.
 var errNotJoined = errors.New("join the cluster of")
 
-// errUnclear says that others may have entered this node into their map.
+// errUnclear means that the cluster may have added this node.
 var errUnclear = errors.New("the other cluster may already have added this node")
 
-// enrollSurely is enroll for a node that the others may count on from the first request on. It repeats the request, which changes
-// nothing the second time, until the answer says that they do or that they don't.
-// entered says that an earlier one may have been answered.
+// enrollSurely repeats enroll, which is idempotent, until the outcome is certain or heldFor has
+// passed. entered tells whether an earlier request may have succeeded.
 func (j *Join) enrollSurely(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range, entered bool) error {
 	for end := core.Elapsed(heldFor); ; {
 		within, cancel := context.WithTimeout(ctx, joins)
@@ -63,23 +63,24 @@ func (j *Join) enrollSurely(ctx context.Context, to Invitation, self slots.Node,
 	}
 }
 
-// mayHaveJoined reports whether after an error of enroll the others may have entered this node.
+// mayHaveJoined reports whether the cluster may have added this node despite an error from enroll.
 func mayHaveJoined(err error) bool {
 	if !errors.Is(err, errNotJoined) || errors.Is(err, peer.ErrNotDelivered) {
 		return false
 	}
-	// The node that was asked has asked the leader of the control group in its turn.
+	// The remote node forwards the request to the control leader, so its own result can be
+	// uncertain.
 	return !errors.As(err, new(*peer.RemoteError)) || core.MatchesAny(err, core.UncertainErrors...)
 }
 
-// serveInvite implements svcInvite. The node goes on with it if whoever asks waits no longer.
+// serveInvite implements core.SvcInvite. The join continues if the caller stops waiting.
 func (j *Join) serveInvite(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var to Invitation
 	if err := json.Unmarshal(req, &to); err != nil {
 		return nil, err
 	}
 	joined := make(chan error, 1)
-	// Owned by Node. Ends by the limits of joinCluster, or when n.stop closes; Close waits. It reports through joined.
+	// The goroutine is bounded by the timeouts of joinCluster, and exits when the node stops.
 	if !j.n.Spawn(func() {
 		ctx, cancel := j.n.StopContext()
 		defer cancel()
@@ -95,7 +96,8 @@ func (j *Join) serveInvite(ctx context.Context, _ string, req []byte) ([]byte, e
 	}
 }
 
-// mayAdmit keeps this node, while it is alone, from joining others until done is called. An error says that it does already.
+// mayAdmit prevents a single node from joining another cluster until done is called. It fails if a
+// join is in progress.
 func (j *Join) mayAdmit(ctx context.Context) (done func(), err error) {
 	if !j.n.ClusterMode() || len(j.n.Map().Nodes) != 1 {
 		return func() {}, nil
@@ -113,7 +115,8 @@ func (j *Join) mayAdmit(ctx context.Context) (done func(), err error) {
 	}
 }
 
-// ReleaseDefaultSlots takes the slots from the node that serves all of them only because nobody has said who does. Nobody does then.
+// ReleaseDefaultSlots unassigns all slots if they are served only by default, because no operator
+// has assigned any.
 func (j *Join) ReleaseDefaultSlots(ctx context.Context) error {
 	m := j.n.Map()
 	if m.Claimed {
@@ -135,8 +138,8 @@ func (j *Join) ReleaseDefaultSlots(ctx context.Context) error {
 	return nil
 }
 
-// BlockJoins waits until this node isn't joining others, and keeps it from that until done is called: what it is asked to do with its
-// slots meanwhile would be lost.
+// BlockJoins waits until no join is in progress, and prevents joins until done is called. Slot
+// changes made during a join would be lost.
 func (j *Join) BlockJoins(ctx context.Context) (done func(), err error) {
 	for {
 		j.n.WaitUntil(ctx, func() bool { return j.n.Map().Cluster != "" && !j.joining.Load() })
@@ -153,12 +156,12 @@ func (j *Join) BlockJoins(ctx context.Context) (done func(), err error) {
 	}
 }
 
-// joinCluster has this node, which is free, join another cluster with the slots that it was asked to serve. When it returns nil
-// the others count on this node, which hears from them in a moment.
+// joinCluster moves this empty single node, with its assigned slots, into another cluster. If it
+// returns nil, the cluster lists this node and will contact it shortly.
 func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	altered, ok := j.n.TryLockMembership()
 	if !ok {
-		return errJoining // whoever asked looks again
+		return errJoining // The caller retries.
 	}
 	defer altered()
 	m := j.n.Map()
@@ -166,7 +169,7 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 		return nil
 	}
 	if len(m.Nodes) != 1 {
-		return errJoining // others have just joined this one
+		return errJoining // Another node has just joined this one.
 	}
 	if !j.ahead.gone(ctx, j.n.Core) {
 		return errNotYet
@@ -189,7 +192,7 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	}
 	self := j.n.SelfFor(to.PeerAddr)
 	if err := j.enrollSurely(ctx, to, self, brings, entered); errors.Is(err, errUnclear) {
-		return err // the note stays
+		return err // Keep the record of the pending join.
 	} else if err != nil {
 		return errors.Join(refusedForGood(err), j.forgetMeeting())
 	}
@@ -199,13 +202,13 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	return j.claim(ctx, brings)
 }
 
-// claim has this node, which has just joined others, serve the slots that it has brought. The others have entered it with them, but for
-// those that it was given after a first request whose answer was lost.
+// claim assigns to this node any of its former slots that are still unassigned after the join.
+// Those are slots that it received after a first request whose response was lost.
 func (j *Join) claim(ctx context.Context, brings []slots.Range) error {
 	ctx, cancel := context.WithTimeout(ctx, joins)
 	defer cancel()
 	if j.n.WaitUntil(ctx, func() bool { return j.n.Map().Nodes[j.n.ID()] != nil }); ctx.Err() != nil || j.n.Stopping() {
-		return nil // it is a member all the same
+		return nil // The join has succeeded anyway.
 	}
 	m := j.n.Map()
 	left := slots.RangesWhere(func(slot int) bool {
@@ -220,7 +223,8 @@ func (j *Join) claim(ctx context.Context, brings []slots.Range) error {
 	return nil
 }
 
-// refusedForGood returns an error of the other cluster as a *permanentError if no repetition changes it.
+// refusedForGood converts an error from the other cluster to a *permanentError if retrying cannot
+// help.
 func refusedForGood(err error) error {
 	for _, text := range []string{"is already busy", "was removed from this cluster", "has feature level"} {
 		if strings.Contains(err.Error(), text) {
@@ -230,7 +234,7 @@ func refusedForGood(err error) error {
 	return err
 }
 
-// restart is begin for a node without keys: nothing of what it had is kept.
+// restart is like begin for a node without keys, and deletes the old files immediately.
 func (j *Join) restart(next *datadir.Identity) error {
 	if err := j.begin(next); err != nil {
 		return err
@@ -238,7 +242,8 @@ func (j *Join) restart(next *datadir.Identity) error {
 	return errors.Join(j.forgetMeeting(), j.dropReplaced())
 }
 
-// giveUp holds back clients' commands while a node without keys gives up its groups. If it has keys after all they go on.
+// giveUp holds back client commands until done is called, so that an empty node can discard its
+// shards. If the node has keys, it releases the commands and fails.
 func (j *Join) giveUp(ctx context.Context) (done func(), err error) {
 	var opens []func()
 	done = func() {

@@ -11,10 +11,11 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// A node that ends while it joins a cluster may be known there already, with slots, when it starts again as the lone node that
-// it was. So it notes whom it is about to join, and goes on with that at the next start.
+// If a node crashes while joining, the cluster may already list it with its slots, although it
+// restarts as a single node. It therefore records the join on disk first and resumes it at the next
+// start.
 
-// meetingFile has the Invitation that the node follows.
+// meetingFile stores the Invitation of a pending join.
 const meetingFile = "meeting.json"
 
 func (j *Join) saveMeeting(to Invitation) error {
@@ -32,7 +33,7 @@ func (j *Join) forgetMeeting() error {
 	return nil
 }
 
-// dropReplaced deletes what a node without keys had before it joined others.
+// dropReplaced deletes the files that an empty node had before it joined.
 func (j *Join) dropReplaced() error {
 	aside := filepath.Join(j.n.Options.Dir, datadir.ReplacedDir)
 	if _, err := os.Stat(aside); err != nil {
@@ -41,7 +42,7 @@ func (j *Join) dropReplaced() error {
 	return descriptors.RemoveAll(aside)
 }
 
-// meetingNoted returns whom this node was about to join, false if nobody.
+// meetingNoted returns the pending join, if there is one.
 func (j *Join) meetingNoted() (to Invitation, noted bool) {
 	b, err := os.ReadFile(filepath.Join(j.n.Options.Dir, meetingFile))
 	if err != nil {
@@ -49,13 +50,13 @@ func (j *Join) meetingNoted() (to Invitation, noted bool) {
 	}
 	if err := json.Unmarshal(b, &to); err != nil {
 		j.n.Log.Warn("cannot determine which cluster this node was about to join", "error", err)
-		_ = j.forgetMeeting() // it is of no use
+		_ = j.forgetMeeting() // The file is unusable.
 		return to, false
 	}
 	return to, true
 }
 
-// FinishMeeting goes on with what a crash has interrupted.
+// FinishMeeting resumes a join that a crash interrupted.
 func (j *Join) FinishMeeting() {
 	to, noted := j.meetingNoted()
 	if !noted {

@@ -12,49 +12,53 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// Meetings go on by themselves. redis-cli ends "create" half way if CLUSTER MEET fails, and leaves slots that nobody serves; on a busy
-// machine two nodes may need a minute to become one cluster. So CLUSTER MEET is answered when the nodes have met, or when it is clear
-// that they never will, and otherwise after a moment with OK, as Redis does at once. The node then tries again until it succeeds.
+// Meetings are retried in the background. If CLUSTER MEET fails, redis-cli aborts "create" halfway
+// and leaves slots unserved, and on a busy machine a meeting can take a minute. The command
+// therefore replies with the outcome if that is known quickly. Otherwise it replies OK, as Redis
+// always does, and the node keeps trying.
 //
-// A meeting is given up when nobody has answered for the time after which Redis gives up a handshake, cluster-node-timeout, or ten seconds
-// if that is less, and after goesOn in any case. The log has the reason.
+// A meeting is abandoned if the target is silent for Redis's handshake timeout, which is
+// cluster-node-timeout or ten seconds, whichever is less. It is abandoned after goesOn in any case.
+// The reason is logged.
 //
-// A restart forgets a meeting, as Redis's nodes.conf doesn't name nodes in a handshake: whoever has asked for it sees that the nodes
-// are still apart. The exception is a node that has sent its request to join. The others may have entered it with its slots, and count
-// on it, so it remembers whom it joins (meet_again.go) and never gives that up.
+// A restart forgets a meeting, just as Redis's nodes.conf omits nodes in a handshake, and the
+// operator sees that the nodes are still separate. The exception is a node that has sent its join
+// request. The cluster may already depend on it and its slots, so it persists the join (see
+// meet_resume.go) and never abandons it.
 
 const (
-	answersMeet = 2 * time.Second // CLUSTER MEET is answered by then
+	answersMeet = 2 * time.Second // Longest delay of the reply to CLUSTER MEET.
 	goesOn      = 10 * time.Minute
-	mostMeet    = 128 // meetings at the same time
+	mostMeet    = 128 // Maximum number of concurrent meetings.
 	remindsMeet = 5 * time.Second
 )
 
-// meetings are the addresses of nodes that this one was asked to meet and that aren't in its cluster yet.
+// meetings is the set of meetings in progress.
 type meetings struct {
 	mu  sync.Mutex
 	all []*meeting
 }
 
-// meeting is one of them.
+// meeting is one CLUSTER MEET in progress.
 type meeting struct {
-	addr  string // of the other node's port for nodes
+	addr  string // The target's peer address.
 	began time.Time
-	noted bool // the other cluster may have entered this node: it never gives up. Owned by the goroutine of the meeting
+	// The target may have added this node, so the meeting never times out. Owned by its goroutine.
+	noted bool
 
 	callOff context.CancelFunc
-	silent  chan struct{} // closed when nobody answers there at first
+	silent  chan struct{} // Closed when the target first fails to respond.
 	once    sync.Once
-	done    chan struct{} // closed at the end
-	err     error         // why it has failed; to be read once done is closed
+	done    chan struct{} // Closed when the meeting ends.
+	err     error         // Valid once done is closed.
 }
 
-// errManyMeetings refuses to begin another meeting.
+// errManyMeetings rejects a meeting beyond the limit.
 var errManyMeetings = fmt.Errorf("this node is already meeting %d other nodes: wait for those to finish", mostMeet)
 
 var errCalledOff = errors.New("it was canceled")
 
-// add adds a meeting, or returns the one that is under way with the same address.
+// add registers a meeting, or returns the existing one for the same address.
 func (s *meetings) add(m *meeting) (*meeting, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +84,7 @@ func (s *meetings) list() []*meeting {
 	return slices.Clone(s.all)
 }
 
-// beginMeeting begins a meeting or returns the one that is under way with the same address.
+// beginMeeting starts a meeting, or returns the existing one for the same address.
 func (j *Join) beginMeeting(addr string, noted bool) (*meeting, error) {
 	m := &meeting{addr: addr, began: time.Now(), noted: noted, silent: make(chan struct{}), done: make(chan struct{})}
 	ctx, cancel := j.n.StopContext()
@@ -89,7 +93,7 @@ func (j *Join) beginMeeting(addr string, noted bool) (*meeting, error) {
 		cancel()
 		return now, err
 	}
-	// Owned by Node. Ends with the meeting, or when n.stop closes; Close waits. It reports through m.
+	// The goroutine reports through m, and exits when the meeting ends or the node stops.
 	if !j.n.Spawn(func() { defer cancel(); j.attend(ctx, m) }) {
 		cancel()
 		j.meetings.remove(m)
@@ -100,7 +104,7 @@ func (j *Join) beginMeeting(addr string, noted bool) (*meeting, error) {
 	return m, nil
 }
 
-// Met returns where the nodes are that this one was asked to meet and that aren't in its cluster yet, as host:port for other nodes.
+// Met returns the peer addresses of the meetings in progress.
 func (j *Join) Met() (addrs []string) {
 	for _, m := range j.meetings.list() {
 		addrs = append(addrs, m.addr)
@@ -108,7 +112,7 @@ func (j *Join) Met() (addrs []string) {
 	return addrs
 }
 
-// callOffMeetings ends all meetings: CLUSTER RESET has a node know no other.
+// callOffMeetings cancels all meetings, because a node must know no others after CLUSTER RESET.
 func (j *Join) callOffMeetings() {
 	for _, m := range j.meetings.list() {
 		m.callOff()
@@ -116,12 +120,13 @@ func (j *Join) callOffMeetings() {
 	}
 }
 
-// AwaitMet waits while this node is meeting others until it knows a node: who has asked it to meet that one counts on it.
+// AwaitMet waits until the slot map lists a node or no meeting is in progress. A client that has
+// sent CLUSTER MEET expects the node to be known.
 func (j *Join) AwaitMet(ctx context.Context, id string) {
 	core.Poll(ctx, func() bool { return j.n.Map().Nodes[id] != nil || j.Met() == nil || j.n.Stopping() })
 }
 
-// attend tries again until the nodes are in one cluster, or it is clear that they never will be.
+// attend runs a meeting until it succeeds or fails permanently.
 func (j *Join) attend(ctx context.Context, m *meeting) {
 	m.err = j.keepMeeting(ctx, m)
 	j.meetings.remove(m)
@@ -133,7 +138,7 @@ func (j *Join) attend(ctx context.Context, m *meeting) {
 	case m.err != nil:
 		j.n.Log.Warn("cannot form one cluster with another node", "address", m.addr, "reason", m.err)
 		if m.noted {
-			_ = j.forgetMeeting() // else the next start asks again
+			_ = j.forgetMeeting() // If this fails, the next start retries the join.
 		}
 	default:
 		j.n.Log.Info("the nodes have met", "address", m.addr, "took", time.Since(m.began).Round(time.Millisecond))
@@ -142,8 +147,8 @@ func (j *Join) attend(ctx context.Context, m *meeting) {
 }
 
 func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
-	answered, logged := m.began, m.began // when somebody has answered there last, and when the log last had a reason
-	var refused time.Time                // since when it looks as if they can't become one; zero: it doesn't
+	answered, logged := m.began, m.began // Times of the last response and the last log line.
+	var refused time.Time                // Start of the current series of refusals, or zero.
 	for {
 		began := time.Now()
 		err := j.meetNow(ctx, m.addr)
@@ -182,12 +187,13 @@ func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
 			j.n.Sleep(ctx, askJoining)
 			continue
 		}
-		// Two nodes that join each other both wait, each for another while and for longer than an attempt takes: so one is first.
+		// Two nodes may be joining each other. A random delay that can exceed one attempt lets one
+		// go first.
 		j.n.Sleep(ctx, rand.N(max(meetAgain, min(2*now.Sub(began), longestPause))))
 	}
 }
 
-// Pauses until a node tries again to meet another one, which is drawn from between nothing and these.
+// The delay between attempts is random, with an upper bound between these values.
 const (
 	meetAgain    = 200 * time.Millisecond
 	longestPause = 3 * time.Second
@@ -196,10 +202,10 @@ const (
 // handshakeTimeout is cluster-node-timeout, from which server/network derives NodeTimeout.
 func (j *Join) handshakeTimeout() time.Duration { return 5 * j.n.Options.NodeTimeout }
 
-// IsJoining reports whether this node is about to become a member of another cluster.
+// IsJoining reports whether this node is joining another cluster.
 func (j *Join) IsJoining() bool { return j.joining.Load() }
 
-// beginJoining notes that; the caller calls end when it is over.
+// beginJoining marks a join as in progress until end is called.
 func (j *Join) beginJoining() (end func()) {
 	j.joining.Store(true)
 	return func() { j.joining.Store(false) }

@@ -18,19 +18,22 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Two clusters of several nodes meet, and one of them has no keys: scripts for Redis make each master with its replica first, and join these
-// afterwards. The cluster without keys ends. One after the other its nodes leave it, as by CLUSTER RESET but with their IDs and slots, and meet
-// the other cluster as nodes that are alone do. The node that was asked goes last. So there is never a step that a node alone couldn't take,
-// and slots have one owner all the time: a node gives its own up before it leaves, and brings them along.
+// Scripts for Redis often pair each primary with its replica first and join the pairs afterwards,
+// so two multi-node clusters can meet. If one has no keys, it is dissolved. Its nodes leave one at
+// a time, as with CLUSTER RESET but keeping their IDs and slots, and meet the other cluster as
+// single nodes. The coordinating node goes last. Every step is thus one that a single node can
+// take, and a slot never has two owners: a node unassigns its slots before it leaves and claims
+// them again when it joins.
 //
-// If both have no keys the one with the larger ID ends, whoever was asked: two that meet each other at the same moment would change places
-// otherwise. Each node notes on the disk what it is about to do, and goes on with it after a crash. If somebody writes a key meanwhile the node
-// that has it stays what it is, and says so.
+// If both clusters are empty, the one with the larger ID is dissolved, whichever received the
+// command. Otherwise, two clusters that meet each other simultaneously would swap nodes. Each node
+// records its departure on disk and resumes it after a crash. If a client writes a key in the
+// meantime, the node that has it stays and logs the reason.
 
-// errClusterHasKeys is why a cluster can't end.
+// errClusterHasKeys means that a cluster cannot be dissolved.
 var errClusterHasKeys = errors.New("its cluster has keys")
 
-// mergeWith takes the next step by which this node's cluster and the one of h, at an address, become one.
+// mergeWith performs the next step of merging this node's cluster with the one that h describes.
 func (j *Join) mergeWith(ctx context.Context, to Invitation, h core.Hello, self slots.Node) error {
 	m := j.n.Map()
 	if !rules.OrFirst(m.Level).Has(rules.MergesClusters) || !rules.OrFirst(h.Level).Has(rules.MergesClusters) {
@@ -60,7 +63,8 @@ func (j *Join) mergeWith(ctx context.Context, to Invitation, h core.Hello, self 
 	return never(false, "both clusters have keys: either this node's cluster or that of the node at %s must be empty", to.PeerAddr)
 }
 
-// serveYield implements svcYield. This node meets the other one, and finds that its own cluster is to end.
+// serveYield implements core.SvcYield. It starts a meeting with the sender, which dissolves this
+// node's cluster.
 func (j *Join) serveYield(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var to Invitation
 	if err := json.Unmarshal(req, &to); err != nil {
@@ -73,7 +77,7 @@ func (j *Join) serveYield(ctx context.Context, _ string, req []byte) ([]byte, er
 	return nil, err
 }
 
-// mayDissolve returns an error if this node's cluster has keys, or nobody knows that.
+// mayDissolve returns an error unless this node's cluster is known to have no keys.
 func (j *Join) mayDissolve(ctx context.Context) error {
 	m := j.n.Map()
 	figures := j.status.GroupStats(ctx, m)
@@ -88,8 +92,8 @@ func (j *Join) mayDissolve(ctx context.Context) error {
 	return nil
 }
 
-// dissolve has the next of the other nodes of this one's cluster, which has no keys, leave it and meet those at an address. When none is left
-// this node is free, and joins them itself.
+// dissolve sends the next node of this empty cluster to the cluster at the given address. When no
+// other node is left, this one can join by itself.
 func (j *Join) dissolve(ctx context.Context, to string) error {
 	if err := j.mayDissolve(ctx); err != nil {
 		return err
@@ -106,14 +110,15 @@ func (j *Join) dissolve(ctx context.Context, to string) error {
 			j.ahead.remove(id)
 			return fmt.Errorf("move %s to the other cluster: %w", m.Nodes[id].Addr(), err)
 		}
-		return nil // the next look shows whether it has left
+		return nil // The next attempt checks whether it has left.
 	}
 	return nil
 }
 
-// leftAhead are nodes that this one has sent to another cluster, and where they were. They hear from this node that they are none of its cluster any
-// more, so it follows only when they have. If one ends before that and doesn't come back, this node stays. The zero value works; safe for
-// concurrent use.
+// leftAhead holds the addresses of the nodes that this one has sent to another cluster. They learn
+// of their removal from this node, so it follows only after they have left. If one of them dies
+// before that and never returns, this node stays. The zero value is ready to use, and it is safe
+// for concurrent use.
 type leftAhead struct {
 	mu    sync.Mutex
 	nodes map[string]string
@@ -141,7 +146,7 @@ func (a *leftAhead) forget() {
 	a.nodes = nil
 }
 
-// gone reports whether all of them belong to another cluster.
+// gone reports whether all recorded nodes now belong to another cluster.
 func (a *leftAhead) gone(ctx context.Context, n *core.Core) bool {
 	a.mu.Lock()
 	left := maps.Clone(a.nodes)
@@ -158,7 +163,8 @@ func (a *leftAhead) gone(ctx context.Context, n *core.Core) bool {
 	return true
 }
 
-// leaveWith has this node leave its cluster, and be alone with its slots and its ID. With keys it stays.
+// leaveWith leaves the cluster and continues as a single node with the same ID and slots. It fails
+// if the node has keys.
 func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 	rm.resetting.Store(true)
 	defer rm.resetting.Store(false)
@@ -177,9 +183,9 @@ func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 				return errors.Join(err, rm.n.ReclaimFree(back, own))
 			}
 		}
-		// The others send it nothing any more once it is removed, so it asks them.
+		// A removed node receives no more updates, so it has to ask.
 		left := make(chan struct{})
-		rm.n.Spawn(func() { // ends with Forget
+		rm.n.Spawn(func() { // Exits when Forget returns.
 			for !rm.n.Removed() {
 				select {
 				case <-left:
@@ -194,5 +200,6 @@ func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 			return err
 		}
 	}
-	return rm.beginAlone(rm.n.ID(), own) // it has promised nothing to the others that it is about to meet
+	// Keeping the ID is safe, because it was never used in the target cluster.
+	return rm.beginAlone(rm.n.ID(), own)
 }

@@ -16,30 +16,30 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// How a node leaves its cluster, which has no keys, for another one: see merge.go.
+// This file is the part of a cluster merge that runs on each departing node: see merge.go.
 
-// departureFile has the departure that a node is about to make.
+// departureFile stores a pending departure.
 const departureFile = "departure.json"
 
-// departure is how a node leaves a cluster for another one.
+// departure describes a node's move to another cluster.
 type departure struct {
-	Cluster string        `json:"cluster"` // that it leaves
-	To      string        `json:"to"`      // where a node of the other one listens for nodes
-	Slots   []slots.Range `json:"slots"`   // that it brings along
-	Of      string        `json:"of"`      // the node whose replica it is, which comes, too; "": none
+	Cluster string        `json:"cluster"` // The cluster that the node leaves.
+	To      string        `json:"to"`      // A peer address in the target cluster.
+	Slots   []slots.Range `json:"slots"`   // The slots that the node takes along.
+	Of      string        `json:"of"`      // The node's primary, which also moves, or "".
 }
 
-// Departures has this node leave its cluster for another one.
+// Departures moves this node to another cluster during a merge.
 type Departures struct {
 	n       core.MapWriter
 	join    departuresJoin
 	removal departuresRemoval
 
 	underWay atomic.Bool
-	master   atomic.Pointer[string] // the node whose replica this one is to be when that one has come; "": none
+	master   atomic.Pointer[string] // The primary to replicate once it has arrived, or nil.
 }
 
-// The methods of other parts that departures calls.
+// The methods of other parts that Departures calls.
 type (
 	departuresJoin interface {
 		beginMeeting(addr string, noted bool) (*meeting, error)
@@ -50,7 +50,7 @@ type (
 	}
 )
 
-// NewDepartures returns the departures of a node.
+// NewDepartures returns the Departures of a node.
 func NewDepartures(n core.MapWriter, join departuresJoin,
 	removal departuresRemoval) Departures {
 	return Departures{n: n, join: join, removal: removal}
@@ -63,14 +63,14 @@ func (dp *Departures) RegisterServices() {
 	}
 }
 
-// serve implements svcDepart.
+// serve implements core.SvcDepart.
 func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var d departure
 	if err := json.Unmarshal(req, &d); err != nil {
 		return nil, err
 	}
 	if !dp.underWay.CompareAndSwap(false, true) {
-		return nil, nil // it is under way
+		return nil, nil // A departure is already in progress.
 	}
 	m := dp.n.Map()
 	self := m.Nodes[dp.n.ID()]
@@ -80,7 +80,7 @@ func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, er
 	}
 	if d.Of = self.Of; d.Of == "" {
 		if of := dp.master.Load(); of != nil {
-			d.Of = *of // it waits for that one still
+			d.Of = *of // This node is still waiting for its primary.
 		}
 	}
 	if d.Slots = nil; m.Claimed {
@@ -90,7 +90,7 @@ func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, er
 	if err == nil {
 		err = datadir.WriteFile(filepath.Join(dp.n.Options.Dir, departureFile), text)
 	}
-	// Owned by Node. Ends when the node belongs to the others, or with n.stop; Close waits.
+	// The goroutine exits when the node has joined or stops.
 	if err != nil || !dp.n.Spawn(func() { dp.depart(d) }) {
 		dp.underWay.Store(false)
 		return nil, errors.Join(err, dp.forget())
@@ -98,7 +98,7 @@ func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, er
 	return nil, nil
 }
 
-// FinishDeparture goes on with what a crash has interrupted.
+// FinishDeparture resumes a departure that a crash interrupted.
 func (dp *Departures) FinishDeparture() {
 	text, err := descriptors.ReadFile(filepath.Join(dp.n.Options.Dir, departureFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,14 +110,14 @@ func (dp *Departures) FinishDeparture() {
 	}
 	if err != nil {
 		dp.n.Log.Warn("cannot determine which cluster this node was about to move to", "error", err)
-		_ = dp.forget() // it is of no use
+		_ = dp.forget() // The file is unusable.
 		return
 	}
 	dp.underWay.Store(true)
 	dp.depart(d)
 }
 
-// forget deletes the note of a departure that is over.
+// forget deletes the record of a finished departure.
 func (dp *Departures) forget() error {
 	if err := os.Remove(filepath.Join(dp.n.Options.Dir, departureFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -125,7 +125,7 @@ func (dp *Departures) forget() error {
 	return nil
 }
 
-// depart has this node leave its cluster and belong to another one.
+// depart leaves the current cluster and joins the target.
 func (dp *Departures) depart(d departure) {
 	ctx, cancel := dp.n.StopContext()
 	defer cancel()
@@ -138,7 +138,7 @@ func (dp *Departures) depart(d departure) {
 		err = dp.arrive(ctx, d)
 	}
 	if dp.n.Stopping() || errors.Is(err, errGoesOn) {
-		return // the next start goes on, or another departure
+		return // The next start or the next departure continues.
 	}
 	dp.underWay.Store(false)
 	if err = errors.Join(err, dp.forget()); err != nil {
@@ -146,7 +146,7 @@ func (dp *Departures) depart(d departure) {
 	}
 }
 
-// arrive has this node, which is alone, join the others, and be a replica there as before.
+// arrive joins the target cluster and restores this node's role as a replica, if it had one.
 func (dp *Departures) arrive(ctx context.Context, d departure) error {
 	m, err := dp.join.beginMeeting(d.To, false)
 	if err != nil {
@@ -161,7 +161,7 @@ func (dp *Departures) arrive(ctx context.Context, d departure) error {
 		return m.err
 	}
 	dp.master.Store(&d.Of)
-	dp.underWay.Store(false) // the cluster that it has joined may go on to another one, before its master comes
+	dp.underWay.Store(false) // The target cluster may itself merge before the primary arrives.
 	come, cancel := context.WithTimeout(ctx, goesOn)
 	defer cancel()
 	if !core.Poll(come, func() bool { return dp.n.Map().Nodes[d.Of] != nil || dp.underWay.Load() || dp.n.Stopping() }) {
@@ -173,10 +173,10 @@ func (dp *Departures) arrive(ctx context.Context, d departure) error {
 	}
 	dp.master.Store(nil)
 	if self := dp.n.Map().Nodes[dp.n.ID()]; self != nil && self.Of != "" {
-		return nil // somebody has made it one already
+		return nil // The role was already restored.
 	}
 	return dp.removal.ReplicateNode(ctx, d.Of)
 }
 
-// errGoesOn says that a node leaves the cluster again that it has just joined.
+// errGoesOn means that the node is leaving the cluster that it has just joined.
 var errGoesOn = errors.New("the node is moving to another cluster")

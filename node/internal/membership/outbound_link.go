@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// How a node speaks with nodes of another cluster, which may not connect to it.
+// A node contacts other clusters through temporary links that accept no incoming connections.
 
-// visitor returns what a node speaks with another cluster by, before it belongs to it.
+// visitor returns an outbound link to a cluster that this node does not belong to.
 func (sec *LinkSecurity) visitor(self slots.Node, addr string) (*peer.Mux, error) {
 	o := peer.Options{Addr: self.PeerAddr(), NodeID: self.ID, Network: dialOnly{sec.n.Options.Network}, Logger: filteredLog{sec.n.Log.Named("joining"), &sec.visits}}
 	if sec.n.Clustered() {
@@ -62,7 +62,7 @@ func (l filteredLog) Warn(msg string, args ...any) {
 	}
 }
 
-// dialOnly is a network on which nobody can connect to this node.
+// dialOnly is a network that accepts no incoming connections.
 type dialOnly struct{ peer.Network }
 
 // Dial implements peer.Network.
@@ -78,7 +78,7 @@ func (dialOnly) Listen(string) (net.Listener, error) {
 	return &nullListener{closed: make(chan struct{})}, nil
 }
 
-// nullListener is a listener to which nobody connects.
+// nullListener is a listener that never receives a connection.
 type nullListener struct {
 	once   sync.Once
 	closed chan struct{}

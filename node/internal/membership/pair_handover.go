@@ -18,24 +18,25 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// The replica of a pair has no vote, so it can't take over when its primary ends. A primary that is stopped in an orderly way
-// makes it possible: when it takes no more writes and the replica has all of them, it leaves it to the replica whether it takes
-// over (REPLICAOF NO ONE). From then on the primary may only go on after it has asked the replica, or there could be two.
+// The replica of a pair has no vote, so it cannot take over when its primary fails. In a graceful
+// shutdown, however, the primary stops accepting writes, waits until the replica has them all, and
+// permits it to take over on REPLICAOF NO ONE. After a restart, the primary must revoke that
+// permission before it serves, or there could be two primaries.
 //
-// Both write that down, the primary first. So whenever one of them crashes the primary asks once too often at the most. A
-// primary that hands its place over at each stop was turned down: with Redis a replica stays one until it is configured otherwise,
-// and its clients may not write.
+// Both nodes persist the permission, the primary first, so a crash causes at most one unnecessary
+// revocation. The primary does not simply hand over at every shutdown, because a Redis replica
+// stays read-only until it is reconfigured.
 
-// reclaimed is what the replica answers to the primary that is back.
+// reclaimed is the replica's response to a returning primary.
 type reclaimed struct {
 	Node    string `json:"node"`
-	Cluster string `json:"cluster"` // to which it belongs now: another one if it has taken over
+	Cluster string `json:"cluster"` // Its current cluster, which differs if it has taken over.
 }
 
-// successorLimit is how long a stopping primary waits for its replica to have all.
+// successorLimit is how long a stopping primary waits for its replica to catch up.
 const successorLimit = 3 * time.Second
 
-// lastEntry returns the end of the log of plain mode's group, zero if it isn't known.
+// lastEntry returns the position of the first shard's last log entry, or zero if unknown.
 func (r *Replication) lastEntry() (at datadir.Entrustment) {
 	w := r.replicas.SharedLog()
 	if w == nil {
@@ -48,8 +49,9 @@ func (r *Replication) lastEntry() (at datadir.Entrustment) {
 	return at
 }
 
-// FindSuccessor returns the replica of a pair whose primary this node is, once it has the whole log. nil: there is none. The node is
-// closing, and its groups are still open.
+// FindSuccessor returns the replica of a pair once it has the whole log. It returns nil if this
+// node is not the primary of such a pair. It is called during shutdown, while the groups are still
+// open.
 func (r *Replication) FindSuccessor() *slots.Node {
 	g, c := r.n.Groups()[core.PlainGroup], r.n.Control()
 	if !r.leadership.HasLeft() || !r.n.PlainCluster() || r.n.Map().Sharded() || g == nil || c == nil || g.Serving() == 0 || c.Serving() == 0 || core.VoterCount(g.Replica) != 1 || core.VoterCount(c) != 1 {
@@ -73,7 +75,7 @@ func (r *Replication) FindSuccessor() *slots.Node {
 	for {
 		answer, err := r.n.Mux.Call(ctx, found.ID, found.PeerAddr(), core.SvcStatus, binary.BigEndian.AppendUint32(nil, core.PlainGroup))
 		switch {
-		case err != nil || len(answer) != 24: // it stops, too
+		case err != nil || len(answer) != 24: // The replica is stopping too.
 			return nil
 		case binary.BigEndian.Uint64(answer[8:]) >= g.Status().LastIndex:
 			return found
@@ -84,7 +86,8 @@ func (r *Replication) FindSuccessor() *slots.Node {
 	}
 }
 
-// PermitTakeover leaves it to a replica whether it takes over. This node's groups are closed, so that its log doesn't grow.
+// PermitTakeover allows a replica to take over. This node's shards must be closed, so that the log
+// cannot grow.
 func (r *Replication) PermitTakeover(to *slots.Node) {
 	at := r.lastEntry()
 	if to == nil || at.Index == 0 {
@@ -105,7 +108,8 @@ func (r *Replication) PermitTakeover(to *slots.Node) {
 	defer cancel()
 	dir := ""
 	err := r.n.Call(ctx, to.ID, to.PeerAddr(), core.SvcEntrust, at, &dir)
-	if err == nil && dir == "" || errors.Is(err, peer.ErrNotDelivered) { // other errors leave open whether it may take over
+	// After other errors, the replica may have received the permission.
+	if err == nil && dir == "" || errors.Is(err, peer.ErrNotDelivered) {
 		if err := note(nil); err != nil {
 			r.n.Log.Warn("this server will check with its replica at the next start", "reason", err)
 		}
@@ -119,7 +123,8 @@ func (r *Replication) PermitTakeover(to *slots.Node) {
 	r.n.Log.Info("the replica has all data: run REPLICAOF NO ONE on it to promote it while this server is stopped", "replica", to.Addr(), "error", err)
 }
 
-// serveEntrust answers the primary with this node's data directory, "" if it lacks something or stops itself.
+// serveEntrust stores the permission to take over and responds with the data directory. It responds
+// with "" if this node lacks entries or is stopping.
 func (r *Replication) serveEntrust(_ context.Context, from string, req []byte) ([]byte, error) {
 	var at datadir.Entrustment
 	if err := json.Unmarshal(req, &at); err != nil {
@@ -145,13 +150,14 @@ func (r *Replication) mayTakeOver() bool {
 	return at != nil && *at == r.lastEntry()
 }
 
-// serveReclaim answers the primary that is back. Unless this node has taken over it can't any more from here on.
+// serveReclaim revokes the permission to take over for a returning primary, unless this node has
+// already used it.
 func (r *Replication) serveReclaim(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var cluster string
 	if err := json.Unmarshal(req, &cluster); err != nil {
 		return nil, err
 	}
-	defer r.n.LockMembership()() // it may be taking over
+	defer r.n.LockMembership()() // A takeover may be in progress.
 	if err := r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		takesBack := next.Cluster == cluster && next.Entrusted != nil
 		if takesBack {
@@ -164,13 +170,13 @@ func (r *Replication) serveReclaim(_ context.Context, _ string, req []byte) ([]b
 	return json.Marshal(reclaimed{r.n.ID(), r.n.CurrentCluster()})
 }
 
-// RevokeTakeover asks the replica, which may have taken over, until it has answered. Then this node goes on, or is its replica. Before
-// that nothing of its data is open.
+// RevokeTakeover contacts the replica until it responds. This node then resumes as the primary or,
+// if the replica has taken over, becomes its replica. No local data is opened before that.
 func (r *Replication) RevokeTakeover(of datadir.Successor) {
 	cluster := r.n.AdvertisedCluster()
 	for began, reported := time.Now(), (time.Time{}); ; {
 		if !r.waitsForSuccessor() {
-			return // REPLICAOF NO ONE FORCE
+			return // An operator has run REPLICAOF NO ONE FORCE.
 		}
 		answer, err := r.askSuccessor(of, cluster)
 		if err != nil && time.Since(began) > r.n.Options.NodeTimeout && renounce(of) {
@@ -199,7 +205,7 @@ func (r *Replication) RevokeTakeover(of datadir.Successor) {
 	}
 }
 
-// waitsForSuccessor reports whether this node doesn't know whether its replica has taken over.
+// waitsForSuccessor reports whether this node has yet to learn if its replica has taken over.
 func (r *Replication) waitsForSuccessor() bool {
 	return r.n.Identity().Successor != nil
 }
@@ -216,7 +222,8 @@ func (r *Replication) askSuccessor(of datadir.Successor, cluster string) (answer
 		return answer, nil
 	}
 	addr := r.addresses.Resolve(of.Node, of.Addr)
-	mux, merr := r.security.visitor(r.n.SelfFor(addr), addr) // as who has taken over belongs to another cluster
+	// After a takeover, the replica belongs to another cluster.
+	mux, merr := r.security.visitor(r.n.SelfFor(addr), addr)
 	if merr != nil {
 		return answer, errors.Join(err, merr)
 	}
@@ -227,20 +234,20 @@ func (r *Replication) askSuccessor(of datadir.Successor, cluster string) (answer
 	return answer, err
 }
 
-// renounce takes the right to take over from a replica that is stopped and has its data on the same machine.
+// renounce revokes the permission directly in the files of a stopped replica on the same machine.
 func renounce(of datadir.Successor) bool {
 	if of.Dir == "" {
 		return false
 	}
 	s, err := offline.OpenStopped(of.Dir)
 	if err != nil {
-		return false // it runs, or is elsewhere
+		return false // The replica is running or on another machine.
 	}
 	defer s.Close()
 	return s.ID == of.Node && s.Renounce() == nil
 }
 
-// goOn has this node be the primary again that it was.
+// goOn resumes this node's role as the primary.
 func (r *Replication) goOn() error {
 	defer r.n.LockMembership()()
 	if r.n.Stopping() || !r.waitsForSuccessor() {
@@ -253,7 +260,8 @@ func (r *Replication) goOn() error {
 		return err
 	}
 	if err := r.replicas.OpenControl(); err != nil {
-		r.n.Options.Fatal(fmt.Errorf("start the control group: %w", err)) // the next start tries again
+		// The next start tries again.
+		r.n.Options.Fatal(fmt.Errorf("start the control group: %w", err))
 		return err
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Removal takes nodes out of the cluster: with their data given to others, or without if they are lost.
+// Removal removes nodes from the cluster, whether they are running or lost.
 type Removal struct {
 	n         core.MapWriter
 	replicas  *core.Replicas
@@ -30,9 +30,11 @@ type Removal struct {
 	status    removalStatus
 
 	memberRemoval memberRemoval
-	staying       atomic.Pointer[map[string]string] // where the others were when this node was removed from a server in plain mode. Never changed
-	resetting     atomic.Bool                       // CLUSTER RESET runs
-	leaves        atomic.Bool                       // in plain mode: this node is about to be removed, and is there
+	// The peers' addresses when this node was removed in plain mode. The map is immutable.
+	staying   atomic.Pointer[map[string]string]
+	resetting atomic.Bool // CLUSTER RESET is running.
+	// This node is being removed while it runs, in plain mode.
+	leaves atomic.Bool
 }
 
 // The methods of other parts that Removal calls.
@@ -70,10 +72,11 @@ func (rm *Removal) RegisterServices() {
 	}
 }
 
-// How nodes leave a cluster, and replicas a node. The map says first where replicas are to be. A node that loses one keeps it, with
-// its vote and its log, until the group's leader has another in its place: acknowledged writes may be on no other disk. Only
-// then is it deleted, and it never comes back (forget.go). A node that leaves is removed from the map when the map gives it no
-// replica any more.
+// Removal starts with a change of the placement in the slot map. A node keeps an unassigned
+// replica, with its vote and its log, until the shard's leader has replaced it, because
+// acknowledged writes may be on no other disk. Only then is the replica deleted, and it never
+// returns (see core.Replicas.Forget). A leaving node is removed from the map when it has no
+// replicas left.
 
 func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	if len(req) != 4 {
@@ -81,7 +84,7 @@ func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	}
 	group, life := slots.GroupAndLife(binary.BigEndian.Uint32(req))
 	if m := rm.n.Map(); m.Groups[group] == nil && group <= m.Last {
-		return append(dst, 0) // the group was deleted
+		return append(dst, 0) // The group was deleted.
 	}
 	r := rm.n.Replica(group)
 	if r == nil || r.Serving() == 0 {
@@ -93,7 +96,8 @@ func (rm *Removal) serveMember(from string, req, dst []byte) []byte {
 	return append(dst, 0)
 }
 
-// ReleasedGroups returns the groups that do without the replica of this node, of those that the map doesn't want here any more.
+// ReleasedGroups reports, for each local replica that the map no longer assigns to this node,
+// whether its shard has released it.
 func (rm *Removal) ReleasedGroups(m *slots.Map) map[uint32]bool {
 	free, self := map[uint32]bool{}, rm.n.Identity()
 	for id := range self.Groups {
@@ -104,7 +108,8 @@ func (rm *Removal) ReleasedGroups(m *slots.Map) map[uint32]bool {
 	return free
 }
 
-// letsGo reports whether a group does without the replica of this node. One of a group that was deleted isn't needed.
+// letsGo reports whether a shard no longer needs the local replica. That is always true for a
+// deleted shard.
 func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 	mg := m.Groups[group]
 	if rm.n.IsFirstShard(group) || group == core.ControlGroup && !rm.n.ClusterMode() || mg == nil && m.Cluster != "" {
@@ -115,7 +120,7 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 		leader = mg.Leader
 	}
 	if g := rm.n.Groups()[group]; g != nil {
-		if now, _ := g.Leader(); now != "" { // one that was removed hears of none
+		if now, _ := g.Leader(); now != "" { // A removed replica hears from no leader.
 			leader = now
 		}
 	}
@@ -136,7 +141,7 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 			return free
 		}
 	}
-	for id := range others { // this node's map may be old: then another one leads
+	for id := range others { // The local map may be stale, and another node may lead.
 		if id != leader && rm.n.Mux.Up(id) {
 			if free, said := ask(id); said {
 				return free
@@ -146,11 +151,11 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 	return false
 }
 
-// ErrServesSlots says that a node can't be forgotten because it is the master of slots.
+// ErrServesSlots means that a node cannot be forgotten because it is the primary for slots.
 var ErrServesSlots = errors.New("the node serves slots: move them to other nodes first")
 
-// Forget removes another node from the cluster: CLUSTER FORGET. Its replicas move to others first, and it keeps them until then.
-// With drain it may be the master of slots, which go to others as well.
+// Forget implements CLUSTER FORGET. The node keeps its replicas until they have moved to other
+// nodes. If drain is set, it may be the primary for slots, which then move too.
 func (rm *Removal) Forget(ctx context.Context, id string, drain bool) error {
 	if err := rm.n.CheckSlotMoves(); err != nil {
 		return err
@@ -158,7 +163,7 @@ func (rm *Removal) Forget(ctx context.Context, id string, drain bool) error {
 	m := rm.n.Map()
 	node := m.Nodes[id]
 	if node == nil && slices.Contains(m.Gone, id) {
-		return nil // the others were asked as well
+		return nil // The command was also sent to other nodes.
 	}
 	if node != nil && !drain && !node.Failed && !node.Leaving {
 		for gid, g := range m.Groups {
@@ -170,8 +175,8 @@ func (rm *Removal) Forget(ctx context.Context, id string, drain bool) error {
 	return rm.vacate(ctx, &slots.Leave{Node: id})
 }
 
-// Replace has one node take the place of another, which is removed: it gets that one's replicas, its groups and its master. The other
-// one may be down, and keeps its votes until the new one has the data.
+// Replace removes the node dead and gives its replicas, leaderships and role to the node by. The
+// old node may be down. It keeps its votes until the new one has the data.
 func (rm *Removal) Replace(ctx context.Context, dead, by string) error {
 	if by == "" || rm.n.Map().Nodes[by] == nil {
 		return core.ErrUnknownNode
@@ -179,12 +184,13 @@ func (rm *Removal) Replace(ctx context.Context, dead, by string) error {
 	return rm.vacate(ctx, &slots.Leave{Node: dead, By: by})
 }
 
-// Drain has a node give up its leaderships and replicas, which others get first. It stays in the cluster without any until Resume.
+// Drain moves a node's leaderships and replicas to other nodes. The node stays in the cluster
+// without any until Resume is called.
 func (rm *Removal) Drain(ctx context.Context, id string) error {
 	return rm.vacate(ctx, &slots.Leave{Node: id, Keep: true})
 }
 
-// Resume has a node that was drained, or that is about to leave, get replicas again.
+// Resume lets a drained or leaving node receive replicas again.
 func (rm *Removal) Resume(ctx context.Context, id string) error {
 	if err := rm.n.CheckSlotMoves(); err != nil {
 		return err
@@ -195,8 +201,8 @@ func (rm *Removal) Resume(ctx context.Context, id string) error {
 	return rm.n.ProposeRetry(ctx, slots.Change{Leave: &slots.Leave{Node: id, Stay: true}})
 }
 
-// vacate has a node give up its replicas and waits until it has none, and is removed if it doesn't stay. If ctx ends earlier the
-// cluster goes on with it.
+// vacate moves all replicas off a node and waits until it is drained or removed. If ctx ends first,
+// the operation continues in the background.
 func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 	if err := rm.n.CheckSlotMoves(); err != nil {
 		return err
@@ -219,15 +225,16 @@ func (rm *Removal) vacate(ctx context.Context, l *slots.Leave) error {
 	if !core.Poll(ctx, func() bool {
 		m := rm.n.Map()
 		node := m.Nodes[l.Node]
-		return node == nil || l.Keep && (node.Drained || rm.spares(ctx, m, l.Node)) || l.Node == rm.n.ID() && rm.n.Removed() || rm.n.Stopping() // who is removed may not hear it by the map
+		// A removed node may never receive the map that removes it.
+		return node == nil || l.Keep && (node.Drained || rm.spares(ctx, m, l.Node)) || l.Node == rm.n.ID() && rm.n.Removed() || rm.n.Stopping()
 	}) || rm.n.Stopping() {
 		return fmt.Errorf("TRYAGAIN node %s is leaving: its replicas are still being copied to other nodes. %s", l.Node, rm.placement.Redundancy().Reason)
 	}
 	return nil
 }
 
-// spares reports whether a server in plain mode does without a node that was drained: it has nothing but a copy of the first group's data
-// for its own clients, without a vote.
+// spares reports whether a plain-mode node is fully drained: it has only a non-voting replica of
+// the first shard, for its own clients.
 func (rm *Removal) spares(ctx context.Context, m *slots.Map, id string) bool {
 	g := rm.n.Replica(core.PlainGroup)
 	if rm.n.ClusterMode() || g == nil || !placement.HasOnlyFirstShard(m, id) ||
@@ -237,7 +244,7 @@ func (rm *Removal) spares(ctx context.Context, m *slots.Map, id string) bool {
 	return !placement.NeedsNode(rm.status.GroupStats(ctx, m), m, id)
 }
 
-// ReplicateNode has this node be the replica of another one: CLUSTER REPLICATE.
+// ReplicateNode implements CLUSTER REPLICATE, which makes this node a replica of another.
 func (rm *Removal) ReplicateNode(ctx context.Context, id string) error {
 	if err := rm.n.CheckSlotMoves(); err != nil {
 		return err
@@ -252,11 +259,11 @@ func (rm *Removal) ReplicateNode(ctx context.Context, id string) error {
 	return nil
 }
 
-// ErrMasterHasKeys says that a node with keys can't be reset.
+// ErrMasterHasKeys means that a primary cannot be reset because it has keys.
 var ErrMasterHasKeys = errors.New("the node is a master with keys")
 
-// Reset has this node leave its cluster and be alone, without slots and keys: CLUSTER RESET. It gets a new ID, as the others
-// know that the old one doesn't vote any more.
+// Reset implements CLUSTER RESET: this node leaves its cluster and continues alone, without slots
+// or keys. It takes a new ID, because the cluster has recorded the old one as removed.
 func (rm *Removal) Reset(ctx context.Context) error {
 	rm.resetting.Store(true)
 	defer rm.resetting.Store(false)
@@ -279,24 +286,26 @@ func (rm *Removal) Reset(ctx context.Context) error {
 		}
 	}
 	switch {
-	case removed || len(m.Nodes) == 1: // groups did without this node before it was removed
+	case removed || len(m.Nodes) == 1: // No shard needs this node any more.
 	case m.Nodes[rm.n.ID()] != nil:
-		if err := rm.Forget(ctx, rm.n.ID(), true); err != nil && !rm.n.Removed() { // others may just have removed it, and send it nothing any more
+		// The cluster may have just removed it and stopped sending updates.
+		if err := rm.Forget(ctx, rm.n.ID(), true); err != nil && !rm.n.Removed() {
 			return err
 		}
-	default: // another one has begun in its place
+	default: // A new node has replaced this one.
 		for id := range self.Groups {
 			if id != core.ControlGroup && !core.Poll(ctx, func() bool { return rm.letsGo(rm.n.Map(), id, self.Life(id)) }) {
 				return fmt.Errorf("TRYAGAIN this node is still a voter in shard %d", id)
 			}
 		}
 	}
-	// Clients that know the old cluster may still write here: nobody would find what was acknowledged.
+	// Take no slots. Clients of the old cluster may still write here, and those writes would be
+	// lost.
 	return rm.beginAlone(datadir.NewID(), nil)
 }
 
-// beginAlone makes this node, which has left its cluster and has no keys, the only one of another, by an ID that it has there and with
-// those slots alone.
+// beginAlone restarts this node as a single-node cluster with the given node ID and slots. The node
+// must have left its cluster and have no keys.
 func (rm *Removal) beginAlone(id string, own []slots.Range) error {
 	defer rm.n.LockMembership()()
 	self := rm.n.SelfFor("")
@@ -317,7 +326,7 @@ func (rm *Removal) beginAlone(id string, own []slots.Range) error {
 	return rm.join.restart(next)
 }
 
-// maySpare returns why a server in plain mode can't do without a node that is about to give up its replicas.
+// maySpare returns an error if a plain-mode server cannot do without a node's replicas.
 func (rm *Removal) maySpare(m *slots.Map, id string) error {
 	if node := m.Nodes[id]; m.Sharded() && node != nil && !node.Witness && !node.Leaving && m.DataNodes(id) == 2 {
 		return errors.New(migration.PairHasOneShard + `. Add another node first, or merge the shards with "quorate cluster shards 1"`)

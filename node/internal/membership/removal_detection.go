@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// A node that was removed from the cluster hears nothing any more: the control group doesn't count it. It may have been down, too,
-// when that happened. So a node that hears of no leader for some time asks the others whether they have removed it. Its replicas
-// have no vote where groups do without them, and clients get an error that says what has happened. CLUSTER RESET makes it a new
-// node, which can join again.
+// A removed node receives no more updates from the control group, and it may have been down during
+// its removal. A node that has had no leader for a while therefore asks its peers whether it was
+// removed. If so, its replicas no longer vote, and clients get an explanatory error. CLUSTER RESET
+// turns it into a new node that can rejoin.
 
 func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 	if slices.Contains(rm.n.Map().Gone, from) {
@@ -25,7 +25,7 @@ func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
 // Removed reports whether this node was removed from its cluster.
 func (rm *Removal) Removed() bool { return rm.n.Removed() }
 
-// askWhetherGone asks the others whether they have removed this node, and doesn't wait for their answers.
+// askWhetherGone asks the peers whether this node was removed. It does not block.
 func (rm *Removal) askWhetherGone(id string) {
 	as := rm.n.MembershipKey(id)
 	for other, addr := range rm.othersKnown() {
@@ -37,10 +37,12 @@ func (rm *Removal) askWhetherGone(id string) {
 	}
 }
 
-// CheckRemoved finds out whether this node was removed. since is when it last heard of a leader of the control group, zero: it does.
+// CheckRemoved detects whether this node was removed. since is when it lost contact with the
+// control leader, or zero if it has contact.
 func (rm *Removal) CheckRemoved(since time.Time) {
 	m, id, between := rm.replicas.ChangingIdentity()
-	// Between two lives a node has its new ID already, and others would answer for the old one, by which they still know it.
+	// During a change of identity, the node already has its new ID, but peers would answer for the
+	// old one.
 	if rm.n.Removed() || between || rm.n.Options.Witness {
 		return
 	}
@@ -51,7 +53,9 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 			rm.leaves.Store(self.Leaving && !self.Stays && !self.Failed)
 		}
 		if gone = gone && rm.takenOut(id); !gone && self != nil && rm.leaves.Load() {
-			rm.n.Spawn(rm.RejoinIfRemoved) // one at a time: nobody else would tell it, and its clients would read old data
+			// No peer would notify this node, and its clients would read stale data. Only one check
+			// runs at a time.
+			rm.n.Spawn(rm.RejoinIfRemoved)
 		}
 	}
 	if !gone && rm.n.ClusterMode() && !since.IsZero() && time.Since(since) > rm.n.Options.NodeTimeout {
@@ -62,11 +66,11 @@ func (rm *Removal) CheckRemoved(since time.Time) {
 	}
 }
 
-// removedFile has the ID of a node of plain mode that an operator has taken out while it was there. One that was removed while it was away
-// joins the others anew, and may hear of its removal before it does.
+// removedFile stores the ID of a plain-mode node that was removed while it was running. Without the
+// file, a node that learns of its removal assumes that it was down at the time, and rejoins.
 const removedFile = "removed"
 
-// takenOut reports whether this node was there when it was removed from a server in plain mode.
+// takenOut reports whether this plain-mode node was running when it was removed.
 func (rm *Removal) takenOut(id string) bool {
 	if rm.leaves.Load() {
 		return true
@@ -85,7 +89,7 @@ func (rm *Removal) noteGone(id string) {
 	}
 	if rm.n.EnterRemoved(id) {
 		rm.n.Log.Warn("this node has stopped serving: " + rm.n.RemovedReply()[len("CLUSTERDOWN "):])
-		if rm.n.Removed() { // it may have another ID by now
+		if rm.n.Removed() { // It may have another ID by now.
 			rm.ends()
 		}
 	}

@@ -16,23 +16,23 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// How a node of plain mode leaves the others for good: a witness that is to watch them no more (SENTINEL REMOVE), and nodes
-// that are gone (SENTINEL RESET). The map says first that it leaves. Then the leaders take its vote, the leader of the data
-// takes its replica, and that of the control group takes it out of the map. Each of them goes by what it sees, so the removal
-// goes on whoever fails meanwhile.
+// This file permanently removes plain-mode nodes: a witness that stops monitoring (SENTINEL
+// REMOVE), or dead nodes (SENTINEL RESET). The slot map first marks the node as leaving. The
+// leaders then demote it, the shard's leader removes its replica, and the control leader removes it
+// from the map. Each acts on the current state, so the removal survives any failure.
 //
-// A node that was removed while it was away finds that out from the others when it is back. It joins them anew: all that was
-// acknowledged is with them, as its vote was taken by a majority that it belonged to.
+// A node that was removed while it was down learns that from its peers and rejoins as a new node.
+// They have all acknowledged writes, because a majority of its own configuration removed its vote.
 
 var (
-	// ErrNodeThere says that a node isn't removed because it answers.
+	// ErrNodeThere means that a node cannot be removed because it is reachable.
 	ErrNodeThere = errors.New("the node is reachable: only nodes that are down can be removed")
 	errRemoving  = errors.New("TRYAGAIN this is taking longer than expected: the node will be " +
 		"removed as soon as a majority of the other nodes responds")
 )
 
-// RemoveMember removes a member of plain mode's nodes for good: one that is gone, or this one if it is a witness. After an error the
-// removal may still go on.
+// RemoveMember permanently removes a plain-mode member that is down, or this node if it is a
+// witness. The removal may continue after an error.
 func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 	m := rm.n.Map()
 	node := m.Nodes[id]
@@ -65,7 +65,8 @@ func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 	return nil
 }
 
-// removed reports whether a node was removed, as this one or another one knows: who leaves doesn't hear the end of it.
+// removed reports whether a node was removed, according to this node or any peer. A leaving node
+// does not receive the final map.
 func (rm *Removal) removed(ctx context.Context, id string) bool {
 	if slices.Contains(rm.n.Map().Gone, id) {
 		return true
@@ -81,8 +82,8 @@ func (rm *Removal) removed(ctx context.Context, id string) bool {
 	return false
 }
 
-// othersKnown returns where the other nodes were last, by ID. Who has started and hears of no leader has no map yet: then the
-// members of the control group say it.
+// othersKnown returns the last known addresses of the other nodes, by ID. It includes the control
+// group's members, because a restarted node has no slot map until it hears from a leader.
 func (rm *Removal) othersKnown() map[string]string {
 	known := map[string]string{}
 	if c := rm.n.Control(); c != nil {
@@ -97,7 +98,8 @@ func (rm *Removal) othersKnown() map[string]string {
 	return known
 }
 
-// serveRemoved implements svcRemoved. A map that says so stays right, however old it is.
+// serveRemoved implements core.SvcRemoved. Removal is permanent, so a positive answer is correct
+// even from a stale map.
 func (rm *Removal) serveRemoved(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var id string
 	if err := json.Unmarshal(req, &id); err != nil {
@@ -106,15 +108,15 @@ func (rm *Removal) serveRemoved(_ context.Context, _ string, req []byte) ([]byte
 	return json.Marshal(slices.Contains(rm.n.Map().Gone, id))
 }
 
-// joinAgain is how long a node may take to find out whether it was removed, and to join the others anew.
+// joinAgain is the timeout for detecting a removal and rejoining.
 const joinAgain = 5 * time.Second
 
-// MemberRemoved is closed when this node finds out that it was removed and its process has to do something about it: that of a witness
-// begins anew with another one, and with Options.EndsRemoved it ends.
+// MemberRemoved returns a channel that is closed when this node was removed and its process must
+// react. A witness process starts a new node, and with Options.EndsRemoved the process exits.
 func (rm *Removal) MemberRemoved() <-chan struct{} { return rm.memberRemoval.found }
 
-// ends has the process end if that follows from this node's removal, and reports whether it does. A node that resets itself removes
-// itself on the way.
+// ends signals the process to exit after a removal if it is configured to, and reports whether it
+// did. The removal that is part of a reset does not count.
 func (rm *Removal) ends() bool {
 	if rm.n.Options.EndsRemoved == nil || !rm.n.Options.EndsRemoved() || rm.resetting.Load() {
 		return false
@@ -123,15 +125,15 @@ func (rm *Removal) ends() bool {
 	return true
 }
 
-// memberRemoval is what a node knows of its own.
+// memberRemoval tracks this node's own removal.
 type memberRemoval struct {
 	asking atomic.Bool
 	once   sync.Once
 	found  chan struct{}
 }
 
-// RejoinIfRemoved finds out whether this node, which hears of no leader, was removed while it was away. Then it belongs to the others
-// anew, as a node of the same kind.
+// RejoinIfRemoved checks whether this node, which has no leader, was removed while it was down. If
+// so, it rejoins as a new node of the same kind.
 func (rm *Removal) RejoinIfRemoved() {
 	if !rm.n.PlainCluster() || !rm.memberRemoval.asking.CompareAndSwap(false, true) {
 		return
@@ -154,13 +156,14 @@ func (rm *Removal) RejoinIfRemoved() {
 		rm.memberRemoval.once.Do(func() { close(rm.memberRemoval.found) })
 		return
 	}
-	// Who wasn't configured to be one of several is a replica then: another node has led meanwhile.
+	// A node that is not configured as clustered rejoins as a replica, because another node has led
+	// in the meantime.
 	if err := rm.join.joinAnew(ctx, rm.n.AdvertisedCluster(), slices.Collect(maps.Values(rm.othersKnown())), !rm.n.Options.Cluster); err != nil && !rm.n.Stopping() {
 		rm.n.Log.Warn("the other nodes have not accepted this node yet", "reason", err)
 	}
 }
 
-// Rejoin has this node, which was removed, belong to the others anew, as a replica.
+// Rejoin makes this removed node join its former cluster as a new replica.
 func (rm *Removal) Rejoin(ctx context.Context) error {
 	known := rm.othersKnown()
 	if before := rm.staying.Load(); len(known) == 0 && before != nil {

@@ -9,12 +9,12 @@ import (
 	"github.com/quorate/quorate/node/internal/placement"
 )
 
-// settledPoll is the pause between two questions to all leaders.
+// settledPoll is the interval between queries of the cluster state.
 const settledPoll = 50 * time.Millisecond
 
-// AwaitSettled waits until no group of a server in plain mode counts on a member that was removed, and the others can do without one
-// of them, if they could before: who removes several, or goes on with an upgrade, may take the next step then. Members that are down
-// aren't waited for.
+// AwaitSettled waits until no group of a plain-mode server depends on a removed member, and the
+// server tolerates a failure again if it did before. The next removal or upgrade step is then safe.
+// It does not wait for members that are down.
 func (rm *Removal) AwaitSettled(ctx context.Context, removed string) error {
 	for {
 		why := Unsettled(rm.status.State(ctx), removed)
@@ -27,7 +27,8 @@ func (rm *Removal) AwaitSettled(ctx context.Context, removed string) error {
 	}
 }
 
-// Unsettled returns what is still to come after a member of a server in plain mode was removed, "" if nothing. It is a pure function.
+// Unsettled describes what is still pending after the removal of a plain-mode member, or returns
+// "".
 func Unsettled(s *placement.State, removed string) string {
 	down := map[string]bool{}
 	for _, node := range s.Nodes {
@@ -55,7 +56,8 @@ func Unsettled(s *placement.State, removed string) string {
 				votes++
 			}
 		}
-		// In these all nodes have a replica, and voters.go says who votes: an odd number, and nobody who is down while another one learns.
+		// These groups span all nodes. They need an odd number of voters, and none may be down
+		// while a learner could replace it.
 		if g.ID <= core.PlainGroup && (votes%2 == 0 || lost > 0 && spare > 0) {
 			return fmt.Sprintf("the voters of shard %d are being reassigned", g.ID)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/placement"
 )
 
-// TestUnsettled: the answer to a removal comes when the next node may go, and not before.
+// TestUnsettled checks that a removal completes exactly when the next node can be removed.
 func TestUnsettled(t *testing.T) {
 	t.Parallel()
 	node := func(id string, up bool) placement.NodeState { return placement.NodeState{ID: id, Up: up} }

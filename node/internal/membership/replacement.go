@@ -21,7 +21,8 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Replacement gives a lost node's place to a new node at its address, and has a cluster that was replaced by another one refuse to serve.
+// Replacement lets a new node replace a lost one at the same address, and stops superseded clusters
+// from serving.
 type Replacement struct {
 	n         core.MapWriter
 	addresses replacementAddresses
@@ -62,96 +63,102 @@ func NewReplacement(n core.MapWriter, addresses replacementAddresses,
 		host: host}
 }
 
-// A node whose disk was lost starts as a new one. If its configuration names no others, as after CLUSTER MEET, it would found a
-// cluster of its own, and clients that know its address would write there. So the cluster looks for it: each member calls at the
-// addresses of those that it isn't connected with. A call says whose place it is.
+// A node that has lost its disk starts as a new node. If its configuration lists no peers, as after
+// CLUSTER MEET, it would create its own cluster, and clients that know its address would write
+// there. To prevent that, members probe the addresses of the members that they are not connected
+// to. A probe names the missing member.
 //
-//   - A new node listens for calls for a moment before it founds a cluster (vacancy_take.go). One that is called joins and takes the
-//     place, by the rules of slots/address.go.
-//   - A call may come late, on a busy machine or after a partition. If nobody has used the new node until then it joins all the
-//     same, as by CLUSTER MEET. If it has keys it stops serving, keeps them, and says why (displaced.go).
-//   - Clients also know the addresses that members have left, because they moved or were removed. A new node there isn't missed, but
-//     it begins without slots, as after CLUSTER RESET: it is for a person to say what it is to be.
-//   - A node to which somebody has assigned slots, or that is one of several, belongs to others: it stays as it is.
+//   - A new node waits briefly for probes before it creates a cluster (see replacement_join.go). If
+//     it receives one, it joins and replaces the member by the rules in slots/address.go.
+//   - A probe can be late, on a busy machine or after a partition. An unused node still joins, as
+//     with CLUSTER MEET. A node with keys keeps them, stops serving and reports why (see
+//     superseded.go).
+//   - Clients also remember addresses that members have left by moving or being removed. A new node
+//     there replaces no member. It starts without slots, as after CLUSTER RESET, until an operator
+//     decides its role.
+//   - A node that has assigned slots or other members belongs to another deployment and is
+//     unaffected.
 //
-// The same calls end a cluster that was superseded: one whose survivor was recovered as a new cluster while the other nodes were
-// away (recover.go). When these come back, both sides know each other's addresses. The older one doesn't serve any more. Its nodes
-// ask before they lead for the first time, as two of three would elect a leader sooner than they are called. That much holds in plain
-// mode, too.
+// The same probes stop a superseded cluster, whose survivor was recovered as a new cluster while
+// the other nodes were down (see package offline). When they return, both sides know each other's
+// addresses, and the older side stops serving. Its nodes probe before they first lead, because two
+// of three could elect a leader before they are probed. This also applies in plain mode.
 //
-// In plain mode a new server has no port for other nodes. It is called at the one for clients (vacancy_plain.go), and follows the
-// caller as if it had got REPLICAOF.
+// A new plain-mode server has no peer port. It is probed on its client port (see
+// replacement_plain.go), and follows the sender as if it had received REPLICAOF.
 //
-// The other design was to have the new node remember: a file outside of the data directory, or a line in its configuration, with
-// addresses of the cluster. A lost disk takes both along, and a new machine has neither. Nor can a new node look for others by
-// itself, as it knows no address. What the network lets through, the proofs of package peer decide: a cluster with another secret
-// calls in vain.
+// Alternatively, a node could keep the cluster's addresses in its configuration or in a file
+// outside the data directory. However, a lost disk takes both with it, and a new machine has
+// neither, so the new node would have no address to contact. Probes are authenticated by package
+// peer, so a cluster with a different secret has no effect.
 
-// probeRequest is what a member says at the address of another one.
+// probeRequest is sent to the address of a missing member.
 type probeRequest struct {
 	Cluster string      `json:"cluster"`
-	Node    string      `json:"node"`    // ID of the member that calls
-	At      string      `json:"at"`      // its address for other nodes
-	Clients string      `json:"clients"` // and that for clients
+	Node    string      `json:"node"`    // The sender's ID.
+	At      string      `json:"at"`      // Its peer address.
+	Clients string      `json:"clients"` // Its client address.
 	Place   probeTarget `json:"place"`
-	// Majority says that the member hears of the control group's leader.
+	// Majority is set if the sender has contact with the control leader.
 	Majority   bool     `json:"majority,omitempty"`
-	Supersedes []string `json:"supersedes,omitempty"` // clusters from which this one was recovered
+	Supersedes []string `json:"supersedes,omitempty"` // Clusters from which this one was recovered.
 }
 
-// probeTarget is where a member is that the others aren't connected with.
+// probeTarget is the address of a missing or former member.
 type probeTarget struct {
-	Node string `json:"node,omitempty"` // its ID; "": it was a member of a superseded cluster
-	Addr string `json:"addr"`           // for other nodes
-	Name string `json:"name,omitempty"` // that it announces
-	Of   string `json:"of,omitempty"`   // the node whose replica it was made
-	Left bool   `json:"left,omitempty"` // the member isn't missed: it has another address, or was removed
+	// The member's ID, or "" for a member of a superseded cluster.
+	Node string `json:"node,omitempty"`
+	Addr string `json:"addr"`           // Its peer address.
+	Name string `json:"name,omitempty"` // Its announced host name.
+	Of   string `json:"of,omitempty"`   // Its configured primary.
+	Left bool   `json:"left,omitempty"` // The member is not missing: it has moved or was removed.
 }
 
-// probeResponse is what whoever answers there says.
+// probeResponse describes the node that received a probe.
 type probeResponse struct {
-	Cluster    string   `json:"cluster"` // "" if it belongs to none yet
-	Clients    string   `json:"clients"` // its address for clients
+	Cluster    string   `json:"cluster"` // Empty if it belongs to no cluster yet.
+	Clients    string   `json:"clients"` // Its client address.
 	Supersedes []string `json:"supersedes,omitempty"`
 }
 
-// How often a place is called: by the leader of the control group, and by others, of which one may run a release that calls. In a
-// large cluster these are its voters. The rest call only while they know no leader, and at one place at a time.
+// The control leader probes most often. Other nodes probe too, in case the leader runs a release
+// that does not. In a large cluster, only control voters do so regularly. The rest probe one
+// address at a time, and only while they have no leader.
 const (
-	leaderCalls = core.ReconcileInterval / 2 // each time that the reconcile loop looks
+	leaderCalls = core.ReconcileInterval / 2 // In every round of the reconcile loop.
 	othersCall  = core.QuietInterval - leaderCalls
-	callLimit   = time.Second // for an answer
+	callLimit   = time.Second // Timeout of a probe.
 )
 
-// rememberedPlaces is for how long a node remembers an address that a member has left, and maxLeft how many of them.
+// A node remembers up to maxLeft addresses that members have left, each for rememberedPlaces.
 const (
 	rememberedPlaces = time.Hour
 	maxLeft          = 32
 )
 
-// probeState are the places of members that don't answer, and what this node has heard at its own.
+// probeState tracks the probes that this node sends and receives.
 type probeState struct {
-	opened   time.Time     // since when this node can be called
-	checked  chan struct{} // closed when this node knows whether its cluster is superseded
-	yielding atomic.Bool   // it is about to join the cluster that has called
+	opened   time.Time     // When the node began to accept probes.
+	checked  chan struct{} // Closed when this node knows whether its cluster is superseded.
+	yielding atomic.Bool   // The node is joining a cluster that probed it.
 
-	// Of the reconcile loop.
-	of    string               // the cluster of what follows
-	known []string             // addresses of the members at the last look
-	left  map[string]time.Time // those that a member has left, and when
+	// The reconcile loop owns these fields.
+	of    string               // The cluster that they refer to.
+	known []string             // The members' addresses in the last round.
+	left  map[string]time.Time // When each former address was left.
 
 	mu      sync.Mutex
-	calling map[string]bool // addresses that are being called
-	called  core.Rotation   // when they were called last
-	heard   probeRequest    // the last call, if this node belonged to no cluster
+	calling map[string]bool // Addresses with a probe in flight.
+	called  core.Rotation   // When each address was last probed.
+	heard   probeRequest    // The last probe received while this node had no cluster.
 	heardAt time.Time
-	atLeft  bool // clients of others know this node's address
-	// stranger is the last member in whose place a server with data answered.
+	atLeft  bool // This node is at a former address of another cluster.
+	// stranger is the last member at whose address an independent server responded.
 	stranger string
-	denied   time.Time // when a cluster didn't take in this node, which had founded one of its own
+	denied   time.Time // When a probing cluster last refused to admit this node.
 }
 
-// RegisterServices has this node be called, and finds out whether it was displaced before.
+// RegisterServices loads the marker of a superseded node and starts accepting probes.
 func (r *Replacement) RegisterServices() {
 	v := &r.probes
 	v.opened, v.checked = time.Now(), make(chan struct{})
@@ -160,8 +167,8 @@ func (r *Replacement) RegisterServices() {
 	r.n.Mux.Handle(core.SvcProbe, r.serveProbe)
 }
 
-// ProbeMissing calls at the addresses of members that this node isn't connected with, and of those of superseded clusters. It
-// doesn't wait, and reports whether it is to be called often.
+// ProbeMissing probes the addresses of unconnected members and of superseded clusters. It does not
+// block, and reports whether it should be called at the fast interval.
 func (r *Replacement) ProbeMissing(m *slots.Map) (often bool) {
 	if r.n.IsSuperseded() || r.n.CurrentCluster() == "" || !max(rules.OrFirst(m.Level), r.n.Level()).Has(rules.NodeAddresses) {
 		return false
@@ -176,12 +183,13 @@ func (r *Replacement) ProbeMissing(m *slots.Map) (often bool) {
 		if most = 1; leader != "" {
 			return false
 		}
-	case c.Serving() != 0 || m.Cluster == "": // without a leader it is for all of them
+	case c.Serving() != 0 || m.Cluster == "":
+		// Without a leader, every node probes at the leader's rate.
 		every = leaderCalls
 	}
 	places := r.vacantPlaces(m)
 	for _, p := range r.probes.due(places, most, every) {
-		// Owned by Node. Ends with the answers, for which there is a limit.
+		// The goroutine is bounded by callLimit.
 		r.n.Spawn(func() {
 			var both sync.WaitGroup
 			defer both.Wait()
@@ -195,7 +203,7 @@ func (r *Replacement) ProbeMissing(m *slots.Map) (often bool) {
 	return len(places) > 0 && every == leaderCalls
 }
 
-// due returns the places at which it is time to call, so many at the most, and notes that this node does.
+// due returns up to most targets whose probe is due, and marks them as in flight.
 func (v *probeState) due(places []probeTarget, most int, every time.Duration) (now []probeTarget) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -217,14 +225,14 @@ func (v *probeState) due(places []probeTarget, most int, every time.Duration) (n
 	return now
 }
 
-// wasCalled notes that a call is over.
+// wasCalled records that a probe has finished.
 func (v *probeState) wasCalled(p probeTarget) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.calling, p.Addr)
 }
 
-// vacantPlaces returns where a new node may have begun in the place of a member.
+// vacantPlaces returns the addresses at which a new node may have started in place of a member.
 func (r *Replacement) vacantPlaces(m *slots.Map) []probeTarget {
 	var out []probeTarget
 	if m.Cluster == "" {
@@ -257,11 +265,12 @@ func (r *Replacement) vacantPlaces(m *slots.Map) []probeTarget {
 	if self := m.Nodes[r.n.ID()]; self == nil || isLoopback(self.Host) {
 		return out
 	}
-	// A node that was alone may still be known by a loopback address, which leads to others here.
+	// A formerly single node may still be listed with a loopback address, which means a different
+	// host here.
 	return slices.DeleteFunc(out, func(p probeTarget) bool { host, _, _ := net.SplitHostPort(p.Addr); return isLoopback(host) })
 }
 
-// leftBy returns the addresses that members have left lately, given those that are taken now.
+// leftBy returns the addresses that members have recently left, given those in use now.
 func (v *probeState) leftBy(cluster string, taken map[string]bool) map[string]time.Time {
 	now := time.Now()
 	if v.of != cluster {
@@ -278,11 +287,12 @@ func (v *probeState) leftBy(cluster string, taken map[string]bool) map[string]ti
 	return v.left
 }
 
-// callAt calls at places, all at once, and returns who has superseded this node's cluster, nil if nobody there says so.
+// callAt probes the targets concurrently. It returns the cluster that has superseded this node's,
+// or nil.
 func (r *Replacement) callAt(places []probeTarget) (by *core.Supersession) {
 	mux, err := r.openCaller(places)
 	if err != nil {
-		return nil // the node is stopping, or has no certificate
+		return nil // The node is stopping, or has no certificate.
 	}
 	defer mux.Close()
 	cluster := r.n.CurrentCluster()
@@ -295,7 +305,7 @@ func (r *Replacement) callAt(places []probeTarget) (by *core.Supersession) {
 	defer cancel()
 	answered := make(chan struct{})
 	defer close(answered)
-	// Ends when all have answered.
+	// Exits when this call returns.
 	go func() {
 		select {
 		case <-r.n.Stop:
@@ -303,16 +313,16 @@ func (r *Replacement) callAt(places []probeTarget) (by *core.Supersession) {
 		case <-answered:
 		}
 	}()
-	var mu sync.Mutex // guards by
+	var mu sync.Mutex // Guards by.
 	var wg sync.WaitGroup
 	for _, p := range places {
 		self, call := r.knownTo(p.Addr), call
 		call.Place, call.At, call.Clients = p, self.PeerAddr(), self.Addr()
-		// Ends with the answer, for which there is a limit; waited for below.
+		// Bounded by the timeout and awaited below.
 		wg.Go(func() {
 			var a probeResponse
 			if core.CallJSON(ctx, mux, "", p.Addr, core.SvcProbe, call, &a) != nil {
-				return // nobody is there, or one who doesn't belong here, or an earlier release
+				return // There is no node, an unrelated one, or an older release.
 			}
 			if a.Cluster != cluster && slices.Contains(a.Supersedes, cluster) && !slices.Contains(call.Supersedes, a.Cluster) {
 				mu.Lock()
@@ -325,7 +335,8 @@ func (r *Replacement) callAt(places []probeTarget) (by *core.Supersession) {
 	return by
 }
 
-// knownTo returns this node as one at an address can reach it. The map of a node that is alone may know it by a loopback address.
+// knownTo returns this node's description with an address that the peer at addr can reach. The map
+// of a single node may list a loopback address.
 func (r *Replacement) knownTo(addr string) slots.Node {
 	known := r.n.Map().Nodes[r.n.ID()]
 	if host, _, _ := net.SplitHostPort(addr); known == nil || isLoopback(known.Host) && !isLoopback(host) {
@@ -334,12 +345,12 @@ func (r *Replacement) knownTo(addr string) slots.Node {
 	return *known
 }
 
-// openCaller returns what this node calls by: as nobody's member, since it doesn't know to whom it speaks, and under an ID that
-// nobody takes for a member's.
+// openCaller returns an outbound link for probes. It presents no cluster, because the recipient is
+// unknown, and a random ID that cannot be mistaken for a member's.
 func (r *Replacement) openCaller(places []probeTarget) (*peer.Mux, error) {
 	self := r.n.Self()
 	o := peer.Options{Addr: self.PeerAddr(), NodeID: datadir.NewID(), Network: dialOnly{r.n.Options.Network}, Keys: r.security.keys(),
-		Logger: hclog.NewNullLogger()} // the links between members log who isn't let in
+		Logger: hclog.NewNullLogger()} // The regular peer links already log rejections.
 	if c := r.n.Options.Protection.Certificates; c != nil {
 		names := r.security.memberNames()
 		for _, p := range places {
@@ -351,8 +362,8 @@ func (r *Replacement) openCaller(places []probeTarget) (*peer.Mux, error) {
 	return peer.Open(o)
 }
 
-// Supersedes returns the IDs of the clusters from which this node's was recovered. Just after its start the survivor has no map yet,
-// and others may ask.
+// Supersedes returns the IDs of the clusters from which this node's cluster was recovered. It falls
+// back to the initial map, because peers may ask before the slot map is loaded.
 func (r *Replacement) Supersedes() []string {
 	if planted.On(planted.OldNodesServe) {
 		return nil
@@ -370,7 +381,7 @@ func (r *Replacement) Supersedes() []string {
 	return ids
 }
 
-// serveProbe implements svcVacancy.
+// serveProbe implements core.SvcProbe.
 func (r *Replacement) serveProbe(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var call probeRequest
 	if err := json.Unmarshal(req, &call); err != nil {

@@ -14,22 +14,25 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// How a new node takes the place of a member that is lost: see vacancy.go.
+// This file is the new node's side of a replacement: see replacement.go.
 
 const (
-	// callsCome is how long a new node listens for calls before it founds a cluster: a few of them would have come. Where neither
-	// a secret nor certificates are set nodes of other machines aren't let in (package peer), and those of this one are quick.
+	// callsCome is how long a new node waits for probes before it creates a cluster. It covers
+	// several probe intervals. Without a secret or certificates, only nodes on the same machine can
+	// connect (see package peer), and the shorter callsComeNear applies.
 	callsCome     = 1500 * time.Millisecond
 	callsComeNear = 2 * core.ReconcileInterval
-	// callsEnd is how long after the last call a new node goes on waiting. The cluster may be without a leader, or take a while to
-	// count the old node as failed.
+	// callsEnd is how long a new node keeps trying to join after the last probe. The cluster may
+	// have no leader, or need time to mark the old node as failed.
 	callsEnd = 15 * time.Second
-	// yieldsAgain is the pause after a cluster didn't take in a node that had founded one of its own: its clients wait meanwhile.
+	// yieldsAgain is the delay after a probing cluster has refused to admit a serving node, whose
+	// clients are blocked during each attempt.
 	yieldsAgain = 10 * time.Second
 )
 
-// isAtPlace reports whether this node may be the one that is missed at a place: it knows of no others, and isn't called by
-// another name. One that has the ID of the lost one was recovered from its data.
+// isAtPlace reports whether this node may replace the target: it has no configured peers and no
+// conflicting host name. A node with the target's own ID was recovered from its data and does not
+// replace it.
 func (r *Replacement) isAtPlace(p probeTarget) bool {
 	if len(r.n.Options.InitialNodes) > 1 || len(r.n.Options.Join) > 0 || p.Node == r.n.ID() {
 		return false
@@ -38,14 +41,14 @@ func (r *Replacement) isAtPlace(p probeTarget) bool {
 	return name == "" || p.Name == "" || strings.EqualFold(name, p.Name)
 }
 
-// hearCall notes a call, for a node that belongs to no cluster.
+// hearCall handles a probe while this node belongs to no cluster.
 func (r *Replacement) hearCall(call probeRequest) {
 	if r.probes.hear(call) {
 		r.n.Log.Info("a cluster is missing a member at this node's address: joining that cluster", "cluster", call.Cluster, "member", call.Place.Node, "caller", call.At)
 	}
 }
 
-// hear notes a call, and reports whether it is the first one by which this node is missed.
+// hear records a probe and reports whether it is the first for a missing member.
 func (v *probeState) hear(call probeRequest) (first bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -58,7 +61,8 @@ func (v *probeState) hear(call probeRequest) (first bool) {
 	return first
 }
 
-// lastProbe reports whether this node, which belongs to no cluster, still waits for calls or was called.
+// lastProbe reports whether this node, which belongs to no cluster, was probed or should still wait
+// for a probe.
 func (r *Replacement) lastProbe() (call probeRequest, called, waits bool) {
 	if !r.n.ClusterMode() || len(r.n.Options.InitialNodes) > 1 || len(r.n.Options.Join) > 0 {
 		return call, false, false
@@ -70,7 +74,8 @@ func (r *Replacement) lastProbe() (call probeRequest, called, waits bool) {
 	return r.probes.listen(limit)
 }
 
-// listen returns the last call, and whether it still counts. Without one the node waits until limit has passed since it can be called.
+// listen returns the last probe and whether it is still valid. Without one, waits is true until
+// limit has passed since the node began to accept probes.
 func (v *probeState) listen(limit time.Duration) (call probeRequest, called, waits bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,7 +85,8 @@ func (v *probeState) listen(limit time.Duration) (call probeRequest, called, wai
 	return call, false, time.Since(v.opened) < limit
 }
 
-// withoutSlots takes the slots from the first map of a node that begins alone where clients look for others.
+// withoutSlots clears the slots in the initial map of a single node that starts at another
+// cluster's former address.
 func (r *Replacement) withoutSlots(m *slots.Map) {
 	if len(m.Nodes) != 1 || !r.probes.wasLeft() {
 		return
@@ -91,8 +97,8 @@ func (r *Replacement) withoutSlots(m *slots.Map) {
 		"that cluster, or CLUSTER ADDSLOTSRANGE 0 16383 to make it serve alone")
 }
 
-// inPlace returns this node as it presents itself to the cluster that has called it: at the address where it was found. If it is
-// called otherwise it reports that when it is a member.
+// inPlace returns this node's description with the address at which it was probed. If its
+// advertised address differs, it reports that after joining.
 func (r *Replacement) inPlace(p probeTarget) slots.Node {
 	self := r.n.SelfAt(r.n.Options.Self)
 	if host, port, err := net.SplitHostPort(p.Addr); err == nil {
@@ -102,7 +108,7 @@ func (r *Replacement) inPlace(p probeTarget) slots.Node {
 	return self
 }
 
-// takePlace joins the cluster that has called this node, which belongs to none.
+// takePlace joins the probing cluster. This node must not belong to a cluster.
 func (r *Replacement) takePlace(ctx context.Context, call probeRequest) error {
 	if _, err := r.join.joinAs(ctx, call.Node, call.At, r.inPlace(call.Place)); err != nil {
 		return fmt.Errorf("replace node %s: %w", call.Place.Node, err)
@@ -111,15 +117,15 @@ func (r *Replacement) takePlace(ctx context.Context, call probeRequest) error {
 	return nil
 }
 
-// takeRole has the replicas of the node whose place this one has taken be its own, and this one a replica if that one was
-// (CLUSTER REPLICATE). The entry by which a node joins says nothing of that.
+// takeRole restores the CLUSTER REPLICATE relationships of the replaced node, both as a primary and
+// as a replica. The join entry does not carry them over.
 func (r *Replacement) takeRole(p probeTarget) {
 	ctx, cancel := context.WithTimeout(context.Background(), callsEnd)
 	defer cancel()
 	r.n.WaitUntil(ctx, func() bool { return r.n.Map().Nodes[r.n.ID()] != nil })
 	m := r.n.Map()
 	if p.Node == "" || m.Nodes[p.Node] != nil {
-		return // it has taken nobody's place
+		return // No node was replaced.
 	}
 	follow := map[string]string{}
 	if m.Nodes[p.Of] != nil {
@@ -137,7 +143,8 @@ func (r *Replacement) takeRole(p probeTarget) {
 	}
 }
 
-// yieldToProbe has this node, which has founded a cluster of its own, join the one that has called it. If it has keys it stops serving.
+// yieldToProbe abandons this node's own cluster and joins the probing one. If the node has keys, it
+// stops serving instead.
 func (r *Replacement) yieldToProbe(call probeRequest) {
 	v := &r.probes
 	if !v.yielding.CompareAndSwap(false, true) {
@@ -149,7 +156,7 @@ func (r *Replacement) yieldToProbe(call probeRequest) {
 	}
 	err := r.joinCaller(call)
 	if call.Place.Left && errors.Is(err, errKeysHere) {
-		return // nobody misses it
+		return // No member is missing at this address.
 	}
 	if errors.Is(err, errKeysHere) {
 		r.displace(&core.Supersession{Cluster: call.Cluster, At: call.Clients})
@@ -161,14 +168,14 @@ func (r *Replacement) yieldToProbe(call probeRequest) {
 	}
 }
 
-// wasLeft reports whether clients of others know this node's address, as that of a former member.
+// wasLeft reports whether this node is at a former address of another cluster.
 func (v *probeState) wasLeft() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.atLeft
 }
 
-// deniedAt returns when a cluster didn't take in this node, which had founded one of its own.
+// deniedAt returns when a probing cluster last refused to admit this node.
 func (v *probeState) deniedAt() time.Time {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -181,7 +188,8 @@ func (v *probeState) deny() {
 	v.denied = time.Now()
 }
 
-// beginWithoutSlots is withoutSlots for a node that has founded its cluster already, and that nobody has used. Its commands wait.
+// beginWithoutSlots is like withoutSlots for an unused node that has already created its cluster.
+// Client commands must be held.
 func (r *Replacement) beginWithoutSlots() error {
 	self := r.n.Self()
 	m, err := slots.Found(datadir.NewID(), []*slots.Node{&self}, 1)
@@ -196,27 +204,27 @@ func (r *Replacement) beginWithoutSlots() error {
 	return r.join.restart(next)
 }
 
-// errKeysHere says that a node can't join others because it has keys.
+// errKeysHere means that a node cannot join a cluster because it has keys.
 var errKeysHere = errors.New("this node has keys")
 
-// joinsWithin is how long a node that was called may take to join, at the least.
+// joinsWithin is the minimum timeout for joining after a probe.
 const joinsWithin = 10 * time.Second
 
-// joinCaller has this node, while it is alone and without keys, join the cluster that has called it. Commands of clients wait
-// meanwhile: what they would write here is to be written there.
+// joinCaller joins the probing cluster if this node is alone and empty. It holds back client
+// commands, because their writes belong in that cluster.
 func (r *Replacement) joinCaller(call probeRequest) error {
 	defer r.n.LockMembership()()
 	m := r.n.Map()
 	if len(m.Nodes) != 1 || m.Claimed || m.Cluster == call.Cluster {
-		return nil // it has joined others, or was given slots
+		return nil // The node has joined a cluster or was assigned slots.
 	}
 	for _, id := range m.GroupIDs() {
 		if r.n.Groups()[id] == nil {
-			return nil // it has just started: the next call finds it
+			return nil // The node is still starting. The next probe tries again.
 		}
 	}
 	defer r.join.beginJoining()()
-	// The cluster may still have to count the old node as failed: see failureDetector.failed.
+	// The cluster's failure detector may still have to mark the old node as failed.
 	ctx, cancel := context.WithTimeout(context.Background(), max(joinsWithin, 4*r.n.Options.NodeTimeout))
 	defer cancel()
 	done, err := r.join.giveUp(ctx)
@@ -241,7 +249,7 @@ func (r *Replacement) joinCaller(call probeRequest) error {
 			break
 		}
 		if errors.Is(err, errUnclear) {
-			return err // the note stays
+			return err // Keep the record of the pending join.
 		}
 		if !core.MatchesAny(err, append([]error{core.ErrNotAway, errJoining, errOther}, core.NoLeaderErrors...)...) || ctx.Err() != nil || r.n.Stopping() {
 			return errors.Join(err, r.join.forgetMeeting())

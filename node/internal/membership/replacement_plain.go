@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// CallsCome is how long a new server in plain mode has its clients wait for a call, where others can reach it: see vacancy.go. It is
-// longer than a member needs to notice that the machine is back.
+// CallsCome is how long a new plain-mode server that peers can reach holds back its clients to wait
+// for a probe. It is longer than a member needs to notice that the machine is back.
 const CallsCome = callsCome
 
-// callMissed calls at a member's address for clients, in plain mode. The answer is for the log alone: a server that follows this one
-// comes by the usual way.
+// callMissed probes a member's client address in plain mode. The response is only logged, because a
+// server that accepts joins in the usual way.
 func (r *Replacement) callMissed(p probeTarget) {
 	member := r.n.Map().Nodes[p.Node]
 	if member == nil {
@@ -28,7 +28,7 @@ func (r *Replacement) callMissed(p probeTarget) {
 	defer cancel()
 	err := r.n.Options.CallMissed(ctx, *member, r.knownTo(p.Addr))
 	if err == nil || !strings.Contains(err.Error(), OwnData) {
-		return // nobody is there, or one who doesn't know the call
+		return // There is no conflict, no server, or one that does not support the probe.
 	}
 	if r.probes.isNew(p.Node) {
 		r.n.Log.Warn("an independent server is running at a member's address, and clients that know the address may "+
@@ -36,7 +36,8 @@ func (r *Replacement) callMissed(p probeTarget) {
 	}
 }
 
-// isNew notes the member in whose place a server with data has answered, and reports whether it is another one than the last.
+// isNew records the member at whose address an independent server responded, and reports whether it
+// differs from the last one.
 func (v *probeState) isNew(stranger string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -45,7 +46,8 @@ func (v *probeState) isNew(stranger string) bool {
 	return before != stranger
 }
 
-// guess returns where a member has its clients, for a node that doesn't know the slot map yet: all have their ports in the same relation.
+// guess derives a member's client ports while the slot map is unknown. It assumes that all nodes
+// use the same offsets between their ports.
 func (r *Replacement) guess(p probeTarget) *slots.Node {
 	self := r.n.Self()
 	host, text, _ := net.SplitHostPort(p.Addr)
@@ -57,16 +59,18 @@ func (r *Replacement) guess(p probeTarget) *slots.Node {
 	return member
 }
 
-// OwnData is in the answer of a server that was called and that clients have used by itself.
+// OwnData is part of the response of a probed server that clients have already used independently.
 const OwnData = "this server is in use by itself"
 
-// Unserved reports whether this node is a new server in plain mode that hadn't served clients by itself before this start.
+// Unserved reports whether this is a new plain-mode server that had not served clients
+// independently before this start.
 func (r *Replacement) Unserved() bool {
 	id := r.n.Identity()
 	return id.BeganUnserved()
 }
 
-// NoteServed notes that clients are served from now on, so that this node isn't taken for a new one at its next start.
+// NoteServed records that clients are being served, so that the next start does not treat the node
+// as new.
 func (r *Replacement) NoteServed() error {
 	return r.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		was := next.Unserved

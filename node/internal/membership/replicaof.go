@@ -10,13 +10,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// REPLICAOF between nodes that are one server: NO ONE has a node lead, and the address of another member has it follow that
-// one. Leadership moves with all that was acknowledged, so there never are two primaries, whoever asks for it.
+// Between the nodes of one server, REPLICAOF NO ONE makes a node the leader, and REPLICAOF with
+// another member's address makes it a follower. Both use Raft leadership transfers, so no
+// acknowledged write is lost and there are never two primaries.
 //
-// A node that doesn't vote gets its vote first. The leader does that in its usual steps (votes.go), once it knows who is to
-// lead next.
+// A learner is promoted to voter first. The leader does that in its normal reconciliation
+// (Placement.ReconcileVoters) once it knows the designated successor.
 
-// Outside calls f, unless this node belongs to a cluster: then it returns ErrMember. It joins none meanwhile.
+// Outside calls f while preventing changes of membership. If this node belongs to the given
+// cluster, it returns ErrMember instead.
 func (r *Replication) Outside(cluster string, f func() error) error {
 	defer r.n.LockMembership()()
 	if cluster != "" && r.n.AdvertisedCluster() == cluster {
@@ -25,18 +27,21 @@ func (r *Replication) Outside(cluster string, f func() error) error {
 	return f()
 }
 
-// ErrNoPrimary says that leadership can't move here, because nobody has it who answers.
+// ErrNoPrimary means that leadership cannot be transferred because no leader responds.
 var ErrNoPrimary = errors.New("the primary does not respond")
 
-// Lead has this node lead the others from now on, with all that was acknowledged. After ErrNoPrimary nothing has changed.
+// Lead makes this node the primary without losing acknowledged writes. After ErrNoPrimary, nothing
+// has changed.
 func (r *Replication) Lead(ctx context.Context) error {
 	f := r.forwarder.Group()
 	if f == nil {
-		return nil // it is alone
+		return nil // The node is standalone.
 	}
 	heard := time.Now()
 	for !r.leadsAll() {
-		if r.mayTakeOver() && f.Leader() == nil { // it may have been stopped a moment ago, and still count as the leader before
+		// Check on each attempt, because a primary that has just stopped may still appear as the
+		// leader.
+		if r.mayTakeOver() && f.Leader() == nil {
 			if err := r.goAlone(ctx, true); !errors.Is(err, ErrNoPrimary) {
 				return err
 			}
@@ -64,8 +69,8 @@ func (r *Replication) Lead(ctx context.Context) error {
 	return r.beReplica(ctx, false)
 }
 
-// leadsAll reports whether this node leads, and needs no node for it that was needed before: in a pair also the control
-// group moves.
+// leadsAll reports whether this node leads and no longer depends on the old primary. In a pair, the
+// control group must move too.
 func (r *Replication) leadsAll() bool {
 	c := r.n.Control()
 	if r.forwarder.Here() == nil || c == nil {
@@ -74,7 +79,8 @@ func (r *Replication) leadsAll() bool {
 	return c.Serving() != 0 || core.VoterCount(c) > 2
 }
 
-// FollowMember has this node be the replica of another member, which leads from then on if this one did.
+// FollowMember makes this node a replica. If it leads, it first transfers leadership to the given
+// member.
 func (r *Replication) FollowMember(ctx context.Context, id string) error {
 	if f := r.forwarder.Group(); f != nil && f.Here() != nil {
 		for f.Here() != nil {
@@ -92,7 +98,7 @@ func (r *Replication) FollowMember(ctx context.Context, id string) error {
 	return r.beReplica(ctx, true)
 }
 
-// beReplica enters into the map whether this node is a replica: see slots.Node.
+// beReplica records this node's role in the slot map. See slots.Node.
 func (r *Replication) beReplica(ctx context.Context, is bool) error {
 	for {
 		self := r.n.Map().Nodes[r.n.ID()]

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Replication is what users of plain mode see as a primary and its replicas, and can order by REPLICAOF.
+// Replication presents a plain-mode cluster as a primary with replicas, and implements REPLICAOF
+// between its nodes.
 type Replication struct {
 	n          core.MapWriter
 	replicas   *core.Replicas
@@ -61,24 +62,24 @@ func (r *Replication) RegisterServices() {
 	}
 }
 
-// A node that came by REPLICAOF (slots.Node.Replica) is a replica in its clients' eyes, as long as it doesn't lead. To the
-// others of plain mode's several nodes it is one like them.
+// A node that joined through REPLICAOF (slots.Node.Replica) appears to clients as a replica unless
+// it leads. Within the cluster, it is an ordinary member. The role that ROLE, INFO and HELLO report
+// depends on how the cluster was formed.
 //
-// What nodes say of their role (ROLE, INFO, HELLO) depends on how they have become several.
+// Nodes joined by REPLICAOF have roles as in Redis: the leader is the primary, and the others are
+// replicas. After a failover, the former primary reports itself as a replica, but still accepts and
+// forwards writes (slave_read_only:0). If it rejected them, as it would under Sentinel,
+// applications that know only its address would fail until an operator intervenes.
 //
-// Nodes that REPLICAOF has joined have roles, as in Redis: the one that leads is the master, and the others are its replicas. So is
-// the former master after another node has taken over, but it takes writes as before and hands them on (slave_read_only:0). To make
-// it a replica that refuses them, as Sentinel does, was turned down: programs that know its address only would fail until somebody
-// intervenes.
-//
-// Nodes that were started as one server (quorate-initial-nodes) say in INFO and HELLO that they are masters, all of them. Clients know one of them,
-// or a load balancer, and StackExchange.Redis writes to no server that calls itself a replica, even if that takes writes. A Sentinel
-// would go on to send REPLICAOF to those that don't lead, and from then on they would refuse writes. Who leads is shown by ROLE, and by
-// connected_slaves and quorate_role in INFO. The leader doesn't name its followers there: Sentinel sends REPLICAOF to whoever is named
-// and says that it is a master.
+// Nodes started with quorate-initial-nodes all report the role master in INFO and HELLO. Clients
+// may know only one node or a load balancer, and StackExchange.Redis never writes to a server that
+// reports itself as a replica. A Sentinel would also send REPLICAOF to the followers, which would
+// then reject writes. ROLE shows the leader, as do connected_slaves and quorate_role in INFO. The
+// leader does not list its followers there, because Sentinel sends REPLICAOF to any listed node
+// that claims to be a primary.
 
-// cutAfter is how long a replica hears of no leader before the link with its primary counts as down: an election is over by
-// then.
+// cutAfter is how long a replica must be without a leader before its link counts as down. It is
+// longer than an election.
 const cutAfter = time.Second
 
 // IsReplica reports whether this node is a replica at the moment.
@@ -91,8 +92,9 @@ func (r *Replication) IsReplica() bool {
 	return self != nil && self.Replica && f.Here() == nil
 }
 
-// Cut reports whether a replica is without its primary: then the most that clients can be given is what the replica has. One that has just joined
-// has nothing yet, and what clients have read a moment before would be gone.
+// Cut reports whether this replica has lost its primary, so that clients can get only its local
+// data. It is false for a replica that has just joined, which has no data yet: keys that clients
+// have just read would vanish.
 func (r *Replication) Cut() bool {
 	f := r.forwarder.Group()
 	if f == nil || f.Leader() != nil || !r.IsReplica() {
@@ -106,8 +108,8 @@ func (r *Replication) Cut() bool {
 	return st.LastIndex > 0 && time.Since(st.LastContact) > cutAfter
 }
 
-// Primary returns the primary of a replica as the map names it, nil if this node is none. If this one has led last it is a node
-// that is no replica. It takes no lock.
+// Primary returns this replica's primary from the slot map, or nil if this node is not a replica.
+// If this node was the last leader, it returns a node without the replica role. It takes no lock.
 func (r *Replication) Primary() *slots.Node {
 	if !r.IsReplica() {
 		return nil
@@ -124,10 +126,10 @@ func (r *Replication) Primary() *slots.Node {
 	return nil
 }
 
-// joined reports whether this node is one of several that REPLICAOF has joined, and not one that was started as such.
+// joined reports whether this node became clustered through REPLICAOF instead of its configuration.
 func (r *Replication) joined() bool { return r.forwarder.Group() != nil && !r.n.Options.Plain }
 
-// stoodIn returns the node that leads in the place of this one, which was no replica, or has done so last; nil: there is none.
+// stoodIn returns the current or last leader that replaced this former primary, or nil.
 func (r *Replication) stoodIn() *slots.Node {
 	if !r.joined() || r.forwarder.Here() != nil {
 		return nil
@@ -142,13 +144,14 @@ func (r *Replication) stoodIn() *slots.Node {
 	return nil
 }
 
-// Leads reports whether this node leads others in plain mode. several is false where there are none.
+// Leads reports whether this node leads a plain-mode cluster. several is false if there is no such
+// cluster.
 func (r *Replication) Leads() (leads, several bool) {
 	f := r.forwarder.Group()
 	return f != nil && f.Here() != nil, f != nil
 }
 
-// Connected returns how many of Followers this node is connected with.
+// Connected returns the number of connected followers.
 func (r *Replication) Connected() (count int) {
 	for _, node := range r.leadership.Followers() {
 		if r.n.Mux.Up(node.ID) {
@@ -158,9 +161,11 @@ func (r *Replication) Connected() (count int) {
 	return count
 }
 
-// Upstream describes the primary. False: this node says that it is a master.
+// Upstream describes the link to the primary. It returns false if this node reports itself as a
+// primary.
 func (r *Replication) Upstream() (u core.Upstream, ok bool) {
-	if m := r.n.Map(); r.n.Removed() && !r.n.ClusterMode() { // two masters would confuse whoever looks for one
+	// A second primary would confuse discovery.
+	if m := r.n.Map(); r.n.Removed() && !r.n.ClusterMode() {
 		u.Primary = m.Nodes[m.Groups[core.PlainGroup].Leader]
 		return u, u.Primary != nil
 	}
@@ -172,7 +177,7 @@ func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 	if leader := r.forwarder.Leader(); leader != nil {
 		u.Primary, u.Up = leader, true
 	} else if u.Primary == nil {
-		u.Primary = r.Primary() // the last one
+		u.Primary = r.Primary() // The last known primary.
 	}
 	g := r.n.Groups()[core.PlainGroup]
 	if g == nil {
@@ -186,15 +191,15 @@ func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 	return u, true
 }
 
-// Replica is one as its primary sees it.
+// Replica describes a replica as seen by its primary.
 type Replica struct {
 	Node   *slots.Node
-	Behind uint64 // entries
-	Votes  bool   // its part in the majority that a write needs
+	Behind uint64 // Lag in log entries.
+	Votes  bool   // Whether it counts towards the majority for writes.
 }
 
-// Replicas asks the replicas of the group that this node leads, and returns those that answer. In other modes, and where
-// another node leads, there are none.
+// Replicas queries the replicas and returns those that respond. It returns nil unless this node
+// leads a plain-mode cluster.
 func (r *Replication) Replicas() (all []Replica) {
 	f := r.forwarder.Group()
 	if f == nil {
@@ -229,7 +234,7 @@ func (r *Replication) Replicas() (all []Replica) {
 	return all
 }
 
-// Applied returns how far this node has applied the log of plain mode's group.
+// Applied returns the applied index of the first shard in plain mode.
 func (r *Replication) Applied() uint64 {
 	if g := r.n.Groups()[core.PlainGroup]; g != nil && !r.n.ClusterMode() {
 		return g.Status().Applied

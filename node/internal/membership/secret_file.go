@@ -17,15 +17,16 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// secrets is the file that keeps a former masterauth from one start to the next: people also change it in redis.conf and
-// restart one node after the other. It has the keys that the secrets have become, and not the secrets.
+// secrets is the file that keeps a previous masterauth across restarts, for operators who change
+// redis.conf and restart one node at a time. It stores derived keys, not the secrets.
 type secrets struct {
-	Keys []string `json:"keys"` // the one in force first; "" for none
+	Keys []string `json:"keys"` // The current key comes first. "" stands for no secret.
 
 	path string
 }
 
-// loadSecrets reads the file and puts present in force. A member without a file comes from a release that proved nothing.
+// loadSecrets reads the file and makes present the current key. A member without the file was
+// upgraded from a release without authentication.
 func loadSecrets(dir string, present peer.Key, member bool, log hclog.Logger) (*secrets, error) {
 	s := &secrets{path: filepath.Join(dir, "masterauth.json")}
 	text, err := descriptors.ReadFile(s.path)
@@ -37,12 +38,12 @@ func loadSecrets(dir string, present peer.Key, member bool, log hclog.Logger) (*
 	case errors.Is(err, fs.ErrNotExist):
 		former = []peer.Key{{}}
 	case err != nil || kerr != nil:
-		// Without it the node has the secret in force. That is enough unless it is being changed right now.
+		// The current secret is sufficient unless a rotation is in progress.
 		log.Warn("cannot read the file with the previous masterauth: rewriting it without the previous one", "file", s.path, "error", errors.Join(err, kerr))
 		former = nil
 	}
 	if !member {
-		former = nil // nobody knows this node by another one
+		former = nil // No peer knows this node by a previous secret.
 	}
 	next := peer.NewKeyring(present, former...).Keys()
 	if err == nil && kerr == nil && slices.Equal(next, former) {
@@ -70,12 +71,12 @@ func (s *secrets) keys() ([]peer.Key, error) {
 func (s *secrets) ring() *peer.Keyring {
 	keys, err := s.keys()
 	if err != nil || len(keys) == 0 {
-		return &peer.Keyring{} // never: loadSecrets has written them
+		return &peer.Keyring{} // Unreachable, because loadSecrets has written the keys.
 	}
 	return peer.NewKeyring(keys[0], keys[1:]...)
 }
 
-// save writes the keys so that a crash leaves the old or the new ones.
+// save writes the keys atomically.
 func (s *secrets) save(keys []peer.Key) error {
 	next := &secrets{path: s.path}
 	for _, k := range keys {

@@ -12,25 +12,26 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A node alone in plain mode has no port for others. It becomes one of several while it serves, when the first other node
-// introduces itself over the port for clients (package follow, Introduce): it opens the port, founds a cluster of one with
-// the group that it has, and from then on does all that one of several does. Its Raft group goes on without a pause, as it
-// was begun with the timeouts of several nodes and gets its links later (lateLink).
+// A standalone node has no peer port. When the first other node introduces itself on the client
+// port (see Introduce in package follow), the node opens the peer port and creates a single-node
+// cluster around its existing shard. The shard keeps serving, because it was started with cluster
+// timeouts and a transport that can be connected later (core.LateLink).
 //
-// What a node is, its identity says from then on, and not the configuration.
+// From then on, the identity decides whether the node is clustered, not the configuration.
 
-// JoinRequest is another node that wants to belong to this one's cluster.
+// JoinRequest describes a node that wants to join this node's cluster.
 type JoinRequest struct {
 	ID      string
-	Level   rules.Level // the highest that it takes
-	Witness bool        // see slots.Node
+	Level   rules.Level // The highest level that it accepts.
+	Witness bool        // See slots.Node.
 }
 
-// growing is how long a node alone may take to become one of several: it opens a port and a few files.
+// growing limits the time for a standalone node to become clustered, which opens a port and a few
+// files.
 const growing = 5 * time.Second
 
-// Admit makes this node one of several, if it isn't, and returns its port for other nodes and the ID of its cluster. The
-// newcomer joins there (serveJoin).
+// Admit makes this node clustered if necessary, and returns its peer port and cluster ID. The new
+// node then joins through that port (see serveJoin).
 func (bt *Bootstrap) Admit(who JoinRequest) (port int, cluster string, err error) {
 	if err := bt.maySee(who); err != nil {
 		return 0, "", err
@@ -49,7 +50,7 @@ func (bt *Bootstrap) Admit(who JoinRequest) (port int, cluster string, err error
 	return bt.n.Self().PeerPort, bt.n.Map().Cluster, nil
 }
 
-// maySee returns why a node can't be taken in. What passes begins with TRYAGAIN.
+// maySee returns an error if the node cannot be admitted. Temporary errors start with TRYAGAIN.
 func (bt *Bootstrap) maySee(who JoinRequest) error {
 	switch {
 	case bt.n.ClusterMode():
@@ -72,7 +73,7 @@ func (bt *Bootstrap) maySee(who JoinRequest) error {
 	return nil
 }
 
-// grow makes a node alone the first of several.
+// grow turns a standalone node into a single-node cluster.
 func (bt *Bootstrap) grow(ctx context.Context) error {
 	began := time.Now()
 	if err := bt.open(); err != nil {
@@ -96,7 +97,7 @@ func (bt *Bootstrap) grow(ctx context.Context) error {
 	return nil
 }
 
-// open opens the port for other nodes of a node that was alone. Nobody uses it yet.
+// open opens the peer port of a standalone node. Nothing uses it yet.
 func (bt *Bootstrap) open() error {
 	if err := bt.n.CompletePeerOptions(); err != nil {
 		return err
@@ -105,22 +106,22 @@ func (bt *Bootstrap) open() error {
 	return bt.host.OpenMux()
 }
 
-// becomeClustered begins what only one of several does.
+// becomeClustered marks the node as clustered and starts its background loops.
 func (bt *Bootstrap) becomeClustered() error {
 	if bt.n.Stopping() {
 		return errors.Join(core.ErrStopping, bt.n.Mux.Close())
 	}
 	bt.n.SetClustered()
 	for _, g := range bt.n.Groups() {
-		g.Startup.Whole() // whoever votes one day, this node has all
+		g.Startup.Whole() // This replica has all data, whichever voters are added later.
 	}
 	bt.host.BeginClustered()
 	bt.n.RunClusteredHooks()
 	return nil
 }
 
-// about reports whether this node is about to follow another server, or to join it, and has nothing of it yet. Two that
-// wanted to join each other would both give up their data.
+// about reports whether this node is about to replicate or join another server and has none of its
+// data yet. Two nodes that joined each other would both discard their data.
 func (bt *Bootstrap) about() bool {
 	g := bt.n.Groups()[core.PlainGroup]
 	if g == nil {
@@ -137,7 +138,7 @@ func (bt *Bootstrap) NewStandaloneLink() *core.LateLink {
 	return bt.sole
 }
 
-// EnsureClustered makes a node alone the first of several: only these have a slot map.
+// EnsureClustered turns a standalone node into a single-node cluster, so that it has a slot map.
 func (bt *Bootstrap) EnsureClustered() error {
 	defer bt.n.LockMembership()()
 	if bt.n.Clustered() {

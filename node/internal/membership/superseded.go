@@ -13,18 +13,19 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// A node is displaced when another cluster serves in its place: see vacancy.go. It closes its replicas, keeps their files, and gives
-// clients the reason. A file beside them has that outlast restarts, since the other cluster may not be reached at once then. Whoever
-// knows better deletes the file: to let the node decide by itself, because nobody calls it any more, would have both serve in a
-// partition.
+// A node is superseded if another cluster serves in its place (see replacement.go). It closes its
+// replicas, keeps their files, and returns an explanatory error to clients. A marker file preserves
+// this state across restarts, because the other cluster may not be reachable at once. Only an
+// operator can clear it, by deleting the file. If the node cleared it when the probes stop, both
+// sides would serve during a partition.
 
 // Displaced reports whether another cluster serves in this node's place.
 func (r *Replacement) Displaced() bool { return r.n.SupersededBy() != nil }
 
-// Refusal returns the error reply of a node that serves nobody any more, "" if it may.
+// Refusal returns the error reply of a removed or superseded node, or "" if the node may serve.
 func (r *Replacement) Refusal() string { return r.n.Refusal() }
 
-// displace has this node serve no more.
+// displace marks this node as superseded and stops serving.
 func (r *Replacement) displace(d *core.Supersession) {
 	defer r.n.LockMembership()()
 	if r.noteDisplacement(d) {
@@ -32,7 +33,8 @@ func (r *Replacement) displace(d *core.Supersession) {
 	}
 }
 
-// noteDisplacement writes down that this node is displaced, and reports whether that is news.
+// noteDisplacement persists that this node is superseded. It returns false if that was already
+// known.
 func (r *Replacement) noteDisplacement(d *core.Supersession) bool {
 	if !r.n.EnterSuperseded(d) {
 		return false
@@ -50,14 +52,14 @@ func (r *Replacement) noteDisplacement(d *core.Supersession) bool {
 	return true
 }
 
-// retire closes the replicas of a displaced node. The caller alters the membership.
+// retire closes the replicas of a superseded node. The caller must hold the membership lock.
 func (r *Replacement) retire() {
 	if done, err := r.host.Halt(); err == nil {
 		done()
 	}
 }
 
-// readDisplacement returns what was written down before, nil if there is nothing.
+// readDisplacement reads the marker file. It returns nil if there is none.
 func (r *Replacement) readDisplacement() *core.Supersession {
 	text, err := descriptors.ReadFile(filepath.Join(r.n.Options.Dir, datadir.DisplacedFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -75,8 +77,8 @@ func (r *Replacement) readDisplacement() *core.Supersession {
 	return d
 }
 
-// findSuccessor asks at the addresses of all members, as this node starts, whether another cluster has superseded theirs, and
-// reports whether this node is displaced. Its replicas serve nobody before.
+// findSuccessor probes the addresses of all members at startup, and reports whether this node is
+// superseded. No replica serves before this check has completed.
 func (r *Replacement) findSuccessor() bool {
 	v := &r.probes
 	if !r.n.IsSuperseded() && r.n.CurrentCluster() != "" {
@@ -101,8 +103,8 @@ func (r *Replacement) findSuccessor() bool {
 	return true
 }
 
-// MayLead waits until this node knows whether its cluster is superseded, and returns an error if it is. A new leader asks before it
-// serves.
+// MayLead waits for the startup check and returns an error if this node is superseded. A new leader
+// calls it before serving.
 func (r *Replacement) MayLead(ctx context.Context) error {
 	if !r.n.Clustered() {
 		return nil

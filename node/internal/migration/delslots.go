@@ -6,13 +6,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// In Redis each node has a slot map of its own, and scripts that take a slot from everybody send DELSLOTS to each of them. Here the first
-// command does it for all. The others get OK once, as in Redis, and the error from the second time on.
+// In Redis, each node has its own slot map, so scripts send DELSLOTS to every node. Here, the first
+// command applies to the whole cluster. For compatibility, each other node replies OK once and
+// returns the error only from the second time on.
 
-// releasedSlots are those that others have taken away since this node was started. The zero value works; safe for concurrent use.
+// releasedSlots tracks the slots that other nodes have unassigned since this node started. The zero
+// value is ready to use, and it is safe for concurrent use.
 type releasedSlots struct {
 	mu   sync.Mutex
-	last *slots.Map // that note has seen
+	last *slots.Map // The last map passed to note.
 	all  map[int]bool
 }
 
@@ -25,7 +27,7 @@ func (r *releasedSlots) note(m *slots.Map) {
 		r.all = nil
 		return
 	}
-	if old.Slots == m.Slots || !old.Claimed { // without a word of an operator one node had them all
+	if old.Slots == m.Slots || !old.Claimed { // An unclaimed map assigns all slots only by default.
 		return
 	}
 	for slot, group := range m.Slots {
@@ -40,7 +42,7 @@ func (r *releasedSlots) note(m *slots.Map) {
 	}
 }
 
-// forget notes that this node was told, too.
+// forget records that this node has also received DELSLOTS for the ranges.
 func (r *releasedSlots) forget(ranges []slots.Range) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +53,8 @@ func (r *releasedSlots) forget(ranges []slots.Range) {
 	}
 }
 
-// Released reports whether nobody serves a slot because another node was told so, and this one wasn't yet.
+// Released reports whether a slot was unassigned through another node, and this node has not
+// received DELSLOTS for it yet.
 func (s *Slots) Released(slot int) bool { return s.released.has(slot) }
 
 func (r *releasedSlots) has(slot int) bool {

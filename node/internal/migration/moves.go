@@ -15,47 +15,48 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Moves has slots change their group together with their keys.
+// Moves migrates slots and their keys between shards.
 type Moves struct {
 	n             core.MapWriter
 	leaders       *core.Leaders
-	steps         *ActiveSteps // of slots to other groups
+	steps         *ActiveSteps // Migration steps in progress.
 	settledGroups settledGroups
-	underWay      movesUnderWay // how far moves of slots have got
+	underWay      movesUnderWay // Progress of each migration.
 }
 
 // NewMoves returns the Moves of a node.
-func NewMoves(n core.MapWriter, leaders *core.Leaders, shifts *ActiveSteps) Moves {
-	return Moves{n: n, leaders: leaders, steps: shifts}
+func NewMoves(n core.MapWriter, leaders *core.Leaders, steps *ActiveSteps) Moves {
+	return Moves{n: n, leaders: leaders, steps: steps}
 }
 
-// Moves of slots (slots.Move). The map has them, and the leader of each group moves what its group has of them, some slots at a
-// time, of one move after the other. So a move goes on whoever dies, and nobody has to remember it.
+// Migrations (slots.Move) are stored in the slot map. The leader of each source shard moves its
+// slots in steps, alternating between migrations. A migration therefore survives the failure of any
+// node and needs no coordinator.
 
 const (
-	partSlots   = 2048             // that are moved together at the most
-	partKeys    = 50000            // and so many keys, or one slot
-	tendFor     = 30 * time.Second // a group's slots, before the map is looked at again
-	idleFor     = time.Minute      // a group is ready for slots without keys that don't come
-	RetryDelay  = time.Second      // what has failed; twice as long each time
-	moveLast    = 30 * time.Second // and no longer than this
-	reportMoves = time.Second      // between two lines in the log
+	partSlots   = 2048             // Maximum slots per step.
+	partKeys    = 50000            // Maximum keys per step, unless it has only one slot.
+	tendFor     = 30 * time.Second // Timeout for reconciling a shard against one map.
+	idleFor     = time.Minute      // How long a target waits for empty slots that never arrive.
+	RetryDelay  = time.Second      // Initial backoff after a failure.
+	moveLast    = 30 * time.Second // Maximum backoff.
+	reportMoves = time.Second      // Minimum interval between progress log lines.
 )
 
-// errMoveEnded says that a move was ended or paused while keys were copied.
+// errMoveEnded means that a migration was ended or paused while keys were being copied.
 var errMoveEnded = errors.New("the slot migration is not continuing")
 
-// settledGroups remembers which groups need nothing, and what moves.
+// settledGroups tracks which shards are reconciled and which are migrating.
 type settledGroups struct {
 	mu      sync.Mutex
 	running map[uint32]bool
 	settled map[uint32]settledAt
 	moving  map[uint32]bool
-	idle    map[uint32]time.Time // since when groups have no slots
-	ready   map[string]time.Time // since when groups have been ready for slots without keys, by ticket
+	idle    map[uint32]time.Time // Since when each shard has had no slots.
+	ready   map[string]time.Time // Since when each ticket for empty slots has been open.
 }
 
-// readyFor returns how long a group has been ready for slots without keys, as far as this node knows.
+// readyFor returns how long this node has seen a ticket for empty slots open.
 func (t *settledGroups) readyFor(ticket string) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,13 +71,13 @@ func (t *settledGroups) readyFor(ticket string) time.Duration {
 	return time.Since(since)
 }
 
-// mostReady is how many tickets are remembered: then it begins anew.
+// mostReady is the number of tickets at which the table is cleared.
 const mostReady = 100
 
-// settledAt is when nothing was left to do for the slots of a group.
+// settledAt is the term and map version at which a shard's slots needed no more work.
 type settledAt struct{ term, version uint64 }
 
-// begin reports whether somebody is to look at a group's slots now, and notes that he does.
+// begin reports whether a shard needs reconciling, and if so marks it as in progress.
 func (t *settledGroups) begin(group uint32, now settledAt) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +91,7 @@ func (t *settledGroups) begin(group uint32, now settledAt) bool {
 	return true
 }
 
-// end notes that he has, and whether nothing was left to do then.
+// end records that reconciling has finished, and whether the shard is now settled.
 func (t *settledGroups) end(group uint32, at settledAt, settled bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +101,7 @@ func (t *settledGroups) end(group uint32, at settledAt, settled bool) {
 	}
 }
 
-// beginMoving notes that slots of a group are being moved. False: they are already.
+// beginMoving marks a shard as migrating. It returns false if it already is.
 func (t *settledGroups) beginMoving(group uint32) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +121,8 @@ func (t *settledGroups) endMoving(group uint32) {
 	delete(t.moving, group)
 }
 
-// ReconcileSlots sees to the slots of the groups that this node leads, each group on its own.
+// ReconcileSlots brings the slots of each shard that this node leads in line with the map,
+// concurrently and in the background.
 func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 	if !mvs.n.Sharded() || !mvs.n.Level().Has(rules.MovesSlots) {
 		return
@@ -135,7 +137,7 @@ func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 		if !t.begin(id, now) {
 			continue
 		}
-		// Owned by Node. Ends when nothing is left to do, after tendFor, or when n.stop closes.
+		// The goroutine exits when it is done, after tendFor, or when the node stops.
 		if !mvs.n.Spawn(func() {
 			done := mvs.tend(m, g, id)
 			t.end(id, now, done)
@@ -143,7 +145,7 @@ func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 				mvs.n.Wake()
 			}
 			if !done {
-				mvs.n.Pace.Stir() // the reconcile loop comes again soon
+				mvs.n.Pace.Stir() // Make the reconcile loop retry soon.
 			}
 		}) {
 			return
@@ -151,11 +153,12 @@ func (mvs *Moves) ReconcileSlots(m *slots.Map) {
 	}
 }
 
-// tend has a group serve what it should, deletes what it needn't have, and has its slots moved. It reports whether nothing is left to do.
+// tend updates a shard's slot ownership, deletes leftover keys and starts its migrations. It
+// reports whether no work remains.
 func (mvs *Moves) tend(m *slots.Map, g *store.Group, group uint32) (done bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), tendFor)
 	defer cancel()
-	go func() { // Owned by this call. Stops with ctx.
+	go func() { // Exits when ctx ends.
 		select {
 		case <-mvs.n.Stop:
 			cancel()
@@ -184,7 +187,7 @@ func (mvs *Moves) tend(m *slots.Map, g *store.Group, group uint32) (done bool) {
 	return done
 }
 
-// useless reports whether a group has no keys of slots that others serve.
+// useless reports whether a shard is free of keys in slots that other shards own.
 func (mvs *Moves) useless(m *slots.Map, mm *fsm.Machine, group uint32) bool {
 	set := mm.Transfer.Strangers()
 	if set == nil {
@@ -199,7 +202,7 @@ func (mvs *Moves) useless(m *slots.Map, mm *fsm.Machine, group uint32) bool {
 	return !left
 }
 
-// toMove reports whether a group has slots that are to be moved now.
+// toMove reports whether a shard owns slots of an active migration.
 func (mvs *Moves) toMove(m *slots.Map, group uint32) bool {
 	for _, mv := range m.Moves {
 		if mv.Ended != 0 || mv.Paused || mv.To == group {
@@ -216,13 +219,13 @@ func (mvs *Moves) toMove(m *slots.Map, group uint32) bool {
 	return false
 }
 
-// moveSlots begins to move slots of a group, unless it does already.
+// moveSlots starts a shard's migration worker unless it is running.
 func (mvs *Moves) moveSlots(g *store.Group, group uint32) {
 	t := &mvs.settledGroups
 	if !t.beginMoving(group) {
 		return
 	}
-	// Owned by Node. Ends when the group has nothing more to move or another leader, or when n.stop closes.
+	// The worker exits when nothing is left to move, leadership is lost, or the node stops.
 	if !mvs.n.Spawn(func() {
 		mvs.moveAll(g, group)
 		t.endMoving(group)
@@ -232,11 +235,11 @@ func (mvs *Moves) moveSlots(g *store.Group, group uint32) {
 	}
 }
 
-// moveAll moves a part of each move in turn, so that one that can't go on doesn't hold up the others.
+// moveAll runs one step of each migration in turn, so that a stalled one does not block the others.
 func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go func() { // Owned by this call. Stops with ctx.
+	go func() { // Exits when ctx ends.
 		select {
 		case <-mvs.n.Stop:
 			cancel()
@@ -272,12 +275,12 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 	}
 }
 
-// movePart moves some slots of a move.
+// movePart runs one step of a migration.
 func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv *slots.Move, part []slots.Range) error {
 	p := mvs.underWay.of(mv.ID)
 	s := &migrationStep{of: mvs, g: g, from: group, to: mv.To, set: setOf(part), ranges: part, move: mv.ID, pace: mvs.pace(ctx, g, mv, p)}
 	err := s.run(ctx)
-	mvs.n.Wake() // the group may be about to get another leader, which waits for a part's end
+	mvs.n.Wake() // A leadership transfer may be waiting for the step to end.
 	p.part(s, err)
 	if err != nil {
 		if errors.Is(err, errMoveEnded) {
@@ -295,12 +298,12 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 	return mvs.tidySlots(ctx, mvs.n.Map(), g, group)
 }
 
-// hopeless reports whether a move can't succeed however often it is tried.
+// hopeless reports whether a migration error is permanent.
 func hopeless(err error) bool {
 	return errors.Is(err, store.ErrTooLarge) || strings.Contains(err.Error(), store.ErrTooLarge.Error()) || strings.Contains(err.Error(), "OOM ")
 }
 
-// nextPart returns the next slots of a move that a group has, nil if there are none.
+// nextPart returns the slots for a shard's next step of a migration, or nil.
 func (mvs *Moves) nextPart(m *slots.Map, g *store.Group, group uint32, mv *slots.Move) (part []slots.Range) {
 	count, keys := 0, 0
 	g.View(func(mm *fsm.Machine) {
@@ -325,7 +328,8 @@ func (mvs *Moves) nextPart(m *slots.Map, g *store.Group, group uint32, mv *slots
 	return part
 }
 
-// pace returns what holds a move to its rate and ends it when it is paused or ended, or when the group has another leader.
+// pace returns a function that enforces a migration's rate limit. The function returns false if the
+// migration is paused or ended, or leadership is lost.
 func (mvs *Moves) pace(ctx context.Context, g *store.Group, mv *slots.Move, p *moveProgress) func(int) bool {
 	began, sent, term := time.Now(), int64(0), g.Serving()
 	return func(bytes int) bool {

@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What a group serves, as its log says, is brought to what the map says: after a change of its leader, and when a shift was
-// broken off or its messages were lost.
+// Each shard records the slots that it owns in its own log. This file brings that record in line
+// with the slot map, after a change of leader and after a migration step was interrupted or lost
+// messages.
 
-// settleSlots has a group that this node leads serve what the map gives it. While it gives slots away it only gets more.
+// settleSlots makes a shard that this node leads serve its slots from the map. While a migration
+// step is running, it only adds slots.
 func (mvs *Moves) settleSlots(ctx context.Context, g *store.Group, group uint32) error {
 	if mvs.steps.begin(group) {
 		defer mvs.steps.end(group)
@@ -26,7 +28,7 @@ func (mvs *Moves) settleSlots(ctx context.Context, g *store.Group, group uint32)
 	gained := false
 	g.View(func(m *fsm.Machine) {
 		have, _ := m.Owned()
-		if have == nil { // it serves all
+		if have == nil { // The shard serves all slots.
 			return
 		}
 		sealed, _ := m.Transfer.Sealed()
@@ -43,8 +45,8 @@ func (mvs *Moves) settleSlots(ctx context.Context, g *store.Group, group uint32)
 	return g.Propose(&fsm.Unit{Ops: fsm.Gain(want, epoch)})
 }
 
-// settle has a group serve what the map gives it, and nothing else. Where it has sealed slots, shifts that may still be on their
-// way are called off first. The caller has begun a shift.
+// settle makes a shard serve exactly its slots from the map. If it has sealed slots, any handover
+// still in flight is fenced off first. The caller must have reserved the shard in ActiveSteps.
 func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) error {
 	var slotsSealed *fsm.SlotSet
 	sealed := uint64(0)
@@ -63,18 +65,18 @@ func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) erro
 			}
 			return mvs.own(g, group, sealed)
 		}
-		// Clients wait for it, perhaps while the control group elects a leader.
+		// Clients are waiting, so keep retrying through a control group election.
 		if mvs.n.Sleep(ctx, tryGuard); ctx.Err() != nil || mvs.n.Stopping() || g.Serving() == 0 {
 			return err
 		}
 	}
 }
 
-// tryGuard is how long the control group is left alone after it has not called off a shift.
+// tryGuard is the delay between attempts to fence off a handover.
 const tryGuard = 10 * time.Millisecond
 
-// own has a group serve what the map gives it. sealed names a seal about whose slots this map is certain, and which is lifted;
-// 0: none.
+// own proposes the shard's slots from the map. If sealed is not 0, it also lifts that seal, whose
+// outcome the map must already show.
 func (mvs *Moves) own(g *store.Group, group uint32, sealed uint64) error {
 	want, epoch := SlotsOf(mvs.n.Map(), group)
 	if want == nil {
@@ -96,8 +98,8 @@ func (mvs *Moves) own(g *store.Group, group uint32, sealed uint64) error {
 	return g.Propose(&fsm.Unit{Ops: ops})
 }
 
-// tidySlots ends what shifts have left behind in a group that this node leads: keys of slots that others serve, and the
-// readiness for keys that won't come any more.
+// tidySlots cleans up after migration steps in a shard that this node leads. It drops abandoned
+// tickets and deletes the keys of slots that other shards own.
 func (mvs *Moves) tidySlots(ctx context.Context, m *slots.Map, g *store.Group, group uint32) error {
 	var takes []string
 	var strangers *fsm.SlotSet
@@ -114,23 +116,25 @@ func (mvs *Moves) tidySlots(ctx context.Context, m *slots.Map, g *store.Group, g
 		return nil
 	}
 	for slot, owner := range m.Slots {
-		if owner == 0 || owner == group { // keys of slots that nobody serves stay, in case that they come back
+		if owner == 0 || owner == group { // Keep the keys of unassigned slots, which may return.
 			strangers.Remove(uint16(slot))
 		}
 	}
 	return purge(ctx, g, strangers)
 }
 
-// overdue reports whether nothing will come for a ticket any more.
+// overdue reports whether a ticket is abandoned.
 func (mvs *Moves) overdue(ctx context.Context, m *slots.Map, ticket string) bool {
 	if move := fsm.MoveOf(ticket); move != noMove {
 		mv := m.MoveOf(move)
-		return mv != nil && mv.Ended != 0 || mv == nil && mvs.n.MapIsNewest(ctx, m) // a map from before the move says nothing
+		// An old map may predate the migration.
+		return mv != nil && mv.Ended != 0 || mv == nil && mvs.n.MapIsNewest(ctx, m)
 	}
-	return mvs.settledGroups.readyFor(ticket) > idleFor // the slots come within a moment, or in another attempt
+	// Empty slots arrive quickly, or under a new ticket.
+	return mvs.settledGroups.readyFor(ticket) > idleFor
 }
 
-// purge deletes keys of slots that a group doesn't serve.
+// purge deletes the keys of slots that a shard does not serve.
 func purge(ctx context.Context, g *store.Group, set *fsm.SlotSet) error {
 	for ctx.Err() == nil {
 		left := 0
@@ -143,15 +147,16 @@ func purge(ctx context.Context, g *store.Group, set *fsm.SlotSet) error {
 		if err := g.Propose(&fsm.Unit{Ops: steps}); err != nil {
 			return err
 		}
-		restAsLong(ctx, began) // clients wait for each entry
+		restAsLong(ctx, began) // Each entry delays clients.
 		if g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(set) }); left == before {
-			return nil // they are needed
+			return nil // The remaining keys are still needed.
 		}
 	}
 	return ctx.Err()
 }
 
-// SlotsOf returns the slots that a map gives a group, nil if it doesn't know the group.
+// SlotsOf returns the slots that a map assigns to a shard and the map's epoch, or nil if the shard
+// is unknown.
 func SlotsOf(m *slots.Map, group uint32) (*fsm.SlotSet, uint64) {
 	if m.Groups[group] == nil {
 		return nil, 0

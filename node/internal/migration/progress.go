@@ -11,36 +11,38 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// How far moves of slots have got. The map has what has arrived; the leaders of the groups that have the slots know what is on its way.
+// The slot map records the completed steps of a migration. Only the leaders of the source shards
+// know the progress of the running steps.
 
-// MoveProgress is how far a move has got beyond what the map says of it.
+// MoveProgress is the progress of a migration beyond what the slot map records.
 type MoveProgress struct {
-	Keys  int64 `json:"keys"`  // in the slots that are still to be moved
-	Bytes int64 `json:"bytes"` // of them, estimated
-	Sent  int64 `json:"sent"`  // bytes of these slots that were sent already
+	Keys  int64 `json:"keys"`  // Keys in the remaining slots.
+	Bytes int64 `json:"bytes"` // Their estimated size.
+	Sent  int64 `json:"sent"`  // Bytes of those slots that were already sent.
 
-	Rate  int64  `json:"rate"`            // bytes a second at the moment
-	Tries int64  `json:"tries"`           // that have failed
-	Error string `json:"error,omitempty"` // of the last one that has
-	Held  int64  `json:"held"`            // ms, the longest time that clients had to wait for slots to change their owner
+	Rate  int64  `json:"rate"`            // Current bytes per second.
+	Tries int64  `json:"tries"`           // Failed attempts.
+	Error string `json:"error,omitempty"` // The error of the last failed attempt.
+	// Longest time that clients were blocked by a handover, in milliseconds.
+	Held int64 `json:"held"`
 }
 
-// movesUnderWay is what this node knows of the moves that it works on.
+// movesUnderWay holds the progress of the migrations that this node works on.
 type movesUnderWay struct {
 	mu    sync.Mutex
 	moves map[string]*moveProgress
 }
 
-// moveProgress is one of them. Safe for concurrent use.
+// moveProgress tracks one migration. It is safe for concurrent use.
 type moveProgress struct {
 	mu       sync.Mutex
 	now      MoveProgress
-	window   time.Time // since when bytes are counted for the rate
+	window   time.Time // Start of the rate measurement.
 	counted  int64
-	reported time.Time // when the log had a line about it
+	reported time.Time // Time of the last log line.
 }
 
-// of returns the progress of a move, a new one if there is none.
+// of returns the tracker of a migration, creating it if necessary.
 func (m *movesUnderWay) of(id string) *moveProgress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,7 +57,7 @@ func (m *movesUnderWay) of(id string) *moveProgress {
 	return p
 }
 
-// all returns the progress of the moves that a map still has, and forgets the others.
+// all returns the trackers of the migrations in the map, and drops the others.
 func (m *movesUnderWay) all(now *slots.Map) map[string]*moveProgress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,7 +75,7 @@ func (m *movesUnderWay) all(now *slots.Map) map[string]*moveProgress {
 // rateOver is the time over which the rate is measured.
 const rateOver = time.Second
 
-// sent counts bytes that were sent of a part that is on its way.
+// sent counts bytes sent by the running step.
 func (p *moveProgress) sent(bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,7 +87,7 @@ func (p *moveProgress) sent(bytes int) {
 	}
 }
 
-// part notes the end of a part.
+// part records the end of a step.
 func (p *moveProgress) part(s *migrationStep, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +97,7 @@ func (p *moveProgress) part(s *migrationStep, err error) {
 	}
 }
 
-// line returns what the log should say about a move, at its end and once in a while, else nil.
+// line returns log fields periodically and at the end of a migration, and nil otherwise.
 func (p *moveProgress) line(mv *slots.Move) []any {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,18 +109,18 @@ func (p *moveProgress) line(mv *slots.Move) []any {
 	return []any{"slots", slots.Count(mv.All) - left, "left", left, "keys", mv.Keys, "bytes", mv.Bytes, "longest-wait-ms", p.now.Held}
 }
 
-// shown returns the progress as it is now.
+// shown returns the current progress.
 func (p *moveProgress) shown() MoveProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now
 	if time.Since(p.window) > 3*rateOver {
-		now.Rate = 0 // nothing was sent since
+		now.Rate = 0 // Nothing was sent recently.
 	}
 	return now
 }
 
-// serveMoving implements svcMoving.
+// serveMoving implements core.SvcMoving.
 func (mvs *Moves) serveMoving(context.Context, string, []byte) ([]byte, error) {
 	return json.Marshal(mvs.movesHere())
 }
@@ -155,7 +157,8 @@ func (mvs *Moves) movesHere() map[string]MoveProgress {
 	return out
 }
 
-// Moving returns how far the moves have got, as far as the nodes answer at once.
+// Moving returns the progress of all migrations, summed over the nodes that respond within a
+// second.
 func (mvs *Moves) Moving(ctx context.Context) map[string]MoveProgress {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -174,7 +177,7 @@ func (mvs *Moves) Moving(ctx context.Context) map[string]MoveProgress {
 		mvs.n.Mux.Go(node.ID, node.PeerAddr(), core.SvcMoving, nil, time.Second, func(b []byte, err error) {
 			var known map[string]MoveProgress
 			if err == nil && json.Unmarshal(b, &known) != nil {
-				known = nil // a node that doesn't make sense shows nothing
+				known = nil // Ignore a malformed response.
 			}
 			answers <- known
 		})

@@ -14,18 +14,19 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A server in plain mode begins with one group and may have many, between which its keys are divided as in cluster mode (slots/shards.go).
-// Clients go on using it meanwhile, and see no difference: package forward sends each command to the group that has its keys. Those of a
-// cluster follow the slots. Operators also choose where the groups' leaders are (slots/leaders.go).
+// A plain-mode server starts with one shard, and can divide its keys among several by slot (see
+// slots/shards.go). Resharding is online and invisible to clients, because package forward routes
+// each command to its shard. In cluster mode, clients follow redirects. Operators can also choose
+// how leaders are placed (see slots/leaders.go).
 
-// SetShards has this server have so many groups, between which its slots are divided evenly, and returns the IDs of the moves by which
-// that happens. rate is as in MoveSlots.
+// SetShards divides the slots evenly among count shards, and returns the IDs of the resulting
+// migrations. rate is as in MoveSlots.
 func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []string, err error) {
 	if err := s.mayShard(count); err != nil {
 		return nil, err
 	}
 	if count == 1 && !s.n.Clustered() {
-		return nil, nil // a node alone has one
+		return nil, nil // A standalone node already has one shard.
 	}
 	if err := s.bootstrap.EnsureClustered(); err != nil {
 		return nil, err
@@ -41,7 +42,8 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 	if err := s.n.ProposeUntil(ctx, slots.Change{Shards: want}, known); err != nil {
 		return nil, err
 	}
-	if !known(s.n.Map()) && !s.n.NewestHas(ctx, known) && (ctx.Err() != nil || s.n.Stopping()) { // else nothing had to move
+	// Otherwise, no slots had to move.
+	if !known(s.n.Map()) && !s.n.NewestHas(ctx, known) && (ctx.Err() != nil || s.n.Stopping()) {
 		return nil, errors.New("TRYAGAIN the server is changing its shards, and this node does not have the new slot map yet")
 	}
 	m := s.n.Map()
@@ -53,7 +55,7 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 	return moves, nil
 }
 
-// mayShard returns why this server can't have so many groups.
+// mayShard returns an error if this server cannot have count shards.
 func (s *Slots) mayShard(count int) error {
 	m := s.n.Map()
 	if l := s.n.Level(); !l.Has(rules.Shards) {
@@ -74,17 +76,18 @@ func (s *Slots) mayShard(count int) error {
 	return CheckShardCount(nodes, count)
 }
 
-// ShardsLevelError returns why a server has one shard at a level.
+// ShardsLevelError returns the error for a feature level that allows only one shard.
 func ShardsLevelError(l rules.Level) error {
 	return fmt.Errorf("this server has feature level %d, but several shards require %d: the level rises "+
 		"when all nodes run release %s or later, unless quorate-feature-level limits it",
 		l, rules.Shards, rules.Shards.Release())
 }
 
-// PairHasOneShard is why two nodes have one shard.
+// PairHasOneShard is the error text for several shards on two nodes.
 const PairHasOneShard = "a server with two nodes can have only one shard: additional shards would be unavailable whenever the replica is down"
 
-// CheckShardCount returns why a server of these nodes, none for one that is alone, can't have so many groups. It is a pure function.
+// CheckShardCount returns an error if a plain-mode server with these nodes cannot have count
+// shards. nodes is empty for a standalone node.
 func CheckShardCount(nodes []*slots.Node, count int) error {
 	if count == 1 {
 		return nil
@@ -98,7 +101,7 @@ func CheckShardCount(nodes []*slots.Node, count int) error {
 	return mayHaveGroups(len(nodes), count)
 }
 
-// mayHaveGroups returns why so many groups are too many for so many nodes.
+// mayHaveGroups returns an error if count is out of range for the number of nodes.
 func mayHaveGroups(nodes, count int) error {
 	if most := shardsPerNode * max(nodes, slots.Replicas) / slots.Replicas; count < 1 || count > most {
 		return fmt.Errorf("this server can have 1 to %d shards: each uses memory and threads "+
@@ -107,8 +110,8 @@ func mayHaveGroups(nodes, count int) error {
 	return nil
 }
 
-// PlaceLeaders has the leaders of this server's groups be where an operator wants them. It returns when that is noted: leadership moves then,
-// one group after the other.
+// PlaceLeaders sets the leader placement policy. It returns once the policy is committed.
+// Leaderships then move one shard at a time.
 func (s *Slots) PlaceLeaders(ctx context.Context, p slots.Placement) error {
 	if l := s.n.Level(); !l.Has(rules.PlacesLeaders) {
 		return fmt.Errorf("this server has feature level %d, but placing primaries requires %d", l, rules.PlacesLeaders)
@@ -126,15 +129,16 @@ func (s *Slots) PlaceLeaders(ctx context.Context, p slots.Placement) error {
 	return nil
 }
 
-// shardsPerNode is of how many groups a node may have replicas. A group without keys takes a megabyte and some goroutines, and a few
-// messages a second.
+// shardsPerNode is the maximum number of replicas on a node. An empty shard costs a megabyte, some
+// goroutines and a few messages per second.
 const shardsPerNode = 64
 
-// dissolveAfter is how long a group stays without slots: other nodes may hear late that these are elsewhere, and what they send here
-// has to be answered with that.
+// dissolveAfter is how long a shard is kept after losing its last slot. Nodes with a stale map may
+// still send it commands, which it must redirect.
 const dissolveAfter = 5 * time.Second
 
-// dissolve ends a group that this node leads and nobody needs any more. It reports whether that is still to come.
+// dissolve removes a shard that this node leads once it is no longer needed. It reports whether the
+// removal is still pending.
 func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (later bool) {
 	needless := m.Idle
 	if mvs.n.ClusterMode() {
@@ -143,7 +147,8 @@ func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (l
 	if idle := needless(g.ID()); mvs.settledGroups.idleFor(g.ID(), idle) < dissolveAfter || !idle {
 		return idle
 	}
-	if len(g.Participant.Debts())+len(g.Participant.Loans()) > 0 { // others would never hear what became of their keys
+	// Other shards would never learn the outcome of their transactions.
+	if len(g.Participant.Debts())+len(g.Participant.Loans()) > 0 {
 		return true
 	}
 	mvs.n.Log.Info("removing a shard that has no slots", "group", g.ID())
@@ -151,7 +156,7 @@ func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (l
 	return false
 }
 
-// idleFor notes whether a group is idle now, and returns for how long it has been, as far as this node has seen.
+// idleFor records whether a shard is idle, and returns how long this node has seen it idle.
 func (t *settledGroups) idleFor(group uint32, idle bool) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// TestMayHaveShards says how many shards nodes can have, and why not more.
+// TestMayHaveShards checks the limits on the number of shards and their error messages.
 func TestMayHaveShards(t *testing.T) {
 	t.Parallel()
 	data, witness := &slots.Node{}, &slots.Node{Witness: true}

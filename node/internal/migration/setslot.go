@@ -12,43 +12,48 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// CLUSTER SETSLOT NODE is answered when the node has the slot. But redis-cli sends it for each slot of a resharding to each master, one
-// after the other, thousands in a row. With a round through the logs of three groups for each, moving a quarter of the slots would take
-// a minute. So those that go on behind the last slot, to the same node, are answered when they are noted, and carried out together with
-// others of the same moment, at most a second later. Until then the slot stays where it is, and works. Whoever asks this node for the state of the cluster is
-// answered when nothing is waiting, and if slots can't be moved the next command of the row says why.
+// CLUSTER SETSLOT NODE normally replies once the node owns the slot. During resharding, however,
+// redis-cli sends it for thousands of slots in sequence, to every primary. With a round through the
+// logs of three groups for each slot, moving a quarter of the slots would take a minute.
+//
+// A command that continues a sequence, with a later slot for the same node, is therefore
+// acknowledged when it is queued. Queued slots move in batches at most a second later, and remain
+// available at their old owner until then. Queries of the cluster state wait until the queue is
+// empty. If a batch fails, the next command of the sequence returns the error.
 
-// assigning is what is waiting.
+// assigning is the queue of pending slot assignments.
 type assigning struct {
 	mu     sync.Mutex
-	wanted map[int]string // nodes by slot
-	now    map[int]string // the same, of those that are being given
-	began  time.Time      // when that has begun
-	asked  time.Time      // when the last came
-	added  time.Time      // when ADDSLOTS came last
-	last   struct {       // SETSLOT NODE that was answered last
+	wanted map[int]string // Target node of each queued slot.
+	now    map[int]string // Target node of each slot in the running batch.
+	began  time.Time      // Start of the running batch.
+	asked  time.Time      // When the last slot was queued.
+	added  time.Time      // Time of the last ADDSLOTS.
+	last   struct {       // The last acknowledged SETSLOT NODE.
 		slot int
 		to   string
 		at   time.Time
 	}
-	awaited int           // commands that wait until their slot has moved
-	failed  error         // why slots stay where they were, until somebody gets it as an error
-	through chan struct{} // closed when that has ended; nil: nothing is waiting
+	awaited int           // Number of commands waiting for their slot to move.
+	failed  error         // The error of a batch, until a command returns it.
+	through chan struct{} // Closed when the batch ends; nil if nothing is pending.
 }
 
 const (
-	assignFor  = time.Hour              // slots are tried to be given to a node: they may have many keys
-	stuckFor   = 15 * time.Second       // without a slot that moves: then they stay
-	ownerFirst = 300 * time.Millisecond // a node leaves slots to the one that has them, which redis-cli asks as well
-	mayLag     = time.Second            // behind what was answered
-	gather     = 500 * time.Millisecond // slots that come in a row, at the most
-	rowEnds    = 30 * time.Millisecond  // after the last of them
-	rowPause   = 10 * time.Second       // from an answer to the next command of the same row: the machine may be busy
-	lookAgain  = 50 * time.Millisecond
+	assignFor = time.Hour        // Timeout of an assignment, which may move many keys.
+	stuckFor  = 15 * time.Second // An assignment fails after this long without progress.
+	// Head start for the slots' owner, which gets the same command from redis-cli.
+	ownerFirst = 300 * time.Millisecond
+	mayLag     = time.Second            // Maximum lag behind the acknowledgments.
+	gather     = 500 * time.Millisecond // Maximum time to collect a batch.
+	rowEnds    = 30 * time.Millisecond  // A gap this long completes a batch.
+	// Longest gap between a reply and the next command of a sequence, on a busy machine.
+	rowPause  = 10 * time.Second
+	lookAgain = 50 * time.Millisecond
 )
 
-// SetSlot gives a slot to a node, with its keys. It returns when that is done, or for one of many in a row when it is noted.
-// If ctx ends first, the slot may still move.
+// SetSlot assigns a slot and its keys to a node. It returns when the slot has moved or, within a
+// sequence of commands, when it is queued. If ctx ends first, the slot may still move.
 func (s *Slots) SetSlot(ctx context.Context, slot int, id string) error {
 	election, cancel := context.WithTimeout(ctx, core.ElectionWait)
 	defer cancel()
@@ -68,11 +73,12 @@ func (s *Slots) SetSlot(ctx context.Context, slot int, id string) error {
 	if home := m.HomeOf(id); home != nil && m.Slots[slot] == home.ID {
 		return nil
 	}
-	// What carries it out is owned by Node. It ends when nothing is waiting, or with n.stop; Close waits.
+	// The worker exits when the queue is empty or the node stops.
 	return s.assigning.want(ctx, slot, id, func() bool { return s.n.Spawn(s.assignAll) })
 }
 
-// want notes that a node is to have a slot, and has start carry it out if nobody does. It returns as SetSlot does.
+// want queues an assignment and calls start if no worker is running. It returns as described for
+// SetSlot.
 func (a *assigning) want(ctx context.Context, slot int, id string, start func() bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -82,10 +88,10 @@ func (a *assigning) want(ctx context.Context, slot int, id string, start func() 
 	if a.now[slot] != id {
 		a.wanted[slot], a.asked = id, time.Now()
 	}
-	// The same slot comes twice where redis-cli has sent MIGRATE for its keys before.
+	// A slot is repeated if redis-cli has sent MIGRATE for its keys first.
 	follows := a.last.to == id && a.last.slot <= slot && time.Since(a.last.at) < rowPause
 	if !follows {
-		a.failed = nil // of an earlier row
+		a.failed = nil // The error belongs to an earlier sequence.
 		a.awaited++
 		defer func() { a.awaited-- }()
 	}
@@ -114,7 +120,7 @@ func (a *assigning) want(ctx context.Context, slot int, id string, start func() 
 	return err
 }
 
-// takesSlots returns why a node can't be given slots.
+// takesSlots returns an error if the node cannot receive slots.
 func takesSlots(m *slots.Map, id string) error {
 	switch to := m.Nodes[id]; {
 	case to == nil:
@@ -129,20 +135,20 @@ func takesSlots(m *slots.Map, id string) error {
 	return nil
 }
 
-// Assigned reports whether a slot is on its way from this node.
+// Assigned reports whether a slot has a pending assignment to another node.
 func (s *Slots) Assigned(slot int) bool {
 	to := s.assigning.nextOf(slot)
 	return to != "" && to != s.n.ID()
 }
 
-// nextOf returns the node to which a slot is about to be given, "" if it stays.
+// nextOf returns the target node of a slot's pending assignment, or "".
 func (a *assigning) nextOf(slot int) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.wanted[slot] + a.now[slot]
 }
 
-// lastAdded returns when ADDSLOTS was answered last.
+// lastAdded returns the time of the last ADDSLOTS reply.
 func (a *assigning) lastAdded() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -155,8 +161,8 @@ func (a *assigning) noteAdded() {
 	a.added = time.Now()
 }
 
-// AwaitLead waits for a moment until this node leads the group of a slot, if it is to lead it: redis-cli gives up when a
-// master has no slots because of an election.
+// AwaitLead waits briefly until this node leads the slot's shard, if it is the preferred leader.
+// redis-cli aborts if a primary has no slots because of an election.
 func (s *Slots) AwaitLead(slot int) {
 	ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
 	defer cancel()
@@ -171,7 +177,7 @@ func (s *Slots) AwaitLead(slot int) {
 	})
 }
 
-// assignAll gives slots to nodes until none is waiting.
+// assignAll processes batches until the queue is empty.
 func (s *Slots) assignAll() {
 	a := &s.assigning
 	ctx, cancel := s.n.StopContext()
@@ -199,7 +205,8 @@ func (s *Slots) assignAll() {
 	}
 }
 
-// next returns the slots that are to be given now, and whether a command waits for them; nil: nobody gives any more.
+// next returns the next batch and whether a command is waiting for it. After a nil batch, the
+// worker must exit.
 func (a *assigning) next(stop bool) (now map[int]string, awaited bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -219,7 +226,7 @@ func (a *assigning) fail(err error) {
 	a.failed = err
 }
 
-// given wakes those that wait for the last slots.
+// given wakes the commands that wait for the finished batch.
 func (a *assigning) given() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -227,8 +234,8 @@ func (a *assigning) given() {
 	a.through = make(chan struct{})
 }
 
-// gatherSlots waits for the rest of a row of slots: each time that slots move costs several rounds through logs, however many
-// they are.
+// gatherSlots waits for more slots of a sequence. A batch costs several log rounds regardless of
+// its size.
 func (s *Slots) gatherSlots(ctx context.Context) {
 	end := core.Elapsed(gather)
 	s.n.WaitUntil(ctx, func() bool { return s.assigning.rowIsOver() || end() })
@@ -240,18 +247,20 @@ func (a *assigning) rowIsOver() bool {
 	return len(a.wanted) == 0 || a.awaited > 0 || time.Since(a.asked) > rowEnds
 }
 
-// assign gives slots to a node. Where others have been quicker there is nothing to do, and elections are waited for. With awaited the
-// slots aren't left to their owner first: redis-cli asks that one when this node has answered.
+// assign moves slots to a node. It skips slots that have already moved, and retries across
+// elections. If awaited is set, the owner gets no head start, because redis-cli contacts it only
+// after this node has replied.
 func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awaited bool) error {
 	ctx, cancel := context.WithTimeout(ctx, assignFor)
 	defer cancel()
 	setup, cancelSetup := context.WithTimeout(ctx, stuckFor)
 	defer cancelSetup()
 	if done, err := s.join.BlockJoins(setup); err == nil {
-		defer done() // a node alone joins others when they know its slots
+		defer done() // A single node must not join a cluster before its slots are settled.
 	}
 	began := time.Now()
-	moved, least := began, len(s.n.Map().Slots)+1 // when the last slot has, and how many were left
+	// Time of the last progress, and the slots left then.
+	moved, least := began, len(s.n.Map().Slots)+1
 	for {
 		m := s.n.Map()
 		if err := takesSlots(m, id); err != nil {
@@ -296,7 +305,7 @@ func (s *Slots) assign(ctx context.Context, id string, wanted *fsm.SlotSet, awai
 	}
 }
 
-// makeHome gives a node a group of its own.
+// makeHome creates a shard for a node.
 func (s *Slots) makeHome(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, stuckFor)
 	defer cancel()
@@ -306,24 +315,24 @@ func (s *Slots) makeHome(ctx context.Context, id string) error {
 	return s.n.AwaitApplied(ctx, func(m *slots.Map) bool { return m.HomeOf(id) != nil })
 }
 
-// leads reports whether this node leads a group.
+// leads reports whether this node leads a shard.
 func (s *Slots) leads(group uint32) bool {
 	g := s.n.Groups()[group]
 	return g != nil && g.Serving() != 0
 }
 
-// awaitMap waits a moment for the next map.
+// awaitMap waits briefly for a slot map newer than m.
 func (s *Slots) awaitMap(ctx context.Context, m *slots.Map) {
 	end := core.Elapsed(lookAgain)
 	s.n.WaitUntil(ctx, func() bool { return s.n.Map() != m || end() })
 }
 
-// errMoveOver says that somebody has ended a move of slots, or that it can't succeed.
+// errMoveOver means that a migration was cancelled or has failed permanently.
 var errMoveOver = errors.New("the slot migration has ended")
 
-// give gives slots of one group, or of none, to another, and waits for those with keys.
-// Only moving keys may take long. The requests have a short timeout, because the group that they
-// wait for may be gone, for example after CLUSTER RESET.
+// give moves slots from one shard to another, and waits for those with keys. from is 0 for
+// unassigned slots. Only moving keys may take long. The requests have a short timeout, because the
+// shard that they wait for may be gone, for example after CLUSTER RESET.
 func (s *Slots) give(ctx context.Context, from, to uint32, id string, its []slots.Range) error {
 	request, cancel := context.WithTimeout(ctx, stuckFor)
 	defer cancel()
@@ -352,7 +361,7 @@ func (s *Slots) give(ctx context.Context, from, to uint32, id string, its []slot
 	return s.awaitEnd(ctx, move)
 }
 
-// awaitEnd is AwaitMove with errMoveOver for a move that has ended early.
+// awaitEnd is like AwaitMove, but wraps its error in errMoveOver.
 func (s *Slots) awaitEnd(ctx context.Context, move string) error {
 	if err := s.AwaitMove(ctx, move); err != nil {
 		return fmt.Errorf("%w: %w", errMoveOver, err)

@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// redis-cli gives slots to nodes, and then asks each node who has them. It ends with an error if two answers differ. So who asks
-// for the nodes is answered when no node has slots that it is still to give away, and with a map as new as any of theirs.
+// After assigning slots, redis-cli asks every node for the slot owners and fails if two replies
+// differ. Such queries therefore wait until no node has pending assignments and the local slot map
+// is as new as any other node's.
 
 func (s *Slots) serveAssigned(_ string, _, dst []byte) []byte {
 	waits := byte(0)
@@ -21,17 +22,17 @@ func (s *Slots) serveAssigned(_ string, _, dst []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(dst, s.n.Map().Version), waits)
 }
 
-// wait returns what is closed when some slots have been given to nodes, nil if none is waiting.
+// wait returns a channel that is closed when the current batch ends, or nil if nothing is pending.
 func (a *assigning) wait() chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.through
 }
 
-// Assigning reports whether a slot is waiting here to be given to a node.
+// Assigning reports whether this node has a pending assignment for the slot.
 func (s *Slots) Assigning(slot int) bool { return s.assigning.nextOf(slot) != "" }
 
-// AwaitAssigned returns when no slot is waiting here to be given to a node, or after a while.
+// AwaitAssigned waits until this node has no pending assignments, or the timeout expires.
 func (s *Slots) AwaitAssigned(atMost time.Duration) {
 	end := time.After(atMost)
 	for {
@@ -48,16 +49,19 @@ func (s *Slots) AwaitAssigned(atMost time.Duration) {
 }
 
 const (
-	answersIn  = 300 * time.Millisecond // a node that doesn't, and isn't heard of either, isn't waited for
+	// A node that is completely silent for this long is skipped.
+	answersIn  = 300 * time.Millisecond
 	askWaiting = 20 * time.Millisecond
-	agreeIn    = 3 * time.Second // nodes of busy machines may take to answer and to get the newest map
+	agreeIn    = 3 * time.Second // Time for busy nodes to respond and receive the newest map.
 )
 
-// AwaitAgreement returns when no node has slots waiting and this one has the newest map, or after a while.
+// AwaitAgreement waits until no node has pending assignments and this node has the newest slot map,
+// or the timeout expires.
 func (s *Slots) AwaitAgreement(atMost time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), atMost)
 	defer cancel()
-	s.n.WaitUntil(ctx, func() bool { return !s.join.IsJoining() }) // the others know this node already
+	// The other nodes already list this one.
+	s.n.WaitUntil(ctx, func() bool { return !s.join.IsJoining() })
 	s.AwaitAssigned(atMost)
 	var newest atomic.Uint64
 	var others sync.WaitGroup

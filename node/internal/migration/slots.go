@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Slots does what operators say about slots: which node serves them, and which may have them.
+// Slots implements the operator commands that assign, unassign and move slots.
 type Slots struct {
 	n         core.MapWriter
 	leaders   *core.Leaders
@@ -47,10 +47,8 @@ func (s *Slots) RegisterServices() {
 	}
 }
 
-// What operators ask of a node about slots: to serve them, not to, and to move them to others.
-
-// AddSlots has a node serve slots that nobody serves: CLUSTER ADDSLOTS. redis-cli --cluster fix sends one slot after the other,
-// which are served together in a moment.
+// AddSlots implements CLUSTER ADDSLOTS. redis-cli --cluster fix sends one slot at a time, so a
+// rapid sequence of single slots is batched.
 func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
 	inRow := time.Since(s.assigning.lastAdded()) < rowEnds
 	defer s.assigning.noteAdded()
@@ -79,7 +77,7 @@ func (s *Slots) AddSlots(ctx context.Context, ranges []slots.Range) error {
 	return s.awaitSlot(ctx, ranges[0].First)
 }
 
-// DelSlots has nobody serve slots any more. Their keys stay where they are, in case that the same node gets the slots again.
+// DelSlots unassigns slots. Their keys are kept, in case the same node gets the slots again.
 func (s *Slots) DelSlots(ctx context.Context, ranges []slots.Range) error {
 	done, err := s.join.BlockJoins(ctx)
 	if err != nil {
@@ -102,17 +100,19 @@ func (s *Slots) DelSlots(ctx context.Context, ranges []slots.Range) error {
 		if its == nil {
 			continue
 		}
-		// Scripts for Redis tell each node, at the same moment: then another one has done it.
+		// Scripts for Redis send the command to all nodes at once, so another node may have done
+		// it.
 		if err := s.leaders.CallWithRetry(ctx, id, core.SvcGive, GiveRequest{Group: id, Slots: its}); err != nil && !s.n.NewestHas(ctx, unserved(its)) {
 			return err
 		}
 	}
-	s.n.NewestHas(ctx, unserved(ranges)) // else this node would take it for a command of others
+	// Wait for the map, or this node would attribute the change to another node.
+	s.n.NewestHas(ctx, unserved(ranges))
 	s.released.forget(ranges)
 	return nil
 }
 
-// unserved returns whether a map has nobody serve slots.
+// unserved returns a condition that holds if a map assigns none of the slots.
 func unserved(ranges []slots.Range) func(*slots.Map) bool {
 	return func(m *slots.Map) bool {
 		return !slices.ContainsFunc(ranges, func(r slots.Range) bool {
@@ -121,25 +121,25 @@ func unserved(ranges []slots.Range) func(*slots.Map) bool {
 	}
 }
 
-// awaitSlot waits until a slot is served by whom the map says.
+// awaitSlot waits until a slot's owner in the map serves it.
 func (s *Slots) awaitSlot(ctx context.Context, slot int) error {
 	if err := s.n.AwaitApplied(ctx, func(m *slots.Map) bool { return m.Slots[slot] != 0 }); err != nil {
 		return err
 	}
 	m := s.n.Map()
 	group := m.Slots[slot]
-	if group == 0 { // a later DELSLOTS has removed it
+	if group == 0 { // A later DELSLOTS has removed it.
 		return nil
 	}
 	return s.leaders.CallWithRetry(ctx, group, core.SvcOwn, ownRequest{group, m.RangesOf(group), m.Epoch})
 }
 
-// MoveSlots begins to move slots with their keys to a node, and returns the ID of the move.
+// MoveSlots starts migrating slots and their keys to a node, and returns the migration's ID.
 func (s *Slots) MoveSlots(ctx context.Context, to string, ranges []slots.Range, rate int64) (string, error) {
 	if err := s.n.CheckSlotMoves(); err != nil {
 		return "", err
 	}
-	if m := s.n.Map(); !s.n.ClusterMode() && m.HomeOf(to) == nil { // the node gets a group
+	if m := s.n.Map(); !s.n.ClusterMode() && m.HomeOf(to) == nil { // The node needs a new shard.
 		if err := s.mayShard(len(m.Groups) + 1); err != nil {
 			return "", err
 		}
@@ -159,7 +159,7 @@ func (s *Slots) MoveSlots(ctx context.Context, to string, ranges []slots.Range, 
 	return id, nil
 }
 
-// AwaitMove waits for the end of a move, and returns why it has ended early, if it has.
+// AwaitMove waits until a migration ends, and returns an error unless it completed.
 func (s *Slots) AwaitMove(ctx context.Context, id string) error {
 	for {
 		switch mv := s.n.Map().MoveOf(id); {
@@ -179,12 +179,12 @@ func (s *Slots) AwaitMove(ctx context.Context, id string) error {
 	}
 }
 
-// SteerMove changes the rate of a move, pauses it or has it go on.
+// SteerMove changes a migration's rate limit, and pauses or resumes it.
 func (s *Slots) SteerMove(ctx context.Context, id string, rate int64, paused bool) error {
 	return s.n.ProposeRetry(ctx, slots.Change{Move: &slots.Move{ID: id, Rate: rate, Paused: paused}})
 }
 
-// CancelMove ends a move. Slots that have been moved stay where they are.
+// CancelMove cancels a migration. Slots that have already moved are not moved back.
 func (s *Slots) CancelMove(ctx context.Context, id string) error {
 	return s.n.ProposeUntil(ctx, slots.Change{EndMove: &slots.EndMove{ID: id, State: "cancelled", At: time.Now().UnixMilli()}}, func(m *slots.Map) bool {
 		mv := m.MoveOf(id)

@@ -20,54 +20,57 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// The leader of a group gives slots of it to another group, keys and all (slots/shift.go has the protocol). The keys are copied
-// while clients go on using them, and those that have changed again, until few are left. For the rest clients' commands wait:
-// for the seal in this group's log, the last keys, the change of the map, and the first entry by which the other group serves the
-// slots. So a client hears nothing but MOVED, and never ASK: no slot is ever in two places.
+// In a migration step, a shard's leader moves a set of slots and their keys to another shard
+// (slots/shift.go describes the protocol). It copies the keys while clients use them, and then
+// recopies changed keys until few remain. Client commands wait only for the handover: the seal in
+// the source log, the last keys, the change of the map, and the entry with which the target takes
+// ownership. A slot is never in two places, so clients see MOVED but never ASK.
 
 const (
-	pieceBytes   = 64 << 10               // of keys that are sent together: the other group's clients wait for each piece
-	fewKeys      = 32                     // changed ones for which clients may wait
-	fewBytes     = 256 << 10              // and so many bytes of them
-	copyRounds   = 20                     // times that changed keys are copied before clients have to wait for more
-	holdFor      = 2 * time.Second        // at the most, commands for slots on their way wait
-	DrainTimeout = 100 * time.Millisecond // for those that came before
-	purgeAtOnce  = 500                    // keys that an entry deletes
-	takeFor      = time.Minute            // the other group deletes what an attempt that was broken off has left
-	sendFor      = 10 * time.Second       // a piece is tried to be sent, and longer if it is large,
-	slowest      = 4 << 20                // by so many bytes a second
+	pieceBytes   = 64 << 10               // Chunk size. Each chunk delays the target's clients.
+	fewKeys      = 32                     // Changed keys that may be left for the handover.
+	fewBytes     = 256 << 10              // Changed bytes that may be left for the handover.
+	copyRounds   = 20                     // Rounds of recopying before the handover starts anyway.
+	holdFor      = 2 * time.Second        // Timeout of the handover, during which commands wait.
+	DrainTimeout = 100 * time.Millisecond // Time for commands in flight to finish.
+	purgeAtOnce  = 500                    // Keys deleted per entry.
+	// Time for the target to delete the leftovers of an aborted attempt.
+	takeFor = time.Minute
+	sendFor = 10 * time.Second // Base timeout for sending a chunk.
+	slowest = 4 << 20          // Chunk bytes that add a second to that timeout.
 
-	largestPiece = 2 << 20  // for which memory is kept
-	hotTogether  = 8 << 20  // bytes of large keys that change all the time for which clients of other slots may wait, too
-	hotRate      = 16 << 20 // bytes of them for which clients wait a second longer at the most
+	largestPiece = 2 << 20  // Largest buffer that is reused.
+	hotTogether  = 8 << 20  // Bytes of large, frequently changing keys that may delay other slots.
+	hotRate      = 16 << 20 // Bytes of such keys that add a second to holdFor.
 )
 
-// errHasKeys says that slots were to be given away without their keys, and have some.
+// errHasKeys means that slots which were expected to be empty have keys.
 var errHasKeys = errors.New("the slots have keys")
 
-// ActiveSteps keeps a group from giving slots away twice at a time.
+// ActiveSteps tracks the running migration steps, and allows one per source shard. The zero value
+// is ready to use.
 type ActiveSteps struct {
-	tries atomic.Uint32 // to move slots, of all groups
+	tries atomic.Uint32 // Numbers the attempts of all shards.
 	held  atomic.Pointer[[]*handOver]
 
 	mu  sync.Mutex
 	now map[uint32]bool
 }
 
-// Busy reports whether slots of a group are on their way at this moment.
+// Busy reports whether a shard is running a migration step.
 func (s *ActiveSteps) Busy(group uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now[group]
 }
 
-// handOver is slots whose new owner is about to serve them.
+// handOver is a set of slots whose new owner is about to serve them.
 type handOver struct {
 	slots fsm.SlotSet
 	done  chan struct{}
 }
 
-// hold has awaitHandOver wait for slots until release is called.
+// hold makes AwaitHandOver block for the slots until release is called.
 func (s *ActiveSteps) hold(set *fsm.SlotSet) (release func()) {
 	h := &handOver{slots: *set, done: make(chan struct{})}
 	change := func(with bool) {
@@ -91,8 +94,8 @@ func (s *ActiveSteps) hold(set *fsm.SlotSet) (release func()) {
 	}
 }
 
-// AwaitHandOver waits until the new owner of a slot that leaves this node serves it. This node may know of the change first, and
-// the other one would send clients back.
+// AwaitHandOver waits until the new owner serves a slot that is leaving this node. This node may
+// learn of the change first, and the new owner would redirect clients back.
 func (s *ActiveSteps) AwaitHandOver(slot int, stop <-chan struct{}) {
 	held := s.held.Load()
 	if held == nil {
@@ -127,36 +130,38 @@ func (s *ActiveSteps) end(group uint32) {
 	delete(s.now, group)
 }
 
-// migrationStep is slots on their way from a group that this node leads: one attempt.
+// migrationStep is one attempt to move slots out of a shard that this node leads.
 type migrationStep struct {
-	of      *Moves
-	g       *store.Group
-	from    uint32
-	to      uint32 // 0: nobody
-	set     fsm.SlotSet
-	ranges  []slots.Range
-	move    string         // of which this is a part; "": the slots have no keys, or nobody gets them
-	empty   bool           // they may have no keys, as none will be sent
-	pace    func(int) bool // gets the bytes that were sent, may wait, and reports whether to go on; may be nil
+	of     *Moves
+	g      *store.Group
+	from   uint32
+	to     uint32 // Zero unassigns the slots.
+	set    fsm.SlotSet
+	ranges []slots.Range
+	move   string // The migration ID, or "" if the slots are empty or being unassigned.
+	empty  bool   // The slots must be empty, because no keys are sent.
+	// Receives the bytes sent, may block, and reports whether to continue. It may be nil.
+	pace    func(int) bool
 	out     *fsm.Outgoing
 	ticket  string
-	pieces  uint64 // that were sent
-	carries bool   // the slots have keys, which the other group gets
+	pieces  uint64 // Chunks sent.
+	carries bool   // Whether there are keys to send.
 	buffer  []byte
-	codes   []string // of function libraries, which the other group has
+	codes   []string // The function libraries that were sent to the target.
 
-	keys  int64 // sent so far
+	keys  int64 // Keys sent.
 	bytes int64
-	held  time.Duration // clients have waited
+	held  time.Duration // How long clients were blocked.
 }
 
-// turnFor is for how long slots wait for others of their group.
+// turnFor is how long a step waits for another step of the same shard.
 const turnFor = time.Second
 
-// run gives the slots away. After an error this group serves them, or will as soon as that is certain.
+// run moves the slots. After an error, the source serves them again as soon as it is certain that
+// it still owns them.
 func (s *migrationStep) run(ctx context.Context) error {
 	mvs := s.of
-	// A new leader settles what its group serves, which takes a moment.
+	// A new leader briefly reserves its shard to reconcile slot ownership.
 	turn, cancel := context.WithTimeout(ctx, turnFor)
 	ours := core.Poll(turn, func() bool { return mvs.steps.begin(s.from) })
 	if cancel(); !ours {
@@ -208,8 +213,9 @@ func (s *migrationStep) run(ctx context.Context) error {
 	return err
 }
 
-// leaveHot has slots stay whose large keys change too often to be copied while clients use them, so that others needn't wait for them. If there are only
-// such slots one goes. It returns how many bytes there are for which clients wait.
+// leaveHot excludes slots whose large keys change too often to be copied in the background, so that
+// they do not delay the other slots. If only such slots remain, it keeps one. It returns the bytes
+// of such keys that the handover must still copy.
 func (s *migrationStep) leaveHot() (bytes int) {
 	s.g.View(func(*fsm.Machine) {
 		var hot fsm.SlotSet
@@ -229,7 +235,7 @@ func (s *migrationStep) leaveHot() (bytes int) {
 	return bytes
 }
 
-// name names the attempt, unless the group doesn't serve all of the slots.
+// name creates the attempt's ticket. It fails unless the shard serves all of the slots.
 func (s *migrationStep) name() error {
 	term := s.g.Serving()
 	if term == 0 {
@@ -254,10 +260,10 @@ func (s *migrationStep) name() error {
 	return nil
 }
 
-// noMove stands in the tickets of slots without keys.
+// noMove replaces the migration ID in tickets for empty slots.
 const noMove = "-"
 
-// begin has the other group's leader make ready.
+// begin asks the target's leader to prepare for the slots.
 func (s *migrationStep) begin(ctx context.Context) error {
 	req := takeRequest{Group: s.to, Ticket: s.ticket, Slots: s.ranges}
 	s.g.View(func(m *fsm.Machine) {
@@ -276,7 +282,7 @@ func (s *migrationStep) begin(ctx context.Context) error {
 	return s.of.leaders.CallLeader(ctx, s.to, core.SvcTake, req, nil)
 }
 
-// copy sends all keys, and again those that have changed, until few are left.
+// copy sends all keys, and then resends changed keys until few remain.
 func (s *migrationStep) copy(ctx context.Context) error {
 	for more := true; more; {
 		var err error
@@ -286,7 +292,8 @@ func (s *migrationStep) copy(ctx context.Context) error {
 	}
 	pace := s.pace
 	if pace != nil {
-		s.pace = func(int) bool { return pace(0) } // at a low rate keys would change faster than they are sent
+		// Lift the rate limit, or keys could change faster than they are sent.
+		s.pace = func(int) bool { return pace(0) }
 	}
 	for range copyRounds {
 		dirty := 0
@@ -325,8 +332,8 @@ func (s *migrationStep) sendScripts(ctx context.Context) (err error) {
 	return err
 }
 
-// sendAndRest is send, and then a rest as long as it took, if clients write meanwhile: for half of the time processors, disks and the
-// other group's log are theirs.
+// sendAndRest sends a chunk and, if clients are writing, pauses for as long as that took. This
+// leaves them half of the CPU, the disks and the target's log.
 func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
 	index := func() (i uint64) {
 		s.g.View(func(m *fsm.Machine) { i = m.Index() })
@@ -339,12 +346,13 @@ func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) 
 	return more, err
 }
 
-// restAsLong waits for as long as something has taken that began then.
+// restAsLong sleeps for as long as has passed since began.
 func restAsLong(ctx context.Context, began time.Time) {
 	retry.Sleep(ctx, time.Since(began))
 }
 
-// send sends a piece of the keys, which may have none: it also has the time up to which clients have seen keys expire.
+// send sends one chunk, which may have no keys. Each chunk also carries the time up to which
+// clients have seen keys expire.
 func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
 	b := appendIntoHead(s.buffer[:0], s.to, s.ticket, s.pieces+1)
 	head, keys := len(b), 0
@@ -358,11 +366,12 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 		return more, err
 	}
 	if cap(b) > largestPiece {
-		s.buffer = nil // a large element: the next are hardly as large
+		s.buffer = nil // Later chunks are unlikely to be as large.
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendFor+time.Duration(len(b)/slowest)*time.Second)
 	defer cancel()
-	if _, err := s.of.leaders.SendToLeader(ctx, s.to, core.SvcInto, b); core.MatchesAny(err, store.ErrTooLarge) { // a piece that large has one key
+	// A chunk this large has a single key.
+	if _, err := s.of.leaders.SendToLeader(ctx, s.to, core.SvcInto, b); core.MatchesAny(err, store.ErrTooLarge) {
 		return false, s.tooLarge((len(b)-head)/1e6, err)
 	} else if err != nil {
 		return false, fmt.Errorf("send keys to shard %d: %w", s.to, err)
@@ -375,7 +384,7 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 	return more, nil
 }
 
-// tooLarge says why a key can't move.
+// tooLarge returns the error for a key that is too large to move.
 func (s *migrationStep) tooLarge(megabytes int, err error) error {
 	what, needed := "an element", ""
 	if !s.out.InParts {
@@ -386,7 +395,8 @@ func (s *migrationStep) tooLarge(megabytes int, err error) error {
 		what, megabytes, needed), err}
 }
 
-// tooLargeError says why a key can't move. The error behind it speaks of what people needn't know.
+// tooLargeError explains to the user why a key cannot move, and hides the text of the internal
+// error.
 type tooLargeError struct {
 	text string
 	of   error
@@ -395,14 +405,14 @@ type tooLargeError struct {
 func (e *tooLargeError) Error() string { return e.text }
 func (e *tooLargeError) Unwrap() error { return e.of }
 
-// handOver changes the owner while clients wait.
+// handOver transfers ownership while client commands are held.
 func (s *migrationStep) handOver(ctx context.Context) error {
 	mvs := s.of
 	mg := mvs.n.Map().Groups[s.from]
 	if mg == nil {
 		return fmt.Errorf("shard %d no longer exists", s.from)
 	}
-	guard := mg.Guard // before the seal: who lifts that raises it
+	guard := mg.Guard // Read the guard before sealing, because lifting the seal increments it.
 	if err := s.g.Propose(&fsm.Unit{Ops: fsm.Seal(&s.set)}); err != nil {
 		return err
 	}
@@ -418,13 +428,14 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 		return errors.New("functions changed during the move: the target shard may not have them")
 	}
 	if s.move == "" && (s.empty || s.to != 0) && left > 0 {
-		return errHasKeys // they have just come
+		return errHasKeys // A client has just written them.
 	}
-	if err := s.sendScripts(ctx); err != nil { // those that were cached since the first call
+	// Send the scripts that were cached since the first call.
+	if err := s.sendScripts(ctx); err != nil {
 		return err
 	}
-	// The last piece is sent even if it is empty: by it the other group says that it has all the others, and that no other attempt,
-	// of a leader that this node has had in between, has taken their place.
+	// Send the last chunk even if it is empty. By accepting it, the target confirms that it has all
+	// earlier chunks, and that no attempt by an intervening leader has replaced them.
 	for more := s.to != 0 && !planted.On(planted.LastKeysNotSent); more; {
 		var err error
 		if more, err = s.send(ctx, s.out.Again); err == nil && more {
@@ -439,9 +450,10 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// From here on it is done, whatever comes: each group finds out by itself. Clients wait for both.
+	// The move is now committed, and each shard would eventually learn that from the map. Update
+	// both at once, because clients are waiting.
 	lifted := make(chan struct{})
-	go func() { // Owned by this call, which waits for it.
+	go func() { // Awaited below.
 		defer close(lifted)
 		if !mvs.knows(ctx, epoch) {
 			return
@@ -459,7 +471,7 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 	return nil
 }
 
-// knows waits for the map of an epoch, or a later one.
+// knows waits until the local slot map has reached an epoch.
 func (mvs *Moves) knows(ctx context.Context, epoch uint64) bool {
 	return core.PollFast(ctx, func() bool { return mvs.n.Map().Epoch >= epoch })
 }

@@ -16,29 +16,33 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What the leaders of groups ask of each other while slots change their group.
+// This file handles the requests that shard leaders exchange during a migration step.
 
 type takeRequest struct {
-	Group     uint32        `json:"group"`
-	Ticket    string        `json:"ticket"` // fsm.Ticket
-	Slots     []slots.Range `json:"slots"`
-	Libraries []string      `json:"libraries,omitempty"` // of functions, for a group without slots
+	Group  uint32        `json:"group"`
+	Ticket string        `json:"ticket"` // fsm.Ticket.
+	Slots  []slots.Range `json:"slots"`
+	// Function libraries, for a shard without slots.
+	Libraries []string `json:"libraries,omitempty"`
 }
 
 type ownRequest struct {
-	Group uint32        `json:"group"`
-	Slots []slots.Range `json:"slots"` // that the map gives it, or will in a moment
-	Epoch uint64        `json:"epoch"` // of that map
+	Group uint32 `json:"group"`
+	// The slots that the map assigns, or is about to assign, to the shard.
+	Slots []slots.Range `json:"slots"`
+	Epoch uint64        `json:"epoch"` // The epoch of that map.
 }
 
+// GiveRequest asks a shard's leader to give up slots without migrating keys.
 type GiveRequest struct {
 	Group uint32        `json:"group"`
-	To    uint32        `json:"to"` // 0: nobody
+	To    uint32        `json:"to"` // Zero unassigns the slots.
 	Slots []slots.Range `json:"slots"`
-	Empty bool          `json:"empty,omitempty"` // only if they have no keys
+	Empty bool          `json:"empty,omitempty"` // Fail if the slots have keys.
 }
 
-// serveTake implements svcTake. A request that comes twice, or late, changes nothing: see fsm/sealed.go.
+// serveTake implements core.SvcTake. Duplicate and late requests have no effect (see
+// fsm/sealed.go).
 func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r takeRequest
 	if err := json.Unmarshal(req, &r); err != nil {
@@ -49,14 +53,15 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 		return nil, err
 	}
 	if move := fsm.MoveOf(r.Ticket); move != noMove {
-		var mv *slots.Move // this node may hear of it later than who has asked
+		var mv *slots.Move // This node may learn of the migration later than the sender.
 		hears, cancel := context.WithTimeout(ctx, core.RedirectWait)
 		core.PollFast(hears, func() bool { mv = mvs.n.Map().MoveOf(move); return mv != nil })
 		if cancel(); mv == nil || mv.Ended != 0 {
 			return nil, errMoveEnded
 		}
 	}
-	if err := mvs.settleSlots(ctx, g, r.Group); err != nil { // it may have given the same slots away just before
+	// The shard may have just given up the same slots.
+	if err := mvs.settleSlots(ctx, g, r.Group); err != nil {
 		return nil, err
 	}
 	set := setOf(r.Slots)
@@ -66,10 +71,11 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	if err := proposeAll(g, fsm.Take(r.Ticket, &set)); err != nil {
 		return nil, err
 	}
-	for left := -1; ctx.Err() == nil; { // of an attempt that was broken off
+	for left := -1; ctx.Err() == nil; { // Delete the keys of an aborted attempt.
 		before := left
 		if g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(&set) }); left == 0 || left == before || planted.On(planted.LeftKeysStay) {
-			return nil, nil // or keys come already: this request is late
+			// If nothing was deleted, this request is late and new keys are arriving.
+			return nil, nil
 		}
 		if err := proposeAll(g, []fsm.Op{fsm.Clear(r.Ticket, purgeAtOnce)}); err != nil {
 			return nil, err
@@ -78,8 +84,9 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 	return nil, ctx.Err()
 }
 
-// takeLibraries gives a group the function libraries of another one. In plain mode all groups have the same, so that one which serves
-// slots has them already. In cluster mode clients load them at each master, and only a group without any gets them.
+// takeLibraries copies the source's function libraries to a shard. In plain mode, all shards have
+// the same libraries, so one that serves slots already has them. In cluster mode, clients load them
+// on each primary, so only a shard without any receives them.
 func (mvs *Moves) takeLibraries(g *store.Group, codes []string) error {
 	var steps []fsm.Op
 	g.View(func(m *fsm.Machine) {
@@ -96,7 +103,7 @@ func (mvs *Moves) takeLibraries(g *store.Group, codes []string) error {
 	return proposeAll(g, steps)
 }
 
-// proposeAll runs steps and returns the first error that one replies.
+// proposeAll proposes operations, and fails if any of them replies with an error.
 func proposeAll(g *store.Group, ops []fsm.Op) error {
 	w := resp.Writer{Proto: 2}
 	if err := g.Propose(&fsm.Unit{Ops: ops, Reply: &w}); err != nil {
@@ -108,7 +115,7 @@ func proposeAll(g *store.Group, ops []fsm.Op) error {
 	return nil
 }
 
-// appendIntoHead appends what stands before the keys of svcInto.
+// appendIntoHead appends the header of a core.SvcInto request.
 func appendIntoHead(dst []byte, group uint32, ticket string, piece uint64) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, group)
 	dst = binary.BigEndian.AppendUint64(dst, 0)
@@ -117,12 +124,12 @@ func appendIntoHead(dst []byte, group uint32, ticket string, piece uint64) []byt
 }
 
 const (
-	intoTime   = 4  // where the time stands
-	intoPiece  = 12 // and the number of the piece
-	intoTicket = 21 // and the ticket, behind its length
+	intoTime   = 4  // Offset of the time.
+	intoPiece  = 12 // Offset of the chunk number.
+	intoTicket = 21 // Offset of the ticket, which follows its length.
 )
 
-// serveInto implements svcInto.
+// serveInto implements core.SvcInto.
 func (mvs *Moves) serveInto(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) < intoTicket || len(req) < intoTicket+int(req[intoTicket-1]) {
 		return nil, fsm.ErrOutgoing
@@ -140,8 +147,9 @@ func (mvs *Moves) serveInto(_ context.Context, _ string, req []byte) ([]byte, er
 	return nil, proposeAll(g, []fsm.Op{fsm.Into(string(req[intoTicket:keys]), binary.BigEndian.Uint64(req[intoPiece:]), ops)})
 }
 
-// serveOwn implements svcOwn. The group serves the slots before this node has the map that says so: commands for them wait for both.
-// An old request changes nothing, as the group has seen a later epoch then.
+// serveOwn implements core.SvcOwn. The shard may take ownership before this node has the new map,
+// and commands wait for both. A stale request has no effect, because the shard has seen a later
+// epoch.
 func (mvs *Moves) serveOwn(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r ownRequest
 	if err := json.Unmarshal(req, &r); err != nil || len(r.Slots) == 0 {
@@ -158,10 +166,10 @@ func (mvs *Moves) serveOwn(ctx context.Context, _ string, req []byte) ([]byte, e
 	if !mvs.knows(ctx, r.Epoch) {
 		return nil, ctx.Err()
 	}
-	return nil, mvs.settleSlots(ctx, g, r.Group) // others may have come meanwhile, by a later epoch
+	return nil, mvs.settleSlots(ctx, g, r.Group) // A later epoch may have added more slots.
 }
 
-// serveGive implements svcGive.
+// serveGive implements core.SvcGive.
 func (mvs *Moves) serveGive(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r GiveRequest
 	if err := json.Unmarshal(req, &r); err != nil {
@@ -171,7 +179,7 @@ func (mvs *Moves) serveGive(ctx context.Context, _ string, req []byte) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	// Who asks may have an older map, and others may have asked for the same.
+	// The sender may have a stale map, and other nodes may have sent the same request.
 	m, set := mvs.n.Map(), setOf(r.Slots)
 	var keyed fsm.SlotSet
 	if r.To != 0 || r.Empty {

@@ -17,12 +17,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// SWAPDB on a server in plain mode with several groups. The node that got the command holds all groups (forward/hold.go), so that no
-// client sees databases of which a part is exchanged. But it may die in the middle, and a database that is half another one would be the
-// worst that could come of that. So the slot map has the wish first (slots/swap.go), which keeps slots where they are, and the
-// control group's leader has it carried out if the node doesn't.
+// This file implements SWAPDB for a plain-mode server with several shards. The node that receives
+// the command blocks all shards (see forward/hold.go), so that no client sees a partial swap. If
+// that node died halfway, the databases would stay mixed. The swap is therefore first recorded in
+// the slot map (see slots/swap.go), which also stops slots from moving, and the control leader
+// completes it if the node does not.
 //
-// Databases with another number inside than outside, in the slot map, were turned down: every command would have to look.
+// Mapping database numbers in the slot map would avoid this, but would add a lookup to every
+// command.
 
 type swapRequest struct {
 	Group uint32     `json:"group"`
@@ -30,26 +32,27 @@ type swapRequest struct {
 }
 
 const (
-	swapWithin   = 10 * time.Second // whoever has asked waits
-	swapOrphaned = time.Second      // after which a swap counts as given up by its node
+	swapWithin   = 10 * time.Second // Timeout of a swap, during which the client waits.
+	swapOrphaned = time.Second      // Time after which the control leader takes over a swap.
 )
 
-// Swaps carries out what others have begun.
+// Swaps runs SWAPDB across shards, and completes swaps that other nodes have abandoned.
 type Swaps struct {
 	n       core.MapWriter
 	leaders *core.Leaders
 
-	number  uint64    // of the swap that this node has seen under way; the reconcile loop's own
-	since   time.Time // likewise
+	// The swap in progress, and when it was first seen. The reconcile loop owns both fields.
+	number  uint64
+	since   time.Time
 	running atomic.Bool
 }
 
-// NewSwaps returns the swaps of a node.
+// NewSwaps returns the Swaps of a node.
 func NewSwaps(n core.MapWriter, leaders *core.Leaders) Swaps {
 	return Swaps{n: n, leaders: leaders}
 }
 
-// SwapDatabases exchanges two databases at all groups.
+// SwapDatabases swaps two databases in all shards.
 func (s *Swaps) SwapDatabases(a, b int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), swapWithin)
 	defer cancel()
@@ -68,7 +71,8 @@ func (s *Swaps) SwapDatabases(a, b int) error {
 	return nil
 }
 
-// carryOutSwap has all groups exchange the databases, as far as they haven't, and the map say so.
+// carryOutSwap applies the pending swap to all shards that have not applied it, and marks it as
+// done in the map.
 func (s *Swaps) carryOutSwap(ctx context.Context, m *slots.Map) error {
 	ids := slices.DeleteFunc(m.GroupIDs(), func(id uint32) bool { return !slices.Contains(m.Slots[:], id) })
 	errs := make([]error, len(ids))
@@ -85,8 +89,9 @@ func (s *Swaps) carryOutSwap(ctx context.Context, m *slots.Map) error {
 	return s.n.ProposeRetry(ctx, slots.Change{Swapped: m.Swap.Number})
 }
 
-// serveSwap implements svcSwap. A request that is late finds a map without the swap, or a group that has it behind it: one that is newer
-// than the swap isn't in an older map.
+// serveSwap implements core.SvcSwap. A late request is harmless: either the map no longer has the
+// swap, or the shard has already applied it. A shard created after the swap is not in any older
+// map.
 func (s *Swaps) serveSwap(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	var r swapRequest
 	if err := json.Unmarshal(req, &r); err != nil {
@@ -105,7 +110,8 @@ func (s *Swaps) serveSwap(ctx context.Context, _ string, req []byte) ([]byte, er
 	return nil, proposeAll(g, []fsm.Op{fsm.Swap(r.Swap.Number, r.Swap.A, r.Swap.B)})
 }
 
-// FinishSwap carries out a swap whose node doesn't, if this one leads the control group. The reconcile loop calls it.
+// FinishSwap completes an abandoned swap if this node is the control leader. Only the reconcile
+// loop calls it.
 func (s *Swaps) FinishSwap(m *slots.Map) {
 	if !m.Swaps() {
 		return
@@ -116,7 +122,7 @@ func (s *Swaps) FinishSwap(m *slots.Map) {
 	if c := s.n.Control(); c == nil || !c.Leading() || time.Since(s.since) < swapOrphaned || !s.running.CompareAndSwap(false, true) {
 		return
 	}
-	// Owned by Node. Ends within swapWithin; Close waits.
+	// The goroutine exits within swapWithin.
 	if !s.n.Spawn(func() {
 		defer s.running.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), swapWithin)

@@ -12,20 +12,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// CLUSTER FAILOVER: a replica takes the place of its master for good, which becomes its replica. The map says so first, and then
-// the leader of each group gives it to the node that is to lead it, as after every change of the map.
+// CLUSTER FAILOVER permanently swaps the roles of a replica and its primary. It changes the slot
+// map, and each shard's leader then transfers leadership to the preferred node, as after any other
+// change.
 
-// takeoverWait is how long the caller waits until the replica leads. It leads later if that takes longer.
+// takeoverWait is how long the caller waits for the replica to lead. The transfer continues
+// afterwards.
 const takeoverWait = time.Second
 
-// copiedWithin is how long it waits before until the replica has its master's data. Clients may find it before that, on nodes that don't know
-// how far it is.
+// copiedWithin is how long the caller first waits for the replica to sync. Clients can discover it
+// earlier through nodes that do not know its progress.
 const copiedWithin = 10 * time.Second
 
-// ErrNotCopied: a replica that doesn't have its master's data can't take its place.
+// ErrNotCopied means that a replica cannot replace its primary because it has not synced yet.
 var ErrNotCopied = errors.New("TRYAGAIN this replica is still syncing and cannot replace its master yet")
 
-// TakeOver has this node take the place of its master.
+// TakeOver makes this node replace its primary.
 func (ld *Leadership) TakeOver(ctx context.Context) error {
 	if err := ld.n.CheckSlotMoves(); err != nil {
 		return err
@@ -65,19 +67,20 @@ func (ld *Leadership) TakeOver(ctx context.Context) error {
 	return nil
 }
 
-// votesIn reports whether this node has a replica of a group that could lead it.
+// votesIn reports whether this node is a voter of a shard.
 func (ld *Leadership) votesIn(group uint32) bool {
 	votes, known := ld.votes(group, ld.n.ID())
 	return votes && known
 }
 
-// votes reports whether a node votes in a group, by what this node's replica knows, if there is one.
+// votes reports whether a node votes in a shard. known is false if there is no local replica to
+// ask.
 func (ld *Leadership) votes(group uint32, node string) (votes, known bool) {
 	g := ld.n.Groups()[group]
 	if g == nil {
 		return false, false
 	}
-	life := 0 // an earlier replica of the node may still be a member
+	life := 0 // An earlier replica of the node may still be a member.
 	for _, s := range g.Members() {
 		if l := slots.LifeOf(string(s.ID)); slots.NodeOf(string(s.ID)) == node && l > life {
 			life, votes = l, s.Suffrage == raft.Voter
@@ -86,7 +89,8 @@ func (ld *Leadership) votes(group uint32, node string) (votes, known bool) {
 	return votes, true
 }
 
-// Copying reports whether a replica is known to be without its master's data yet: then Redis doesn't list it for clients either.
+// Copying reports whether a replica is known to be still syncing. Redis does not list such replicas
+// for clients either.
 func (ld *Leadership) Copying(group uint32, node string) bool {
 	votes, known := ld.votes(group, node)
 	return known && !votes

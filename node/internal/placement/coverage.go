@@ -4,14 +4,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// coverage is what a map says about the slots of which nobody can be served. Commands ask for it, and maps seldom change.
+// coverage caches whether a slot map covers all slots. Commands need the result often, and maps
+// rarely change.
 type coverage struct {
 	of      *slots.Map
 	covered bool
 }
 
-// Covered reports whether every slot can be served. A cluster in which nobody has assigned or moved slots always says so: its
-// groups go on without each other.
+// Covered reports whether every slot is available. It is always true if no operator has assigned or
+// moved slots, because the shards of such a cluster serve independently.
 func (h *Health) Covered() bool {
 	m := h.n.Map()
 	if !m.Claimed {

@@ -11,31 +11,35 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What a node that leaves gives to others before its replicas go: what it leads, and its vote in the control group.
+// Before a leaving node loses its replicas, it gives up its leaderships and its vote in the control
+// group.
 
-// controlNodes returns the nodes that are to have a replica of the control group in the end: all but those that are about to be removed. They
-// are members no longer than the map names them, or the others could miss their votes.
+// controlNodes returns the final members of the control group: all nodes except those about to be
+// removed. Those must leave the group before they leave the map, or the group could still depend on
+// their votes.
 func controlNodes(m *slots.Map) []string {
 	return slices.DeleteFunc(m.NodeIDs(), func(id string) bool { return isSpare(m, id) })
 }
 
-// ControlMembers is controlNodes with those that a data group may still have. One of them may lead it, and without the map would never give it away.
+// ControlMembers is like controlNodes, but includes nodes that may still be members of a shard.
+// Such a node may lead the shard, and without map updates it would never transfer leadership.
 func (w *FailureDetector) ControlMembers(m *slots.Map) []string {
 	return slices.DeleteFunc(m.NodeIDs(), func(id string) bool { return isSpare(m, id) && !w.mayNeed(m, id) })
 }
 
-// isSpare reports whether a node is to be removed, and the map gives it no replica any more.
+// isSpare reports whether a node is being removed and has no replicas left in the map.
 func isSpare(m *slots.Map, id string) bool {
 	node := m.Nodes[id]
 	return node.Leaving && !node.Stays && m.Holds(id) == 0
 }
 
-// ReplaceControlVoters has others vote in the control group for nodes that are down or leave, so that the next failures find a majority.
+// ReplaceControlVoters moves control group votes away from failed and leaving nodes, so that the
+// group survives further failures.
 func (p *Placement) ReplaceControlVoters(ctx context.Context, m *slots.Map, c *store.Replica) {
 	if len(m.Nodes) <= 3 {
-		return // all vote
+		return // All nodes vote.
 	}
-	without, idle := *m, false // with those marked as failed that leave
+	without, idle := *m, false // A copy of the map in which leaving nodes count as failed.
 	without.Nodes = map[string]*slots.Node{}
 	for id, node := range m.Nodes {
 		as := *node
@@ -48,14 +52,14 @@ func (p *Placement) ReplaceControlVoters(ctx context.Context, m *slots.Map, c *s
 	}
 }
 
-// IsLosingReplica reports whether this node leads a group of which it isn't to have a replica much longer.
+// IsLosingReplica reports whether this node is about to lose its replica of a shard.
 func (p *Placement) IsLosingReplica(m *slots.Map, mg *slots.Group) bool {
 	self := m.Nodes[p.n.ID()]
 	return self != nil && self.Leaving || !slices.Contains(mg.Members, p.n.ID())
 }
 
-// TransferBeforeLeaving gives a group to a voter that stays, before this node's own replica leaves: who removes itself as the leader has the group
-// wait for an election.
+// TransferBeforeLeaving transfers leadership to a voter that stays, and reports whether it
+// succeeded. If a leader removed itself, the shard would have to wait for an election.
 func (p *Placement) TransferBeforeLeaving(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -12,27 +12,27 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// FAILOVER in plain mode on several nodes. Whichever node is asked has the leader give the group to another one. Redis
-// lets a replica take over that lacks writes if it is forced to; here leadership goes only to who has all of them, so
-// what can't be done in time isn't done.
+// This file implements FAILOVER in plain mode. The node that receives the command asks the leader
+// to transfer leadership. Redis can force a failover to a replica that lacks writes. Here, only an
+// up-to-date replica can become leader, so a failover that times out is abandoned.
 
-// leadRequest names who is to lead; nobody: whoever can.
+// leadRequest names the next leader. An empty Node means any eligible node.
 type leadRequest struct {
 	Node string `json:"node"`
 	// After, if not 0, is also satisfied if Node led in a later term and has since stepped down.
 	After uint64 `json:"after,omitempty"`
 }
 
-// failover is the one that is under way, if there is one. Safe for concurrent use.
+// failover tracks the failover in progress. It is safe for concurrent use.
 type failover struct {
 	mu  sync.Mutex
-	now *attempt // nil: none is
+	now *attempt // Nil if there is none.
 }
 
 // attempt is one call of Failover.
 type attempt struct{ cancel context.CancelFunc }
 
-// begin notes an attempt, unless another one is under way.
+// begin registers an attempt. It returns false if another one is in progress.
 func (f *failover) begin(a *attempt) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -43,7 +43,7 @@ func (f *failover) begin(a *attempt) bool {
 	return true
 }
 
-// end forgets an attempt, nil for any, and returns the one that was under way until now.
+// end unregisters a, or any attempt if a is nil, and returns the attempt that it removed.
 func (f *failover) end(a *attempt) (was *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -59,14 +59,16 @@ func (f *failover) underWay() bool {
 	return f.now != nil
 }
 
-// FailoverRetryDelay is the pause between two attempts to give leadership to a node that isn't ready for it.
+// FailoverRetryDelay is the delay between attempts to transfer leadership to a node that is not
+// ready.
 const FailoverRetryDelay = 50 * time.Millisecond
 
 // confirmTimeout limits the wait for a node to say whether it leads.
 const confirmTimeout = time.Second
 
-// Failover has another node lead from now on, the named one or with "" any, and returns at once. It goes on until it has
-// succeeded, limit has passed (0: none) or AbortFailover is called. False: one is under way already.
+// Failover starts a leadership transfer to the given node, or to any node if to is "", and returns
+// immediately. The transfer is retried until it succeeds, the limit expires or AbortFailover is
+// called. Zero means no limit. Failover returns false if one is already in progress.
 func (ld *Leadership) Failover(to string, limit time.Duration) bool {
 	if limit == 0 {
 		limit = 1<<63 - 1
@@ -77,22 +79,22 @@ func (ld *Leadership) Failover(to string, limit time.Duration) bool {
 		cancel()
 		return false
 	}
-	// Owned by Node. Stops with ctx, or when n.stop closes; Close waits.
+	// The goroutine exits when ctx ends or the node stops.
 	if !ld.n.Spawn(func() {
 		defer ld.failover.end(a)
 		defer cancel()
 		ld.fail(ctx, to)
 	}) {
-		cancel() // the node is closing, and gives everything away
+		cancel() // Shutdown transfers all leaderships anyway.
 		ld.failover.end(a)
 	}
 	return true
 }
 
-// FailingOver reports whether a failover is under way.
+// FailingOver reports whether a failover is in progress.
 func (ld *Leadership) FailingOver() bool { return ld.failover.underWay() }
 
-// AbortFailover ends the failover that is under way, and reports whether there was one.
+// AbortFailover cancels the failover in progress and reports whether there was one.
 func (ld *Leadership) AbortFailover() bool {
 	a := ld.failover.end(nil)
 	if a != nil {
@@ -105,11 +107,11 @@ func (ld *Leadership) AbortFailover() bool {
 var errOutdated = errors.New("the primary changed while the target was unreachable")
 
 // transfer returns a function that makes one attempt to transfer leadership. It is called until it
-// returns nil or errOutdated. It avoids undoing a later FAILOVER that another node has received:
-// a target that has led since the first attempt counts as a success, and an election cancels the
+// returns nil or errOutdated. It avoids undoing a later FAILOVER that another node has received: a
+// target that has led since the first attempt counts as a success, and an election cancels the
 // transfer to an unreachable target.
 func (ld *Leadership) transfer(to string) func(context.Context) error {
-	var began uint64 // the term of the first attempt
+	var began uint64 // The term of the first attempt.
 	return func(ctx context.Context) error {
 		var term uint64
 		if g := ld.n.Groups()[core.PlainGroup]; g != nil && to != "" {
@@ -170,11 +172,12 @@ func (ld *Leadership) fail(ctx context.Context, to string) {
 	}
 }
 
-// ErrTransferPending: leadership was given away, and the node that is to have it hasn't said yet that it leads. What others know of the leader
-// can be of the past.
+// ErrTransferPending means that a transfer has started but the target has not confirmed its
+// leadership yet. Other nodes' knowledge of the leader may be stale.
 var ErrTransferPending = errors.New("the target node is not the primary yet")
 
-// RequestTransfer makes one attempt, here or at the node that leads.
+// RequestTransfer makes one attempt to transfer the first shard's leadership, locally or through
+// the current leader.
 func (ld *Leadership) RequestTransfer(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -193,7 +196,7 @@ func (ld *Leadership) RequestTransfer(ctx context.Context, to string) error {
 	return err
 }
 
-// lead has another node lead the group that this one leads.
+// lead transfers the first shard's leadership from this node to another.
 func (ld *Leadership) lead(ctx context.Context, to string) error {
 	g := ld.n.Groups()[core.PlainGroup]
 	if g == nil || g.Serving() == 0 {
@@ -234,7 +237,7 @@ func (ld *Leadership) answerLead(ctx context.Context, r leadRequest) error {
 	return ld.lead(ctx, r.Node)
 }
 
-// Followers returns the nodes that could lead the one group of plain mode next.
+// Followers returns the nodes that could become the next primary in plain mode.
 func (ld *Leadership) Followers() []*slots.Node { return ld.dataNodesExcept(ld.presumedLeader()) }
 
 // FailoverTargets is like Followers, but leaves out the presumed leader only if that node confirms

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// FailureDetector is what the leader of the control group does besides: it watches
-// which nodes answer, and gives groups that lack a replica a new one.
+// FailureDetector runs on the control leader. It marks unresponsive nodes as failed and assigns new
+// replicas to shards that lack one.
 type FailureDetector struct {
 	n         core.MapWriter
 	leaders   *core.Leaders
@@ -21,15 +21,16 @@ type FailureDetector struct {
 	placement failureDetectorPlacement
 
 	clock   store.RunningClock
-	seen    map[string]time.Time // when a node last answered
-	greeted map[string]time.Time // when it was last asked to
-	polled  core.Rotation        // when the others were last asked about one that has failed
-	placed  map[uint32]uint64    // version of the map in which a group got its members; of others it is that of the first look
-	first   uint64
-	since   time.Time // when this node began to lead the control group; zero: it doesn't
+	seen    map[string]time.Time // When each node last responded.
+	greeted map[string]time.Time // When each node was last pinged.
+	polled  core.Rotation        // When peers were last asked about each failed node.
+	// Map version of each shard's last placement change; the default is first.
+	placed map[uint32]uint64
+	first  uint64
+	since  time.Time // When this node became control leader, or zero.
 }
 
-// The methods of other parts that failureDetector calls.
+// The methods of other parts that FailureDetector calls.
 type (
 	failureDetectorPlacement interface {
 		replicasOf(m *slots.Map) int
@@ -38,7 +39,7 @@ type (
 	}
 )
 
-// NewFailureDetector returns the failureDetector of a node.
+// NewFailureDetector returns the FailureDetector of a node.
 func NewFailureDetector(n core.MapWriter, leaders *core.Leaders,
 	health *Health, placement failureDetectorPlacement) *FailureDetector {
 	return &FailureDetector{n: n, leaders: leaders, health: health, placement: placement,
@@ -46,11 +47,13 @@ func NewFailureDetector(n core.MapWriter, leaders *core.Leaders,
 		placed: map[uint32]uint64{}}
 }
 
+// Check proposes the next change of node states, placement or feature level, if this node is the
+// control leader. Only the reconcile loop calls it.
 func (w *FailureDetector) Check(ctx context.Context, m *slots.Map) {
 	n := w.n
 	c := n.Control()
 	now := time.Now()
-	// What this node has missed while it stood still says nothing of others.
+	// Time during which this process was suspended does not count against other nodes.
 	w.clock.Longest = max(n.SilenceTimeout()/8, 4*core.ReconcileInterval)
 	_, lost := w.clock.Passed(now)
 	for id, at := range w.seen {
@@ -66,7 +69,7 @@ func (w *FailureDetector) Check(ctx context.Context, m *slots.Map) {
 		return
 	}
 	if w.since.IsZero() {
-		w.first, w.since = n.Map().Version, now // m may be from before it led
+		w.first, w.since = n.Map().Version, now // m may predate this node's leadership.
 	}
 	w.health.lastContacts.keep(m.Nodes)
 	w.polled.Keep(func(id string) bool { return m.Nodes[id] != nil })
@@ -89,7 +92,7 @@ func (w *FailureDetector) Check(ctx context.Context, m *slots.Map) {
 	w.raiseLevel(ctx, m)
 }
 
-// addReplica gives a group that lacks a replica one, and reports whether there was such a group.
+// addReplica adds a replica to a shard that lacks one, and reports whether there was such a shard.
 func (w *FailureDetector) addReplica(ctx context.Context, m *slots.Map) bool {
 	n := w.n
 	for _, id := range m.GroupIDs() {
@@ -106,8 +109,8 @@ func (w *FailureDetector) addReplica(ctx context.Context, m *slots.Map) bool {
 	return false
 }
 
-// failed reports whether a node hasn't been reached for too long. Unless its process has ended it may only be busy, all the more
-// where a connection to it stands.
+// failed reports whether a node has been unreachable for too long. A node whose process has not
+// exited may only be busy, so it gets more time, especially if its connection is still open.
 func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) bool {
 	n, id := w.n, node.ID
 	if id == n.ID() {
@@ -123,7 +126,7 @@ func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) 
 	if at := w.health.lastContacts.last(id, n.ID()); at.After(w.seen[id]) {
 		w.seen[id] = at
 	} else if w.seen[id].IsZero() {
-		w.seen[id] = now // give it the whole time from here on
+		w.seen[id] = now // Start the full timeout now.
 	}
 	limit := n.Options.NodeTimeout
 	if n.Mux.Up(id) {
@@ -133,24 +136,24 @@ func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) 
 		limit = max(limit, n.SilenceTimeout())
 	}
 	silent := now.Sub(w.seen[id])
-	// The others are asked early, so that they have answered when the time is over.
+	// Ask the peers early, so that their responses arrive before the timeout.
 	if silent > n.Options.NodeTimeout/2 && w.health.reachedByOthers(m, id, !node.Failed || w.pollsAgain(id)) && silent > limit {
-		w.seen[id] = now.Add(-limit) // it fails when they don't reach it either
+		w.seen[id] = now.Add(-limit) // It fails as soon as the peers cannot reach it either.
 		return false
 	}
-	// A new leader goes by the map until the node answers.
+	// A new leader trusts the map until the node responds.
 	return silent > limit || node.Failed && w.health.lastContacts.last(id, n.ID()).Before(w.since)
 }
 
-// pollEvery is how often the others are asked about a node that has failed. If it is back this node will mostly know before them.
+// pollEvery is how often peers are asked about a failed node. The leader usually notices its return
+// first.
 const pollEvery = 3 * time.Second
 
 func (w *FailureDetector) pollsAgain(id string) bool {
 	return len(w.polled.Next([]string{id}, 1, func(string) time.Duration { return pollEvery })) > 0
 }
 
-// fewestReplicas returns the live node outside the group with the fewest
-// replicas, "" if there is none.
+// fewestReplicas returns the live non-member with the fewest replicas, or "".
 func fewestReplicas(m *slots.Map, g *slots.Group) string {
 	load := map[string]int{}
 	for _, other := range m.Groups {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// ReleaseCounts is what nodes say of their builds.
-type ReleaseCounts map[string]int // by release, how many
+// ReleaseCounts is the number of nodes that run each release.
+type ReleaseCounts map[string]int
 
 // String returns the releases and how many nodes run them, as 0.1.0=2,0.2.0=1.
 func (r ReleaseCounts) String() string {
@@ -27,13 +27,14 @@ func (r ReleaseCounts) String() string {
 	return b.String()
 }
 
-// commonLocked returns the highest level that all nodes of the cluster have agreed to lately, and what they run.
+// commonLocked returns the highest level that all nodes have recently accepted, and the releases
+// that they run.
 func (r *reports) commonLocked(m *slots.Map, now time.Time) (rules.Level, ReleaseCounts) {
 	level, all := rules.Newest, ReleaseCounts{}
 	for _, id := range m.NodeIDs() {
 		rep, ok := r.by[id]
 		if !ok || now.Sub(rep.came) > lifeOfReports(m) {
-			level = rules.First // it may run any release
+			level = rules.First // It may run any release.
 			all["unknown"]++
 			continue
 		}
@@ -43,7 +44,8 @@ func (r *reports) commonLocked(m *slots.Map, now time.Time) (rules.Level, Releas
 	return level, all
 }
 
-// agreedLevel returns the highest level that all nodes have agreed to lately, and whether one of them had data before it began.
+// agreedLevel returns the highest level that all nodes have recently accepted, and whether any node
+// started with existing data.
 func (p *Placement) agreedLevel(m *slots.Map) (level rules.Level, had bool) {
 	return p.redundancy.reports.agreed(m)
 }
@@ -58,7 +60,7 @@ func (r *reports) agreed(m *slots.Map) (level rules.Level, had bool) {
 	return level, had
 }
 
-// Releases returns what the nodes run, as the leader of the control group has said.
+// Releases returns the releases that the nodes run, as reported by the control leader.
 func (p *Placement) Releases() string {
 	if a := p.redundancy.answer.Load(); a != nil {
 		return a.Releases.String()
@@ -66,7 +68,7 @@ func (p *Placement) Releases() string {
 	return ""
 }
 
-// raiseLevel has the leader of the control group raise the level as far as all nodes agree.
+// raiseLevel raises the cluster's feature level as far as all nodes accept.
 func (w *FailureDetector) raiseLevel(ctx context.Context, m *slots.Map) {
 	if m.Level >= rules.Newest {
 		return

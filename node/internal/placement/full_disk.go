@@ -15,24 +15,27 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A leader whose disk is full refuses writes, although others may have room. So a node with a full disk leads nothing as long
-// as another replica with room can take over, and it gets no leadership back before there is room again. Each node reports the
-// state of its disk with its redundancyReport, and learns that of the others from the answer. Where fewer than a majority of a
-// group's voters have room its leader refuses writes, too: what it accepted would wait for a log that can't store it.
+// A leader with a full disk rejects writes even if other nodes have space. Such a node therefore
+// transfers its leaderships to replicas with free space, and gets none back until it has space
+// again. Each node sends its disk state in its redundancyReport and learns the others' from the
+// response. If fewer than a majority of a group's voters have space, the leader also rejects
+// writes, because they could not be committed.
 
-// room is what this node knows about full disks.
+// room tracks which nodes have full disks.
 type room struct {
-	own    atomic.Int32                              // store.Shortage of this node's disk
-	others atomic.Pointer[map[string]store.Shortage] // by node, from the answers of the control group's leaders; never changed
+	own atomic.Int32 // The store.Shortage of the local disk.
+	// By node, from the control leader. Copy on write.
+	others atomic.Pointer[map[string]store.Shortage]
 
-	since atomic.Int64 // when this node's disk became full, Unix ms
+	since atomic.Int64 // When the local disk filled up, in Unix milliseconds.
 
-	enough time.Time            // since when the disk has had room again; of redundancyLoop
-	shed   map[uint32]time.Time // when leadership was last given away, by group; of reconcileLoop
+	enough time.Time            // When space became free again. Owned by RedundancyLoop.
+	shed   map[uint32]time.Time // Last transfer of each group. Owned by the reconcile loop.
 }
 
-// learn takes what the leader of the control group knows. Unless that is whole, what was known of other nodes still holds: a new leader of an
-// earlier release hasn't heard of all yet. Only redundancyLoop calls it.
+// learn stores the disk states from the control leader. Unless whole is set, it keeps earlier
+// entries, because a new leader of an older release may not have heard from all nodes yet. Only
+// RedundancyLoop calls it.
 func (r *room) learn(disks map[string]store.Shortage, whole bool) {
 	all := map[string]store.Shortage{}
 	if before := r.others.Load(); before != nil && !whole {
@@ -43,16 +46,18 @@ func (r *room) learn(disks map[string]store.Shortage, whole bool) {
 }
 
 const (
-	// roomFor is how long there must be room until the node may lead again. The log gives room back and takes it again.
+	// roomFor is how long space must stay free before the node may lead again. The log repeatedly
+	// frees and reuses space.
 	roomFor = 3 * time.Second
-	// shedAgain is the pause between two times that a node gives the same group away. Nodes of earlier releases return leadership
-	// to the preferred node whatever its disk has room for.
+	// shedAgain is the minimum interval between transfers of one group. Older releases return
+	// leadership to the preferred node even if its disk is full.
 	shedAgain = 5 * time.Second
-	// knownAfter is how long it takes until the others know that this node's disk is full. Before, they would return what it leads.
+	// knownAfter is how long peers need to learn that this node's disk is full. Before that, they
+	// would return leadership.
 	knownAfter = 3 * core.ReconcileInterval
 )
 
-// lookForRoom measures what this node's disk has room for.
+// lookForRoom measures and records the state of the local disk.
 func (h *Health) lookForRoom() store.Shortage {
 	if h.n.Disk == nil {
 		return store.Enough
@@ -83,7 +88,7 @@ func (h *Health) lookForRoom() store.Shortage {
 	return s
 }
 
-// shortage returns what a node's disk has room for, as far as this one knows.
+// shortage returns the last known disk state of a node.
 func (h *Health) shortage(id string) store.Shortage {
 	if id == h.n.ID() {
 		return store.Shortage(h.room.own.Load())
@@ -94,14 +99,15 @@ func (h *Health) shortage(id string) store.Shortage {
 	return store.Enough
 }
 
-// DiskFull reports whether a node's disk is full: it should lead nothing.
+// DiskFull reports whether a node's disk is full, in which case it should not lead.
 func (h *Health) DiskFull(id string) bool { return h.shortage(id) != store.Enough }
 
-// lacksRoom reports whether a node's disk is full while this node's isn't: then this one keeps what that one should lead. Where
-// both are full it makes no difference who leads.
+// lacksRoom reports whether a node's disk is full while the local disk is not. This node then keeps
+// the shards that the other should lead. If both are full, it does not matter which one leads.
 func (h *Health) lacksRoom(id string) bool { return h.DiskFull(id) && !h.DiskFull(h.n.ID()) }
 
-// TransferIfDiskFull gives away what a node with a full disk leads, and notes for the groups that it leads whether a majority has room.
+// TransferIfDiskFull transfers this node's leaderships if its disk is full. It also tells each
+// shard that this node leads whether a majority has free space.
 func (h *Health) TransferIfDiskFull(ctx context.Context, m *slots.Map) {
 	for _, g := range h.n.Groups() {
 		if g.Serving() != 0 {
@@ -114,8 +120,8 @@ func (h *Health) TransferIfDiskFull(ctx context.Context, m *slots.Map) {
 	}
 }
 
-// majorityShortage returns what the disks of a majority of a group's voters have room for. Those that can't be reached store
-// nothing; without a majority of the others it isn't the disks that keep the group from writing.
+// majorityShortage returns the disk state of the best majority of a group's reachable voters. If no
+// majority is reachable, disk space is not what blocks writes.
 func (h *Health) majorityShortage(r *store.Replica) store.Shortage {
 	voters, reached := 0, []store.Shortage{}
 	for _, s := range r.Members() {
@@ -130,7 +136,7 @@ func (h *Health) majorityShortage(r *store.Replica) store.Shortage {
 	return majorityShortage(voters, reached)
 }
 
-// majorityShortage returns the shortage of the best majority of so many voters. It is a pure function.
+// majorityShortage returns the disk state of the best majority among the reached voters.
 func majorityShortage(voters int, reached []store.Shortage) store.Shortage {
 	need := voters/2 + 1
 	if len(reached) < need {
@@ -140,7 +146,7 @@ func majorityShortage(voters int, reached []store.Shortage) store.Shortage {
 	return reached[need-1]
 }
 
-// shed gives a group to a voter that has room, if this node has none.
+// shed transfers a group's leadership to a voter with free space if the local disk is full.
 func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 	if !h.DiskFull(h.n.ID()) || time.Since(time.UnixMilli(h.room.since.Load())) < knownAfter || time.Since(h.room.shed[r.ID()]) < shedAgain {
 		return
@@ -161,7 +167,8 @@ func (h *Health) shed(ctx context.Context, m *slots.Map, r *store.Replica) {
 	}
 }
 
-// successors returns the other voters of a group that could lead it, first those that lead least.
+// successors returns the other voters that could lead a group, those with the fewest leaderships
+// first.
 func (h *Health) successors(m *slots.Map, r *store.Replica) []raft.Server {
 	leads := map[string]int{}
 	for _, g := range m.Groups {
@@ -174,11 +181,11 @@ func (h *Health) successors(m *slots.Map, r *store.Replica) []raft.Server {
 			others = append(others, s)
 		}
 	}
-	slices.SortFunc(others, func(a, b raft.Server) int { // the load of this node is shared
+	slices.SortFunc(others, func(a, b raft.Server) int { // Spread this node's load.
 		return cmp.Or(cmp.Compare(leads[slots.NodeOf(string(a.ID))], leads[slots.NodeOf(string(b.ID))]), cmp.Compare(a.ID, b.ID))
 	})
 	return others
 }
 
-// learnRoom notes what is short on the disks of other nodes.
+// learnRoom records the disk states of other nodes.
 func (h *Health) learnRoom(disks map[string]store.Shortage, all bool) { h.room.learn(disks, all) }

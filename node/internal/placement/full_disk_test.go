@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TestRoomIsRemembered: a new leader of the control group that hasn't heard of a full node yet doesn't make it one with room.
+// TestRoomIsRemembered checks that a full disk is remembered when a new control leader has no
+// report of it yet.
 func TestRoomIsRemembered(t *testing.T) {
 	t.Parallel()
 	var r room
@@ -26,7 +27,7 @@ func TestRoomIsRemembered(t *testing.T) {
 	}
 }
 
-// TestMajorityShortage: what a group can store depends on the best majority of its voters.
+// TestMajorityShortage checks that the best majority of the voters determines a group's disk state.
 func TestMajorityShortage(t *testing.T) {
 	t.Parallel()
 	const ok, short, spent = store.Enough, store.Short, store.Spent

@@ -12,13 +12,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Health finds out which nodes answer, whether this one is part of a majority, and whether its disk has room.
+// Health tracks which nodes are reachable, which groups have a majority, and which disks are full
+// or slow.
 type Health struct {
-	n            *core.Core
-	leaders      *core.Leaders
-	replicas     *core.Replicas
-	coverage     atomic.Pointer[coverage]
-	cutOff       atomic.Bool // from the majority, for longer than an election: see outage
+	n        *core.Core
+	leaders  *core.Leaders
+	replicas *core.Replicas
+	coverage atomic.Pointer[coverage]
+	// Cut off from the majority for longer than an election; see QuorumMonitor.
+	cutOff       atomic.Bool
 	room         room
 	slow         slowDisk
 	lastContacts lastContacts
@@ -37,18 +39,20 @@ func (h *Health) RegisterServices() {
 	h.n.Mux.HandleInline(core.SvcWriteTime, h.serveWriteTime)
 }
 
-// The leader of the control group says which nodes have failed. It greets them all the time: a machine without power closes no
-// connection. One that doesn't answer may be alive behind a link that has failed; then clients are to be sent there still, and
-// nobody is to take its place. So the others are asked as well, and a node has failed when most of those that live don't reach it,
-// as in Redis. In a large cluster a panel speaks for them.
+// The control leader decides which nodes have failed. It pings them continuously, because a machine
+// that loses power closes no connections. A silent node may be alive behind a broken link. Clients
+// should then still be sent to it, and it should not be replaced. The leader therefore also asks
+// other nodes, and as in Redis, a node has failed only if most live nodes cannot reach it. In a
+// large cluster, it asks a sample.
 
-// lastContacts is who has reached which nodes, and when. The zero value works; safe for concurrent use.
+// lastContacts records which nodes have reached which, and when. The zero value is ready to use,
+// and it is safe for concurrent use.
 type lastContacts struct {
 	mu sync.Mutex
-	by map[string]map[string]time.Time // node, who has reached it
+	by map[string]map[string]time.Time // Keyed by target, then by observer.
 }
 
-// contactLasts is for how long an answer of others counts. They are asked again with each look at the nodes.
+// contactLasts is how long a peer's report is valid. Each check of the nodes asks again.
 const contactLasts = 4 * core.ReconcileInterval
 
 func (s *lastContacts) add(node, by string) {
@@ -63,21 +67,21 @@ func (s *lastContacts) add(node, by string) {
 	s.by[node][by] = time.Now()
 }
 
-// last returns when a node was last reached by another, zero if never.
+// last returns when by last reached node, or the zero time.
 func (s *lastContacts) last(node, by string) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.by[node][by]
 }
 
-// keep forgets nodes that are none any more.
+// keep drops the entries of nodes that have left the cluster.
 func (s *lastContacts) keep(nodes map[string]*slots.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.by, func(id string, _ map[string]time.Time) bool { return nodes[id] == nil })
 }
 
-// greet has a node answer, whatever it says. It doesn't wait: the answer is a sighting.
+// greet pings a node without blocking. Any response counts as contact.
 func (h *Health) greet(node *slots.Node) {
 	h.n.Mux.Go(node.ID, node.PeerAddr(), core.SvcStatus, make([]byte, 4), h.n.Options.NodeTimeout, func(_ []byte, err error) {
 		if err == nil {
@@ -86,10 +90,10 @@ func (h *Health) greet(node *slots.Node) {
 	})
 }
 
-// reachedByOthers reports whether at least half of the nodes that live reach one that this node doesn't, by their last answers. With ask
-// it asks them again.
+// reachedByOthers reports whether at least half of the live nodes recently reached a node that this
+// one cannot reach. If ask is set, it also requests new reports.
 func (h *Health) reachedByOthers(m *slots.Map, id string, ask bool) bool {
-	live, reach := 1, 0 // this one
+	live, reach := 1, 0 // Count this node.
 	for _, other := range m.NodeIDs() {
 		to := m.Nodes[other]
 		if other == id || other == h.n.ID() || to.Failed {
@@ -114,7 +118,7 @@ func (h *Health) reachedByOthers(m *slots.Map, id string, ask bool) bool {
 	return reach > 0 && 2*reach >= live
 }
 
-// serveReaches implements svcReaches.
+// serveReaches implements core.SvcReaches.
 func (h *Health) serveReaches(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, contactLasts/2)
 	defer cancel()
@@ -126,16 +130,17 @@ func (h *Health) serveReaches(ctx context.Context, _ string, req []byte) ([]byte
 	return []byte{0}, nil
 }
 
-// setCutOff notes whether this node reaches the leader of the control group.
+// setCutOff records whether this node is cut off from the control leader.
 func (h *Health) setCutOff(cut bool) { h.cutOff.Store(cut) }
 
-// IsCutOff reports whether what this node knows of the cluster may be of the past.
+// IsCutOff reports whether this node is cut off, so that its view of the cluster may be stale.
 func (h *Health) IsCutOff() bool { return h.cutOff.Load() }
 
-// Tolerate has a time in place of Options.ReplaceWithin: what those say that watch the nodes as Sentinels. 0: as configured.
+// Tolerate overrides Options.ReplaceWithin with the timeout of the monitoring Sentinels. Zero
+// removes the override.
 func (h *Health) Tolerate(within time.Duration) { h.n.SetFailoverTimeout(within) }
 
-// serveLeading runs where the peer port is read.
+// serveLeading runs on the connection's read loop and must not block.
 func (h *Health) serveLeading(_ string, req, dst []byte) []byte {
 	if len(req) == 4 {
 		if r := h.n.Replica(binary.BigEndian.Uint32(req)); r != nil && r.Leading() {

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Leadership moves who leads a group: planned, after a failure, and back.
+// Leadership transfers leaderships: on request, at shutdown, after a failure, and back to the
+// preferred node.
 type Leadership struct {
 	n         core.MapWriter
 	leaders   *core.Leaders
@@ -22,8 +23,8 @@ type Leadership struct {
 
 	failover  failover
 	next      successor
-	leaving   atomic.Bool // HandOver was called: take no leadership back
-	left      atomic.Bool // and it is through: give away whatever comes
+	leaving   atomic.Bool // HandOver has started: accept no leadership.
+	left      atomic.Bool // HandOver has finished: transfer any new leadership.
 	returning returning
 }
 
@@ -38,8 +39,8 @@ type (
 
 // NewLeadership returns the Leadership of a node.
 func NewLeadership(n core.MapWriter, leaders *core.Leaders,
-	shifts leadershipSteps, forwarder *forward.Forwarder, health leadershipHealth) Leadership {
-	return Leadership{n: n, leaders: leaders, steps: shifts, forwarder: forwarder,
+	steps leadershipSteps, forwarder *forward.Forwarder, health leadershipHealth) Leadership {
+	return Leadership{n: n, leaders: leaders, steps: steps, forwarder: forwarder,
 		health: health}
 }
 
@@ -50,10 +51,11 @@ func (ld *Leadership) RegisterServices() {
 	}
 }
 
-// reportAgain is the pause between two attempts to have a new leader entered into the map.
+// reportAgain is the delay between attempts to record a new leader in the slot map.
 const reportAgain = 10 * time.Millisecond
 
-// Announce lets the other nodes and the map know that this node leads a group, once it serves. ctx ends with the leadership.
+// Announce waits until the shard serves, and then reports this node's leadership to the other nodes
+// and the slot map. ctx ends when leadership is lost.
 func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 	ld.n.WaitUntil(ctx, func() bool { return g.Serving() != 0 })
 	term := g.Serving()
@@ -63,7 +65,8 @@ func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 	news := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, g.ID()), term)
 	for id, node := range ld.n.Map().Nodes {
 		if id != ld.n.ID() {
-			ld.n.Mux.Go(id, node.PeerAddr(), core.SvcLeads, news, time.Second, func([]byte, error) {}) // who doesn't hear it has the map
+			// The slot map makes up for a lost announcement.
+			ld.n.Mux.Go(id, node.PeerAddr(), core.SvcLeads, news, time.Second, func([]byte, error) {})
 		}
 	}
 	for g.Serving() == term {
@@ -77,8 +80,9 @@ func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
 	}
 }
 
-// PlainLeader returns the node that leads the one group of plain mode and takes writes, "" while there is none. Raft names a leader
-// as soon as it is elected. It serves a moment later, if a majority still answers it, and says so then.
+// PlainLeader returns the node that leads the first shard and accepts writes, or "". Raft reports a
+// leader as soon as it is elected, but it serves and announces itself only after a majority has
+// responded again.
 func (ld *Leadership) PlainLeader() string {
 	r := ld.n.Replica(core.PlainGroup)
 	if r == nil {
@@ -97,8 +101,8 @@ func (ld *Leadership) PlainLeader() string {
 	return id
 }
 
-// IsLeaving reports whether this node is giving its leaderships away to stop.
+// IsLeaving reports whether HandOver has started.
 func (ld *Leadership) IsLeaving() bool { return ld.leaving.Load() }
 
-// HasLeft reports whether it has.
+// HasLeft reports whether HandOver has finished.
 func (ld *Leadership) HasLeft() bool { return ld.left.Load() }

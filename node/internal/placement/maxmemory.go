@@ -9,27 +9,33 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// maxmemory limits the data that a node holds, as in Redis: those of all its replicas, also of groups that other nodes lead. Only
-// the leader of a group evicts keys or refuses writes. So it works out what its group may take of its node's memory: what it has and
-// what is free, or, if the node has too much, as large a part of maxmemory as the group has of the data. A follower's node may hold
-// more than the leader's. It reports what it has room for to the leader of the control group, with its redundancyReport, and the
-// group's leader goes by the smallest share that it knows of.
+// As in Redis, maxmemory limits all data on a node, including replicas of shards that other nodes
+// lead. Only a shard's leader evicts keys or rejects writes, so it computes the shard's share of
+// the node's memory. The share is the shard's usage plus the free memory or, if the node is over
+// the limit, a part of maxmemory in proportion to its usage. A follower's node may hold more data
+// than the leader's. It sends its shares to the control leader in its redundancyReport, and the
+// shard's leader uses the smallest share that it knows.
 //
-// Nothing of this is in the log but what the leader decides: replicas that looked for themselves would differ.
+// Only the leader's decisions are in the log. Replicas would diverge if each decided for itself.
 //
-// Before rules.NodeMemory maxmemory was the limit of each group, and whoever set it then has counted with that: a node of three groups
-// would lose two thirds of its keys with the level's rise. So a node that was started with replicas from before says so, and the rise to
-// that level notes that the meaning stays (slots.Map.GroupMemory), until CONFIG SET names maxmemory. The note is about the old meaning,
-// as new clusters then need none, whatever the level at which they begin. That there are no keys yet would be no sign of a new cluster:
-// clients may be faster than the level.
+// Below rules.NodeMemory, maxmemory limits each shard. If the meaning changed with the level, a
+// node with three shards would lose two thirds of its keys. Nodes therefore report whether they
+// started with existing replicas. If one did, raising the level sets slots.Map.GroupMemory, which
+// keeps the old meaning until CONFIG SET changes maxmemory. The flag marks the old meaning so that
+// new clusters never need it, whatever their initial level. An empty keyspace would not identify a
+// new cluster, because clients may write before the level rises.
 
-// Memory says how much the data of a node may take, and each group's part of it.
+// Memory divides a node's memory limit among its shards.
 type Memory struct {
-	n        *core.Core
-	perNode  atomic.Bool                           // maxmemory limits the node and not each group
-	reported atomic.Pointer[map[uint32]groupShare] // by group, what other nodes have room for; nil: nothing was heard. Never changed
-	had      bool                                  // the node had replicas when it was started; fixed after construction
-	warned   bool                                  // that the old meaning holds; of reconcileLoop
+	n *core.Core
+	// Whether maxmemory limits the node instead of each shard.
+	perNode atomic.Bool
+	// Shares on other nodes, by shard; nil if unknown. Copy on write.
+	reported atomic.Pointer[map[uint32]groupShare]
+	// Whether the node started with replicas. Fixed after startup.
+	had bool
+	// Whether the per-shard meaning was logged. Owned by the reconcile loop.
+	warned bool
 }
 
 // NewMemory returns the Memory of a node.
@@ -37,19 +43,20 @@ func NewMemory(n *core.Core) Memory {
 	return Memory{n: n}
 }
 
-// groupShare is what a group's data may take on a node that has more data than it may.
+// groupShare is a shard's memory limit on a node that exceeds maxmemory.
 type groupShare struct {
 	Bytes     int64 `json:"bytes"`
-	Elsewhere bool  `json:"elsewhere,omitempty"` // other replicas there have keys to evict
+	Elsewhere bool  `json:"elsewhere,omitempty"` // Other replicas on that node have evictable keys.
 }
 
-// shareOf returns how much memory the data of a group may take on a node, and how much of what it lacks others are to free. The group's data take
-// used of the total bytes that those of all replicas take, and are about to grow. Those of others that have keys to evict which are no worse
-// take rivals. It is a pure function.
+// shareOf returns a shard's memory limit on a node, and how many bytes other shards should free for
+// it. The shard uses used of the node's total bytes, and needs growth more. rivals is the usage of
+// other shards whose keys are at least as good candidates for eviction.
 //
-// What is free is for whoever comes. Who has the best keys to evict pays for all that is missing, and those with keys as good as each other's pay
-// in proportion to what they have. If a group paid for its own growth with its own keys, a busy one would forget what it has just learnt
-// while others keep what nobody has asked for in days.
+// Any shard may use free memory. The shard with the best candidates covers the whole deficit, and
+// shards with equally good ones share it in proportion to their usage. If each shard paid for its
+// own growth, a busy one would evict recent keys while others keep keys that have been idle for
+// days.
 func shareOf(limit, used, total, growth, rivals int64) (share, others int64) {
 	free := limit - total
 	lack := growth - free
@@ -57,13 +64,15 @@ func shareOf(limit, used, total, growth, rivals int64) (share, others int64) {
 		return used + free, 0
 	}
 	own := int64(math.Ceil(float64(lack) * float64(used) / float64(used+rivals)))
-	return max(used+growth-own, 1), lack - own // 0 would be no limit
+	return max(used+growth-own, 1), lack - own // Zero would mean no limit.
 }
 
-// marginShare is which part of maxmemory is kept free where several groups share it: who writes needs room at once, and others take a moment to make it.
+// marginShare is the divisor of maxmemory that gives the headroom when several shards share it. A
+// write needs memory immediately, but other shards take time to evict.
 const marginShare = 128
 
-// holds returns how much memory the data of all replicas here take, and whether one of them has keys to evict, that of one group left out.
+// holds returns the memory usage of all local replicas except one, and whether any of them has
+// evictable keys.
 func (mem *Memory) holds(without uint32) (bytes int64, evictable bool) {
 	for id, g := range mem.n.Groups() {
 		if id != without {
@@ -74,8 +83,8 @@ func (mem *Memory) holds(without uint32) (bytes int64, evictable bool) {
 	return bytes, evictable
 }
 
-// Uncounted returns how much memory replicas take here that doesn't count: in plain mode what groups without data take does once, so that
-// it makes no difference among how many the keys are divided.
+// Uncounted returns the memory that is exempt from the limit. In plain mode, the fixed overhead of
+// a shard counts only once, so that the number of shards does not affect capacity.
 func (mem *Memory) Uncounted() int64 {
 	if mem.n.ClusterMode() {
 		return 0
@@ -104,7 +113,8 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 			if s, ok := (*reported)[group]; ok {
 				l.Elsewhere = (l.Elsewhere || used <= l.Max) && (s.Elsewhere || used <= s.Bytes)
 				if s.Bytes < l.Max {
-					l.Max, l.Others, l.Least = s.Bytes, 0, 0 // what others have here is no help there
+					// Evicting other shards here would not help on that node.
+					l.Max, l.Others, l.Least = s.Bytes, 0, 0
 				}
 			}
 		}
@@ -112,8 +122,9 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 	}
 }
 
-// rivals returns how much memory the data of those groups take here that have keys to evict no worse than a group's own, and how good the best
-// of them are: see fsm.Evictor.Typical. Another node may lead them and have memory to spare: then the group soon does without them.
+// rivals returns the memory usage of the other local shards whose eviction candidates are at least
+// as good as this shard's, and the best score among them (see fsm.Evictor.Typical). Their leaders
+// may be on nodes with free memory, in which case this shard soon stops relying on them.
 func (mem *Memory) rivals(group uint32) (bytes int64, least uint64) {
 	groups, own := mem.n.Groups(), uint64(0)
 	if g := groups[group]; g != nil {
@@ -131,7 +142,7 @@ func (mem *Memory) rivals(group uint32) (bytes int64, least uint64) {
 	return bytes, least
 }
 
-// HandleGrowth has the other groups make room when one has grown, whichever node leads it.
+// HandleGrowth triggers eviction in the other shards when one has grown, whichever node leads it.
 func (mem *Memory) HandleGrowth(group uint32) {
 	if !mem.perNode.Load() {
 		return
@@ -142,7 +153,7 @@ func (mem *Memory) HandleGrowth(group uint32) {
 	}
 }
 
-// evictSoon has the others make room for what a group has taken.
+// evictSoon triggers eviction in all local shards except one.
 func (mem *Memory) evictSoon(without uint32) {
 	for id, g := range mem.n.Groups() {
 		if id != without {
@@ -151,7 +162,7 @@ func (mem *Memory) evictSoon(without uint32) {
 	}
 }
 
-// maxMemory returns maxmemory as it is in force here, 0 if there is none or no replica.
+// maxMemory returns the applied maxmemory, or 0 if there is no limit or no replica.
 func (mem *Memory) maxMemory() int64 {
 	for _, g := range mem.n.Groups() {
 		return g.Eviction.MaxMemory()
@@ -159,8 +170,8 @@ func (mem *Memory) maxMemory() int64 {
 	return 0
 }
 
-// MaxMemory returns how much memory the data on this node may take by a value of maxmemory. Where that is the limit of each group it is
-// a multiple.
+// MaxMemory returns the node's total memory limit for a value of maxmemory. It is a multiple of the
+// value if that limits each shard.
 func (mem *Memory) MaxMemory(value int64) int64 {
 	if mem.LimitsNode() {
 		return value
@@ -171,7 +182,7 @@ func (mem *Memory) MaxMemory(value int64) int64 {
 // LimitsNode reports whether maxmemory limits the data of the node, and not those of each group.
 func (mem *Memory) LimitsNode() bool { return !mem.n.ClusterMode() || mem.n.Map().LimitsNodes() }
 
-// shares returns what the groups that others lead may take here, if the node has more data than it may.
+// shares returns the limits for the shards that other nodes lead, if this node exceeds maxmemory.
 func (mem *Memory) shares() map[uint32]groupShare {
 	limit := mem.maxMemory()
 	if limit > 0 {
@@ -190,9 +201,10 @@ func (mem *Memory) shares() map[uint32]groupShare {
 	for id, g := range mem.n.Groups() {
 		_, elsewhere := mem.holds(id)
 		if elsewhere && g.Eviction.Typical() < best && total <= limit+limit/marginShare {
-			continue // those with better keys can still do it alone
+			continue // Shards with better candidates can still free enough.
 		}
-		if g.Serving() == 0 && (g.Eviction.CanEvict() || !elsewhere) { // else it has nothing to give, and needn't refuse anything
+		// Otherwise it has nothing to evict and need not reject writes.
+		if g.Serving() == 0 && (g.Eviction.CanEvict() || !elsewhere) {
 			used := g.Eviction.UsedMemory()
 			rivals := int64(0)
 			if elsewhere {
@@ -205,7 +217,7 @@ func (mem *Memory) shares() map[uint32]groupShare {
 	return all
 }
 
-// smallest enters shares of another node where they are smaller.
+// smallest merges another node's shares into all, keeping the smaller limits.
 func smallest(all, more map[uint32]groupShare) {
 	for id, s := range more {
 		if known, ok := all[id]; ok {
@@ -215,15 +227,15 @@ func smallest(all, more map[uint32]groupShare) {
 	}
 }
 
-// UpdateLimitScope puts in force what the map says about maxmemory, once the settings of that map are: a value that was meant for each
-// group must not limit the node while the next one is on its way.
+// UpdateLimitScope applies the map's meaning of maxmemory once the map's settings revision is
+// applied. A value meant for each shard must not limit the node while its replacement is pending.
 func (mem *Memory) UpdateLimitScope(settings uint64) {
 	if m := mem.n.Map(); m.Settings == nil || settings >= m.Settings.Revision {
 		mem.perNode.Store(m.Sharded() && (m.LimitsNodes() || !mem.n.ClusterMode()) || mem.n.ClusterMode() && m.LimitsNodes())
 	}
 }
 
-// WarnOfGroupMemory logs once that maxmemory has its old meaning, where that makes a difference.
+// WarnOfGroupMemory logs once that maxmemory limits each shard, if that makes a difference.
 func (mem *Memory) WarnOfGroupMemory(m *slots.Map) {
 	if groups := len(mem.n.Groups()); mem.n.ClusterMode() && m.GroupMemory && groups > 1 && mem.maxMemory() > 0 && !mem.warned {
 		mem.warned = true
@@ -233,10 +245,10 @@ func (mem *Memory) WarnOfGroupMemory(m *slots.Map) {
 	}
 }
 
-// LimitGroups has maxmemory limit each group again: see slots.Map.LimitsNodes.
+// LimitGroups makes maxmemory limit each shard again. See slots.Map.LimitsNodes.
 func (mem *Memory) LimitGroups() { mem.perNode.Store(false) }
 
-// learnShares notes what other nodes have room for. Nobody changes the map any more.
+// learnShares records the shares on other nodes. The caller must not modify the map afterwards.
 func (mem *Memory) learnShares(shares *map[uint32]groupShare) { mem.reported.Store(shares) }
 
 // HadData reports whether the node had replicas when it was started.

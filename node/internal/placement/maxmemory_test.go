@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestShareOf: who has how much of a full node's memory.
+// TestShareOf checks how a full node's memory is divided among shards.
 func TestShareOf(t *testing.T) {
 	check := func(what string, want, wantOthers, limit, used, total, growth, rivals int64) {
 		t.Helper()

@@ -8,15 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// successor is the node that is to lead next. Safe for concurrent use.
+// successor is the designated next leader. It is safe for concurrent use.
 type successor struct {
 	mu    sync.Mutex
 	node  string
-	term  uint64 // of this node's leadership, with which the choice ends
+	term  uint64 // The designation is valid only in this term.
 	until time.Time
 }
 
-// choiceLife is how long a choice holds: the node asks again as long as it wants to lead.
+// choiceLife is how long a designation is valid. The node repeats its request while it wants to
+// lead.
 const choiceLife = 2 * time.Second
 
 func (s *successor) set(id string, term uint64) {
@@ -25,7 +26,7 @@ func (s *successor) set(id string, term uint64) {
 	s.node, s.term, s.until = id, term, time.Now().Add(choiceLife)
 }
 
-// of returns the node that is to lead the one group, of which self is the leader since a term.
+// of returns the designated leader for a term, or self if there is none.
 func (s *successor) of(term uint64, self string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,10 +36,10 @@ func (s *successor) of(term uint64, self string) string {
 	return s.node
 }
 
-// ErrNotVoterYet: the node that is to lead is a learner, and is about to get its vote.
+// ErrNotVoterYet means that the target of a transfer is a learner that is about to be promoted.
 var ErrNotVoterYet = errors.New("the target node is not a voter yet")
 
-// letVote has a learner get its vote in order to lead. It returns nil if the node votes already.
+// letVote returns nil if the node is a voter. Otherwise, it requests the node's promotion.
 func (ld *Leadership) letVote(members []raft.Server, id string, term uint64) error {
 	for _, s := range members {
 		if string(s.ID) == id && s.Suffrage == raft.Voter {

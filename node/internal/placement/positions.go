@@ -9,17 +9,17 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// positionsWithin is how long other nodes may take to say how far they are.
+// positionsWithin is the timeout of position requests.
 const positionsWithin = 100 * time.Millisecond
 
-// Position is a replica of a group.
+// Position identifies a replica.
 type Position struct {
 	Node  string
 	Group uint32
 }
 
-// Positions asks how far replicas have applied their groups' logs. One whose node doesn't answer, or hasn't the replica yet, is
-// missing.
+// Positions returns the applied index of each replica. It omits replicas whose node does not
+// respond or has not created them yet.
 func (st *Status) Positions(m *slots.Map, of []Position) map[Position]uint64 {
 	type answer struct {
 		of Position

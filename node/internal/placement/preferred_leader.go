@@ -9,33 +9,35 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Where a leader's node has failed or was restarted, another one leads its groups, and goes on when the former leader is back: to
-// move a group is a pause for its clients, and some client libraries have a hard time with a second one so soon. As in Redis a
-// replica that leads in the place of its master keeps that place, and the former master becomes its replica. Where nodes are each
-// other's replicas their groups would gather on a few of them in the end. So these go back one by one, once the node has been
-// there for Options.SpreadAfter.
+// After a leader fails or restarts, its successor keeps leading when it returns. Each transfer
+// pauses clients, and some client libraries cope badly with two in quick succession. As in Redis, a
+// replica that has replaced its primary keeps that role, and the former primary becomes its
+// replica. Where nodes replicate each other's shards, leaderships would eventually pile up on a few
+// nodes. These shards therefore return one at a time, after the node has been up for
+// Options.SpreadAfter.
 //
-// What nobody has led before is given to its leader at once: groups of a new cluster, or after a change of the map. So it is after a
-// start of the whole cluster, which this node knows by not having seen the former leader lead.
+// A shard moves to its preferred leader immediately if this node has never seen that node lead it.
+// That covers a new cluster, a change of the map, and a restart of the whole cluster.
 //
-// A leader that lost an election but never went away also gets its group back at once, and keeps
-// its role. Tools such as redis-cli --cluster read the roles once and rely on them.
+// A leader that lost an election but was never unreachable also gets its shard back immediately and
+// keeps its role. Tools such as redis-cli --cluster read the roles once and rely on them.
 
-// returning is what this node knows of leaders that may get their groups back. Only the reconcile loop uses it.
+// returning tracks preferred leaders that may get their shards back. Only the reconcile loop uses
+// it.
 type returning struct {
 	groups map[uint32]preference
-	there  map[string]time.Time // since when nodes have been there
-	last   time.Time            // when this node gave a group back
+	there  map[string]time.Time // Since when each node has been reachable.
+	last   time.Time            // When this node last returned a shard.
 }
 
-// preference is the node that is to lead a group.
+// preference is the state of a shard's preferred leader.
 type preference struct {
 	node string
-	led  bool // it has been seen to
-	away bool // it has been unreachable or marked as failed since then
+	led  bool // This node has seen it lead.
+	away bool // It has been unreachable or marked as failed since then.
 
-	slowSince time.Time // when it was first refused the group because of its slow disk
-	measured  time.Time // when it was last sent an empty entry for that reason
+	slowSince time.Time // When it was first refused the group because of its slow disk.
+	measured  time.Time // When it was last sent an empty entry for that reason.
 }
 
 // measureAgain makes the preferred node of a group write an empty entry, which updates its write
@@ -53,10 +55,11 @@ func (r *returning) measureAgain(g *store.Group) {
 	r.groups[g.ID()] = p
 }
 
-// returnPause is the part of Options.SpreadAfter that lies between two groups that a node gives back.
+// returnPause is the divisor of Options.SpreadAfter that gives the interval between two returned
+// shards.
 const returnPause = 10
 
-// look notes who leads, and who is there.
+// look records which nodes lead and which are reachable.
 func (r *returning) look(n *core.Core, m *slots.Map) {
 	if r.groups == nil {
 		r.groups, r.there = map[uint32]preference{}, map[string]time.Time{}
@@ -88,7 +91,7 @@ func (r *returning) look(n *core.Core, m *slots.Map) {
 	}
 }
 
-// due reports whether this node is to give a group to another one now.
+// due reports whether it is time to return a shard to the given node.
 func (r *returning) due(n *core.Core, group uint32, to *slots.Node) bool {
 	if n.Options.SpreadAfter == nil || !r.groups[group].away || r.groups[group].node != to.ID {
 		return true
@@ -98,10 +101,12 @@ func (r *returning) due(n *core.Core, group uint32, to *slots.Node) bool {
 	return after == 0 || there && time.Since(since) >= after && time.Since(r.last) >= after/returnPause
 }
 
-// keepsPlace has this node keep the place of its master, which is back, and reports whether it does.
+// keepsPlace makes this node's promotion permanent when its former primary returns, and reports
+// whether it does so.
 func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Group) bool {
 	self, master := m.Nodes[ld.n.ID()], m.Nodes[mg.Preferred]
-	if _, there := ld.returning.there[mg.Preferred]; !there { // the map may not say yet that it has failed
+	// The map may not show its failure yet.
+	if _, there := ld.returning.there[mg.Preferred]; !there {
 		return false
 	}
 	if ld.n.Options.SpreadAfter == nil || ld.n.Options.SpreadAfter() == 0 || !ld.returning.groups[mg.ID].away ||
@@ -113,13 +118,17 @@ func (ld *Leadership) keepsPlace(ctx context.Context, m *slots.Map, mg *slots.Gr
 	return true
 }
 
-// TransferToPreferred gives a group that this node leads to the node that is to lead it.
+// TransferToPreferred transfers a shard that this node leads to its preferred leader, when that is
+// due.
 func (ld *Leadership) TransferToPreferred(ctx context.Context, m *slots.Map, mg *slots.Group, g *store.Group) {
 	if leader, _ := g.Leader(); leader != "" && leader != ld.n.ID() {
-		return // it has just been given away: to take that one for a former leader who is back would exchange master and replica
+		// Leadership has just moved. Mistaking the new leader for a returning one would swap
+		// primary and replica.
+		return
 	}
 	p := m.LeaderWanted(mg)
-	if p == nil || p.ID == ld.n.ID() || ld.health.lacksRoom(p.ID) || ld.steps.Busy(mg.ID) || ld.keepsPlace(ctx, m, mg) || !ld.returning.due(ld.n.Core, mg.ID, p) { // a shift would copy its keys again
+	// A transfer during a migration step would make it copy its keys again.
+	if p == nil || p.ID == ld.n.ID() || ld.health.lacksRoom(p.ID) || ld.steps.Busy(mg.ID) || ld.keepsPlace(ctx, m, mg) || !ld.returning.due(ld.n.Core, mg.ID, p) {
 		return
 	}
 	if ld.health.writesSlower(ctx, p) {

@@ -13,23 +13,26 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// When the last connection with a node has broken its process may have ended, and then its groups needn't wait for as long as a node
-// may be silent. Its system says so: nobody listens at its address any more. A process that lives is found there, though it may take
-// a while on a busy machine. Where nothing answers the machine or the network may have failed, which is silence.
+// If a node's process has exited, its groups need not wait for the silence timeout. When the last
+// connection to a node breaks, this node therefore redials it. A refused connection proves an exit.
+// A live process responds, although that can take a while on a busy machine. No response at all may
+// be a machine or network failure, and counts as silence.
 //
-// A container that ends takes its address with it, so nobody is left who could refuse a connection. But its system has closed those
-// that there were, and did so while they were in use: a machine that fails says nothing, and its connections end only after having
-// been silent.
+// A container takes its address with it when it exits, so nothing refuses the connection. Its exit
+// is recognized because its connections were closed while in use. Connections to a failed machine
+// end only after a period of silence.
 
 const (
-	usedLately    = 1500 * time.Millisecond // a connection on which something came so long ago was closed by the other end: see peer.Options.StallTimeout
-	vanishedAfter = 1500 * time.Millisecond // for which nothing answers at the address of a container that has ended
-	askWithin     = 2500 * time.Millisecond // for one attempt; a dial takes less
-	askPause      = 50 * time.Millisecond   // the longest between two
+	// A connection with traffic this recent was closed by the peer. See peer.Options.StallTimeout.
+	usedLately = 1500 * time.Millisecond
+	// How long dials must fail before a container counts as exited.
+	vanishedAfter = 1500 * time.Millisecond
+	askWithin     = 2500 * time.Millisecond // Timeout of one attempt, longer than that of a dial.
+	askPause      = 50 * time.Millisecond   // Maximum backoff.
 )
 
-// HandleDisconnect is called when the last connection with a node has broken. If that is because its process has ended, this
-// node's replicas of the groups that it led needn't wait for its silence.
+// HandleDisconnect is called when the last connection to a node has broken. If its process has
+// exited, the groups that it led start elections immediately.
 func (ld *Leadership) HandleDisconnect(id string) {
 	if ld.n.IsBystander(id) {
 		if !ld.n.Sleep(context.Background(), core.BystanderDelay+rand.N(core.BystanderDelay)) {
@@ -53,11 +56,12 @@ func (ld *Leadership) HandleDisconnect(id string) {
 	}
 	ld.leaders.MarkExited(id)
 	for _, r := range ld.ledBy(id) {
-		ld.n.Spawn(func() { r.Succeed(context.Background(), id) }) // ends with an election, or when the replica is closed
+		// Exits after an election or when the replica is closed.
+		ld.n.Spawn(func() { r.Succeed(context.Background(), id) })
 	}
 }
 
-// ledBy returns this node's replicas of the groups that another one leads.
+// ledBy returns the local replicas of the groups that the given node leads.
 func (ld *Leadership) ledBy(id string) (led []*store.Replica) {
 	for _, g := range ld.n.Groups() {
 		if leader, _ := g.Leader(); leader == id {
@@ -77,10 +81,10 @@ func (ld *Leadership) ledBy(id string) (led []*store.Replica) {
 	return led
 }
 
-// askAgain is the pause between two questions that have their answer soon.
+// askAgain is the retry delay for requests that should succeed soon.
 const askAgain = 3 * time.Millisecond
 
-// ended finds out whether the process of a node has ended. It gives up when the node's silence would be over.
+// ended determines whether a node's process has exited. It gives up after the silence timeout.
 func (ld *Leadership) ended(id string) bool {
 	began, closed := time.Now(), time.Since(ld.n.Mux.Heard(id)) < usedLately
 	backoff := retry.Backoff{Min: askAgain, Max: askPause}
@@ -99,7 +103,7 @@ func (ld *Leadership) ended(id string) bool {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return true
 		case !errors.As(err, &dial) || dial.Op != "dial":
-			closed = false // its system answers
+			closed = false // Its operating system responds.
 		case closed && time.Since(began) > vanishedAfter:
 			return true
 		}
@@ -110,7 +114,8 @@ func (ld *Leadership) ended(id string) bool {
 	return false
 }
 
-// IsSuccessor reports whether a node is to lead a group when the present leader is gone: the preferred one or a replica of that.
+// IsSuccessor reports whether a node should take over a shard when its leader fails: it is the
+// preferred leader or one of that node's replicas.
 func (ld *Leadership) IsSuccessor(group uint32, id string) bool {
 	m := ld.n.Map()
 	mg, node := m.Groups[group], m.Nodes[id]

@@ -11,21 +11,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// quorumLosses is since when groups have been without a majority, as far as this node sees. The slot map can't say that: its own group
-// may be one of them. The zero value works; safe for concurrent use.
+// quorumLosses records since when groups have lacked a majority, as seen from this node. The slot
+// map cannot store that, because the control group may be affected. The zero value is ready to use,
+// and it is safe for concurrent use.
 type quorumLosses struct {
 	mu  sync.Mutex
-	all map[uint32]quorumLossOf // by group
+	all map[uint32]quorumLossOf // By group.
 }
 
-// quorumLossOf is a time in which a group has no majority.
+// quorumLossOf is a period in which a group has no majority.
 type quorumLossOf struct{ since, seen time.Time }
 
-// quorumLossLasts is for how long an outage counts after it was last seen. That a process has ended is known at once, and forgotten a
-// moment before this node takes itself for cut off.
+// quorumLossLasts is how long an outage is remembered after it was last observed. It bridges the
+// gap between forgetting a process exit and noticing that this node is cut off.
 const quorumLossLasts = time.Second
 
-// note enters the groups that have no majority now.
+// note records the groups that currently lack a majority.
 func (o *quorumLosses) note(without map[uint32]bool, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -42,14 +43,14 @@ func (o *quorumLosses) note(without map[uint32]bool, now time.Time) {
 	}
 }
 
-// of returns since when a group has had no majority; zero: it has one, or that isn't known.
+// of returns when a group lost its majority, or the zero time if no loss is known.
 func (o *quorumLosses) of(group uint32) time.Time {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.all[group].since
 }
 
-// lookForMajorities notes which groups have a majority.
+// lookForMajorities updates the record of lost majorities.
 func (h *Health) lookForMajorities() {
 	m, without := h.n.Map(), map[uint32]bool{}
 	for _, id := range append([]uint32{core.ControlGroup}, m.GroupIDs()...) {
@@ -60,8 +61,8 @@ func (h *Health) lookForMajorities() {
 	h.quorumLosses.note(without, time.Now())
 }
 
-// hasMajority reports whether most voters of a group can be reached. This node's replica knows them, and the slot map for groups
-// of which it has none.
+// hasMajority reports whether most of a group's voters are reachable. It takes the voters from the
+// local replica, or from the slot map if there is none.
 func (h *Health) hasMajority(m *slots.Map, group uint32) bool {
 	var voters []string
 	if r := h.n.Replica(group); r != nil {
@@ -82,11 +83,11 @@ func (h *Health) hasMajority(m *slots.Map, group uint32) bool {
 	return len(voters) == 0 || there > len(voters)/2
 }
 
-// quorumLostSince returns since when a group has no majority; zero: it has one.
+// quorumLostSince returns when a group lost its majority, or the zero time if it has one.
 func (h *Health) quorumLostSince(group uint32) time.Time { return h.quorumLosses.of(group) }
 
-// answers reports whether a node can be reached: by the slot map, where a majority keeps that up to date, and by this node's own
-// connections where it is cut off.
+// answers reports whether a node is reachable. It uses the slot map while a majority maintains it,
+// and the local connections while this node is cut off.
 func (h *Health) answers(m *slots.Map, id string) bool {
 	node := m.Nodes[id]
 	return id == h.n.ID() || node != nil && !node.Failed && !h.Lost(id) && !h.leaders.RecentlyExited(id)

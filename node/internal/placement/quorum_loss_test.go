@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestOutages: an outage keeps its beginning over a moment in which it isn't seen, and is forgotten when it is over.
+// TestOutages checks that an outage keeps its start time across a short gap, and is forgotten when
+// it ends.
 func TestOutages(t *testing.T) {
 	t.Parallel()
 	var o quorumLosses

@@ -12,40 +12,42 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A Raft group without a majority of its voters serves nothing, and only its operator can help: by starting the nodes that are
-// missing, or by giving them up. So the log of each node says once which nodes are missing and what can be done, and clients
-// hear which nodes their slot waits for. The control group has most nodes as voters; a data group has three, so that it may
-// have lost its majority while the cluster as a whole has not.
+// A Raft group without a majority is unavailable until an operator starts the missing nodes or
+// recovers without them. Each node therefore logs once which nodes are missing and what to do, and
+// error replies name the nodes that a slot needs. A shard has three voters, and the control group
+// may have more, so a shard can lose its majority while the cluster keeps its own.
 
-// quorumMonitor watches whether groups have a majority, the control group first: without it the slot map is of the past.
-type quorumMonitor struct {
+// QuorumMonitor detects and logs the loss of majorities. It checks the control group first, because
+// the slot map is stale without it.
+type QuorumMonitor struct {
 	n          *core.Core
 	leaders    *core.Leaders
 	health     *Health
-	askRemoved func() // finds out whether this node was removed
+	askRemoved func() // Checks whether this node was removed.
 
-	since    time.Time // since when the control group has had no leader here; zero: it has one
+	since    time.Time // See LeaderlessSince.
 	reported bool
-	asked    time.Time // whether this node was removed
+	asked    time.Time // The last call of askRemoved.
 
 	groups groupQuorumLosses
 }
 
-// NewQuorumMonitor returns the quorumLoss of a node.
+// NewQuorumMonitor returns the QuorumMonitor of a node.
 func NewQuorumMonitor(n *core.Core, leaders *core.Leaders, health *Health,
-	askRemoved func()) *quorumMonitor {
-	return &quorumMonitor{n: n, leaders: leaders, health: health, askRemoved: askRemoved}
+	askRemoved func()) *QuorumMonitor {
+	return &QuorumMonitor{n: n, leaders: leaders, health: health, askRemoved: askRemoved}
 }
 
 // LeaderlessSince returns when this node lost contact with the control leader, or the zero time if
 // it has contact.
-func (o *quorumMonitor) LeaderlessSince() time.Time { return o.since }
+func (o *QuorumMonitor) LeaderlessSince() time.Time { return o.since }
 
-func (o *quorumMonitor) Check() {
+// Check updates and logs the state of the majorities. Only the reconcile loop calls it.
+func (o *QuorumMonitor) Check() {
 	n := o.n
 	c := n.Control()
 	if c == nil {
-		return // it belongs to no cluster yet: see become
+		return // This node belongs to no cluster yet.
 	}
 	if leader, _ := c.Leader(); leader != "" {
 		if o.reported {
@@ -59,14 +61,15 @@ func (o *quorumMonitor) Check() {
 	if o.since.IsZero() {
 		o.since = time.Now()
 	}
-	// Who reaches others that hear the leader isn't on the side of a minority: a link has failed, see leader_hint.go.
+	// If reachable peers hear the leader, only a link has failed and this node is not in a
+	// minority.
 	o.leaders.RequestHints(n.Map(), core.ControlGroup, n.Map().NodeIDs())
 	if time.Since(o.since) < n.Options.NodeTimeout {
 		return
 	}
 	if time.Since(o.asked) > n.Options.NodeTimeout {
 		o.asked = time.Now()
-		n.Spawn(o.askRemoved) // ends within joinAgain, and one at a time
+		n.Spawn(o.askRemoved) // It has a timeout, and only one runs at a time.
 	}
 	reached := o.leaders.HintedLeader(core.ControlGroup) != ""
 	o.health.setCutOff(!reached)
@@ -80,7 +83,8 @@ func (o *quorumMonitor) Check() {
 		}
 	}
 	if len(missing) == 0 && time.Since(o.since) < 2*n.Options.NodeTimeout {
-		return // All voters are reachable, so they may be about to report that this node was removed.
+		// All voters are reachable, so they may be about to report that this node was removed.
+		return
 	}
 	o.reported = true
 	n.Log.Warn("waiting for other nodes: the cluster is unavailable without a majority. Start "+
@@ -88,19 +92,19 @@ func (o *quorumMonitor) Check() {
 		`and run "quorate recover" to create a new cluster from their data`, "missing", strings.Join(missing, " "))
 }
 
-// groupQuorumLosses are the data groups that have lost their majority.
+// groupQuorumLosses holds the shards that have lost their majority.
 type groupQuorumLosses map[uint32]groupQuorumLoss
 
-// groupQuorumLoss is what was logged of a group.
+// groupQuorumLoss is the logged state of one shard.
 type groupQuorumLoss struct {
-	term uint64    // of the leader that it had
-	back time.Time // when it had one again; zero: it has none
+	term uint64    // The term of its last leader.
+	back time.Time // When it regained a leader, or zero.
 }
 
-// look logs which groups have lost their majority, once, and that they have it again when a leader says so.
+// look logs once when a shard loses its majority, and again when a new leader reports in.
 func (o *groupQuorumLosses) look(n *core.Core, h *Health) {
 	if !n.Sharded() {
-		return // in plain mode the voters of the only group are those of the control group
+		return // A single shard has the same voters as the control group.
 	}
 	m := n.Map()
 	maps.DeleteFunc(*o, func(id uint32, _ groupQuorumLoss) bool { return m.Groups[id] == nil })
@@ -118,7 +122,7 @@ func (o *groupQuorumLosses) look(n *core.Core, h *Health) {
 		}
 		absent := h.absentees(m, mg)
 		if known && absent != nil && time.Since(outage.back) < n.Options.NodeTimeout {
-			continue // the map doesn't say yet that the nodes are back
+			continue // The map does not show yet that the nodes are back.
 		}
 		delete(*o, id)
 		if absent != nil {
@@ -141,8 +145,9 @@ func (o *groupQuorumLosses) look(n *core.Core, h *Health) {
 	}
 }
 
-// absentees returns the addresses of the nodes that keep a group from having a majority, nil if it has one or is about to
-// elect a leader. A replica here knows who votes; else the map says who should.
+// absentees returns the addresses of the nodes whose absence costs a shard its majority, or nil if
+// it has a leader or can elect one. It takes the voters from the local replica if possible, and
+// from the map otherwise.
 func (h *Health) absentees(m *slots.Map, mg *slots.Group) (absent []string) {
 	voters := mg.Servers()
 	if g := h.n.Groups()[mg.ID]; g != nil {
@@ -159,7 +164,8 @@ func (h *Health) absentees(m *slots.Map, mg *slots.Group) (absent []string) {
 		case id == h.n.ID():
 		case node == nil:
 			absent = append(absent, "the former node "+id[:min(8, len(id))])
-		case h.cutOff.Load() && !h.n.Mux.Up(id), !h.cutOff.Load() && node.Failed: // cut off, the map is of the past
+		case h.cutOff.Load() && !h.n.Mux.Up(id), !h.cutOff.Load() && node.Failed:
+			// The map is stale while this node is cut off.
 			absent = append(absent, node.Addr())
 		}
 	}
@@ -170,12 +176,13 @@ func (h *Health) absentees(m *slots.Map, mg *slots.Group) (absent []string) {
 	return absent
 }
 
-// GroupDownReply returns the error reply for commands of a group that has no leader, and says which nodes it needs for one.
+// GroupDownReply returns the error reply for a shard without a leader, naming the nodes that it
+// needs.
 func (h *Health) GroupDownReply(m *slots.Map, mg *slots.Group, what string) string {
 	absent := h.absentees(m, mg)
 	switch last := len(absent) - 1; last {
 	case -1:
-		return core.ErrClusterDown // it elects one
+		return core.ErrClusterDown // An election is in progress.
 	case 0:
 		return core.ErrClusterDown + ": no majority for " + what + " while " + absent[0] + " doesn't answer"
 	default:
@@ -183,7 +190,8 @@ func (h *Health) GroupDownReply(m *slots.Map, mg *slots.Group, what string) stri
 	}
 }
 
-// DownReply returns the error reply for commands of any slot while some have no majority and the cluster is to serve all or none.
+// DownReply returns the error reply for any slot when full coverage is required and some shard has
+// no majority.
 func (h *Health) DownReply() string {
 	m := h.n.Map()
 	for _, id := range m.GroupIDs() {
@@ -194,6 +202,6 @@ func (h *Health) DownReply() string {
 	return core.ErrClusterDown
 }
 
-// Lost reports whether another node can't be reached while this one is on the side of a minority. What the map says of it is of
-// the past then. Where there is a majority the map itself names the nodes that have failed.
+// Lost reports whether a node is unreachable while this node is in a minority, where the slot map
+// is stale. With a majority, the map itself marks failed nodes.
 func (h *Health) Lost(id string) bool { return h.cutOff.Load() && id != h.n.ID() && !h.n.Mux.Up(id) }

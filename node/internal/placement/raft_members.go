@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Placement says which nodes have replicas of which groups, which of them vote, and what is done when a group can't go on with its own.
+// Placement keeps the members and voters of groups in line with the slot map, and recovers shards
+// that have lost their majority.
 type Placement struct {
 	n        core.MapWriter
 	replicas *core.Replicas
@@ -24,11 +25,11 @@ type Placement struct {
 	health   placementHealth
 	files    placementFiles
 
-	lent          store.Lent // snapshots that witnesses fetch here
+	lent          store.Lent // Snapshots that witnesses are fetching.
 	redundancy    redundancy
 	regrouping    regrouping
 	role          witnessRole
-	reportedVotes int // see reportVotes; of the reconcile loop
+	reportedVotes int // See LogVoters. Owned by the reconcile loop.
 }
 
 // The methods of other parts that Placement calls.
@@ -44,7 +45,7 @@ type (
 		shortage(node string) store.Shortage
 		lookForMajorities()
 	}
-	placementFiles interface { // what this node has of what it should
+	placementFiles interface { // Reports whether the local replicas are complete.
 		CompleteGroups() ([]*store.Group, error)
 	}
 )
@@ -65,27 +66,27 @@ func (p *Placement) RegisterServices() {
 	}
 }
 
-// How a group's members become those of the map. The group's leader takes one step at a time, and each
-// step leaves a configuration from which any other leader can go on:
+// A group's leader moves the Raft configuration towards the slot map one step at a time. Any later
+// leader can continue from any step.
 //
-//  1. A node that the map names and the group lacks is added as a learner, and one that has another address in the
-//     map gets that. A configuration holds an address only once, and another member may still have it: one that has moved
-//     gets its new address first, and an old ID, whose vote still counts, another spelling of its own. Nodes are found by
-//     their ID whatever a configuration says (address_book.go), but builds that don't do that need the address.
-//  2. When the learner has caught up, it takes over the vote (store.Replica.Replace).
-//  3. A voter that the map doesn't name leaves once there are enough others.
+//   - A node that is in the map but not in the group is added as a learner, and changed addresses
+//     are updated. Addresses must be unique in a configuration. If another member still has the
+//     address, it first gets its own new address or, if it is a replaced ID that still votes, an
+//     equivalent spelling. Current builds find nodes by ID, but older ones need the address.
+//   - When the learner has caught up, it takes over the vote (store.Replica.Replace).
+//   - A voter that is not in the map is removed once there are enough others.
 //
-// So the number of voters stays. A group that shrank with each disk that is lost would end with one
-// voter, which acknowledges writes that nobody else has. And a wiped node counts for nothing before it has
-// what the others have.
+// The number of voters therefore stays constant. A group that shrank with each lost disk would end
+// with a single voter, which acknowledges writes that no other node has. A wiped node does not
+// count until it has caught up.
 
 // memberStep is one change of a group's configuration.
 type memberStep struct {
 	do   memberAction
-	node string // ID of the member that is added, removed or given an address
-	addr string // for it
+	node string // The member to add, remove or readdress.
+	addr string // Its address.
 
-	// For giveVote: the learners that may get a vote, and the voters that it is taken from unless one is free.
+	// For giveVote: the candidates for promotion, and the voters to replace if no vote is free.
 	learners []*slots.Node
 	from     []raft.Server
 }
@@ -100,8 +101,8 @@ const (
 	giveVote
 )
 
-// nextMemberStep returns what brings a configuration nearer to one that has the wanted nodes, of which
-// so many vote. It is a pure function.
+// nextMemberStep returns the next change towards a configuration with the wanted nodes and number
+// of voters.
 func nextMemberStep(have []raft.Server, want []*slots.Node, voters int) memberStep {
 	voters = min(voters, len(want))
 	members := map[string]raft.Server{}
@@ -109,7 +110,7 @@ func nextMemberStep(have []raft.Server, want []*slots.Node, voters int) memberSt
 	for _, n := range want {
 		wanted[n.ID] = true
 	}
-	var leaving []raft.Server // voters that aren't wanted any more
+	var leaving []raft.Server // Voters that are no longer wanted.
 	for _, s := range have {
 		members[string(s.ID)] = s
 		if wanted[string(s.ID)] {
@@ -162,7 +163,7 @@ func idSet(ids []string) map[string]bool {
 	return set
 }
 
-// holderOf returns the member that a configuration has at an address.
+// holderOf returns the member with the given address.
 func holderOf(have []raft.Server, addr string) (raft.Server, bool) {
 	i := slices.IndexFunc(have, func(s raft.Server) bool { return string(s.Address) == addr })
 	if i < 0 {
@@ -171,7 +172,8 @@ func holderOf(have []raft.Server, addr string) (raft.Server, bool) {
 	return have[i], true
 }
 
-// otherAddress returns an address for a member whose own another one needs: that of the map, if it is free.
+// otherAddress returns a new address for a member whose address another node needs. It prefers the
+// member's address in the map.
 func otherAddress(have []raft.Server, want []*slots.Node, s raft.Server) string {
 	for _, n := range want {
 		if _, taken := holderOf(have, n.PeerAddr()); n.ID == string(s.ID) && !taken {
@@ -181,7 +183,7 @@ func otherAddress(have []raft.Server, want []*slots.Node, s raft.Server) string 
 	return otherSpelling(have, string(s.Address))
 }
 
-// samePlace reports whether two addresses differ in nothing but their spelling.
+// samePlace reports whether two addresses are equal except for leading zeros in the port.
 func samePlace(a, b string) bool {
 	if a == b {
 		return true
@@ -191,9 +193,9 @@ func samePlace(a, b string) bool {
 	return err == nil && otherErr == nil && host == other && strings.TrimLeft(port, "0") == strings.TrimLeft(otherPort, "0")
 }
 
-// otherSpelling returns an address that leads to the same place and that no member has: zeros before
-// the port change nothing. Nobody is dialled who doesn't belong to the cluster, and a node that comes back with
-// its old disk is found.
+// otherSpelling returns an unused equivalent of addr, by prefixing the port with zeros. Unlike a
+// made-up address, it never leads outside the cluster, and still reaches a node that returns with
+// its old disk.
 func otherSpelling(have []raft.Server, addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	for err == nil && slices.ContainsFunc(have, func(s raft.Server) bool { return string(s.Address) == addr }) {
@@ -203,7 +205,7 @@ func otherSpelling(have []raft.Server, addr string) string {
 	return addr
 }
 
-// membersOf returns nodes with the IDs by which a group knows them: see slots.ServerID.
+// membersOf returns copies of the nodes with their Raft server IDs. See slots.ServerID.
 func membersOf(m *slots.Map, servers []string) (nodes []*slots.Node) {
 	for _, id := range servers {
 		if node := m.Nodes[slots.NodeOf(id)]; node != nil {
@@ -215,11 +217,12 @@ func membersOf(m *slots.Map, servers []string) (nodes []*slots.Node) {
 	return nodes
 }
 
-// ReconcileMembers brings a group's membership one step towards the wanted members, by their slots.ServerID, of which so many vote,
-// and reports whether there was something to do.
+// ReconcileMembers moves a group one step towards the wanted members, given as slots.ServerID, and
+// number of voters. It reports whether a change was needed.
 func (p *Placement) ReconcileMembers(ctx context.Context, m *slots.Map, r *store.Replica, want []string, voters int) bool {
 	if m.Superseded(r.ID(), r.Serving()) {
-		return true // the map names members of the group as it is now, who must not hear of this one
+		// The map lists the members of the recovered group, which this old one must not contact.
+		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// memberModel is a group whose nodes lose their disks, as its configuration and the map describe it.
+// memberModel models the configuration and the map of a group whose nodes lose their disks.
 type memberModel struct {
 	have  []raft.Server
 	nodes []*slots.Node
-	ready map[string]bool // has what was committed
+	ready map[string]bool // Nodes with all committed entries.
 	ids   int
 }
 
@@ -29,7 +29,7 @@ func (g *memberModel) wipe(i int) {
 	g.nodes[i] = &slots.Node{ID: fmt.Sprint("id", g.ids), Host: old.Host, Port: old.Port, PeerPort: old.PeerPort}
 }
 
-// move gives a node another address: a new one, or that of another node, which gets its own.
+// move gives a node a new address, or swaps its address with another node's.
 func (g *memberModel) move(rng *rand.Rand, i int) {
 	moved := *g.nodes[i]
 	if j := rng.IntN(2 * len(g.nodes)); j < len(g.nodes) {
@@ -43,7 +43,7 @@ func (g *memberModel) move(rng *rand.Rand, i int) {
 	g.nodes[i] = &moved
 }
 
-// majority reports whether the voters that answer and have what was committed can elect a leader.
+// majority reports whether the reachable, up-to-date voters can elect a leader.
 func (g *memberModel) majority() bool {
 	n := 0
 	for _, s := range g.have {
@@ -63,8 +63,8 @@ func voting(members []raft.Server) (n int) {
 	return n
 }
 
-// apply does to the configuration what the library would, and fails the test for what it refuses. half
-// says that the leader fails while a node takes over a vote.
+// apply changes the configuration as hashicorp/raft would, and fails the test if the library would
+// refuse. If half is set, the leader fails in the middle of replacing a voter.
 func (g *memberModel) apply(t *testing.T, s memberStep, half bool) {
 	t.Helper()
 	before := min(len(g.nodes), core.MaxControlVotersForTest) - voting(g.have)
@@ -83,7 +83,7 @@ func (g *memberModel) apply(t *testing.T, s memberStep, half bool) {
 			if !g.ready[l.ID] {
 				continue
 			}
-			if s.from != nil { // they are gone: see store.Replica.Replace
+			if s.from != nil { // They are gone: see store.Replica.Replace.
 				old := string(s.from[0].ID)
 				g.have = slices.Delete(g.have, at(old), at(old)+1)
 				if !g.majority() {
@@ -109,9 +109,9 @@ func (g *memberModel) apply(t *testing.T, s memberStep, half bool) {
 	}
 }
 
-// TestMemberSteps wipes and moves nodes at random, the next ones before the last have the data, but never so many that no
-// majority has it: then there is one after each step, nobody votes who lacks the data, and at the end
-// the voters are the nodes of the map, at their addresses.
+// TestMemberSteps wipes and moves nodes at random, in overlapping order but always leaving a
+// majority with the data. Each step must keep a majority and promote only up-to-date nodes. In the
+// end, the voters and addresses must match the map.
 func TestMemberSteps(t *testing.T) {
 	t.Parallel()
 	seed := seeds.New(t)
@@ -138,7 +138,7 @@ func TestMemberSteps(t *testing.T) {
 				} else if had {
 					g.ready[id] = true
 				}
-			case 1: // it catches up, if it is a member
+			case 1: // It catches up, if it is a member.
 				if id := g.nodes[i].ID; slices.ContainsFunc(g.have, func(s raft.Server) bool { return string(s.ID) == id }) {
 					g.ready[id] = true
 				}

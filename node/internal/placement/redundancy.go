@@ -21,20 +21,21 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A cluster that serves can still be without a replica that counts: a node that has come back without its
-// disk gets the data first. Whoever takes the next node away then ends a group for good. So nodes also report
-// whether the cluster is complete: every group, that of the control group included, has all the voters it should
-// have, and they answer and have what was committed.
+// An available cluster can still lack redundancy, for example while a node with a new disk is
+// copying its data. Stopping another node at that point could destroy a shard. Nodes therefore
+// report whether the cluster is complete: every group, including the control group, has all its
+// voters, and they respond and have all committed entries.
 //
-// The leader of a group knows this. A few times a second each node asks the members of the groups that it leads,
-// reports to the leader of the control group, and hears from it how all groups are. This takes one message a
-// node, reading the answer takes none, and all nodes give the same one. redundancy_judge.go has the leader's side.
+// Only a group's leader knows this. A few times a second, each node checks the members of the
+// groups that it leads, reports to the control leader, and receives the state of the whole cluster.
+// That costs one message per node, queries cost none, and all nodes give the same answer. The
+// control leader's side is in redundancy_reports.go.
 
-// Redundancy says whether the cluster is complete.
+// Redundancy tells whether the cluster is complete.
 type Redundancy struct {
-	Known    bool   // whether this node could find out
-	Complete bool   // false unless known
-	Reason   string // why it isn't complete, or not known; "" if it is complete
+	Known    bool   // Whether this node could find out.
+	Complete bool   // Always false if Known is false.
+	Reason   string // Why the cluster is incomplete or its state is unknown.
 }
 
 // String returns yes, no or unknown.
@@ -48,13 +49,14 @@ func (r Redundancy) String() string {
 	return "no"
 }
 
-// redundancy is what a node knows of it.
+// redundancy is a node's state for redundancy reporting.
 type redundancy struct {
-	answer  atomic.Pointer[redundancyAnswer] // of the last question; nil before the first
-	hurry   atomic.Bool                      // the answer may have changed: a connection has ended
-	reports reports                          // for the leader of the control group
+	answer atomic.Pointer[redundancyAnswer] // The last response, or nil.
+	// A connection has closed, so the response may be outdated.
+	hurry   atomic.Bool
+	reports reports // Used on the control leader.
 
-	// Of redundancyLoop: the last report that was answered, by whom, and when.
+	// The last answered report, its recipient and its time. Owned by RedundancyLoop.
 	sent redundancyReport
 	to   string
 	at   time.Time
@@ -62,50 +64,55 @@ type redundancy struct {
 
 // redundancyReport is what a node reports to the leader of the control group.
 type redundancyReport struct {
-	Version uint64        `json:"version"` // of the map by which it is meant
-	Groups  []groupReport `json:"groups"`  // those that the node leads
-	Lacks   string        `json:"lacks"`   // of the data that the node itself should have
-	Level   rules.Level   `json:"level"`   // that the node agrees to
-	Release string        `json:"release"` // that it runs
+	Version uint64        `json:"version"` // The version of the map that it refers to.
+	Groups  []groupReport `json:"groups"`  // The groups that the node leads.
+	Lacks   string        `json:"lacks"`   // What is missing from the node's own data.
+	Level   rules.Level   `json:"level"`   // The highest level that the node accepts.
+	Release string        `json:"release"` // The release that it runs.
 
-	Disk  store.Shortage `json:"disk,omitempty"`  // what the node's disk lacks room for: see fulldisk.go
-	Brief bool           `json:"brief,omitempty"` // the node understands a brief answer
+	Disk  store.Shortage `json:"disk,omitempty"`  // See full_disk.go.
+	Brief bool           `json:"brief,omitempty"` // The node understands a brief answer.
 
 	// See maxmemory.go.
-	Had    bool                  `json:"had,omitempty"`    // the node had replicas when it was started
-	Shares map[uint32]groupShare `json:"shares,omitempty"` // of its memory, by group, if it has more data than it may
+	//
+	// The node had replicas when it was started.
+	Had bool `json:"had,omitempty"`
+	// Memory shares by shard, if the node exceeds maxmemory.
+	Shares map[uint32]groupShare `json:"shares,omitempty"`
 
 	came time.Time
 }
 
-// groupReport is how a group is for its leader.
+// groupReport is the state of a group as seen by its leader.
 type groupReport struct {
 	Group uint32 `json:"group"`
 	Term  uint64 `json:"term"`
-	Lacks string `json:"lacks"` // "" if nothing
+	Lacks string `json:"lacks"` // Empty if the group is complete.
 
-	Moving  bool     `json:"moving,omitempty"` // its members are on the way to those of the map
-	Removed []string `json:"former,omitempty"` // nodes of which an earlier replica is still a member
+	Moving  bool     `json:"moving,omitempty"` // A membership change is in progress.
+	Removed []string `json:"former,omitempty"` // Nodes whose unassigned replica is still a member.
 }
 
-// redundancyAnswer is how all groups are.
+// redundancyAnswer is the control leader's summary of all groups.
 type redundancyAnswer struct {
-	Version uint64 `json:"version"` // of the map by which it is meant
-	Lacks   string `json:"lacks"`   // "" if the cluster is complete
+	Version uint64 `json:"version"` // The version of the map that it refers to.
+	Lacks   string `json:"lacks"`   // Empty if the cluster is complete.
 
-	Releases ReleaseCounts `json:"releases"` // that the nodes run
+	Releases ReleaseCounts `json:"releases"` // The releases that the nodes run.
 
-	Disks map[string]store.Shortage `json:"disks,omitempty"` // of the nodes that have reported to this leader
-	Brief bool                      `json:"brief,omitempty"` // Disks has only those that are full, and all of them
+	// Disk states of the nodes that have reported to this leader.
+	Disks map[string]store.Shortage `json:"disks,omitempty"`
+	Brief bool                      `json:"brief,omitempty"` // Disks lists exactly the full disks.
 
-	Shares map[uint32]groupShare `json:"shares,omitempty"` // the smallest of each group that the node has a replica of
+	// The smallest share of each shard with a replica on the node.
+	Shares map[uint32]groupShare `json:"shares,omitempty"`
 
-	Life time.Duration `json:"life,omitempty"` // see reportLife; 0: a second
+	Life time.Duration `json:"life,omitempty"` // See reportLife. Zero means one second.
 
-	err error // why there is no answer
+	err error // Why the request failed.
 }
 
-// Redundancy returns whether the cluster is complete. It doesn't wait.
+// Redundancy returns whether the cluster is complete. It does not block.
 func (p *Placement) Redundancy() Redundancy {
 	if !p.n.Clustered() {
 		return Redundancy{Known: true, Complete: true}
@@ -114,7 +121,8 @@ func (p *Placement) Redundancy() Redundancy {
 	case a == nil:
 		return Redundancy{Reason: "this node has just started"}
 	case a.err != nil:
-		return Redundancy{Reason: strings.ReplaceAll(a.err.Error(), "\n", "; ")} // it stands in one line
+		// The reason must fit on one line.
+		return Redundancy{Reason: strings.ReplaceAll(a.err.Error(), "\n", "; ")}
 	case a.Version < p.n.Map().Version:
 		return Redundancy{Reason: "the cluster's configuration has just changed"}
 	default:
@@ -122,10 +130,10 @@ func (p *Placement) Redundancy() Redundancy {
 	}
 }
 
-// RedundancyLoop keeps the answer new.
+// RedundancyLoop periodically reports to the control leader and stores its response.
 func (p *Placement) RedundancyLoop() {
 	committed := map[uint32]uint64{}
-	p.health.lookForRoom() // before others would give it leadership
+	p.health.lookForRoom() // Measure before any peer could transfer leadership here.
 	for rarely := 2 * core.ReconcileInterval; ; {
 		next, changed := p.n.Pace.Next(core.ReconcileInterval, rarely)
 		select {
@@ -150,8 +158,8 @@ func (p *Placement) RedundancyLoop() {
 	}
 }
 
-// askRedundancy reports to the leader of the control group and returns its answer. committed has, and
-// gets, how far the groups' logs are committed.
+// askRedundancy reports to the control leader and returns its response. committed carries the
+// groups' commit indexes from one call to the next.
 func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswer, error) {
 	c := p.n.Control()
 	if p.n.IsSuperseded() {
@@ -185,7 +193,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	return a, nil
 }
 
-// serveRedundancy takes the report of another node.
+// serveRedundancy receives another node's report.
 func (p *Placement) serveRedundancy(_ context.Context, from string, req []byte) ([]byte, error) {
 	var report redundancyReport
 	if err := json.Unmarshal(req, &report); err != nil {
@@ -197,7 +205,7 @@ func (p *Placement) serveRedundancy(_ context.Context, from string, req []byte) 
 	return json.Marshal(p.judge(from, report))
 }
 
-// redundancyReport asks the members of the groups that this node leads.
+// redundancyReport builds this node's report from the members of the groups that it leads.
 func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyReport {
 	m := p.n.Map()
 	report := redundancyReport{Version: m.Version, Level: p.n.HighestLevel(), Release: p.n.Options.Release, Had: p.memory.HadData(), Shares: p.memory.shares(), Brief: true}
@@ -207,23 +215,23 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 	if report.Disk = p.health.lookForRoom(); report.Disk != store.Enough {
 		report.Lacks = strings.TrimSuffix("its disk is full; "+report.Lacks, "; ")
 	}
-	var mu sync.Mutex // guards report.Groups
+	var mu sync.Mutex // Guards report.Groups.
 	var wg sync.WaitGroup
 	look := func(r *store.Replica, nodes []string, voters int) {
 		term, id := r.Serving(), r.ID()
-		// What was committed a moment ago all can have, also while clients write.
+		// Compare with the previous commit index, which members can reach even under write load.
 		before, asked := committed[id]
 		committed[id] = r.Raft().CommitIndex
 		if !asked {
 			before = committed[id]
 		}
 		if before != committed[id] {
-			p.n.Pace.Stir() // clients write
+			p.n.Pace.Stir() // Clients are writing.
 		}
 		if term == 0 {
 			return
 		}
-		// Ends with the answers, for which there is a limit; waited for below.
+		// Bounded by the request timeouts and awaited below.
 		wg.Go(func() {
 			members := r.Members()
 			g := groupReport{Group: id, Term: term, Lacks: lacks(m, members, r.LastStatuses(), nodes, voters, term, before),
@@ -248,12 +256,14 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		look(c, controlNodes(m), p.controlVotersOf(m))
 	}
 	wg.Wait()
-	slices.SortFunc(report.Groups, func(a, b groupReport) int { return cmp.Compare(a.Group, b.Group) }) // so that it is the same next time
+	// Keep reports comparable.
+	slices.SortFunc(report.Groups, func(a, b groupReport) int { return cmp.Compare(a.Group, b.Group) })
 	return report
 }
 
-// lacks returns what a group is without: so many voters among its members, by their slots.ServerID, which have answered in its
-// leader's term and have what was committed. "" if nothing. It is a pure function.
+// lacks describes what a group is missing, or returns "". A complete group has the given number of
+// voters among nodes (slots.ServerID), and each has responded in the leader's term and has all
+// committed entries.
 func lacks(m *slots.Map, members []raft.Server, answers map[string]store.Status, nodes []string, voters int, term, committed uint64) string {
 	voting := 0
 	for _, s := range members {
@@ -279,7 +289,7 @@ func lacks(m *slots.Map, members []raft.Server, answers map[string]store.Status,
 	return ""
 }
 
-// judge takes a node's report and returns how all groups are.
+// judge records a node's report and returns the state of all groups.
 func (p *Placement) judge(from string, report redundancyReport) *redundancyAnswer {
 	return p.redundancy.reports.judge(p.n.Map(), from, report, p)
 }
@@ -288,13 +298,14 @@ func (p *Placement) gone(node string) bool { return p.leaders.RecentlyExited(nod
 
 func (p *Placement) shortage(node string) store.Shortage { return p.health.shortage(node) }
 
-// groupReports returns what the groups' leaders have reported to this node, each by a map no older than since says.
+// groupReports returns the leaders' reports that refer to at least the map version that since
+// returns.
 func (p *Placement) groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport {
 	return p.redundancy.reports.ofGroups(m, since)
 }
 
-// ReportSoon has this node ask how the cluster is, also if it has nothing new to say.
+// ReportSoon forces the next report to be sent even if it is unchanged.
 func (p *Placement) ReportSoon() { p.redundancy.hurry.Store(true) }
 
-// ForgetRedundancy drops what the leader of the control group has said: this node is another one now.
+// ForgetRedundancy drops the control leader's last response, after a change of identity.
 func (p *Placement) ForgetRedundancy() { p.redundancy.answer.Store(nil) }

@@ -12,15 +12,18 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What the leader of the control group does with the nodes' reports. To go through all of them takes the longer the more there are, and so many more
-// ask. So one verdict serves for all who ask within a moment, and the nodes of a large cluster repeat a report that says nothing new more rarely.
+// The control leader evaluates the nodes' reports. Both the cost of an evaluation and the number of
+// requests grow with the cluster. The leader therefore caches its verdict briefly, and nodes in a
+// large cluster repeat unchanged reports less often.
 
 const (
-	reportsEvery = 10 * time.Millisecond  // the leader gets a report that says nothing new, from any node
-	verdictLasts = 250 * time.Microsecond // for each node
+	// Target interval between unchanged reports, across all nodes.
+	reportsEvery = 10 * time.Millisecond
+	verdictLasts = 250 * time.Microsecond // Cache time of a verdict, per node in the cluster.
 )
 
-// reportLife is how long a report counts in a small cluster: more than twice as long as it takes until the next while nothing changes.
+// reportLife is how long a report is valid in a small cluster. It is more than twice the idle
+// reporting interval.
 const reportLife = 10 * core.ReconcileInterval
 
 // lifeOfReports is reportLife for a cluster of any size.
@@ -28,32 +31,33 @@ func lifeOfReports(m *slots.Map) time.Duration {
 	return max(reportLife, repeatReports(m)*5/2)
 }
 
-// repeatReports returns after what time a node repeats a report at the earliest.
+// repeatReports returns the minimum interval between a node's unchanged reports.
 func repeatReports(m *slots.Map) time.Duration { return time.Duration(len(m.Nodes)) * reportsEvery }
 
-// reports are what nodes have reported to this one. The zero value works; safe for concurrent use.
+// reports holds the reports that this node has received. The zero value is ready to use, and it is
+// safe for concurrent use.
 type reports struct {
 	mu      sync.Mutex
-	by      map[string]redundancyReport // by node
+	by      map[string]redundancyReport // By node.
 	verdict *verdict
 }
 
-// verdict is how all groups are. It never changes.
+// verdict is an immutable evaluation of all reports.
 type verdict struct {
 	of     *slots.Map
 	at     time.Time
-	common redundancyAnswer                 // what all nodes get
-	disks  map[string]store.Shortage        // of all that have reported, for nodes of earlier releases
-	shares map[string]map[uint32]groupShare // by node, of the groups of which it has a replica
+	common redundancyAnswer                 // The part that is the same for all nodes.
+	disks  map[string]store.Shortage        // All reported disk states, for older releases.
+	shares map[string]map[uint32]groupShare // By node, for the shards that it replicates.
 }
 
-// firsthand is what the leader knows of nodes by itself.
+// firsthand is the control leader's own knowledge of other nodes.
 type firsthand interface {
 	gone(node string) bool
 	shortage(node string) store.Shortage
 }
 
-// judge takes a node's report and returns how all groups are by the newest reports.
+// judge records a node's report and returns the state of all groups.
 func (r *reports) judge(m *slots.Map, from string, report redundancyReport, known firsthand) *redundancyAnswer {
 	now := time.Now()
 	r.mu.Lock()
@@ -84,15 +88,15 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	for _, id := range m.NodeIDs() {
 		rep, ok := r.by[id]
 		if ok {
-			v.disks[id] = rep.Disk // also of one that is away: it will come back so
+			v.disks[id] = rep.Disk // A node that is down will return with the same disk.
 		} else {
-			rep.Disk = known.shortage(id) // as the leader before has said
+			rep.Disk = known.shortage(id) // Use what the previous leader reported.
 		}
 		if rep.Disk != store.Enough {
 			v.common.Disks[id] = rep.Disk
 		}
 		if !ok || now.Sub(rep.came) > v.common.Life {
-			continue // if it leads a group, that one will be missed
+			continue // Any group that it leads shows up as unreported.
 		}
 		if smallest(shares, rep.Shares); rep.Version != m.Version || known.gone(id) {
 			continue
@@ -114,12 +118,13 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	return v
 }
 
-// share has the nodes with a replica of a group hear how much memory it may take.
+// share adds a shard's memory share to the responses for its members.
 func (v *verdict) share(g *slots.Group, share groupShare) {
 	if g == nil {
 		return
 	}
-	for _, id := range append([]string{g.Leader}, g.Members...) { // a leader may be on its way out
+	// The leader may no longer be a member in the map.
+	for _, id := range append([]string{g.Leader}, g.Members...) {
 		if v.shares[id] == nil {
 			v.shares[id] = map[uint32]groupShare{}
 		}
@@ -127,7 +132,7 @@ func (v *verdict) share(g *slots.Group, share groupShare) {
 	}
 }
 
-// lacking returns what a cluster lacks, given what its nodes do.
+// lacking summarizes the problems of the groups and those of the nodes, given in why.
 func lacking(m *slots.Map, groups map[uint32]groupReport, why []string) string {
 	for _, id := range append([]uint32{core.ControlGroup}, m.GroupIDs()...) {
 		switch g, ok := groups[id]; {
@@ -144,7 +149,8 @@ func lacking(m *slots.Map, groups map[uint32]groupReport, why []string) string {
 	return strings.Join(why, "; ")
 }
 
-// ofGroups returns what the newest leader of each group has reported lately, by a map no older than since says.
+// ofGroups returns the recent report of each group's newest leader, if it refers to at least the
+// map version that since returns.
 func (r *reports) ofGroups(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,14 +12,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// counted is a leader that knows nothing by itself, and counts how often it is asked.
+// counted is a firsthand that knows nothing and counts its calls.
 type counted struct{ asked int }
 
 func (c *counted) gone(string) bool { c.asked++; return false }
 
 func (c *counted) shortage(string) store.Shortage { return store.Enough }
 
-// TestReportsOfAThousand: neither the work for a report nor its answer grows with the cluster.
+// TestReportsOfAThousand checks that neither the cost of a report nor its response grows with the
+// cluster.
 func TestReportsOfAThousand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var nodes []*slots.Node

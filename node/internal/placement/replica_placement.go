@@ -10,11 +10,12 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// The leader of the control group has the map say where replicas are to be (slots.Map.Place), one change after the other. It changes
-// a group's members only when that group's leader has reported that it is through with the last change: each is a copy of the
-// data, and the vote that it moves must have arrived.
+// The control leader changes the placement of replicas in the slot map (slots.Map.Place), one
+// change at a time. It changes a shard's members only after the shard's leader has reported the
+// previous change as complete, because each change copies the data and moves a vote.
 
-// placeReplicas makes the next change, if there is one, and removes nodes from the map that have left.
+// placeReplicas proposes the next placement change, if any, and removes nodes that have finished
+// leaving.
 func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now time.Time) {
 	n := w.n
 	if w.looksStill(m, now) {
@@ -50,8 +51,8 @@ func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 	}
 }
 
-// looksStill reports whether a new leader of the control group hasn't found out yet about each node whether it answers. Until then those
-// that are gone don't count as failed, and would get replicas that nobody could fill.
+// looksStill reports whether a new control leader has yet to learn the state of some node. Until
+// then, a dead node is not marked as failed and could be assigned replicas.
 func (w *FailureDetector) looksStill(m *slots.Map, now time.Time) bool {
 	for id, node := range m.Nodes {
 		if id != w.n.ID() && !node.Failed && w.health.lastContacts.last(id, w.n.ID()).IsZero() && now.Sub(w.seen[id]) <= w.n.Options.NodeTimeout {
@@ -61,8 +62,8 @@ func (w *FailureDetector) looksStill(m *slots.Map, now time.Time) bool {
 	return false
 }
 
-// without reports whether all groups do without a node: none counts on a replica there any more. In plain mode the control group has all nodes of the
-// map, so there it is enough that the node has no vote.
+// without reports whether no group depends on a node any more. In plain mode, the control group
+// contains all nodes in the map, so it is enough that the node has no vote there.
 func (w *FailureDetector) without(m *slots.Map, node string) bool {
 	c := w.n.Control()
 	counts := func(s raft.Server) bool {
@@ -74,7 +75,7 @@ func (w *FailureDetector) without(m *slots.Map, node string) bool {
 	return !w.mayNeed(m, node)
 }
 
-// mayNeed reports whether a node, to which the map gives no replica, may still be a member of a data group.
+// mayNeed reports whether a node without replicas in the map may still be a Raft member of a shard.
 func (w *FailureDetector) mayNeed(m *slots.Map, node string) bool {
 	standing := w.progress(m)
 	return w.since.IsZero() || slices.ContainsFunc(m.GroupIDs(), func(id uint32) bool {
@@ -83,8 +84,8 @@ func (w *FailureDetector) mayNeed(m *slots.Map, node string) bool {
 	})
 }
 
-// lost returns the nodes that have been away for so long that others take their places. The time counts from when this node has begun
-// to look: another leader of the control group gives them all of it again.
+// lost returns the nodes that have been down long enough to be replaced. The time restarts with
+// each new control leader.
 func (w *FailureDetector) lost(m *slots.Map, now time.Time) map[string]bool {
 	lost := map[string]bool{}
 	if w.n.Options.ReplaceAfter == nil {
@@ -93,7 +94,7 @@ func (w *FailureDetector) lost(m *slots.Map, now time.Time) map[string]bool {
 	limit := w.n.Options.ReplaceAfter()
 	for id, seen := range w.seen {
 		if seen.Before(w.since) {
-			seen = w.since // as a follower this node may have had nothing to say to it for long
+			seen = w.since // As a follower, this node may not have contacted it for a long time.
 		}
 		if node := m.Nodes[id]; limit > 0 && node != nil && node.Failed && now.Sub(seen) > max(limit, w.n.Options.NodeTimeout) {
 			lost[id] = true
@@ -102,7 +103,8 @@ func (w *FailureDetector) lost(m *slots.Map, now time.Time) map[string]bool {
 	return lost
 }
 
-// progress returns how far the groups have got, by what their leaders have reported since their members last changed.
+// progress returns the state of each shard, as its leader has reported it since the last placement
+// change.
 func (w *FailureDetector) progress(m *slots.Map) func(group uint32) slots.Progress {
 	reports := w.placement.groupReports(m, func(group uint32) uint64 { return max(w.first, w.placed[group]) })
 	return func(group uint32) slots.Progress {

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// TestLostAfterChange: the leader of the control group dies. What the next one heard of it last may be long ago, as followers don't ask
-// each other; all the same it has the whole time to come back.
+// TestLostAfterChange checks that a new control leader gives a dead node the full timeout. Its last
+// contact may be old, because followers do not contact each other.
 func TestLostAfterChange(t *testing.T) {
 	t.Parallel()
 	const limit = time.Minute

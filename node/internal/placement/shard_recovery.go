@@ -15,37 +15,40 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// How a group without a majority goes on from the replica that is left, while the other groups serve. The operator decides that
-// (regroup_plan.go), and an entry of the control group says so (slots/regroup.go). Here is what nodes do then.
+// A shard that has lost its majority can be recovered from a surviving replica while the other
+// shards serve. The operator requests that (see shard_recovery_plan.go), and the control group
+// records it (see slots/regroup.go). This file carries it out.
 //
-// The survivor closes its replica, makes it the only member of the group, and opens it as its next life. Each step can be repeated, and
-// until the last one nothing of it can serve: so it goes on after a crash. It acts by a map that is confirmed to be the newest, as
-// at a start older ones pass by.
+// The survivor closes its replica, makes it the group's only member, and reopens it as a new
+// incarnation. Each step is idempotent, and the replica cannot serve before the last one, so
+// recovery resumes after a crash. The survivor acts only on a map that is confirmed as the newest,
+// because startup replays older maps.
 //
-// To do the same offline, as "quorate recover" does, was turned down: the survivor would have to stop serving its other groups, and
-// the control group has to know of it anyway.
+// Offline recovery, as in "quorate recover", would interrupt the survivor's other shards, and the
+// control group would have to be told anyway.
 //
-// Nodes that were given up may come back, two of three replicas at once. They start with an old map, and would serve what the group
-// had before. So the first leader of a process serves only when it has heard the newest map. That costs a cluster that starts
-// nothing but the control group's election; but a data group whose nodes have all started anew serves only where the control group
-// has its majority.
+// The abandoned nodes may return, possibly two of three replicas at once. With their old map, they
+// would serve stale data. A process therefore serves as a leader only after it has seen the newest
+// map once. In a normal start, that costs only the control group's election. However, a shard whose
+// nodes have all restarted is available only if the control group has a majority.
 
-// regrouping is the recovery of groups without a majority while others serve.
+// regrouping is the node's state for shard recovery.
 type regrouping struct {
-	heard atomic.Bool // this process has had the newest map since its start
+	heard atomic.Bool // Whether this process has seen a confirmed newest map.
 }
 
 func (p *Placement) offerRegrouping() {
 	p.n.Mux.Handle(core.SvcRegroup, func(context.Context, string, []byte) ([]byte, error) { return json.Marshal(p.copies()) })
 }
 
-// errUnconfirmed says that a replica could be one that its group has given up.
+// errUnconfirmed means that the shard may have been recovered without the local replica.
 var errUnconfirmed = errors.New("this node has just started, and no majority of the cluster has confirmed yet that its replica is still valid")
 
-// hearWithin is how long a new leader waits for the newest map before another one tries.
+// hearWithin is how long a new leader waits for the newest map before it lets another node try.
 const hearWithin = 2 * time.Second
 
-// MayServe returns nil once it is certain that a group which this node has begun to lead is the one of the map.
+// MayServe returns nil once it is certain that a shard which this node has begun to lead was not
+// recovered without it.
 func (p *Placement) MayServe(ctx context.Context, g *store.Group) error {
 	if p.n.IsFirstShard(g.ID()) || !p.n.Level().Has(rules.RecoversGroups) {
 		return nil
@@ -67,34 +70,36 @@ func (p *Placement) MayServe(ctx context.Context, g *store.Group) error {
 	return nil
 }
 
-// ReconcileRecoveries has this node's replicas be what the map says of groups that were founded again.
+// ReconcileRecoveries applies the shard recoveries in the slot map to the local replicas.
 func (p *Placement) ReconcileRecoveries(m *slots.Map) {
 	if !p.n.Sharded() || !rules.OrFirst(m.Level).Has(rules.RecoversGroups) {
 		return
 	}
 	if !p.regrouping.heard.Load() && p.n.ConfirmNewest(m) {
-		p.regrouping.heard.Store(true) // before it leads: a failover isn't to wait for this
+		// Confirm in advance, so that a failover need not wait for it.
+		p.regrouping.heard.Store(true)
 	}
 	for id, g := range p.n.Groups() {
 		mg := m.Groups[id]
 		if mg == nil || p.n.IsFirstShard(id) {
-			continue // it is about to be deleted, or is where the slot map is
+			continue // The shard is about to be deleted, or shares the control group's voters.
 		}
 		if term := g.Serving(); term != 0 && m.Superseded(id, term) {
 			p.n.Log.Warn("a shard was recovered without the replicas that this node was leading: they have been discarded", "group", id)
-			p.n.Spawn(func() { // ends when the replica is open again, as one that doesn't serve
+			p.n.Spawn(func() { // Exits when the replica has reopened. It then cannot serve.
 				if err := p.replicas.Reopen(g); err != nil {
 					p.n.Options.Fatal(fmt.Errorf("reopen shard %d: %w", id, err))
 				}
 			})
 		}
 		if life, ok := mg.GoesOnAs(p.n.ID()); ok && slots.LifeOf(g.Self()) < life && p.n.ConfirmNewest(m) {
-			p.n.Spawn(func() { p.refound(g, mg, life) }) // ends when the replica is open again
+			// The goroutine exits when the replica has reopened.
+			p.n.Spawn(func() { p.refound(g, mg, life) })
 		}
 	}
 }
 
-// refound makes this node's replica the only member of its group, as the map says, and opens it as its next life.
+// refound makes the local replica the only member of its group and reopens it as a new incarnation.
 func (p *Placement) refound(g *store.Group, mg *slots.Group, life int) {
 	id := g.ID()
 	if p.n.Stopping() || !p.replicas.ClaimReplica(g) {
@@ -114,7 +119,8 @@ func (p *Placement) refound(g *store.Group, mg *slots.Group, life int) {
 	p.n.Wake()
 }
 
-// refoundFiles changes what the replica has on the disk, the identity last: before that the next start begins anew with it.
+// refoundFiles rewrites the replica's files. It updates the identity last, so that the next start
+// repeats an interrupted attempt.
 func (p *Placement) refoundFiles(mg *slots.Group, life int) error {
 	f, err := p.n.Options.Files(mg.ID, p.replicas.DirOf(mg.ID))
 	if err != nil {

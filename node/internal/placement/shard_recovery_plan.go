@@ -15,45 +15,48 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// What an operator sees of groups without a majority, and what is checked before one goes on from the replica that is left. All
-// nodes are asked what they have: the map doesn't know whose disk is lost. A group counts as lost only if its voters that answer are no
-// majority of those that the newest replica names, and the map says of the others that they have failed or are none any more.
+// This file lists shards without a majority for the operator, and checks the preconditions of a
+// recovery. It asks every node for its replicas, because the slot map does not know which disks are
+// lost. A shard counts as lost only if the responding voters are not a majority of the newest
+// replica's configuration, and the map shows the others as failed or removed.
 
-// LostGroup is a group without a leader, or about to be.
+// LostGroup is a shard that has no leader or is about to lose it.
 type LostGroup struct {
-	Group   uint32        `json:"group"`
-	Slots   []slots.Range `json:"slots"`
-	Voters  int           `json:"voters"`
-	Missing []string      `json:"missing"` // addresses of the nodes that have the other voters, or IDs of those that are no members any more
-	// Node has the replica that the group can go on from, the newest one. "": none is left.
+	Group  uint32        `json:"group"`
+	Slots  []slots.Range `json:"slots"`
+	Voters int           `json:"voters"`
+	// Addresses of the missing voters, or IDs of those no longer in the cluster.
+	Missing []string `json:"missing"`
+	// Node has the newest surviving replica. It is empty if there is none.
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	Keys    int    `json:"keys"`       // that it has
-	Written int64  `json:"written_ms"` // Unix time of the last write that it has applied; 0: none
-	// Under is set while the group is about to go on from Node.
+	Keys    int    `json:"keys"`       // Keys in that replica.
+	Written int64  `json:"written_ms"` // Unix time of its last applied write, or 0.
+	// Under is set while recovery from Node is in progress.
 	Under bool `json:"under_way"`
-	// Reason says why the group can't go on from what is left, "" if it can: it may still elect a leader.
+	// Reason explains why the shard cannot be recovered now, because it may still elect a leader.
+	// It is empty if recovery is possible.
 	Reason string `json:"reason"`
 
-	life int // of the replica
+	life int // The replica's incarnation.
 }
 
-// copyReport is what a node has of a group: svcRegroup.
+// copyReport describes one replica in the response to core.SvcRegroup.
 type copyReport struct {
 	Group   uint32   `json:"group"`
-	Replica string   `json:"replica"` // slots.ServerID
-	Leader  string   `json:"leader"`  // that it hears
+	Replica string   `json:"replica"` // slots.ServerID.
+	Leader  string   `json:"leader"`  // The leader that it has contact with.
 	Voters  []string `json:"voters"`
-	Term    uint64   `json:"term"` // of the last entry
+	Term    uint64   `json:"term"` // The term of its last entry.
 	Index   uint64   `json:"index"`
 	Keys    int      `json:"keys"`
 	Written int64    `json:"written"`
-	Opening bool     `json:"opening"` // the rest isn't known yet
+	Opening bool     `json:"opening"` // If set, the other fields are not known yet.
 
-	node string // that has said it
+	node string // The reporting node.
 }
 
-// copies returns what this node has of the data groups.
+// copies describes the local shard replicas.
 func (p *Placement) copies() []copyReport {
 	all := []copyReport{}
 	groups := p.n.Groups()
@@ -71,21 +74,21 @@ func (p *Placement) copies() []copyReport {
 	return all
 }
 
-// copiesLeft is what the nodes that answer have, by group.
+// copiesLeft holds the replicas of all responding nodes, by shard.
 type copiesLeft struct {
 	of       map[uint32][]copyReport
-	answered map[string]bool // by node
+	answered map[string]bool // By node.
 }
 
-// allCopies asks all nodes what they have.
+// allCopies asks all nodes for their replicas.
 func (p *Placement) allCopies(ctx context.Context, m *slots.Map) copiesLeft {
 	ctx, cancel := context.WithTimeout(ctx, p.n.Options.NodeTimeout)
 	defer cancel()
 	all := copiesLeft{map[uint32][]copyReport{}, map[string]bool{}}
-	var mu sync.Mutex // guards all
+	var mu sync.Mutex // Guards all.
 	var wg sync.WaitGroup
 	for _, id := range m.NodeIDs() {
-		wg.Go(func() { // ends with the answer or ctx; waited for below
+		wg.Go(func() { // Bounded by ctx and awaited below.
 			var has []copyReport
 			if id == p.n.ID() {
 				has = p.copies()
@@ -105,7 +108,7 @@ func (p *Placement) allCopies(ctx context.Context, m *slots.Map) copiesLeft {
 	return all
 }
 
-// mayRegroup returns the newest map, or why single groups can't be recovered now.
+// mayRegroup returns the newest slot map, or an error if shards cannot be recovered now.
 func (p *Placement) mayRegroup(ctx context.Context) (*slots.Map, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.n.Options.NodeTimeout)
 	defer cancel()
@@ -125,7 +128,8 @@ func (p *Placement) mayRegroup(ctx context.Context) (*slots.Map, error) {
 	return m, nil
 }
 
-// LostGroups returns the groups without a leader, and what they could go on from.
+// LostGroups returns the shards without a leader, and the replicas from which they could be
+// recovered.
 func (p *Placement) LostGroups(ctx context.Context) ([]LostGroup, error) {
 	m, err := p.mayRegroup(ctx)
 	if err != nil {
@@ -134,7 +138,7 @@ func (p *Placement) LostGroups(ctx context.Context) ([]LostGroup, error) {
 	lost, left := []LostGroup{}, p.allCopies(ctx, m)
 	for _, id := range m.GroupIDs() {
 		if p.n.IsFirstShard(id) {
-			continue // it has a majority where the slot map has one
+			continue // It has a majority whenever the control group has one.
 		}
 		if l := lostGroup(m, m.Groups[id], left); l != nil {
 			lost = append(lost, *l)
@@ -143,7 +147,8 @@ func (p *Placement) LostGroups(ctx context.Context) ([]LostGroup, error) {
 	return lost, nil
 }
 
-// lostGroup judges a group by what is left of it, nil if it has a leader and a majority. It is a pure function.
+// lostGroup evaluates a shard's surviving replicas. It returns nil if the shard has a leader and a
+// majority.
 func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 	l := &LostGroup{Group: mg.ID, Slots: orNone(m.RangesOf(mg.ID)), Missing: []string{}}
 	var best *copyReport
@@ -163,7 +168,7 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 	}
 	voters := mg.Servers()
 	if best != nil {
-		voters = best.Voters // who has taken a lost node's place in the map has no vote
+		voters = best.Voters // A replacement node in the map has no vote yet.
 		l.Node, l.Address, l.Keys, l.Written, l.life = best.node, m.Nodes[best.node].Addr(), best.Keys, best.Written, slots.LifeOf(best.Replica)
 		life, ok := mg.GoesOnAs(best.node)
 		l.Under = ok && l.life < life
@@ -187,14 +192,15 @@ func lostGroup(m *slots.Map, mg *slots.Group, left copiesLeft) *LostGroup {
 		return nil
 	case 2*len(l.Missing) < l.Voters:
 		l.Reason = "most of its replicas are on running nodes and are electing a primary"
-	case led && l.Reason == "": // a leader that has lost the others goes on for as long as they may be silent
+	case led && l.Reason == "": // An isolated leader continues until the silence timeout.
 		l.Reason = "its primary is still waiting for the missing replicas"
 	}
 	return l
 }
 
-// Regroup has a group without a majority go on from the replica of a node, which must be the newest one that is left. With an empty
-// node there must be none, and others serve the slots, without keys.
+// Regroup recovers a shard without a majority from the replica on node, which must be the newest
+// survivor. If node is empty, there must be no survivor, and the slots become available again
+// without their keys.
 func (p *Placement) Regroup(ctx context.Context, group uint32, node string) error {
 	for try := 1; ; try++ {
 		m, err := p.mayRegroup(ctx)

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// TestLostGroup: a group is given up only if its voters that are left are no majority, and none of the others may still answer.
+// TestLostGroup checks that a shard is recoverable only if its surviving voters are no majority and
+// no other voter may still respond.
 func TestLostGroup(t *testing.T) {
 	t.Parallel()
 	var nodes []*slots.Node
@@ -26,7 +27,7 @@ func TestLostGroup(t *testing.T) {
 	for _, x := range []struct {
 		what     string
 		copies   []copyReport
-		answered string // nodes; those that haven't failed and aren't named may still answer
+		answered string // Responding nodes. Others may still respond unless they have failed.
 		from     string
 		reason   string
 		missing  int
@@ -56,13 +57,13 @@ func TestLostGroup(t *testing.T) {
 	if l := lostGroup(m, m.Groups[1], left(led, has("n1", 2, 9))); l != nil {
 		t.Errorf("it has a leader and a majority: %+v", l)
 	}
-	// Else a recovery soon after the loss would leave the group out, and end well.
+	// Otherwise, an early recovery would skip the shard and report success.
 	if l := lostGroup(m, m.Groups[1], left(led)); l == nil || !strings.Contains(l.Reason, "is still waiting for the missing") {
 		t.Errorf("its leader doesn't know yet that it is alone: %+v", l)
 	}
 }
 
-// TestLeaderAlone: a leader that reaches no majority leads nothing.
+// TestLeaderAlone checks that a leader without a majority does not count as leading.
 func TestLeaderAlone(t *testing.T) {
 	t.Parallel()
 	up, down := MemberState{Voter: true, Up: true}, MemberState{Voter: true}

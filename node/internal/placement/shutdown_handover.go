@@ -13,22 +13,22 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A planned stop. The node gives away what it leads while its clients are still connected: first the data groups, all at
-// the same time, then, when the slot map names their new leaders, the control group, which has entered them. So a client
-// that is redirected and asks for the slots anew hears the truth from every node, and doesn't come back to a closed port.
+// In a graceful shutdown, the node transfers its leaderships while clients are still connected. It
+// first transfers all shards concurrently. It transfers the control group last, after the slot map
+// has recorded the new shard leaders. A redirected client that reloads the slots then gets the new
+// leaders from every node, and does not return to a closed port.
 
-// HandOver gives away every leadership this node has, control group last, and
-// returns when the new leaders are known or ctx ends. It reports whether
-// clients have to go elsewhere for what they found here.
+// HandOver transfers all of this node's leaderships, the control group last. It returns when the
+// new leaders are known or ctx ends, and reports whether clients must move to other nodes.
 func (ld *Leadership) HandOver(ctx context.Context) (moved bool) {
 	ld.leaving.Store(true)
 	var wg sync.WaitGroup
 	for _, g := range ld.n.Groups() {
 		if !g.Leading() || !ld.goesOnWithout(g.Replica) {
-			continue // nobody could take over
+			continue // There is nothing to transfer, or no node could take over.
 		}
 		moved = true
-		wg.Go(func() { // ends with ctx; waited for below
+		wg.Go(func() { // Bounded by ctx and awaited below.
 			if err := g.HandOver(ctx); err != nil {
 				ld.logNotHandedOver(g.Replica, err)
 				return
@@ -49,8 +49,8 @@ func (ld *Leadership) HandOver(ctx context.Context) (moved bool) {
 	return moved
 }
 
-// goesOnWithout reports whether a group has a majority when this node has left. Else the next leader would lose its place at once: clients
-// and Sentinels would have been sent to a server that takes no writes.
+// goesOnWithout reports whether a group keeps its majority without this node. Otherwise, the next
+// leader would step down at once, after clients and Sentinels were sent to it.
 func (ld *Leadership) goesOnWithout(r *store.Replica) bool {
 	voters, there := 0, 0
 	for _, s := range r.Members() {
@@ -65,13 +65,13 @@ func (ld *Leadership) goesOnWithout(r *store.Replica) bool {
 	return there > voters/2
 }
 
-// Stay takes HandOver back: the node may lead again.
+// Stay undoes HandOver, so that the node may lead again.
 func (ld *Leadership) Stay() {
 	ld.left.Store(false)
 	ld.leaving.Store(false)
 }
 
-// logNotHandedOver: a node that leaves last has nobody to give anything to.
+// logNotHandedOver logs a failed transfer. That is expected for the last node to stop.
 func (ld *Leadership) logNotHandedOver(r *store.Replica, err error) {
 	if errors.Is(err, store.ErrNobodyThere) {
 		ld.n.Log.Info("cannot transfer leadership: no other node responds", "group", r.ID())
@@ -80,8 +80,7 @@ func (ld *Leadership) logNotHandedOver(r *store.Replica, err error) {
 	ld.n.Log.Warn("cannot transfer leadership", "group", r.ID(), "error", err)
 }
 
-// awaitLeader waits for the election that follows a handover, so that clients
-// who come here can be redirected.
+// awaitLeader waits for the election after a transfer, so that clients can be redirected.
 func (ld *Leadership) awaitLeader(ctx context.Context, r *store.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -91,8 +90,8 @@ func (ld *Leadership) awaitLeader(ctx context.Context, r *store.Replica) {
 	})
 }
 
-// awaitEntered waits until the slot map names this node as the leader of nothing. A group that nobody took over stays
-// there, so it doesn't wait for long.
+// awaitEntered waits until the slot map no longer lists this node as a leader. The timeout is
+// short, because a shard that no node took over stays listed.
 func (ld *Leadership) awaitEntered(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -106,7 +105,7 @@ func (ld *Leadership) awaitEntered(ctx context.Context) {
 	})
 }
 
-// clientAddrs returns where clients find a node, without TLS and with it, as CLUSTER SLOTS says.
+// clientAddrs returns a node's client addresses without and with TLS, as in CLUSTER SLOTS.
 func (ld *Leadership) clientAddrs(of *slots.Node) (addrs [2]string) {
 	if of == nil {
 		return addrs
@@ -124,7 +123,8 @@ func (ld *Leadership) clientAddrs(of *slots.Node) (addrs [2]string) {
 	return addrs
 }
 
-// Elsewhere returns where clients of plain mode on several nodes find another node when this one stops; false: nowhere.
+// Elsewhere returns the addresses of a node that plain-mode clients can use after this one stops.
+// It returns false if there is none.
 func (ld *Leadership) Elsewhere() (addrs [2]string, ok bool) {
 	if ld.forwarder.Group() == nil {
 		return addrs, false

@@ -12,24 +12,30 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A leader answers only when its own disk has the entry, and a follower with a slow disk holds nobody up. So a leader whose disk is much slower than that of
-// another voter hands over to that one, and a node gets nothing back while its disk is that slow. All replicas write the same entries, so their times compare.
+// A leader acknowledges a write only when its own disk has the entry, whereas a slow follower
+// delays nothing. A leader whose disk is much slower than another voter's therefore transfers
+// leadership to it, and gets none back while the disk stays slow. All replicas write the same
+// entries, so their latencies are comparable.
 //
-// To answer when a majority has the entry, without the leader, was turned down: the library counts the leader among them (store/overlap.go).
+// Acknowledging with a majority that excludes the leader is not an option, because hashicorp/raft
+// counts the leader as part of it (see store/overlap.go).
 
 const (
-	slowerBy  = 4               // times as long as another disk takes
-	slowFor   = 2 * time.Second // a disk has to be slow, while it is written to: others write files of their own for a moment
-	slowPause = time.Minute     // before a node hands the same group over again: the load may be what makes a leader slow
+	slowerBy = 4 // The latency ratio that counts as much slower.
+	// How long a disk must be slow under writes. Other processes cause short spikes.
+	slowFor = 2 * time.Second
+	// Minimum interval between transfers of one shard, whose own load may be the cause.
+	slowPause = time.Minute
 )
 
-// slowDisk is what the reconcile loop remembers of it.
+// slowDisk tracks the slowness of the local disk. The reconcile loop owns it.
 type slowDisk struct {
-	since  time.Time            // zero: it isn't slow, or nothing is written
-	handed map[uint32]time.Time // when a group was handed over
+	since  time.Time            // Zero if the disk is fast or idle.
+	handed map[uint32]time.Time // The last transfer of each shard.
 }
 
-// ownWriteTime returns how long this node's log takes for a write, 0 if that isn't known, and whether it was written a moment ago.
+// ownWriteTime returns the local log's write latency, or 0 if unknown, and whether there was a
+// recent write.
 func (h *Health) ownWriteTime() (took time.Duration, written bool) {
 	if h.n.Disk == nil {
 		return 0, false
@@ -38,13 +44,13 @@ func (h *Health) ownWriteTime() (took time.Duration, written bool) {
 	return took, time.Since(last) < slowFor
 }
 
-// serveWriteTime runs where the peer port is read.
+// serveWriteTime runs on the connection's read loop and must not block.
 func (h *Health) serveWriteTime(_ string, _, dst []byte) []byte {
 	took, _ := h.ownWriteTime()
 	return binary.BigEndian.AppendUint64(dst, uint64(took))
 }
 
-// writeTimeOf asks another node; 0: it isn't known.
+// writeTimeOf requests another node's write latency. It returns 0 if that is unknown.
 func (h *Health) writeTimeOf(ctx context.Context, node *slots.Node) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, core.ReconcileInterval)
 	defer cancel()
@@ -55,12 +61,12 @@ func (h *Health) writeTimeOf(ctx context.Context, node *slots.Node) time.Duratio
 	return time.Duration(binary.BigEndian.Uint64(b))
 }
 
-// isSlow reports whether a disk that takes so long is slow enough to matter.
+// isSlow reports whether a latency reaches the configured threshold.
 func (h *Health) isSlow(took time.Duration) bool {
 	return h.n.Options.SlowDisk != nil && h.n.Options.SlowDisk() > 0 && took >= h.n.Options.SlowDisk()
 }
 
-// muchSlower reports whether a disk is slow, and another one whose time is known isn't nearly as slow.
+// muchSlower reports whether took is slow and far above a known other latency.
 func (h *Health) muchSlower(took, other time.Duration) bool {
 	return h.isSlow(took) && other > 0 && took >= slowerBy*other
 }
@@ -71,7 +77,7 @@ func (h *Health) writesSlower(ctx context.Context, node *slots.Node) bool {
 	return own > 0 && h.muchSlower(h.writeTimeOf(ctx, node), own)
 }
 
-// TransferIfDiskSlow gives the groups that this node leads to voters with much faster disks.
+// TransferIfDiskSlow transfers the shards that this node leads to voters with much faster disks.
 func (h *Health) TransferIfDiskSlow(ctx context.Context, m *slots.Map) {
 	own, written := h.ownWriteTime()
 	switch s := &h.slow; {
@@ -84,7 +90,7 @@ func (h *Health) TransferIfDiskSlow(ctx context.Context, m *slots.Map) {
 	if time.Since(h.slow.since) < slowFor {
 		return
 	}
-	h.slow.since = time.Now() // where all disks are slow the others are asked no more often
+	h.slow.since = time.Now() // Limit the rate of requests if all disks are slow.
 	times := map[string]time.Duration{}
 	for _, g := range h.n.Groups() {
 		if g.Serving() == 0 {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Status says how the cluster is, for operators.
+// Status reports the state of the cluster to operators.
 type Status struct {
 	n         core.MapWriter
 	health    statusHealth
@@ -55,59 +55,63 @@ func (st *Status) RegisterServices() {
 	st.n.Mux.Handle(core.SvcGroupStates, st.serveGroupStates)
 }
 
-// State is the whole cluster as an operator wants to see it: CLUSTER STATE. Its JSON is for programs, too: members are added, and
-// never renamed. The slot map knows most of it; how far replicas are, and how much a group has, only its leader does, and is asked.
+// State is the result of CLUSTER STATE. Programs parse its JSON, so fields may be added but never
+// renamed. Most of it comes from the slot map. Replica lag and shard sizes come from the leaders.
 type State struct {
-	Cluster string `json:"cluster"` // its ID, 40 hexadecimal digits
-	Mode    string `json:"mode"`    // cluster or plain
-	Version uint64 `json:"version"` // of the slot map; it counts all changes
-	// Confirmed is yes if a majority of the cluster has just said that there is no newer map, and no if none has: a node that has started a
-	// moment ago may know an old one. Releases before 0.6.0 don't say it.
+	Cluster string `json:"cluster"` // The cluster ID, 40 hexadecimal digits.
+	Mode    string `json:"mode"`    // "cluster" or "plain".
+	Version uint64 `json:"version"` // The slot map's version, which counts all changes.
+	// Confirmed is "yes" if a majority has just confirmed that the map is the newest, and "no"
+	// otherwise. A node that has just started may have an old map. Releases before 0.6.0 omit it.
 	Confirmed string `json:"confirmed,omitempty"`
 	Complete  string `json:"complete"`
-	// Reason says why the cluster can't do without a node, or why that isn't known. "" if it can.
-	Reason       string       `json:"reason"`
-	FeatureLevel int          `json:"feature_level"`
-	Placement    string       `json:"placement"` // of the groups' leaders: dense or sparse; "" if nobody has chosen, which is sparse
-	SlotsServed  int          `json:"slots_served"`
-	Nodes        []NodeState  `json:"nodes"`  // by ID
-	Groups       []GroupState `json:"groups"` // by number; 0 holds the slot map
-	Moves        []*MoveState `json:"moves"`  // oldest first, the last ones that have ended included
+	// Reason explains why the cluster cannot tolerate the loss of a node, or why that is unknown.
+	// It is empty if the cluster is complete.
+	Reason       string `json:"reason"`
+	FeatureLevel int    `json:"feature_level"`
+	// Leader placement: "dense", "sparse", or "" for the default, which is sparse.
+	Placement   string       `json:"placement"`
+	SlotsServed int          `json:"slots_served"`
+	Nodes       []NodeState  `json:"nodes"`  // Sorted by ID.
+	Groups      []GroupState `json:"groups"` // Sorted by ID. Group 0 is the control group.
+	Moves       []*MoveState `json:"moves"`  // Oldest first, including recently ended ones.
 }
 
 // NodeState is a node of State.
 type NodeState struct {
 	ID        string `json:"id"`
-	Address   string `json:"address"`  // for clients
-	TLSPort   int    `json:"tls_port"` // for clients with TLS; 0: none
+	Address   string `json:"address"`  // The client address.
+	TLSPort   int    `json:"tls_port"` // The client TLS port, or 0.
 	PeerPort  int    `json:"peer_port"`
 	Hostname  string `json:"hostname"`
 	Zone      string `json:"zone"`
-	Up        bool   `json:"up"`         // it can be reached
-	Role      string `json:"role"`       // master, replica or witness
-	ReplicaOf string `json:"replica_of"` // ID of its master
-	// State is member, or of one that gives up its replicas: draining, drained (it has none and stays) or leaving.
+	Up        bool   `json:"up"`         // Whether it is reachable.
+	Role      string `json:"role"`       // "master", "replica" or "witness".
+	ReplicaOf string `json:"replica_of"` // The ID of its primary.
+	// State is "member", "draining", "drained" (it stays without replicas) or "leaving".
 	State  string `json:"state"`
-	Slots  int    `json:"slots"`  // that it is the master of when it is up
-	Groups int    `json:"groups"` // of which it is to have a replica, without that of the slot map
-	Full   bool   `json:"full"`   // its disk has no room for writes
+	Slots  int    `json:"slots"`  // Slots for which it is the preferred primary.
+	Groups int    `json:"groups"` // Shard replicas assigned to it.
+	Full   bool   `json:"full"`   // Whether its disk is too full for writes.
 }
 
 // GroupState is a group of State.
 type GroupState struct {
 	ID        uint32        `json:"id"`
 	Slots     []slots.Range `json:"slots"`
-	Preferred string        `json:"preferred"` // ID of the node that leads if it can
-	Leader    string        `json:"leader"`    // ID of the node that says so itself; "" if none does
-	Keys      int64         `json:"keys"`
-	Bytes     int64         `json:"bytes"` // of memory
-	Members   []MemberState `json:"members"`
-	// NoMajorityMs is the Unix time since when the node that was asked has reached too few of the voters: nothing of the group is
-	// served. 0: there is a majority.
+	Preferred string        `json:"preferred"` // The ID of the preferred leader.
+	// The ID of the node that reports itself as leader, or "".
+	Leader  string        `json:"leader"`
+	Keys    int64         `json:"keys"`
+	Bytes   int64         `json:"bytes"` // Memory usage.
+	Members []MemberState `json:"members"`
+	// NoMajorityMs is the Unix time since which the queried node has reached too few voters, so
+	// that the group is unavailable. It is 0 if there is a majority.
 	NoMajorityMs int64 `json:"no_majority_since_ms"`
 }
 
-// led reports whether the group has a leader that reaches most voters. One that has lost them says for a while that it leads.
+// led reports whether the group has a leader that reaches a majority. An isolated leader claims
+// leadership for a while.
 func (g *GroupState) led() bool {
 	voters, up := 0, 0
 	for _, m := range g.Members {
@@ -123,32 +127,34 @@ func (g *GroupState) led() bool {
 
 // MemberState is a replica of a group.
 type MemberState struct {
-	Node   string `json:"node"` // ID
+	Node   string `json:"node"` // The node ID.
 	Voter  bool   `json:"voter"`
-	Up     bool   `json:"up"`     // it answers the leader
-	Behind uint64 `json:"behind"` // entries of the log that it hasn't applied; 0 if it isn't up
+	Up     bool   `json:"up"`     // Whether it responds to the leader.
+	Behind uint64 `json:"behind"` // Log entries not yet applied, or 0 if it is down.
 }
 
-// MoveState is slots on their way to another node.
+// MoveState is a slot migration in State.
 type MoveState struct {
 	ID        string        `json:"id"`
-	To        string        `json:"to"`         // ID of the node
-	Group     uint32        `json:"group"`      // that gets them there
-	Slots     []slots.Range `json:"slots"`      // that are left
-	Left      int           `json:"slots_left"` // how many
+	To        string        `json:"to"`         // The ID of the target node.
+	Group     uint32        `json:"group"`      // The target shard.
+	Slots     []slots.Range `json:"slots"`      // The remaining slots.
+	Left      int           `json:"slots_left"` // Their number.
 	Total     int           `json:"slots_total"`
 	Keys      int64         `json:"keys_moved"`
 	KeysLeft  int64         `json:"keys_left"`
 	Bytes     int64         `json:"bytes_moved"`
-	BytesLeft int64         `json:"bytes_left"` // estimated
+	BytesLeft int64         `json:"bytes_left"` // Estimated.
 	Rate      int64         `json:"bytes_per_second"`
-	RateLimit int64         `json:"rate_limit"` // bytes a second at the most, for each group that gives slots; 0: none
-	BeganMs   int64         `json:"began_ms"`   // Unix time
-	State     string        `json:"state"`      // moving, paused, completed, cancelled or failed
-	Error     string        `json:"error"`      // why it has ended early, or what went wrong last
+	// Bytes per second for each source shard. Zero means no limit.
+	RateLimit int64 `json:"rate_limit"`
+	BeganMs   int64 `json:"began_ms"` // Unix time.
+	// "moving", "paused", "completed", "cancelled" or "failed".
+	State string `json:"state"`
+	Error string `json:"error"` // Why it ended early, or the last error.
 }
 
-// groupStats are what the leader of a group knows of it.
+// groupStats holds a leader's statistics of its group.
 type groupStats struct {
 	Group   uint32        `json:"group"`
 	Term    uint64        `json:"term"`
@@ -156,24 +162,24 @@ type groupStats struct {
 	Bytes   int64         `json:"bytes"`
 	Members []MemberState `json:"members"`
 
-	Databases map[int]DatabaseFigures `json:"databases,omitempty"` // that have keys
+	Databases map[int]DatabaseFigures `json:"databases,omitempty"` // Only databases with keys.
 }
 
-// DatabaseFigures are those of the keys that a group has in one database.
+// DatabaseFigures holds a shard's key statistics for one database.
 type DatabaseFigures struct {
 	Keys    int     `json:"keys"`
-	Expires int     `json:"expires"` // keys with an expiry
-	Sum     float64 `json:"sum"`     // of the times at which they expire, Unix ms
+	Expires int     `json:"expires"` // Keys with an expiry.
+	Sum     float64 `json:"sum"`     // Sum of their expiry times, in Unix milliseconds.
 
-	Timed int `json:"timed,omitempty"` // hashes with fields that expire
+	Timed int `json:"timed,omitempty"` // Hashes with fields that expire.
 }
 
-// Add adds those of another group.
+// Add adds the statistics of another shard.
 func (d *DatabaseFigures) Add(more DatabaseFigures) {
 	d.Keys, d.Expires, d.Sum, d.Timed = d.Keys+more.Keys, d.Expires+more.Expires, d.Sum+more.Sum, d.Timed+more.Timed
 }
 
-// DatabasesOf returns the figures of a machine's keys, by database.
+// DatabasesOf returns the key statistics of a state machine, by database.
 func DatabasesOf(m *fsm.Machine) map[int]DatabaseFigures {
 	all, ks := map[int]DatabaseFigures{}, m.Keyspace()
 	for i := range ks.Databases() {
@@ -185,7 +191,8 @@ func DatabasesOf(m *fsm.Machine) map[int]DatabaseFigures {
 		if f.Expires > 0 {
 			f.Sum = ks.ExpirySum(i)
 		}
-		if copies := m.Transfer.Foreign(i); copies > 0 { // slots are on their way: about as many of these expire as of the others
+		// Exclude keys in migration, and assume that the same fraction of them expires.
+		if copies := m.Transfer.Foreign(i); copies > 0 {
 			served := float64(f.Keys-copies) / float64(f.Keys)
 			f = DatabaseFigures{Keys: f.Keys - copies, Expires: int(float64(f.Expires) * served), Sum: f.Sum * served, Timed: int(float64(f.Timed) * served)}
 		}
@@ -196,8 +203,8 @@ func DatabasesOf(m *fsm.Machine) map[int]DatabaseFigures {
 	return all
 }
 
-// DatabasesElsewhere returns the figures of the groups of a server in plain mode of which this node has no replica, as far as their
-// leaders answer.
+// DatabasesElsewhere returns the key statistics of the plain-mode shards without a local replica,
+// from the leaders that respond.
 func (st *Status) DatabasesElsewhere(ctx context.Context) (all []map[int]DatabaseFigures) {
 	m := st.n.Map()
 	missing := st.files.RemoteShards(m, slices.Collect(maps.Values(st.n.Groups())))
@@ -213,10 +220,10 @@ func (st *Status) DatabasesElsewhere(ctx context.Context) (all []map[int]Databas
 	return all
 }
 
-// answerWithin is how long nodes have to say how their groups are.
+// answerWithin is the timeout of status requests.
 const answerWithin = time.Second
 
-// State returns how the cluster is.
+// State returns the state of the cluster.
 func (st *Status) State(ctx context.Context) *State {
 	m, confirmed := st.newestMap(ctx)
 	complete := st.placement.Redundancy()
@@ -240,7 +247,8 @@ func (st *Status) State(ctx context.Context) *State {
 		if since := st.health.quorumLostSince(id); !since.IsZero() && !g.led() {
 			g.Leader, g.NoMajorityMs = "", since.UnixMilli()
 		}
-		if r := st.n.Replica(id); r != nil && len(g.Members) == 0 { // the slot map doesn't name those of its own group
+		// The slot map does not list the control group's members.
+		if r := st.n.Replica(id); r != nil && len(g.Members) == 0 {
 			for _, s := range r.Members() {
 				g.Members = append(g.Members, MemberState{Node: slots.NodeOf(string(s.ID)), Voter: s.Suffrage == raft.Voter})
 			}
@@ -261,10 +269,11 @@ func (st *Status) State(ctx context.Context) *State {
 	return s
 }
 
-// newestMap returns this node's slot map, and whether it is confirmed to be the newest. It waits for that, but not for long.
+// newestMap returns the local slot map, after waiting briefly for confirmation that it is the
+// newest.
 func (st *Status) newestMap(ctx context.Context) (m *slots.Map, confirmed string) {
 	if st.n.CurrentCluster() == "" {
-		return st.n.Map(), "yes" // nobody else could have another one
+		return st.n.Map(), "yes" // No other node could have a newer one.
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -275,8 +284,8 @@ func (st *Status) newestMap(ctx context.Context) (m *slots.Map, confirmed string
 	return st.n.Map(), "no"
 }
 
-// asOneServer says what its nodes are in plain mode: who leads the first group is the server's master. What a node that was drained still
-// has are copies for its own clients.
+// asOneServer adjusts the node states for plain mode. The first shard's leader is the primary, and
+// a drained node may keep a non-voting replica for its own clients.
 func (s *State) asOneServer(m *slots.Map) {
 	first := slices.IndexFunc(s.Groups, func(g GroupState) bool { return g.ID == core.PlainGroup })
 	for i := range s.Nodes {
@@ -298,8 +307,9 @@ func (s *State) asOneServer(m *slots.Map) {
 	}
 }
 
-// NeedsNode reports whether a group that serves slots may still count on a node: it has a vote there, or the lead, or its leader doesn't answer. The map
-// doesn't know that: it says first where replicas are to be, and the data follow.
+// NeedsNode reports whether a shard with slots may still depend on a node: the node votes in it or
+// leads it, or its leader does not respond. The slot map cannot tell, because it changes before the
+// data moves.
 func NeedsNode(figures map[uint32]*LeaderStats, m *slots.Map, node string) bool {
 	for _, id := range m.GroupIDs() {
 		f := figures[id]
@@ -326,7 +336,7 @@ func (st *Status) slotsServed(m *slots.Map) (served int) {
 	return served
 }
 
-// orNone has no ranges be an empty list in JSON.
+// orNone makes nil encode as an empty JSON array.
 func orNone(ranges []slots.Range) []slots.Range {
 	if ranges == nil {
 		return []slots.Range{}
@@ -388,22 +398,23 @@ func groupState(m *slots.Map, id uint32, f *LeaderStats) GroupState {
 	return g
 }
 
-// LeaderStats are those of a group with the node that has said them.
+// LeaderStats holds a group's statistics and the leader that reported them.
 type LeaderStats struct {
 	groupStats
 	leader string
 }
 
-// GroupStats asks all nodes for the groups that they lead. Of two that claim a group the one with the later term counts.
+// GroupStats asks all nodes for the groups that they lead. If two claim a group, the higher term
+// wins.
 func (st *Status) GroupStats(ctx context.Context, m *slots.Map) map[uint32]*LeaderStats {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	all := map[uint32]*LeaderStats{}
-	var mu sync.Mutex // guards all
+	var mu sync.Mutex // Guards all.
 	var wg sync.WaitGroup
 	for _, id := range m.NodeIDs() {
 		node := m.Nodes[id]
-		wg.Go(func() { // ends with the answer or ctx; waited for below
+		wg.Go(func() { // Bounded by ctx and awaited below.
 			var led []groupStats
 			if id == st.n.ID() {
 				led = st.ledGroups()
@@ -427,13 +438,13 @@ func (st *Status) serveGroupStates(context.Context, string, []byte) ([]byte, err
 	return json.Marshal(st.ledGroups())
 }
 
-// ledGroups returns the figures of the groups that this node leads.
+// ledGroups returns the statistics of the groups that this node leads.
 func (st *Status) ledGroups() []groupStats {
 	all := []groupStats{}
-	var mu sync.Mutex // guards all
+	var mu sync.Mutex // Guards all.
 	var wg sync.WaitGroup
 	look := func(f groupStats, r *store.Replica) {
-		wg.Go(func() { // ends with the members' answers, for which there is a limit; waited for below
+		wg.Go(func() { // Bounded by the request timeouts and awaited below.
 			f.Group, f.Members = r.ID(), memberStates(r)
 			mu.Lock()
 			defer mu.Unlock()
@@ -461,7 +472,7 @@ func (st *Status) ledGroups() []groupStats {
 	return all
 }
 
-// memberStates asks a group's members how far they are.
+// memberStates queries the progress of a group's members.
 func memberStates(r *store.Replica) []MemberState {
 	last := r.Status().LastIndex
 	answers := r.Statuses()
@@ -477,7 +488,7 @@ func memberStates(r *store.Replica) []MemberState {
 	return members
 }
 
-// HasOnlyFirstShard reports whether a node is to have a replica of no group but the first.
+// HasOnlyFirstShard reports whether the map assigns a node no shard other than the first.
 func HasOnlyFirstShard(m *slots.Map, id string) bool {
 	for group, mg := range m.Groups {
 		if group != core.PlainGroup && slices.Contains(mg.Members, id) {

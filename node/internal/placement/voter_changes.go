@@ -13,18 +13,20 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Who votes in plain mode. 1, 3 or 5 nodes do, and the others are learners, which have all data and aren't waited for. So a
-// pair acknowledges without its replica, as a primary of Redis's does, and no node that comes makes a group depend on more
-// nodes than before: of two voters each would be needed. With the third node there are three votes, and each of the nodes can
-// be missed.
+// In plain mode, learners receive all data, but writes do not wait for them. A pair has one voter,
+// so it acknowledges writes without its replica, like a Redis primary. With two voters, adding the
+// second node would make the group depend on both. A third node brings three voters, any one of
+// which can fail.
 //
-// The control group's only voter is where the data's is: otherwise a pair would need both nodes after all.
+// In a pair, the control group's voter must be on the same node as the shard's, or both nodes would
+// be required after all.
 
-// LogVoters logs what an acknowledged write is worth on one of several nodes, when that has changed. The leader does.
+// LogVoters logs the durability of acknowledged writes when the number of voters changes. The
+// leader calls it.
 func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 	votes := core.VoterCount(r)
 	if votes%2 == 0 || votes == p.reportedVotes || nodes < 2 && p.reportedVotes < 2 {
-		return // on the way from one number to the next, or nothing new
+		return // The number is in transition or unchanged.
 	}
 	p.reportedVotes = votes
 	if votes == 1 {
@@ -35,7 +37,8 @@ func (p *Placement) LogVoters(r *store.Replica, nodes int) {
 	p.n.Log.Info("acknowledged writes are on the disks of a majority", "voters", votes, "nodes", nodes)
 }
 
-// ReconcileVoters takes one step towards the right voters of a group that this node leads, and reports whether it did.
+// ReconcileVoters moves a group that this node leads one step towards the wanted voters, and
+// reports whether it did.
 func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.Replica, first string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -59,18 +62,18 @@ func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.
 	case missing == nil && extra == nil:
 		return p.advanceRemoval(ctx, m, r)
 	case missing != nil:
-		// All of them or none: with two voters each would be needed.
+		// Promote all or none, because with two voters both are required.
 		for _, l := range missing {
 			if err := r.Ready(ctx, l.ID, l.PeerAddr()); err != nil {
 				p.logStep("promote replica", l.ID, err)
-				return false // the caller would ask again at once
+				return false // Returning true would make the caller retry immediately.
 			}
 		}
 		for _, l := range missing {
 			p.logStep("promote replica", l.ID, r.Promote(ctx, l.ID, l.PeerAddr()))
 		}
 	case slices.ContainsFunc(extra, func(s raft.Server) bool { return string(s.ID) == p.n.ID() }):
-		if !slices.Contains(want, first) { // it leaves
+		if !slices.Contains(want, first) { // The designated leader is leaving.
 			first = want[0]
 		}
 		p.logStep("transfer leadership to the designated node", first, p.giveTo(ctx, m, r, first))
@@ -85,7 +88,7 @@ func (p *Placement) ReconcileVoters(ctx context.Context, m *slots.Map, r *store.
 	return true
 }
 
-// giveTo gives the leadership of a group to a node.
+// giveTo transfers a group's leadership to a node.
 func (p *Placement) giveTo(ctx context.Context, m *slots.Map, r *store.Replica, id string) error {
 	to := m.Nodes[id]
 	if to == nil || id == p.n.ID() {
@@ -94,7 +97,7 @@ func (p *Placement) giveTo(ctx context.Context, m *slots.Map, r *store.Replica, 
 	return r.Transfer(ctx, id, to.PeerAddr())
 }
 
-// replicasOf returns how many replicas a group is to have: in plain mode each node has the data.
+// replicasOf returns the target number of replicas of a shard. In plain mode, every node has one.
 func (p *Placement) replicasOf(m *slots.Map) int {
 	if p.n.PlainCluster() {
 		return len(m.Nodes)
@@ -102,7 +105,7 @@ func (p *Placement) replicasOf(m *slots.Map) int {
 	return min(slots.Replicas, len(m.Nodes))
 }
 
-// votersOf returns how many voters a data group is to have.
+// votersOf returns the target number of voters of a shard.
 func (p *Placement) votersOf(m *slots.Map, mg *slots.Group) int {
 	if p.n.PlainCluster() && mg.ID == core.PlainGroup {
 		return oddVoters(len(m.Nodes))
@@ -110,7 +113,7 @@ func (p *Placement) votersOf(m *slots.Map, mg *slots.Group) int {
 	return max(len(mg.Members), min(slots.Replicas, len(m.Nodes)))
 }
 
-// controlVotersOf returns how many voters the control group is to have.
+// controlVotersOf returns the target number of voters of the control group.
 func (p *Placement) controlVotersOf(m *slots.Map) int {
 	if p.n.PlainCluster() {
 		return oddVoters(len(m.Nodes))
@@ -118,8 +121,8 @@ func (p *Placement) controlVotersOf(m *slots.Map) int {
 	return core.ControlVoters(len(controlNodes(m)))
 }
 
-// Voters returns how many nodes vote about the data in plain mode: a majority of them has what is acknowledged. 0: it isn't
-// known yet, or there are several groups.
+// Voters returns the number of voters in plain mode, a majority of which stores each acknowledged
+// write. It returns 0 in cluster mode or if the number is not known yet.
 func (p *Placement) Voters() int {
 	if r := p.n.Replica(core.PlainGroup); r != nil && !p.n.ClusterMode() {
 		return core.VoterCount(r)
@@ -127,19 +130,22 @@ func (p *Placement) Voters() int {
 	return 0
 }
 
-// advanceRemoval takes the next step with nodes that leave, in a group that this node leads and in which they don't vote any more. It
-// reports whether there was one. Where there are shards placing.go takes the last step, when none of them needs the node any more.
+// advanceRemoval performs the next removal step for leaving nodes that no longer vote in a group
+// which this node leads. It reports whether there was one. With several shards, placeReplicas
+// performs the last step once no shard needs the node.
 func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.Replica) bool {
 	if !p.n.PlainCluster() {
 		return false
 	}
 	for _, id := range m.NodeIDs() {
 		mg := m.Groups[core.PlainGroup]
-		if node := m.Nodes[id]; !node.Leaving || node.Stays || mg == nil { // one that was drained keeps what its clients read
+		// A drained node keeps its replica for its clients' reads.
+		if node := m.Nodes[id]; !node.Leaving || node.Stays || mg == nil {
 			continue
 		}
 		switch has := slices.Contains(mg.Members, id); {
-		case r.ID() == core.ControlGroup && (m.Holds(id) > 0 || m.Sharded()): // others get its replicas first
+		case r.ID() == core.ControlGroup && (m.Holds(id) > 0 || m.Sharded()):
+			// Its replicas must move first.
 		case r.ID() == core.PlainGroup && has:
 			p.n.TryPropose(ctx, slots.Change{Members: &slots.Members{Group: core.PlainGroup, Nodes: slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })}})
 			return true
@@ -152,8 +158,9 @@ func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.R
 	return false
 }
 
-// leastNeeded returns the voter whose vote is taken first of those that are to lose it: one that doesn't answer, or else the
-// others might be too few to agree on the next step. false: they are too few now.
+// leastNeeded chooses which of the extra voters to demote first. It prefers an unreachable one,
+// because the rest might otherwise lose their majority. It returns false if they would have none
+// even so.
 func leastNeeded(extra, have []raft.Server, up func(id string) bool) (raft.Server, bool) {
 	best := extra[0]
 	for _, s := range extra {

@@ -7,7 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestLeastNeeded has the vote of a node that is away taken first, as long as the others can agree.
+// TestLeastNeeded checks that an unreachable voter is demoted first, provided that the others keep
+// a majority.
 func TestLeastNeeded(t *testing.T) {
 	t.Parallel()
 	server := func(ids string) (all []raft.Server) {
@@ -23,7 +24,7 @@ func TestLeastNeeded(t *testing.T) {
 		{"bw", "abw", "abw", "b", true},
 		{"bw", "abw", "aw", "b", true},
 		{"wb", "abw", "aw", "b", true},
-		{"w", "abw", "aw", "w", false}, // the other two would both be needed
+		{"w", "abw", "aw", "w", false}, // The other two would both be needed.
 		{"wx", "abwxy", "awy", "x", true},
 	} {
 		got, enough := leastNeeded(server(c.extra), server(c.have), func(id string) bool { return slices.Contains([]byte(c.up), id[0]) })

@@ -9,20 +9,21 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Who votes in plain mode on several nodes. An even number of voters survives no more failures than one less and needs one
-// more to agree; with two, each could stop the other. So there are 1, 3 or 5, and who would make the number even waits as a
-// learner. Data nodes and witnesses count alike, but data nodes vote first: a witness can't serve when it wins.
+// In plain mode, a group has 1, 3 or 5 voters, and the remaining nodes are learners. An even number
+// tolerates no more failures than one fewer but needs a larger majority, and with two voters either
+// could block the other. Data nodes and witnesses count equally, but data nodes are preferred,
+// because a witness that wins an election cannot serve.
 
-// plainVoters returns the IDs of the nodes that are to vote in a group of plain mode, first those whose vote is needed
-// most. now is the group's configuration, and first the node that is to lead. It is a pure function.
+// plainVoters returns the IDs of the nodes that should vote in a plain-mode group, in order of
+// priority. now is the current configuration, and first is the designated leader.
 //
-// Nodes that haven't failed come first, so that a vote isn't lost for long where another node can have it. One that comes
-// back waits as a learner then, unless it has data and a witness has its vote.
+// Live nodes are preferred, so that a failed node's vote soon moves to another node. When the
+// failed node returns, it stays a learner, unless it has data and a witness holds the vote.
 //
-// The way from one voter to three leads over two, of which each is needed. Whoever gives the votes first waits until both new
-// voters have caught up.
+// Growing from one voter to three passes through two, where both are required. The caller must
+// therefore wait until both new voters have caught up.
 func plainVoters(m *slots.Map, now []raft.Server, first string) []string {
-	suffrage := map[string]int{} // 2: votes, 1: learns, 0: isn't there yet
+	suffrage := map[string]int{} // 2 for a voter, 1 for a learner, 0 for a non-member.
 	voting := 0
 	for _, s := range now {
 		suffrage[string(s.ID)] = 1
@@ -34,7 +35,7 @@ func plainVoters(m *slots.Map, now []raft.Server, first string) []string {
 		}
 	}
 	var all []*slots.Node
-	ready := 0 // have a vote or can get one
+	ready := 0 // Nodes that vote or could vote.
 	for id, n := range m.Nodes {
 		if n.Leaving {
 			continue
@@ -51,9 +52,9 @@ func plainVoters(m *slots.Map, now []raft.Server, first string) []string {
 			cmp.Compare(suffrage[b.ID], suffrage[a.ID]),
 			cmp.Compare(a.ID, b.ID))
 	})
-	// More voters than now only if there are nodes for all of them. But the place of a voter that has lost its disk is kept
-	// until somebody can take it. That of one that leaves isn't: the others that could take it may all be away, and it would stay for
-	// their sake.
+	// Add voters only if there are enough nodes for all of them. Keep the seat of a voter that has
+	// lost its disk until a node can take it. Do not keep the seat of a leaving voter: if all
+	// candidates were down, it could never leave.
 	n := min(oddVoters(len(all)), max(oddVoters(ready), oddVoters(voting)))
 	var ids []string
 	for _, node := range all[:n] {
@@ -62,7 +63,7 @@ func plainVoters(m *slots.Map, now []raft.Server, first string) []string {
 	return ids
 }
 
-// oddVoters returns how many of so many nodes vote.
+// oddVoters returns the number of voters for a number of nodes.
 func oddVoters(nodes int) int {
 	switch {
 	case nodes >= 5:

@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// TestPlainVoters names data nodes a, b, ... and witnesses w, x, y, z. A capital letter is a node that has failed,
-// and one in front of a minus leaves.
+// TestPlainVoters names data nodes a, b, ... and witnesses w, x, y, z. A capital letter marks a
+// failed node, and a following minus sign a leaving one.
 func TestPlainVoters(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		what     string
-		members  string // in the map
-		voters   string // of the configuration now
+		members  string // In the map.
+		voters   string // In the current configuration.
 		learners string
 		leader   string
 		want     string

@@ -12,20 +12,22 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A witness in a cluster of plain mode: a node that makes two data nodes a quorum of three. It belongs to the cluster as all nodes do,
-// with a replica of the control group like theirs. Of the one data group it has a store.Witness, which isn't among
-// the node's groups: whoever looks there for data or for a leader that serves finds none.
+// A witness gives two plain-mode data nodes a third vote. It is a normal cluster member with a
+// replica of the control group. For the shard, it runs a store.Witness. That is not part of
+// Core.Groups, so code that looks there for data or a serving leader never finds it.
 
-// Witness reports whether this node votes without having data. It is a Sentinel's, and serves no clients.
+// Witness reports whether this node is a Sentinel's witness, which votes but has no data in memory
+// and serves no clients.
 func (p *Placement) Witness() bool { return p.n.Options.Witness }
 
-// IsWitness reports whether the map has a member as a witness.
+// IsWitness reports whether the map lists a member as a witness.
 func (p *Placement) IsWitness(id raft.ServerID) bool {
 	node := p.n.Map().Nodes[slots.NodeOf(string(id))]
 	return node != nil && node.Witness
 }
 
-// RunWitness starts the replica of a witness when the map gives it one, and deletes it when it has been taken away.
+// RunWitness opens the witness replica when the map assigns it, and deletes it when it is
+// unassigned.
 func (p *Placement) RunWitness(m *slots.Map) {
 	mg := m.Groups[core.PlainGroup]
 	if mg == nil {
@@ -54,7 +56,7 @@ func (p *Placement) RunWitness(m *slots.Map) {
 	}
 }
 
-// openWitness opens the replica of a witness. That takes no longer than a look at its log.
+// openWitness opens the witness replica. That is fast, because it loads no data.
 func (p *Placement) openWitness() error {
 	files, _, err := p.replicas.OpenFiles(core.PlainGroup, 1)
 	if err != nil {
@@ -64,7 +66,7 @@ func (p *Placement) openWitness() error {
 	o := store.WitnessOptions{Sources: p.snapshotSources,
 		Replica: store.ReplicaOptions{Group: core.PlainGroup, NodeID: p.n.ID(), Files: files, Disk: p.n.Disk, Transport: t, Witness: p.IsWitness,
 			Logger: p.n.Log.Named("group-" + strconv.Itoa(int(core.PlainGroup))), Timeout: p.n.Options.Timeout, Silence: p.n.SilenceTimeout, OnLeaderKnown: p.n.Pace.Stir}}
-	if p.n.Options.Group != nil { // what it says of the log holds for a witness, too
+	if p.n.Options.Group != nil { // The log options also apply to a witness.
 		g := store.GroupOptions{Replica: o.Replica}
 		p.n.Options.Group(&g)
 		o.Replica, o.SnapshotBytes = g.Replica, g.SnapshotBytes
@@ -77,13 +79,13 @@ func (p *Placement) openWitness() error {
 	return nil
 }
 
-// LeadAsWitness does what the group needs of its leader while no data node can lead: one that has lost its disk gets the vote of
-// its former self first.
+// LeadAsWitness reconciles the members while a witness leads because no data node can. A node that
+// has lost its disk must first get the vote of its former ID.
 func (p *Placement) LeadAsWitness(ctx context.Context, m *slots.Map) {
 	w, mg := p.n.WitnessReplica(), m.Groups[core.PlainGroup]
 	if w != nil && w.Serving() != 0 && mg != nil {
 		if !p.ReconcileMembers(ctx, m, w.Replica, mg.Members, core.VoterCount(w.Replica)) {
-			p.ReconcileVoters(ctx, m, w.Replica, "") // a data node that learns needs its vote to lead
+			p.ReconcileVoters(ctx, m, w.Replica, "") // A learner needs a vote before it can lead.
 		}
 	}
 }

@@ -9,26 +9,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A server can be a witness, too, and stop being one, while it runs (quorate-witness). It keeps its files and its vote, and has its clients' commands run by
-// the leader, as nodes do that lack a shard. So a third node makes two safe without their memory, and takes the place of one that is lost without asking
-// anybody for the data.
+// A server can become a witness, and a data node again, at run time (quorate-witness). It keeps its
+// files and its vote, and forwards its clients' commands to the leader. A third node thus protects
+// two others without needing their memory, and can replace a lost one without copying data.
 //
-// The operator's wish is the node's own, and the map says how far that is: others mustn't take a witness for a leader, and there have to be two nodes with
-// data. So the map hears first of a node that becomes a witness, and last of one that stops being one.
+// The wanted role is local configuration, and the slot map records the actual role. Peers must not
+// treat a witness as a leader, and two data nodes must remain. The map therefore changes first when
+// a node becomes a witness, and last when it stops being one.
 //
-// The other design was a witness without clients, as a Sentinel's, with something in front that passes them on. Then each change of the role would move a
-// port from one process to another, and end the connections there.
+// The alternative is a witness without clients, like a Sentinel's, behind a proxy. Each role change
+// would then move a port between processes and close its connections.
 
-// witnessRole is what the reconcile loop remembers of it.
+// witnessRole is the reconcile loop's state for role changes.
 type witnessRole struct {
-	first   time.Time // when it first had a map
-	refusal string    // that was logged last
+	first   time.Time // When the loop first had a slot map.
+	refusal string    // The last logged refusal.
 }
 
-// mapWithin is how long a node that is to be a witness waits at its start for a map that says so. Older ones come first, by which it would load all data.
+// mapWithin is how long a configured witness waits at startup for a map that confirms its role.
+// Older maps are replayed first, and would make it load all data.
 const mapWithin = 5 * time.Second
 
-// ReconcileRole takes the next step to the role that is wanted, and says what is to run now: a witness, replicas with data, or nothing yet.
+// ReconcileRole takes the next step towards the configured role, and reports whether to run a
+// witness, data replicas, or neither yet.
 func (p *Placement) ReconcileRole(ctx context.Context, m *slots.Map) (witness, data bool) {
 	n := p.n
 	if p.role.first.IsZero() {
@@ -53,7 +56,8 @@ func (p *Placement) ReconcileRole(ctx context.Context, m *slots.Map) (witness, d
 		gone := p.dropData(ctx, g)
 		return gone, !gone
 	case self.Witness:
-		return w != nil || id.Groups[core.PlainGroup] || n.ConfirmNewest(m), false // only the newest map begins a replica
+		// Only the newest map may create a replica.
+		return w != nil || id.Groups[core.PlainGroup] || n.ConfirmNewest(m), false
 	case g == nil && w == nil && id.Groups[core.PlainGroup] && time.Since(p.role.first) < mapWithin && !n.ConfirmNewest(m):
 		return false, false
 	}
@@ -61,7 +65,7 @@ func (p *Placement) ReconcileRole(ctx context.Context, m *slots.Map) (witness, d
 	return w != nil, w == nil
 }
 
-// announceRole has the map say whether this node is a witness.
+// announceRole records in the slot map whether this node is a witness.
 func (p *Placement) announceRole(ctx context.Context, witness bool) {
 	change := slots.Change{Witness: &slots.Witnessing{Node: p.n.ID(), On: witness}}
 	if _, err := p.n.Map().With(&change); err != nil {
@@ -75,7 +79,7 @@ func (p *Placement) announceRole(ctx context.Context, witness bool) {
 	p.n.TryPropose(ctx, change)
 }
 
-// dropData closes the replica that has the data in memory, once another one leads, and reports whether it has.
+// dropData closes the in-memory replica once another node leads, and reports whether it did.
 func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 	if g.Leading() {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -99,7 +103,8 @@ func (p *Placement) dropData(ctx context.Context, g *store.Group) bool {
 	return true
 }
 
-// LeaveWitnessing loads the data of a witness into memory, while it goes on voting, and closes it then. It does nothing if this node is none.
+// LeaveWitnessing loads a witness's data into memory while it keeps voting, and then closes the
+// witness replica. It does nothing on other nodes.
 func (p *Placement) LeaveWitnessing(o *store.GroupOptions) {
 	w := p.n.WitnessReplica()
 	if w == nil {

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// partRequest asks for what a snapshot has from an offset on.
+// partRequest requests snapshot data from an offset.
 type partRequest struct {
 	ID     string `json:"id"`
 	Offset int64  `json:"offset"`
 }
 
-// offerSnapshots registers a data node's side.
+// offerSnapshots registers the services through which witnesses fetch snapshots.
 func (p *Placement) offerSnapshots() {
 	p.n.Mux.Handle(core.SvcNewestSnapshot, func(context.Context, string, []byte) ([]byte, error) {
 		g := p.n.Groups()[core.PlainGroup]
@@ -47,7 +47,7 @@ func (p *Placement) offerSnapshots() {
 	})
 }
 
-// snapshotSources returns the data nodes, for a witness.
+// snapshotSources returns the data nodes from which a witness can fetch snapshots.
 func (p *Placement) snapshotSources() (all []store.SnapshotSource) {
 	m := p.n.Map()
 	mg := m.Groups[core.PlainGroup]

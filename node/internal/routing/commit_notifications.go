@@ -15,27 +15,32 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Leaders notify replicas of what is committed when no entry follows that would do so: see store/commit_flush.go. With many groups, each
-// with few writes, that would cost as much as the writes. So a node asks for it while clients read there (READONLY).
+// A follower normally learns of a commit with the next entry. If no entry follows, the leader can
+// notify it explicitly (see store/commit_flush.go). With many lightly loaded shards, that would
+// cost as much as the writes themselves. A node therefore requests notifications only while its
+// clients read from replicas (READONLY).
 
 const (
-	readersReported = 5 * time.Second        // how often a node says so
-	readersLast     = 3 * readersReported    // for how long others believe it
-	readersNew      = 200 * time.Millisecond // after which they surely go by it
+	readersReported = 5 * time.Second     // How often a node renews its request.
+	readersLast     = 3 * readersReported // How long a request is valid.
+	// Time after which leaders are assumed to have received it.
+	readersNew = 200 * time.Millisecond
 )
 
-// readers is which nodes have clients that read at replicas. The zero value works; safe for concurrent use.
+// readers tracks the nodes whose clients read from replicas. The zero value is ready to use, and it
+// is safe for concurrent use.
 type readers struct {
-	reported atomic.Int64 // when this node last said that it has some, in nanoseconds of Unix time
-	first    atomic.Int64 // when it said so after it had none
+	reported atomic.Int64 // When this node last announced readers, in Unix nanoseconds.
+	first    atomic.Int64 // When it first did so after a period without readers.
 
 	mu    sync.Mutex
-	until map[string]time.Time // others
-	news  chan struct{}        // closed when one comes; nil: nobody waits for it
+	until map[string]time.Time // Expiry of each peer's request.
+	news  chan struct{}        // Closed on the next request; nil if there is no waiter.
 }
 
-// ReadsReplica is called when a client reads a slot at this node's replica. The first one after a while waits until the replica
-// has what was acknowledged, if its leader answers: it may have written that, and the leader isn't notifying this node yet.
+// ReadsReplica is called when a client reads a slot from the local replica. After an idle period,
+// it waits until the replica has all acknowledged writes, provided that the leader responds. The
+// client may have made those writes, and the leader is not notifying this node yet.
 func (rd *Reads) ReadsReplica(slot int) {
 	rd.NoteReader()
 	if time.Now().UnixNano()-rd.readers.first.Load() > int64(readersNew) {
@@ -46,7 +51,7 @@ func (rd *Reads) ReadsReplica(slot int) {
 	}
 }
 
-// NoteReader is called when a client reads at this node's replicas, or is about to.
+// NoteReader is called when a client reads from local replicas, or is about to.
 func (rd *Reads) NoteReader() {
 	now, reported := time.Now().UnixNano(), rd.readers.reported.Load()
 	if now-reported < int64(readersReported) || !rd.n.ClusterMode() || !rd.readers.reported.CompareAndSwap(reported, now) {
@@ -57,18 +62,19 @@ func (rd *Reads) NoteReader() {
 	}
 	for id, node := range rd.n.Map().Nodes {
 		if id != rd.n.ID() {
-			rd.n.Mux.Go(id, node.PeerAddr(), core.SvcReaders, nil, time.Second, func([]byte, error) {}) // it is said again
+			// A lost request is repeated.
+			rd.n.Mux.Go(id, node.PeerAddr(), core.SvcReaders, nil, time.Second, func([]byte, error) {})
 		}
 	}
 }
 
-// serveReaders runs where the peer port is read.
+// serveReaders runs on the connection's read loop and must not block.
 func (rd *Reads) serveReaders(from string, _, dst []byte) []byte {
 	rd.readers.note(from)
 	return dst
 }
 
-// note notes that a node has readers.
+// note records that a node has readers.
 func (r *readers) note(node string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +88,7 @@ func (r *readers) note(node string) {
 	}
 }
 
-// now returns the nodes that have readers, and what closes when there is another one.
+// now returns the nodes that have readers, and a channel that is closed on the next request.
 func (r *readers) now() (nodes map[string]bool, news <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,10 +106,11 @@ func (r *readers) now() (nodes map[string]bool, news <-chan struct{}) {
 	return nodes, r.news
 }
 
-// NotifyCommitted has replicas with readers know what is committed. ctx ends with the leadership.
+// NotifyCommitted sends commit notifications to replicas with readers. ctx ends when leadership is
+// lost.
 func (rd *Reads) NotifyCommitted(ctx context.Context, g *store.Group) {
 	rd.n.WaitUntil(ctx, func() bool { return g.Serving() != 0 })
-	sent := map[string]uint64{} // index of the last mark that a node was sent
+	sent := map[string]uint64{} // Last index sent to each replica.
 	for ctx.Err() == nil && !rd.n.Stopping() && g.Serving() != 0 {
 		to, news := rd.listening(g)
 		if len(to) == 0 {
@@ -123,15 +130,17 @@ func (rd *Reads) NotifyCommitted(ctx context.Context, g *store.Group) {
 			continue
 		}
 		message := appendMark(binary.BigEndian.AppendUint32(nil, g.ID()), mark)
-		to, _ = rd.listening(g) // another one may have come
+		to, _ = rd.listening(g) // The set may have grown.
 		for _, s := range to {
 			sent[string(s.ID)] = mark.Index
-			rd.n.Mux.Go(slots.NodeOf(string(s.ID)), string(s.Address), core.SvcCommitted, message, time.Second, func([]byte, error) {}) // who misses it hears it from Raft
+			// Raft makes up for a lost notification.
+			rd.n.Mux.Go(slots.NodeOf(string(s.ID)), string(s.Address), core.SvcCommitted, message, time.Second, func([]byte, error) {})
 		}
 	}
 }
 
-// listening returns the replicas of a group at whose nodes clients read, and what closes when there are others.
+// listening returns the members of a shard whose nodes have readers, and a channel that is closed
+// when that set may have grown.
 func (rd *Reads) listening(g *store.Group) (to []raft.Server, news <-chan struct{}) {
 	nodes, news := rd.readers.now()
 	for _, s := range g.Members() {
@@ -142,7 +151,7 @@ func (rd *Reads) listening(g *store.Group) (to []raft.Server, news <-chan struct
 	return to, news
 }
 
-// serveCommitted implements svcCommitted.
+// serveCommitted implements core.SvcCommitted.
 func (rd *Reads) serveCommitted(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) != 4+markSize {
 		return nil, errMark

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Reads serves what is read without the group's leader, or without naming a key.
+// Reads serves reads from followers and commands without a key.
 type Reads struct {
 	n         *core.Core
 	leaders   *core.Leaders
@@ -24,7 +24,7 @@ type Reads struct {
 	health    readsHealth
 	shard     readsShard
 
-	fresh     sync.Map // of *Fresh by group
+	fresh     sync.Map // A *FollowerReads for each shard.
 	lostParts lostParts
 	readers   readers
 }
@@ -38,7 +38,7 @@ type (
 	readsHealth interface {
 		GroupDownReply(m *slots.Map, mg *slots.Group, what string) string
 	}
-	readsShard interface { // of which this node is a replica
+	readsShard interface { // The shards of this node's primary.
 		Followed() []*store.Group
 		toFollow() []uint32
 	}
@@ -60,8 +60,9 @@ func (rd *Reads) RegisterServices() {
 	}
 }
 
-// Reads that are new at every replica (store/readindex.go). All that wait at a node share one question to the leader; the next
-// question is asked when the answer to the last one is there.
+// Followers serve linearizable reads by asking the leader for its read index, called a mark (see
+// store/readindex.go). All waiting reads of a shard share one request, and only one request is in
+// flight at a time.
 
 const markSize = 32
 
@@ -79,21 +80,21 @@ func readMark(b []byte) store.Mark {
 		Time: int64(binary.BigEndian.Uint64(b[24:]))}
 }
 
-// marks collects reads for the next question.
+// marks batches reads for the next read index request.
 type marks struct {
 	mu      sync.Mutex
 	asking  bool
 	waiting *question
 }
 
-// question is one question and what came of it.
+// question is one read index request and its result.
 type question struct {
 	done chan struct{}
 	mark store.Mark
 	err  error
 }
 
-// get returns the answer to a question that is asked after this call.
+// get returns the result of a request that is sent after the call began.
 func (m *marks) get(ask func() (store.Mark, error)) (store.Mark, error) {
 	m.mu.Lock()
 	q := m.waiting
@@ -111,7 +112,8 @@ func (m *marks) get(ask func() (store.Mark, error)) (store.Mark, error) {
 	return q.mark, q.err
 }
 
-// next asks for those that wait now, and leaves it to another goroutine to go on for those that have come meanwhile.
+// next sends a request for the reads that are waiting. A new goroutine handles those that arrive in
+// the meantime.
 func (m *marks) next(ask func() (store.Mark, error)) {
 	m.mu.Lock()
 	q := m.waiting
@@ -131,11 +133,12 @@ func (m *marks) next(ask func() (store.Mark, error)) {
 	}
 	m.mu.Unlock()
 	if !idle {
-		go m.next(ask) // Owned by those that wait for it. Ends when nobody does.
+		go m.next(ask) // Exits when no read is waiting.
 	}
 }
 
-// LeaseDuration returns for how long a leader answers reads alone. Nodes of earlier levels promise nothing.
+// LeaseDuration returns how long a leader may serve reads without contacting a majority. It is zero
+// at feature levels without leases.
 func (rd *Reads) LeaseDuration() time.Duration {
 	if rd.n.Options.Lease == nil || !rd.n.Level().Has(rules.ReadLease) {
 		return 0
@@ -143,8 +146,8 @@ func (rd *Reads) LeaseDuration() time.Duration {
 	return rd.n.Options.Lease()
 }
 
-// FollowerReads is this node's replica of a group that another node leads. Its reads show all that was acknowledged before; it does
-// nothing else.
+// FollowerReads serves linearizable reads from the local replica of a shard that another node
+// leads. It supports no other operations.
 type FollowerReads struct {
 	replicaReads
 	n       *core.Core
@@ -153,7 +156,7 @@ type FollowerReads struct {
 	marks   marks
 }
 
-// FollowerReplica returns this node's replica of a slot's group for reads that must be new, nil if there is none.
+// FollowerReplica returns the linearizable reader for a slot, or nil if there is no local replica.
 func (rd *Reads) FollowerReplica(slot int) *FollowerReads {
 	g := rd.n.GroupOfSlot(slot)
 	if g == nil {
@@ -182,14 +185,16 @@ func (f *FollowerReads) Do(u *fsm.Unit) error {
 	return g.DoLinearizable(u, now)
 }
 
-// catchUp waits until the replica has all that was acknowledged before this call. now is the time by the leader's clock.
+// catchUp waits until the replica has all writes acknowledged before the call. now is the leader's
+// time.
 func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	if g = f.n.Groups()[f.group]; g == nil {
 		return nil, 0, store.ErrNoQuorum
 	}
 	mark, err := f.marks.get(f.ask)
 	if err != nil {
-		return nil, 0, store.ErrNoQuorum // it was only a question
+		// The request had no side effects, so the outcome is certain.
+		return nil, 0, store.ErrNoQuorum
 	}
 	if err := g.Reach(mark, core.RedirectWait); err != nil {
 		return nil, 0, store.ErrNoQuorum
@@ -197,8 +202,9 @@ func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	return g, mark.Time, nil
 }
 
-// Refresh has this node's replica apply all that was acknowledged before the call, if another node leads and answers: what a client
-// has seen at one of several plain nodes, the next command finds at each.
+// Refresh makes the local replica apply all writes acknowledged before the call, if another node
+// leads and responds. In plain mode, what a client has seen on one node must be visible on every
+// other.
 func (rd *Reads) Refresh() {
 	f := rd.forwarder.Group()
 	if f == nil || f.Here() != nil {
@@ -208,12 +214,12 @@ func (rd *Reads) Refresh() {
 		return
 	}
 	if fresh := rd.FollowerReplica(0); fresh != nil {
-		_, _, _ = fresh.catchUp() // without an answer what is here has to do
+		_, _, _ = fresh.catchUp() // Without a response, use the local state.
 	}
 }
 
-// Recent is Followed after each replica has applied what its leader had acknowledged before the call. Where that one is known to be
-// away, or doesn't answer, what is here has to do.
+// Recent returns the replicas of PubSub.Followed after they have caught up. A replica whose leader
+// is down or unresponsive is returned as it is.
 func (rd *Reads) Recent() []*store.Group {
 	all := rd.shard.Followed()
 	var wait sync.WaitGroup
@@ -224,14 +230,15 @@ func (rd *Reads) Recent() []*store.Group {
 	return all
 }
 
-// catchUp has this node's replica apply all that was acknowledged before the call, if another node leads and answers.
+// catchUp makes the local replica apply all writes acknowledged before the call, if another node
+// leads and responds.
 func (rd *Reads) catchUp(g *store.Group) {
 	if leader, _ := g.Leader(); leader != g.Self() && rd.n.Mux.Up(slots.NodeOf(leader)) {
 		_, _, _ = rd.followerReadsOf(g.ID()).catchUp()
 	}
 }
 
-// ask asks the leader for its mark.
+// ask requests the leader's read index.
 func (f *FollowerReads) ask() (m store.Mark, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
 	defer cancel()
@@ -245,7 +252,7 @@ func (f *FollowerReads) ask() (m store.Mark, err error) {
 	return readMark(b), nil
 }
 
-// serveMark implements svcMark.
+// serveMark implements core.SvcMark.
 func (rd *Reads) serveMark(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) != 4 {
 		return nil, errors.New("malformed read index request")
@@ -264,7 +271,7 @@ func (rd *Reads) serveMark(_ context.Context, _ string, req []byte) ([]byte, err
 // DoStale implements transport.Group.
 func (f *FollowerReads) DoStale(u *fsm.Unit) error { return f.Do(u) }
 
-// Watch implements transport.Group. What is watched, the leader watches.
+// Watch implements transport.Group. Only the leader can watch keys.
 func (f *FollowerReads) Watch(*fsm.Watch, int, [][]byte) error { return store.ErrNotLeader }
 
 // Unwatch implements transport.Group.

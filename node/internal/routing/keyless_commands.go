@@ -16,29 +16,32 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What a client finds at a node of a cluster when it names no key: SCAN, KEYS, DBSIZE, RANDOMKEY. It gets everything that it may expect
-// there, or an error, and never silently less.
+// In cluster mode, commands without a key, such as SCAN, KEYS, DBSIZE and RANDOMKEY, return either
+// all data that a client may expect on the node or an error. They never silently return less.
 //
-// What it expects depends on when it has looked at the slot map. So a node answers for the groups that it leads, and also for those that
-// it is to lead while another node does, after a restart for example: a client that hasn't heard of the other one asks here. Both then
-// have these keys. The other choice, an error from the node that doesn't lead, would fail whoever asks all masters, for as long as
+// What a client expects depends on when it read the slot map. A node therefore answers both for the
+// shards that it leads and for those whose preferred leader it is, for example after a restart,
+// when clients may not know the interim leader. Both nodes then report these keys. Returning an
+// error instead would break clients that query all primaries, for as long as
 // quorate-spread-leaders-after lasts.
 //
-// A group that is led elsewhere is read from the replica here, after it has applied all that was acknowledged.
+// A shard that another node leads is read from the local replica, after it has applied all
+// acknowledged writes.
 
-// Part is a group that clients expect at this node.
+// Part is a shard that clients expect on this node.
 type Part struct {
-	Group *store.Group  // nil: Copy is to be read
-	Stale bool          // Group is a replica that may lag; else this node leads it
-	Copy  *Copy         // the replica here, with all that was acknowledged
-	Slots []slots.Range // in their order; none: the group of a master without slots
+	Group *store.Group  // If nil, read from Copy.
+	Stale bool          // Whether Group is a possibly lagging follower instead of the leader.
+	Copy  *Copy         // Linearizable access to the local follower.
+	Slots []slots.Range // Sorted. Empty for a primary without slots.
 }
 
-// PartsLed returns the groups that this node leads, for commands that write or run scripts. It waits for those that are about to elect
-// this node. The problem is an error reply: one of them has no leader.
+// PartsLed returns the shards that this node leads, for commands that write or run scripts. It
+// waits for shards that are about to elect this node. problem is an error reply if one of them has
+// no leader.
 //
-// A master that leads nothing waits for up to redirectWait, because after a short election its own
-// group returns to it.
+// A primary that leads nothing waits for up to core.RedirectWait, because its own shard returns to
+// it after a short election.
 func (rd *Reads) PartsLed() (all []Part, problem string) {
 	for arrived, waited := time.Now(), false; ; waited = true {
 		all, problem = rd.partsLedNow()
@@ -48,7 +51,7 @@ func (rd *Reads) PartsLed() (all []Part, problem string) {
 			}
 			return all, problem
 		}
-		// Commands that follow one that has waited in vain do not wait again.
+		// After one command has timed out, the following ones do not wait again.
 		if rd.n.Map().HomeOf(rd.n.ID()) == nil || time.Since(arrived) > core.RedirectWait || rd.leaders.MarkMissing(ownGroup) > core.RedirectWait {
 			return nil, ""
 		}
@@ -58,8 +61,8 @@ func (rd *Reads) PartsLed() (all []Part, problem string) {
 	}
 }
 
-// ownGroup is the key under which leaders.missing counts how long this node has led nothing. No
-// group has this number.
+// ownGroup is the pseudo group ID under which Leaders.MarkMissing measures how long this node has
+// led nothing.
 const ownGroup = ^uint32(0)
 
 // partsLedNow is PartsLed without the wait for this node's own group.
@@ -67,25 +70,25 @@ func (rd *Reads) partsLedNow() (all []Part, problem string) {
 	return rd.parts(func(m *slots.Map, mg *slots.Group) bool { return rd.leaders.LeaderOf(mg) == rd.n.ID() }, true)
 }
 
-// LedGroups returns what Led does, nil if one of the groups has no leader at the moment.
+// LedGroups is like Router.Led, but returns nil if one of the shards currently has no leader.
 func (rd *Reads) LedGroups() (all []*store.Group) {
 	if !rd.n.ClusterMode() {
 		return rd.router.Led()
 	}
-	parts, _ := rd.partsLedNow() // none with a problem
+	parts, _ := rd.partsLedNow() // The result is empty on error.
 	for _, p := range parts {
 		all = append(all, p.Group)
 	}
 	return all
 }
 
-// Parts returns the groups whose keys clients expect at this node, for commands that read. Those among the last groups that this node
-// has lost count too, for a walk that was begun before: see LostParts. What a replica in Redis's sense has may lag, unless its reads
-// are to be linearizable.
+// Parts returns the shards whose keys clients expect on this node, for read commands. It includes
+// the shards of the last lost leadership losses, for a scan that began earlier (see LostParts). On
+// a node with the replica role, the data may lag unless linearizable is set.
 func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string) {
 	self := rd.n.Map().Nodes[rd.n.ID()]
 	if self != nil && self.Of != "" {
-		lost = 0 // its master's groups are expected here anyway
+		lost = 0 // Its primary's shards are expected here anyway.
 	}
 	past := rd.lostParts.latest(lost)
 	all, problem = rd.parts(func(m *slots.Map, mg *slots.Group) bool {
@@ -97,16 +100,16 @@ func (rd *Reads) Parts(lost int, linearizable bool) (all []Part, problem string)
 	return rd.PartsFollowed(linearizable)
 }
 
-// parts returns the groups that this node leads, and of those with slots also the ones that are expected.
+// parts returns the shards that this node leads, and the expected shards that have slots.
 func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (all []Part, problem string) {
 	if problem = rd.n.Refusal(); problem != "" {
 		return nil, problem
 	}
 	m, groups := rd.n.Map(), rd.n.Groups()
 	if m.Cluster == "" && rd.n.AdvertisedCluster() != "" {
-		return nil, core.ErrLoading // it has yet to read its map
+		return nil, core.ErrLoading // The slot map is not loaded yet.
 	}
-	var idle []Part // without slots, for functions and scripts without keys
+	var idle []Part // Shards without slots, for functions and keyless scripts.
 	for _, id := range m.GroupIDs() {
 		mg, g := m.Groups[id], groups[id]
 		serves := g != nil && g.Serving() != 0
@@ -134,7 +137,7 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 			return nil, redirect
 		case led:
 		case g == nil:
-			return nil, core.ErrLoading // the replica is about to be made
+			return nil, core.ErrLoading // The replica is about to be created.
 		default:
 			all = append(all, Part{Copy: &Copy{rd.followerReadsOf(id)}, Slots: ranges})
 		}
@@ -143,7 +146,8 @@ func (rd *Reads) parts(expected func(*slots.Map, *slots.Group) bool, led bool) (
 	return append(all, idle...), ""
 }
 
-// PartsFollowed returns the groups of this node's master, if it is a replica. linearizable is as for Parts.
+// PartsFollowed returns the shards of this node's primary, if it has the replica role. See Parts
+// for linearizable.
 func (rd *Reads) PartsFollowed(linearizable bool) (all []Part, problem string) {
 	m := rd.n.Map()
 	groups, self := rd.n.Groups(), m.Nodes[rd.n.ID()]
@@ -174,8 +178,9 @@ func awaitsReplica(mg *slots.Group, n *slots.Node) bool {
 	return mg.Preferred == n.ID || mg.Preferred == n.Of || slices.Contains(mg.Members, n.ID)
 }
 
-// SlotReplica returns this node's replica of the group that serves a slot, with all that was acknowledged, if clients expect the slot
-// here; else nil. The problem is an error reply: the group has no leader, or the replica is about to be made.
+// SlotReplica returns the local replica of a slot's shard after it has caught up, or nil if clients
+// do not expect the slot here. problem is an error reply if the shard has no leader or the replica
+// is not created yet.
 func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	m := rd.n.Map()
 	mg, self := m.Serving(slot), m.Nodes[rd.n.ID()]
@@ -193,7 +198,7 @@ func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	case g == nil:
 		return nil, ""
 	case follows:
-		rd.catchUp(g) // as a replica in Redis's sense it may lag
+		rd.catchUp(g) // A node with the replica role may lag.
 	default:
 		if _, _, err := rd.followerReadsOf(mg.ID).catchUp(); err != nil {
 			return nil, rd.health.GroupDownReply(m, mg, "this slot")
@@ -202,7 +207,8 @@ func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	return g, ""
 }
 
-// Shown returns this node's replicas of the groups whose keys clients expect here, for figures: they are as recent as can be had soon.
+// Shown returns the local replicas of the shards that clients expect here, for statistics. It
+// catches them up if that is quick.
 func (rd *Reads) Shown() (all []*store.Group) {
 	if !rd.n.ClusterMode() {
 		return rd.router.Led()
@@ -228,8 +234,9 @@ func sortParts(all []Part) {
 	slices.SortFunc(all, func(a, b Part) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
 }
 
-// Copy is Fresh for commands that look at all keys. One of these may have expired by the leader's clock and not yet by the log: that
-// is soon over, as the leader deletes what has expired, while for a single key the client is better sent to the leader.
+// Copy is a FollowerReads for commands that visit all keys. A read fails if a key has expired by
+// the leader's clock but not yet in the log. Copy retries, because the leader soon deletes the key.
+// For a single key, redirecting the client to the leader is better.
 type Copy struct{ *FollowerReads }
 
 // DoStale implements transport.Group.
@@ -248,16 +255,17 @@ func (c *Copy) Do(u *fsm.Unit) error {
 	}
 }
 
-// lostParts remembers which groups this node has led and leads no more. The zero value works; safe for concurrent use.
+// lostParts records the shards whose leadership this node has lost. The zero value is ready to use,
+// and it is safe for concurrent use.
 type lostParts struct {
 	mu     sync.Mutex
 	count  int
-	groups []uint32 // the last ones, oldest first
+	groups []uint32 // The most recent losses, oldest first.
 
-	withSlots atomic.Int64 // when the last group with slots was lost, in Unix ns
+	withSlots atomic.Int64 // When the last group with slots was lost, in Unix ns.
 }
 
-// lostRemembered is how many losses are remembered. A node has rarely more while a client walks through its keys.
+// lostRemembered is the number of losses kept. A node rarely has more during one scan.
 const lostRemembered = 127
 
 func (l *lostParts) add(group uint32) {
@@ -269,7 +277,7 @@ func (l *lostParts) add(group uint32) {
 	}
 }
 
-// latest returns the groups of the last losses.
+// latest returns the shards of the last n losses.
 func (l *lostParts) latest(n int) []uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -283,11 +291,11 @@ func (l *lostParts) times() int {
 	return l.count
 }
 
-// LostParts counts the times that this node has ceased to lead a group. A client that walks through the keys (SCAN) goes on here with
-// what it has begun: the cursor has this number from the beginning of the walk.
+// LostParts returns how often this node has lost a leadership. A SCAN cursor stores the value from
+// the start of the scan, so that it can continue over the same shards.
 func (rd *Reads) LostParts() int { return rd.lostParts.times() }
 
-// NoteLeadershipLost notes that this node no longer answers for a group's keys.
+// NoteLeadershipLost records that this node no longer leads a shard.
 func (rd *Reads) NoteLeadershipLost(group uint32) {
 	rd.lostParts.add(group)
 	if len(rd.n.Map().RangesOf(group)) > 0 {

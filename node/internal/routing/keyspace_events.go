@@ -6,15 +6,16 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// NotifyMoved notes that slots or leaderships may have left this node.
+// NotifyMoved signals that slots or leaderships may have left this node.
 func (rt *Router) NotifyMoved() {
 	if rt.n.Options.OnMove != nil {
 		rt.n.Options.OnMove()
 	}
 }
 
-// GroupEvents returns what hears the keyspace events of a group, if somebody wants to know: they are
-// announced by the node that leads it, and in plain mode by each node to its own clients.
+// GroupEvents returns the handler for a shard's keyspace events, or nil if there is no consumer. In
+// cluster mode, the leader publishes them. In plain mode, each node publishes them to its own
+// clients.
 func (rt *Router) GroupEvents(group uint32) func(class byte, event string, db int, key []byte) {
 	if rt.n.Options.OnEvent == nil {
 		return nil
@@ -32,7 +33,8 @@ func (rt *Router) GroupEvents(group uint32) func(class byte, event string, db in
 	}
 }
 
-// GroupListening returns what says whether anybody wants to know of a group's keyspace events.
+// GroupListening returns a function that reports whether a shard's keyspace events have any
+// consumer.
 func (rt *Router) GroupListening(group uint32) func() bool {
 	if rt.n.Options.Listening == nil {
 		return nil
@@ -40,8 +42,9 @@ func (rt *Router) GroupListening(group uint32) func() bool {
 	return func() bool { return rt.n.Options.Listening() || rt.eventsAway(group) }
 }
 
-// eventsAway reports whether this node announces a group's events for others. Each node of a server in plain mode announces what its replicas
-// apply, and with several groups it needn't have one of each. A witness applies nothing.
+// eventsAway reports whether this node must forward a shard's events. Each plain-mode node
+// publishes the events of its own replicas, so the leader forwards them to nodes without a replica
+// and to witnesses, which apply nothing.
 func (rt *Router) eventsAway(group uint32) bool {
 	if rt.n.Options.Notifies == nil || !rt.n.Options.Notifies() || rt.n.ClusterMode() {
 		return false
@@ -52,7 +55,7 @@ func (rt *Router) eventsAway(group uint32) bool {
 		(m.Sharded() && len(mg.Members) < len(m.Nodes) || slices.ContainsFunc(mg.Members, func(id string) bool { return servingWitness(m, id) }))
 }
 
-// servingWitness reports whether a map has a server as a witness.
+// servingWitness reports whether the map lists a node as a witness that serves clients.
 func servingWitness(m *slots.Map, id string) bool { return m.Nodes[id] != nil && m.Nodes[id].Serves }
 
 // spreadEvent sends a keyspace event to the nodes without a replica of the group.

@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// PubSub passes messages of PUBLISH and SPUBLISH to the other nodes.
+// PubSub sends PUBLISH and SPUBLISH messages to other nodes.
 type PubSub struct {
 	n           *core.Core
-	shardSpread *spread // of messages of SPUBLISH
+	shardSpread *spread // For SPUBLISH.
 	spread      *spread
 }
 
@@ -36,17 +36,17 @@ func (p *PubSub) RegisterServices() {
 	}
 }
 
-// Messages of PUBLISH go to all nodes, and those of SPUBLISH to the slot's replicas (shard.go), over the peer link, not through a log: at
-// most once, in the order of their publisher, and nobody waits for them. A node
-// that can't be reached, or can't keep up, misses messages, as on the cluster
-// bus of Redis.
+// PUBLISH messages go to all nodes, and SPUBLISH messages to the slot's replicas (see
+// shard_pubsub.go). They travel over peer connections, not through a log. Delivery is asynchronous,
+// at most once, and in the publisher's order. As on Redis's cluster bus, an unreachable or slow
+// node misses messages.
 
 const (
-	maxMessageBytes = 16 << 20 // largest message: it shares the link with heartbeats
-	spreadQueue     = 64 << 20 // bytes that wait for one node; what comes then is dropped
-	spreadBatch     = 1 << 20  // bytes that travel together
+	maxMessageBytes = 16 << 20 // Limited because messages share the connection with heartbeats.
+	spreadQueue     = 64 << 20 // Queued bytes per node. Further messages are dropped.
+	spreadBatch     = 1 << 20  // Bytes per batch.
 	spreadLimit     = 2 * time.Second
-	spreadHead      = 16 // run and number of a batch
+	spreadHead      = 16 // Size of the batch header: run and number.
 )
 
 var (
@@ -56,24 +56,24 @@ var (
 
 // spread sends messages to the other nodes. Safe for concurrent use.
 type spread struct {
-	service byte          // by which the other nodes take batches
-	run     uint64        // names this process in its batches
-	limit   time.Duration // for the delivery of a batch
+	service byte          // The service that receives the batches.
+	run     uint64        // Identifies this process in its batches.
+	limit   time.Duration // Timeout for delivering a batch.
 
 	mu    sync.Mutex
-	queue map[string]*spreadTo // by node
+	queue map[string]*spreadTo // By node.
 	heard map[string]*spreadFrom
 }
 
-// spreadTo is what waits for one node.
+// spreadTo is the outgoing queue for one node.
 type spreadTo struct {
 	waiting []byte
-	number  uint64 // of the last batch
+	number  uint64 // Sequence number of the last batch.
 	sending bool
-	dropped int // messages, since that was last logged
+	dropped int // Messages dropped since the last log line.
 }
 
-// spreadFrom is what has come from one node. Its lock keeps batches apart.
+// spreadFrom is the receive state for one node. Its lock serializes batches.
 type spreadFrom struct {
 	mu          sync.Mutex
 	run, number uint64
@@ -83,12 +83,12 @@ func newSpread(service byte) *spread {
 	return &spread{service: service, run: rand.Uint64(), limit: spreadLimit, queue: map[string]*spreadTo{}, heard: map[string]*spreadFrom{}}
 }
 
-// Spread hands a message to all other nodes. It doesn't wait for them.
+// Spread sends a message to all other nodes. It does not block.
 func (p *PubSub) Spread(channel, payload []byte) error {
 	return p.spreadTo(p.spread, func(*slots.Map, *slots.Node) bool { return true }, channel, payload)
 }
 
-// spreadTo hands a message to those of the other nodes that want it.
+// spreadTo queues a message for the other nodes that wants selects.
 func (p *PubSub) spreadTo(s *spread, wants func(*slots.Map, *slots.Node) bool, channel, payload []byte) error {
 	if !p.n.Clustered() {
 		return nil
@@ -103,13 +103,13 @@ func (p *PubSub) spreadTo(s *spread, wants func(*slots.Map, *slots.Node) bool, c
 			to = append(to, id)
 		}
 	}
-	// The goroutine that empties a queue is owned by Node. It stops when the queue is empty or n.stop closes; Close waits.
+	// A sender goroutine exits when its queue is empty or the node stops.
 	s.add(to, channel, payload, func(id string, q *spreadTo) bool { return p.n.Spawn(func() { p.sendSpread(s, id, q) }) })
 	s.keep(m.Nodes)
 	return nil
 }
 
-// add has a message wait for nodes. send starts who empties a queue, if nobody does.
+// add queues a message for nodes, and calls send for each queue that has no sender.
 func (s *spread) add(to []string, channel, payload []byte, send func(id string, q *spreadTo) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,7 +137,8 @@ func (s *spread) keep(nodes map[string]*slots.Node) {
 	maps.DeleteFunc(s.queue, func(id string, q *spreadTo) bool { return nodes[id] == nil && !q.sending })
 }
 
-// next takes the next batch off a queue, and returns how many messages were dropped before it. Without one nobody empties the queue any more.
+// next dequeues a batch and returns the number of messages dropped before it. After a nil batch,
+// the sender must exit.
 func (s *spread) next(q *spreadTo, stopping bool) (batch []byte, dropped int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +176,7 @@ func (p *PubSub) postSpread(s *spread, id string, to *slots.Node, batch []byte) 
 	return err
 }
 
-// cut takes the next batch off a queue, at least one message; nil if there is none.
+// cut dequeues a batch of at least one message, or returns nil if the queue is empty.
 func (s *spread) cut(q *spreadTo) []byte {
 	if len(q.waiting) == 0 {
 		q.waiting = nil
@@ -201,8 +202,7 @@ func (s *spread) cut(q *spreadTo) []byte {
 	return batch
 }
 
-// appendMessage appends a message as it stands in a batch: both lengths, then
-// channel and payload.
+// appendMessage encodes a message as both lengths, followed by the channel and the payload.
 func appendMessage(dst, channel, payload []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(channel)))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(payload)))
@@ -221,8 +221,8 @@ func nextMessage(b []byte) (channel, payload, rest []byte, err error) {
 	return b[:c:c], b[c : c+p : c+p], b[c+p:], nil
 }
 
-// servePublish delivers a batch to this node's subscribers, unless a later one
-// of the same node has come before it: order counts for more than delivery.
+// servePublish delivers a batch to local subscribers. It drops the batch if a later one from the
+// same node has arrived, because order matters more than delivery.
 func (p *PubSub) servePublish(_ context.Context, from string, req []byte) ([]byte, error) {
 	return nil, p.spread.receive(from, req, p.n.Options.OnMessage)
 }

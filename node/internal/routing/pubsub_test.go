@@ -32,7 +32,7 @@ func TestSpreadBatches(t *testing.T) {
 		batches = append(batches, b)
 	}
 	for _, b := range batches {
-		for range 1 + rnd.IntN(2) { // the second time it is old
+		for range 1 + rnd.IntN(2) { // The second delivery is a duplicate.
 			if _, err := ps.servePublish(t.Context(), "a", bytes.Clone(b)); err != nil {
 				t.Fatal(err)
 			}

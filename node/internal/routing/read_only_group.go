@@ -5,8 +5,8 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// replicaReads is the part of transport.Group that is about writes and their scripts, for a replica that only reads: the
-// leader decides about them, and nothing waits here.
+// replicaReads implements the write-related methods of transport.Group for a read-only replica. The
+// leader makes these decisions, and nothing blocks here.
 type replicaReads struct{}
 
 func (replicaReads) WriteRefusal() fsm.WriteRefusal          { return fsm.NoRefusal }

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Router says which group serves a key and where its leader is.
+// Router finds the shard that serves a key, and that shard's leader.
 type Router struct {
 	n         *core.Core
 	leaders   *core.Leaders
@@ -40,29 +40,28 @@ type (
 		IsCutOff() bool
 		GroupDownReply(m *slots.Map, mg *slots.Group, what string) string
 	}
-	routerEvents interface { // of keys, for nodes without a replica
+	routerEvents interface { // Sends keyspace events to nodes without a replica.
 		spreadEvent(group uint32, channel, payload []byte)
 	}
 )
 
 // NewRouter returns the Router of a node.
-func NewRouter(n *core.Core, leaders *core.Leaders, shifts routerSteps,
+func NewRouter(n *core.Core, leaders *core.Leaders, steps routerSteps,
 	forwarder *forward.Forwarder, loading routerLoading, health routerHealth,
 	events routerEvents) Router {
-	return Router{n: n, leaders: leaders, steps: shifts, forwarder: forwarder,
+	return Router{n: n, leaders: leaders, steps: steps, forwarder: forwarder,
 		loading: loading, health: health, events: events}
 }
 
 // Cluster reports whether hash slots are visible to clients.
 func (rt *Router) Cluster() bool { return rt.n.ClusterMode() }
 
-// Clustered reports whether this node is one of several, or meant to be. A node alone in plain mode becomes that while it
-// runs: see grow.go.
+// Clustered reports whether this node belongs to a cluster or is configured to. A standalone node
+// can become clustered while it runs.
 func (rt *Router) Clustered() bool { return rt.n.Clustered() }
 
-// Route returns the group that serves a slot here, or the error reply that
-// sends the client elsewhere. While the group has no leader that serves, it
-// waits a little.
+// Route returns the local shard that serves a slot, or an error reply such as a redirect. It waits
+// briefly if the shard has no serving leader.
 func (rt *Router) Route(slot int) (*store.Group, string) {
 	return rt.route(slot, false, core.RedirectWait)
 }
@@ -93,7 +92,7 @@ func (rt *Router) route(slot int, tls bool, wait time.Duration) (*store.Group, s
 		return g, ""
 	}
 	if g := rt.n.GroupOfSlot(slot); g != nil && g.Serving() != 0 {
-		return g, "" // nearly always
+		return g, "" // The fast path.
 	}
 	if why := rt.n.Refusal(); why != "" {
 		return nil, why
@@ -118,7 +117,7 @@ func (rt *Router) route(slot int, tls bool, wait time.Duration) (*store.Group, s
 			return g, ""
 		}
 		rt.leaders.RequestHints(m, mg.ID, mg.Members)
-		// An open replica waits for an election at the most, or applies its log.
+		// An open replica is only waiting for an election or replaying its log.
 		if late := time.Since(arrived) > wait || rt.leaders.MarkMissing(mg.ID) > core.RedirectWait; (late || g == nil) && rt.loading.LoadingSlot(slot) {
 			return nil, core.ErrLoading
 		} else if late {
@@ -130,7 +129,8 @@ func (rt *Router) route(slot int, tls bool, wait time.Duration) (*store.Group, s
 	}
 }
 
-// Leaderless returns a group with slots of which this node knows no leader, in plain mode with several groups; 0: there is none.
+// Leaderless returns a shard that has slots but no known leader, or 0. It is for plain mode with
+// several shards.
 func (rt *Router) Leaderless() uint32 {
 	m := rt.n.Map()
 	for _, id := range m.GroupIDs() {
@@ -141,11 +141,11 @@ func (rt *Router) Leaderless() uint32 {
 	return 0
 }
 
-// awaitServing gives a group of plain mode, which nobody else could serve, time
-// to become ready: it elects itself just after the start.
+// awaitServing waits briefly until a plain-mode shard has elected itself after startup. No other
+// node could serve it.
 func (rt *Router) awaitServing(g *store.Group) {
 	if g.Serving() != 0 {
-		return // nearly always, and without a look at the clock
+		return // The fast path avoids reading the clock.
 	}
 	for deadline := time.Now().Add(core.RedirectWait); g.Serving() == 0 && time.Now().Before(deadline); {
 		if !rt.n.Sleep(context.Background(), core.LeaderPoll) {
@@ -154,9 +154,9 @@ func (rt *Router) awaitServing(g *store.Group) {
 	}
 }
 
-// leaderElsewhere returns the other node that leads the slot's group: by Raft's own
-// knowledge where this node has a replica, by the map and what leaders have said otherwise, and by what others hear where
-// this node is cut off from it. nil if it isn't known or the node doesn't answer.
+// leaderElsewhere returns the other node that leads a slot's shard, or nil if it is unknown or
+// down. It asks the local replica if there is one, and otherwise uses the slot map and
+// announcements. If this node is cut off from the leader, it uses hints from peers.
 func (rt *Router) leaderElsewhere(slot int) *slots.Node {
 	m := rt.n.Map()
 	mg := m.Serving(slot)
@@ -165,11 +165,12 @@ func (rt *Router) leaderElsewhere(slot int) *slots.Node {
 	}
 	id := rt.leaders.LeaderOf(mg)
 	if g := rt.n.Groups()[mg.ID]; g != nil {
-		if now, _ := g.Leader(); now != "" || slices.Contains(mg.Members, rt.n.ID()) { // one that was removed hears of none
+		// A removed replica hears from no leader.
+		if now, _ := g.Leader(); now != "" || slices.Contains(mg.Members, rt.n.ID()) {
 			id = now
 		}
 	} else if rt.health.IsCutOff() {
-		id = "" // the map is of the past
+		id = "" // The map is stale.
 	}
 	if id == "" {
 		id = rt.leaders.HintedLeader(mg.ID)
@@ -181,8 +182,7 @@ func (rt *Router) leaderElsewhere(slot int) *slots.Node {
 	return node
 }
 
-// MovedTo returns the error reply that sends a client to another node. As in Redis there are no brackets around
-// an address of IPv6.
+// MovedTo returns the MOVED reply for a node. As in Redis, an IPv6 address has no brackets.
 func (rt *Router) MovedTo(slot int, to *slots.Node, tls bool) string {
 	preferred := ""
 	if rt.n.Options.Endpoint != nil {
@@ -191,8 +191,8 @@ func (rt *Router) MovedTo(slot int, to *slots.Node, tls bool) string {
 	return fmt.Sprintf("MOVED %d %s:%d", slot, to.Endpoint(preferred), to.ClientPort(tls))
 }
 
-// Redirect returns the error reply for a command of a slot after this node
-// turned out not to lead its group.
+// Redirect returns the error reply for a command that failed because this node does not lead the
+// slot's shard.
 func (rt *Router) Redirect(slot int) string { return rt.redirect(slot, false) }
 
 // RedirectTLS is Redirect for a client with TLS.
@@ -213,8 +213,8 @@ func (rt *Router) redirect(slot int, tls bool) string {
 	return redirect
 }
 
-// awaitStepDown waits until this node's replica doesn't serve a slot any more. Its group has said so already, but it may
-// have learned of the next leader's term from others before the one that leaves has noticed.
+// awaitStepDown waits until the local replica stops serving a slot. The shard can learn of a newer
+// term from its peers, and reject a command, before the old leader has stepped down.
 func (rt *Router) awaitStepDown(slot int) {
 	g := rt.n.GroupOfSlot(slot)
 	if g == nil {
@@ -234,7 +234,8 @@ func (rt *Router) Local(slot int) *store.Group { return rt.n.GroupOfSlot(slot) }
 // GroupOf returns this node's replica of the key's group, or nil.
 func (rt *Router) GroupOf(key []byte) *store.Group { return rt.n.GroupOfSlot(int(hashslot.Of(key))) }
 
-// shards returns this node's replicas of the groups of a server in plain mode, in the order of their first slot.
+// shards returns this node's replicas of the groups of a server in plain mode, in the order of
+// their first slot.
 func (rt *Router) shards(groups map[uint32]*store.Group) (all []*store.Group) {
 	m := rt.n.Map()
 	if !m.Sharded() {
@@ -253,8 +254,8 @@ func (rt *Router) shards(groups map[uint32]*store.Group) (all []*store.Group) {
 	return all
 }
 
-// Led returns the groups that this node leads, in the order of their first slot. In plain mode, where several nodes look like one server,
-// these are its replicas of all groups.
+// Led returns the groups that this node leads, in the order of their first slot. In plain mode,
+// where several nodes look like one server, these are its replicas of all groups.
 func (rt *Router) Led() []*store.Group {
 	groups := rt.n.Groups()
 	if !rt.n.ClusterMode() {
@@ -276,7 +277,8 @@ func (rt *Router) Led() []*store.Group {
 		if r := m.RangesOf(id); len(r) > 0 {
 			found = append(found, led{r[0].First, g})
 		} else if mg := m.Groups[id]; mg != nil && mg.Preferred == rt.n.ID() {
-			found = append(found, led{len(m.Slots), g}) // a master without slots has functions and runs scripts without keys
+			// A primary without slots still has functions and runs keyless scripts.
+			found = append(found, led{len(m.Slots), g})
 		}
 	}
 	sort.Slice(found, func(i, j int) bool { return found[i].first < found[j].first })
@@ -287,8 +289,8 @@ func (rt *Router) Led() []*store.Group {
 	return out
 }
 
-// AppendRedirect is the machine's reply for a slot that its group doesn't own:
-// it must not wait, as it runs while an entry is applied.
+// AppendRedirect writes the state machine's reply for a slot that its shard does not own. It runs
+// while an entry is applied, so it must not block.
 func (rt *Router) AppendRedirect(reply *resp.Writer, slot uint16) {
 	if !rt.n.ClusterMode() {
 		reply.Error(fsm.Strayed)

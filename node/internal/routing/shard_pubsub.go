@@ -6,9 +6,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Subscribers of a shard channel are where the channel's slot is served, and at the replicas of that master, as in Redis 7.0.
+// As in Redis 7.0, clients subscribe to a shard channel on the primary of its slot or on that
+// primary's replicas.
 
-// HearsSlot reports whether clients of this node can subscribe to channels of a slot. It doesn't wait.
+// HearsSlot reports whether this node's clients can subscribe to the channels of a slot. It does
+// not block.
 func (p *PubSub) HearsSlot(slot int) bool {
 	if p.serves(slot) {
 		return true
@@ -18,7 +20,7 @@ func (p *PubSub) HearsSlot(slot int) bool {
 	return self != nil && replicates(m, self, m.Serving(slot))
 }
 
-// serves reports whether this node serves a slot at this moment. It doesn't wait.
+// serves reports whether this node currently serves a slot. It does not block.
 func (p *PubSub) serves(slot int) bool {
 	if !p.n.ClusterMode() {
 		return true
@@ -31,8 +33,8 @@ func (p *PubSub) serves(slot int) bool {
 	return g != nil && g.Serving() != 0
 }
 
-// replicates reports whether a node is a replica of the master that a group belongs to. While the group elects its leader it
-// still is.
+// replicates reports whether a node is a replica of a shard's primary. That remains true during an
+// election.
 func replicates(m *slots.Map, n *slots.Node, g *slots.Group) bool {
 	if g == nil || n.Of == "" {
 		return false
@@ -41,7 +43,8 @@ func replicates(m *slots.Map, n *slots.Node, g *slots.Group) bool {
 	return g.Preferred == n.Of || of != nil && g.Leader == of.ID
 }
 
-// SpreadShard hands a message of SPUBLISH to the other nodes that hear the slot. It doesn't wait for them.
+// SpreadShard sends an SPUBLISH message to the other nodes that accept subscribers for the slot. It
+// does not block.
 func (p *PubSub) SpreadShard(slot int, channel, payload []byte) error {
 	return p.spreadTo(p.shardSpread, func(m *slots.Map, to *slots.Node) bool {
 		g := m.Serving(slot)
@@ -49,7 +52,8 @@ func (p *PubSub) SpreadShard(slot int, channel, payload []byte) error {
 	}, channel, payload)
 }
 
-// Followed returns this node's replicas of the groups that its master leads, if it is a replica. What is read there may be old.
+// Followed returns the local replicas of the shards of this node's primary. Their data may be
+// stale.
 func (p *PubSub) Followed() (all []*store.Group) {
 	groups := p.n.Groups()
 	for _, id := range p.toFollow() {
@@ -60,7 +64,7 @@ func (p *PubSub) Followed() (all []*store.Group) {
 	return all
 }
 
-// toFollow returns the groups that this node's master leads, if it is a replica. It may have yet to join them.
+// toFollow returns the shards of this node's primary, including those without a local replica yet.
 func (p *PubSub) toFollow() (all []uint32) {
 	m := p.n.Map()
 	self := m.Nodes[p.n.ID()]
@@ -82,7 +86,8 @@ func (p *PubSub) InShard() bool {
 	return p.n.ClusterMode() && self != nil && m.MasterOf(self) != nil
 }
 
-// ShardUpstream returns how this node, if it is a replica in cluster mode, stands with its master, and how far it is in the log.
+// ShardUpstream returns the state of the link to the primary and the applied index, if this node is
+// a replica in cluster mode.
 func (p *PubSub) ShardUpstream() (up core.Upstream, applied uint64, ok bool) {
 	m := p.n.Map()
 	self := m.Nodes[p.n.ID()]
@@ -97,7 +102,7 @@ func (p *PubSub) ShardUpstream() (up core.Upstream, applied uint64, ok bool) {
 		up.Heard = g.Raft().LastContact
 		applied = max(applied, g.Status().Applied)
 	}
-	if applied == 0 && len(p.toFollow()) > 0 { // it hasn't begun
+	if applied == 0 && len(p.toFollow()) > 0 { // Replication has not started.
 		up.Up, up.Syncing = false, true
 	}
 	return up, applied, true

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// CheckSettings asks the other nodes whether they can take values. Those that don't answer aren't waited for.
+// CheckSettings asks the other nodes to validate values. It ignores nodes that do not respond.
 func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte) error {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
@@ -31,9 +31,10 @@ func (st *Settings) CheckSettings(ctx context.Context, values map[string][]byte)
 	})
 }
 
-// SetSettings has the control group make a change of the settings, and waits for the nodes that can be reached to have it in
-// force. slots.ErrSettingsChanged and slots.ErrUsersChanged say that another change was faster. A *SettingsRefusedError says that it is made and
-// that a node can't follow. After ErrSettingsNotMade nothing has changed.
+// SetSettings commits a change and waits until all reachable nodes have applied it.
+// slots.ErrSettingsChanged and slots.ErrUsersChanged mean that a concurrent change won. A
+// *SettingsRefusedError means that the change is committed but a node cannot apply it. After
+// ErrSettingsNotMade, nothing has changed.
 func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 	f := st.settings.Load()
 	if f == nil {
@@ -47,7 +48,7 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 	applying, cancel := applyContext(ctx, &s)
 	defer cancel()
 	refusal := func(at string, a settingsAnswer) error {
-		if a.Revision != s.Revision { // a later one has its own answers
+		if a.Revision != s.Revision { // The errors belong to a later revision.
 			return nil
 		}
 		for directive, why := range a.Refused {
@@ -63,7 +64,7 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 		a, reached := st.awaitOther(ctx, applying, other, s.Revision)
 		switch {
 		case !reached:
-			return nil // it asks before it serves again
+			return nil // The node catches up before it serves again.
 		case a.Revision < s.Revision:
 			return ErrSettingsUncertain
 		}
@@ -86,8 +87,8 @@ func (st *Settings) SetSettings(ctx context.Context, s slots.Settings) error {
 // an overloaded machine.
 const deriveLimit = 30 * time.Second
 
-// applyContext returns the context in which to wait for nodes to apply the committed change s. If
-// s contains secrets, the context outlasts the deadline of ctx, but not its cancellation.
+// applyContext returns the context in which to wait for nodes to apply the committed change s. If s
+// contains secrets, the context outlasts the deadline of ctx, but not its cancellation.
 func applyContext(ctx context.Context, s *slots.Settings) (context.Context, context.CancelFunc) {
 	if len(s.Secrets) == 0 {
 		return context.WithCancel(ctx)
@@ -118,15 +119,15 @@ func (st *Settings) awaitOther(ctx, applying context.Context, other *slots.Node,
 	}
 }
 
-// SettingsRefusedError says that a node can't put a value in force that the cluster has agreed on.
+// SettingsRefusedError means that a node cannot apply a committed value.
 type SettingsRefusedError struct{ Node, Directive, Reason string }
 
 // Error implements error.
 func (e *SettingsRefusedError) Error() string { return "node " + e.Node + ": " + e.Reason }
 
-// propose enters a change, again and again until it is known what became of it.
+// propose retries a change until its outcome is known or ctx ends.
 func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string) error {
-	sent := false // it may be in a log
+	sent := false // Whether an attempt may have reached a log.
 	for {
 		c, reachable := st.n.Control(), false
 		if c != nil {
@@ -145,7 +146,8 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 				if !strings.Contains(err.Error(), known.Error()) {
 					continue
 				}
-				// By another change, or by this one, whose first answer was lost.
+				// The conflict may be with an earlier attempt of this change whose response was
+				// lost.
 				if sent && st.madeBefore(ctx, s.Revision, name) {
 					return nil
 				}
@@ -165,7 +167,7 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 	}
 }
 
-// notMade reports whether an error of change says for certain that nothing was entered.
+// notMade reports whether an error from Propose guarantees that nothing was committed.
 func notMade(err error) bool {
 	if planted.On(planted.UncertainSettingsRefused) {
 		return true
@@ -181,13 +183,13 @@ func notMade(err error) bool {
 	return false
 }
 
-// madeBefore waits for the revision that a change was to make, and reports whether it was that one.
+// madeBefore waits for a revision and reports whether the named change created it.
 func (st *Settings) madeBefore(ctx context.Context, revision uint64, name string) bool {
 	core.Poll(ctx, func() bool { s := st.n.Map().Settings; return s != nil && s.Revision >= revision })
 	return st.n.Map().Settings.Made(name)
 }
 
-// askOthers asks all other nodes that can be reached, and returns one of their errors.
+// askOthers calls ask concurrently for all other live nodes, and returns one of the errors.
 func (st *Settings) askOthers(ctx context.Context, ask func(context.Context, *slots.Node) error) error {
 	var asked sync.WaitGroup
 	var errs []error

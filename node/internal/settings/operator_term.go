@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// OperatorTerms has the control group remember the terms of those who operate this server by programs: see slots.StaleTermError.
+// OperatorTerms stores the fencing terms of programs that operate this server in the control group.
+// See slots.StaleTermError.
 type OperatorTerms struct {
 	n        core.MapWriter
 	settings operatorTermsSettings
@@ -28,17 +29,19 @@ func NewOperatorTerms(n core.MapWriter, settings operatorTermsSettings) Operator
 	return OperatorTerms{n: n, settings: settings}
 }
 
-// errNoTerms: a node that is alone has no control group, and whoever takes it in brings one with other terms.
+// errNoTerms is returned by a standalone node. It has no control group, and a cluster that it joins
+// has its own terms.
 var errNoTerms = errors.New("a single server cannot store an operator term: start it with its own address in " +
 	"quorate-initial-nodes to make it the first node of a multi-node server")
 
-// errTermUnknown is what follows from a majority that doesn't answer.
+// errTermUnknown is returned if no majority responds.
 var errTermUnknown = errors.New("CLUSTERDOWN nothing was changed: a majority of the control group is unreachable")
 
-// levelTakes is how long is waited for the feature level of a server that has just begun.
+// levelTakes limits the wait for a new server's feature level to rise.
 const levelTakes = 3 * time.Second
 
-// Confirm has the control group take note of the term that ctx has. Once it returns nil nothing is changed any more by a lower one.
+// Confirm commits the operator term in ctx. After it returns nil, changes with a lower term are
+// rejected.
 func (t OperatorTerms) Confirm(ctx context.Context) error {
 	switch {
 	case slots.TermOf(ctx) == 0:

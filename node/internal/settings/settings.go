@@ -18,14 +18,14 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Settings has directives and users that hold on all nodes.
+// Settings replicates configuration directives and ACL users to all nodes.
 type Settings struct {
 	n       core.MapWriter
 	startup settingsStartup
 	memory  settingsMemory
 
-	settings atomic.Pointer[appliedSettings] // nil before FollowSettings
-	users    atomic.Uint64                   // revision of the users that OnUsers got last
+	settings atomic.Pointer[appliedSettings] // Nil before FollowSettings.
+	users    atomic.Uint64                   // The revision last passed to Options.OnUsers.
 }
 
 // The methods of other parts that Settings calls.
@@ -50,60 +50,64 @@ func (st *Settings) RegisterServices() {
 	})
 }
 
-// Directives that hold on all nodes are in the slot map, at a revision. A change of them is an entry of the control group, which says the
-// revision that it makes: so the same entry can be proposed again until somebody knows what became of it, and of two
-// changes at the same time one comes second and is made anew from the values of the first.
+// Cluster-wide directives are stored in the slot map with a revision. Each change is a control
+// group entry that names the revision it creates. It can therefore be proposed repeatedly until its
+// outcome is known. Of two concurrent changes, the second is rejected and redone on top of the
+// first.
 //
-// One goroutine puts the newest revision in force, as that may wait for the disk or for other groups. Whoever changes
-// settings waits for the nodes that answer. One that doesn't gets them before it serves again: a new leader first asks for the
-// newest revision (catchUp), unless it has heard from the control group's leader all the time.
+// One goroutine applies the newest revision, because that may block on the disk or on other groups.
+// The node that makes a change waits for all responding nodes. An unresponsive node catches up
+// before it serves again: a new leader first calls NewestSettings, which it may cut short only if
+// it has been in constant contact with the control leader.
 
-// settingsTimeout is how long is waited for a node that answers and doesn't follow, and by a new leader for the newest
-// settings.
+// settingsTimeout limits the wait for a responding node to apply a change, and a new leader's wait
+// for the newest settings.
 const settingsTimeout = time.Second
 
-// A node retries the settings that it could not apply. The pause doubles from firstSettingsRetry
-// up to lastSettingsRetry.
+// A node retries the settings that it could not apply. The pause doubles from firstSettingsRetry up
+// to lastSettingsRetry.
 const (
 	firstSettingsRetry = time.Second
 	lastSettingsRetry  = 30 * time.Second
 )
 
 var (
-	// ErrSettingsNotMade says for certain that a change of settings was not made, because the control group can't be reached.
+	// ErrSettingsNotMade means that a change was definitely not made, because the control group is
+	// unreachable.
 	ErrSettingsNotMade = errors.New("the control group has no leader that answers")
-	// ErrSettingsUncertain says that nobody knows yet whether it was.
+	// ErrSettingsUncertain means that the outcome of a change is not known yet.
 	ErrSettingsUncertain = errors.New("the control group did not respond in time")
 )
 
-// appliedSettings is what a node knows of the directives that hold on all nodes.
+// appliedSettings tracks the cluster-wide directives that this node has applied.
 type appliedSettings struct {
 	apply func(*slots.Settings) map[string]string
 	wake  chan struct{}
 	began time.Time
 
 	mu       sync.Mutex
-	revision uint64            // in force
-	refused  map[string]string // why values of it aren't, by name
-	inForce  chan struct{}     // closed with the next revision
+	revision uint64            // The applied revision.
+	refused  map[string]string // Errors of the directives that could not be applied, by name.
+	inForce  chan struct{}     // Closed when the next revision is applied.
 }
 
-// settingsAnswer says what a node has in force.
+// settingsAnswer reports which revision a node has applied.
 type settingsAnswer struct {
 	Revision uint64            `json:"revision"`
 	Refused  map[string]string `json:"refused,omitempty"`
 }
 
-// SharesSettings reports whether there are directives that hold on all nodes.
+// SharesSettings reports whether directives are replicated to all nodes.
 func (st *Settings) SharesSettings() bool {
 	return st.n.Clustered() && rules.OrFirst(st.n.Map().Level).Has(rules.ClusterSettings)
 }
 
-// levelTimeout is how long after a start is waited for the feature level: a new cluster begins with the first
-// one, and is at the newest when all nodes have reported.
+// levelTimeout is how long after startup a change waits for the feature level. A new cluster starts
+// at the first level and reaches the newest when all nodes have reported.
 const levelTimeout = 3 * time.Second
 
-// AwaitSharing is SharesSettings for who changes settings, perhaps as soon as the cluster is there.
+// AwaitSharing is like SharesSettings, but gives a newly formed cluster time to raise its feature
+// level.
 func (st *Settings) AwaitSharing(ctx context.Context) bool {
 	f := st.settings.Load()
 	if st.SharesSettings() || f == nil || !st.n.HighestLevel().Has(rules.ClusterSettings) {
@@ -114,9 +118,10 @@ func (st *Settings) AwaitSharing(ctx context.Context) bool {
 	return core.Poll(ctx, st.SharesSettings)
 }
 
-// FollowSettings has apply put the cluster's settings in force from now on, one revision after the other and not necessarily
-// each; it returns why single ones can't be, by name. check says whether this node can take values. It is called once,
-// before clients are served. While apply refuses a value, it is called again with the same revision.
+// FollowSettings starts applying the cluster's settings. It must be called once, before clients are
+// served. apply receives revisions in order, possibly skipping some, and returns the errors of
+// individual directives by name. While it refuses a value, it is called again with the same
+// revision. check validates proposed values for this node.
 func (st *Settings) FollowSettings(known uint64, apply func(*slots.Settings) map[string]string, check func(map[string][]byte) error) {
 	st.n.WhenClustered(func() { st.beginSettings(known, apply, check) })
 }
@@ -128,7 +133,8 @@ func (st *Settings) beginSettings(known uint64, apply func(*slots.Settings) map[
 		if err := json.Unmarshal(req, &revision); err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, settingsTimeout/2) // who asks waits longer
+		// Respond before the caller times out.
+		ctx, cancel := context.WithTimeout(ctx, settingsTimeout/2)
 		defer cancel()
 		return json.Marshal(f.await(ctx, revision))
 	})
@@ -140,15 +146,15 @@ func (st *Settings) beginSettings(known uint64, apply func(*slots.Settings) map[
 		return nil, check(values)
 	})
 	st.settings.Store(f)
-	// Owned by Node. Stops when n.stop closes; Close waits.
+	// The goroutine exits when the node stops.
 	st.n.Spawn(func() { st.followSettings(f) })
 }
 
 func (st *Settings) followSettings(f *appliedSettings) {
-	if st.startup.AwaitFiles() == core.ErrStopping { // appendfsync is about the log
+	if st.startup.AwaitFiles() == core.ErrStopping { // Applying appendfsync needs an open log.
 		return
 	}
-	var again <-chan time.Time // nil: nothing is refused
+	var again <-chan time.Time // Nil unless a value was refused.
 	backoff, due := retry.Backoff{Min: firstSettingsRetry, Max: lastSettingsRetry}, false
 	for {
 		if s, have := st.n.Map().Settings, f.answer().Revision; s != nil && (s.Revision > have || due && s.Revision == have) {
@@ -175,15 +181,15 @@ func (st *Settings) followSettings(f *appliedSettings) {
 		case <-again:
 			due = true
 		case <-changed:
-			st.putLimitsInForce() // likewise
+			st.putLimitsInForce()
 		case <-next:
-			// Who became leader while the settings changed may have begun with the thresholds before.
+			// A shard that elected this node during a change may still have the old thresholds.
 			st.putLimitsInForce()
 		}
 	}
 }
 
-// WakeSettings has the settings of a new map put in force.
+// WakeSettings signals that a new slot map may contain new settings.
 func (st *Settings) WakeSettings() {
 	if f := st.settings.Load(); f != nil {
 		select {
@@ -207,7 +213,7 @@ func (f *appliedSettings) put(a settingsAnswer) {
 	f.inForce = make(chan struct{})
 }
 
-// await returns what is in force when a revision is, or when ctx ends.
+// await waits until a revision is applied or ctx ends, and returns the current state.
 func (f *appliedSettings) await(ctx context.Context, revision uint64) settingsAnswer {
 	for {
 		f.mu.Lock()
@@ -224,7 +230,7 @@ func (f *appliedSettings) await(ctx context.Context, revision uint64) settingsAn
 	}
 }
 
-// SettingsRevision returns the revision of the cluster's settings that this node has in force; 0: none.
+// SettingsRevision returns the revision that this node has applied, or 0.
 func (st *Settings) SettingsRevision() uint64 {
 	if f := st.settings.Load(); f != nil {
 		return f.answer().Revision
@@ -232,12 +238,12 @@ func (st *Settings) SettingsRevision() uint64 {
 	return 0
 }
 
-// NewestSettings waits until this node has the settings in force that the cluster had agreed on when it was called,
-// or for as long as settingsPatience. It reports whether it knows that it has.
+// NewestSettings waits, for at most settingsTimeout, until this node has applied all settings
+// committed before the call. It reports whether that is certain.
 func (st *Settings) NewestSettings(ctx context.Context) bool {
 	f := st.settings.Load()
 	if f == nil || st.n.Control() == nil {
-		return true // it belongs to no cluster yet
+		return true // It belongs to no cluster yet.
 	}
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
@@ -254,14 +260,14 @@ func (st *Settings) NewestSettings(ctx context.Context) bool {
 	})
 }
 
-// inTouch reports whether this node has heard from a leader of the control group until now, or until that
-// one failed: whoever changed settings has waited for this node. So a failover takes no longer for their sake.
+// inTouch reports whether this node had contact with the control leader until recently. If so,
+// every change has waited for this node, and a failover need not wait for a confirmation.
 func (st *Settings) inTouch() bool {
 	c := st.n.Control()
 	return c != nil && time.Since(c.Raft().LastContact) < max(settingsTimeout, 4*st.n.Options.Timeout)
 }
 
-// LimitOps returns what makes a group's thresholds those of the configuration.
+// LimitOps returns the operations that set a shard's encoding thresholds to the configured values.
 func (st *Settings) LimitOps(m *fsm.Machine) (ops []fsm.Op) {
 	if st.n.Options.Limits == nil {
 		return nil
@@ -275,10 +281,10 @@ func (st *Settings) LimitOps(m *fsm.Machine) (ops []fsm.Op) {
 	return ops
 }
 
-// putLimitsInForce has the groups that this node leads take the thresholds of the configuration.
+// putLimitsInForce applies the configured encoding thresholds to the shards that this node leads.
 func (st *Settings) putLimitsInForce() {
 	if !st.SharesSettings() {
-		return // CONFIG SET does it
+		return // CONFIG SET applies them directly.
 	}
 	for id, g := range st.n.Groups() {
 		if g.Serving() == 0 {

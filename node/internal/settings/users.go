@@ -12,10 +12,9 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// SetUsers has the control group take the next revision of the cluster's users,
-// and waits for the nodes that can be reached to have it in force.
-// slots.ErrUsersChanged, perhaps from another node and then only its text, says that
-// there is one already. After other errors the outcome is unknown.
+// SetUsers commits the next revision of the cluster's users, and waits until reachable nodes have
+// applied it. slots.ErrUsersChanged, or its text from another node, means that the revision already
+// exists. After other errors, the outcome is unknown.
 func (st *Settings) SetUsers(ctx context.Context, u slots.Users) error {
 	level := st.n.Level()
 	for _, one := range u.All {
@@ -33,8 +32,8 @@ func (st *Settings) SetUsers(ctx context.Context, u slots.Users) error {
 // usersTimeout limits the wait for reachable nodes to apply a change of the users.
 const usersTimeout = time.Second
 
-// awaitUsers waits until this node and the others have the revision in force: who
-// has changed a password may use it next.
+// awaitUsers waits until all nodes have applied a revision, because a client may use a new password
+// immediately.
 func (st *Settings) awaitUsers(ctx context.Context, revision uint64) {
 	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
 	defer cancel()
@@ -54,20 +53,21 @@ func (st *Settings) awaitUsers(ctx context.Context, revision uint64) {
 	others.Wait()
 }
 
-// confirmedWithin is how long a node that starts looks for somebody who knows the newest users. With a majority it takes milliseconds.
+// confirmedWithin is how long a starting node waits for confirmation of the newest users. With a
+// majority, that takes milliseconds.
 const confirmedWithin = 3 * time.Second
 
-// OfCluster reports whether the users are those of a cluster. Else they are those of this node's own configuration.
+// OfCluster reports whether the users come from the cluster instead of the local configuration.
 func (st *Settings) OfCluster() bool { return st.n.CurrentCluster() != "" }
 
-// AwaitUsers waits until this node has the users in force that its cluster had agreed on when it was called. False: nobody has said so in time which these
-// are, as there may be no majority.
+// AwaitUsers waits until this node has applied all users committed before the call. It returns
+// false on timeout, for example without a majority.
 func (st *Settings) AwaitUsers(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, confirmedWithin)
 	defer cancel()
 	return core.Poll(ctx, func() bool {
 		if st.n.Refusal() != "" {
-			return true // it serves nobody
+			return true // The node serves no clients.
 		}
 		version, ok := st.n.NewestVersion(ctx)
 		return ok && core.Poll(ctx, func() bool {
@@ -77,9 +77,10 @@ func (st *Settings) AwaitUsers(ctx context.Context) bool {
 	})
 }
 
-// NotifyUsers passes on the users of a map, if anybody listens and they were ever changed.
+// NotifyUsers passes the users of a slot map to Options.OnUsers, if they were ever changed.
 func (st *Settings) NotifyUsers(m *slots.Map) {
-	if m.Users.Revision == 0 || st.n.Options.OnUsers == nil && !st.n.Options.Witness { // a witness lets no user in
+	// A witness has no users but still acknowledges the revision.
+	if m.Users.Revision == 0 || st.n.Options.OnUsers == nil && !st.n.Options.Witness {
 		return
 	}
 	if st.n.Options.OnUsers != nil {

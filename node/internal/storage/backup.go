@@ -9,9 +9,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Backup returns a file of the group that serves a slot, with its size, and with all that was acknowledged there before the call: the file
-// says in its Origin what it has. In cluster mode the group must be led by this node, in plain mode this node must have a replica; else
-// redirect is the error reply that sends a client elsewhere.
+// Backup returns an RDB file of the shard that serves a slot, and its size. The file contains all
+// writes acknowledged before the call, and its Origin describes its content. In cluster mode this
+// node must lead the shard, and in plain mode it must have a replica. Otherwise, redirect is the
+// error reply for the client.
 func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64, redirect string, err error) {
 	part, done, redirect, err := fl.backupPart(slot, kind)
 	if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) {
@@ -21,7 +22,7 @@ func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64
 		return nil, 0, redirect, err
 	}
 	defer done()
-	if part.Term == 0 { // deposed in that moment
+	if part.Term == 0 { // This node has just lost leadership.
 		return nil, 0, fl.router.Redirect(slot), nil
 	}
 	file, size, err = fl.snapshotFile(kind, []fsm.SnapshotPart{part})

@@ -19,14 +19,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Repair finds replicas that can't go on or differ from the others, and gets them their data anew.
+// Repair detects replicas that have failed or diverged, and rebuilds them.
 type Repair struct {
 	n         *core.Core
 	replicas  *core.Replicas
 	comparing comparing
-	givingUp  sync.Map // groups whose replica here is about to give up its data
-	refusals  sync.Map // of this node's replicas that have stopped at an entry: *refusal by group
-	renewals  sync.Map // origins of replicas that were renewed
+	givingUp  sync.Map // Shards whose local replica is about to discard its data.
+	refusals  sync.Map // A *refusal for each shard whose local replica has stopped at an entry.
+	renewals  sync.Map // Origins of the replicas that were rebuilt.
 }
 
 // NewRepair returns the Repair of a node.
@@ -40,63 +40,67 @@ func (rp *Repair) RegisterServices() {
 	rp.n.Mux.Handle(core.SvcRenew, rp.serveRenew)
 }
 
-// Replicas are compared while they serve (store/compare.go). Each group's leader does that from time to time. If a majority of the
-// voters holds the same and one replica something else, that one is taken out of service: it gives up what it has and gets it from the
-// others (store/discard.go). Where no majority agrees nobody can say who is right, so that it is only reported.
+// Each shard's leader periodically compares the replicas while they serve (see store/compare.go).
+// If a majority of the voters agrees and one replica differs, that replica discards its data and
+// copies it from the others (see store/discard.go). Without such a majority the correct state is
+// unknown, so the difference is only logged.
 //
-// Some differences an entry shows before that: see diverged.go.
+// Applying an entry can reveal a difference earlier: see divergence.go.
 
 type sumRequest struct {
 	Group uint32 `json:"group"`
-	Seed  uint64 `json:"seed"` // 0: only how far the replica is
+	Seed  uint64 `json:"seed"` // Zero requests only the replica's status.
 	Begin bool   `json:"begin"`
 }
 
 type sumReply struct {
-	Replica string    `json:"replica"` // its ID in the group
-	Release string    `json:"release"` // snapshots of another one may differ in form
-	Applied uint64    `json:"applied"` // by a machine that can be used; else 0
+	Replica string    `json:"replica"` // Its Raft server ID.
+	Release string    `json:"release"` // Snapshots of different releases may differ in format.
+	Applied uint64    `json:"applied"` // Zero if the state machine is unusable.
 	Sum     store.Sum `json:"sum"`
 
-	Unsound  bool     `json:"unsound,omitempty"`  // it lacks data that it had, or is about to give it up
-	Refused  *refusal `json:"refused,omitempty"`  // where it has stopped
-	Diverged []uint64 `json:"outvoted,omitempty"` // proposers whose state it has found wrong together with others
+	Unsound bool     `json:"unsound,omitempty"` // It has lost data or is about to discard it.
+	Refused *refusal `json:"refused,omitempty"` // The entry at which it has stopped.
+	// Proposers that it has outvoted together with other replicas.
+	Diverged []uint64 `json:"outvoted,omitempty"`
 }
 
-// progress says whether a replica has its sum behind the entry with that seed, or never will. at is that entry's index, 0 while it isn't known.
+// progress reports whether the replica has computed its digest for the seed, or never will. at is
+// the index of the seed's entry, or 0 if unknown.
 func (r *sumReply) progress(seed, at uint64) (ready, never bool) {
 	switch {
-	case r.Sum.Seed != seed: // it has started again
+	case r.Sum.Seed != seed: // The replica has restarted.
 		return false, true
-	case r.Sum.Index == 0: // or the snapshot of another one has brought it past the entry
+	case r.Sum.Index == 0: // A snapshot may have taken it past the entry.
 		return false, at > 0 && r.Applied >= at
 	}
 	return r.Sum.Ready, false
 }
 
-// renewRequest has a replica give up what it has.
+// renewRequest asks a replica to discard its data and rebuild.
 type renewRequest struct {
-	Group   uint32   `json:"group"`
-	Reason  string   `json:"reason"`
-	Refused *refusal `json:"refused,omitempty"` // what a majority has refused; nil: the leader says so
+	Group  uint32 `json:"group"`
+	Reason string `json:"reason"`
+	// The entry that a majority rejected; nil if the leader's comparison is the cause.
+	Refused *refusal `json:"refused,omitempty"`
 }
 
 const (
-	compareLook  = time.Second // between two looks whether it is time, or whether the others are through
-	compareLimit = time.Hour   // for all replicas to read their state
+	compareLook  = time.Second // Polling interval for the schedule and for digests.
+	compareLimit = time.Hour   // Time for all replicas to read their state.
 )
 
-// Compared is what has come of comparisons on this node.
+// Compared holds this node's statistics of replica comparisons.
 type Compared struct {
-	Done     int64     // comparisons of groups that this node led
-	Last     time.Time // zero: none
-	Differed int64     // how many of them found a difference
-	Renewed  int64     // replicas of this node that were replaced by what the others have
+	Done     int64     // Comparisons that this node ran as leader.
+	Last     time.Time // Zero if there was none.
+	Differed int64     // Comparisons that found a difference.
+	Renewed  int64     // Local replicas that were rebuilt.
 }
 
 type comparing struct{ done, last, differed, renewed atomic.Int64 }
 
-// Compared returns what has come of comparisons on this node.
+// Compared returns this node's statistics of replica comparisons.
 func (rp *Repair) Compared() Compared {
 	c := Compared{Done: rp.comparing.done.Load(), Differed: rp.comparing.differed.Load(), Renewed: rp.comparing.renewed.Load()}
 	if last := rp.comparing.last.Load(); last != 0 {
@@ -105,7 +109,7 @@ func (rp *Repair) Compared() Compared {
 	return c
 }
 
-// CompareLoop has the replicas of a group compared. ctx ends with the leadership.
+// CompareLoop periodically compares the replicas of a shard. ctx ends when leadership is lost.
 func (rp *Repair) CompareLoop(ctx context.Context, g *store.Group) {
 	for last := time.Now(); ; {
 		select {
@@ -135,7 +139,8 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 	waiting, at := map[string]bool{}, uint64(0)
 	for _, m := range members {
 		if r, err := rp.sumOf(ctx, m, sumRequest{Group: g.ID(), Seed: seed, Begin: true}); err == nil && r.Release == rp.n.Options.Release {
-			waiting[string(m.ID)] = true // witnesses, nodes that are down and those of other releases are left out
+			// This excludes witnesses, unreachable nodes and other releases.
+			waiting[string(m.ID)] = true
 		}
 	}
 	if err := g.Comparison.ProposeSeed(seed); err != nil {
@@ -180,18 +185,22 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 	reason := "its state differed from that of the majority of the replicas"
 	if odd[0] != g.Self() {
 		id, addr := rp.placeOf(odd[0], members)
-		return rp.n.Call(ctx, id, addr, core.SvcRenew, renewRequest{Group: g.ID(), Reason: reason}, nil) // others that differ have their turn next time
+		// The next comparison handles any other diverged replica.
+		return rp.n.Call(ctx, id, addr, core.SvcRenew, renewRequest{Group: g.ID(), Reason: reason}, nil)
 	}
-	// Who leads then may give the lead back at once, as the map prefers this node. The data goes all the same, when the others can do without it:
-	// else a wrong replica would go on leading until the next comparison, and so on.
+	// The new leader may return leadership at once, because the map prefers this node. The data is
+	// discarded anyway as soon as the others can spare it. Otherwise, the diverged replica would
+	// keep leading from one comparison to the next.
 	if err := g.HandOver(ctx); err != nil {
 		rp.n.Log.Warn("a diverged replica is the primary of its shard, and no other replica has taken over", "group", g.ID(), "reason", err)
 	}
-	rp.n.Spawn(func() { rp.rebuildReplica(g, reason) }) // ends when the replica is open again; not waited for, as this ends with the leadership
+	// Do not wait for the rebuild, which outlasts this node's leadership.
+	rp.n.Spawn(func() { rp.rebuildReplica(g, reason) })
 	return nil
 }
 
-// judge returns the replicas that differ. decided says that a majority of the voters agrees about what is right; else those returned are all.
+// judge returns the replicas that differ. decided reports whether a majority of the voters agrees.
+// If none does, all compared replicas are returned.
 func judge(members []raft.Server, sums map[string]uint64) (odd []string, decided bool) {
 	voters, votes := 0, map[uint64]int{}
 	for _, m := range members {
@@ -223,7 +232,7 @@ func judge(members []raft.Server, sums map[string]uint64) (odd []string, decided
 	return odd, decided
 }
 
-// placeOf returns the node of a replica, and where that is.
+// placeOf returns the ID and address of a replica's node.
 func (rp *Repair) placeOf(replica string, members []raft.Server) (id, addr string) {
 	id = slots.NodeOf(replica)
 	if node := rp.n.Map().Nodes[id]; node != nil {
@@ -237,7 +246,7 @@ func (rp *Repair) placeOf(replica string, members []raft.Server) (id, addr strin
 	return id, ""
 }
 
-// sumOf asks a replica of a group for its sum.
+// sumOf requests a replica's digest.
 func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r sumReply, err error) {
 	if id, addr := rp.placeOf(string(of.ID), []raft.Server{of}); id == rp.n.ID() {
 		r, err = rp.sumHere(req)
@@ -276,7 +285,7 @@ func (rp *Repair) sumHere(req sumRequest) (r sumReply, err error) {
 	return r, err
 }
 
-// serveSum implements svcSum.
+// serveSum implements core.SvcSum.
 func (rp *Repair) serveSum(_ context.Context, _ string, body []byte) ([]byte, error) {
 	var req sumRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -289,7 +298,7 @@ func (rp *Repair) serveSum(_ context.Context, _ string, body []byte) ([]byte, er
 	return json.Marshal(r)
 }
 
-// serveRenew implements svcRenew.
+// serveRenew implements core.SvcRenew.
 func (rp *Repair) serveRenew(ctx context.Context, from string, body []byte) ([]byte, error) {
 	var req renewRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -306,6 +315,7 @@ func (rp *Repair) serveRenew(ctx context.Context, from string, body []byte) ([]b
 	} else if leader, _ := g.Leader(); leader == g.Self() || slots.NodeOf(leader) != from {
 		return nil, errors.New("only the primary of a shard can report that its replicas differ")
 	}
-	rp.n.Spawn(func() { rp.rebuildReplica(g, req.Reason) }) // ends when the replica is open again
+	// The goroutine exits when the replica has reopened.
+	rp.n.Spawn(func() { rp.rebuildReplica(g, req.Reason) })
 	return nil, nil
 }

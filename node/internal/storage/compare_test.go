@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TestMajority: one that doesn't answer keeps nobody waiting once the others have decided, and learners have no say.
+// TestMajority checks that a silent voter does not delay a decided result, and that learners are
+// ignored.
 func TestMajority(t *testing.T) {
 	t.Parallel()
 	never := make(chan opinion)
@@ -73,7 +74,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestSumStanding: nobody waits for a replica that has missed the entry.
+// TestSumStanding checks that a comparison does not wait for a replica that has missed the entry.
 func TestSumStanding(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

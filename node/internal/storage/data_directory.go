@@ -24,47 +24,48 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// Several servers can be started in one directory, as people do who try out replication: only their ports differ.
-// Redis's servers share the names of their files there. Raft logs can't be shared, so the second server has
+// Users who try out replication often start several servers in one directory, with different ports.
+// Redis servers then share their file names. Raft logs cannot be shared, so the second server uses
 // a data directory with its port in the name.
 //
-// Which one is the second isn't always plain: a server whose port was changed must find its data, too. So the lock in
-// quorate-data says who uses it or has used it last. Data is left to another server only if that one runs, or if this one
-// and that one are known to be a master and its replica.
+// A different port does not always mean a different server, because a server whose port was changed
+// must still find its data. The lock file in quorate-data therefore records its current or last
+// user. A server leaves the data to another one only if that one is running, or if the two are
+// known to be a primary and its replica.
 
 // Place is the data directory of a server.
 type Place struct {
 	Dir  string
-	Lock *os.File // on it, for Options.Lock; nil: Open takes it
+	Lock *os.File // For Options.Lock. If nil, node.Open locks Dir.
 
-	made bool // the directory wasn't there before
+	made bool // Whether the directory was newly created.
 
 	mu   sync.Mutex
-	note placeNote // guarded by mu
+	note placeNote // Guarded by mu.
 }
 
-// placeNote is what the lock's file says about who has it, a line for each word. Releases that leave the file empty may
-// come and go.
+// placeNote is the content of the lock file, one line per field. Older releases, which leave the
+// file empty, may use the directory in between.
 type placeNote struct {
 	port     int
 	pid      int
-	master   string // "host port" if the data is a copy of another server's
-	removed  []int  // ports of servers that have used the data before
+	master   string // The primary's "host port", if the data is a replica.
+	removed  []int  // Ports of servers that have used the data before.
 	stopping bool
 }
 
 const maxRemoved = 16
 
-// Server is what FindPlace wants to know of the server that looks for its data.
+// Server describes the server whose data FindPlace looks for.
 type Server struct {
 	Port   int
-	Master string // "host port", from replicaof; "": none
+	Master string // The "host port" from replicaof, or "".
 }
 
-// stopLimit is how long a start waits for a server that stops.
+// stopLimit is how long startup waits for another server to shut down.
 const stopLimit = time.Minute
 
-// FindPlace returns where a server's data is or will be: in a directory shared, unless that is another server's.
+// FindPlace chooses a server's data directory. That is shared, unless it belongs to another server.
 func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (*Place, error) {
 	own := shared + "-" + strconv.Itoa(s.Port)
 	if _, err := os.Stat(own); err == nil {
@@ -85,15 +86,15 @@ func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (
 			log.Info("waiting for another server to finish shutting down, because it may own this data", "directory", shared, "reason", why)
 		}
 		if !retry.Sleep(ctx, 20*time.Millisecond) {
-			return &Place{Dir: shared}, nil // the server ends before it opens it
+			return &Place{Dir: shared}, nil // The server exits before it opens the directory.
 		}
 		if time.Now().After(deadline) {
-			return &Place{Dir: shared}, nil // which says by whom it is locked
+			return &Place{Dir: shared}, nil // Opening it reports who holds the lock.
 		}
 	}
 }
 
-// choose decides once. No place without an error: later.
+// choose makes one attempt. If it returns neither a Place nor an error, the caller should retry.
 func choose(shared, own string, s Server) (p *Place, why string, err error) {
 	_, err = os.Stat(shared)
 	made := errors.Is(err, fs.ErrNotExist)
@@ -106,7 +107,8 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		holder := fmt.Sprintf("a server on port %d uses %s", note.port, filepath.Base(shared))
 		switch {
 		case note.port == s.Port, note.port == 0 && time.Since(changed(shared)) > time.Second:
-			return &Place{Dir: shared}, "", nil // Open will say that it is locked, unless the port is found to be taken first
+			// Startup fails on the lock, or earlier on the port.
+			return &Place{Dir: shared}, "", nil
 		case note.port == 0, note.stopping, dying(note.pid):
 			return nil, holder, nil
 		case slices.Contains(note.removed, s.Port):
@@ -116,7 +118,7 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 	}
 	if note.port != 0 && note.port != s.Port {
 		switch {
-		case slices.Contains(note.removed, s.Port): // it has been this server's
+		case slices.Contains(note.removed, s.Port): // This server has used the data before.
 		case names(s.Master, note.port), exists(shared, s.Master):
 			why = "this server is a replica of a server that keeps its data in the same dir"
 		case names(note.master, s.Port):
@@ -129,7 +131,7 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		note.removed = note.removed[max(len(note.removed)-maxRemoved, 0):]
 	}
 	if _, err := os.Stat(datadir.IdentityPath(shared)); err == nil && note.master == "" {
-		s.Master = "" // clients have written to it, whatever the configuration still says
+		s.Master = "" // Clients have written to this data, whatever the configuration says.
 	}
 	p = &Place{Dir: shared, Lock: lock, made: made, note: placeNote{port: s.Port, pid: os.Getpid(), master: s.Master, removed: note.removed}}
 	if err := p.writeLocked(); err != nil {
@@ -139,7 +141,7 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 	return p, "", nil
 }
 
-// Follows notes whose copy the data is from now on, "" if it is nobody's.
+// Follows records the primary that the data replicates, or "" for none.
 func (p *Place) Follows(master string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -150,7 +152,7 @@ func (p *Place) Follows(master string) error {
 	return p.writeLocked()
 }
 
-// Leaves notes that the server stops: another one that is started waits for it.
+// Leaves records that the server is shutting down, so that a starting server waits for it.
 func (p *Place) Leaves() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,17 +163,17 @@ func (p *Place) Leaves() error {
 	return p.writeLocked()
 }
 
-// Close gives a place back that no node has opened, without a trace of one that wasn't there before. Once a node has closed the
-// lock it does nothing.
+// Close releases a Place that no node has opened, and removes the directory if it was newly
+// created. It has no effect after a node has closed the lock.
 func (p *Place) Close() {
 	if p.Lock == nil {
 		return
 	}
 	if names, err := descriptors.ReadDir(p.Dir); p.made && err == nil && len(names) == 1 {
-		_ = os.Remove(p.Lock.Name()) // if it stays, it harms nobody
+		_ = os.Remove(p.Lock.Name()) // A leftover file is harmless.
 		_ = os.Remove(p.Dir)
 	}
-	_ = p.Lock.Close() // the node may have done it, and nothing was written
+	_ = p.Lock.Close() // The node may have closed it, and no write is pending.
 }
 
 func (p *Place) writeLocked() error {
@@ -186,8 +188,8 @@ func (p *Place) writeLocked() error {
 	if p.note.stopping {
 		b.WriteString("stopping\n")
 	}
-	// The file can't be replaced, as the lock is on it. In one piece and the shorter end cut off after it: who reads it in
-	// between sees lines of both, of which the first count.
+	// The file holds the lock, so it cannot be replaced by a rename. Write it in one call and then
+	// truncate it. A concurrent reader may see old lines after the new ones, and uses the first.
 	if _, err := p.Lock.WriteAt(b.Bytes(), 0); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -197,7 +199,7 @@ func (p *Place) writeLocked() error {
 	return nil
 }
 
-// readPlace returns what the lock's file in a directory says; what can't be read says nothing.
+// readPlace parses a directory's lock file. An unreadable file counts as empty.
 func readPlace(dir string) (n placeNote) {
 	text, err := descriptors.ReadFile(filepath.Join(dir, "lock"))
 	if err != nil {
@@ -222,7 +224,7 @@ func readPlace(dir string) (n placeNote) {
 	return n
 }
 
-// changed returns when the lock's file was written last.
+// changed returns the modification time of the lock file.
 func changed(dir string) time.Time {
 	info, err := os.Stat(filepath.Join(dir, "lock"))
 	if err != nil {
@@ -231,13 +233,14 @@ func changed(dir string) time.Time {
 	return info.ModTime()
 }
 
-// dying reports whether a process was ended and still has its files: it may take a while to give its memory back.
+// dying reports whether a process is exiting but still holds its files. Freeing its memory can take
+// a while.
 func dying(pid int) bool {
 	line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 	return err == nil && len(line) == 0
 }
 
-// exists reports whether a master of this machine has a data directory beside the shared one.
+// exists reports whether a primary on this machine has a data directory next to the shared one.
 func exists(shared, master string) bool {
 	_, port, _ := strings.Cut(master, " ")
 	number, _ := strconv.Atoi(port)
@@ -245,18 +248,19 @@ func exists(shared, master string) bool {
 	return err == nil && names(master, number)
 }
 
-// WroteBeside reports whether a server that has its data in the same directory as this one wrote the RDB file that begins with
-// head: then it is a copy, which such servers write over each other's as Redis's do.
+// WroteBeside reports whether a server with a neighboring data directory wrote the RDB file that
+// starts with head. Such servers overwrite each other's RDB files, as Redis servers do.
 func (fl *Files) WroteBeside(head []byte) bool {
 	wrote := fsm.FileNode(bytes.NewReader(head))
-	dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(fl.n.Options.Dir), datadir.Name+"*")) // none if the path has brackets
+	// A path with brackets matches nothing.
+	dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(fl.n.Options.Dir), datadir.Name+"*"))
 	return wrote != "" && slices.ContainsFunc(dirs, func(dir string) bool {
 		id, err := datadir.ReadIdentity(dir)
 		return err == nil && dir != fl.n.Options.Dir && id.Node == wrote
 	})
 }
 
-// names reports whether a master, "host port", is the server of this machine that has a port.
+// names reports whether master ("host port") is the server with the given port on this machine.
 func names(master string, port int) bool {
 	host, text, _ := strings.Cut(master, " ")
 	if host == "" || text != strconv.Itoa(port) {
@@ -268,7 +272,7 @@ func names(master string, port int) bool {
 	if err != nil {
 		return false
 	}
-	here, _ := net.InterfaceAddrs() // none: loopback addresses are known all the same
+	here, _ := net.InterfaceAddrs() // Loopback addresses are recognized even if this fails.
 	return slices.ContainsFunc(ips, func(ip net.IPAddr) bool {
 		return ip.IP.IsLoopback() || slices.ContainsFunc(here, func(a net.Addr) bool {
 			n, ok := a.(*net.IPNet)
@@ -277,9 +281,10 @@ func names(master string, port int) bool {
 	})
 }
 
-// notifyOthers names directories of servers with other ports: a server whose port was changed may have its data in one.
+// notifyOthers logs the data directories of other ports, because a server whose port was changed
+// may have its data in one.
 func notifyOthers(shared string, log hclog.Logger) {
-	others, _ := filepath.Glob(shared + "-*") // the pattern is good unless the path has brackets, and then nothing is reported
+	others, _ := filepath.Glob(shared + "-*") // A path with brackets only suppresses the log line.
 	if len(others) > 0 {
 		log.Info("found data of servers with other ports: if you changed this server's port, set quorate-data-dir to its previous directory",
 			"directories", strings.Join(others, ", "))

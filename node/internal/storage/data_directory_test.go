@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// placed is a server of TestPlace that has its data somewhere.
+// placed is a simulated server with its data directory.
 type placed struct {
 	t    *testing.T
 	dir  string
@@ -46,7 +46,7 @@ func (p placed) has(suffix string) placed {
 	return p
 }
 
-// crash ends a server without a word.
+// crash stops a server without a graceful shutdown.
 func (p placed) crash() { p.Lock.Close() }
 
 func TestPlace(t *testing.T) {
@@ -105,7 +105,7 @@ func TestPlace(t *testing.T) {
 			}
 			p, err := FindPlace(context.Background(), dir, Server{7000, ""}, hclog.NewNullLogger())
 			if err != nil || p.Dir != dir || p.Lock != nil {
-				t.Fatalf("while it runs: %+v, %v", p, err) // opening it is refused
+				t.Fatalf("while it runs: %+v, %v", p, err) // Opening it is refused.
 			}
 			old.Close()
 			startAt(t, dir, 7000, master).has("").crash()

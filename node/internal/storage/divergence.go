@@ -17,29 +17,32 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// An entry shows that replicas differ if they disagree about which keys the last ones have changed (fsm.DivergedError). Who isn't like its
-// proposer stops there and asks the others, as nobody knows by himself who is wrong:
+// An entry reveals divergence if a replica disagrees with the proposer about which keys the
+// preceding entries changed (fsm.DivergedError). The replica cannot tell which of the two is wrong,
+// so it stops at the entry and polls the voters:
 //
-//   - A majority has applied the entry: this replica is wrong, and gets its data from them.
-//   - A majority has stopped there too, with the same state as this one: the proposer is wrong, a leader whose memory was
-//     damaged. They go on, and leave out what its entries say about its state. What these do to the data, they say as commands, so
-//     that nothing acknowledged is lost. That is written down first: after a restart the entries come again. Then the
-//     proposer is notified, asks the others itself, and gets its data from them.
-//   - Neither, for divergedWait: the process ends, as going on would spread what may be wrong.
+//   - If a majority has applied the entry, this replica is wrong and is rebuilt.
+//   - If a majority has stopped there with the same state, the proposer is wrong: it is a leader
+//     with corrupted memory. The replicas continue and ignore the state checks in its entries. They
+//     still apply its commands, so no acknowledged write is lost. They persist this decision first,
+//     because the entries are replayed after a restart. Then they notify the proposer, which
+//     verifies the result and is rebuilt.
+//   - If there is no majority within divergedWait, the process exits, because continuing could
+//     spread corrupted data.
 
 const (
 	divergedWait = 10 * time.Second
-	reportFor    = 10 * time.Minute // a proposer that can't be reached
+	reportFor    = 10 * time.Minute // How long to keep notifying an unreachable proposer.
 )
 
-// refusal says where a replica has stopped.
+// refusal identifies the entry at which a replica has stopped.
 type refusal struct {
-	Index  uint64 `json:"index"`  // of the entry
-	Origin uint64 `json:"origin"` // its proposer
-	Here   uint64 `json:"here"`   // the digest of the replica's own state there
+	Index  uint64 `json:"index"`  // The entry's index.
+	Origin uint64 `json:"origin"` // The entry's proposer.
+	Here   uint64 `json:"here"`   // The digest of the replica's own state at that entry.
 }
 
-// HandleDivergence is called when an entry has shown that this node's replica isn't like the one that proposed it.
+// HandleDivergence is called when an entry shows that the local replica differs from its proposer.
 func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
 	rp.n.Log.Error("this node's replica of a shard has diverged from the replica that proposed an entry", "group", g.ID(), "error", e)
 	r := &refusal{e.Index, e.Origin, e.Here}
@@ -49,7 +52,8 @@ func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
 	for until := time.Now().Add(divergedWait); said == unknown && time.Now().Before(until) && !rp.n.Stopping(); {
 		var unsound bool
 		if said, unsound = rp.pollVoters(context.Background(), g, r); unsound {
-			until = time.Now().Add(divergedWait) // its opinion counts once it has the data again
+			// Wait for the recovering replica, whose opinion counts once it has its data.
+			until = time.Now().Add(divergedWait)
 		}
 		if said == unknown {
 			rp.n.Sleep(context.Background(), compareLook/10)
@@ -66,17 +70,17 @@ func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
 	}
 }
 
-// opinion is what a replica, or a majority, says about an entry.
+// opinion is the verdict of a replica, or a majority, on an entry.
 type opinion uint8
 
 const (
 	unknown  opinion = iota
-	accepted         // it has applied the entry
-	refused          // it has stopped there as the one that asks, or leaves out what the entry's proposer says
+	accepted         // It has applied the entry.
+	refused          // It has stopped with the same state, or has already outvoted the proposer.
 )
 
-// pollVoters asks a group's voters about an entry and returns what a majority says. Who lacks data that it had may not vote, and has no
-// say here either: unsound reports whether there is such a one.
+// pollVoters returns the majority's verdict on an entry. A replica that has lost data may not vote
+// in Raft and is ignored here too. unsound reports whether there was such a replica.
 func (rp *Repair) pollVoters(ctx context.Context, g *store.Group, r *refusal) (said opinion, unsound bool) {
 	ctx, cancel := context.WithTimeout(ctx, compareLook)
 	defer cancel()
@@ -98,13 +102,14 @@ func (rp *Repair) pollVoters(ctx context.Context, g *store.Group, r *refusal) (s
 	return said, lacks.Load()
 }
 
-// majority returns what more than half of the voters say. All are asked at once, so that one that can't be reached doesn't keep the others
-// from being heard.
+// majority returns the opinion of more than half of the voters. It asks them concurrently, so that
+// an unreachable voter does not delay the result.
 func majority(members []raft.Server, ask func(raft.Server) opinion) opinion {
 	voters := slices.DeleteFunc(slices.Clone(members), func(m raft.Server) bool { return m.Suffrage != raft.Voter })
 	answers := make(chan opinion, len(voters))
 	for _, m := range voters {
-		go func() { answers <- ask(m) }() // ends with the answer; nobody need wait for it
+		// The channel is buffered, so the goroutine needs no waiter.
+		go func() { answers <- ask(m) }()
 	}
 	votes := map[opinion]int{}
 	for range voters {
@@ -116,7 +121,8 @@ func majority(members []raft.Server, ask func(raft.Server) opinion) opinion {
 	return unknown
 }
 
-// outvote has this replica go on without what an entry's proposer says about its state, and notifies that one.
+// outvote reopens the replica so that it ignores the proposer's state checks, and notifies the
+// proposer.
 func (rp *Repair) outvote(g *store.Group, r *refusal) {
 	rp.n.Log.Error("a majority of the shard's replicas agrees with this one: the replica that "+
 		"proposed the entry has diverged and will be rebuilt from the others", "group", g.ID(), "entry", r.Index)
@@ -125,13 +131,15 @@ func (rp *Repair) outvote(g *store.Group, r *refusal) {
 		return
 	}
 	members := g.Members()
-	rp.n.Spawn(func() { rp.reportDiverged(g, members, r) }) // ends when all know it, with reportFor, or with the node
+	// Exits when all members know, after reportFor, or at shutdown.
+	rp.n.Spawn(func() { rp.reportDiverged(g, members, r) })
 	if err := rp.replicas.Reopen(g); err != nil {
 		rp.n.Options.Fatal(fmt.Errorf("reopen shard %d: %w", g.ID(), err))
 	}
 }
 
-// reportDiverged notifies the other members of a group of what a majority has refused, as any of them may have proposed it, until all have answered.
+// reportDiverged reports a rejected entry to all other members, because any of them may be its
+// proposer. It retries until all have responded.
 func (rp *Repair) reportDiverged(g *store.Group, members []raft.Server, r *refusal) {
 	req, err := json.Marshal(renewRequest{Group: g.ID(), Reason: "a majority of the replicas rejected an entry that it proposed", Refused: r})
 	if err != nil {
@@ -158,7 +166,8 @@ func (rp *Repair) reportDiverged(g *store.Group, members []raft.Server, r *refus
 	}
 }
 
-// isDiverged reports whether a majority has refused what this node's replica has proposed since it was opened.
+// isDiverged reports whether a majority has rejected an entry that the local replica proposed since
+// it was opened.
 func (rp *Repair) isDiverged(ctx context.Context, g *store.Group, r *refusal) (bool, error) {
 	if r.Origin != g.Origin() {
 		return false, nil

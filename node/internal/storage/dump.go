@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Files reads and writes RDB and append-only files: what a node begins with, dumps and backups.
+// Files reads and writes RDB and append-only files, for initial data, dumps and backups.
 type Files struct {
 	n         *core.Core
 	replicas  *core.Replicas
@@ -29,8 +29,8 @@ type Files struct {
 	lent groupFiles
 
 	mu     sync.Mutex
-	loaded fsm.Loaded // what a node in plain mode began with
-	seeded bool       // and that was all that append-only files had
+	loaded fsm.Loaded // Statistics of the initial data in plain mode.
+	seeded bool       // Whether append-only files were loaded completely.
 }
 
 // The methods of other parts that Files calls.
@@ -57,20 +57,22 @@ func (fl *Files) RegisterServices() {
 	}
 }
 
-// ErrIncomplete is returned by Dump while a replica of this node is missing: a file
-// without it would be taken for the whole.
+// ErrIncomplete is returned by Dump while a local replica is unavailable, because a partial file
+// would be mistaken for a complete one.
 var ErrIncomplete = errors.New("this node does not currently have all its data")
 
-// Dump writes what this node has as one RDB file: in plain mode all data, some of which it may fetch from others, in cluster mode
-// what its replicas have, whether they lead or not: all that was acknowledged before, as far as
-// the leaders answer. Others go on meanwhile.
+// Dump writes this node's data as one RDB file without blocking clients. In plain mode, the file
+// has all data, including shards fetched from other nodes. In cluster mode, it has all local
+// replicas, whether they lead or not. It includes every write acknowledged before the call,
+// provided that the leaders respond.
 //
-// A file with the groups alone that the node leads was turned down: a group whose leader changes between two nodes' saves would
-// be in no file. So the files of several nodes overlap, and "quorate backup" is what has each key once. While a replica is missing
-// a save waits for it and then fails, and the file from before stays: one that silently lacks a group would be worse.
+// The files of different nodes overlap; "quorate backup" stores each key once. If a file had only
+// the shards that its node leads, a shard whose leader changes between two nodes' saves would be in
+// no file. While a replica is unavailable, a save waits and then fails, which keeps the previous
+// file. That is better than a file that silently lacks a shard.
 //
-// begin, if not nil, is called for each group at the moment whose state the file has, and all
-// with the last of them.
+// begin is called for each shard at the moment of its snapshot, and all is called with the last of
+// them. Both may be nil.
 func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all func()) error {
 	groups, err := fl.CompleteGroups()
 	if err != nil {
@@ -113,7 +115,7 @@ func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all f
 	}
 	if !fl.n.ClusterMode() {
 		for i := range parts {
-			parts[i].Group = 0 // it says nothing of groups
+			parts[i].Group = 0 // A plain-mode file does not mention shards.
 		}
 	}
 	if len(groups) == 0 {
@@ -122,37 +124,37 @@ func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all f
 	return fsm.WriteFile(store.Pace(w, groups...), file, parts, fetched...)
 }
 
-// LogPosition is the moment whose state of a group a file has.
+// LogPosition identifies the state of a shard that a file contains.
 type LogPosition struct {
 	Group   uint32
-	Of      *fsm.Stats // whose count Changes is (store.Group.Changes)
+	Of      *fsm.Stats // The statistics that Changes belongs to; see store.Group.Changes.
 	Changes int64
 }
 
-// catchUp waits until the replicas have what their leaders have, as far as these answer.
+// catchUp waits until the replicas have caught up with those leaders that respond.
 func catchUp(groups []*store.Group) {
 	var wg sync.WaitGroup
 	for _, g := range groups {
-		// Ends within the limit; waited for below.
+		// Bounded by the timeout and awaited below.
 		wg.Go(func() { g.CatchUp(time.Second) })
 	}
 	wg.Wait()
 }
 
-// Complete reports whether Dump would have all that it should have.
+// Complete reports whether all replicas that Dump needs are available.
 func (fl *Files) Complete() bool {
 	_, err := fl.CompleteGroups()
 	return err == nil
 }
 
-// HasData reports whether Dump would have all of at least one group.
+// HasData reports whether Dump would succeed and include at least one local shard.
 func (fl *Files) HasData() bool {
 	groups, err := fl.CompleteGroups()
 	return err == nil && len(groups) > 0
 }
 
-// CompleteGroups returns the data groups of which this node is to have a replica, by number, or
-// ErrIncomplete. A replica that is being given up is waited for until it is gone.
+// CompleteGroups returns the replicas that this node should have, sorted by ID, or ErrIncomplete. A
+// replica that is being removed counts as incomplete until it is gone.
 func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 	m := fl.n.Map()
 	if fl.n.Clustered() && m.Cluster == "" {
@@ -171,7 +173,7 @@ func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 		}
 	}
 	if fl.n.IsWitness() && !fl.n.Options.Witness {
-		return nil, nil // it fetches what a file is to have
+		return nil, nil // A witness fetches all data for its files.
 	}
 	slices.Sort(ids)
 	usable := fl.replicas.Usable()
@@ -189,8 +191,9 @@ func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 	return groups, nil
 }
 
-// allSlots returns ErrIncomplete if a slot of the groups in a file is in none of its parts: at their moments it was on its way between
-// two of them. What was fetched can't leave a slot out that another part has, too.
+// allSlots returns ErrIncomplete if a slot is in none of the snapshots because it was migrating
+// between them. It also fails if a fetched file shares a slot with another part, because slots
+// cannot be excluded from a fetched file.
 func (fl *Files) allSlots(parts []fsm.SnapshotPart, fetched []*fsm.FetchedPart) error {
 	if !fl.n.Sharded() {
 		return nil

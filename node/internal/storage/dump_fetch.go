@@ -20,26 +20,30 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// On more than three nodes in plain mode a node lacks replicas of some groups. Its RDB file has their keys all the same: the node fetches
-// them as files of one group each, from nodes that have the replicas. Append-only files can't have them, as they go on with each write.
+// In plain mode with more than three nodes, a node lacks replicas of some shards. To write a
+// complete RDB file, it fetches one file per missing shard from a node that has a replica.
+// Append-only files cannot include such shards, because they must record every write.
 
 type groupFileRequest struct {
 	Group        uint32 `json:"group"`
 	Uncompressed bool   `json:"uncompressed,omitempty"`
-	// Form is how hashes whose fields expire are written. Nodes of earlier releases don't look at it, and write the first.
-	Form   rdb.Form `json:"form,omitempty"`
-	File   uint64   `json:"file,omitempty"` // that the answer to the first request has named; 0: it is the first
-	Offset int64    `json:"offset,omitempty"`
+	// Form selects the encoding of hashes with expiring fields. Older releases ignore it and use
+	// the first form.
+	Form rdb.Form `json:"form,omitempty"`
+	// The number from the first response, or 0 in the first request.
+	File   uint64 `json:"file,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
 }
 
 const (
-	groupFilePart  = 1 << 20          // bytes of an answer
-	maxGroupFiles  = 16               // that other nodes fetch at a time
-	groupFileLasts = 30 * time.Second // after it was read last
+	groupFilePart  = 1 << 20          // Bytes per response.
+	maxGroupFiles  = 16               // Maximum number of concurrent exports.
+	groupFileLasts = 30 * time.Second // How long a file is kept after its last read.
 	longestFetch   = 24 * time.Hour
 )
 
-// groupFiles are files that other nodes are fetching. The zero value has none. Safe for concurrent use.
+// groupFiles holds the files that other nodes are fetching. The zero value is empty, and it is safe
+// for concurrent use.
 type groupFiles struct {
 	mu   sync.Mutex
 	last uint64
@@ -47,12 +51,13 @@ type groupFiles struct {
 }
 
 type groupFile struct {
-	f      io.ReadCloser // has io.ReaderAt
+	f      io.ReadCloser // Also implements io.ReaderAt.
 	size   int64
 	unused *time.Timer
 }
 
-// lend keeps a file until nobody has read it for a while.
+// lend registers a file and returns its number. The file is closed when it has been idle for
+// groupFileLasts.
 func (gf *groupFiles) lend(f io.ReadCloser, size int64) (uint64, error) {
 	gf.mu.Lock()
 	defer gf.mu.Unlock()
@@ -73,12 +78,12 @@ func (gf *groupFiles) end(number uint64) {
 	defer gf.mu.Unlock()
 	if lent := gf.all[number]; lent != nil {
 		lent.unused.Stop()
-		_ = lent.f.Close() // it has no name, and was only read
+		_ = lent.f.Close() // The file is unlinked and was only read.
 		delete(gf.all, number)
 	}
 }
 
-// close ends all of them.
+// close closes all files.
 func (gf *groupFiles) close() {
 	gf.mu.Lock()
 	numbers := make([]uint64, 0, len(gf.all))
@@ -91,7 +96,7 @@ func (gf *groupFiles) close() {
 	}
 }
 
-// part returns what follows an offset.
+// part returns the response for the data at an offset.
 func (gf *groupFiles) part(number uint64, offset int64) ([]byte, error) {
 	gf.mu.Lock()
 	defer gf.mu.Unlock()
@@ -110,7 +115,7 @@ func (gf *groupFiles) part(number uint64, offset int64) ([]byte, error) {
 	return answer, err
 }
 
-// serveGroupFile implements svcGroupFile.
+// serveGroupFile implements core.SvcGroupFile.
 func (fl *Files) serveGroupFile(_ context.Context, _ string, req []byte) ([]byte, error) {
 	var r groupFileRequest
 	if err := json.Unmarshal(req, &r); err != nil {
@@ -134,7 +139,8 @@ func (fl *Files) serveGroupFile(_ context.Context, _ string, req []byte) ([]byte
 	return fl.lent.part(r.File, r.Offset)
 }
 
-// partOf opens a snapshot of this node's replica of a group of a server in plain mode, with all that was acknowledged before.
+// partOf opens a snapshot of a local replica in plain mode, including all writes acknowledged
+// before the call.
 func (fl *Files) partOf(group uint32, kind fsm.File) (part fsm.SnapshotPart, done func(), err error) {
 	g := fl.n.Groups()[group]
 	if g == nil {
@@ -152,7 +158,8 @@ func (fl *Files) partOf(group uint32, kind fsm.File) (part fsm.SnapshotPart, don
 	return part, done, nil
 }
 
-// RemoteShards returns the groups with slots of which this node is to have no replica, in plain mode.
+// RemoteShards returns the shards that have slots but are not in here. It returns nil in cluster
+// mode.
 func (fl *Files) RemoteShards(m *slots.Map, here []*store.Group) (groups []uint32) {
 	if fl.n.ClusterMode() || !m.Sharded() && !fl.n.IsWitness() {
 		return nil
@@ -165,7 +172,8 @@ func (fl *Files) RemoteShards(m *slots.Map, here []*store.Group) (groups []uint3
 	return groups
 }
 
-// Whole returns why the files of this node can't go on with each write of all data that it serves in plain mode, nil if they can.
+// Whole returns an error if this node's append-only files could not record all writes of a
+// plain-mode server.
 func (fl *Files) Whole() error {
 	if missing := fl.RemoteShards(fl.n.Map(), slices.Collect(maps.Values(fl.n.Groups()))); len(missing) > 0 {
 		if fl.n.IsWitness() {
@@ -178,12 +186,12 @@ func (fl *Files) Whole() error {
 	return nil
 }
 
-// fetch fetches groups from other nodes. done closes their files.
+// fetch downloads shards from other nodes. done closes their files.
 func (fl *Files) fetch(groups []uint32, kind fsm.File) (parts []*fsm.FetchedPart, done func(), err error) {
 	var files []*os.File
 	done = func() {
 		for _, f := range files {
-			_ = f.Close() // it has no name
+			_ = f.Close() // The file is unlinked.
 		}
 	}
 	for _, group := range groups {
@@ -201,7 +209,7 @@ func (fl *Files) fetch(groups []uint32, kind fsm.File) (parts []*fsm.FetchedPart
 	return parts, done, nil
 }
 
-// fetchGroup fetches the file of a group from the first of its members that gives it.
+// fetchGroup downloads a shard from the first member that can provide it.
 func (fl *Files) fetchGroup(group uint32, kind fsm.File) (f *os.File, size int64, err error) {
 	m := fl.n.Map()
 	mg := m.Groups[group]
@@ -227,11 +235,13 @@ func (fl *Files) fetchGroup(group uint32, kind fsm.File) (f *os.File, size int64
 	return nil, 0, errors.Join(err, f.Close())
 }
 
-// fetchFrom writes a group's file, as a node has it, to f.
+// fetchFrom downloads a shard from one node into f.
 func (fl *Files) fetchFrom(node *slots.Node, r groupFileRequest, f *os.File) (size int64, err error) {
 	stopped, end := fl.n.StopContext()
 	defer end()
-	ctx, cancel := context.WithTimeout(stopped, longestFetch) // the first answer comes when the file is written; the connection is watched
+	// The first response comes only after the whole file is written. Dead connections are detected
+	// separately.
+	ctx, cancel := context.WithTimeout(stopped, longestFetch)
 	defer cancel()
 	for size = 1; r.Offset < size; {
 		req, err := json.Marshal(r)

@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// headBytes is where in an RDB file of a node its ID stands.
+// headBytes is the length of the RDB prefix that contains the writer's node ID.
 const headBytes = 4 << 10
 
-// ReadHead returns the beginning of an RDB file, which says who wrote it and when. It is empty if there
-// is no such file, if it isn't a regular one, or if this process may not read it.
+// ReadHead returns the start of an RDB file, which records its writer and time. The result is empty
+// if the file is missing, is not a regular file, or may not be read.
 func ReadHead(path string) ([]byte, error) {
 	if st, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && !st.Mode().IsRegular() {
-		return nil, nil // opening a pipe would wait, and reading it would take something away
+		return nil, nil // Opening a pipe would block, and reading it would consume data.
 	}
 	f, err := descriptors.Open(path)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
@@ -36,7 +36,7 @@ func ReadHead(path string) ([]byte, error) {
 // Wrote reports whether this node wrote the RDB file that begins with head.
 func (fl *Files) Wrote(head []byte) bool { return fsm.FileNode(bytes.NewReader(head)) == fl.n.ID() }
 
-// WroteDir reports whether this node wrote the append-only files that a manifest names, nil for none.
+// WroteDir reports whether this node wrote the append-only files in a manifest, which may be nil.
 func (fl *Files) WroteDir(dir aof.Dir, m *aof.Manifest) (bool, error) {
 	base := dir.Base(m)
 	if base == "" {
@@ -46,13 +46,13 @@ func (fl *Files) WroteDir(dir aof.Dir, m *aof.Manifest) (bool, error) {
 	return err == nil && fl.Wrote(head), err
 }
 
-// HasLoaded reports whether this node began with an RDB file, which is in its data then.
+// HasLoaded reports whether this node loaded the RDB file as its initial data.
 func (fl *Files) HasLoaded(file fs.FileInfo) bool {
 	return fl.n.Identity().Beside == datadir.Stamp(file)
 }
 
-// ClaimLoadedDir reports whether this node began, in this process, with all that the append-only files
-// in a directory had, so that its own may replace them. It does so once: what lies there later is news.
+// ClaimLoadedDir reports whether this process completely loaded the append-only files in dir, so
+// that it may replace them. It returns true only once, because later files there were not loaded.
 func (fl *Files) ClaimLoadedDir(dir aof.Dir) bool {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()

@@ -17,9 +17,10 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// AwaitRoom waits until a new node's first files fit on the disk of its data directory. If it ended instead, a supervisor would start it again
-// and again and then give up, and nobody would take the place of the node that had this disk. A node with data starts on a full disk: it
-// answers reads. An error other than that of a full disk is left to who writes next, and names the file.
+// AwaitRoom waits until the disk has space for a new node's first files. If the process exited
+// instead, its supervisor would eventually stop restarting it, and the node that used this disk
+// would never be replaced. A node with data starts on a full disk, because it can serve reads.
+// Other errors are left to the next write, which can name the file.
 func AwaitRoom(ctx context.Context, dir string, log hclog.Logger) error {
 	reported := false
 	for {
@@ -39,9 +40,10 @@ func AwaitRoom(ctx context.Context, dir string, log hclog.Logger) error {
 	}
 }
 
-// hasIdentity reports whether a node has begun in dir, or in a directory of it: it may be that of several servers.
+// hasIdentity reports whether dir or one of its subdirectories contains a node identity. Several
+// servers may share dir.
 func hasIdentity(dir string) bool {
-	below, _ := os.ReadDir(dir) // one that can't be read is somebody else's error
+	below, _ := os.ReadDir(dir) // A later step reports an unreadable directory.
 	return slices.ContainsFunc(append(below, nil), func(e os.DirEntry) bool {
 		place := dir
 		if e != nil {
@@ -53,13 +55,14 @@ func hasIdentity(dir string) bool {
 }
 
 const (
-	firstFiles = 256 << 10 // bytes that a new node writes before it can wait for room by itself
+	firstFiles = 256 << 10 // Bytes that a new node writes before it can handle a full disk.
 	firstPause = time.Second
-	firstLimit = 10 * time.Second // nobody can stop a node before Open returns
+	firstLimit = 10 * time.Second // Kept short because a node cannot be stopped until Open returns.
 )
 
-// RetryWhileDiskFull repeats what fails for lack of room, for a while: the disk may have been filled since AwaitRoom. Who ends for that waits there when
-// it is started again.
+// RetryWhileDiskFull retries do for up to firstLimit while it fails with ENOSPC. The disk may have
+// filled up since AwaitRoom. If the process exits because of that, it waits in AwaitRoom after its
+// restart.
 func RetryWhileDiskFull(do func() error) error {
 	err := do()
 	for began := time.Now(); errors.Is(err, unix.ENOSPC) && time.Since(began) < firstLimit; err = do() {
@@ -68,7 +71,8 @@ func RetryWhileDiskFull(do func() error) error {
 	return err
 }
 
-// FreeAbove returns the free bytes on the disk where dir is, or will be: it need not exist yet, and isn't made here.
+// FreeAbove returns the free bytes on the disk that holds, or will hold, dir. It does not create
+// dir.
 func FreeAbove(dir string) (free int64, known bool) {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/datadir"
 )
 
-// TestHasIdentity: a name is no pattern, and several servers may have a directory each.
+// TestHasIdentity checks paths with glob characters, and subdirectories of several servers.
 func TestHasIdentity(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data [a-c]*")

@@ -13,20 +13,20 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
-// A group whose state machine has met a command that panics is thrown away and
-// built again from its snapshot and log without that command. The command is
-// written down first, so that a restart leaves it out too.
+// If a command panics, the shard's state machine is discarded and rebuilt from its snapshot and log
+// without that command. The command is recorded on disk first, so that a restart skips it too.
 
-// poisonFile is the list of what is left out in a group's directory.
+// poisonFile returns the path of a shard's list of skipped operations.
 func (rp *Repair) poisonFile(group uint32) string {
 	return filepath.Join(rp.replicas.DirOf(group), datadir.PoisonFile)
 }
 
+// LoadPoison returns the operations that a shard's local replica must skip.
 func (rp *Repair) LoadPoison(group uint32) ([]fsm.Poison, error) {
 	return datadir.ReadPoison(rp.poisonFile(group))
 }
 
-// HandlePanic rebuilds a group without the step that panicked.
+// HandlePanic rebuilds a shard without the operation that panicked.
 func (rp *Repair) HandlePanic(group uint32, g *store.Group, e *fsm.PanicError) {
 	rp.n.Log.Error("a command panicked: rebuilding the shard without it; please report this",
 		"group", group, "error", e, "stack", string(e.Stack))
@@ -40,7 +40,7 @@ func (rp *Repair) HandlePanic(group uint32, g *store.Group, e *fsm.PanicError) {
 	}
 }
 
-// leaveOut writes down what this node's replica of a group leaves out when it is opened for the next time.
+// leaveOut adds to the list of operations that the local replica skips when it is next opened.
 func (rp *Repair) leaveOut(group uint32, p fsm.Poison) error {
 	list, err := rp.LoadPoison(group)
 	if err != nil {

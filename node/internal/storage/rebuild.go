@@ -12,17 +12,18 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A replica whose state is wrong gives up its data and gets it from the others (store/discard.go). Until it has the data again it
-// doesn't vote. If two of three did so at the same time, nobody could be elected, and what the third one lacks would be lost.
-// So data is given up only while a majority of the voters is sound without this replica. Two that look at the same
-// moment would each count the other: a replica says that it is about to give up its data before it looks, and of
-// two that see each other both wait for a moment.
+// A diverged replica discards its data and copies it from the others (see store/discard.go). It
+// does not vote until it has caught up. If two of three replicas did that at once, no leader could
+// be elected, and entries that the third lacks would be lost. A replica therefore discards its data
+// only while a majority of the voters is healthy without it. To keep two replicas from counting on
+// each other, each publishes its intent before it checks. If they see each other's intent, both
+// back off.
 
-// renewAgain is the longest pause between two looks at the others.
+// renewAgain is the longest backoff between two checks.
 const renewAgain = 500 * time.Millisecond
 
-// rebuildReplica has this node's replica of a group give up its data and get it from the others, as soon as these can do without it.
-// Several may ask for that.
+// rebuildReplica discards the local replica's data and rebuilds it, as soon as the other replicas
+// can spare it. Duplicate calls are ignored.
 func (rp *Repair) rebuildReplica(g *store.Group, reason string) {
 	if _, twice := rp.renewals.LoadOrStore(g.Origin(), true); twice {
 		return
@@ -35,7 +36,7 @@ func (rp *Repair) rebuildReplica(g *store.Group, reason string) {
 			rp.n.Log.Warn("a diverged replica keeps its data until a majority of the other replicas is healthy", "group", g.ID())
 		}
 		if rp.n.Sleep(context.Background(), rand.N(renewAgain)); rp.n.Stopping() || rp.n.Groups()[g.ID()] != g {
-			return // whoever opens the replica again looks at it anew
+			return // A reopened replica is checked again.
 		}
 	}
 	err := g.SetDiscard(reason)
@@ -49,14 +50,14 @@ func (rp *Repair) rebuildReplica(g *store.Group, reason string) {
 	rp.comparing.renewed.Add(1)
 }
 
-// unsound reports whether this node's replica of a group doesn't count among those that have the group's data.
+// unsound reports whether the local replica is recovering or about to discard its data.
 func (rp *Repair) unsound(g *store.Group) bool {
 	_, soon := rp.givingUp.Load(g.ID())
 	return soon || g.Recovering()
 }
 
-// othersSound reports whether a majority of a group's voters has the data without this node's replica. If so, it has said that
-// this one is about to give up its own.
+// othersSound reports whether a majority of the voters is healthy without the local replica. If so,
+// the intent to discard remains published.
 func (rp *Repair) othersSound(g *store.Group) bool {
 	if planted.On(planted.AllGiveUp) {
 		return true

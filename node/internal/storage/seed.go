@@ -22,11 +22,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A seeder puts the content of files into an empty machine.
+// A seeder loads files into an empty state machine.
 type seeder func(*fsm.Machine, fsm.Options) error
 
-// Seed gives the group of a node in plain mode its first state, if there are files for
-// that and no data yet.
+// Seed loads the initial state of a standalone node, if it has seed files and no data yet.
 func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupOptions) (*fsm.Machine, error) {
 	if fl.n.Clustered() || members == nil {
 		return nil, nil
@@ -51,7 +50,7 @@ func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupO
 		limits = fl.n.Options.Limits()
 	}
 	start, like := time.Now(), o.Machine
-	like.Level = fl.n.HighestLevel() // as which the node is going to serve
+	like.Level = fl.n.HighestLevel() // The level at which the node will serve.
 	m, err := files.Seed(func(m *fsm.Machine, o fsm.Options) error {
 		if err := load(m, o); err != nil {
 			return err
@@ -65,14 +64,15 @@ func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupO
 	return m, nil
 }
 
-// LoadedData returns what a node in plain mode began with.
+// LoadedData returns statistics of the data that a plain-mode node loaded at startup.
 func (fl *Files) LoadedData() fsm.Loaded {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	return fl.loaded
 }
 
-// CountLoaded counts what the group of a node in plain mode has when it has applied its log, unless it began with files.
+// CountLoaded computes the statistics of LoadedData after log replay, unless seed files have
+// provided them.
 func (fl *Files) CountLoaded(g *store.Group) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
@@ -85,7 +85,8 @@ func (fl *Files) CountLoaded(g *store.Group) {
 	})
 }
 
-// note notes what a node in plain mode begins with, and whether that is all that append-only files had.
+// note records the statistics of the initial data, and whether append-only files were loaded
+// completely.
 func (fl *Files) note(loaded fsm.Loaded, seeded bool) {
 	if loaded.Modules != "" {
 		fl.n.Log.Warn(rdb.ModulesWarning, "modules", loaded.Modules)
@@ -95,7 +96,7 @@ func (fl *Files) note(loaded fsm.Loaded, seeded bool) {
 	fl.loaded, fl.seeded = loaded, seeded
 }
 
-// seeder returns who loads the files that are there, and their name; nil: there are none.
+// seeder returns the name of the seed files and their loader, which is nil if there are none.
 func (fl *Files) seeder(p *store.Loading) (name string, load seeder, err error) {
 	if dir := fl.n.Options.Seed.AOF; dir != (aof.Dir{}) {
 		m, err := dir.Manifest()
@@ -130,13 +131,13 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 	}
 	read := make(chan struct{})
 	var wg sync.WaitGroup
-	// Owned by this call, which ends it. A file may keep its reader waiting.
+	// A read can block, so close the file at shutdown. The goroutine exits with this call.
 	wg.Go(func() {
 		select {
 		case <-fl.n.Stop:
 		case <-read:
 		}
-		_ = f.Close() // it was only read
+		_ = f.Close() // It was only read.
 	})
 	defer wg.Wait()
 	defer close(read)
@@ -149,7 +150,8 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 		return err
 	}
 	fl.note(loaded, false)
-	// Written down before the data is: if the node ends in between, the next start loads the file again.
+	// This is persisted before the data. After a crash in between, the next start loads the file
+	// again.
 	return fl.n.UpdateIdentity(func(next *datadir.Identity) bool {
 		next.Beside = datadir.Stamp(st)
 		return true
@@ -166,7 +168,7 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 		files = next
 		fl.n.Log.Info(fmt.Sprintf("Successfully migrated an old-style AOF file (%s) into the AOF directory (%s).", dir.Name, filepath.Base(dir.Path)))
 	}
-	o.Tail = true // of a base of Redis 6 and older
+	o.Tail = true // Commands can follow the RDB preamble in files of Redis 6 and older.
 	l := &loader{m: m, opt: o, progress: p, log: fl.n.Log}
 	l.replay = fsm.NewReplay(m, time.Now().UnixMilli(), o.Level, l.failed)
 	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, fl.n.Log)
@@ -185,31 +187,30 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 	return nil
 }
 
-// loader puts what append-only files say into a machine.
+// loader replays append-only files into a state machine.
 type loader struct {
 	m        *fsm.Machine
 	opt      fsm.Options
 	progress *store.Loading
 	replay   *fsm.Replay
 	log      hclog.Logger
-	loaded   fsm.Loaded // of the base
-	failures int        // commands that were answered with an error
+	loaded   fsm.Loaded // Statistics of the base file.
+	failures int        // Commands that were answered with an error.
 	err      error
 }
 
-// logFailures is how many failed commands are in the log, each.
+// logFailures is the number of failed commands that are logged individually.
 const logFailures = 20
 
-// failed says in the log that a command has failed which had succeeded where the file was written. The words are Redis's, as people look
-// for them.
+// failed logs a command that failed during replay. It uses Redis's wording, which users search for.
 func (l *loader) failed(command, reply string) {
 	if l.failures++; l.failures <= logFailures {
 		l.log.Error(fmt.Sprintf("== CRITICAL == This server is sending an error to its AOF-loading-client: '%.1024s' after processing the command '%.64s'", reply, strings.ToLower(command)))
 	}
 }
 
-// RDB implements aof.Loader. Nothing expires: an increment may say that a key of the
-// base stays.
+// RDB implements aof.Loader. It expires no keys, because an incremental file may extend their
+// lifetime.
 func (l *loader) RDB(r io.Reader) (int64, error) {
 	if l.err != nil {
 		return 0, l.err

@@ -12,13 +12,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Follow writes the state of the groups that this node leads, as far as it is
-// wanted, as one RDB file and returns it, with its size, from its beginning. begin is called for each
-// group at the moment whose state the file has. The file has no name any more and
-// is gone when it is closed.
+// Follow writes the selected data of the shards that this node leads as one RDB file. It returns
+// the file, positioned at its start, and its size. begin is called for each shard at the moment of
+// its snapshot. The file is unlinked and disappears when it is closed.
 //
-// It lies on the disk and not in memory because whoever reads it may be slow: for
-// as long as a snapshot is open, what is written costs memory.
+// The file is buffered on disk because its reader may be slow, and writes use extra memory while a
+// snapshot is open.
 func (fl *Files) Follow(file fsm.File, begin func(g *store.Group)) (r io.ReadCloser, size int64, err error) {
 	parts, done, err := fl.follow(file, begin)
 	defer done()
@@ -37,11 +36,11 @@ func (fl *Files) follow(file fsm.File, begin func(g *store.Group)) (parts []fsm.
 		}
 	}
 	led := fl.reads.LedGroups()
-	switch { // a file without a key would have the replica drop its data
+	switch { // An empty file would make the replica drop its data.
 	case len(led) > 0:
 	case fl.n.ClusterMode():
 		return nil, done, store.ErrNotLeader
-	default: // one of several plain nodes takes clients before it has loaded its own data
+	default: // A clustered plain-mode node accepts clients before it has loaded its data.
 		return nil, done, store.ErrLoading
 	}
 	if fl.n.PlainCluster() && len(led) < shardsWithSlots(fl.n.Map()) {
@@ -57,7 +56,7 @@ func (fl *Files) follow(file fsm.File, begin func(g *store.Group)) (parts []fsm.
 	return parts, done, nil
 }
 
-// shardsWithSlots returns how many groups a server in plain mode has that serve slots.
+// shardsWithSlots returns the number of shards that own slots in plain mode.
 func shardsWithSlots(m *slots.Map) (count int) {
 	if !m.Sharded() {
 		return 1
@@ -70,7 +69,7 @@ func shardsWithSlots(m *slots.Map) (count int) {
 	return count
 }
 
-// snapshotFile writes snapshots as one RDB file without a name.
+// snapshotFile writes snapshots to one unlinked RDB file.
 func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.ReadCloser, size int64, err error) {
 	f, err := os.CreateTemp(fl.n.Options.Dir, "sync-*.rdb")
 	if err != nil {
@@ -96,8 +95,8 @@ func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.
 	return f, size, nil
 }
 
-// followGroup opens a snapshot of a group with all that was acknowledged so far. In plain mode on several nodes each
-// may give its own replica's, once that has caught up.
+// followGroup opens a snapshot that includes all acknowledged writes. In plain mode, a follower can
+// provide it after catching up.
 func (fl *Files) followGroup(g *store.Group, file fsm.File, begin func()) (fsm.SnapshotPart, func(), error) {
 	if !fl.n.PlainCluster() {
 		return g.Follow(file, begin)
