@@ -32,7 +32,7 @@ func infoReplication(a *Admin, s *transport.Session, f *fields) {
 	connected := len(replicas)
 	leads, several := a.Node.Replication.Leads()
 	if leads && connected == 0 {
-		connected = a.Node.Replication.Connected() // those that say that they are masters, too: see node/replica.go
+		connected = a.Node.Replication.Connected() // those that say that they are masters, too: see node/internal/membership/replication.go
 	}
 	f.add("connected_slaves", connected)
 	good := -1

@@ -13,7 +13,7 @@ import (
 )
 
 // A server in plain mode that has lost its disk comes back empty. The configuration of the first primary names nobody to follow, so
-// it would take writes by itself. The other nodes call it at its port for clients (node/vacancy.go), and it follows the one that calls.
+// it would take writes by itself. The other nodes call it at its port for clients (node/internal/membership/replacement.go), and it follows the one that calls.
 // Clients of a new server wait a moment for that, where other machines can reach it.
 
 // Decides reports whether this server has yet to find out whom it follows.

@@ -13,11 +13,11 @@ import (
 // replica panics at the same step of the same entry, with half a command done;
 // to stop would take the cluster down, to go on would serve a broken state. So
 // the machine is thrown away, a new one is built from snapshot and log with that
-// step left out (node/heal.go), and as the panic is deterministic, all replicas leave it out.
+// step left out (node/internal/storage/panic_recovery.go), and as the panic is deterministic, all replicas leave it out.
 // The client gets UNCERTAIN. Should only one replica have panicked, its digest differs from then
 // on, and the header of a later entry stops it (DivergedError).
 //
-// In the same way a replica leaves out what the headers of another one say, if a majority has found that one wrong (node/diverged.go).
+// In the same way a replica leaves out what the headers of another one say, if a majority has found that one wrong (node/internal/storage/divergence.go).
 
 // Poison names what of the log must be left out: the n-th write of an entry, from 1, or, with Origin alone, what the entries of that
 // proposer say about its state.

@@ -25,7 +25,7 @@ type Transfer struct {
 	taking    []*taking   // slots of which keys come
 }
 
-// Slots that change their group (slots/shift.go says how, node/shift.go does it). In the log of the group that gives them up:
+// Slots that change their group (slots/shift.go says how, node/internal/migration/step.go does it). In the log of the group that gives them up:
 //
 //	#seal <first>-<last> ...              it serves these no more, until #own lifts this very seal
 //	#purge <keys> <first>-<last> ...      deletes so many keys of slots that it has nothing to do with any more

@@ -7,7 +7,7 @@
 // would have made writes larger and every command's effect a format of its own.
 //
 // Rules come in levels. A cluster, or a node alone, is at one level, which rises when all nodes have a build that
-// knows the next (node/level.go) and never falls. An entry carries the level by which it is applied,
+// knows the next (node/internal/core/feature_level.go) and never falls. An entry carries the level by which it is applied,
 // as do snapshots, changes of the slot map and a node's identity.
 //
 // To change a behaviour:

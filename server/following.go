@@ -50,7 +50,7 @@ func requestJoin(ctx context.Context, addr string, cfg *config.Config, n *node.N
 	return follow.RequestJoin(ctx, addr, accessTo(cfg, secure, joinTimeout), follow.JoinRequest{ID: n.ID(), Level: int(n.HighestLevel())})
 }
 
-// callMissed calls a member of this server's at its port for clients: see node/vacancy.go.
+// callMissed calls a member of this server's at its port for clients: see node/internal/membership/replacement.go.
 func callMissed(cfg *config.Config, secure *network.TLS) func(ctx context.Context, member, self slots.Node) error {
 	return func(ctx context.Context, member, self slots.Node) error {
 		if cfg.Current().TLS.Replication {

@@ -11,7 +11,7 @@ import (
 
 // sayPromise logs which acknowledged writes are safe against what, now and whenever CONFIG SET
 // changes it. redis.conf of Redis has a line that gives up part of it. voters returns how many nodes vote; the node itself logs
-// changes (node/votes.go).
+// changes (node/internal/placement/voter_changes.go).
 func sayPromise(cfg *config.Config, voters func() int, log hclog.Logger) {
 	s := cfg.Current()
 	change := "CONFIG SET appendfsync always"

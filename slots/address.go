@@ -17,7 +17,7 @@ import (
 //   - The old one has failed. While it hasn't, a node with its address is refused and asks again: either the old
 //     one turns out to have failed, or it reports where it has gone.
 //   - It isn't found anywhere else. The leader of the control group looks for it before it proposes the entry
-//     (node/address_join.go), as an entry can't look at the network.
+//     (node/internal/core/join_check.go), as an entry can't look at the network.
 //
 // Addresses for clients say nothing: nodes behind one proxy share them, and with port 0 so did nodes of one host.
 

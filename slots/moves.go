@@ -7,7 +7,7 @@ import (
 )
 
 // Move is slots on their way to another group. It is kept in the map, so that it goes on whoever dies: each group's leader
-// moves what its own group has of them (node/move.go).
+// moves what its own group has of them (node/internal/migration/moves.go).
 type Move struct {
 	ID    string  `json:"id"`    // 40 hexadecimal digits
 	Node  string  `json:"node"`  // to whose group the slots go

@@ -3,7 +3,7 @@ package slots
 import "slices"
 
 // Superseded is a cluster from which this one was recovered when most of its nodes were lost (node/offline). If they come back
-// they hear from this cluster that they don't serve any more (node/vacancy.go). Nodes of releases that don't know it drop it from
+// they hear from this cluster that they don't serve any more (node/internal/membership/replacement.go). Nodes of releases that don't know it drop it from
 // their snapshots: then they don't hear it, as before.
 type Superseded struct {
 	Cluster string   `json:"cluster"`      // its ID

@@ -17,7 +17,7 @@ type Comparison struct {
 
 // Replicas hold the same behind the same entry. What would make them differ, such as a bit that flips in memory or a command whose
 // effect isn't determined, shows neither in the log nor in Machine.Chain, which knows entries and names of keys. So they are
-// compared while they serve (node/compare.go): the leader puts an entry into the log that all know by its seed, and each replica adds
+// compared while they serve (node/internal/storage/compare.go): the leader puts an entry into the log that all know by its seed, and each replica adds
 // up what a snapshot of its state right behind that entry would hold.
 //
 // A digest that each write keeps up to date was turned down: of a large value all would be read for each change of a part.

@@ -40,7 +40,7 @@ type evictions struct {
 	can   atomic.Bool // there are keys that the policy may evict
 	rests atomic.Bool // evictLoop looks once a second
 
-	// Where others share the limit: see node/maxmemory.go.
+	// Where others share the limit: see node/internal/placement/maxmemory.go.
 	scout    *fsm.Evictor            // of evictLoop
 	typical  atomic.Pointer[typical] // nil: nobody has looked yet
 	unhelped time.Time               // when they have made no room for long; of the proposer goroutine

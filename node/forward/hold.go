@@ -21,7 +21,7 @@ import (
 // The node of the client's session asks for the holds, the first group's before the others, so that of two that ask one waits for the
 // other. A hold ends with a request, with the connection to the node that has asked, after holdLasts, or with the leadership of its
 // group; commands that belong to it are refused from then on. Then part of the work may be done: what can be repeated is, and SWAPDB has
-// a record of its own (node/swapdb.go).
+// a record of its own (node/internal/migration/swapdb.go).
 //
 // An entry in the log of each group instead, by which it waits for the others, was turned down: a group would stand still for as long as
 // another one has no majority.

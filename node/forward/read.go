@@ -5,7 +5,7 @@ import (
 )
 
 // Reads in plain mode on several nodes. A node that doesn't lead answers them from its own replica, when that has all that was
-// acknowledged before (node/follower_reads.go): the leader is asked once for all that wait, instead of running each command.
+// acknowledged before (node/internal/routing/follower_reads.go): the leader is asked once for all that wait, instead of running each command.
 //
 // The leader still runs what needs more than the data: keys of clients that cache them, blocked commands, watched keys,
 // and scripts, which are ended and found again where they ran. It does everything while there is a limit of memory, as it

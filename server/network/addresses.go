@@ -23,7 +23,7 @@ import (
 // What a node listens on and what it is called are two things. It listens on all of bind, for clients as for
 // other nodes; who may talk to it there is decided for each connection. Its name is what leads to it from elsewhere:
 // cluster-announce-ip, else its entry in quorate-initial-nodes, else the address by which it reaches the others.
-// The first and the last are found here, the entry by asking who answers there (node/address.go).
+// The first and the last are found here, the entry by asking who answers there (node/internal/membership/address.go).
 
 // listenAddrs returns the addresses to listen on for a port: those of bind. A leading "-" marks one that
 // may be missing on this machine.
