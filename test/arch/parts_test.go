@@ -5,13 +5,14 @@ import (
 	"testing"
 )
 
-// adapters are types of package node by which packages below it see a node.
+// adapters are the types through which lower packages call a node.
 var adapters = map[string]bool{"forwarding": true, "transactions": true, "shardOf": true, "lifecycle": true}
 
-// TestPartsStandInOrder: node.newNode makes the parts of a node one after the other, and gives each only parts that are there already. So two
-// never wait for each other, and each can be understood with what stands above it. None has the node itself.
+// TestPartsStandInOrder checks that node.newNode passes each part only parts that it has already
+// created, so that they cannot depend on each other in a cycle. In package node, only adapters may
+// hold a *Node. The import layers keep it from the parts in node/internal.
 func TestPartsStandInOrder(t *testing.T) {
-	made, given := map[string]bool{}, 0
+	made, given := map[string]bool{"openGroup": true}, 0 // openGroup is a method, not a part.
 	for _, f := range parsePackage(t, "node") {
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
@@ -49,11 +50,7 @@ func checkOrder(t *testing.T, newNode *ast.FuncDecl, made map[string]bool) (give
 			continue
 		}
 		ast.Inspect(as.Rhs[0], func(n ast.Node) bool {
-			ref, ok := n.(*ast.UnaryExpr)
-			if !ok {
-				return true
-			}
-			if other, ok := ref.X.(*ast.SelectorExpr); ok && isNamed(other.X, "n") {
+			if other, ok := n.(*ast.SelectorExpr); ok && isNamed(other.X, "n") {
 				if given++; !made[other.Sel.Name] {
 					t.Errorf("%s gets %s, which is made later: one of them has something that belongs to the other, or to neither", part.Sel.Name, other.Sel.Name)
 				}
