@@ -40,6 +40,6 @@
 // # Tests
 //
 // Tests that need running nodes are in this package, because an internal package cannot assemble a
-// node without importing this one. They reach private state through the testhooks.go file of each
+// node without importing this one. They reach private state through the test hooks of each
 // internal package. Other tests are next to their code.
 package node

@@ -1,4 +1,4 @@
-// Package membership adds nodes to a cluster, finds them, replaces them and removes them.
+// Package membership manages how nodes join and leave a cluster.
 //
 // [Bootstrap] forms a new cluster and admits nodes. [Join] moves a running node into another
 // cluster, for CLUSTER MEET and REPLICAOF. [Removal] drains and removes nodes. [Replacement] lets a

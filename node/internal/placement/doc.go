@@ -1,4 +1,4 @@
-// Package placement decides which nodes replicate, vote in and lead each group.
+// Package placement decides where the replicas and the leader of each group run.
 //
 // The slot map holds the desired placement. On the control leader, [FailureDetector] marks failed
 // nodes and changes that placement. On each group's leader, [Placement] moves the Raft
