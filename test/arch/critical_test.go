@@ -52,6 +52,31 @@ var overrides = map[string]int{
 	"transport/blocked.go waited": 0,
 }
 
+// criticalFromCall lists functions that are conservatively treated as critical although no rule
+// applies. Each is critical from its first statement that makes the named call.
+var criticalFromCall = map[string]string{
+	"node/internal/core/fanout.go Next":                     "pause",
+	"node/internal/core/leader_requests.go CallWithRetry":   "Sleep",
+	"node/internal/core/map_retry.go NewestHas":             "end",
+	"node/internal/core/map_retry.go ProposeUntil":          "Sleep",
+	"node/internal/core/replicas.go AwaitSpace":             "Sleep",
+	"node/internal/membership/address_discovery.go choose":  "pause",
+	"node/internal/membership/address_discovery.go look":    "pause",
+	"node/internal/membership/bootstrap.go serveJoin":       "ReleaseDefaultSlots",
+	"node/internal/membership/meet_join.go enrollSurely":    "Sleep",
+	"node/internal/membership/meet_join.go restart":         "begin",
+	"node/internal/membership/merge.go mergeWith":           "end",
+	"node/internal/membership/removal_wait.go AwaitSettled": "Sleep",
+	"node/internal/membership/replacement.go serveProbe":    "yieldToProbe",
+	"node/internal/migration/slots.go AddSlots":             "ReleaseDefaultSlots",
+	"node/internal/storage/divergence.go HandleDivergence":  "Sleep",
+	"node/internal/storage/divergence.go outvote":           "leaveOut",
+	"node/internal/storage/panic_recovery.go HandlePanic":   "leaveOut",
+	"node/internal/storage/rebuild.go rebuildReplica":       "Sleep",
+	"node/internal/storage/sync_snapshot.go follow":         "begin",
+	"node/open_group.go openGroup":                          "IgnoreLoad",
+}
+
 // function is what the rules need to know about a declaration, including its closures. Positions
 // are those of its top-level statements, in lines from the start of the declaration.
 type function struct {
@@ -172,7 +197,7 @@ func critical(all []*function) map[string]map[string]int {
 	for _, f := range all {
 		from := f.synchronizesAt
 		for name, at := range f.calls {
-			if leavesWork[scoped(f, name)] {
+			if leavesWork[scoped(f, name)] || name != "" && criticalFromCall[f.file+" "+f.name] == name {
 				from = min(from, at)
 			}
 		}
@@ -230,6 +255,14 @@ func TestCriticalFunctions(t *testing.T) {
 	for name := range overrides {
 		if !slices.ContainsFunc(all, func(f *function) bool { return f.file+" "+f.name == name }) {
 			t.Errorf("overrides names %s, which does not exist", name)
+		}
+	}
+	for name, call := range criticalFromCall {
+		if !slices.ContainsFunc(all, func(f *function) bool {
+			_, calls := f.calls[call]
+			return calls && f.file+" "+f.name == name
+		}) {
+			t.Errorf("criticalFromCall names %s, which does not exist or does not call %s", name, call)
 		}
 	}
 	byFile := critical(all)
