@@ -1,51 +1,69 @@
 package node
 
 import (
-	"time"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/membership"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/node/internal/routing"
+	"github.com/quorate/quorate/node/internal/settings"
+	"github.com/quorate/quorate/node/internal/storage"
 )
 
-// newNode returns a node whose parts have what they need: the core, and of other parts a few methods each. They stand in an order in which none
-// asks one below it, so there is no circle in which one waits for the other. What only the whole node can do, hosts and fields of functions say.
+// newNode creates the parts of a node. Each part gets the core, and small interfaces to parts that
+// were created before it, so parts never wait for each other in a cycle. Operations that involve
+// the whole node reach a part as a function or through lifecycle.
 func newNode(o Options) *Node {
-	c := newCore(o)
-	w := mapWriter{c}
-	n := &Node{mapWriter: w, replicas: newReplicas(c), leaders: &leaders{n: c}}
-	n.replicas.open, n.replicas.leads = n.openGroup, w.foundMap
+	c := core.NewCore(o)
+	w := core.MapWriter{Core: c}
+	n := &Node{core: w, Pace: c.Pace}
+	host := lifecycle{n}
+	n.replicas = core.NewReplicas(c, n.openGroup)
+	n.leaders = core.NewLeaders(c)
+	n.Startup = core.NewLoading(c)
+	n.Clock = core.NewClock(c)
+
+	steps := &migration.ActiveSteps{}
+	n.Moves = migration.NewMoves(w, n.leaders, steps)
+	n.swaps = migration.NewSwaps(w, n.leaders)
+
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)
 	n.Messages = Messages{hub: n.delivery, await: n.Forwarder.AwaitDelivery}
 
-	n.Memory = Memory{n: c}
-	n.Clock = Clock{n: c}
-	n.Security = LinkSecurity{n: c}
-	n.PubSub = PubSub{n: c, spread: newSpread(svcPublish), shardSpread: newSpread(svcShardPublish)}
-	n.Startup = Loading{n: c, opened: make(chan struct{})}
-	n.Repair = Repair{n: c, replicas: n.replicas}
-	n.Health = Health{n: c, leaders: n.leaders, replicas: n.replicas}
-	n.Addresses = Addresses{n: w, renamed: make(chan struct{}, 1)}
-	n.Settings = Settings{n: w, startup: &n.Startup, memory: &n.Memory}
-	n.OperatorTerms = OperatorTerms{n: w, settings: &n.Settings}
-	n.Moves = Moves{n: w, leaders: n.leaders, shifts: &shifts{}}
-	n.Leadership = Leadership{n: w, leaders: n.leaders, shifts: n.Moves.shifts, forwarder: n.Forwarder, health: &n.Health}
-	n.Router = Router{n: c, leaders: n.leaders, shifts: n.Moves.shifts, forwarder: n.Forwarder,
-		loading: &n.Startup, health: &n.Health, events: &n.PubSub}
-	n.Reads = Reads{n: c, leaders: n.leaders, forwarder: n.Forwarder, router: &n.Router, health: &n.Health, shard: &n.PubSub}
-	n.Files = Files{n: c, replicas: n.replicas, forwarder: n.Forwarder, router: &n.Router, reads: &n.Reads}
-	n.Placement = Placement{n: w, replicas: n.replicas, leaders: n.leaders, memory: &n.Memory, health: &n.Health, files: &n.Files}
-	n.Status = Status{n: w, health: &n.Health, moves: &n.Moves, placement: &n.Placement, files: &n.Files}
-	n.Join = Join{n: w, replicas: n.replicas, leaders: n.leaders, forwarder: n.Forwarder,
-		startup: &n.Startup, security: &n.Security, status: &n.Status, host: n}
-	n.Replacement = Replacement{n: w, addresses: &n.Addresses, security: &n.Security, join: &n.Join, host: n}
-	n.Bootstrap = Bootstrap{n: w, startup: &n.Startup, addresses: &n.Addresses, join: &n.Join, replacement: &n.Replacement, host: n}
-	n.Slots = Slots{n: w, leaders: n.leaders, join: &n.Join, bootstrap: &n.Bootstrap}
-	n.Replication = Replication{n: w, replicas: n.replicas, forwarder: n.Forwarder,
-		leadership: &n.Leadership, addresses: &n.Addresses, security: &n.Security, join: &n.Join, host: n, began: time.Now()}
-	n.Removal = Removal{n: w, replicas: n.replicas, leaders: n.leaders, join: &n.Join, placement: &n.Placement, status: &n.Status,
-		memberRemoval: memberRemoval{found: make(chan struct{})}}
-	n.departures = departures{n: w, join: &n.Join, removal: &n.Removal}
+	n.Memory = placement.NewMemory(c)
+	n.Health = placement.NewHealth(c, n.leaders, n.replicas)
 
-	n.leaders.services = n.Moves.services()
-	n.leaders.services[svcMark], n.leaders.services[svcSwap] = n.Reads.serveMark, n.serveSwap
+	n.Settings = settings.NewSettings(w, &n.Startup, &n.Memory)
+	n.OperatorTerms = settings.NewOperatorTerms(w, &n.Settings)
+
+	n.PubSub = routing.NewPubSub(c)
+	n.Router = routing.NewRouter(c, n.leaders, steps, n.Forwarder, &n.Startup, &n.Health, &n.PubSub)
+	n.Reads = routing.NewReads(c, n.leaders, n.Forwarder, &n.Router, &n.Health, &n.PubSub)
+
+	n.Repair = storage.NewRepair(c, n.replicas)
+	n.Files = storage.NewFiles(c, n.replicas, n.Forwarder, &n.Router, &n.Reads)
+
+	n.Leadership = placement.NewLeadership(w, n.leaders, steps, n.Forwarder, &n.Health)
+	n.Placement = placement.NewPlacement(w, n.replicas, n.leaders, &n.Memory, &n.Health, &n.Files)
+	n.Status = placement.NewStatus(w, &n.Health, &n.Moves, &n.Placement, &n.Files)
+
+	n.Security = membership.NewLinkSecurity(c)
+	n.Addresses = membership.NewAddresses(w)
+	n.Join = membership.NewJoin(w, n.replicas, n.leaders, n.Forwarder,
+		&n.Startup, &n.Security, &n.Status, host)
+	n.Replacement = membership.NewReplacement(w, &n.Addresses, &n.Security, &n.Join, host)
+	n.Bootstrap = membership.NewBootstrap(w, &n.Startup, &n.Addresses, &n.Join, &n.Replacement, host)
+	n.Replication = membership.NewReplication(w, n.replicas, n.Forwarder,
+		&n.Leadership, &n.Addresses, &n.Security, &n.Join, host)
+	n.Removal = membership.NewRemoval(w, n.replicas, n.leaders, &n.Join, &n.Placement, &n.Status)
+	n.departures = membership.NewDepartures(w, &n.Join, &n.Removal)
+
+	n.Slots = migration.NewSlots(w, n.leaders, &n.Join, &n.Bootstrap)
+
+	n.Moves.AddLeaderServices()
+	n.swaps.AddLeaderServices()
+	n.Reads.AddLeaderServices()
 	return n
 }

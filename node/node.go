@@ -4,147 +4,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"time"
-
-	"github.com/quorate/quorate/node/offline"
-
-	"github.com/quorate/quorate/node/datadir"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/delivery"
+	"github.com/quorate/quorate/node/internal/membership"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/node/internal/storage"
 	"github.com/quorate/quorate/node/lending"
+	"github.com/quorate/quorate/node/offline"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/wal"
-	"github.com/quorate/quorate/transport/peer"
 )
 
-// Address names a node by its client address and its port for other nodes.
-type Address struct {
-	Host           string
-	Port, PeerPort int
-}
-
-// Addr returns the address for clients.
-func (a Address) Addr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
-
-// PeerAddr returns the address for other nodes.
-func (a Address) PeerAddr() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.PeerPort)) }
-
-// Options configure a node.
-type Options struct {
-	Dir     string   // data directory; the node keeps everything below it
-	Lock    *os.File // on Dir, if it is taken already: see FindPlace
-	Self    Address  // what others get, unless Announced, InitialNodes or HostFor say better
-	Cluster bool     // several nodes from the start, or hash slots that clients see
-	// Plain, with Cluster, has several nodes look like one server of Redis's plain mode: see package forward.
-	Plain bool
-	// Meet completes the options of a node alone in plain mode when it is about to have links with others: Self, Network,
-	// Protection, and what the node is called. It is called before any of them is used, and again if that came to nothing.
-	// nil: it stays alone.
-	Meet func(*Options) error
-	// CallMissed calls a member at its address for clients, where a new server may have begun, and says where this node is. nil: nobody is
-	// called there.
-	CallMissed func(ctx context.Context, member, self slots.Node) error
-	// Announced returns what the operator has this node called, with zero fields where nothing is said. nil: nothing.
-	Announced func() slots.Node
-	// HostFor returns the host by which the node at an address, "host:port", reaches this one, "" if that isn't
-	// known. nil: Self.Host.
-	HostFor func(addr string) string
-	// Endpoint returns what clients are sent to: see slots.Node.Endpoint. nil: addresses.
-	Endpoint func() string
-	// InitialNodes are the nodes that form a new cluster, this one among them.
-	// A node that has them belongs to no cluster before they all answered. None: this node alone.
-	InitialNodes []Address
-	// Join has members of a cluster that this node is to belong to, of which any will do. It waits for one and forms no cluster
-	// itself. InitialNodes are nothing then.
-	Join []Address
-	// Witness has the node vote in plain mode without serving data: see witness.go. It needs Join.
-	Witness bool
-	// KeepsNoData reports whether a server is to be a witness now: see witness_role.go. nil: never.
-	KeepsNoData func() bool
-	// InitialGroups is the number of groups of a new cluster; 0: one per node, or one in plain mode.
-	InitialGroups int
-	// Seed is what a node in plain mode begins with that has no state yet.
-	Seed        Seed
-	Databases   int
-	Fsync       wal.Sync      // when the log is made durable
-	LogStore    string        // "shared": one log for all groups; "boltdb": one file a group
-	Timeout     time.Duration // pace of elections: see store.ReplicaOptions; 0: the default
-	NodeTimeout time.Duration // after which a node whose process has ended is marked as failed; 0: 2 s
-	// ReplaceWithin returns in what time a leader is replaced that is silent: see silence.go. nil, or less than some times Timeout: that.
-	ReplaceWithin func() time.Duration
-	// SpreadAfter is after what time a node that is back gets the groups again that it has led: see leader_return.go. nil or 0: at once.
-	SpreadAfter func() time.Duration
-	// Lease returns for how long a leader answers reads alone; nil or 0: it asks the others for each.
-	Lease func() time.Duration
-	Clock func() time.Duration // for that; nil: the system's monotonic clock
-	// ReplaceAfter is how long a node may be away until others get its replicas; nil or 0: for ever.
-	ReplaceAfter func() time.Duration
-	// CompareEvery is how often the replicas of a group are compared; nil or 0: never.
-	CompareEvery func() time.Duration
-	// SlowDisk is from which time for a write of the log a leader looks for a node with a faster disk; nil or 0: never.
-	SlowDisk func() time.Duration
-	// Evens reports whether replicas move to nodes that have fewer; nil: they do.
-	Evens   func() bool
-	Group   func(*store.GroupOptions) // adjusts the options of every data group
-	Release string                    // of this build
-	// EndsRemoved reports whether the process ends once this node was removed: then Removal.MemberRemoved says when. nil: it goes on.
-	EndsRemoved func() bool
-	MaxLevel    func() rules.Level                                 // highest feature level that the operator allows; nil or 0: the newest
-	Limits      func() map[string]int                              // thresholds of compact encodings that leaders put in force
-	Network     peer.Network                                       // nil: TCP
-	Files       OpenFiles                                          // nil: on disk; a simulation passes its own
-	DiskLimit   time.Duration                                      // how long the disk may take for one operation
-	MinFree     int64                                              // bytes that must stay free on the disk
-	OnSync      func(time.Duration)                                // gets the time that each log write took
-	Tracker     fsm.Tracker                                        // gets the changed keys; may be nil
-	OnEvent     func(class byte, event string, db int, key []byte) // keyspace events of groups that this node leads
-	Listening   func() bool                                        // whether OnEvent has to be called for anything; not nil with OnEvent
-	WantsEvent  func(class byte) bool                              // whether OnEvent has to be called; not nil with OnEvent
-	Notifies    func() bool                                        // whether OnEventAway has to be called for anything; nil: it hasn't
-	OnEventAway func(class byte, event string, db int, key []byte, // the same for nodes without a replica of the group
-		send func(channel, payload []byte))
-	// Clients are this node's subscribers and tracking clients, in plain mode; nil: it has none.
-	Clients Clients
-	// StrictPipelines reports whether pipelines keep their order between keys; nil: they do not.
-	StrictPipelines func() bool
-	OnMove          func()                           // slots or leaderships may have left this node; must not block
-	OnUsers         func(u slots.Users)              // the users of ACL were changed; must not block
-	OnMessage       func(channel, payload []byte)    // a message published on another node
-	OnShardMessage  func(channel, payload []byte)    // the same of SPUBLISH
-	OnServer        func(req []byte) ([]byte, error) // the server of another node asks this one's: transport.Server.Answer
-	OnForwarded     func(u *fsm.Unit, from string)   // this node has run a unit of another one's client, whose address it gets; may be nil
-	ErrorReply      func(error) string               // the reply to a command for which its group has returned an error
-	Protection      Protection                       // of the links between nodes
-	Fatal           func(error)                      // must not return
-	Logger          hclog.Logger
-}
-
-// OpenFiles opens the files of a group's replica.
-type OpenFiles func(group uint32, dir string) (*store.Files, error)
-
-// Node is one process's part of a cluster: the core, its replicas, and parts that don't know it. Methods are safe for concurrent use.
+// Node is one process's membership in a cluster. It assembles the parts in its fields, which do not
+// refer back to it. Its methods are safe for concurrent use.
 type Node struct {
-	mapWriter
+	core     core.MapWriter
 	lock     *os.File
-	replicas *replicas
-	leaders  *leaders
-	swaps    swaps
+	replicas *core.Replicas
+	leaders  *core.Leaders
+	swaps    migration.Swaps
 	delivery *delivery.Hub
 
-	departures departures
+	departures membership.Departures
 
-	// Each has its own state, and its own methods for other packages.
+	// Pace slows down periodic checks while nodes, leaders and the slot map do not change.
+	Pace *ticks.Pace
+
+	// Each part owns its state and has its own API.
 	Messages    Messages
 	Forwarder   *forward.Forwarder
 	Lending     *lending.Coordinator
@@ -174,9 +74,9 @@ type Node struct {
 	OperatorTerms OperatorTerms
 }
 
-// Open starts a node and returns while it loads its state: see Opened. In plain mode
-// it serves as soon as it has applied its log and elected itself; in cluster mode it forms or joins its
-// cluster in the background.
+// Open starts a node and returns while it is still loading its state (see Opened). A standalone
+// node serves as soon as it has replayed its log and elected itself. A clustered node forms or
+// joins its cluster in the background.
 func Open(o Options) (*Node, error) {
 	if o.NodeTimeout == 0 {
 		o.NodeTimeout = 2 * time.Second
@@ -191,10 +91,11 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.New("a witness joins a server in plain mode and needs the address of one of its nodes")
 	}
 	if len(o.Join) > 0 {
-		o.InitialNodes = append(slices.Clone(o.Join), o.Self) // where it looks for them, and for itself
+		// Discovery looks for the members and for this node's own entry.
+		o.InitialNodes = append(slices.Clone(o.Join), o.Self)
 	}
 	if len(o.InitialNodes) == 0 {
-		o.InitialNodes = []Address{o.Self} // alone
+		o.InitialNodes = []Address{o.Self}
 	}
 	mode := "plain"
 	if o.Cluster && !o.Plain {
@@ -208,103 +109,98 @@ func Open(o Options) (*Node, error) {
 	}
 	n := newNode(o)
 	n.lock = lock
-	n.Pace.Stir() // others may have to hear of this node soon, or this one of them
-	if err := finishJoining(o.Dir); err != nil {
+	n.Pace.Stir() // Check frequently at first, so that the nodes find each other soon.
+	if err := membership.FinishJoining(o.Dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	if _, err := offline.FinishLocked(o.Dir, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("resume the recovery: %w", err), lock.Close())
 	}
-	if err = withRoom(func() (err error) { n.id, err = datadir.LoadIdentity(o.Dir, mode, o.Logger); return err }); err != nil {
+	if err = storage.RetryWhileDiskFull(func() error { return n.core.LoadIdentity(mode) }); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	if n.opt.Files == nil {
-		n.disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
+	if n.core.Options.Files == nil {
+		n.core.Disk = store.NewDisk(o.Dir, o.DiskLimit, o.MinFree, o.Fatal, o.OnSync, n.reportRoom)
 	}
-	if n.id.Cluster != "" && !o.Cluster { // it has taken in others, or joined them
-		if err := n.Join.meet(); err != nil {
+	if n.core.CurrentCluster() != "" && !o.Cluster { // The node became clustered at run time.
+		if err := n.core.CompletePeerOptions(); err != nil {
 			return nil, errors.Join(fmt.Errorf("the data in %s belongs to a node of a multi-node server: %w", o.Dir, err), lock.Close())
 		}
 	}
-	n.several.Store(o.Cluster || n.id.Cluster != "")
-	n.level.Store(int64(n.id.Version))
-	n.Memory.had = len(n.id.Groups) > 0
-	id, cluster := n.id.Node, n.id.Cluster // copies: n.id changes under mu
-	n.nodeID.Store(&id)
-	n.clusterID.Store(&cluster)
-	n.self = n.called(n.opt.Self)
-	n.slotMap = slots.NewControl(func(m *slots.Map) {
-		n.Slots.released.note(m)
-		n.Settings.notifyUsers(m)
-		n.Settings.wakeSettings()
-		n.poke()
-		n.Router.moved()
-	}, o.Fatal)
-	if n.clustered() {
-		if err := withRoom(n.openMux); err != nil {
-			close(n.Startup.opened)
+	n.Memory.NoteInitialReplicas()
+	n.core.Initialize(func(m *slots.Map) {
+		n.Slots.ObserveMap(m)
+		n.Settings.NotifyUsers(m)
+		n.Settings.WakeSettings()
+		n.core.Wake()
+		n.Router.NotifyMoved()
+	})
+	if n.core.Clustered() {
+		if err := storage.RetryWhileDiskFull(lifecycle{n}.OpenMux); err != nil {
+			n.Startup.FinishOpening(nil)
 			return nil, errors.Join(err, n.Close())
 		}
 	}
-	n.Startup.loads.begin(startUp)
-	// Both owned by Node. They stop when all is loaded, or n.stop closes; Close waits.
-	n.spawn(n.openFiles)
-	n.spawn(n.Startup.reportProgress)
-	if n.clusterMode() && !o.Witness {
-		n.spawn(func() {
-			n.Join.finishMeeting()
-			n.departures.finish()
+	n.Startup.BeginLoad(core.StartupLoad)
+	// These goroutines exit when loading is complete or the node stops.
+	n.core.Spawn(n.openFiles)
+	n.core.Spawn(n.Startup.ReportProgress)
+	if n.core.ClusterMode() && !o.Witness {
+		n.core.Spawn(func() {
+			n.Join.FinishMeeting()
+			n.departures.FinishDeparture()
 		})
 	}
 	return n, nil
 }
 
-// reportRoom logs that the disk is too full for writes, or no longer.
+// reportRoom logs when the disk becomes too full for writes, and when it recovers.
 func (n *Node) reportRoom(full bool, free int64) {
 	if full {
-		n.log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
+		n.core.Log.Warn("writes are refused: free disk space is below quorate-min-free-bytes", "free", free)
 		return
 	}
-	n.log.Info("there is enough free disk space again", "free", free)
+	n.core.Log.Info("there is enough free disk space again", "free", free)
 }
 
-// PlainReplica returns this node's replica of the one group of plain mode, that of a witness, too; nil before it is open.
-func (n *Node) PlainReplica() *store.Replica { return n.replica(plainGroup) }
+// PlainReplica returns the local replica of the first shard, which may be a witness, or nil if it
+// is not open.
+func (n *Node) PlainReplica() *store.Replica { return n.core.Replica(core.PlainGroup) }
 
-// Disk returns the watch over the data directory, nil in a simulation.
-func (n *Node) Disk() *store.Disk { return n.disk }
+// Disk returns the monitor of the data directory, or nil in a simulation.
+func (n *Node) Disk() *store.Disk { return n.core.Disk }
 
 // Log returns the node's logger.
-func (n *Node) Log() hclog.Logger { return n.log }
+func (n *Node) Log() hclog.Logger { return n.core.Log }
 
-// openFiles opens what the node has on its disk and reports through Loading.opened.
+// openFiles opens the node's files and tracks the initial load.
 func (n *Node) openFiles() {
-	defer n.Startup.loads.end(startUp)
-	if err := n.openAll(); err == nil && n.clustered() {
-		n.Startup.awaitReplicas()
-	} else if err == nil && !n.stopping() {
+	defer n.Startup.EndLoad(core.StartupLoad)
+	if err := n.openAll(); err == nil && n.core.Clustered() {
+		n.Startup.AwaitReplicas()
+	} else if err == nil && !n.core.Stopping() {
 		n.awaitPlain()
-		n.spawn(n.beginShards)
+		n.core.Spawn(n.beginShards)
 	}
 }
 
-// openAll opens the files, reports that, and returns the error if it couldn't.
+// openAll opens the files, and publishes and returns the result.
 func (n *Node) openAll() error {
 	err := n.openState()
-	if n.stopping() {
-		err = nil // that is why
+	if n.core.Stopping() {
+		err = nil // Shutdown caused the error.
 	}
-	n.Startup.openErr = err
-	close(n.Startup.opened)
+	n.Startup.FinishOpening(err)
 	return err
 }
 
 func (n *Node) openState() error {
-	if n.disk != nil {
-		for _, step := range []func() error{n.replicas.openLog, n.Replication.finishAlone, n.replicas.check} { // each may write the identity
+	if n.core.Disk != nil {
+		// Each step may write the identity.
+		for _, step := range []func() error{n.replicas.OpenLog, n.Replication.FinishAlone, n.replicas.CheckFiles} {
 			err := step()
-			for errors.Is(err, unix.ENOSPC) && !n.stopping() {
-				n.replicas.awaitRoom("this node cannot start: the disk is full", err)
+			for errors.Is(err, unix.ENOSPC) && !n.core.Stopping() {
+				n.replicas.AwaitSpace("this node cannot start: the disk is full", err)
 				err = step()
 			}
 			if err != nil {
@@ -312,115 +208,118 @@ func (n *Node) openState() error {
 			}
 		}
 	}
-	if n.clustered() {
+	if n.core.Clustered() {
 		return n.openCluster()
 	}
 	return n.openPlain()
 }
 
-// Opened waits until the node has opened its files, in plain mode all of the snapshot
-// included, and returns the error if it couldn't. False means that ctx ended first.
-func (n *Node) Opened(ctx context.Context) (bool, error) {
-	select {
-	case <-n.Startup.opened:
-		return true, n.Startup.openErr
-	case <-ctx.Done():
-		if !n.Startup.isOpen() { // both may be so, and clients have been served if it is
-			return false, nil
-		}
-		return true, n.Startup.openErr
-	}
-}
-
-// maxLinks is how many connections a node has with others at the most: two with each of a thousand, and those for snapshots and large requests.
-const maxLinks = 4096
-
-func (n *Node) openMux() (err error) {
-	n.Addresses.openBook()
-	self := n.Self()
-	o := peer.Options{Addr: self.PeerAddr(), Listen: n.opt.Self.PeerAddr(), NodeID: n.ID(), Network: n.opt.Network,
-		ClusterID: func() string { return *n.clusterID.Load() }, Resolve: n.Addresses.whereIs, MaxFrame: 256 << 20, MaxIncoming: maxLinks, Logger: n.log.Named("peer")}
-	n.Health.bePatient(&o)
-	if err := n.Security.protect(&o); err != nil {
-		return err
-	}
-	if n.mux, err = peer.Open(o); err != nil {
-		return err
-	}
-	n.offerServices()
-	return nil
-}
+// Opened waits until the node has opened its files, including the whole snapshot in plain mode, and
+// returns any error. It returns false if ctx ends first.
+func (n *Node) Opened(ctx context.Context) (bool, error) { return n.Startup.AwaitOpened(ctx) }
 
 func (n *Node) openCluster() error {
-	if id := n.identity(); id.Successor != nil {
-		n.spawn(func() { n.Replication.reclaim(*id.Successor) }) // owned by Node; stops when n.stop closes
+	if id := n.core.Identity(); id.Successor != nil {
+		// Exits at the latest when the node stops.
+		n.core.Spawn(func() { n.Replication.RevokeTakeover(*id.Successor) })
 	} else if id.Cluster != "" {
-		if err := n.replicas.openControl(); err != nil {
+		if err := n.replicas.OpenControl(); err != nil {
 			return err
 		}
 	}
-	n.beginClustered()
+	lifecycle{n}.BeginClustered()
 	return nil
 }
 
-// beginClustered starts what one of several does all the time.
-func (n *Node) beginClustered() {
-	// All owned by Node. They stop when n.stop closes; Close waits.
-	for _, loop := range []func(){n.Bootstrap.become, n.Addresses.addressLoop, n.reconcileLoop, n.Placement.redundancyLoop, n.Security.proofLoop} {
-		n.spawn(loop)
-	}
-}
-
-// Close stops all replicas and leaves. Call HandOver first to spare the others
-// an election.
+// Close stops the node and closes its replicas. Call Leadership.HandOver first to avoid elections.
 func (n *Node) Close() error {
-	if !n.end() {
+	if !n.core.EndTasks() {
 		return nil
 	}
-	successor := n.Replication.findSuccessor()
+	successor := n.Replication.FindSuccessor()
 	var errs []error
 	for _, g := range n.Groups() {
 		errs = append(errs, g.Close())
 	}
-	n.Replication.entrust(successor)
-	if w := n.witness.Load(); w != nil {
+	n.Replication.PermitTakeover(successor)
+	if w := n.core.WitnessReplica(); w != nil {
 		errs = append(errs, w.Close())
 	}
-	if c := n.control.Load(); c != nil {
+	if c := n.Control(); c != nil {
 		errs = append(errs, c.Close())
 	}
-	n.Placement.lent.Close()
-	n.Files.lent.close()
-	if n.clustered() && n.mux != nil {
-		errs = append(errs, n.mux.Close())
+	n.Placement.CloseSnapshots()
+	n.Files.CloseExports()
+	if n.core.Clustered() && n.core.Mux != nil {
+		errs = append(errs, n.core.Mux.Close())
 	}
-	if w := n.replicas.wal.Load(); w != nil {
+	if w := n.replicas.SharedLog(); w != nil {
 		errs = append(errs, w.Close())
 	}
-	if n.disk != nil {
-		n.disk.Close()
+	if n.core.Disk != nil {
+		n.core.Disk.Close()
 	}
 	return errors.Join(append(errs, n.lock.Close())...)
 }
 
-// Ready waits until the node can answer clients: in plain mode until it has
-// applied its log and elected itself, in cluster mode at once, since others may
-// serve what this node can't yet. False means that ctx ended first.
+// Ready waits until the node can answer clients. A standalone node must first replay its log and
+// elect itself. A clustered node is ready at once, because other nodes may serve what it cannot.
+// Ready returns false if ctx ends first.
 func (n *Node) Ready(ctx context.Context) bool {
-	for !n.clustered() && n.Startup.Loading() {
-		select {
-		case <-ctx.Done():
+	for !n.core.Clustered() && n.Startup.Loading() {
+		if !retry.Sleep(ctx, 2*time.Millisecond) {
 			return !n.Startup.Loading()
-		case <-time.After(2 * time.Millisecond):
 		}
 	}
 	return true
 }
 
-// PeerConnections returns how many connections there are from and to other nodes.
+// PeerConnections returns the number of incoming and outgoing peer connections.
 func (n *Node) PeerConnections() int {
-	if !n.Startup.isOpen() || !n.clustered() {
+	if !n.Startup.IsOpen() || !n.core.Clustered() {
 		return 0
 	}
-	return n.mux.Connections()
+	return n.core.Mux.Connections()
 }
+
+// ID returns the node's ID, 40 hexadecimal digits. The ID changes when the node discards its data
+// to join another cluster.
+func (n *Node) ID() string { return n.core.ID() }
+
+// Self returns the node's description as it advertises it to other nodes.
+func (n *Node) Self() slots.Node { return n.core.Self() }
+
+// Map returns the newest committed slot map that this node knows. It is empty on a standalone node.
+func (n *Node) Map() *slots.Map { return n.core.Map() }
+
+// Level returns the active feature level.
+func (n *Node) Level() rules.Level { return n.core.Level() }
+
+// HighestLevel returns the highest feature level that this node accepts.
+func (n *Node) HighestLevel() rules.Level { return n.core.HighestLevel() }
+
+// Groups returns the local replicas of shards, by group ID. The caller must not modify the map.
+func (n *Node) Groups() map[uint32]*store.Group { return n.core.Groups() }
+
+// Control returns the local replica of the control group, or nil.
+func (n *Node) Control() *store.Replica { return n.core.Control() }
+
+// WhenClustered calls f once the node is no longer standalone, which may be immediately.
+func (n *Node) WhenClustered(f func()) { n.core.WhenClustered(f) }
+
+// WroteBeside reports whether the RDB file that starts with head was written by another server
+// whose data directory has the same parent as this one.
+func (n *Node) WroteBeside(head []byte) bool { return n.Files.WroteBeside(head) }
+
+// Releases returns how many nodes run each release, or "" if that is not known yet. The first
+// release does not report its version.
+func (n *Node) Releases() string {
+	if !n.core.Clustered() {
+		return placement.ReleaseCounts{n.core.Options.Release: 1}.String()
+	}
+	return n.Placement.Releases()
+}
+
+// SetFsync changes appendfsync at run time. After an error, either the policy is unchanged or the
+// log has failed and stops the node. Bolt logs are always synced.
+func (n *Node) SetFsync(p wal.Sync) error { return n.replicas.SetFsync(p) }

@@ -30,7 +30,7 @@ type Eviction struct {
 	can   atomic.Bool // there are keys that the policy may evict
 	rests atomic.Bool // evictLoop is checking only once a second
 
-	// For shards that share the limit; see node/maxmemory.go.
+	// For shards that share the limit; see node/internal/placement/maxmemory.go.
 	scout   *fsm.Evictor            // owned by evictLoop
 	typical atomic.Pointer[typical] // nil before the first sample
 	// unhelped is when the other shards last failed to free memory in time. Owned by proposeLoop.

@@ -1,0 +1,116 @@
+package membership
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+)
+
+// Addresses determines this node's advertised address and tracks the addresses of the other nodes.
+type Addresses struct {
+	n       core.MapWriter
+	book    book          // Addresses of the other nodes.
+	renamed chan struct{} // Signals that the advertised address may have changed.
+}
+
+// NewAddresses returns the Addresses of a node.
+func NewAddresses(n core.MapWriter) Addresses {
+	return Addresses{n: n, renamed: make(chan struct{}, 1)}
+}
+
+// A node takes its advertised address from the first of these sources that applies:
+//
+//   - The announce directives, such as cluster-announce-ip.
+//   - The entry of the initial node list at which this process responds. This also works behind a
+//     port mapping and with a host name.
+//   - The local address that the node uses to reach its peers.
+//
+// The address can change while the node is running or stopped. From rules.NodeAddresses on, the
+// node reports the change and the slot map is updated. At lower levels, the map keeps the address
+// with which the node joined.
+
+// AddressLoop keeps the address book and this node's address in the slot map up to date.
+func (ad *Addresses) AddressLoop() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	s := newSearch(ad)
+	for {
+		rarely := s.look(ctx)
+		ad.rename(s)
+		ad.reportAddress(ctx, s)
+		next, changed := ad.n.Pace.Next(min(rarely, time.Second), rarely)
+		select {
+		case <-ad.n.Stop:
+			return
+		case <-ad.renamed:
+		case <-changed:
+		case <-next:
+		}
+	}
+}
+
+// Renamed signals that the advertised address may have changed. It does not block.
+func (ad *Addresses) Renamed() {
+	select {
+	case ad.renamed <- struct{}{}:
+	default:
+	}
+}
+
+// rename recomputes the advertised address.
+func (ad *Addresses) rename(s *search) {
+	as := ad.n.Options.Self
+	other := s.elsewhere()
+	switch {
+	case s.entry != (core.Address{}) && (other == "" || !isLoopback(s.entry.Host)):
+		as = s.entry
+	case other != "" && ad.n.Options.HostFor != nil:
+		if host := ad.n.Options.HostFor(other); host != "" {
+			as.Host = host
+		}
+	}
+	self := ad.n.SelfAt(as)
+	if before := ad.n.SetSelf(self); before != self {
+		ad.n.Log.Info("this node's address", "clients", self.Addr(), "nodes", self.PeerAddr(), "name", self.Hostname)
+	}
+}
+
+// reportAddress updates the slot map if it has an outdated address for this node.
+func (ad *Addresses) reportAddress(ctx context.Context, s *search) {
+	m, self := ad.n.Map(), ad.n.Self()
+	known := m.Nodes[self.ID]
+	if known == nil {
+		return
+	}
+	if rules.OrFirst(m.Level).Has(rules.NodeAddresses) {
+		self.Keep(known)
+		if self.Replica, self.Witness, self.Serves = known.Replica, known.Witness, known.Serves; self != *known {
+			ad.n.TryPropose(ctx, slots.Change{Address: &self})
+		}
+		return
+	}
+	switch {
+	case self.Addr() == known.Addr() && self.PeerAddr() == known.PeerAddr():
+		s.moved = time.Time{}
+	case s.moved.IsZero():
+		s.moved = time.Now() // A new cluster may be about to accept the address.
+	case time.Since(s.moved) > heldAddress && !s.reported:
+		s.reported = true
+		ad.n.Log.Warn("this node's address has changed, but the cluster cannot record that until all "+
+			"nodes are upgraded: clients are still redirected to the old address",
+			"known-at", known.Addr(), "now-at", self.Addr(), "feature-level", int(rules.OrFirst(m.Level)))
+	}
+}
+
+// heldAddress is how long a node waits for the feature level to rise before it warns that its new
+// address cannot be recorded.
+const heldAddress = 10 * time.Second
+
+func isLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return ip != nil && ip.IsLoopback() || host == "localhost"
+}

@@ -1,0 +1,108 @@
+package placement
+
+import (
+	"context"
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// Leadership transfers leaderships: on request, at shutdown, after a failure, and back to the
+// preferred node.
+type Leadership struct {
+	n         core.MapWriter
+	leaders   *core.Leaders
+	steps     leadershipSteps
+	forwarder *forward.Forwarder
+	health    leadershipHealth
+
+	failover  failover
+	next      successor
+	leaving   atomic.Bool // HandOver has started: accept no leadership.
+	left      atomic.Bool // HandOver has finished: transfer any new leadership.
+	returning returning
+}
+
+// The methods of other parts that Leadership calls.
+type (
+	leadershipSteps  interface{ Busy(group uint32) bool }
+	leadershipHealth interface {
+		lacksRoom(node string) bool
+		writesSlower(ctx context.Context, node *slots.Node) bool
+	}
+)
+
+// NewLeadership returns the Leadership of a node.
+func NewLeadership(n core.MapWriter, leaders *core.Leaders,
+	steps leadershipSteps, forwarder *forward.Forwarder, health leadershipHealth) Leadership {
+	return Leadership{n: n, leaders: leaders, steps: steps, forwarder: forwarder,
+		health: health}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (ld *Leadership) RegisterServices() {
+	if !ld.n.ClusterMode() {
+		ld.n.Mux.Handle(core.SvcLead, ld.serveLead)
+	}
+}
+
+// reportAgain is the delay between attempts to record a new leader in the slot map.
+const reportAgain = 10 * time.Millisecond
+
+// Announce waits until the shard serves, and then reports this node's leadership to the other nodes
+// and the slot map. ctx ends when leadership is lost.
+func (ld *Leadership) Announce(ctx context.Context, g *store.Group) {
+	ld.n.WaitUntil(ctx, func() bool { return g.Serving() != 0 })
+	term := g.Serving()
+	if term == 0 {
+		return
+	}
+	news := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, g.ID()), term)
+	for id, node := range ld.n.Map().Nodes {
+		if id != ld.n.ID() {
+			// The slot map makes up for a lost announcement.
+			ld.n.Mux.Go(id, node.PeerAddr(), core.SvcLeads, news, time.Second, func([]byte, error) {})
+		}
+	}
+	for g.Serving() == term {
+		if mg := ld.n.Map().Groups[g.ID()]; mg == nil || mg.Term >= term {
+			return
+		}
+		ld.n.TryPropose(ctx, slots.Change{Leader: &slots.Leader{Group: g.ID(), Node: ld.n.ID(), Term: term}})
+		if !ld.n.Sleep(ctx, reportAgain) {
+			return
+		}
+	}
+}
+
+// PlainLeader returns the node that leads the first shard and accepts writes, or "". Raft reports a
+// leader as soon as it is elected, but it serves and announces itself only after a majority has
+// responded again.
+func (ld *Leadership) PlainLeader() string {
+	r := ld.n.Replica(core.PlainGroup)
+	if r == nil {
+		return ""
+	}
+	id, _ := r.Leader()
+	if id == ld.n.ID() {
+		if r.Serving() == 0 {
+			return ""
+		}
+		return id
+	}
+	if mg := ld.n.Map().Groups[core.PlainGroup]; mg == nil || ld.leaders.LeaderOf(mg) != id {
+		return ""
+	}
+	return id
+}
+
+// IsLeaving reports whether HandOver has started.
+func (ld *Leadership) IsLeaving() bool { return ld.leaving.Load() }
+
+// HasLeft reports whether HandOver has finished.
+func (ld *Leadership) HasLeft() bool { return ld.left.Load() }
