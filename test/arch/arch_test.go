@@ -69,7 +69,7 @@ var layers = [][]string{
 	{"fsm/keyspace"},
 	{"fsm/listpack", "fsm/crc64", "fsm/hyperloglog", "slots/hashslot"},
 	{"security", "aof"},
-	{"internal/process"},
+	{"internal/process", "internal/respclient"},
 	{"directory"},
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/nonblock", "internal/planted", "internal/suggest", "internal/ticks", "internal/wire", "rules", "test/oracle", "test/ports"},
