@@ -3,15 +3,17 @@ package follow
 import (
 	"bytes"
 	"errors"
-	"strconv"
+
+	"github.com/quorate/quorate/resp"
 )
 
-// eachReply calls visit with the replies to the commands of an entry, which have another one in front.
+// eachReply calls visit with the reply to each command of an entry. replies is an array whose first
+// element belongs to no command and is skipped.
 func eachReply(replies []byte, visit func(i int, reply []byte)) {
-	_, rest, ok := header(replies)
-	for i := -1; ok && len(rest) > 0; i++ {
-		n := length(rest)
-		if n <= 0 {
+	rest := replies[resp.HeadLen(replies):]
+	for i := -1; ; i++ {
+		n := resp.Len(rest)
+		if n == 0 {
 			return
 		}
 		if i >= 0 {
@@ -29,39 +31,4 @@ func firstError(replies []byte) (err error) {
 		}
 	})
 	return err
-}
-
-// header reads the number in a reply's first line.
-func header(b []byte) (n int, rest []byte, ok bool) {
-	end := bytes.Index(b, []byte("\r\n"))
-	if end < 1 {
-		return 0, nil, false
-	}
-	n, _ = strconv.Atoi(string(b[1:end]))
-	return n, b[end+2:], true
-}
-
-// length returns how long the first of some replies of RESP2 is, 0 if it isn't complete.
-func length(b []byte) int {
-	n, rest, ok := header(b)
-	if !ok {
-		return 0
-	}
-	size := len(b) - len(rest)
-	switch {
-	case b[0] == '$' && n >= 0:
-		size += n + 2
-	case b[0] == '*':
-		for ; n > 0; n-- {
-			one := length(b[min(size, len(b)):])
-			if one == 0 {
-				return 0
-			}
-			size += one
-		}
-	}
-	if size > len(b) {
-		return 0
-	}
-	return size
 }
