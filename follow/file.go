@@ -82,8 +82,7 @@ func (s *session) copyFile(out *os.File, size int64, mark []byte) error {
 		if mark == nil {
 			room = room[:min(int64(len(room)), size-read)]
 		}
-		s.link.conn.SetReadDeadline(time.Now().Add(s.link.timeout))
-		n, err := s.link.in.Read(room)
+		n, err := s.link.read(room)
 		if err != nil {
 			return fmt.Errorf("the transfer was interrupted after %d bytes: %w", read, err)
 		}

@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"bufio"
 	"bytes"
 	"net"
 	"os"
@@ -40,7 +39,7 @@ func TestReceive(t *testing.T) {
 			}
 			far.Close()
 		}()
-		s := &session{f: &Follower{}, link: &link{conn: near, in: bufio.NewReader(near), timeout: 10 * time.Second}}
+		s := &session{f: &Follower{}, link: newLink(near, 10*time.Second)}
 		path := filepath.Join(t.TempDir(), "file")
 		err := s.receive(path)
 		near.Close()

@@ -1,12 +1,10 @@
 package follow
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -14,23 +12,25 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidwall/redcon"
-
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
-// link is a connection with the other server. One goroutine reads, and any may write.
+// link is a connection to the followed server. One goroutine reads, and any may write.
 type link struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	timeout time.Duration
-	mu      sync.Mutex // held while something is written
+	client  *respclient.Conn
+	timeout time.Duration // for each command, reply, or read of the raw stream
+	mu      sync.Mutex    // held while writing
 }
 
-// errRefused is returned, with what the server said, for a command that it refuses.
+func newLink(conn net.Conn, timeout time.Duration) *link {
+	return &link{client: respclient.New(conn, respclient.Limits{Buffer: 64 << 10}), timeout: timeout}
+}
+
+// errRefused is wrapped, together with the server's text, by the error for an error reply.
 var errRefused = errors.New("the server replied")
 
-// errAccess is returned when it takes another password, user or address to get in.
+// errAccess is returned if the server requires a different password, user or client address.
 var errAccess = errors.New("no access")
 
 // connect opens a connection and authenticates.
@@ -53,7 +53,7 @@ func connect(ctx context.Context, addr string, a Access) (*link, error) {
 		}
 		conn = secure
 	}
-	l := &link{conn: conn, in: bufio.NewReaderSize(conn, 64<<10), timeout: a.Timeout}
+	l := newLink(conn, a.Timeout)
 	defer context.AfterFunc(ctx, l.close)()
 	if err := l.authenticate(a); err != nil {
 		l.close()
@@ -62,15 +62,15 @@ func connect(ctx context.Context, addr string, a Access) (*link, error) {
 	return l, nil
 }
 
-// authenticate says the password if the server wants one: several nodes of ours prove to each other that they know it,
-// and nobody else is to hear it without need.
+// authenticate sends the password only if the server requires it. Quorate nodes also use it to
+// authenticate each other, so it must not be disclosed needlessly.
 func (l *link) authenticate(a Access) error {
 	_, err := l.ask("PING")
 	locked := refusedWith(err, "NOAUTH", "ERR operation not permitted")
 	switch {
 	case refusedWith(err, "DENIED"): // protected mode
 		return fmt.Errorf("%w: %w", errAccess, err)
-	case err != nil && !locked && !refusedWith(err, "NOPERM"): // it loads, or has too many clients
+	case err != nil && !locked && !refusedWith(err, "NOPERM"): // it is loading, or has too many clients
 		return err
 	case locked && a.Password == "":
 		return fmt.Errorf("%w: %w (masterauth is not set)", errAccess, err)
@@ -87,7 +87,7 @@ func (l *link) authenticate(a Access) error {
 	return err
 }
 
-// refusedWith reports whether an error is a reply that begins with one of some words.
+// refusedWith reports whether an error is a reply that begins with one of the words.
 func refusedWith(err error, words ...string) bool {
 	if !errors.Is(err, errRefused) {
 		return false
@@ -96,26 +96,28 @@ func refusedWith(err error, words ...string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(text, w) })
 }
 
-func (l *link) close() { l.conn.Close() }
+func (l *link) close() { l.client.Socket.Close() }
 
 // write sends a command.
 func (l *link) write(args ...string) error {
-	b := redcon.AppendArray(nil, len(args))
-	for _, a := range args {
-		b = redcon.AppendBulkString(b, a)
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.conn.SetWriteDeadline(time.Now().Add(l.timeout))
-	_, err := l.conn.Write(b)
-	return err
+	l.client.Socket.SetWriteDeadline(time.Now().Add(l.timeout))
+	return l.client.Send(args...)
 }
 
-// line reads a line. The newlines by which a server says that it is still there are left out.
+// read reads the raw replication stream.
+func (l *link) read(b []byte) (int, error) {
+	l.client.Socket.SetReadDeadline(time.Now().Add(l.timeout))
+	return l.client.Read(b)
+}
+
+// line reads a line. It skips the empty lines that keep the connection alive, and each of them
+// restarts the timeout.
 func (l *link) line() (string, error) {
 	for {
-		l.conn.SetReadDeadline(time.Now().Add(l.timeout))
-		b, err := l.in.ReadSlice('\n')
+		l.client.Socket.SetReadDeadline(time.Now().Add(l.timeout))
+		b, err := l.client.ReadRawLine()
 		if err != nil {
 			return "", err
 		}
@@ -125,7 +127,7 @@ func (l *link) line() (string, error) {
 	}
 }
 
-// longestReply bounds a string that a server answers a question with.
+// longestReply is the size limit of a bulk reply to ask, in bytes.
 const longestReply = 1 << 20
 
 // ask sends a command and returns its reply, a line or a string.
@@ -142,20 +144,18 @@ func (l *link) ask(args ...string) (string, error) {
 	case text[0] != '$':
 		return text[1:], nil
 	}
-	n, err := strconv.Atoi(text[1:])
-	if err != nil || n < 0 || n > longestReply {
+	b, err := l.client.ReadBulk([]byte(text), longestReply)
+	if errors.As(err, new(*respclient.ProtocolError)) {
 		return "", fmt.Errorf("unexpected reply to %s: %.40q", args[0], text)
 	}
-	b := make([]byte, n+2)
-	_, err = io.ReadFull(l.in, b)
-	return string(b[:n]), err
+	return string(b), err
 }
 
-// likeValkey is the version of Valkey whose files are read here. To who doesn't say one, Valkey 9 sends no hash with a field that expires, and
-// the whole file fails.
+// likeValkey is the Valkey version whose RDB files this package reads. Unless a replica announces a
+// version, Valkey 9 fails the whole transfer at the first hash that has an expiring field.
 const likeValkey = "9.0.0"
 
-// dial connects with the server that a state follows and presents this one as a replica of Redis 7.0 would.
+// dial connects to the followed server and performs the handshake of a Redis 7.0 replica.
 func (f *Follower) dial(ctx context.Context, at *fsm.Following) (*link, error) {
 	f.update(func(s *Status) { s.State = Connecting })
 	a := f.o.Access()
@@ -170,7 +170,7 @@ func (f *Follower) dial(ctx context.Context, at *fsm.Following) (*link, error) {
 		about = append(about, []string{"ip-address", a.IP})
 	}
 	for _, words := range about {
-		// As in Redis, servers that don't know one of these go without.
+		// As in Redis, a server may reject options that it does not know.
 		if _, err = l.ask(append([]string{"REPLCONF"}, words...)...); err != nil && !errors.Is(err, errRefused) {
 			l.close()
 			return nil, err
@@ -179,7 +179,8 @@ func (f *Follower) dial(ctx context.Context, at *fsm.Following) (*link, error) {
 	return l, nil
 }
 
-// psync asks for the stream from a place on. full: the server sends a file first, of the place that is returned.
+// psync requests the stream from a position. If full is true, the server first sends an RDB file of
+// its state at the position next.
 func (l *link) psync(at fsm.Following) (next fsm.Following, full bool, err error) {
 	id, from := "?", int64(-1)
 	if at.ID != "" && !at.Loading() {
@@ -211,7 +212,7 @@ func (l *link) psync(at fsm.Following) (next fsm.Following, full bool, err error
 	return at, false, fmt.Errorf("unexpected reply to PSYNC: %.120q", text)
 }
 
-// checkID refuses what would be no word of the log.
+// checkID rejects a replication ID that cannot be stored as one word in the log.
 func checkID(id string) error {
 	if len(id) != 40 || strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 		return fmt.Errorf("invalid replication ID %.60q", id)

@@ -85,8 +85,7 @@ func (s *session) run(ctx context.Context, wg *sync.WaitGroup) error {
 func (s *session) pump() error {
 	b := make([]byte, 64<<10)
 	for {
-		s.link.conn.SetReadDeadline(time.Now().Add(s.link.timeout))
-		n, err := s.link.in.Read(b)
+		n, err := s.link.read(b)
 		if n > 0 {
 			if _, werr := s.wait.Write(b[:n]); werr != nil {
 				return werr

@@ -38,7 +38,7 @@ func TestAcknowledgesBeforeChecking(t *testing.T) {
 		said <- strings.Join([]string{w[2], w[4], w[6]}, " ")
 		_, _ = in.ReadString(0) // until the other side closes
 	}()
-	l := &link{conn: near, in: bufio.NewReader(near), timeout: 10 * time.Second}
+	l := newLink(near, 10*time.Second)
 	s := &session{f: &Follower{o: Options{Dir: t.TempDir(), Databases: 16}, log: hclog.NewNullLogger()}, link: l, at: fsm.Following{Host: "h", Port: 1}, whole: &atomic.Bool{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

@@ -1,7 +1,6 @@
 package regions
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -15,20 +14,19 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/tidwall/redcon"
-
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// A region is a client of the other's, at any of its nodes, so that it needs no port but the one for clients, and gets through what clients get through. Users
-// are each region's own: both ends prove that they know the secret instead, the one that has connected first.
+// A region connects to any node of another region as a client. It therefore needs only the client
+// port, and works through the same proxies and firewalls. Regions do not share users, so both ends
+// prove that they know the secret instead, starting with the end that dialed.
 //
 //	REGIONS LINK <version> <nonce>    -> the other's nonce
 //	REGIONS LINK <version> <proof>    -> the other's proof, and its ID
@@ -39,21 +37,21 @@ const (
 	nonceBytes  = 24
 
 	dialWithin = 4 * time.Second
-	// silence is how long nothing may come or go while an answer is due. A slow link may take as long as it needs.
+	// silence is how long a call may make no progress. Its total time is not limited.
 	silence = 15 * time.Second
 
 	idleLinks   = 64 // to one region
 	idleFor     = time.Minute
-	mostUnknown = 1 << 10 // bytes of a reply from who hasn't proved anything
+	mostUnknown = 1 << 10 // bytes of a reply before the other end is authenticated
 )
 
-// challenge is what the proofs on one connection are made of.
+// challenge holds the inputs of the proofs on one connection.
 type challenge struct {
 	callers, calleds []byte // nonces
-	binding          []byte // with TLS: something that only its two ends have, so that who stands between them can't pass proofs on (RFC 9266)
+	binding          []byte // TLS channel binding, which prevents relaying of proofs (RFC 9266)
 }
 
-// bind adds a connection's TLS, if it has that.
+// bind sets the channel binding if the connection uses TLS.
 func (c *challenge) bind(secured *tls.ConnectionState) (err error) {
 	if secured != nil {
 		c.binding, err = secured.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, sha256.Size)
@@ -61,7 +59,7 @@ func (c *challenge) bind(secured *tls.ConnectionState) (err error) {
 	return err
 }
 
-// proof is what one end says to show that it knows the secret.
+// proof returns the value by which one end shows that it knows the secret.
 func (c *challenge) proof(secret, end string) []byte {
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write(slices.Concat([]byte("quorate regions "+end), c.callers, c.calleds, c.binding))
@@ -74,13 +72,13 @@ func newNonce() []byte {
 	return b
 }
 
-// link is a connection with another region. One goroutine uses it at a time.
+// link is a connection to another region. One goroutine uses it at a time.
 type link struct {
-	socket, conn net.Conn // the second may have TLS
-	in           *bufio.Reader
-	id           stamp.Life    // of the region there; 0: it has none yet
-	patient      bool          // the answer may take for ever
-	timeout      time.Duration // replaces silence until the link is given back; 0: it does not
+	socket, conn net.Conn // conn is socket, or TLS on top of it
+	client       *respclient.Conn
+	id           stamp.Life    // the other region's ID, or 0 if it has none yet
+	patient      bool          // replies have no timeout
+	timeout      time.Duration // if not 0, replaces silence until the link returns to the pool
 	broken       bool
 	rested       time.Time
 }
@@ -90,62 +88,45 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// deadline returns the time by which the next bytes must have moved.
-func (l *link) deadline() time.Time { return time.Now().Add(cmp.Or(l.timeout, silence)) }
-
-// Read implements io.Reader.
-func (l *link) Read(b []byte) (int, error) {
-	deadline := l.deadline()
-	if l.patient {
-		deadline = time.Time{}
-	}
-	_ = l.conn.SetReadDeadline(deadline) // Read says what is wrong
-	return l.conn.Read(b)
-}
-
 func (l *link) close() {
 	l.broken = true
-	_ = l.socket.Close() // nothing is on its way that anybody waits for
+	_ = l.socket.Close() // no caller waits for unsent data
 }
 
-// ask sends REGIONS with more words, and returns the string that is replied, of so many bytes at the most.
+// ask sends a REGIONS subcommand and returns its bulk reply, which may have up to most bytes.
 func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []byte, err error) {
-	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // which ends what waits
+	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // interrupts the exchange
 	reply, err = l.exchange(most, words)
 	if _, refused := errors.AsType[refusal](err); !stop() || err != nil && !refused {
 		l.close()
 	}
-	return reply, err
-}
-
-func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
-	b := redcon.AppendBulkString(redcon.AppendArray(nil, 1+len(words)), "REGIONS")
-	for _, w := range words {
-		b = redcon.AppendBulk(b, w)
+	if invalid, ok := errors.AsType[*respclient.ProtocolError](err); ok {
+		err = fmt.Errorf("it is not a region: it replied %.40q", invalid.Line)
 	}
-	for part := range slices.Chunk(b, 256<<10) {
-		_ = l.conn.SetWriteDeadline(l.deadline()) // Write says what is wrong
-		if _, err := l.conn.Write(part); err != nil {
-			return nil, err
-		}
-	}
-	line, err := l.in.ReadSlice('\n')
 	if err != nil {
 		return nil, err
 	}
-	line = bytes.TrimRight(line, "\r\n")
+	return reply, nil
+}
+
+func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
+	if timeout := cmp.Or(l.timeout, silence); l.patient {
+		l.client.SetIdleTimeouts(0, timeout)
+	} else {
+		l.client.SetIdleTimeouts(timeout, timeout)
+	}
+	command := append([][]byte{[]byte("REGIONS")}, words...)
+	if _, err := l.client.Write(respclient.AppendCommand(nil, command...)); err != nil {
+		return nil, err
+	}
+	line, err := l.client.ReadLine()
+	if err != nil {
+		return nil, err
+	}
 	if text, is := bytes.CutPrefix(line, []byte("-")); is {
 		return nil, refusal(bytes.TrimPrefix(text[:min(len(text), 300)], []byte("ERR ")))
 	}
-	size, err := strconv.ParseInt(string(bytes.TrimPrefix(line, []byte("$"))), 10, 64)
-	if err != nil || size < 0 || size > most {
-		return nil, fmt.Errorf("it is not a region: it replied %.40q", line)
-	}
-	reply := bytes.NewBuffer(make([]byte, 0, min(size, 4<<20)+2+bytes.MinRead)) // more as it comes
-	if _, err := io.CopyN(reply, l.in, size+2); err != nil {
-		return nil, err
-	}
-	return reply.Bytes()[:size], nil
+	return l.client.ReadBulk(line, most)
 }
 
 // call sends a request of a kind.
@@ -153,14 +134,14 @@ func (l *link) call(ctx context.Context, kind string, request []byte) ([]byte, e
 	return l.ask(ctx, 1<<40, []byte("CALL"), []byte(kind), request)
 }
 
-// links makes connections with other regions, and keeps those that aren't in use. Safe for concurrent use.
+// links is a pool of connections to other regions. Safe for concurrent use.
 type links struct {
 	opt Options
 
 	mu     sync.Mutex
 	idle   map[stamp.Life][]*link
 	last   map[stamp.Life]string // the address at which a region has answered
-	ownIP  net.IP                // from which this node has reached another region, if possible on another machine
+	ownIP  net.IP                // local address of a link, preferably not loopback
 	closed bool
 }
 
@@ -187,7 +168,7 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	if secure := ls.opt.TLS(); secure != nil {
 		l.conn = tls.Client(socket, secure)
 	}
-	l.in = bufio.NewReader(l)
+	l.client = respclient.New(l.conn, respclient.Limits{})
 	if err := l.prove(ctx, secret); err != nil {
 		l.close()
 		return nil, fmt.Errorf("%s: %w%s", addr, err, l.tlsHint(err))
@@ -239,13 +220,14 @@ func (l *link) prove(ctx context.Context, secret string) (err error) {
 	return nil
 }
 
-// take returns a link with a region, which is to be given back. seeds are more addresses at which it may be.
+// take returns a link to a region, which the caller must return with give. seeds are additional
+// addresses to try.
 func (ls *links) take(ctx context.Context, to *roster.Member, seeds []string) (*link, error) {
 	ls.mu.Lock()
 	for idle := ls.idle[to.ID]; len(idle) > 0; idle = ls.idle[to.ID] {
 		l := idle[len(idle)-1]
 		ls.idle[to.ID] = idle[:len(idle)-1]
-		if !nonblock.Ended(l.socket) { // a write that is sent in vain has an unknown outcome
+		if !nonblock.Ended(l.socket) { // a write on a dead link would have an unknown outcome
 			ls.mu.Unlock()
 			return l, nil
 		}
@@ -310,7 +292,8 @@ func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string)
 	return nil, problem
 }
 
-// give takes a link back. If it has broken, so have probably the others with that region.
+// give returns a link to the pool. If it is broken, the idle links to the same address probably are
+// too, so they are closed.
 func (ls *links) give(l *link) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -345,7 +328,7 @@ func (ls *links) at(to *roster.Member, seeds []string) asker {
 	}
 }
 
-// forget closes the idle links with a region, or with 0 with all.
+// forget closes the idle links to a region, or to all regions if id is 0.
 func (ls *links) forget(id stamp.Life) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,12 +11,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // target is the server to which MIGRATE moves keys. One goroutine uses it.
 type target struct {
-	conn net.Conn // patient, with TLS above it or not
-	r    *bufio.Reader
+	conn   net.Conn // patient, with TLS above it or not
+	client *respclient.Conn
 }
 
 // Errors of Redis for a target that doesn't answer.
@@ -56,7 +56,7 @@ func dialTarget(s *Session, host string, port []byte, timeout time.Duration) (*t
 		_ = c.Close() // no command was sent
 		return nil, errTargetConnect
 	}
-	t.r = bufio.NewReaderSize(t.conn, 4096)
+	t.client = respclient.New(t.conn, respclient.Limits{})
 	return t, ""
 }
 
@@ -75,12 +75,7 @@ func overTLS(now func() *tls.Config, c *patientConn) (net.Conn, error) {
 
 // write sends a command.
 func (t *target) write(args [][]byte) (problem string) {
-	b := append(strconv.AppendInt([]byte{'*'}, int64(len(args)), 10), "\r\n"...)
-	for _, a := range args {
-		b = append(strconv.AppendInt(append(b, '$'), int64(len(a)), 10), "\r\n"...)
-		b = append(append(b, a...), "\r\n"...)
-	}
-	if _, err := t.conn.Write(b); err != nil {
+	if _, err := t.client.Write(respclient.AppendCommand(nil, args...)); err != nil {
 		return errTargetWrite
 	}
 	return ""
@@ -88,13 +83,13 @@ func (t *target) write(args [][]byte) (problem string) {
 
 // read reads the one-line reply to a command and returns the text of an error.
 func (t *target) read() (refused, problem string) {
-	line, err := t.r.ReadSlice('\n')
-	if err != nil || len(line) < 3 {
+	line, err := t.client.ReadLine()
+	if err != nil {
 		return "", errTargetRead
 	}
 	switch line[0] {
 	case '-':
-		return string(line[1 : len(line)-2]), ""
+		return string(line[1:]), ""
 	case '+':
 		return "", ""
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -62,7 +63,7 @@ func (c *client) connTo(member *state.Member) (*conn, error) {
 		socket = tls.Client(socket, c.tls)
 	}
 	open := newConn(c.ctx, socket, &c.budget)
-	if err := errors.Join(open.SetDeadline(time.Now().Add(loginTimeout)), c.logIn(open), open.SetDeadline(time.Time{})); err != nil {
+	if err := errors.Join(socket.SetDeadline(time.Now().Add(loginTimeout)), c.logIn(open), socket.SetDeadline(time.Time{})); err != nil {
 		return nil, err
 	}
 	c.conns[member.Machine] = open
@@ -146,9 +147,9 @@ func (c *client) readAll(commands [][]string) ([]reply, error) {
 	var err error
 	for i := 0; i < len(replies) && err == nil; i++ {
 		if c.budget <= 0 {
-			return nil, errTooLarge
+			return nil, respclient.ErrTooLarge
 		}
-		replies[i], err = c.current.read(1)
+		replies[i], err = received(c.current.ReadElement())
 	}
 	for i := 0; i < len(replies) && err == nil; i++ {
 		if c.redirect(replies[i]) != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/manager/audit"
 	"github.com/quorate/quorate/manager/route"
 	"github.com/quorate/quorate/manager/state"
@@ -121,7 +122,7 @@ func (a *api) commands(r *route.Request) (any, error) {
 			}
 		}
 		switch {
-		case errors.Is(err, errTooLarge) && len(out.Replies) > 0:
+		case errors.Is(err, respclient.ErrTooLarge) && len(out.Replies) > 0:
 			out.Notice = "The reply is too large, so only its beginning is shown. Any later commands were not sent."
 			return nil
 		case err != nil && uncertain:
@@ -165,7 +166,7 @@ func (c *client) run(in *commandsRequest, all []*command, out *commandsResponse)
 
 func outcome(r reply, err error) string {
 	switch {
-	case err != nil && !errors.Is(err, errTooLarge), r.kind == "", r.fails("UNCERTAIN"):
+	case err != nil && !errors.Is(err, respclient.ErrTooLarge), r.kind == "", r.fails("UNCERTAIN"):
 		return "unknown"
 	case r.kind == typeError:
 		return "error"
@@ -175,17 +176,17 @@ func outcome(r reply, err error) string {
 
 // listen collects the messages of a streaming command until a limit is reached.
 func (c *client) listen(out *commandsResponse) {
-	err := c.current.SetReadDeadline(time.Now().Add(maxWait))
+	err := c.current.Socket.SetReadDeadline(time.Now().Add(maxWait))
 	for err == nil && len(out.Replies) <= maxMessages && c.budget > 0 {
 		var message reply
-		if message, err = c.current.read(0); err == nil {
+		if message, err = received(c.current.ReadReply()); err == nil {
 			out.Replies = append(out.Replies, message)
 		}
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		out.Notice = fmt.Sprintf("Stopped listening after %v.", maxWait)
-	case err == nil || errors.Is(err, errTooLarge):
+	case err == nil || errors.Is(err, respclient.ErrTooLarge):
 		out.Notice = fmt.Sprintf("Stopped listening after %d messages.", len(out.Replies)-1)
 	default:
 		out.Notice = "The database closed the connection."

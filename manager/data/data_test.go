@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/glob"
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -38,7 +38,7 @@ func TestRepliesAreBounded(t *testing.T) {
 	long := fmt.Sprintf("$%d\r\n%s\r\n", maxString+7, strings.Repeat("x", maxString+7))
 	read := func(input string) (reply, error) {
 		budget := 4 * maxString
-		return (&conn{in: bufio.NewReader(strings.NewReader(input)), budget: &budget}).read(0)
+		return received(respclient.NewReader(strings.NewReader(input), replyLimits(&budget)).ReadReply())
 	}
 	if r, err := read("*2\r\n" + long + ":5\r\n"); err != nil || r.item(0).omitted != 7 || r.item(1).text != "5" {
 		t.Errorf("a long string: %d bytes omitted, followed by %q: %v", r.item(0).omitted, r.item(1).text, err)
@@ -48,7 +48,7 @@ func TestRepliesAreBounded(t *testing.T) {
 		"many integers": "*2000000000\r\n" + strings.Repeat(":1\r\n", 100000),
 		"deep arrays":   strings.Repeat("*1\r\n", 1000),
 	} {
-		if r, err := read(input); !errors.Is(err, errTooLarge) || len(r.items) == 0 || len(r.items) > 3000 {
+		if r, err := read(input); !errors.Is(err, respclient.ErrTooLarge) || len(r.items) == 0 || len(r.items) > 3000 {
 			t.Errorf("%s: %d items, %v", name, len(r.items), err)
 		}
 	}

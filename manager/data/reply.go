@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // The types of a reply, as the API names them.
@@ -26,6 +28,25 @@ type reply struct {
 	items []reply
 	// omitted is the number of bytes or items that are missing at the end.
 	omitted int64
+}
+
+var typeNames = map[respclient.Kind]string{
+	respclient.Bulk:    typeString,
+	respclient.Status:  typeStatus,
+	respclient.Error:   typeError,
+	respclient.Integer: typeInteger,
+	respclient.Array:   typeArray,
+	respclient.Null:    typeNil,
+}
+
+// newReply converts a parsed reply. It clears the elements of r as it goes, so that a large reply
+// is not held in memory twice.
+func newReply(r respclient.Reply) reply {
+	items := slices.Grow([]reply(nil), len(r.Elems))
+	for i, elem := range r.Elems {
+		items, r.Elems[i] = append(items, newReply(elem)), respclient.Reply{}
+	}
+	return reply{kind: typeNames[r.Kind], text: string(r.Text), items: items, omitted: r.Omitted}
 }
 
 // item returns an element of an array, or the zero reply if there is none.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // Ask sends one command to a server and returns the text of its reply. An error reply is a Refusal.
@@ -23,7 +25,10 @@ func (a Access) ask(ctx context.Context, addr string, args []string) (string, er
 	}
 	defer c.close()
 	r, err := c.do(args...)
-	return string(r.text), err
+	if r.Kind == respclient.Integer {
+		return "", err
+	}
+	return string(r.Text), err
 }
 
 // Refusal is an error reply.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/tool/backup/place"
 )
@@ -133,7 +134,7 @@ func about(ctx context.Context, a Access) (version, cluster string, err error) {
 	}
 	defer c.close()
 	r, err := c.do("INFO", "server", "quorate")
-	for line := range strings.Lines(string(r.text)) {
+	for line := range strings.Lines(string(r.Text)) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		switch name {
 		case "quorate_version":
@@ -312,23 +313,19 @@ func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, 
 			t.giveUp(p)
 		}
 	}()
-	err = p.receive(c.r, size, got, t)
+	err = p.receive(c.client, size, got, t)
 	return p, got.n, err
 }
 
 // bulk reads the header of a reply that is a file. Newlines in front of it say that it is being written.
 func (c *conn) bulk() (size int64, err error) {
-	for b, err := c.r.Peek(1); err == nil && b[0] == '\n'; b, err = c.r.Peek(1) {
-		_, _ = c.r.Discard(1) // it is there
-	}
+	c.client.SkipNewlines()
 	line, err := c.line()
 	if err != nil {
 		return 0, err
 	}
-	if line[0] == '-' {
-		return 0, refusal{c.addr, string(line[1:])}
-	}
-	if _, err := fmt.Sscanf(string(line), "$%d", &size); err != nil || size < 0 {
+	size, ok := respclient.BulkLen(line)
+	if !ok {
 		return 0, fmt.Errorf("%w: %.80q", errBadReply, line)
 	}
 	return size, nil

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -265,7 +264,7 @@ func TestReplyClaims(t *testing.T) {
 		"$2000000000\r\nabc":             io.ErrUnexpectedEOF,
 		strings.Repeat("*1\r\n", 10<<20): errBadReply,
 	} {
-		c := &conn{r: bufio.NewReader(strings.NewReader(text))}
+		c := connReading(strings.NewReader(text))
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		_, err := c.receive()
@@ -275,12 +274,12 @@ func TestReplyClaims(t *testing.T) {
 		}
 	}
 	long := strings.Repeat("0123456789", 300_000)
-	c := &conn{r: bufio.NewReader(strings.NewReader(fmt.Sprintf("$%d\r\n%s\r\n+OK\r\n", len(long), long)))}
+	c := connReading(strings.NewReader(fmt.Sprintf("$%d\r\n%s\r\n+OK\r\n", len(long), long)))
 	r, err := c.receive()
-	if err != nil || string(r.text) != long {
-		t.Errorf("%d of %d bytes: %v", len(r.text), len(long), err)
+	if err != nil || string(r.Text) != long {
+		t.Errorf("%d of %d bytes: %v", len(r.Text), len(long), err)
 	}
-	if r, err = c.receive(); err != nil || string(r.text) != "OK" {
-		t.Errorf("behind it: %q %v", r.text, err)
+	if r, err = c.receive(); err != nil || string(r.Text) != "OK" {
+		t.Errorf("behind it: %q %v", r.Text, err)
 	}
 }

@@ -184,10 +184,10 @@ func (c *comparing) server(s *conn, contents *Contents, top *topology, only int)
 	}
 	if top.isCluster() && !top.several {
 		r, err := s.do("DBSIZE")
-		return r.n, err
+		return r.Int, err
 	}
 	r, err := s.do("INFO", "keyspace")
-	for line := range strings.Lines(string(r.text)) {
+	for line := range strings.Lines(string(r.Text)) {
 		var db int
 		var n int64
 		if _, err := fmt.Sscanf(line, "db%d:keys=%d,", &db, &n); err != nil || only >= 0 && only != db {
@@ -201,7 +201,7 @@ func (c *comparing) server(s *conn, contents *Contents, top *topology, only int)
 			if err != nil {
 				return 0, err
 			}
-			n = r.n
+			n = r.Int
 		}
 		keys += n
 	}
@@ -228,7 +228,7 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 			return noValue, false, a.err
 		}
 	}
-	dump, at := answers[0].text, answers[1].n
+	dump, at := answers[0].Text, answers[1].Int
 	if dump == nil || at == -2 && it.expired() { // -2: it expired between the two commands
 		return noValue, false, nil
 	}

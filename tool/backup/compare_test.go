@@ -22,10 +22,10 @@ func TestExpiredFields(t *testing.T) {
 	}
 	check := func(backup, server fields, want bool) {
 		t.Helper()
-		answers := []answer{{}, {reply: reply{n: -2}}}
+		answers := []answer{{}, {reply: reply{Int: -2}}}
 		if server != nil {
 			v := hash(server)
-			answers[0].text, answers[1].n = rdb.AppendDump(nil, &v), -1
+			answers[0].Text, answers[1].Int = rdb.AppendDump(nil, &v), -1
 		}
 		it := &item{key: []byte("h"), value: hash(backup)}
 		var c comparing

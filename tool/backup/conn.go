@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,59 +13,37 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/redcon"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
-// Access says how to get into a server.
+// Access describes how to connect and log in to a server.
 type Access struct {
-	Addr     string      // host:port, or the absolute path of a socket
-	User     string      // "": the default user
-	Password string      // "": without AUTH
-	TLS      *tls.Config // nil: without
-	// Timeout is how long nothing may move on a connection. A server that is asked
-	// for a group writes its file before it sends the first byte.
+	Addr     string      // host:port, or the absolute path of a Unix socket
+	User     string      // empty for the default user
+	Password string      // empty to skip AUTH
+	TLS      *tls.Config // nil for no TLS
+	// Timeout is how long a connection may make no progress. It must allow for a server to write a
+	// shard's whole file before it sends the first byte.
 	Timeout time.Duration
 }
 
-// conn is a connection to a server. One goroutine uses it. A client library won't do: the reply to SYNC is
-// no RESP value, and redirections in the middle of pipelines must work with bounded memory.
+// replyLimits bounds all replies except the file that follows SYNC.
+var replyLimits = respclient.Limits{Buffer: 64 << 10, Length: 1 << 31, Depth: 16}
+
+// conn is a connection to a server. It turns error replies into refusals, and explains TLS
+// mismatches. Callers follow redirects themselves, so that a redirect in the middle of a pipeline
+// needs only bounded memory. It is not safe for concurrent use.
 type conn struct {
-	addr string
-	net  idleConn
-	r    *bufio.Reader
-	out  []byte
-	db   int
-	stop func() bool
-	// answered is true once anything has come.
-	answered bool
+	addr     string
+	client   *respclient.Conn
+	out      []byte // commands that wait for flush
+	db       int
+	stop     func() bool
+	answered bool // the server has sent at least one line
 }
 
-// idleConn gives up when nothing moves for too long.
-type idleConn struct {
-	net.Conn
-	timeout time.Duration
-}
-
-func (c idleConn) Read(b []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(c.timeout)) // fails only where Read does
-	return c.Conn.Read(b)
-}
-
-// writeChunk is how much must be taken within one timeout.
-const writeChunk = 256 << 10
-
-func (c idleConn) Write(b []byte) (sent int, err error) {
-	for sent < len(b) && err == nil {
-		_ = c.SetWriteDeadline(time.Now().Add(c.timeout))
-		var n int
-		n, err = c.Conn.Write(b[sent:min(len(b), sent+writeChunk)])
-		sent += n
-	}
-	return sent, err
-}
-
-// dial connects to addr as a says, and lets go of the connection when ctx ends. Who comes by a socket gets to the other nodes of a
-// cluster by it, too.
+// dial connects to addr, and closes the connection when ctx ends. If a.Addr is a Unix socket, the
+// other nodes of a cluster are reached through that socket too.
 func (a Access) dial(ctx context.Context, addr string) (*conn, error) {
 	d := net.Dialer{Timeout: min(a.Timeout, 10*time.Second)}
 	network, first := "tcp", addr
@@ -77,14 +54,16 @@ func (a Access) dial(ctx context.Context, addr string) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{addr: addr, net: idleConn{nc, a.Timeout}, stop: context.AfterFunc(ctx, func() { nc.Close() })}
+	c := &conn{addr: addr, stop: context.AfterFunc(ctx, func() { nc.Close() })}
+	socket := nc
 	if a.TLS != nil {
-		if c.net.Conn, err = a.handshake(ctx, nc); err != nil {
+		if socket, err = a.handshake(ctx, nc); err != nil {
 			c.stop()
 			return nil, fmt.Errorf("%s: %w", addr, err)
 		}
 	}
-	c.r = bufio.NewReaderSize(c.net, 64<<10)
+	c.client = respclient.New(socket, replyLimits)
+	c.client.SetIdleTimeouts(a.Timeout, a.Timeout)
 	if first != addr {
 		if err := c.goTo(addr); err != nil {
 			c.close()
@@ -105,7 +84,7 @@ func (a Access) dial(ctx context.Context, addr string) (*conn, error) {
 	return c, nil
 }
 
-// goTo has another node serve the connection from now on.
+// goTo hands the connection over to another node.
 func (c *conn) goTo(node string) error {
 	_, err := c.do("CLIENT", "OPERATOR-NODE", node)
 	var refused refusal
@@ -121,7 +100,7 @@ func isSocket(addr string) bool { return filepath.IsAbs(addr) }
 
 func (c *conn) close() {
 	c.stop()
-	c.net.Close()
+	c.client.Socket.Close()
 }
 
 // refusal is an error reply.
@@ -135,14 +114,14 @@ func (r refusal) Error() string {
 	return text
 }
 
-// code is the first word.
+// code returns the first word of the reply.
 func (r refusal) code() string {
 	word, _, _ := strings.Cut(r.text, " ")
 	return word
 }
 
-// isPassing reports whether an error may be over soon: a lost connection, an election.
-// What was asked for may have happened.
+// isPassing reports whether an error is transient, such as a lost connection or an election. The
+// command may have run.
 func isPassing(err error) bool {
 	var r refusal
 	if errors.As(err, new(mismatch)) {
@@ -163,7 +142,7 @@ func isPassing(err error) bool {
 	return false
 }
 
-// moved returns where a redirection leads.
+// moved returns the address in a MOVED redirect.
 func moved(err error) (addr string, ok bool) {
 	var r refusal
 	if !errors.As(err, &r) || r.code() != "MOVED" {
@@ -173,7 +152,7 @@ func moved(err error) (addr string, ok bool) {
 	if len(words) < 3 {
 		return "", false
 	}
-	// An address of IPv6 has colons, too, and no brackets.
+	// An IPv6 address also contains colons, and has no brackets here.
 	at := strings.LastIndexByte(words[2], ':')
 	if at < 0 {
 		return "", false
@@ -193,32 +172,17 @@ func hostOf(addr string) string {
 	return host
 }
 
-// reply is a reply that is no error.
-type reply struct {
-	text  []byte // of a string, nil for null
-	n     int64  // of a number
-	elems []reply
-}
+type reply = respclient.Reply
 
 var errBadReply = errors.New("unexpected reply from the server")
 
-// send puts a command into the buffer.
-func (c *conn) send(args ...[]byte) {
-	c.out = redcon.AppendArray(c.out, len(args))
-	for _, a := range args {
-		c.out = redcon.AppendBulk(c.out, a)
-	}
-}
+// send queues a command for the next flush.
+func (c *conn) send(args ...[]byte) { c.out = respclient.AppendCommand(c.out, args...) }
 
-func (c *conn) sendWords(args ...string) {
-	c.out = redcon.AppendArray(c.out, len(args))
-	for _, a := range args {
-		c.out = redcon.AppendBulkString(c.out, a)
-	}
-}
+func (c *conn) sendWords(args ...string) { c.out = respclient.AppendCommand(c.out, args...) }
 
 func (c *conn) flush() error {
-	_, err := c.net.Write(c.out)
+	_, err := c.client.Write(c.out)
 	if cap(c.out) > 4<<20 {
 		c.out = nil
 	}
@@ -238,8 +202,8 @@ func (c *conn) do(args ...string) (reply, error) {
 	return c.receive()
 }
 
-// enter selects a database. It awaits the reply: what is sent behind a SELECT that is refused
-// runs in another database.
+// enter selects a database. It waits for the reply, because commands that are pipelined after a
+// failed SELECT would run in the wrong database.
 func (c *conn) enter(db int) error {
 	if db == c.db {
 		return nil
@@ -251,92 +215,54 @@ func (c *conn) enter(db int) error {
 	return nil
 }
 
-// line reads one line without its end.
+// line reads the first line of a reply. An error reply is a refusal.
 func (c *conn) line() ([]byte, error) {
-	b, err := c.r.ReadSlice('\n')
-	if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-		return nil, c.explain(b, err)
+	line, err := c.client.ReadLine()
+	if err != nil && !errors.As(err, new(*respclient.ProtocolError)) {
+		return nil, c.explain(line, err)
 	}
 	c.answered = true
-	if err != nil {
-		if errors.Is(err, bufio.ErrBufferFull) {
-			err = errBadReply
-		}
-		return nil, err
+	if err == nil && line[0] == '-' {
+		return nil, refusal{c.addr, string(line[1:])}
 	}
-	if len(b) < 3 || b[len(b)-2] != '\r' {
-		return nil, fmt.Errorf("%w: %.80q", errBadReply, b)
-	}
-	return b[:len(b)-2], nil
+	return line, asBadReply(err)
 }
 
-// maxDepth is how deep the arrays of a reply may lie in each other.
-const maxDepth = 16
-
-// receive reads one reply.
-func (c *conn) receive() (reply, error) { return c.receiveIn(0) }
-
-// receiveIn reads a reply that lies in so many arrays.
-func (c *conn) receiveIn(depth int) (reply, error) {
+// receive reads one reply. If an array contains error replies, it is returned with their refusals.
+func (c *conn) receive() (reply, error) {
 	line, err := c.line()
 	if err != nil {
 		return reply{}, err
 	}
-	kind, text := line[0], line[1:]
-	switch kind {
-	case '+':
-		return reply{text: append([]byte{}, text...)}, nil
-	case '-':
-		return reply{}, refusal{c.addr, string(text)}
+	r, err := c.client.ReadRest(line)
+	if err != nil {
+		return reply{}, asBadReply(err)
 	}
-	n, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil || kind != ':' && n > 1<<31 || depth > maxDepth {
-		return reply{}, fmt.Errorf("%w: %.80q", errBadReply, line)
-	}
-	switch {
-	case kind == ':':
-		return reply{n: n}, nil
-	case (kind == '$' || kind == '*') && n < 0:
-		return reply{}, nil
-	case kind == '$':
-		b, err := readGrowing(c.r, int(n)+2)
-		if err != nil {
-			return reply{}, err
-		}
-		return reply{text: b[:n:n]}, nil
-	case kind == '*':
-		var all []reply
-		var refused error
-		for ; n > 0; n-- {
-			e, err := c.receiveIn(depth + 1)
-			if err != nil && !errors.As(err, new(refusal)) {
-				return reply{}, err
-			}
-			refused = errors.Join(refused, err)
-			all = append(all, e)
-		}
-		return reply{elems: all}, refused
-	}
-	return reply{}, fmt.Errorf("%w: %.80q", errBadReply, line)
+	return r, c.refusals(r)
 }
 
-// readGrowing reads n bytes, and makes room for them as they come.
-func readGrowing(r io.Reader, n int) ([]byte, error) {
-	const first = 1 << 20
-	b := make([]byte, min(n, first))
-	for have := 0; ; {
-		got, err := io.ReadFull(r, b[have:])
-		if have += got; err != nil || have == n {
-			return b, err
-		}
-		b = append(make([]byte, 0, min(n, 2*have)), b...)
-		b = b[:cap(b)]
+// refusals joins the error replies in r, at any depth.
+func (c *conn) refusals(r reply) (err error) {
+	if r.Kind == respclient.Error {
+		return refusal{c.addr, string(r.Text)}
 	}
+	for _, elem := range r.Elems {
+		err = errors.Join(err, c.refusals(elem))
+	}
+	return err
+}
+
+// asBadReply turns a protocol error into an errBadReply, and returns other errors unchanged.
+func asBadReply(err error) error {
+	if invalid, ok := errors.AsType[*respclient.ProtocolError](err); ok {
+		return fmt.Errorf("%w: %.80q", errBadReply, invalid.Line)
+	}
+	return err
 }
 
 func isRefusal(err error) bool { return errors.As(err, new(refusal)) }
 
-// errElsewhere is of what another server has.
+// errElsewhere is returned for a key that another server holds.
 var errElsewhere = errors.New("the key is on another server")
 
 // isUncertain reports whether an error reply leaves open whether the command ran.

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -73,16 +72,16 @@ func (f *fakeServer) row(first, last int) string {
 
 func (f *fakeServer) serve(nc net.Conn) {
 	defer nc.Close()
-	c, slot := &conn{r: bufio.NewReader(nc)}, 0
+	c, slot := connReading(nc), 0
 	user := defaultUser
 	for {
 		command, err := c.receive()
 		if err != nil {
 			return
 		}
-		args := make([]string, len(command.elems))
-		for i, e := range command.elems {
-			args[i] = string(e.text)
+		args := make([]string, len(command.Elems))
+		for i, e := range command.Elems {
+			args[i] = string(e.Text)
 		}
 		reply, hangUp := f.answer(args, &slot)
 		if f.acl != nil {

@@ -29,7 +29,7 @@ func (w *worker) large(ctx context.Context, it *item, replace bool) (busy bool, 
 	if !replace {
 		err := b.try(ctx, func(c *conn, _ bool) error {
 			r, err := c.do("EXISTS", string(it.key))
-			busy = r.n != 0
+			busy = r.Int != 0
 			return err
 		})
 		if busy || err != nil {
@@ -53,11 +53,11 @@ func (b *building) add(ctx context.Context, p piece) error {
 	return b.try(ctx, func(c *conn, unsure bool) error {
 		if unsure && p.length != "" {
 			r, err := c.do(p.length, string(b.aside))
-			if err != nil || r.n == p.after {
+			if err != nil || r.Int == p.after {
 				return err
 			}
-			if r.n != p.before {
-				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r.n, p.before, p.after)
+			if r.Int != p.before {
+				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r.Int, p.before, p.after)
 			}
 		}
 		_, err := c.transaction(p.commands...)
@@ -90,7 +90,7 @@ func (b *building) rename(ctx context.Context, replace bool) (busy bool, err err
 				return err
 			}
 		}
-		busy = err == nil && !replace && r.elems[1].n == 0
+		busy = err == nil && !replace && r.Elems[1].Int == 0
 		return err
 	})
 	return busy, err
@@ -150,7 +150,7 @@ func (b *building) discard(ctx context.Context, late bool) {
 	_ = left.try(ctx, func(c *conn, _ bool) error {
 		for gone := 0; ; {
 			r, err := c.do("UNLINK", string(b.aside))
-			if gone++; r.n != 0 {
+			if gone++; r.Int != 0 {
 				gone = 0
 			}
 			if err != nil || !late || gone == goneFor {

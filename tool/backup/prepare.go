@@ -91,14 +91,14 @@ func (r *restoring) userOf(c *conn) (string, error) {
 	if isRefusal(err) { // who may not ask isn't the operator
 		return defaultUser, nil
 	}
-	return string(me.text), err
+	return string(me.Text), err
 }
 
 // allows returns an error if the user may not run a command, which has no effect, or arguments that it refuses.
 func (c *conn) allows(user string, command []string) error {
 	r, err := c.do(append([]string{"ACL", "DRYRUN", user}, command...)...)
-	if err == nil && string(r.text) != "OK" {
-		return refusal{c.addr, "NOPERM " + string(r.text)}
+	if err == nil && string(r.Text) != "OK" {
+		return refusal{c.addr, "NOPERM " + string(r.Text)}
 	}
 	if !isRefusal(err) {
 		return err

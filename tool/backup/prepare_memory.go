@@ -52,7 +52,7 @@ func (r *restoring) enoughMemory(c *conn) error {
 	if err != nil {
 		return err
 	}
-	m := parseMemory(string(info.text))
+	m := parseMemory(string(info.Text))
 	if r.o.Flush {
 		m.used, m.empty = m.startup, true
 	}

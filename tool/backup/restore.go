@@ -137,8 +137,8 @@ func (r *restoring) largest(ctx context.Context) (int64, error) {
 	defer c.close()
 	const margin = 4 << 10 // the payload isn't just what the file has
 	config, err := c.do("CONFIG", "GET", "proto-max-bulk-len")
-	if err == nil && len(config.elems) == 2 {
-		if n, err := strconv.ParseInt(string(config.elems[1].text), 10, 64); err == nil {
+	if err == nil && len(config.Elems) == 2 {
+		if n, err := strconv.ParseInt(string(config.Elems[1].Text), 10, 64); err == nil {
 			size = min(size, n-margin)
 		}
 	} else if err != nil && !isRefusal(err) { // the user may not be allowed to ask
@@ -223,10 +223,10 @@ func (c *conn) libraries() (map[string]string, error) {
 		return nil, err
 	}
 	all := map[string]string{}
-	for _, lib := range r.elems {
+	for _, lib := range r.Elems {
 		var name, code string
-		for i := 0; i+1 < len(lib.elems); i += 2 {
-			switch value := string(lib.elems[i+1].text); string(lib.elems[i].text) {
+		for i := 0; i+1 < len(lib.Elems); i += 2 {
+			switch value := string(lib.Elems[i+1].Text); string(lib.Elems[i].Text) {
 			case "library_name":
 				name = value
 			case "library_code":

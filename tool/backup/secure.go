@@ -72,7 +72,7 @@ const firstOfAlert = 0x15
 // explain returns an error of reading or writing, with what probably is the cause if it was the first answer. got is
 // what was read before it.
 func (c *conn) explain(got []byte, err error) error {
-	_, secure := c.net.Conn.(*tls.Conn)
+	_, secure := c.client.Socket.(*tls.Conn)
 	switch {
 	case secure && !c.answered && isHungUp(err):
 		return fmt.Errorf("%s: the server closed the connection after the TLS handshake: if "+

@@ -114,18 +114,18 @@ func (t *topology) ask(ctx context.Context, addr string) error {
 	var owner [hashslot.Count]string
 	var replicas [hashslot.Count][]string
 	known := []string{addr}
-	for _, e := range r.elems {
-		if len(e.elems) < 3 || len(e.elems[2].elems) < 2 {
+	for _, e := range r.Elems {
+		if len(e.Elems) < 3 || len(e.Elems[2].Elems) < 2 {
 			return errBadReply
 		}
-		at := placeOf(&e.elems[2], addr)
+		at := placeOf(&e.Elems[2], addr)
 		var others []string
-		for i := range e.elems[3:] {
-			if n := &e.elems[3+i]; len(n.elems) >= 2 {
+		for i := range e.Elems[3:] {
+			if n := &e.Elems[3+i]; len(n.Elems) >= 2 {
 				others = append(others, placeOf(n, addr))
 			}
 		}
-		for s := max(0, e.elems[0].n); s <= e.elems[1].n && s < hashslot.Count; s++ {
+		for s := max(0, e.Elems[0].Int); s <= e.Elems[1].Int && s < hashslot.Count; s++ {
 			owner[s], replicas[s] = at, others
 		}
 		if !slices.Contains(known, at) {
@@ -147,14 +147,14 @@ func (t *topology) ask(ctx context.Context, addr string) error {
 // placeOf returns the address of a node in the answer to CLUSTER SLOTS that addr has given: its ID where addr is no host that others
 // could be at, too.
 func placeOf(n *reply, addr string) string {
-	host := string(n.elems[0].text)
+	host := string(n.Elems[0].Text)
 	if host == "" || host == "?" {
-		if _, _, err := net.SplitHostPort(addr); err != nil && len(n.elems) > 2 {
-			return string(n.elems[2].text)
+		if _, _, err := net.SplitHostPort(addr); err != nil && len(n.Elems) > 2 {
+			return string(n.Elems[2].Text)
 		}
 		host = hostOf(addr)
 	}
-	return net.JoinHostPort(host, strconv.FormatInt(n.elems[1].n, 10))
+	return net.JoinHostPort(host, strconv.FormatInt(n.Elems[1].Int, 10))
 }
 
 // copies reports whether a server has a replica of a slot that another one serves.

@@ -46,8 +46,8 @@ func (c *conn) users() (lines []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range r.elems {
-		line := string(e.text)
+	for _, e := range r.Elems {
+		line := string(e.Text)
 		if !isUser(line) {
 			return nil, fmt.Errorf("%w: ACL LIST returned a line that is not a user", errBadReply)
 		}

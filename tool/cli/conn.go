@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -13,21 +12,27 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tidwall/redcon"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
-// conn is a connection to a server. One goroutine uses it.
+// conn is a connection to a server. It is not safe for concurrent use.
 type conn struct {
-	net    net.Conn
-	r      *bufio.Reader
-	forget func() bool // ends the watch on the context
+	*respclient.Conn
+	forget func() bool // stops watching the context
 }
 
-// keepAlive shows after a while that the other machine is gone, while a command waits.
+type reply = respclient.Reply
+
+// replyLimits accepts anything that a real server sends. MONITOR's lines can have any length.
+var replyLimits = respclient.Limits{
+	Buffer: 64 << 10, LongLines: true, Length: 1 << 32, Depth: 128, RESP3: true,
+}
+
+// keepAlive is the interval of the TCP probes that detect a lost server while a command blocks.
 const keepAlive = 15 * time.Second
 
-// connect makes a connection, logs in and selects the database, and prints what fails. Whoever isn't let in stays connected: the
-// command's own reply says so.
+// connect opens a connection, logs in and selects the database, and prints any error replies. The
+// connection stays open after a failed login, so that the command's own reply reports it.
 func (s *session) connect(ctx context.Context) error {
 	s.close()
 	network, addr := "tcp", net.JoinHostPort(s.Host, strconv.Itoa(s.Port))
@@ -42,21 +47,21 @@ func (s *session) connect(ctx context.Context) error {
 		}
 		return fmt.Errorf("Could not connect to Redis at %s: %s", addr, cause(err))
 	}
-	c := &conn{net: nc, forget: context.AfterFunc(ctx, func() { nc.Close() })}
+	socket, forget := nc, context.AfterFunc(ctx, func() { nc.Close() })
 	if s.TLS != nil {
 		secure := tls.Client(nc, s.TLS)
 		if err := secure.HandshakeContext(ctx); err != nil {
-			c.close()
+			forget()
+			nc.Close()
 			return fmt.Errorf("Could not negotiate a TLS connection: %w", err)
 		}
-		c.net = secure
+		socket = secure
 	}
-	c.r = bufio.NewReaderSize(c.net, 64<<10)
-	s.conn = c
+	s.conn = &conn{Conn: respclient.New(socket, replyLimits), forget: forget}
 	return s.enter()
 }
 
-// enter brings a new connection where the options and the commands so far want it.
+// enter applies the session's login, database and protocol version to a new connection.
 func (s *session) enter() error {
 	s.selected = 0
 	if s.Login {
@@ -88,16 +93,16 @@ func (s *session) choose() error {
 	return err
 }
 
-// prepare sends a command that isn't the caller's. It prints the error reply, if it gets one: then ok is false.
+// prepare sends a setup command. If the reply is an error, it prints it and ok is false.
 func (s *session) prepare(name string, args ...string) (ok bool, err error) {
-	v, err := s.conn.do(args)
+	v, err := s.conn.Do(args...)
 	if err != nil {
 		return false, fmt.Errorf("Error: %s", cause(err))
 	}
-	if v.kind == failure {
-		fmt.Fprintf(s.errors, "%s failed: %s\n", name, v.text)
+	if v.Kind == respclient.Error {
+		fmt.Fprintf(s.errors, "%s failed: %s\n", name, v.Text)
 	}
-	return v.kind != failure, nil
+	return v.Kind != respclient.Error, nil
 }
 
 func (s *session) close() {
@@ -109,30 +114,17 @@ func (s *session) close() {
 
 func (c *conn) close() {
 	c.forget()
-	c.net.Close()
+	c.Socket.Close()
 }
 
-func (c *conn) send(args []string) error {
-	b := redcon.AppendArray(nil, len(args))
-	for _, a := range args {
-		b = redcon.AppendBulkString(b, a)
-	}
-	_, err := c.net.Write(b)
-	return err
-}
-
-func (c *conn) do(args []string) (reply, error) {
-	if err := c.send(args); err != nil {
-		return reply{}, err
-	}
-	return readReply(c.r)
-}
-
-// cause says why the system refused something in the words of the C library, which scripts look for.
+// cause describes an error. It uses the C library's texts for system errors, as scripts match them.
 func cause(err error) string {
 	var number syscall.Errno
 	var name *net.DNSError
+	var invalid *respclient.ProtocolError
 	switch {
+	case errors.As(err, &invalid):
+		return fmt.Sprintf("the server speaks another protocol: %.80q", invalid.Line)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "Server closed the connection"
 	case errors.As(err, &number):

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // Format is how replies are printed.
@@ -35,17 +36,17 @@ func (s *session) print(out []byte, v reply, asItIs bool) []byte {
 
 // raw appends the reply's bytes.
 func (s *session) raw(out []byte, v reply) []byte {
-	switch v.kind {
-	case null:
+	switch v.Kind {
+	case respclient.Null:
 		return out
-	case failure:
-		return append(append(out, v.text...), '\n')
-	case boolean:
+	case respclient.Error:
+		return append(append(out, v.Text...), '\n')
+	case respclient.Boolean:
 		return append(out, truth(v, "(true)", "(false)")...)
-	case array, set, push, mapping:
-		for i, e := range v.elems {
+	case respclient.Array, respclient.Set, respclient.Push, respclient.Map:
+		for i, e := range v.Elems {
 			switch {
-			case i > 0 && (v.kind != mapping || i%2 == 0):
+			case i > 0 && (v.Kind != respclient.Map || i%2 == 0):
 				out = append(out, s.BetweenElements...)
 			case i > 0:
 				out = append(out, ' ')
@@ -54,11 +55,11 @@ func (s *session) raw(out []byte, v reply) []byte {
 		}
 		return out
 	}
-	return append(out, v.text...)
+	return append(out, v.Text...)
 }
 
 func truth(v reply, yes, no string) string {
-	if string(v.text) == "t" {
+	if string(v.Text) == "t" {
 		return yes
 	}
 	return no
@@ -66,17 +67,17 @@ func truth(v reply, yes, no string) string {
 
 // csv appends a flat list.
 func csv(out []byte, v reply) []byte {
-	switch v.kind {
-	case null:
+	switch v.Kind {
+	case respclient.Null:
 		return append(out, "NULL"...)
-	case failure:
-		return append(append(out, "ERROR,"...), config.Quote(string(v.text))...)
-	case status, bulk, verbatim:
-		return append(out, config.Quote(string(v.text))...)
-	case boolean:
+	case respclient.Error:
+		return append(append(out, "ERROR,"...), config.Quote(string(v.Text))...)
+	case respclient.Status, respclient.Bulk, respclient.Verbatim:
+		return append(out, config.Quote(string(v.Text))...)
+	case respclient.Boolean:
 		return append(out, truth(v, "true", "false")...)
-	case array, set, push, mapping:
-		for i, e := range v.elems {
+	case respclient.Array, respclient.Set, respclient.Push, respclient.Map:
+		for i, e := range v.Elems {
 			if i > 0 {
 				out = append(out, ',')
 			}
@@ -84,60 +85,60 @@ func csv(out []byte, v reply) []byte {
 		}
 		return out
 	}
-	return append(out, v.text...)
+	return append(out, v.Text...)
 }
 
 // typed appends a reply for people. Lines other than its first begin with indent.
 func typed(out []byte, v reply, indent string) []byte {
-	switch v.kind {
-	case null:
+	switch v.Kind {
+	case respclient.Null:
 		return append(out, "(nil)\n"...)
-	case failure:
-		return fmt.Appendf(out, "(error) %s\n", v.text)
-	case integer:
-		return fmt.Appendf(out, "(integer) %s\n", v.text)
-	case double:
-		return fmt.Appendf(out, "(double) %s\n", v.text)
-	case boolean:
+	case respclient.Error:
+		return fmt.Appendf(out, "(error) %s\n", v.Text)
+	case respclient.Integer:
+		return fmt.Appendf(out, "(integer) %s\n", v.Text)
+	case respclient.Double:
+		return fmt.Appendf(out, "(double) %s\n", v.Text)
+	case respclient.Boolean:
 		return append(out, truth(v, "(true)\n", "(false)\n")...)
-	case bulk:
-		return append(append(out, config.Quote(string(v.text))...), '\n')
-	case array, set, push, mapping:
+	case respclient.Bulk:
+		return append(append(out, config.Quote(string(v.Text))...), '\n')
+	case respclient.Array, respclient.Set, respclient.Push, respclient.Map:
 		return typedElements(out, v, indent)
 	}
-	return append(append(out, v.text...), '\n')
+	return append(append(out, v.Text...), '\n')
 }
 
 func typedElements(out []byte, v reply, indent string) []byte {
 	step, mark := 1, ')'
 	empty := "(empty array)\n"
-	switch v.kind {
-	case set:
+	switch v.Kind {
+	case respclient.Set:
 		empty, mark = "(empty set)\n", '~'
-	case mapping:
+	case respclient.Map:
 		empty, step, mark = "(empty hash)\n", 2, '#'
-	case push:
+	case respclient.Push:
 		empty = "(empty push)\n"
 	}
-	if len(v.elems) == 0 {
+	if len(v.Elems) == 0 {
 		return append(out, empty...)
 	}
-	width := len(strconv.Itoa(len(v.elems) / step))
+	width := len(strconv.Itoa(len(v.Elems) / step))
 	inner := indent + strings.Repeat(" ", width+2)
-	for i := 0; i < len(v.elems); i += step {
+	for i := 0; i < len(v.Elems); i += step {
 		if i > 0 {
 			out = append(out, indent...)
 		}
 		out = fmt.Appendf(out, "%*d%c ", width, i/step+1, mark)
-		out = typed(out, v.elems[i], inner)
-		if v.kind != mapping {
+		out = typed(out, v.Elems[i], inner)
+		if v.Kind != respclient.Map {
 			continue
 		}
 		out = append(bytes.TrimSuffix(out, []byte("\n")), " => "...)
-		if value := v.elems[i+1]; severalLines(value) {
+		if value := v.Elems[i+1]; severalLines(value) {
 			out = append(append(out, '\n'), inner...)
 		}
-		out = typed(out, v.elems[i+1], inner)
+		out = typed(out, v.Elems[i+1], inner)
 	}
 	return out
 }
@@ -145,8 +146,8 @@ func typedElements(out []byte, v reply, indent string) []byte {
 // severalLines reports whether typed needs more than one for a reply.
 func severalLines(v reply) bool {
 	step := 1
-	if v.kind == mapping {
+	if v.Kind == respclient.Map {
 		step = 2
 	}
-	return len(v.elems) > step || len(v.elems) == step && severalLines(v.elems[step-1])
+	return len(v.Elems) > step || len(v.Elems) == step && severalLines(v.Elems[step-1])
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/test/oracle"
 )
 
@@ -130,7 +131,7 @@ func TestRedirect(t *testing.T) {
 		"MOVED 1 host": stays, "ERR MOVED 1 a:2": stays, "MOVED 1 a:2 b": stays,
 	} {
 		s := &session{Options: Options{Host: stays.host, Port: stays.port}}
-		moved := s.redirect(reply{kind: failure, text: []byte(text)})
+		moved := s.redirect(reply{Kind: respclient.Error, Text: []byte(text)})
 		if got := (target{s.Host, s.Port, s.asking}); got != want || moved != (want != stays) || moved != s.moved {
 			t.Errorf("%s: %+v %t, want %+v", text, got, moved, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // Options say which server is meant, and how its replies are printed.
@@ -152,7 +153,7 @@ func (s *session) command(ctx context.Context, args []string, repeat int64) erro
 func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 	asItIs, name := isText(args), strings.ToLower(args[0])
 	for ; repeat != 0; repeat-- {
-		if err := s.conn.send(args); err != nil {
+		if err := s.conn.Send(args...); err != nil {
 			return s.lost(err)
 		}
 		if isStream(name) {
@@ -169,13 +170,13 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 		if s.Redirect && s.redirect(v) {
 			return nil
 		}
-		if s.Strict && !s.typing && v.kind == failure {
-			return errors.New(string(v.text))
+		if s.Strict && !s.typing && v.Kind == respclient.Error {
+			return errors.New(string(v.Text))
 		}
 		if _, err := s.out.Write(s.print(nil, v, asItIs)); err != nil {
 			return err
 		}
-		if v.kind != failure {
+		if v.Kind != respclient.Error {
 			if err := s.follow(name, args); err != nil {
 				return err
 			}
@@ -194,7 +195,7 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 // receive returns the next reply that answers a command.
 func (s *session) receive() (reply, error) {
 	for {
-		if v, err := readReply(s.conn.r); err != nil || v.kind != push {
+		if v, err := s.conn.ReadReply(); err != nil || v.Kind != respclient.Push {
 			return v, err
 		}
 	}
@@ -217,14 +218,14 @@ func (s *session) stream(ctx context.Context, name string, asItIs bool) error {
 		fmt.Fprintln(s.out, "Reading messages... (press Ctrl-C to quit)")
 	}
 	for {
-		v, err := readReply(s.conn.r)
+		v, err := s.conn.ReadReply()
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
 			return s.lost(err)
 		}
-		if _, err := s.out.Write(s.print(nil, v, asItIs)); err != nil || v.kind == failure {
+		if _, err := s.out.Write(s.print(nil, v, asItIs)); err != nil || v.Kind == respclient.Error {
 			return err
 		}
 	}
@@ -232,8 +233,8 @@ func (s *session) stream(ctx context.Context, name string, asItIs bool) error {
 
 // redirect reports whether a reply names another server, which the next connection leads to.
 func (s *session) redirect(v reply) bool {
-	words := strings.Fields(string(v.text))
-	if v.kind != failure || len(words) != 3 || words[0] != "MOVED" && words[0] != "ASK" {
+	words := strings.Fields(string(v.Text))
+	if v.Kind != respclient.Error || len(words) != 3 || words[0] != "MOVED" && words[0] != "ASK" {
 		return false
 	}
 	at := strings.LastIndexByte(words[2], ':') // addresses of IPv6 have no brackets here

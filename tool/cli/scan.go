@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // Scan prints the names of all keys that match a pattern, a line each; "" is all. It waits for Interval behind each part.
@@ -20,27 +22,27 @@ func Scan(ctx context.Context, o Options, pattern string, out, said io.Writer) e
 		if pattern != "" {
 			args = append(args, "MATCH", pattern)
 		}
-		v, err := s.conn.do(args)
+		v, err := s.conn.Do(args...)
 		switch {
 		case err != nil:
 			return s.lost(err)
-		case v.kind == failure:
-			return fmt.Errorf("ERROR: %s", v.text)
-		case len(v.elems) != 2:
+		case v.Kind == respclient.Error:
+			return fmt.Errorf("ERROR: %s", v.Text)
+		case len(v.Elems) != 2:
 			return errors.New("Non ARRAY response from SCAN!")
 		}
 		var text []byte
-		for _, key := range v.elems[1].elems {
+		for _, key := range v.Elems[1].Elems {
 			if s.Format == Typed {
 				text = typed(text, key, "")
 			} else {
-				text = append(append(text, key.text...), '\n')
+				text = append(append(text, key.Text...), '\n')
 			}
 		}
 		if _, err := out.Write(text); err != nil {
 			return err
 		}
-		if cursor = string(v.elems[0].text); cursor == "0" {
+		if cursor = string(v.Elems[0].Text); cursor == "0" {
 			return nil
 		}
 		select {
