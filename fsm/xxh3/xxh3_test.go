@@ -2,7 +2,8 @@ package xxh3
 
 import "testing"
 
-// TestSum64 compares with github.com/zeebo/xxh3 v1.2.0, at the lengths where the algorithm takes another way.
+// TestSum64 pins the digest at each length where the algorithm changes its method. Log entries
+// depend on these values, so they must never change.
 func TestSum64(t *testing.T) {
 	b := make([]byte, 70000)
 	x := uint64(1)
