@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/transport"
 )
@@ -172,37 +173,50 @@ func lockedFile(path string, how int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err := lockFile(file); err != nil {
 		file.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = errNodesFileTaken
-		}
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, err
 	}
 	return file, nil
 }
 
-// replace puts another text in the file's place.
+// lockFile locks a file until it is closed. It fails if another process holds the lock.
+func lockFile(file *os.File) error {
+	err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		err = errNodesFileTaken
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", file.Name(), err)
+	}
+	return nil
+}
+
+// replace atomically replaces the file's content. The new file is locked before it gets its name.
 func (f *nodesFile) replace(text string, sync bool) error {
-	beside := fmt.Sprintf("%s.tmp-%d", f.path, os.Getpid())
-	next, err := lockedFile(beside, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
+	o := fsutil.Options{
+		Temp: fmt.Sprintf("%s.tmp-%d", f.path, os.Getpid()),
+		Mode: 0o644, Durability: fsutil.SyncNothing, KeepOpen: true,
+	}
+	if sync {
+		o.Durability = fsutil.SyncContent
+	}
+	next, err := fsutil.Create(f.path, o)
 	if err != nil {
 		return err
 	}
-	_, err = next.WriteString(text)
-	if err == nil && sync {
-		err = next.Sync()
+	defer next.Abort()
+	if err := lockFile(next.File); err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(beside, f.path)
+	if _, err := next.WriteString(text); err != nil {
+		return err
 	}
-	if err != nil {
-		next.Close()
-		os.Remove(beside)
+	if err := next.Commit(); err != nil {
 		return err
 	}
 	f.held.Close()
-	f.held, f.text = next, text
+	f.held, f.text = next.File, text
 	return nil
 }
 

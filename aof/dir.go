@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // Dir is a directory with a manifest, which may not be there yet.
@@ -130,29 +131,9 @@ func (d Dir) rename(from, to string) error { return os.Rename(d.file(from), d.fi
 // WriteManifest puts a manifest in the place of the one that is there. A crash leaves the
 // old or the new one, and what was renamed before it is on stable storage too.
 func (d Dir) WriteManifest(m *Manifest) error {
-	temp := "temp-" + d.manifestName()
-	f, err := descriptors.OpenFile(d.file(temp), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(m.Format())
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := d.rename(temp, d.manifestName()); err != nil {
-		return err
-	}
-	return d.sync()
+	o := fsutil.Options{Temp: d.file("temp-" + d.manifestName()), Mode: 0o644, Wait: true}
+	return fsutil.WriteFile(d.manifestPath(), m.Format(), o)
 }
 
 // sync makes the names in the directory durable.
-func (d Dir) sync() error {
-	f, err := descriptors.Open(d.Path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d Dir) sync() error { return fsutil.SyncDir(d.Path) }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // CONFIG REWRITE works by asking what the file would give as it is, includes
@@ -203,44 +205,18 @@ func (doc *document) String() string {
 	return b.String()
 }
 
-// replaceFile writes a new file beside path and renames it over path, with both
-// the file and the directory synced.
-func replaceFile(path string, content []byte, mode fs.FileMode) (err error) {
-	dir := filepath.Dir(path)
-	temp, err := os.CreateTemp(dir, filepath.Base(path)+"-*.tmp")
+// replaceFile atomically replaces a file. The mode applies regardless of the umask.
+func replaceFile(path string, content []byte, mode fs.FileMode) error {
+	f, err := fsutil.Create(path, fsutil.Options{Pattern: filepath.Base(path) + "-*.tmp"})
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			// The first error is the one to report; a temporary file left behind harms nobody.
-			_ = temp.Close()
-			_ = os.Remove(temp.Name())
-		}
-	}()
-	if _, err = temp.Write(content); err != nil {
+	defer f.Abort()
+	if _, err := f.Write(content); err != nil {
 		return err
 	}
-	if err = temp.Chmod(mode); err != nil {
+	if err := f.Chmod(mode); err != nil {
 		return err
 	}
-	if err = temp.Sync(); err != nil {
-		return err
-	}
-	if err = temp.Close(); err != nil {
-		return err
-	}
-	if err = os.Rename(temp.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	return errors.Join(err, d.Close())
+	return f.Commit()
 }

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -56,7 +57,7 @@ func OpenFiles(dir string, sync bool, log hclog.Logger) (*Files, error) {
 		return nil, errors.Join(fmt.Errorf("open snapshots in %s: %w", dir, err), bolt.Close())
 	}
 	// What was made here is found again after a power failure.
-	if err := errors.Join(syncDir(dir), syncDir(filepath.Dir(filepath.Clean(dir)))); err != nil {
+	if err := errors.Join(fsutil.SyncDir(dir), fsutil.SyncDir(filepath.Dir(filepath.Clean(dir)))); err != nil {
 		return nil, errors.Join(fmt.Errorf("sync replica directory: %w", err), bolt.Close())
 	}
 	fault.Point("replica: after its files are made")
@@ -81,7 +82,7 @@ func createBolt(path string) error {
 	if err := os.Rename(aside, path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return fsutil.SyncDir(filepath.Dir(path))
 }
 
 // openBolt opens a bolt file.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/crc64"
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/gradual"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/checksum"
@@ -140,21 +141,8 @@ func (m *snapshotMeta) write(dir string) error {
 		return err
 	}
 	path := filepath.Join(dir, snapshotAbout)
-	f, err := descriptors.OpenFile(path+unfinished, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(checksum.AddJSON(text))
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+unfinished, path); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	o := fsutil.Options{Temp: path + unfinished, Wait: true}
+	return fsutil.WriteFile(path, checksum.AddJSON(text), o)
 }
 
 func readMeta(dir, id string) (*snapshotMeta, error) {
@@ -334,7 +322,7 @@ func (k *snapshotSink) Close() error {
 	if err := os.Rename(k.at, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
 		return errors.Join(err, descriptors.RemoveAll(k.at))
 	}
-	if err := syncDir(k.store.dir); err != nil {
+	if err := fsutil.SyncDir(k.store.dir); err != nil {
 		return err
 	}
 	fault.Point("snapshot: after it is in place")
@@ -348,12 +336,4 @@ func (k *snapshotSink) complete() error {
 	}
 	k.meta.CRC = binary.BigEndian.AppendUint64(nil, ^k.crc)
 	return k.meta.write(k.at)
-}
-
-func syncDir(dir string) error {
-	d, err := descriptors.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -14,7 +14,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/gradual"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/store"
@@ -124,44 +125,46 @@ func (k *Keeper) tryDump() (_ counts, err error) {
 	// Not by the process as in Redis, whose server cleans up when a child is killed: the next save
 	// writes over what this one leaves if the server is.
 	aside := filepath.Join(filepath.Dir(path), "temp-"+k.Node.ID()+".rdb")
-	f, err := os.OpenFile(aside, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
+	var head []byte
+	f, err := fsutil.Create(path, fsutil.Options{
+		Temp: aside, Mode: 0o644, Durability: fsutil.SyncContent,
+		BeforeRename: func() (err error) {
+			if head, err = node.ReadHead(aside); err != nil {
+				return err
+			}
+			return k.keepFound(path)
+		},
+	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, os.Remove(aside))
+			err = errors.Join(err, f.Abort())
 		}
 	}()
-	w := bufio.NewWriterSize(stoppable{gradual.NewWriter(f), k}, 1<<20)
+	w := bufio.NewWriterSize(stoppable{gradual.NewWriter(f.File), k}, 1<<20)
 	s := k.Config.Current()
 	k.progress.Reset()
 	changes := counts{}
 	file := Kind(s, k.Notice)
 	file.Progress = &k.progress
 	if err := k.Node.Files.Dump(w, file, func(m node.LogPosition) { changes[m.Of] = m.Changes }, nil); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	if err := errors.Join(w.Flush(), f.Sync(), f.Close()); err != nil {
 		return nil, err
 	}
-	head, err := node.ReadHead(aside)
-	if err != nil {
+	if err := w.Flush(); err != nil {
 		return nil, err
 	}
-	if err := k.keepFound(path); err != nil {
-		return nil, err
-	}
-	if err := os.Rename(aside, path); err != nil {
+	if err := f.Commit(); err != nil {
 		return nil, err
 	}
 	k.knows(path, head)
 	k.Node.Log().Info("DB saved on disk", "file", path, "took", time.Since(began).Round(time.Millisecond))
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return changes, nil // the file is there
+	err = fsutil.SyncDirNoWait(filepath.Dir(path))
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Op == "open" {
+		return changes, nil // The file is in place, even if its directory cannot be opened.
 	}
-	return changes, errors.Join(dir.Sync(), dir.Close())
+	return changes, err
 }
 
 // SaveFile is SAVE without Raft snapshots, once no other save runs.

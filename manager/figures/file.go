@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // A file has a head, which says what is in it, and one place for each value of each ring but the first: that is only kept in memory. It has its full size
@@ -139,11 +141,12 @@ func (f *file) create(all [][]row) error {
 		return err
 	}
 	// Nobody waits for the disk: after a power failure there may be no such file, or an empty one.
-	if err := os.WriteFile(f.path+".new", b, 0o600); err != nil {
-		return errors.Join(err, os.Remove(f.path+".new"))
+	o := fsutil.Options{Temp: f.path + ".new", Durability: fsutil.SyncNothing}
+	if err := fsutil.WriteFile(f.path, b, o); err != nil {
+		return err
 	}
 	f.ready = true
-	return os.Rename(f.path+".new", f.path)
+	return nil
 }
 
 func (f *file) place(h *head, ring int, start int64) int64 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bytesize"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/manager/host"
 )
 
@@ -29,10 +30,8 @@ const (
 
 // Grant tells a running test how many bytes of memory it may use. It must be repeated regularly.
 func Grant(path string, bytes int64) error {
-	if err := os.WriteFile(path+".new", []byte(strconv.FormatInt(bytes, 10)), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	o := fsutil.Options{Temp: path + ".new", Durability: fsutil.SyncNothing}
+	return fsutil.WriteFile(path, strconv.AppendInt(nil, bytes, 10), o)
 }
 
 // limits are what one restore may use.

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // Releases lie side by side, each in a directory with its version and the beginning of its checksum. So a server that is started again runs what
@@ -36,8 +38,7 @@ func keep(dir, program, version string) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
-	aside := path + ".new"
-	if err := errors.Join(ignore(os.Remove(aside)), copyProgram(from, aside), os.Rename(aside, path)); err != nil {
+	if err := copyProgram(from, path); err != nil {
 		return "", fmt.Errorf("save a copy of the executable: %w", err)
 	}
 	return id, nil
@@ -54,12 +55,18 @@ func copyProgram(from *os.File, path string) error {
 	if _, err := from.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	to, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o700)
+	o := fsutil.Options{Temp: path + ".new", Mode: 0o700, Durability: fsutil.SyncContent}
+	if err := ignore(os.Remove(o.Temp)); err != nil { // A leftover would keep its mode.
+		return err
+	}
+	to, err := fsutil.Create(path, o)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, from)
-	return errors.Join(err, to.Sync(), to.Close())
+	if _, err := io.Copy(to, from); err != nil {
+		return errors.Join(err, to.Abort())
+	}
+	return to.Commit()
 }
 
 // Newest returns the release that this manager has brought.

@@ -5,10 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // Each machine keeps the whole state as a file, so that it can start its servers before anybody answers, and so that a cluster whose own
@@ -41,26 +42,9 @@ func Load(path string) (*State, error) {
 	return Parse(b[at:])
 }
 
-// WriteFile replaces a file that only its owner can read, in one step, which is on the disk when it returns.
+// WriteFile atomically and durably replaces a file that only its owner can read.
 func WriteFile(path string, text []byte) error {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*") // which has mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return fsutil.WriteFile(path, text, fsutil.Options{Pattern: "." + filepath.Base(path) + ".*"})
 }
 
 // ReadJSON reads a file that WriteJSON has written.

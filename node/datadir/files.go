@@ -8,40 +8,26 @@ import (
 	"path/filepath"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/store/fault"
 	"golang.org/x/sys/unix"
 )
 
-// WriteFile replaces a file by way of a synced temporary one.
+// WriteFile atomically and durably replaces a file that only its owner can read.
 func WriteFile(path string, text []byte) error {
-	tmp := path + ".tmp"
-	f, err := descriptors.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp)) // it would take room on a full disk
-	}
-	fault.Point("node: before a file gets its name")
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	fault.Point("node: after a file got its name")
-	return SyncDir(filepath.Dir(path))
+	return fsutil.WriteFile(path, text, fsutil.Options{
+		Temp: path + ".tmp",
+		Wait: true,
+		BeforeRename: func() error {
+			fault.Point("node: before a file gets its name")
+			return nil
+		},
+		AfterRename: func() { fault.Point("node: after a file got its name") },
+	})
 }
 
 // SyncDir makes a directory's names durable.
-func SyncDir(dir string) error {
-	d, err := descriptors.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func SyncDir(dir string) error { return fsutil.SyncDir(dir) }
 
 // LockDir takes a directory for this process, or says that another has it.
 func LockDir(dir string) (*os.File, error) {

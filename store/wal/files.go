@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // fileSystem is what the log needs of one. Tests have one that forgets at a
@@ -113,13 +114,7 @@ func (osFiles) rename(from, to string) error { return os.Rename(from, to) }
 
 func (osFiles) remove(path string) error { return os.Remove(path) }
 
-func (osFiles) syncDir(dir string) error {
-	d, err := descriptors.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func (osFiles) syncDir(dir string) error { return fsutil.SyncDir(dir) }
 
 func (osFiles) free(dir string) int64 {
 	var st unix.Statfs_t

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+
+	"github.com/quorate/quorate/internal/fsutil"
 )
 
 // directory is a place in a file system of this machine.
@@ -101,21 +103,15 @@ func makeDir(path string) (made bool, err error) {
 	return true, SyncDir(filepath.Dir(path))
 }
 
-// SyncDir has the names in a directory survive a loss of power.
-func SyncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+// SyncDir makes a directory's entries durable.
+func SyncDir(path string) error { return fsutil.SyncDirNoWait(path) }
 
 // localFile is a file under another name until it is there.
 type localFile struct {
 	d      *directory
 	path   string
-	inside bool     // the place's directory
-	f      *os.File // nil: nothing was put yet
+	inside bool         // the place's directory
+	f      *fsutil.File // nil: nothing was put yet
 }
 
 func (l *localFile) put(_ context.Context, p piece) (err error) {
@@ -125,7 +121,8 @@ func (l *localFile) put(_ context.Context, p piece) (err error) {
 		}
 	}
 	if l.f == nil {
-		if l.f, err = os.CreateTemp(filepath.Dir(l.path), "."+filepath.Base(l.path)+".partial-*"); err != nil {
+		o := fsutil.Options{Pattern: "." + filepath.Base(l.path) + ".partial-*"}
+		if l.f, err = fsutil.Create(l.path, o); err != nil {
 			return err
 		}
 	}
@@ -133,20 +130,11 @@ func (l *localFile) put(_ context.Context, p piece) (err error) {
 	return err
 }
 
-func (l *localFile) finish(context.Context, int64) error {
-	if err := errors.Join(l.f.Sync(), l.f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(l.f.Name(), l.path); err != nil {
-		return err
-	}
-	return SyncDir(filepath.Dir(l.path))
-}
+func (l *localFile) finish(context.Context, int64) error { return l.f.Commit() }
 
 func (l *localFile) abort(context.Context) error {
 	if l.f == nil {
 		return nil
 	}
-	_ = l.f.Close() // it may be closed
-	return os.Remove(l.f.Name())
+	return l.f.Abort()
 }
