@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // numbers is a source of effects: the state is a number, each effect the next one.
@@ -144,11 +146,7 @@ func readInto(t *testing.T, d Dir, l Loader) (ok bool, err error) {
 
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain: ", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, holds)
 }
 
 func TestKeeper(t *testing.T) {

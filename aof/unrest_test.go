@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestFewBasesWhileSlotsMove breaks the chain again and again. What is written meanwhile is in vain, so it has to be little.
@@ -34,11 +36,9 @@ func TestFewBasesWhileSlotsMove(t *testing.T) {
 		t.Errorf("%d bases in 2 s", n)
 	}
 	before := k.Figures().Rewrites
-	for deadline := time.Now().Add(30 * time.Second); k.Figures().Rewrites == before || k.Figures().Rewriting; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("there is no base when it is over")
-		}
-	}
+	poll.True(t, 30*time.Second, "a new base file is written", func() bool {
+		return k.Figures().Rewrites != before && !k.Figures().Rewriting
+	})
 	if _, wanted := k.Wanted(1); !wanted {
 		t.Error("effects aren't wanted again")
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/quorate/quorate/directory/slapdtest"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // searching is how the course configures a directory.
@@ -214,11 +216,9 @@ func TestCache(t *testing.T) {
 		t.Errorf("behind the cache's time: %v", err)
 	}
 	s.Run()
-	for began := time.Now(); login("blue") != nil; time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > 10*time.Second {
-			t.Fatal("a directory that is back isn't asked")
-		}
-	}
+	poll.True(t, 10*time.Second, "the restarted directory is used", func() bool {
+		return login("blue") == nil
+	})
 }
 
 // TestConfig refuses what can't work, in words that say what to mend.
@@ -279,15 +279,13 @@ func TestGivingUp(t *testing.T) {
 	if _, err := d.Authenticate(ctx, "alice", "red"); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+	poll.NoError(t, 10*time.Second, "all logins have ended", func() error {
 		d.mu.Lock()
 		left, kept := d.waiting, len(d.logins)
 		d.mu.Unlock()
 		if left+kept+len(d.conns) == 0 {
-			return
+			return nil
 		}
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("%d logins wait, %d are kept", left, kept)
-		}
-	}
+		return fmt.Errorf("%d logins wait, %d are kept", left, kept)
+	})
 }

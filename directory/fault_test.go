@@ -13,6 +13,8 @@ import (
 
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // serve listens and has each connection handled; it returns the URL.
@@ -163,11 +165,12 @@ func TestOneQuestionForMany(t *testing.T) {
 			}
 		})
 	}
-	for began := time.Now(); binds.Load() < maxConns; time.Sleep(time.Millisecond) {
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("%d logins are under way", binds.Load())
+	poll.NoError(t, 10*time.Second, "all connections are in use", func() error {
+		if binds.Load() >= maxConns {
+			return nil
 		}
-	}
+		return fmt.Errorf("%d logins are under way", binds.Load())
+	})
 	close(go1)
 	wg.Wait()
 	if binds.Load() != 51 || most.Load() > maxConns {

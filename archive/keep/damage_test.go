@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -191,14 +192,13 @@ func (v *victim) keyOf(write int) []byte {
 
 // awaitOK waits until the status is ok for a restore point and a check from the given times on.
 func (v *victim) awaitOK(until int64, checked time.Time) (f Figures) {
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	poll.NoError(v, 20*time.Second, "the status is ok", func() error {
 		if f = v.keeper.Figures(); f.Err == "" && !f.Pending && f.Until >= until && f.Checked.After(checked) {
-			return f
+			return nil
 		}
-		if time.Now().After(end) {
-			v.Fatalf("the status never becomes ok: %+v\n%q", f, v.names(v.dir))
-		}
-	}
+		return fmt.Errorf("status: %+v\n%q", f, v.names(v.dir))
+	})
+	return f
 }
 
 // names lists the finished files of a directory.

@@ -20,6 +20,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -204,11 +205,7 @@ func startNode(t *testing.T, id, server string, r *replica) *node {
 
 func await(t *testing.T, what string, so func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !so(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
+	poll.True(t, 20*time.Second, what, so)
 }
 
 // content is what the files of an archive have.

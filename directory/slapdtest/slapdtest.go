@@ -17,6 +17,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/quorate/quorate/certs/certtest"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -128,21 +129,19 @@ func (s *Server) Run() {
 	}
 	s.slapd, s.ended = slapd, ended
 	go func() { _ = slapd.Wait(); close(ended) }() // ends with the process
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	poll.NoError(s.t, 20*time.Second, "slapd accepts connections", func() error {
 		c, err := net.Dial("tcp", strings.TrimPrefix(local.Replace(s.URL), "ldap://"))
 		if err == nil {
 			_ = c.Close()
-			return
+			return nil
 		}
 		select {
 		case <-ended:
 			s.t.Fatalf("slapd has ended: %s", log)
 		default:
 		}
-		if time.Since(began) > 20*time.Second {
-			s.t.Fatalf("slapd doesn't answer: %v", err)
-		}
-	}
+		return fmt.Errorf("slapd doesn't answer: %v", err)
+	})
 }
 
 // Stop ends the process.

@@ -3,6 +3,7 @@ package nonblock
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -318,11 +320,12 @@ func TestEnded(t *testing.T) {
 			t.Errorf("%s: it has ended before", name)
 		}
 		other.Close()
-		for began := time.Now(); !Ended(c); time.Sleep(time.Millisecond) {
-			if time.Since(began) > 10*time.Second {
-				t.Fatalf("%s: it doesn't show", name)
+		poll.NoError(t, 10*time.Second, "the end of the connection is detected", func() error {
+			if Ended(c) {
+				return nil
 			}
-		}
+			return fmt.Errorf("%s: it doesn't show", name)
+		})
 		c.Close()
 		if !Ended(c) {
 			t.Errorf("%s: a connection that was closed here goes on", name)

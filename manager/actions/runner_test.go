@@ -2,6 +2,7 @@ package actions
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/jobs/jobstest"
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/test/poll"
 )
 
 func TestMain(m *testing.M) { jobstest.Main(m) }
@@ -99,14 +101,15 @@ func (h *host) begin(kind state.ActionKind, script string) string {
 // until waits until an action has a status.
 func (h *host) until(id string, status state.ActionStatus) *state.Action {
 	h.t.Helper()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	var result *state.Action
+	poll.NoError(h.t, time.Minute, "the action has the status", func() error {
 		if a := h.State().Actions[id]; a.Status == status {
-			return a
+			result = a
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			h.t.Fatalf("it isn't %s in time: %+v, %+v", status, h.State().Actions[id], jobs.Look(h.path(id)))
-		}
-	}
+		return fmt.Errorf("want %s, got %+v, %+v", status, h.State().Actions[id], jobs.Look(h.path(id)))
+	})
+	return result
 }
 
 // TestRunner: a job outlives its manager, runs once, and what has come of it is in the list.
@@ -170,11 +173,9 @@ func TestKilled(t *testing.T) {
 	if a := h.until(once, state.ActionFailed); !strings.Contains(a.Text, "killed") {
 		t.Errorf("%+v", a)
 	}
-	for began := time.Now(); strings.Count(jobstest.Read(t, h.path(again, "runs")), "\n") == 0; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			t.Fatal("it doesn't begin again")
-		}
-	}
+	poll.True(t, time.Minute, "the job restarts", func() bool {
+		return strings.Count(jobstest.Read(t, h.path(again, "runs")), "\n") != 0
+	})
 	if err := os.WriteFile(h.path(again, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -199,11 +200,12 @@ func TestManyJobs(t *testing.T) {
 		}
 		return count
 	}
-	for began := time.Now(); running() < atOnce; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("%d run", running())
+	poll.NoError(t, time.Minute, "enough jobs run", func() error {
+		if running() >= atOnce {
+			return nil
 		}
-	}
+		return fmt.Errorf("%d run", running())
+	})
 	for range 100 {
 		if running() > atOnce {
 			t.Fatalf("%d run", running())
@@ -238,14 +240,10 @@ func TestForgotten(t *testing.T) {
 	h.end()
 	h.fresh = true
 	h.manage()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-		if _, err := os.Stat(h.path(id)); os.IsNotExist(err) {
-			break
-		}
-		if time.Since(began) > time.Minute {
-			t.Fatal("it is there")
-		}
-	}
+	poll.True(t, time.Minute, "the job's directory is removed", func() bool {
+		_, err := os.Stat(h.path(id))
+		return os.IsNotExist(err)
+	})
 }
 
 // TestRemoveAll: a machine that has left its cluster has nothing of its jobs any more.

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestMain lets the test's program be the supervisor, as the real one is.
@@ -55,15 +57,16 @@ func again(t *testing.T, dir, script string, silent time.Duration) {
 // until waits for a job's status.
 func until(t *testing.T, dir, what string, is func(Status) bool) Status {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	var result Status
+	poll.NoError(t, time.Minute, what, func() error {
 		s := Look(dir)
 		if is(s) {
-			return s
+			result = s
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatalf("not in time: %s: %+v", what, s)
-		}
-	}
+		return fmt.Errorf("status: %+v", s)
+	})
+	return result
 }
 
 func ended(s Status) bool { return s.Outcome != nil }
@@ -71,14 +74,15 @@ func ended(s Status) bool { return s.Outcome != nil }
 // file waits for what a script writes into a file.
 func file(t *testing.T, path string) string {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	var result string
+	poll.NoError(t, time.Minute, "the file is written", func() error {
 		if b, err := os.ReadFile(path); err == nil && strings.HasSuffix(string(b), "\n") {
-			return strings.TrimSpace(string(b))
+			result = strings.TrimSpace(string(b))
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatal("nobody has written ", path)
-		}
-	}
+		return fmt.Errorf("%s is missing or incomplete", path)
+	})
+	return result
 }
 
 // lives reports whether a process is there.
@@ -153,11 +157,9 @@ func TestStop(t *testing.T) {
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Error(err)
 	}
-	for began := time.Now(); lives(t, program); time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			t.Fatal("its program lives")
-		}
-	}
+	poll.True(t, time.Minute, "the job's program has ended", func() bool {
+		return !lives(t, program)
+	})
 }
 
 // TestHangs: a program that says nothing is ended; one that says something isn't.

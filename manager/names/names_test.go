@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/miekg/dns"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -55,15 +56,16 @@ func ask(t *testing.T, network, at, name string, kind uint16, size uint16) *dns.
 		q.SetEdns0(size, false)
 	}
 	c := &dns.Client{Net: network, Timeout: time.Second}
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	var result *dns.Msg
+	poll.NoError(t, 10*time.Second, "the name server answers", func() error {
 		answer, _, err := c.Exchange(q, at)
 		if err == nil {
-			return answer
+			result = answer
+			return nil
 		}
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("%s at %s by %s: %v", name, at, network, err)
-		}
-	}
+		return fmt.Errorf("%s at %s by %s: %v", name, at, network, err)
+	})
+	return result
 }
 
 // TestNames: databases have addresses, other names of the domain don't exist, and other domains aren't ours. Who gets nothing learns for how long.
@@ -155,16 +157,14 @@ func TestAllAddresses(t *testing.T) {
 	answers("127.0.0.3")
 	has("127.0.0.2", "127.0.0.4")
 	answers("127.0.0.4")
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	poll.NoError(t, 10*time.Second, "the address is free", func() error {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.3:%d", port))
 		if err == nil {
 			l.Close()
-			break
+			return nil
 		}
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("an address that the machine has lost is still taken: %v", err)
-		}
-	}
+		return fmt.Errorf("an address that the machine has lost is still taken: %v", err)
+	})
 }
 
 // TestBadQueries: what isn't a query is answered with an error or not at all.

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -99,16 +100,14 @@ func TestRelay(t *testing.T) {
 		all = append(all, c)
 	}
 	configure(map[int]Route{})
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	poll.NoError(t, time.Minute, "the port is free", func() error {
 		l, err := net.Listen("tcp", at) // a member begins here
 		if err == nil {
 			l.Close()
-			break
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
 	if got := say(all[0], "pong"); got != "pong" {
 		t.Errorf("after the port was given up: %q", got)
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestRecover: a server is made one of its own while it is stopped, once for each order, also if the manager ends meanwhile.
@@ -75,12 +77,8 @@ func TestRecover(t *testing.T) {
 	if err := s.SetAside(ctx, name); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		if _, err := os.Stat(filepath.Join(dir, asideDir, name, "runs")); err == nil && len(s.Status()) == 0 {
-			break
-		}
-		if time.Since(began) > time.Minute {
-			t.Fatal("it isn't aside")
-		}
-	}
+	poll.True(t, time.Minute, "the directory is set aside", func() bool {
+		_, err := os.Stat(filepath.Join(dir, asideDir, name, "runs"))
+		return err == nil && len(s.Status()) == 0
+	})
 }

@@ -2,6 +2,7 @@ package servers
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/manager/jobs/jobstest"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // server behaves as the real one as far as this package sees: it writes its process ID where the configuration says, and ends with SIGTERM, or
@@ -58,15 +60,16 @@ func open(t *testing.T, dir string) *Set {
 // until waits for a server's status.
 func until(t *testing.T, s *Set, what string, is func(Status) bool) Status {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	var result Status
+	poll.NoError(t, time.Minute, what, func() error {
 		all := s.Status()
 		if len(all) == 1 && is(all[0]) {
-			return all[0]
+			result = all[0]
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatalf("not in time: %s: %+v", what, all)
-		}
-	}
+		return fmt.Errorf("status: %+v", all)
+	})
+	return result
 }
 
 func running(one Status) bool { return one.Running }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/test/poll"
 )
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
@@ -17,18 +18,16 @@ func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 // settled waits until nothing is lent or owed.
 func (c *fakeCluster) settled() {
 	c.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	poll.NoError(c.t, time.Minute, "no locks or write-backs remain", func() error {
 		left := 0
 		for _, g := range c.groups {
 			left += len(led{g, nil}.Loans()) + len(led{g, nil}.Debts())
 		}
 		if left == 0 {
-			return
+			return nil
 		}
-		if time.Now().After(end) {
-			c.t.Fatalf("%d loans and debts are left", left)
-		}
-	}
+		return fmt.Errorf("%d loans and debts are left", left)
+	})
 }
 
 // TestCommands: commands over several groups do what they do on one.

@@ -24,6 +24,7 @@ import (
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/transport/peer"
 	"github.com/quorate/quorate/transport/peer/simnet"
@@ -127,11 +128,7 @@ func (c *realCluster) leader(group uint32) *realNode {
 
 func (c *realCluster) wait(what string, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("timed out waiting: %s", what)
-		}
-	}
+	poll.True(c.t, time.Minute, what, ok)
 }
 
 // settled waits until nothing is lent or owed.

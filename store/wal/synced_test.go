@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -39,17 +40,12 @@ var endings = map[string]func(t *testing.T, x *run) *disk{
 		return d
 	},
 	"without power, after a pause": func(t *testing.T, x *run) *disk {
-		for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+		poll.True(t, 20*time.Second, "the end of the log is marked", func() bool {
 			x.w.mu.Lock()
 			done := !x.w.lacksEndLocked() && !x.w.writing
 			x.w.mu.Unlock()
-			if done {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatal("nothing is written behind the last batch")
-			}
-		}
+			return done
+		})
 		d := x.d.afterPowerFailure(rand.New(rand.NewPCG(1, 1)))
 		d.dir[syncedName] = &inode{cache: make([]byte, 8), stable: make([]byte, 8), dirty: map[int64][][]byte{}}
 		_ = x.w.Close()

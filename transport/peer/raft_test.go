@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	replica "github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
 
@@ -131,11 +132,7 @@ func startCluster(t testing.TB, names []string, open func(name string) *Mux) map
 // await waits for a condition, 30 s at most.
 func await(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for limit := time.Now().Add(30 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatalf("still waiting: %s", what)
-		}
-	}
+	poll.True(t, 30*time.Second, what, ok)
 }
 
 // leader waits for a leader.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/manager/jobs"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // Main is for TestMain: the program supervises jobs as the real one does, and with the word "script" it runs a shell script. Else it runs the tests.
@@ -38,12 +39,13 @@ func fail(err error) {
 // Read waits until a script has written a line into a file, and returns the text there.
 func Read(t testing.TB, path string) string {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+	var result string
+	poll.NoError(t, time.Minute, "the file is written", func() error {
 		if b, err := os.ReadFile(path); err == nil && strings.HasSuffix(string(b), "\n") {
-			return strings.TrimSpace(string(b))
+			result = strings.TrimSpace(string(b))
+			return nil
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatal("nobody has written ", path)
-		}
-	}
+		return fmt.Errorf("%s is missing or incomplete", path)
+	})
+	return result
 }
