@@ -26,6 +26,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/store"
 )
@@ -98,7 +99,7 @@ const (
 // for them.
 func (f *Follower) run(ctx context.Context) {
 	defer close(f.done)
-	pause := firstPause
+	backoff := retry.Backoff{Min: firstPause, Max: longestPause}
 	last := ""
 	for ctx.Err() == nil {
 		g := f.o.Group()
@@ -108,13 +109,15 @@ func (f *Follower) run(ctx context.Context) {
 			f.look(at)
 		}
 		if at == nil {
-			pause, last = firstPause, ""
+			backoff.Reset()
+			last = ""
 			f.await(ctx, g)
 			continue
 		}
 		if g.Serving() == 0 {
-			pause, last = firstPause, ""
-			sleep(ctx, lookEvery)
+			backoff.Reset()
+			last = ""
+			retry.Sleep(ctx, lookEvery)
 			continue
 		}
 		if last == "" {
@@ -127,7 +130,7 @@ func (f *Follower) run(ctx context.Context) {
 			continue
 		}
 		if time.Since(began) > longestPause {
-			pause = firstPause
+			backoff.Reset()
 		}
 		text := err.Error()
 		f.update(func(s *Status) {
@@ -144,15 +147,14 @@ func (f *Follower) run(ctx context.Context) {
 			f.log.Warn("cannot connect to the primary; retrying", "server", address(at), "reason", text)
 		}
 		last = text
-		wait := pause
+		wait := backoff.Next()
 		if errors.Is(err, errUseless) {
 			wait = uselessPause
 		}
 		now := g.Startup.Following()
 		for until := time.Now().Add(wait); ctx.Err() == nil && time.Now().Before(until) && g.Startup.Following() == now; {
-			sleep(ctx, min(lookEvery, time.Until(until)))
+			retry.Sleep(ctx, min(lookEvery, time.Until(until)))
 		}
-		pause = min(2*pause, longestPause)
 	}
 }
 
@@ -166,13 +168,6 @@ func (f *Follower) await(ctx context.Context, g *store.Group) {
 	case <-ctx.Done():
 	case <-follows:
 	case <-ticks.After(time.Second):
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }
 
@@ -195,7 +190,7 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 	var whole atomic.Bool
 	// Owned by follow, which waits. Stops with ctx.
 	wg.Go(func() {
-		for led := time.Now(); ctx.Err() == nil; sleep(ctx, lookEvery) {
+		for led := time.Now(); ctx.Err() == nil; retry.Sleep(ctx, lookEvery) {
 			leads := g.Serving() != 0
 			if leads {
 				led = time.Now()

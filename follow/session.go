@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 )
@@ -107,7 +108,7 @@ func (s *session) pump() error {
 // acknowledge reports to the other server each second what is in the log of a majority here.
 func (s *session) acknowledge(ctx context.Context) {
 	for ctx.Err() == nil && s.ack() == nil {
-		sleep(ctx, time.Second)
+		retry.Sleep(ctx, time.Second)
 	}
 }
 
@@ -122,7 +123,7 @@ func (s *session) confirm(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil || !s.whole.Load() {
 			return err
 		}
-		sleep(ctx, lookEvery)
+		retry.Sleep(ctx, lookEvery)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/exporter"
 	"github.com/quorate/quorate/manager/machine"
 	"github.com/quorate/quorate/manager/rest"
@@ -32,9 +33,6 @@ func serveMetrics(ctx context.Context, o Options, m *machine.Manager, api *rest.
 		if !said {
 			o.Log.Warn("cannot serve Prometheus metrics; retrying every minute", "reason", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(portAgain):
-		}
+		retry.Sleep(ctx, portAgain)
 	}
 }

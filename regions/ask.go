@@ -59,7 +59,7 @@ const loansWithin = 10 * time.Second
 func (ask asker) settled() asker {
 	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
 		var first uint64
-		for b, began := (backoff{}), time.Now(); time.Since(began) < loansWithin; {
+		for b, began := backoff(time.Millisecond, lookSoon), time.Now(); time.Since(began) < loansWithin; {
 			text, err := ask(ctx, slot, question)
 			if err != nil {
 				return nil, err
@@ -71,7 +71,7 @@ func (ask asker) settled() asker {
 			if first = cmp.Or(first, a.Index); a.Loan == 0 || a.Loan > first {
 				return text, nil
 			}
-			if !b.wait(ctx, time.Millisecond, lookSoon) {
+			if !b.Sleep(ctx) {
 				break
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Where all regions write, an expired key stays hidden until no other region can have renewed it
@@ -27,7 +28,7 @@ const (
 // settleExpired deletes hidden keys and hash fields until ctx ends.
 func (f *fetcher) settleExpired(ctx context.Context) {
 	began, received := time.Now(), map[stamp.Life]time.Time{}
-	for rest := settleEvery; pause(ctx, rest); {
+	for rest := settleEvery; retry.Sleep(ctx, rest); {
 		f.progress.noteReceived(received)
 		rest = max(settleEvery, settleRestFactor*f.settleSlots(ctx, f.horizons(began, received)))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/store"
 )
@@ -42,7 +43,7 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 		case t.term == 0:
 		case at < t.epoch:
 			wanted[t] = func(ctx context.Context) {
-				for b := (backoff{}); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.wait(ctx, lookSoon, time.Second); {
+				for b := backoff(lookSoon, time.Second); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.Sleep(ctx); {
 				}
 			}
 		case at == t.epoch && s.has() && !s.Out && (s.Merges && !s.Restored && !r.Asleep() || !s.Merges && !s.Writes()):
@@ -101,12 +102,13 @@ func (f *fetcher) run(ctx context.Context) {
 
 // insist fetches again and again, and has people hear if that keeps failing.
 func (f *fetcher) insist(ctx context.Context, from stamp.Life, fetch func() error) {
-	var b backoff
-	for failing := time.Now(); ctx.Err() == nil; b.wait(ctx, lookSoon, 2*time.Second) {
+	b := backoff(lookSoon, 2*time.Second)
+	for failing := time.Now(); ctx.Err() == nil; b.Sleep(ctx) {
 		began := time.Now()
 		err := fetch()
 		if errors.Is(err, errAgain) || time.Since(began) > 2*time.Second && !errors.Is(err, errFull) { // slots may move there several times a second
-			b, failing = backoff{}, time.Now()
+			b.Reset()
+			failing = time.Now()
 		}
 		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(from, err) {
 			f.opt.Logger.Warn("this region cannot replicate from the other regions", "group", f.g.ID(), "reason", err)
@@ -251,7 +253,7 @@ func (s *stream) run(ctx context.Context) error {
 			s.reached(asked, !a.More && none)
 		case a.More || !none:
 		case waiting > 0:
-			pause(ctx, lookSoon)
+			retry.Sleep(ctx, lookSoon)
 		default:
 			s.room.finish(s.queue, math.MaxUint64)
 			return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -38,7 +39,7 @@ func (f *fetcher) runAll(ctx context.Context) {
 		})
 	}
 	wg.Go(func() { f.settleExpired(ctx) }) // Ends with ctx; waited for below.
-	for b := (backoff{}); f.state.Takes() && f.sweep(ctx) != nil && b.wait(ctx, lookOften, 10*time.Second); {
+	for b := backoff(lookOften, 10*time.Second); f.state.Takes() && f.sweep(ctx) != nil && b.Sleep(ctx); {
 	}
 	wg.Wait()
 }
@@ -54,7 +55,7 @@ func (f *fetcher) sweep(ctx context.Context) error {
 				}
 			}
 		})
-		if !pause(ctx, time.Millisecond) {
+		if !retry.Sleep(ctx, time.Millisecond) {
 			return nil
 		}
 		if !in.Empty() {

@@ -131,9 +131,9 @@ const mostHeld = 1 << 20
 
 // makeRoom waits until the stream may go on, and returns the round that is running. While it can't hear more it has heard all.
 func (s *stream) makeRoom(ctx context.Context) (round uint64, err error) {
-	for b, since := (backoff{}), time.Now(); ; {
+	for b, since := backoff(time.Millisecond, lookSoon), time.Now(); ; {
 		bytes, round := s.room.load(s.queue)
-		if bytes <= mostHeld || !b.wait(ctx, time.Millisecond, lookSoon) {
+		if bytes <= mostHeld || !b.Sleep(ctx) {
 			return round, ctx.Err()
 		}
 		if time.Since(since) < time.Second {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -98,14 +99,14 @@ func (g *greeter) tasks(s *state, wanted map[any]func(context.Context)) {
 	}
 	for _, m := range s.Others() {
 		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
-			for ok := true; ok; ok = pause(ctx, greetEvery) {
+			for ok := true; ok; ok = retry.Sleep(ctx, greetEvery) {
 				_ = g.greet(ctx, &m, &greeting{Fresh: g.of(m.ID).told.IsZero()}) // it is noted; wake.go goes by the first figures
 			}
 		}
 	}
 	for _, m := range s.Unaware {
 		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
-			for b := (backoff{}); !s.Out && ctx.Err() == nil; b.wait(ctx, greetEvery, remindEvery) {
+			for b := backoff(greetEvery, remindEvery); !s.Out && ctx.Err() == nil; b.Sleep(ctx) {
 				_ = g.greet(ctx, &m, &greeting{}) // its answer ends this
 			}
 		}

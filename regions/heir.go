@@ -25,7 +25,7 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 	type affairs struct{ epoch uint64 }
 	wanted[affairs{s.epoch()}] = func(ctx context.Context) {
 		began, said := time.Now(), ""
-		for b := (backoff{}); ctx.Err() == nil; b.wait(ctx, lookSoon, time.Second) {
+		for b := backoff(lookSoon, time.Second); ctx.Err() == nil; b.Sleep(ctx) {
 			err := r.step(ctx, s)
 			if s == nil && ctx.Err() == nil {
 				r.greeter.fetching(0, err)
@@ -247,7 +247,7 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 		if err != nil {
 			return fmt.Errorf("region %s: %w", m.Name, err)
 		}
-		for b, began := (backoff{}), time.Now(); ; {
+		for b, began := backoff(lookSoon, lookOften), time.Now(); ; {
 			mine, err := own.settled().vectors(ctx, view)
 			if err != nil {
 				return err
@@ -255,7 +255,7 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || their.Libraries == sum.Libraries) {
 				break
 			}
-			if !s.Merges || time.Since(began) > catchesUpWithin || !b.wait(ctx, lookSoon, lookOften) {
+			if !s.Merges || time.Since(began) > catchesUpWithin || !b.Sleep(ctx) {
 				return fmt.Errorf("the last writes to be exchanged between this region and %s", m.Name)
 			}
 		}

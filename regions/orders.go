@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/rules"
 )
@@ -290,7 +291,7 @@ func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, ho
 	}
 	ctx, cancel := context.WithTimeout(ctx, beginsWithin)
 	defer cancel()
-	for ok := true; ok; ok = pause(ctx, lookSoon) {
+	for ok := true; ok; ok = retry.Sleep(ctx, lookSoon) {
 		s, err := r.ledger.fresh()
 		switch {
 		case err != nil:

@@ -181,7 +181,7 @@ func (r *Regions) pendingTask(s *state, wanted map[any]func(context.Context)) {
 		return
 	}
 	wanted[pending] = func(ctx context.Context) {
-		for b, checked := (backoff{}), time.Now(); b.wait(ctx, time.Millisecond, lookOften); {
+		for b, checked := backoff(time.Millisecond, lookOften), time.Now(); b.Sleep(ctx); {
 			before := pending.all()
 			left := before.clone()
 			if !left.reached(ctx, r.opt.Server) && time.Since(checked) > greetEvery {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
@@ -164,22 +165,7 @@ func (t *tasks) keep(ctx context.Context, wanted map[any]func(context.Context)) 
 	}
 }
 
-// pause waits, and reports whether the context goes on.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
-}
-
-// backoff is a pause that grows while something is tried again and again.
-type backoff struct{ last time.Duration }
-
-func (b *backoff) wait(ctx context.Context, least, most time.Duration) bool {
-	b.last = min(max(b.last+b.last/2, least), most)
-	return pause(ctx, b.last)
+// backoff returns the retry delays of this package, which grow by half with each attempt.
+func backoff(first, longest time.Duration) retry.Backoff {
+	return retry.Backoff{Min: first, Max: longest, Factor: 1.5}
 }

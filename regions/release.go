@@ -45,18 +45,18 @@ type roundMark struct {
 
 func (f *fetcher) release(ctx context.Context) {
 	r := releaser{f, map[stamp.Life]roundMark{}}
-	for b := (backoff{}); ctx.Err() == nil; {
+	for b := backoff(time.Millisecond/2, lookSoon); ctx.Err() == nil; {
 		switch held := r.sweep(); {
 		case len(held) == 0:
 			select {
 			case <-ctx.Done():
 			case <-f.room.wake:
 			}
-			b = backoff{}
+			b.Reset()
 		case r.takeOwn(held), r.takeAll(ctx, held):
-			b = backoff{}
+			b.Reset()
 		default:
-			b.wait(ctx, time.Millisecond/2, lookSoon)
+			b.Sleep(ctx)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -142,7 +143,7 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 	answer, err := here(r.opt.Server)(r.ctx, binary.BigEndian.Uint16(request), request[2:])
 	if early := soonest - time.Since(began); err == nil && q.Wait && early > 0 {
 		if a, err := pieces.ParseAnswer(answer); err == nil && a.Index == q.After {
-			pause(r.ctx, early)
+			retry.Sleep(r.ctx, early)
 		}
 	}
 	return answer, err

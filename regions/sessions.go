@@ -65,7 +65,7 @@ func (ss *sessions) loads(s *state) bool {
 func (ss *sessions) Do(u *fsm.Unit) error {
 	mark, failed, began := len(u.Reply.Buf), u.Reply.Errors, time.Time{}
 	waiter := u.Waiter
-	for b := (backoff{}); ; {
+	for b := backoff(2*time.Millisecond, 50*time.Millisecond); ; {
 		s, local := ss.ledger.now(), ss.opt.Server.Groups()
 		var err error
 		switch {
@@ -122,7 +122,7 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 		if began.IsZero() {
 			began = time.Now()
 		}
-		if why != errNoHomeYet || time.Since(began) > homeWithin || !b.wait(ss.home.ctx, 2*time.Millisecond, 50*time.Millisecond) {
+		if why != errNoHomeYet || time.Since(began) > homeWithin || !b.Sleep(ss.home.ctx) {
 			refuse(u, string(why))
 			return nil
 		}

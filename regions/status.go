@@ -78,7 +78,7 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	if s = r.ledger.now(); !s.has() {
 		return nil, errNoRegions
 	}
-	for b := (backoff{}); err != nil && b.wait(within, lookSoon, lookOften); { // slots are on their way
+	for b := backoff(lookSoon, lookOften); err != nil && b.Sleep(within); { // slots are on their way
 		own, err = r.greeter.figures(ctx, true)
 	}
 	if err != nil {

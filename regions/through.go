@@ -295,8 +295,8 @@ func (t *through) await(m marks) bool { return t.awaitUntil(&m, time.Now().Add(a
 func (t *through) awaitUntil(m *marks, deadline time.Time) bool {
 	ctx, cancel := context.WithDeadline(t.ctx, deadline)
 	defer cancel()
-	for b := (backoff{}); !m.reached(ctx, t.ledger.server); {
-		if !b.wait(ctx, 500*time.Microsecond, 20*time.Millisecond) {
+	for b := backoff(500*time.Microsecond, 20*time.Millisecond); !m.reached(ctx, t.ledger.server); {
+		if !b.Sleep(ctx) {
 			return false
 		}
 	}

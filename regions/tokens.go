@@ -77,7 +77,7 @@ func (r *Regions) await(ctx context.Context, t token, within time.Duration) (boo
 	waiting, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var renewed time.Time
-	for b := (backoff{}); ; {
+	for b := backoff(time.Millisecond/2, lookSoon); ; {
 		s := r.ledger.now()
 		if !s.has() || s.Out || s.Living(t[0].Life) == nil {
 			return false, errors.New("the token's region or this region was removed or restored, so the token's writes may be lost")
@@ -93,7 +93,7 @@ func (r *Regions) await(ctx context.Context, t token, within time.Duration) (boo
 			}
 			renewed = time.Now()
 		}
-		if has || !b.wait(waiting, time.Millisecond/2, lookSoon) {
+		if has || !b.Sleep(waiting) {
 			return has, nil
 		}
 	}
@@ -128,8 +128,8 @@ func (r *Regions) confirm(ctx context.Context, s *state, wanted int, within time
 	have := 0
 	for _, m := range s.Others() {
 		wg.Go(func() { // Ends with ctx; waited for below.
-			for b := (backoff{}); !r.confirms(ctx, s, &m, t); {
-				if !b.wait(ctx, time.Millisecond, lookOften) {
+			for b := backoff(time.Millisecond, lookOften); !r.confirms(ctx, s, &m, t); {
+				if !b.Sleep(ctx) {
 					return
 				}
 			}

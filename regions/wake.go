@@ -70,7 +70,7 @@ func (r *Regions) wakeTask(wanted map[any]func(context.Context)) {
 		return
 	}
 	wanted[r.sessions.waking] = func(ctx context.Context) {
-		for b := (backoff{}); !planted.On(planted.RestoredDoesNotAsk) && r.wake(ctx) != nil && b.wait(ctx, lookSoon, lookOften); {
+		for b := backoff(lookSoon, lookOften); !planted.On(planted.RestoredDoesNotAsk) && r.wake(ctx) != nil && b.Sleep(ctx); {
 		}
 		if ctx.Err() == nil && !r.sessions.waking.over() {
 			close(r.sessions.waking)
@@ -91,7 +91,7 @@ func (r *Regions) wake(ctx context.Context) error {
 	began := time.Now()
 	within, cancel := context.WithTimeout(ctx, wakeSlowlyWithin)
 	defer cancel()
-	for b := (backoff{}); ; {
+	for b := backoff(lookSoon, lookOften); ; {
 		silent, slow := false, false
 		var theirs uint64
 		for _, m := range s.Others() { // the greeter asks them
@@ -114,7 +114,7 @@ func (r *Regions) wake(ctx context.Context) error {
 			return err
 		case r.ledger.now().epoch() != s.epoch():
 			return errOtherView
-		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.wait(within, lookSoon, lookOften):
+		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.Sleep(within):
 			if silent {
 				r.noteStartingPoint(ctx)
 			}

@@ -66,8 +66,8 @@ func (w *writtenKeys) marks(ctx context.Context, server Server) (marks, error) {
 	defer w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, homeWithin)
 	defer cancel()
-	for b := (backoff{}); ; {
-		if m, err := w.readMarksLocked(ctx, server); err == nil || !b.wait(ctx, time.Millisecond, lookOften) {
+	for b := backoff(time.Millisecond, lookOften); ; {
+		if m, err := w.readMarksLocked(ctx, server); err == nil || !b.Sleep(ctx) {
 			return m, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/tool/operate"
 )
 
@@ -68,10 +69,8 @@ func clusterStatus(c *call) action {
 				if _, err := io.WriteString(out, before+screen.String()); err != nil || !*watch {
 					return err
 				}
-				select {
-				case <-ctx.Done():
+				if !retry.Sleep(ctx, watchEvery) {
 					return nil
-				case <-time.After(watchEvery):
 				}
 			}
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Snapshot is a group's newest one on this node's disk.
@@ -174,7 +175,8 @@ func (b *bases) due(now time.Time) (from uint64, due bool) {
 // run makes bases when they are due, until ctx ends. failed is told how each attempt has ended.
 func (b *bases) run(ctx context.Context, failed func(error)) {
 	expired := time.Time{}
-	for wait := b.look; sleep(ctx, wait); {
+	backoff := retry.Backoff{Min: b.look, Max: longestPause}
+	for backoff.Sleep(ctx) {
 		from, due := b.due(time.Now())
 		var err error
 		if due {
@@ -191,8 +193,8 @@ func (b *bases) run(ctx context.Context, failed func(error)) {
 			return
 		}
 		failed(err)
-		if wait = min(2*wait, longestPause); err == nil {
-			wait = b.look
+		if err == nil {
+			backoff.Reset()
 		}
 	}
 }
@@ -249,7 +251,9 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 
 // snapshot returns one that has an entry. If there is none it asks for one, and waits.
 func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
-	for wait := b.look; ; wait = min(2*wait, longestPause) {
+	backoff := retry.Backoff{Min: b.look, Max: longestPause}
+	for {
+		wait := backoff.Next()
 		if s, err := b.covering(from); err != nil || s != nil {
 			return s, err
 		}
@@ -259,7 +263,7 @@ func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
 			}
 		}
 		for range 10 { // it may be there at once
-			if !sleep(ctx, wait/10) {
+			if !retry.Sleep(ctx, wait/10) {
 				return nil, context.Cause(ctx)
 			}
 			if s, err := b.covering(from); err == nil && s != nil {

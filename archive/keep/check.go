@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -61,7 +62,7 @@ func (l *leader) subject() subject {
 // checks checks the archive regularly, and soon after a leader needs a verdict, until ctx ends.
 func (n *keeping) checks(ctx context.Context) {
 	var next time.Time
-	for wait := n.habits.look; sleep(ctx, wait); {
+	for wait := n.habits.look; retry.Sleep(ctx, wait); {
 		var all []subject
 		due, leaders := time.Now().After(next), n.leaders()
 		for _, l := range leaders {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // unpacedReads is the number of checkpoints that a node reads without pauses between them.
@@ -22,7 +23,7 @@ func (n *keeping) checkpoints(ctx context.Context) {
 	var last time.Time
 	var written []archive.Position
 	var seen uint64
-	for wait := n.habits.look; sleep(ctx, wait); {
+	for wait := n.habits.look; retry.Sleep(ctx, wait); {
 		own, activity, pending := n.positions(), n.activity.Load(), n.figures().Pending
 		changed := !slices.EqualFunc(own, written, func(a, b archive.Position) bool { a.Until = b.Until; return a == b })
 		due := n.checked.Swap(false) || changed || activity != seen || time.Since(last) >= idleEvery || pending || !n.hostsAll()
@@ -44,7 +45,7 @@ func (n *keeping) checkpoints(ctx context.Context) {
 func (n *keeping) watchOthers(ctx context.Context) {
 	var seen uint64
 	var active, last time.Time
-	for sleep(ctx, n.habits.send) {
+	for retry.Sleep(ctx, n.habits.send) {
 		if activity := n.activity.Load(); activity != seen || n.figures().Until == 0 || !n.hostsAll() {
 			seen, active = activity, time.Now()
 		}
@@ -155,7 +156,7 @@ func (n *keeping) readCheckpoints(ctx context.Context) {
 			continue
 		}
 		nodes[node] = true
-		if len(nodes) > unpacedReads && !sleep(ctx, n.habits.send/unpacedReads) {
+		if len(nodes) > unpacedReads && !retry.Sleep(ctx, n.habits.send/unpacedReads) {
 			break
 		}
 		c, err := archive.ReadCheckpoint(ctx, n.t.Place, archive.CheckpointName(shortID(node)))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // keeping is an archive in one place: it looks who leads, and has a leader work for each group that this node does.
@@ -140,13 +141,7 @@ func (n *keeping) run(before <-chan struct{}) {
 	readers.Go(func() { n.watchOthers(watching) })
 	for running := true; running; {
 		n.look()
-		select {
-		case <-n.stop:
-			running = false
-		case <-n.ctx.Done():
-			running = false
-		case <-time.After(n.habits.look):
-		}
+		running = retry.SleepOrStop(n.ctx, n.stop, n.habits.look)
 	}
 	endWatching()
 	n.look() // the last restore point, which is the same for all shards

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 const (
@@ -116,7 +117,7 @@ func (l *leader) flush(ctx context.Context) {
 			}
 			return
 		}
-		if err != nil || !sleep(ctx, l.habits.look/10) {
+		if err != nil || !retry.Sleep(ctx, l.habits.look/10) {
 			l.log.Info("the last entries of a shard were not archived: its next primary sends them", "shard", l.g.ID(), "reason", cmp.Or(err, ctx.Err()))
 			return
 		}
@@ -185,7 +186,7 @@ func (l *leader) fill(ctx context.Context, last uint64) (more bool, err error) {
 			return false, err
 		}
 		if read += len(data); read >= restAfter {
-			if !sleep(ctx, time.Since(began)) {
+			if !retry.Sleep(ctx, time.Since(began)) {
 				return false, ctx.Err()
 			}
 			read, began = 0, time.Now()
@@ -302,16 +303,4 @@ func (s *state) behind(now time.Duration, m *moments) time.Duration {
 		}
 	}
 	return max(now-from, 0)
-}
-
-// sleep waits, and reports whether ctx goes on.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

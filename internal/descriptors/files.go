@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // The functions below are those of package os, but they wait while this process or the whole machine is short of
@@ -72,12 +74,13 @@ func Patiently[T any](open func() (T, error)) (T, error) {
 	waiting.Add(1)
 	defer waiting.Add(-1)
 	reported := time.Now()
-	for pause := time.Millisecond; Short(err); pause = min(2*pause, 50*time.Millisecond) {
+	backoff := retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for Short(err) {
 		if report := onShortage.Load(); report != nil && time.Since(reported) > reportEvery {
 			reported = time.Now()
 			(*report)(err)
 		}
-		time.Sleep(pause)
+		time.Sleep(backoff.Next())
 		f, err = open()
 	}
 	return f, err

@@ -18,7 +18,7 @@ func SleepOrStop(ctx context.Context, stop <-chan struct{}, d time.Duration) boo
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return true
+		return ctx.Err() == nil // select chooses at random if both are ready.
 	case <-ctx.Done():
 	case <-stop:
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
@@ -63,10 +64,7 @@ func (r *Runner) Run(ctx context.Context) {
 	r.busy, r.said = map[string]bool{}, map[string]string{}
 	for ctx.Err() == nil {
 		r.look(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(follows):
-		}
+		retry.Sleep(ctx, follows)
 	}
 }
 

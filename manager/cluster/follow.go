@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
 )
@@ -36,10 +37,7 @@ func (c *Cluster) Follow(ctx context.Context) {
 			c.Log.Warn("the system database is not responding; running databases are not affected", "reason", err)
 		}
 		c.Unanswered()
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryAfter):
-		}
+		retry.Sleep(ctx, retryAfter)
 	}
 }
 

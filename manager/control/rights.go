@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -35,10 +36,8 @@ func (l *Leader) Settle(ctx context.Context, database int) error {
 		if !asked {
 			l.beginSoon()
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, settlesAgain) {
 			return fmt.Errorf("%s: %w", l.Tasks[i].Name, ctx.Err())
-		case <-time.After(settlesAgain):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -90,10 +91,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	exchanged := int64(0)
 	for {
 		now := time.Now()
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, now.Truncate(time.Second).Add(time.Second).Sub(now)) {
 			return
-		case <-time.After(now.Truncate(time.Second).Add(time.Second).Sub(now)):
 		}
 		s := k.Cluster.State()
 		for name, one := range k.arrange(s) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
 )
@@ -46,7 +47,7 @@ func (h *Host) Admit(ctx context.Context, name string) {
 			_ = c.Close() // it was only to see whether that works
 			break
 		}
-		if !sleep(ctx, max(startsIn, min(time.Since(began)/20, time.Second))) { // some never start
+		if !retry.Sleep(ctx, max(startsIn, min(time.Since(began)/20, time.Second))) { // some never start
 			return
 		}
 	}
@@ -65,7 +66,7 @@ func (h *Host) Admit(ctx context.Context, name string) {
 		if err == nil {
 			return
 		}
-		if !sleep(ctx, asksAgain) {
+		if !retry.Sleep(ctx, asksAgain) {
 			h.Log.Warn("a server is accepting clients with its last known users, some of whom may have lost permissions while this machine was offline", "server", name, "reason", err)
 			return
 		}
@@ -74,13 +75,3 @@ func (h *Host) Admit(ctx context.Context, name string) {
 
 // startsWithin is how long a server may take until its operator can connect.
 const startsWithin = 10 * time.Minute
-
-// sleep returns after a while, or false when ctx ends.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

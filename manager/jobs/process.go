@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -167,10 +168,8 @@ func Stop(ctx context.Context, dir string) error {
 				_ = syscall.Kill(-group, syscall.SIGKILL) // they may have ended
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, lookEvery) {
 			return ctx.Err()
-		case <-time.After(lookEvery):
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -67,10 +68,8 @@ func Supervise(ctx context.Context, dir string) error {
 		if err = state.WriteFile(filepath.Join(dir, outcomeFile), text); err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, retryAfter) {
 			return err
-		case <-time.After(retryAfter):
 		}
 	}
 }
@@ -100,10 +99,8 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	if s.Silent > 0 {
 		go func() { // ends with quit
 			for wrote := int64(0); ; {
-				select {
-				case <-quit.Done():
+				if !retry.Sleep(quit, s.Silent) {
 					return
-				case <-time.After(s.Silent):
 				}
 				now := log.written.Load() + out.written.Load()
 				if now == wrote {
@@ -117,10 +114,7 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	}
 	err = c.Run()
 	if err != nil && ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(both):
-		}
+		retry.Sleep(ctx, both)
 	}
 	if ctx.Err() != nil && err != nil {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/servers"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/security"
@@ -67,10 +68,8 @@ type written struct {
 func (w *Watcher) Run(ctx context.Context) {
 	w.began, w.known = time.Now(), map[string]*server{}
 	for {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, looksEvery) {
 			return
-		case <-time.After(looksEvery):
 		}
 		w.look(ctx, time.Now())
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/net/netutil"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Without a host each address of the machine has sockets of its own. One for all of them couldn't be opened where something else has the port at
@@ -62,10 +64,8 @@ func (s *Server) Serve(ctx context.Context, address string) error {
 				s.Log.Warn("cannot serve DNS for database names at one address", "at", at, "reason", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, cmp.Or(s.every, looksEvery)) {
 			return nil
-		case <-time.After(cmp.Or(s.every, looksEvery)):
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -68,11 +69,9 @@ func Run(ctx context.Context, path string, log hclog.Logger) error {
 	r := &relay{log: log, open: map[int]net.Listener{}, taken: map[int]int{}}
 	for there := time.Now(); ; {
 		r.listen(c)
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, readEvery) {
 			r.listen(&Config{})
 			return nil
-		case <-time.After(readEvery):
 		}
 		at, err := os.Stat(path)
 		if err == nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // What takes time goes on by itself in the cluster. Here somebody waits for it, and is told what it waits for. So Ctrl-C ends only the waiting.
@@ -22,7 +24,8 @@ const (
 // await looks again and again until something is done.
 func await(ctx context.Context, tell Notify, look func() (done bool, now string, err error)) error {
 	said, heard := "", time.Now()
-	for pause := firstPause; ; pause = min(2*pause, longest) {
+	backoff := retry.Backoff{Min: firstPause, Max: longest}
+	for {
 		done, now, err := look()
 		var u *Unreached
 		var r *Refusal
@@ -42,10 +45,8 @@ func await(ctx context.Context, tell Notify, look func() (done bool, now string,
 			said = now
 			tell(Clean(now))
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx) {
 			return fmt.Errorf("stopped waiting, but the operation continues in the cluster: %w", ctx.Err())
-		case <-time.After(pause):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/bytesize"
 	"github.com/quorate/quorate/internal/fsutil"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/host"
 )
 
@@ -82,10 +83,8 @@ func (l *limits) watch(ctx context.Context, pids ...int) error {
 		if _, err := l.check(used); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, checkEvery) {
 			return nil
-		case <-time.After(checkEvery):
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // The scratch server has no TCP port. It listens on a Unix socket in a directory that only the
@@ -83,10 +85,8 @@ func awaitFile(ctx context.Context, path string) error {
 		if _, err := os.Stat(path); err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, checkEvery) {
 			return context.Cause(ctx)
-		case <-time.After(checkEvery):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -152,10 +153,7 @@ func (p *process) halt(ctx context.Context, job string) bool {
 			_ = syscall.Kill(server, signal) // it may have ended
 			signal = 0                       // a second SIGTERM would end it at once
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		retry.Sleep(ctx, 50*time.Millisecond)
 	}
 	return false
 }
@@ -193,10 +191,8 @@ func (p *process) runTool(ctx context.Context, job string) *Recovery {
 				p.log.Warn("cannot write the PID file of a recovery", "reason", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 50*time.Millisecond) {
 			return nil
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

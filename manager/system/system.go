@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -133,13 +134,11 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 			return err
 		}
 		sent = sent || !unsent(err)
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 50*time.Millisecond) {
 			if sent {
 				return fmt.Errorf("%w: %w", ErrUncertain, err)
 			}
 			return fmt.Errorf("the system database is not responding: %w", err)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/access"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
@@ -98,9 +99,6 @@ func (e Editor) await(ctx context.Context, s *state.State) {
 	ctx, cancel := context.WithTimeout(ctx, holdsIn)
 	defer cancel()
 	for e.Told(ctx) < s.Revision && ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(20 * time.Millisecond):
-		}
+		retry.Sleep(ctx, 20*time.Millisecond)
 	}
 }

@@ -1,10 +1,12 @@
 package forward
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
 )
 
@@ -61,10 +63,8 @@ func (fw *Forwarder) announce(u *fsm.Unit) (waited bool, err error) {
 			break
 		}
 		waited = true
-		select {
-		case <-fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), fw.n.Stopping(), min(left, announcedAfter/10)) {
 			return true, store.ErrClosed
-		case <-time.After(min(left, announcedAfter/10)):
 		}
 	}
 	if waited && u.Abandoned() {

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
@@ -262,10 +263,8 @@ func (f *Group) attempt(repeat bool, here func(*store.Group) error, there func(*
 		if limit := f.fw.retryLimiter.Load(); limit != nil && (*limit).Err() != nil {
 			return store.ErrClosed
 		}
-		select {
-		case <-f.fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), retryAfter) {
 			return store.ErrClosed
-		case <-time.After(retryAfter):
 		}
 	}
 }

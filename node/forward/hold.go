@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -210,10 +211,8 @@ func (s *Shards) hold() (*hold, error) {
 		if ctx.Err() != nil {
 			return nil, store.ErrOverloaded
 		}
-		select {
-		case <-s.fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), 2*holdDrain) { // for those who were held back
 			return nil, store.ErrClosed
-		case <-time.After(2 * holdDrain): // for those who were held back
 		}
 	}
 }

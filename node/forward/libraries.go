@@ -2,9 +2,11 @@ package forward
 
 import (
 	"bytes"
+	"context"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // All groups of a server have the same function libraries. A change is made at the first group, and then at the others, while they run
@@ -33,10 +35,8 @@ func (f *Group) followLibraries() {
 					return
 				}
 			}
-			select {
-			case <-f.fw.n.Stopping():
+			if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), libraryAgain) {
 				return
-			case <-time.After(libraryAgain):
 			}
 		}
 	})

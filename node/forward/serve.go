@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
@@ -243,10 +244,8 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 		if err == nil || !errors.Is(err, peer.ErrNotDelivered) || time.Now().After(deadline) {
 			return
 		}
-		select {
-		case <-f.fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), retryAfter) {
 			return
-		case <-time.After(retryAfter):
 		}
 	}
 }

@@ -1,12 +1,14 @@
 package forward
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -307,10 +309,8 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 // all keys would find fewer.
 func (s *Shards) awaitFirstMap() bool {
 	for deadline := time.Now().Add(retryLimit); s.fw.n.Map().Cluster == ""; {
-		select {
-		case <-s.fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), retryAfter) {
 			return false
-		case <-time.After(retryAfter):
 		}
 		if time.Now().After(deadline) {
 			return false
@@ -325,10 +325,8 @@ func (s *Shards) awaitMap(m *slots.Map) {
 		if s.fw.n.Map() != m {
 			return
 		}
-		select {
-		case <-s.fw.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), retryAfter) {
 			return
-		case <-time.After(retryAfter):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -380,10 +381,8 @@ func (l *Coordinator) reportLent(node string, of borrowing, how lent) {
 		if _, err := l.call(to, svcLent, req); !errors.Is(err, store.ErrNotLeader) {
 			return
 		}
-		select {
-		case <-l.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), retryAfter) {
 			return
-		case <-time.After(retryAfter):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -441,10 +442,8 @@ func (l *Coordinator) reportTouched(of lookOf, turn string) {
 		if _, err := l.call(to, svcTouched, req); err != store.ErrNotLeader {
 			return
 		}
-		select {
-		case <-l.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), retryAfter) {
 			return
-		case <-time.After(retryAfter):
 		}
 	}
 }

@@ -1,11 +1,13 @@
 package lending
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -140,10 +142,8 @@ func (l *Coordinator) retryUntil(try func() (waited time.Duration, err error)) e
 		if left -= time.Since(begun) - waited + pause; left <= 0 {
 			return err
 		}
-		select {
-		case <-l.n.Stopping():
+		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), pause) {
 			return store.ErrClosed
-		case <-time.After(pause):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unsafe"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // An invalid batch at the end of the log is either one that a crash interrupted, which was never
@@ -121,10 +124,8 @@ func (w *WAL) markEndWhenIdle() {
 		case <-w.written:
 		}
 		for idle := false; !idle; {
-			select {
-			case <-w.stop:
+			if !retry.SleepOrStop(context.Background(), w.stop, w.opt.idle) {
 				return
-			case <-time.After(w.opt.idle):
 			}
 			select {
 			case <-w.written:

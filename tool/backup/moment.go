@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -82,9 +83,7 @@ func (a *Archive) find(ctx context.Context, w moment.Wish) (*moment.Moment, erro
 		if !waits {
 			a.show.say("the log archive has not reached that time yet: without writes, this takes up to %v", moment.Idle)
 		}
-		select {
-		case <-time.After(lookAgain):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, lookAgain) {
 			return nil, ctx.Err()
 		}
 		now, err := moment.Open(ctx, archivePlace{a.place}, a.o)

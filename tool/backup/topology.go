@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -281,10 +282,5 @@ func again(ctx context.Context, since time.Time, patience time.Duration) bool {
 	if time.Since(since) > patience {
 		return false
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(100 * time.Millisecond):
-		return true
-	}
+	return retry.Sleep(ctx, 100*time.Millisecond)
 }

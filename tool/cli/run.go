@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Options say which server is meant, and how its replies are printed.
@@ -182,9 +183,7 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 			}
 		}
 		if s.Interval > 0 {
-			select {
-			case <-time.After(s.Interval):
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, s.Interval) {
 				return ctx.Err()
 			}
 		}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Scan prints the names of all keys that match a pattern, a line each; "" is all. It waits for Interval behind each part.
@@ -45,9 +45,7 @@ func Scan(ctx context.Context, o Options, pattern string, out, said io.Writer) e
 		if cursor = string(v.Elems[0].Text); cursor == "0" {
 			return nil
 		}
-		select {
-		case <-time.After(s.Interval):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, s.Interval) {
 			return ctx.Err()
 		}
 	}

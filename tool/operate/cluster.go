@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/tool/backup"
 )
@@ -74,8 +75,8 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 		case time.Since(began) > patience:
 			return "", first
 		}
-		if err := sleep(ctx, 200*time.Millisecond); err != nil {
-			return "", err
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			return "", ctx.Err()
 		}
 	}
 }
@@ -122,8 +123,8 @@ func (c *Cluster) newest(ctx context.Context) (*node.State, error) {
 		if err != nil || s.Confirmed != "no" || time.Since(began) > patience {
 			return s, err // without a majority the change itself says why it can't be made
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
-			return nil, err
+		if !retry.Sleep(ctx, pollEvery) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -198,13 +199,4 @@ func byID(s *node.State, id string) *node.NodeState {
 		return &s.Nodes[i]
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 )
 
@@ -61,7 +62,7 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 			c.notice(Event{Action: "wait", Node: id, Text: addr + " has not joined yet: see its log for the cause. " +
 				"Check that it has the cluster's masterauth and certificates, and that its peer port is reachable."})
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
+		if !retry.Sleep(ctx, pollEvery) {
 			return nil, errGoesOn
 		}
 		if now, err := c.stateWithout(ctx, addr); err == nil {
@@ -121,8 +122,8 @@ func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id st
 		case time.Since(began) > patience:
 			return "", fmt.Errorf("%s is waiting for the nodes in its quorate-initial-nodes: start it without that directive", addr)
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
-			return "", err
+		if !retry.Sleep(ctx, pollEvery) {
+			return "", ctx.Err()
 		}
 	}
 }

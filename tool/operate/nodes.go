@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 )
@@ -31,7 +32,7 @@ func (c *Cluster) until(ctx context.Context, without string, done func(*node.Sta
 				return err
 			}
 		}
-		if ctx.Err() != nil || sleep(ctx, pollEvery) != nil {
+		if ctx.Err() != nil || !retry.Sleep(ctx, pollEvery) {
 			return errGoesOn
 		}
 		if err != nil {
@@ -90,8 +91,8 @@ func (c *Cluster) replicate(ctx context.Context, addr, master string) error {
 		if err == nil || ctx.Err() != nil || time.Since(began) > patience || !strings.Contains(err.Error(), "Unknown node") {
 			return err
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
-			return err
+		if !retry.Sleep(ctx, pollEvery) {
+			return ctx.Err()
 		}
 	}
 }
@@ -305,8 +306,8 @@ const settling = 1500 * time.Millisecond
 func (c *Cluster) Status(ctx context.Context) error {
 	s, err := c.State(ctx)
 	for began := time.Now(); err == nil && s.Complete != "yes" && time.Since(began) < settling && allUp(s); s, err = c.State(ctx) {
-		if err := sleep(ctx, pollEvery); err != nil {
-			return err
+		if !retry.Sleep(ctx, pollEvery) {
+			return ctx.Err()
 		}
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 )
@@ -155,7 +156,7 @@ func (c *Cluster) leadersPlaced(ctx context.Context) (*node.State, error) {
 			return s, nil
 		}
 		c.report(Event{Action: "rebalance", Text: "waiting for shards to change their primaries"})
-		if err := sleep(ctx, pollEvery); err != nil {
+		if !retry.Sleep(ctx, pollEvery) {
 			return nil, errGoesOn
 		}
 	}

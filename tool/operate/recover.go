@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 )
@@ -105,8 +106,8 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 			return lost, nil
 		}
 		c.report(Event{Action: "recover", Text: fmt.Sprintf("waiting to see whether shard %d regains its majority: %s", lost[unclear].Group, plain(lost[unclear].Reason))})
-		if err := sleep(ctx, pollEvery); err != nil {
-			return nil, err
+		if !retry.Sleep(ctx, pollEvery) {
+			return nil, ctx.Err()
 		}
 	}
 }

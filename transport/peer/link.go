@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // link is a way to one address, of which there are two: at most one dialled connection, made when
@@ -26,7 +27,7 @@ type link struct {
 
 	mu      sync.Mutex
 	attempt *attempt      // a dial in progress
-	pause   time.Duration // before the next dial, after failures
+	backoff retry.Backoff // before the next dial, after failures
 	next    time.Time     // no dial before
 	renewed time.Time     // when renew last dialled
 	lastErr error         // of the last dial
@@ -64,7 +65,7 @@ func (m *Mux) linkFor(addr string, size int) *link {
 	defer m.mu.Unlock()
 	l := m.links[key]
 	if l == nil {
-		l = &link{m: m, addr: addr}
+		l = &link{m: m, addr: addr, backoff: retry.Backoff{Min: firstPause, Max: longestPause}}
 		m.links[key] = l
 	}
 	l.idle = 0
@@ -131,7 +132,8 @@ func (l *link) connect(a *attempt) {
 	l.attempt = nil
 	if err == nil {
 		a.conn = newOutgoing(l, conn, peer)
-		l.lastErr, l.pause = nil, 0
+		l.lastErr = nil
+		l.backoff.Reset()
 		l.m.nodeUp(peer.node)
 		if old := l.conn.Swap(a.conn); old != nil {
 			l.m.retire(old)
@@ -139,8 +141,7 @@ func (l *link) connect(a *attempt) {
 	} else {
 		a.err = err
 		l.lastErr = err
-		l.pause = min(max(2*l.pause, firstPause), longestPause)
-		l.next = time.Now().Add(l.pause)
+		l.next = time.Now().Add(l.backoff.Next())
 	}
 	l.mu.Unlock()
 	close(a.done)

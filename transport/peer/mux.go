@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Mux is a node's peer port: the listener, the accepted connections and the
@@ -240,23 +241,21 @@ var errTooMany = errors.New("there are too many connections")
 // accept accepts connections until the listener is closed. Errors such as "too
 // many open files" are waited out with growing pauses.
 func (m *Mux) accept() {
-	var pause time.Duration
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := m.listener.Accept()
 		if err != nil {
 			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause := backoff.Next()
 			m.log.Error("accept failed", "error", err, "retry-in", pause)
-			select {
-			case <-time.After(pause):
-			case <-m.ctx.Done():
+			if !retry.Sleep(m.ctx, pause) {
 				return
 			}
 			continue
 		}
-		pause = 0
+		backoff.Reset()
 		conn = nonblock.Conn(conn)
 		m.mu.Lock()
 		full := len(m.conns)-m.strangers.len() >= m.opts.MaxIncoming

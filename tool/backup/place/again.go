@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // firstRetries is how long the first request is retried if the server replies with a temporary error.
@@ -20,7 +22,9 @@ const firstRetries = 4 * time.Second
 // likely its name is wrong. Errors are those of files, so that nobody takes them for those of another connection.
 func (p *Place) again(ctx context.Context, op, name string, do func() error) error {
 	var since, told time.Time
-	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	for {
+		wait := backoff.Next()
 		err := do()
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			p.met.Store(true)
@@ -42,10 +46,7 @@ func (p *Place) again(ctx context.Context, op, name string, do func() error) err
 			p.o.Say("%v: trying again", p.fault(op, name, err))
 			told = time.Now()
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, wait)
 	}
 }
 

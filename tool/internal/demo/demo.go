@@ -12,6 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // DefaultDuration is how long the clients write if Options.Duration is zero.
@@ -216,8 +218,8 @@ func (d *demo) awaitUntil(ctx context.Context, deadline time.Time, what string, 
 		if time.Now().After(deadline) {
 			return nodeError{fmt.Errorf("timed out after %v waiting for %s", stepTimeout, what), d.cluster.logs()}
 		}
-		if err := sleep(ctx, refreshInterval); err != nil {
-			return err
+		if !retry.Sleep(ctx, refreshInterval) {
+			return ctx.Err()
 		}
 	}
 }
@@ -225,14 +227,4 @@ func (d *demo) awaitUntil(ctx context.Context, deadline time.Time, what string, 
 // event prints a step of the demo with the time since its start.
 func (d *demo) event(format string, args ...any) {
 	d.screen.print(stamp(time.Since(d.began)) + fmt.Sprintf(format, args...))
-}
-
-// sleep waits for d, or returns the context's error if it ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

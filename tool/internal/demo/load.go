@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 const (
@@ -71,7 +73,7 @@ func (l *load) runClient(ctx context.Context, id int, addrs []string) {
 			}
 		}
 		release()
-		if sleep(ctx, reconnectDelay) != nil {
+		if !retry.Sleep(ctx, reconnectDelay) {
 			return
 		}
 	}

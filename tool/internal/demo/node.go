@@ -15,6 +15,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // The roles of a node, as the display shows them.
@@ -142,7 +144,7 @@ func (n *node) read(ctx context.Context, keys []string) ([]any, error) {
 		if err == nil {
 			return values, nil
 		}
-		if time.Now().After(deadline) || sleep(ctx, refreshInterval) != nil {
+		if time.Now().After(deadline) || !retry.Sleep(ctx, refreshInterval) {
 			return nil, nodeError{fmt.Errorf("cannot read from %s: %w", n, err), n.lastLogLines()}
 		}
 	}

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // Net is a network of hosts. All methods may be called concurrently.
@@ -245,9 +247,7 @@ func (n *Net) cross(ctx context.Context, from, to string) error {
 	lag := n.lagLocked(n.linkLocked(from, to))
 	n.mu.Unlock()
 	if lag > 0 {
-		select {
-		case <-time.After(lag):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, lag) {
 			return ctx.Err()
 		}
 	}
