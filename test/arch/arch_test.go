@@ -72,7 +72,7 @@ var layers = [][]string{
 	{"internal/process", "internal/respclient"},
 	{"directory"},
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
-	{"internal/fsutil"},
+	{"internal/fsutil", "internal/nodeerr"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/nonblock", "internal/planted", "internal/suggest", "internal/ticks", "internal/wire", "rules", "test/oracle", "test/ports"},
 	{"internal/aio", "internal/panics", "internal/scratch", "internal/slab", "internal/version"},
 	{"test/poll", "test/seeds"},

@@ -44,6 +44,7 @@ const (
 const (
 	codeHandler = 1 // the handler, or Raft, returned this error
 	codeRefused = 2 // the request did not reach a handler
+	codeKnown   = 3 // like codeHandler, with u8 count and codes of knownErrors before the text
 )
 
 // beginFrame appends a header whose length endFrame fills in.
@@ -182,29 +183,4 @@ func cutShort(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-// appendErrorFrame appends an answer of kindError.
-func appendErrorFrame(dst []byte, id uint64, code byte, text string) []byte {
-	start := len(dst)
-	dst = beginFrame(dst, kindError, id)
-	dst = append(dst, code)
-	dst = append(dst, text[:min(len(text), maxErrorText)]...)
-	endFrame(dst, start, 0)
-	return dst
-}
-
-// maxErrorText bounds the text of a remote error, in bytes.
-const maxErrorText = 4096
-
-// decodeErrorBody returns the error that a kindError frame carries.
-func decodeErrorBody(body []byte) error {
-	if len(body) < 1 || len(body) > 1+maxErrorText {
-		return fmt.Errorf("%w: error frame of %d bytes", ErrProtocol, len(body))
-	}
-	switch body[0] {
-	case codeHandler, codeRefused:
-		return &RemoteError{Msg: string(body[1:]), Refused: body[0] == codeRefused}
-	}
-	return fmt.Errorf("%w: error code %d", ErrProtocol, body[0])
 }

@@ -268,14 +268,14 @@ func (s *incoming) answerRaft(id uint64, r raft.RPCResponse, flush bool) {
 }
 
 // answerError queues an error; the reader flushes by itself.
-func (s *incoming) answerError(id uint64, code byte, err error, flush bool) {
+func (s *incoming) answerError(id uint64, code byte, err error, flush bool, known ...byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.roomLocked(0) {
 		return
 	}
 	start := len(s.small)
-	s.small = appendErrorFrame(s.small, id, code, err.Error())
+	s.small = appendErrorFrame(s.small, id, code, err.Error(), known...)
 	s.queued += len(s.small) - start
 	if flush {
 		s.flushLocked(true)

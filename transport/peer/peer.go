@@ -89,6 +89,9 @@ type Options struct {
 	// Earlier says whether nodes of releases that can't prove anything may still belong to the cluster: see admit.
 	// nil: never.
 	Earlier func() bool
+	// ErrorCodes reports whether a node of this cluster understands error codes (rules.ErrorCodes).
+	// An older release closes the connection if it receives one. nil means that no node does.
+	ErrorCodes func(nodeID string) bool
 	// Resolve returns where to dial a node, given its ID and the address that the
 	// caller knows. It is asked for every request and must neither block nor be
 	// slow. nil: that address.
@@ -149,20 +152,6 @@ var (
 	// ErrProtocol is returned when the other end sent bytes that are no valid message.
 	ErrProtocol = errors.New("peer: protocol error")
 )
-
-// RemoteError is an error that the other node sent as its answer.
-type RemoteError struct {
-	// Msg is the remote error's text.
-	Msg string
-	// Refused says that the request did not reach its handler.
-	Refused bool
-}
-
-// Error returns the remote error's text.
-func (e *RemoteError) Error() string { return e.Msg }
-
-// Is makes errors.Is(err, ErrNotDelivered) true for a refusal.
-func (e *RemoteError) Is(target error) bool { return e.Refused && target == ErrNotDelivered }
 
 // notDelivered wraps err so that it is also an ErrNotDelivered.
 func notDelivered(err error) error {

@@ -193,6 +193,7 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 		s.refuse(id, errBusy)
 		return
 	}
+	cluster := s.cluster // Only the reader may access the field.
 	begun := s.m.spawn(func() {
 		resp, err := s.callGuarded(ctx, h, req)
 		cancel()
@@ -202,6 +203,8 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 		switch {
 		case err == errPanicked:
 			s.conn.Close()
+		case err != nil && s.m.understandsCodes(s.node, cluster):
+			s.answerError(id, codeHandler, err, true, codesOf(err)...)
 		case err != nil:
 			s.answerError(id, codeHandler, err, true)
 		case len(resp) > s.m.opts.MaxFrame-headerLen:
