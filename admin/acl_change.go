@@ -62,7 +62,7 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 		if level := (*rules.NeededError)(nil); errors.As(err, &level) {
 			return security.Change{}, level
 		}
-		if err != nil && !strings.Contains(err.Error(), slots.ErrUsersChanged.Error()) {
+		if err != nil && !errors.Is(err, slots.ErrUsersChanged) {
 			ac.a.Node.Log().Warn("the users were not changed", "reason", err)
 			return change, errUsersUnknown
 		}
