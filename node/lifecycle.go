@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/transport/peer"
 )
 
@@ -62,6 +63,8 @@ func (n lifecycle) OpenMux() (err error) {
 	self := n.Self()
 	o := peer.Options{Addr: self.PeerAddr(), Listen: n.core.Options.Self.PeerAddr(), NodeID: n.ID(), Network: n.core.Options.Network,
 		ClusterID: func() string { return n.core.AdvertisedCluster() }, Resolve: n.Addresses.Resolve, MaxFrame: 256 << 20, MaxIncoming: maxLinks, Logger: n.core.Log.Named("peer")}
+	// A node that was removed may still run an older release.
+	o.ErrorCodes = func(id string) bool { return n.Level().Has(rules.ErrorCodes) && n.Map().Nodes[id] != nil }
 	n.core.SetPeerTimeouts(&o)
 	if err := n.Security.Protect(&o); err != nil {
 		return err

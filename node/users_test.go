@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	"strings"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -49,7 +49,7 @@ func TestUsersOfCluster(t *testing.T) {
 				t.Errorf("revision %d is made, and a node doesn't have it", i+1)
 			}
 			// A try whose answer was lost may have been made.
-			return err == nil || strings.Contains(err.Error(), slots.ErrUsersChanged.Error()) && c.nodes[i].Map().Users.Revision > uint64(i)
+			return err == nil || errors.Is(err, slots.ErrUsersChanged) && c.nodes[i].Map().Users.Revision > uint64(i)
 		})
 		c.wait("all nodes know "+name, all(uint64(i)+1, name))
 	}
@@ -58,7 +58,7 @@ func TestUsersOfCluster(t *testing.T) {
 		if err == nil {
 			t.Fatal("an old revision is taken")
 		}
-		return strings.Contains(err.Error(), slots.ErrUsersChanged.Error())
+		return errors.Is(err, slots.ErrUsersChanged)
 	})
 	c.stop(1)
 	mu.Lock()

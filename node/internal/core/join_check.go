@@ -3,19 +3,19 @@ package core
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
 
-// ErrNotAway means that a new node must wait before it replaces a member. Peers match its text.
-var ErrNotAway = errors.New("hasn't been away for long enough to be taken for lost")
+// ErrNotAway means that a new node must wait before it replaces a member.
+var ErrNotAway = nodeerr.ErrNotAway
 
 // mayJoin checks the members that a joining node would replace, before the control leader proposes
 // the join (see slots/address.go). A member that any node can reach is alive: it has only moved, or

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/store"
 )
 
@@ -16,15 +16,12 @@ import (
 
 type service = func(ctx context.Context, from string, req []byte) ([]byte, error)
 
-// NotLeaderPrefix starts the error of a node that no longer leads a group. Peers match this text.
-const NotLeaderPrefix = "this node doesn't lead group"
-
 // LedGroup returns the local replica of a shard, or an error if this node does not lead it.
 func (l *Leaders) LedGroup(group uint32) (*store.Group, error) {
 	if g := l.n.Groups()[group]; g != nil && g.Serving() != 0 {
 		return g, nil
 	}
-	return nil, fmt.Errorf("%s %d", NotLeaderPrefix, group)
+	return nil, fmt.Errorf("%w %d", nodeerr.ErrNotGroupLeader, group)
 }
 
 // CallLeader sends a JSON request to the leader of a group, which may be this node. answer may be
@@ -46,7 +43,7 @@ func (l *Leaders) CallLeader(ctx context.Context, group uint32, svc byte, req, a
 func (l *Leaders) CallWithRetry(ctx context.Context, group uint32, svc byte, req any) error {
 	for {
 		err := l.CallLeader(ctx, group, svc, req, nil)
-		if err == nil || !replaced(err) && !strings.Contains(err.Error(), "has no leader") && !MatchesAny(err, NoLeaderErrors...) && !MatchesAny(err, UncertainErrors...) {
+		if err == nil || !replaced(err) && !errors.Is(err, nodeerr.ErrNoGroupLeader) && !MatchesAny(err, NoLeaderErrors...) && !MatchesAny(err, UncertainErrors...) {
 			return err
 		}
 		if l.n.Sleep(ctx, attemptAgain); ctx.Err() != nil || l.n.Stopping() {
@@ -75,7 +72,7 @@ func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body
 		case node != nil:
 			answer, err = l.n.Mux.Call(ctx, id, node.PeerAddr(), svc, body)
 		default:
-			err = fmt.Errorf("group %d has no leader", group)
+			err = fmt.Errorf("group %d %w", group, nodeerr.ErrNoGroupLeader)
 		}
 		if err == nil || ctx.Err() != nil || (id == l.n.ID() || id != "" && l.n.Mux.Up(id)) && !replaced(err) {
 			return answer, err
@@ -95,8 +92,7 @@ func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body
 // replaced reports whether a local or remote error means that the group's leader has changed or is
 // changing.
 func replaced(err error) bool {
-	text := err.Error()
-	return strings.Contains(text, NotLeaderPrefix) || strings.Contains(text, store.ErrNotLeader.Error()) || strings.Contains(text, store.ErrUncertain.Error())
+	return MatchesAny(err, nodeerr.ErrNotGroupLeader, store.ErrNotLeader, store.ErrUncertain)
 }
 
 // AddService sets the handler for requests to a leader, both local and remote. It must be called

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/rules"
@@ -86,15 +85,14 @@ func (w MapWriter) NewestHas(ctx context.Context, made func(*slots.Map) bool) bo
 }
 
 // NoLeaderErrors lists the errors that mean a change was not made because the group had no leader.
-var NoLeaderErrors = []error{ErrNoCluster, errNoControl, errNotInLead, store.ErrNotLeader, store.ErrClosed, store.ErrNoQuorum, store.ErrLoading, peer.ErrNotDelivered}
+var NoLeaderErrors = []error{ErrNoCluster, errNoControl, errNotInLead, store.ErrNotLeader, store.ErrClosed, store.ErrNoQuorum, store.ErrLoading, peer.ErrNotDelivered, peer.ErrRelayNotDelivered}
 
 // UncertainErrors lists the errors after which the outcome of a change is unknown.
-var UncertainErrors = []error{store.ErrUncertain, peer.ErrTimeout, peer.ErrConnectionLost, context.DeadlineExceeded, context.Canceled}
+var UncertainErrors = []error{store.ErrUncertain, peer.ErrTimeout, peer.ErrConnectionLost, context.DeadlineExceeded, context.Canceled, peer.ErrRelayUnanswered}
 
-// MatchesAny reports whether err wraps one of the given errors or contains its text, as an error
-// from another node does.
+// MatchesAny reports whether err, which may come from another node, matches any of these.
 func MatchesAny(err error, these ...error) bool {
-	return err != nil && slices.ContainsFunc(these, func(one error) bool { return errors.Is(err, one) || strings.Contains(err.Error(), one.Error()) })
+	return err != nil && slices.ContainsFunc(these, func(one error) bool { return errors.Is(err, one) })
 }
 
 // AssignFree assigns unassigned slots to a node.
@@ -123,7 +121,7 @@ func (w MapWriter) ReclaimFree(ctx context.Context, own []slots.Range) error {
 func (w MapWriter) CheckSlotMoves() error {
 	m := w.Map()
 	if m.Cluster == "" {
-		return errors.New("TRYAGAIN this node belongs to no cluster yet")
+		return fmt.Errorf("TRYAGAIN %w", ErrNoCluster)
 	}
 	if l := rules.OrFirst(m.Level); !l.Has(rules.MovesSlots) {
 		return fmt.Errorf("this cluster has feature level %d, but moving slots requires %d: the level rises "+

@@ -3,9 +3,9 @@ package core
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"time"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -17,9 +17,9 @@ type MapWriter struct{ *Core }
 
 // These errors mean that the slot map cannot be changed right now and was not changed.
 var (
-	ErrNoCluster = errors.New("this node belongs to no cluster yet")
-	errNoControl = errors.New("the control group has no leader at the moment")
-	errNotInLead = errors.New("not the leader of the control group")
+	ErrNoCluster = nodeerr.ErrNoCluster
+	errNoControl = nodeerr.ErrNoControlLeader
+	errNotInLead = nodeerr.ErrNotControlLeader
 )
 
 // Propose makes one attempt to commit a change of the slot map.
@@ -174,7 +174,7 @@ func (w MapWriter) RegisterServices() {
 	w.Mux.Handle(SvcVersion, func(context.Context, string, []byte) ([]byte, error) {
 		c := w.Control()
 		if c == nil {
-			return nil, errors.New("this node belongs to no cluster yet")
+			return nil, ErrNoCluster
 		}
 		if err := c.Confirm(); err != nil {
 			return nil, err

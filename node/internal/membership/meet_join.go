@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/migration"
@@ -32,10 +32,10 @@ const (
 
 // errJoining means that a node cannot admit another because it is itself joining a cluster.
 // Otherwise, two nodes that meet each other simultaneously would swap clusters.
-var errJoining = errors.New("TRYAGAIN the node is joining others at the moment")
+var errJoining = nodeerr.ErrJoining
 
 // errOther means that the target node has changed its cluster since the meeting began.
-var errOther = errors.New("another cluster answers")
+var errOther = nodeerr.ErrOtherCluster
 
 // errNotJoined wraps the errors of the join request itself in enroll.
 var errNotJoined = errors.New("join the cluster of")
@@ -226,10 +226,8 @@ func (j *Join) claim(ctx context.Context, brings []slots.Range) error {
 // refusedForGood converts an error from the other cluster to a *permanentError if retrying cannot
 // help.
 func refusedForGood(err error) error {
-	for _, text := range []string{"is already busy", "was removed from this cluster", "has feature level"} {
-		if strings.Contains(err.Error(), text) {
-			return never(true, "%v", err)
-		}
+	if errors.Is(err, nodeerr.ErrIneligible) {
+		return never(true, "%v", err)
 	}
 	return err
 }

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/rules"
@@ -31,7 +31,7 @@ import (
 // meantime, the node that has it stays and logs the reason.
 
 // errClusterHasKeys means that a cluster cannot be dissolved.
-var errClusterHasKeys = errors.New("its cluster has keys")
+var errClusterHasKeys = nodeerr.ErrClusterHasKeys
 
 // mergeWith performs the next step of merging this node's cluster with the one that h describes.
 func (j *Join) mergeWith(ctx context.Context, to Invitation, h core.Hello, self slots.Node) error {
@@ -56,7 +56,7 @@ func (j *Join) mergeWith(ctx context.Context, to Invitation, h core.Hello, self 
 		slices.Reverse(ends)
 	}
 	for _, end := range ends {
-		if err := end(); err == nil || !strings.Contains(err.Error(), errClusterHasKeys.Error()) {
+		if err := end(); !errors.Is(err, errClusterHasKeys) {
 			return errors.Join(errNotYet, err)
 		}
 	}
@@ -84,7 +84,7 @@ func (j *Join) mayDissolve(ctx context.Context) error {
 	for _, id := range m.GroupIDs() {
 		switch f := figures[id]; {
 		case f == nil:
-			return fmt.Errorf("group %d has no leader at the moment", id)
+			return fmt.Errorf("group %d %w at the moment", id, nodeerr.ErrNoGroupLeader)
 		case f.Keys > 0:
 			return errClusterHasKeys
 		}

@@ -300,7 +300,7 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 
 // hopeless reports whether a migration error is permanent.
 func hopeless(err error) bool {
-	return errors.Is(err, store.ErrTooLarge) || strings.Contains(err.Error(), store.ErrTooLarge.Error()) || strings.Contains(err.Error(), "OOM ")
+	return errors.Is(err, store.ErrTooLarge) || strings.Contains(err.Error(), "OOM ")
 }
 
 // nextPart returns the slots for a shard's next step of a migration, or nil.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
@@ -239,7 +240,7 @@ func (s *migrationStep) leaveHot() (bytes int) {
 func (s *migrationStep) name() error {
 	term := s.g.Serving()
 	if term == 0 {
-		return fmt.Errorf("%s %d", core.NotLeaderPrefix, s.from)
+		return fmt.Errorf("%w %d", nodeerr.ErrNotGroupLeader, s.from)
 	}
 	served, epoch := true, uint64(0)
 	s.g.View(func(m *fsm.Machine) {

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // This file implements SWAPDB for a plain-mode server with several shards. The node that receives
@@ -59,7 +60,7 @@ func (s *Swaps) SwapDatabases(a, b int) error {
 	id := datadir.NewID()
 	asked := func(m *slots.Map) bool { return m.Swap != nil && m.Swap.ID == id }
 	if err := s.n.ProposeUntil(ctx, slots.Change{Swap: &slots.Swap{ID: id, A: a, B: b}}, asked); err != nil {
-		return errors.Join(store.ErrUncertain, err)
+		return errors.Join(store.ErrUncertain, peer.Opaque(err)) // An earlier attempt may have succeeded.
 	}
 	if !core.PollFast(ctx, func() bool { return asked(s.n.Map()) }) {
 		return store.ErrUncertain

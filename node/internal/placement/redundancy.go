@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -200,7 +201,7 @@ func (p *Placement) serveRedundancy(_ context.Context, from string, req []byte) 
 		return nil, err
 	}
 	if c := p.n.Control(); c == nil || c.Serving() == 0 {
-		return nil, errors.New("not the leader of the control group")
+		return nil, nodeerr.ErrNotControlLeader
 	}
 	return json.Marshal(p.judge(from, report))
 }

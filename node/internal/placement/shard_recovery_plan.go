@@ -229,7 +229,7 @@ func (p *Placement) Regroup(ctx context.Context, group uint32, node string) erro
 		}
 		p.n.Log.Warn("an operator is recovering a shard that has lost its majority", "group", group, "from", cmp.Or(lost.Address, "nothing"), "missing", strings.Join(lost.Missing, " "))
 		err = p.n.Propose(ctx, slots.Change{Regroup: &slots.Regroup{Group: group, Map: m.Version, Node: node, Life: lost.life}})
-		if err == nil || !strings.Contains(err.Error(), slots.ErrChanged.Error()) || try == 5 {
+		if !errors.Is(err, slots.ErrChanged) || try == 5 {
 			return err
 		}
 		if !retry.Sleep(ctx, core.ReconcileInterval) {

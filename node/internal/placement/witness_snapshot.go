@@ -3,16 +3,12 @@ package placement
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/transport/peer"
 )
 
 // partRequest requests snapshot data from an offset.
@@ -82,11 +78,7 @@ func (s snapshotSource) Part(ctx context.Context, id string, offset int64) ([]by
 	if err != nil {
 		return nil, err
 	}
-	part, err := s.n.Mux.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcSnapshotPart, req)
-	if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) && strings.HasPrefix(remote.Msg, store.ErrNoSuchSnapshot.Error()) {
-		err = fmt.Errorf("%w: %w", store.ErrNoSuchSnapshot, err)
-	}
-	return part, err
+	return s.n.Mux.Call(ctx, s.at.ID, s.at.PeerAddr(), core.SvcSnapshotPart, req)
 }
 
 // CloseSnapshots closes the snapshots that witnesses are fetching.

@@ -143,7 +143,7 @@ func (st *Settings) propose(ctx context.Context, s *slots.Settings, name string)
 				return stale
 			}
 			for _, known := range []error{slots.ErrSettingsChanged, slots.ErrUsersChanged} {
-				if !strings.Contains(err.Error(), known.Error()) {
+				if !errors.Is(err, known) {
 					continue
 				}
 				// The conflict may be with an earlier attempt of this change whose response was
@@ -173,7 +173,7 @@ func notMade(err error) bool {
 		return true
 	}
 	if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) {
-		return remote.Msg != store.ErrUncertain.Error()
+		return !errors.Is(remote, store.ErrUncertain)
 	}
 	for _, certain := range []error{peer.ErrNotDelivered, store.ErrNotLeader, store.ErrNoQuorum, store.ErrNoSpace, store.ErrClosed} {
 		if errors.Is(err, certain) {

@@ -13,7 +13,7 @@ import (
 )
 
 // SetUsers commits the next revision of the cluster's users, and waits until reachable nodes have
-// applied it. slots.ErrUsersChanged, or its text from another node, means that the revision already
+// applied it. slots.ErrUsersChanged means that the revision already
 // exists. After other errors, the outcome is unknown.
 func (st *Settings) SetUsers(ctx context.Context, u slots.Users) error {
 	level := st.n.Level()

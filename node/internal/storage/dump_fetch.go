@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // In plain mode with more than three nodes, a node lacks replicas of some shards. To write a
@@ -197,7 +198,7 @@ func (fl *Files) fetch(groups []uint32, kind fsm.File) (parts []*fsm.FetchedPart
 	for _, group := range groups {
 		f, size, err := fl.fetchGroup(group, kind)
 		if err != nil {
-			return nil, done, fmt.Errorf("%w: shard %d, whose replicas are on other nodes: %w", ErrIncomplete, group, err)
+			return nil, done, fmt.Errorf("%w: shard %d, whose replicas are on other nodes: %w", ErrIncomplete, group, peer.Opaque(err))
 		}
 		files = append(files, f)
 		part, err := fsm.ReadPart(f, size)
