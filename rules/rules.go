@@ -150,7 +150,7 @@ const (
 	// MergesClusters has the nodes of a cluster without keys leave it for another one that it meets.
 	MergesClusters Level = 6
 
-	// StrictArguments has commands refuse arguments that Redis 7.0 takes and later versions don't: see fsm/strict.go.
+	// StrictArguments has commands refuse arguments that Redis 7.0 takes and later versions don't: see call.ReadCall.Strict.
 	StrictArguments Level = 6
 
 	// DigestLater has IFDEQ and IFDNE look whether they are given a digest only when there is a string to compare it with.

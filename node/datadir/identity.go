@@ -58,7 +58,7 @@ type Identity struct {
 	// Alone is set while the node is about to be the only one of its groups: see GoAlone.
 	Alone bool `json:"alone,omitempty"`
 
-	// Successor may have taken over from this node, and Entrusted says that this node may from its primary: see successor.go.
+	// Successor may have taken over from this node, and Entrusted says that this node may from its primary: see node/internal/membership/pair_handover.go.
 	Successor *Successor   `json:"heir,omitempty"`
 	Entrusted *Entrustment `json:"entrusted,omitempty"`
 
