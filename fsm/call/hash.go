@@ -14,8 +14,8 @@ type LiveHash struct {
 	c          *ReadCall
 	hasExpired bool // fields that are there don't count any more
 
-	due    []int // their positions, if looked is true
-	looked bool
+	expired      []int // their positions, if looked is true
+	expiredKnown bool
 }
 
 func (c *ReadCall) LiveHash(h *keyspace.Hash) LiveHash {
@@ -67,11 +67,11 @@ func (l *LiveHash) Reply(field []byte) {
 
 // At returns the field and value at position i of those that are left.
 func (l *LiveHash) At(i int, scratch *keyspace.HashScratch) (field, value []byte) {
-	if l.hasExpired && !l.looked {
-		l.due, l.looked = l.Due(l.c.Now()), true
+	if l.hasExpired && !l.expiredKnown {
+		l.expired, l.expiredKnown = l.Due(l.c.Now()), true
 	}
 	// The due fields up to there push it back: their number is the first for which as many fields are left in front of the next due one.
-	i += sort.Search(len(l.due), func(n int) bool { return l.due[n]-n > i })
+	i += sort.Search(len(l.expired), func(n int) bool { return l.expired[n]-n > i })
 	return l.Hash.At(i, scratch)
 }
 

@@ -36,7 +36,7 @@ func (r *Rand) IntN(n int) int {
 // times (Robert Floyd's algorithm) and takes memory for k numbers or n bits,
 // whichever is less.
 func (r *Rand) Sample(n, k int, visit func(i int)) {
-	has, add := chosen(n, k)
+	has, add := newIndexSet(n, k)
 	for i := n - k; i < n; i++ {
 		pick := r.IntN(i + 1)
 		if has(pick) {
@@ -50,8 +50,8 @@ func (r *Rand) Sample(n, k int, visit func(i int)) {
 // mapBits is about what a number in a map takes, in bits.
 const mapBits = 256
 
-// chosen returns an empty set for k numbers below n.
-func chosen(n, k int) (has func(i int) bool, add func(i int)) {
+// newIndexSet returns an empty set for k numbers below n.
+func newIndexSet(n, k int) (has func(i int) bool, add func(i int)) {
 	if k < n/mapBits {
 		m := make(map[int]struct{}, k)
 		return func(i int) bool { _, ok := m[i]; return ok }, func(i int) { m[i] = struct{}{} }
@@ -70,16 +70,16 @@ const EmptyBulk = len("$0\r\n\r\n")
 // for a reply of any size. Redis begins to write it and runs out of memory; here
 // a reply of more than proto-max-bulk-len bytes (512 MiB by default), which no
 // single value may exceed either, is refused with an error and nothing else.
-func (c *ReadCall) ReplyRepeated(count int64, each int, one func()) {
+func (c *ReadCall) ReplyRepeated(count int64, perDraw int, draw func()) {
 	limit := c.Limits().ProtoMaxBulkLen
-	if count > int64(limit/(each*EmptyBulk)) {
+	if count > int64(limit/(perDraw*EmptyBulk)) {
 		c.Error(ErrReplyLimit)
 		return
 	}
 	mark := c.Mark()
-	c.Array(int(count) * each)
+	c.Array(int(count) * perDraw)
 	for range count {
-		one()
+		draw()
 		if len(c.Buf)-mark > limit {
 			c.Buf = slices.Clone(c.Buf[:mark]) // lets go of the rest
 			c.Error(ErrReplyLimit)

@@ -13,14 +13,14 @@ import (
 
 // fieldExpiryCommands are the commands on the expiries of fields. Where Redis 7.4 and Valkey 9.0 differ it is Valkey's way.
 var fieldExpiryCommands = []*call.Command{
-	fieldExpiry("HEXPIRE", "seconds", "Sets the expiry of fields of a hash to a number of seconds from now.", hexpire, logHexpire),
-	fieldExpiry("HPEXPIRE", "milliseconds", "Sets the expiry of fields of a hash to a number of milliseconds from now.", hpexpire, logHexpire),
-	fieldExpiry("HEXPIREAT", "unix-time-seconds", "Sets the expiry of fields of a hash to a Unix time in seconds.", hexpireat, nil),
-	fieldExpiry("HPEXPIREAT", "unix-time-milliseconds", "Sets the expiry of fields of a hash to a Unix time in milliseconds.", hpexpireat, nil),
-	fieldTime("HTTL", "Returns the seconds until fields of a hash expire.", httl),
-	fieldTime("HPTTL", "Returns the milliseconds until fields of a hash expire.", hpttl),
-	fieldTime("HEXPIRETIME", "Returns the Unix times in seconds at which fields of a hash expire.", hexpiretime),
-	fieldTime("HPEXPIRETIME", "Returns the Unix times in milliseconds at which fields of a hash expire.", hpexpiretime),
+	expireCommand("HEXPIRE", "seconds", "Sets the expiry of fields of a hash to a number of seconds from now.", hexpire, logHexpire),
+	expireCommand("HPEXPIRE", "milliseconds", "Sets the expiry of fields of a hash to a number of milliseconds from now.", hpexpire, logHexpire),
+	expireCommand("HEXPIREAT", "unix-time-seconds", "Sets the expiry of fields of a hash to a Unix time in seconds.", hexpireat, nil),
+	expireCommand("HPEXPIREAT", "unix-time-milliseconds", "Sets the expiry of fields of a hash to a Unix time in milliseconds.", hpexpireat, nil),
+	ttlCommand("HTTL", "Returns the seconds until fields of a hash expire.", httl),
+	ttlCommand("HPTTL", "Returns the milliseconds until fields of a hash expire.", hpttl),
+	ttlCommand("HEXPIRETIME", "Returns the Unix times in seconds at which fields of a hash expire.", hexpiretime),
+	ttlCommand("HPEXPIRETIME", "Returns the Unix times in milliseconds at which fields of a hash expire.", hpexpiretime),
 	{Write: hpersist, Level: rules.FieldExpiry, Mutations: hpersistMutations, Spec: command.Spec{
 		Name: "HPERSIST", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -30,7 +30,7 @@ var fieldExpiryCommands = []*call.Command{
 	}},
 }
 
-func fieldExpiry(name, unit, summary string, write func(*call.WriteCall), log func([][]byte, int64) [][]byte) *call.Command {
+func expireCommand(name, unit, summary string, write func(*call.WriteCall), log func([][]byte, int64) [][]byte) *call.Command {
 	return &call.Command{Write: write, Log: log, Mutations: hpexpireatMutations, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -6, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
@@ -40,7 +40,7 @@ func fieldExpiry(name, unit, summary string, write func(*call.WriteCall), log fu
 	}}
 }
 
-func fieldTime(name, summary string, read func(*call.ReadCall)) *call.Command {
+func ttlCommand(name, summary string, read func(*call.ReadCall)) *call.Command {
 	return &call.Command{Read: read, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: name, Arity: -5, Flags: command.ReadOnly | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -50,9 +50,9 @@ func fieldTime(name, summary string, read func(*call.ReadCall)) *call.Command {
 	}}
 }
 
-// fieldsFrom returns what follows "FIELDS numfields" in args, which has to be as many times each as numfields says, and where that word is.
+// findFields returns what follows "FIELDS numfields" in args, which has to be as many times each as numfields says, and where that word is.
 // Options stand between from and there.
-func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText string) {
+func findFields(args [][]byte, from, argsPerField int) (fields [][]byte, at int, errText string) {
 	at = from
 	for at < len(args)-1 && !call.IsWord(args[at], "FIELDS") {
 		at++
@@ -65,7 +65,7 @@ func fieldsFrom(args [][]byte, from, each int) (fields [][]byte, at int, errText
 		return nil, at, call.ErrNotInteger
 	}
 	fields = args[at+2:]
-	if n <= 0 || n > math.MaxInt64/2 || n*int64(each) != int64(len(fields)) {
+	if n <= 0 || n > math.MaxInt64/2 || n*int64(argsPerField) != int64(len(fields)) {
 		return nil, at, errNumFields
 	}
 	return fields, at, ""
@@ -85,7 +85,7 @@ func hpexpireat(c *call.WriteCall) { expireFields(c, "hpexpireat", false, 0) }
 
 // parseHexpire reads the arguments of the four commands: the time counts from base.
 func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expiry.Condition, at int64, errText string) {
-	fields, end, errText := fieldsFrom(args, 3, 1)
+	fields, end, errText := findFields(args, 3, 1)
 	if end < len(args)-1 {
 		var wrong string
 		if cond, wrong = expiry.ParseCondition(args[:end]); wrong != "" {
@@ -148,11 +148,11 @@ func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
 		}
 		changed = append(changed, field)
 	}
-	fieldsExpire(c, key, h, changed, at)
+	announceExpiry(c, key, h, changed, at)
 }
 
-// fieldsExpire announces that fields of a hash have got an expiry, or are deleted because that is past.
-func fieldsExpire(c *call.WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
+// announceExpiry announces that fields of a hash have got an expiry, or are deleted because that is past.
+func announceExpiry(c *call.WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
 	switch {
 	case len(changed) == 0:
 		return
@@ -182,7 +182,7 @@ func logHexpire(args [][]byte, now int64) [][]byte {
 // hpersist implements HPERSIST key FIELDS numfields field [field ...]. Reply for each field: 1 if it had an expiry, -1 if it hadn't, -2 if
 // there is none.
 func hpersist(c *call.WriteCall) {
-	key, e, fields, ok := eachField(c)
+	key, e, fields, ok := beginFieldReplies(c)
 	if !ok {
 		return
 	}
@@ -199,11 +199,11 @@ func hpersist(c *call.WriteCall) {
 			c.Int(1)
 		}
 	}
-	fieldsPersist(c, key, changed)
+	announcePersist(c, key, changed)
 }
 
-// fieldsPersist announces that fields of a hash don't expire any more.
-func fieldsPersist(c *call.WriteCall, key []byte, changed [][]byte) {
+// announcePersist announces that fields of a hash don't expire any more.
+func announcePersist(c *call.WriteCall, key []byte, changed [][]byte) {
 	if len(changed) == 0 {
 		return
 	}
@@ -215,10 +215,10 @@ func fieldsPersist(c *call.WriteCall, key []byte, changed [][]byte) {
 	c.AddChanges(len(changed) - 1)
 }
 
-// eachField returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
+// beginFieldReplies returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
 // reply for each of these. False: the reply is an error.
-func eachField(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
-	fields, errText := fieldsBehindKey(&c.ReadCall, errNumFields)
+func beginFieldReplies(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
+	fields, errText := fieldsAfterKey(&c.ReadCall, errNumFields)
 	if errText != "" {
 		c.Error(errText)
 		return nil, nil, nil, false
@@ -230,8 +230,8 @@ func eachField(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields [][]byt
 	return key, e, fields, ok
 }
 
-// fieldsBehindKey returns the fields of a command that has no options: "FIELDS numfields" stands behind the key.
-func fieldsBehindKey(c *call.ReadCall, errNumber string) (fields [][]byte, errText string) {
+// fieldsAfterKey returns the fields of a command that has no options: "FIELDS numfields" stands behind the key.
+func fieldsAfterKey(c *call.ReadCall, errNumber string) (fields [][]byte, errText string) {
 	args := c.Args
 	if !call.IsWord(args[2], "FIELDS") && c.Level().Has(rules.FieldsWord) {
 		return nil, call.ErrSyntax
@@ -260,7 +260,7 @@ func hpexpiretime(c *call.ReadCall) { replyFieldTimes(c, 0, false) }
 
 // replyFieldTimes replies how long after base (Unix ms) fields expire. Seconds are rounded to the nearest.
 func replyFieldTimes(c *call.ReadCall, base int64, seconds bool) {
-	fields, errText := fieldsBehindKey(c, call.ErrSyntax)
+	fields, errText := fieldsAfterKey(c, call.ErrSyntax)
 	if errText != "" {
 		c.Error(errText)
 		return

@@ -67,11 +67,11 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 }
 
 // parseFields reads the arguments of HGETEX, which has one for each field, or of HSETEX, which has two. It returns where "FIELDS" is, too.
-func parseFields(args [][]byte, each int) (fields [][]byte, o fieldOptions, at int, errText string) {
-	fields, at, errText = fieldsFrom(args, 2, each)
+func parseFields(args [][]byte, argsPerField int) (fields [][]byte, o fieldOptions, at int, errText string) {
+	fields, at, errText = findFields(args, 2, argsPerField)
 	if at < len(args)-1 {
 		var ok bool
-		if o, ok = parseFieldOptions(args[2:at], each == 2); !ok {
+		if o, ok = parseFieldOptions(args[2:at], argsPerField == 2); !ok {
 			errText = call.ErrSyntax
 		}
 	}
@@ -133,21 +133,21 @@ func hgetex(c *call.WriteCall) {
 		changed = append(changed, field)
 	}
 	if o.Persist {
-		fieldsPersist(c, key, changed)
+		announcePersist(c, key, changed)
 	} else {
-		fieldsExpire(c, key, h, changed, at)
+		announceExpiry(c, key, h, changed, at)
 	}
 }
 
 // logHgetex makes the expiry of a HGETEX absolute.
-func logHgetex(args [][]byte, now int64) [][]byte { return absoluteField(args, now, 1) }
+func logHgetex(args [][]byte, now int64) [][]byte { return withAbsoluteExpiry(args, now, 1) }
 
 // logHsetex makes that of a HSETEX absolute.
-func logHsetex(args [][]byte, now int64) [][]byte { return absoluteField(args, now, 2) }
+func logHsetex(args [][]byte, now int64) [][]byte { return withAbsoluteExpiry(args, now, 2) }
 
-// absoluteField makes the expiry absolute of a command that has each arguments for a field.
-func absoluteField(args [][]byte, now int64, each int) [][]byte {
-	_, o, end, errText := parseFields(args, each)
+// withAbsoluteExpiry makes the expiry absolute of a command that has each arguments for a field.
+func withAbsoluteExpiry(args [][]byte, now int64, argsPerField int) [][]byte {
+	_, o, end, errText := parseFields(args, argsPerField)
 	if errText != "" || o.Number == nil || !o.Relative {
 		return args
 	}
@@ -204,7 +204,7 @@ func hsetex(c *call.WriteCall) {
 
 // setExpiring sets fields that expire at a time, 0 for none.
 func setExpiring(c *call.WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
-	h, _ := growHash(c, key) // the type was looked at
+	h, _ := ensureHash(c, key) // the type was looked at
 	past := at != 0 && c.Passed(at)
 	if !past {
 		h.TryConvert(pairs, c.Limits())
@@ -246,7 +246,7 @@ func setExpiring(c *call.WriteCall, key []byte, pairs [][]byte, at int64, o *fie
 //
 // Source: Valkey 9.1 docs for HGETDEL.
 func hgetdel(c *call.WriteCall) {
-	key, e, fields, ok := eachField(c)
+	key, e, fields, ok := beginFieldReplies(c)
 	if !ok {
 		return
 	}

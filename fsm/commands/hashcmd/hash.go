@@ -140,23 +140,23 @@ var hashCommands = []*call.Command{
 	}},
 }
 
-// noHash stands for a missing key in reads. It is never written to.
-var noHash keyspace.Hash
+// emptyHash stands for a missing key in reads. It is never written to.
+var emptyHash keyspace.Hash
 
 // readHash returns the hash at key, an empty one if the key is missing, or
 // false after it has written WRONGTYPE.
 func readHash(c *call.ReadCall, key []byte) (call.LiveHash, bool) {
 	e, ok := c.FindKind(key, keyspace.KindHash)
 	if e == nil {
-		return c.LiveHash(&noHash), ok
+		return c.LiveHash(&emptyHash), ok
 	}
 	return c.LiveHash(e.Hash()), true
 }
 
-// growHash returns the hash at key to put something into. A missing one is
+// ensureHash returns the hash at key to put something into. A missing one is
 // created: whoever calls it goes on to set a field. It returns false after it
 // has written WRONGTYPE.
-func growHash(c *call.WriteCall, key []byte) (*keyspace.Hash, bool) {
+func ensureHash(c *call.WriteCall, key []byte) (*keyspace.Hash, bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
 		return nil, false
@@ -191,7 +191,7 @@ func setFields(c *call.WriteCall, name string) (added int, ok bool) {
 		c.Error(call.ErrArity(name))
 		return 0, false
 	}
-	h, ok := growHash(c, c.Args[1])
+	h, ok := ensureHash(c, c.Args[1])
 	if !ok {
 		return 0, false
 	}
@@ -209,7 +209,7 @@ func setFields(c *call.WriteCall, name string) (added int, ok bool) {
 // hsetnx implements HSETNX key field value. Reply: 1 if it was set, 0 if the
 // field exists.
 func hsetnx(c *call.WriteCall) {
-	h, ok := growHash(c, c.Args[1])
+	h, ok := ensureHash(c, c.Args[1])
 	if !ok {
 		return
 	}

@@ -91,9 +91,9 @@ func randomFields(c *call.ReadCall) {
 		c.Array(0)
 		return
 	}
-	each := 1 // elements that a field adds to the reply's array
+	perField := 1 // elements that a field adds to the reply's array
 	if withValues && c.Proto < 3 {
-		each = 2
+		perField = 2
 	}
 	reply := func(field, value []byte) {
 		if withValues && c.Proto >= 3 {
@@ -105,7 +105,7 @@ func randomFields(c *call.ReadCall) {
 		}
 	}
 	if count >= int64(h.Len()) {
-		c.Array(each * h.Len())
+		c.Array(perField * h.Len())
 		h.Each(func(field, value []byte) bool {
 			reply(field, value)
 			return true
@@ -114,10 +114,10 @@ func randomFields(c *call.ReadCall) {
 	}
 	at := fieldsByPosition(&h)
 	if count < 0 {
-		c.ReplyRepeated(-count, each, func() { reply(at(c.Rand().IntN(h.Len()))) })
+		c.ReplyRepeated(-count, perField, func() { reply(at(c.Rand().IntN(h.Len()))) })
 		return
 	}
-	c.Array(each * int(count))
+	c.Array(perField * int(count))
 	c.Rand().Sample(h.Len(), int(count), func(i int) { reply(at(i)) })
 }
 

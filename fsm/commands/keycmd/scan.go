@@ -34,8 +34,8 @@ func keys(c *call.ReadCall) {
 
 // A cursor of SCAN is a slot, and behind that the place in it. What is in front belongs to whoever walks through several groups.
 const (
-	placeBits  = 32
-	cursorBits = placeBits + 14
+	positionBits = 32
+	cursorBits   = positionBits + 14
 )
 
 // scan implements SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
@@ -48,7 +48,7 @@ func scan(c *call.ReadCall) {
 		return
 	}
 	if cursor>>cursorBits != 0 { // it is from when the server had several groups: its place in the slot is another group's
-		cursor = cursor >> placeBits & (hashslot.Count - 1) << placeBits
+		cursor = cursor >> positionBits & (hashslot.Count - 1) << positionBits
 	}
 	o, ok := c.ScanOptions(2, "TYPE")
 	if !ok {

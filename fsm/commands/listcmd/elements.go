@@ -88,13 +88,13 @@ func linsert(c *call.WriteCall) {
 		c.Int(0)
 		return
 	}
-	insert, behind := l.InsertBefore, 0
+	insert, offset := l.InsertBefore, 0
 	if after {
-		insert, behind = l.InsertAfter, 1
+		insert, offset = l.InsertAfter, 1
 	}
 	if c.RecordsMutations() {
 		for _, at := range indexesOf(l, pivot, 1) {
-			c.Record(key, converge.Splice(at+behind, 0, value))
+			c.Record(key, converge.Splice(at+offset, 0, value))
 		}
 	}
 	if !insert(pivot, value, c.Limits()) {

@@ -122,7 +122,7 @@ func popEnd(c *call.WriteCall, end listEnd, name string) {
 	key, counted, count := c.Args[1], len(c.Args) == 3, int64(1)
 	if counted {
 		var ok bool
-		if count, ok = naturalArg(&c.Request, 2, call.ErrMustPositive); !ok {
+		if count, ok = nonNegativeArg(&c.Request, 2, call.ErrMustPositive); !ok {
 			return
 		}
 	}
@@ -144,9 +144,9 @@ func popEnd(c *call.WriteCall, end listEnd, name string) {
 	}
 }
 
-// naturalArg parses argument i as a number from 0 on, or writes errText, also
+// nonNegativeArg parses argument i as a number from 0 on, or writes errText, also
 // for something that is no integer.
-func naturalArg(c *call.Request, i int, errText string) (int64, bool) {
+func nonNegativeArg(c *call.Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Error(errText)

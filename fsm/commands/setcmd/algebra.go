@@ -151,7 +151,7 @@ func sdiffcard(c *call.ReadCall) {
 		return
 	}
 	n := int64(0)
-	missing(q.sets[0], q.sets[1:], func([]byte) bool {
+	eachInDifference(q.sets[0], q.sets[1:], func([]byte) bool {
 		n++
 		return n < q.limit
 	})
@@ -291,7 +291,7 @@ func difference(sets []*keyspace.Set, lim *keyspace.Limits) *keyspace.Set {
 		}
 	}
 	if lookups/2 <= removals {
-		addMissing(result, first, others, lim)
+		addDifference(result, first, others, lim)
 		return result
 	}
 	addAll(result, first, lim)
@@ -306,18 +306,18 @@ func difference(sets []*keyspace.Set, lim *keyspace.Limits) *keyspace.Set {
 	return result
 }
 
-// addMissing puts the members of first that none of the others has into result.
-func addMissing(result, first *keyspace.Set, others []*keyspace.Set, lim *keyspace.Limits) {
-	missing(first, others, func(member []byte) bool {
+// addDifference puts the members of first that none of the others has into result.
+func addDifference(result, first *keyspace.Set, others []*keyspace.Set, lim *keyspace.Limits) {
+	eachInDifference(first, others, func(member []byte) bool {
 		result.Add(member, lim)
 		return true
 	})
 }
 
-// missing calls visit with the members of first that none of the others has,
+// eachInDifference calls visit with the members of first that none of the others has,
 // until it returns false. Large sets come first, because they are the most
 // likely to have one.
-func missing(first *keyspace.Set, others []*keyspace.Set, visit func(member []byte) bool) {
+func eachInDifference(first *keyspace.Set, others []*keyspace.Set, visit func(member []byte) bool) {
 	if first == nil {
 		return
 	}

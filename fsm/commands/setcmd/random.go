@@ -77,7 +77,7 @@ func spop(c *call.WriteCall) {
 		return
 	}
 	s := e.Set()
-	out := popped{c: c, key: key}
+	out := sremBatch{c: c, key: key}
 	if withCount && count >= int64(s.Len()) {
 		c.Propagate(wordDel, key)
 		out.c = nil
@@ -98,9 +98,9 @@ func spop(c *call.WriteCall) {
 	c.AddChanges(k - 1)
 }
 
-// popped turns the members that SPOP has removed into SREMs of up to popBatch
+// sremBatch turns the members that SPOP has removed into SREMs of up to popBatch
 // members each.
-type popped struct {
+type sremBatch struct {
 	c       *call.WriteCall // nil: nothing is noted
 	key     []byte
 	members [][]byte
@@ -108,7 +108,7 @@ type popped struct {
 
 const popBatch = 1024
 
-func (p *popped) add(member []byte) {
+func (p *sremBatch) add(member []byte) {
 	if p.c == nil || !p.c.Propagating() {
 		return
 	}
@@ -118,7 +118,7 @@ func (p *popped) add(member []byte) {
 	}
 }
 
-func (p *popped) flush() {
+func (p *sremBatch) flush() {
 	if len(p.members) > 0 {
 		p.c.Propagate(append([][]byte{[]byte("SREM"), p.key}, p.members...)...)
 		p.members = p.members[:0]
@@ -131,21 +131,21 @@ const (
 	// new set has the encoding that suits its members.
 	keepFactor = 5
 
-	// popsFromIntset: to remove one integer costs a copy of the intset, so more
+	// maxIntsetPops: to remove one integer costs a copy of the intset, so more
 	// of them are removed together.
-	popsFromIntset = 64
+	maxIntsetPops = 64
 )
 
 // popsEach reports whether k members are removed one by one.
 func popsEach(s *keyspace.Set, k int) bool {
-	if _, ints := s.Intset(); ints && k > popsFromIntset {
+	if _, ints := s.Intset(); ints && k > maxIntsetPops {
 		return false
 	}
 	return (s.Len()-k)*keepFactor > k || k == 1
 }
 
 // popEach removes and replies k members, one by one.
-func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *popped) {
+func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) {
 	var scratch listpack.Scratch
 	for range k {
 		member := s.At(c.Rand().IntN(s.Len()), &scratch)
@@ -156,7 +156,7 @@ func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *popped) {
 }
 
 // popMost replies k members and returns a set of the others.
-func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
+func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) *keyspace.Set {
 	stays := make([]bool, s.Len())
 	c.Rand().Sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
 	kept, i := &keyspace.Set{}, 0

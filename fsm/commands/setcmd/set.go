@@ -176,15 +176,15 @@ var setCommands = []*call.Command{
 	}},
 }
 
-// noSet stands for a missing key in reads. It is never written to.
-var noSet keyspace.Set
+// emptySet stands for a missing key in reads. It is never written to.
+var emptySet keyspace.Set
 
 // readSet returns the set at key, an empty one if the key is missing, or false
 // after it has written WRONGTYPE.
 func readSet(c *call.ReadCall, key []byte) (*keyspace.Set, bool) {
 	e, ok := c.FindKind(key, keyspace.KindSet)
 	if e == nil {
-		return &noSet, ok
+		return &emptySet, ok
 	}
 	return e.Set(), true
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// sortedInSteps is how many elements SORT orders at once, with the lock.
-const sortedInSteps = 10000
+// largeSortElements is how many elements SORT orders at once, with the lock.
+const largeSortElements = 10000
 
 // replyLarge has a large value sorted in steps (read_steps.go), or reports false: that isn't worth it, or other keys
 // take part.
 func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
-	if e == nil || q.looksUp() {
+	if e == nil || q.readsOtherKeys() {
 		return false
 	}
 	length := 0
@@ -27,11 +27,11 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 		length = e.ZSet().Len()
 	}
 	first, end := q.span(length)
-	if length < sortedInSteps || q.unsorted && end-first < sortedInSteps {
+	if length < largeSortElements || q.unsorted && end-first < largeSortElements {
 		return false
 	}
 	return c.InSteps(e, func(c *call.ReadCall, f *keyspace.Frozen) call.Steps {
-		s, part, limit := &sorting{}, &sorting{}, c.Limits().ProtoMaxBulkLen
+		s, part, limit := &sortBuffer{}, &sortBuffer{}, c.Limits().ProtoMaxBulkLen
 		gather := func(from int) int { return part.gather(f, from) }
 		keep := func() {
 			part.each(s.add)
@@ -48,15 +48,15 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	})
 }
 
-// looksUp reports whether the query looks at other keys than that of the value.
-func (q *sortQuery) looksUp() bool {
+// readsOtherKeys reports whether the query looks at other keys than that of the value.
+func (q *sortQuery) readsOtherKeys() bool {
 	return q.by != nil && !q.by.self && !q.unsorted || slices.ContainsFunc(q.gets, func(p sortPattern) bool { return !p.self && p.star >= 0 })
 }
 
 // gather adds the next elements of a frozen value, in the order that it has for SORT.
-func (s *sorting) gather(f *keyspace.Frozen, from int) (next int) {
-	const together = 64
-	to := min(from+together, f.Len())
+func (s *sortBuffer) gather(f *keyspace.Frozen, from int) (next int) {
+	const batchSize = 64
+	to := min(from+batchSize, f.Len())
 	switch f.Kind() {
 	case keyspace.KindList:
 		node, plain := f.Node(from)
@@ -74,7 +74,7 @@ func (s *sorting) gather(f *keyspace.Frozen, from int) (next int) {
 		}
 		return to
 	case keyspace.KindZSet:
-		var members [together][]byte
+		var members [batchSize][]byte
 		at := to - from
 		f.Descend(from, to, func(member []byte, _ float64) {
 			at--

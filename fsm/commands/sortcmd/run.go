@@ -39,7 +39,7 @@ func sortStore(c *call.WriteCall) {
 		return
 	}
 	l, limits := new(keyspace.List), c.Limits()
-	n, room := 0, limits.ProtoMaxBulkLen
+	n, remaining := 0, limits.ProtoMaxBulkLen
 	s.each(func(element []byte) bool {
 		if len(q.gets) == 0 {
 			l.PushRight(element, limits)
@@ -50,12 +50,12 @@ func sortStore(c *call.WriteCall) {
 			value, _ := by.lookUp(&q.gets[i], element, s)
 			l.PushRight(value, limits)
 			n++
-			room -= len(value) + call.EmptyBulk
+			remaining -= len(value) + call.EmptyBulk
 		}
-		return room >= 0
+		return remaining >= 0
 	})
 	switch {
-	case room < 0:
+	case remaining < 0:
 		c.Error(call.ErrReplyLimit) // see ReadCall.repeat
 		return
 	case n > 0:
@@ -68,8 +68,8 @@ func sortStore(c *call.WriteCall) {
 	c.Int(int64(n))
 }
 
-// sortReplied is SORT without STORE.
-func sortReplied(c *call.ReadCall) {
+// sortWithoutStore is SORT without STORE.
+func sortWithoutStore(c *call.ReadCall) {
 	q, ok := parseSortQuery(c, false)
 	if !ok {
 		return
@@ -112,7 +112,7 @@ func (c sorter) reply(q *sortQuery, e *keyspace.Entry) {
 }
 
 // replyElements replies sorted elements, or what GET finds for them: up to limit bytes.
-func (c sorter) replyElements(q *sortQuery, s *sorting, limit int) {
+func (c sorter) replyElements(q *sortQuery, s *sortBuffer, limit int) {
 	mark := c.Mark()
 	c.Array(max(len(q.gets), 1) * len(s.elements))
 	s.each(func(element []byte) bool {
@@ -136,13 +136,13 @@ func (c sorter) replyElements(q *sortQuery, s *sorting, limit int) {
 	})
 }
 
-// sorting is the elements of a value and what to sort them by.
-type sorting struct {
+// sortBuffer is the elements of a value and what to sort them by.
+type sortBuffer struct {
 	elements []sortElement // in order
 	bytes    []byte        // of the elements, one behind the other
 	ends     []int         // where the bytes of each end, by index
 	texts    [][]byte      // with BY and ALPHA: what each is sorted by, nil if there is nothing
-	keyRoom  []byte
+	keyBuf   []byte
 	scratch  listpack.Scratch
 }
 
@@ -153,7 +153,7 @@ type sortElement struct {
 }
 
 // element returns the bytes of the element with an index in the value.
-func (s *sorting) element(index int) []byte {
+func (s *sortBuffer) element(index int) []byte {
 	if index == 0 {
 		return s.bytes[:s.ends[0]]
 	}
@@ -161,7 +161,7 @@ func (s *sorting) element(index int) []byte {
 }
 
 // each calls fn for the elements until it returns false.
-func (s *sorting) each(fn func(element []byte) bool) {
+func (s *sortBuffer) each(fn func(element []byte) bool) {
 	for _, e := range s.elements {
 		if !fn(s.element(e.index)) {
 			return
@@ -169,7 +169,7 @@ func (s *sorting) each(fn func(element []byte) bool) {
 	}
 }
 
-func (s *sorting) add(element []byte) bool {
+func (s *sortBuffer) add(element []byte) bool {
 	s.elements = append(s.elements, sortElement{index: len(s.elements)})
 	s.bytes = append(s.bytes, element...)
 	s.ends = append(s.ends, len(s.bytes))
@@ -178,8 +178,8 @@ func (s *sorting) add(element []byte) bool {
 
 // sorted returns the elements of a value, which may be missing, sorted and cut
 // as asked, or writes the error.
-func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sorting, bool) {
-	s := &sorting{}
+func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sortBuffer, bool) {
+	s := &sortBuffer{}
 	if e == nil {
 		return s, true
 	}
@@ -220,26 +220,26 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sorting, bool) {
 }
 
 // order sorts the elements as asked and leaves those from first to end-1, or writes the error.
-func (c sorter) order(q *sortQuery, s *sorting, first, end int) bool {
+func (c sorter) order(q *sortQuery, s *sortBuffer, first, end int) bool {
 	if !q.unsorted {
-		if !c.weigh(q, s) {
+		if !c.loadWeights(q, s) {
 			return false
 		}
 		s.sort(q, first, end)
 	}
 	s.elements = s.elements[first:end]
 	for i := range q.gets {
-		if c.elsewhere(&q.gets[i], s) {
-			c.Error(c.farKeys(errSortGet))
+		if c.keysUnavailable(&q.gets[i], s) {
+			c.Error(c.remoteKeysError(errSortGet))
 			return false
 		}
 	}
 	return true
 }
 
-// elsewhere reports whether SORT can't be because a pattern names a key for an element that is in another group. On a server in plain mode
+// keysUnavailable reports whether SORT can't be because a pattern names a key for an element that is in another group. On a server in plain mode
 // such keys are wanted (wanted.go), and it goes on.
-func (c sorter) elsewhere(p *sortPattern, s *sorting) (found bool) {
+func (c sorter) keysUnavailable(p *sortPattern, s *sortBuffer) (found bool) {
 	if p.self || p.star < 0 {
 		return false
 	}
@@ -248,8 +248,8 @@ func (c sorter) elsewhere(p *sortPattern, s *sorting) (found bool) {
 		return false
 	}
 	s.each(func(element []byte) bool {
-		s.keyRoom = p.appendKey(s.keyRoom[:0], element)
-		found = !request(s.keyRoom)
+		s.keyBuf = p.appendKey(s.keyBuf[:0], element)
+		found = !request(s.keyBuf)
 		return !found
 	})
 	return found
@@ -267,7 +267,7 @@ func (q *sortQuery) span(length int) (first, end int) {
 // load adds the elements of a value that has an order of its own: all of them,
 // or when that order is asked for, only those from first to end, which then
 // become the whole.
-func (s *sorting) load(q *sortQuery, length int, first, end *int, add func(from, to int)) {
+func (s *sortBuffer) load(q *sortQuery, length int, first, end *int, add func(from, to int)) {
 	if !q.unsorted {
 		add(0, length)
 		return
@@ -286,18 +286,18 @@ func (s *sorting) load(q *sortQuery, length int, first, end *int, add func(from,
 	}
 }
 
-// farKeys returns why SORT can't have keys of other groups: in cluster mode what Redis says.
-func (c sorter) farKeys(clustered string) string {
+// remoteKeysError returns why SORT can't have keys of other groups: in cluster mode what Redis says.
+func (c sorter) remoteKeysError(clustered string) string {
 	if c.Clustered() {
 		return clustered
 	}
-	return errSortFar
+	return errSortRemote
 }
 
-// weigh finds out what each element is sorted by, or writes the error.
-func (c sorter) weigh(q *sortQuery, s *sorting) bool {
-	if q.by != nil && c.elsewhere(q.by, s) {
-		c.Error(c.farKeys(errSortBy))
+// loadWeights finds out what each element is sorted by, or writes the error.
+func (c sorter) loadWeights(q *sortQuery, s *sortBuffer) bool {
+	if q.by != nil && c.keysUnavailable(q.by, s) {
+		c.Error(c.remoteKeysError(errSortBy))
 		return false
 	}
 	valid, strict := true, c.Strict()
@@ -330,22 +330,22 @@ func (c sorter) weigh(q *sortQuery, s *sorting) bool {
 
 // lookUp returns what a pattern finds for an element. The bytes must not be
 // changed; if they are 20 or less they are valid until the next call.
-func (c sorter) lookUp(p *sortPattern, element []byte, s *sorting) ([]byte, bool) {
+func (c sorter) lookUp(p *sortPattern, element []byte, s *sortBuffer) ([]byte, bool) {
 	if p.self {
 		return element, true
 	}
 	if p.star < 0 {
 		return nil, false
 	}
-	s.keyRoom = p.appendKey(s.keyRoom[:0], element)
-	e := c.Find(s.keyRoom)
+	s.keyBuf = p.appendKey(s.keyBuf[:0], element)
+	e := c.Find(s.keyBuf)
 	switch field := p.field(); {
 	case e == nil:
 	case field != nil && e.Kind() == keyspace.KindHash:
 		h := c.LiveHash(e.Hash())
 		return h.Get(field, &s.scratch)
 	case field == nil && e.Kind() == keyspace.KindString:
-		return e.Str(s.keyRoom[:0]), true
+		return e.Str(s.keyBuf[:0]), true
 	}
 	return nil, false
 }
@@ -353,7 +353,7 @@ func (c sorter) lookUp(p *sortPattern, element []byte, s *sorting) ([]byte, bool
 // sort brings the elements into order, at least those from first to end-1.
 // Elements that compare as equal stay in the order of the value, unless BY and
 // LIMIT come together: see partialSort.
-func (s *sorting) sort(q *sortQuery, first, end int) {
+func (s *sortBuffer) sort(q *sortQuery, first, end int) {
 	sign := 1
 	if q.desc {
 		sign = -1
@@ -398,12 +398,12 @@ func present(text []byte) int {
 // front of a zero byte, which is what strcoll makes of them in the locale "C".
 func collate(a, b []byte, q *sortQuery) int {
 	if q.store == nil {
-		a, b = visible(a), visible(b)
+		a, b = beforeNUL(a), beforeNUL(b)
 	}
 	return bytes.Compare(a, b)
 }
 
-func visible(b []byte) []byte {
+func beforeNUL(b []byte) []byte {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		return b[:i]
 	}

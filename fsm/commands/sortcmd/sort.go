@@ -79,7 +79,7 @@ func sortKeys(args [][]byte) ([]int, bool) {
 // sortReading is SORT without STORE, which only reads. A small sorted set takes
 // its large form when it is sorted: then the command becomes an entry (logged.go).
 var sortReading = &call.Command{
-	Read: sortReplied, ByPattern: sortsByPattern,
+	Read: sortWithoutStore, ByPattern: sortsByPattern,
 	Logged: &call.Command{Write: sortStore, ByPattern: sortsByPattern},
 }
 
@@ -173,11 +173,11 @@ type sortPattern struct {
 // newSortPattern reads a pattern. Stars and arrows count in front of a zero byte
 // only.
 func newSortPattern(text []byte) sortPattern {
-	seen := visible(text)
+	seen := beforeNUL(text)
 	p := sortPattern{text: text, self: string(seen) == "#", arrow: len(text)}
 	if p.star = bytes.IndexByte(seen, '*'); p.star >= 0 {
-		behind := seen[p.star+1:]
-		if i := bytes.Index(behind, []byte("->")); i >= 0 && i+2 < len(behind) {
+		suffix := seen[p.star+1:]
+		if i := bytes.Index(suffix, []byte("->")); i >= 0 && i+2 < len(suffix) {
 			p.arrow = p.star + 1 + i
 		}
 	}

@@ -28,7 +28,7 @@ type addOptions struct {
 	trimAt     int  // argument with its threshold
 	policy     bool // what happens to references is said
 	noMkStream bool
-	produced   bool     // IDMP or IDMPAUTO is given,
+	idempotent bool     // IDMP or IDMPAUTO is given,
 	producer   []byte   // with this producer
 	message    []byte   // and this ID; nil: the content is the ID
 	idAt       int      // argument with the ID; that behind the last if there is none
@@ -83,8 +83,8 @@ options:
 		case withID && (more > 0 && call.IsWord(arg, "IDMPAUTO") || more > 1 && call.IsWord(arg, "IDMP")):
 			auto := call.IsWord(arg, "IDMPAUTO")
 			switch {
-			case o.produced:
-				c.Error(errProducedTwice)
+			case o.idempotent:
+				c.Error(errIdmpTwice)
 				return o, false
 			case len(c.Args[i+1]) == 0 && auto:
 				c.Error(errAutoNoProducer)
@@ -97,7 +97,7 @@ options:
 				return o, false
 			}
 			i++
-			o.produced, o.producer = true, c.Args[i]
+			o.idempotent, o.producer = true, c.Args[i]
 			if !auto {
 				i++
 				o.message = c.Args[i]
@@ -107,8 +107,8 @@ options:
 				c.Error(errStreamID)
 				return o, false
 			}
-			if o.produced && !replaysProducers(c) {
-				c.Error(errProducedOwnID)
+			if o.idempotent && !replaysProducers(c) {
+				c.Error(errIdmpExplicitID)
 				return o, false
 			}
 			break options
@@ -191,8 +191,8 @@ func xadd(c *call.WriteCall) {
 		s = &keyspace.Stream{}
 	}
 	var message keyspace.ProducedID
-	if o.produced {
-		if message = o.producedID(pairs); o.auto && repliedBefore(c, s, message) {
+	if o.idempotent {
+		if message = o.producedID(pairs); o.auto && replyIfDuplicate(c, s, message) {
 			return
 		}
 		if o.auto && !isNew && replaysProducers(c) { // a retry of a message that is not remembered here
@@ -203,7 +203,7 @@ func xadd(c *call.WriteCall) {
 	shared, shares := sharedStreamAt(c, key)
 	id, errText := newID(c, s, &o)
 	if shares && errText == "" && (o.auto || o.id.anySeq) {
-		if id = ownID(c, id); id.IsZero() {
+		if id = regionalID(c, id); id.IsZero() {
 			errText = errStreamExhausted
 		}
 	}
@@ -221,14 +221,14 @@ func xadd(c *call.WriteCall) {
 		shared.added(cells.EntryName(id))
 		o.trim.Gone = shared.removed
 	}
-	if o.produced {
+	if o.idempotent {
 		p := s.ModifyProducers()
 		p.Remember(message, id, c.Now())
 		p.Added++
 	}
 	replyID(&c.Request, id)
 	c.Changed('t', "xadd", key)
-	if o.policy || o.produced {
+	if o.policy || o.idempotent {
 		if c.Propagating() {
 			c.Propagate(append([][]byte{c.Args[0], key, id.Append(nil)}, pairs...)...)
 		}

@@ -141,8 +141,8 @@ func boundArg(c *call.Request, i int, end bool) (keyspace.StreamID, bool) {
 
 // replyID replies an ID.
 func replyID(c *call.Request, id keyspace.StreamID) {
-	var room [41]byte
-	c.Bulk(id.Append(room[:0]))
+	var buf [41]byte
+	c.Bulk(id.Append(buf[:0]))
 }
 
 // replyEntry replies an entry: its ID and its fields and values.
@@ -217,8 +217,8 @@ func errNoSuchGroup(c *call.Request, key, group []byte) {
 	c.Error(call.ErrFormat("NOGROUP No such consumer group '" + call.CString(group) + "' for key name '" + call.CString(key) + "'"))
 }
 
-// idOfXADD returns the argument of XADD with the ID: those behind it are fields and values, which can be any word.
-func idOfXADD(args [][]byte) int {
+// xaddIDIndex returns the argument of XADD with the ID: those behind it are fields and values, which can be any word.
+func xaddIDIndex(args [][]byte) int {
 	for i := 2; i < len(args); i++ {
 		switch arg := args[i]; {
 		case call.IsWord(arg, "MAXLEN"), call.IsWord(arg, "MINID"):

@@ -42,7 +42,7 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 			return g == nil || g.LastID.Less(e.Stream().LastID()) || hasUnread(regions, e.Stream(), g) // nil: an error
 		}
 		if r.claims {
-			w.Due = func(e *keyspace.Entry, now int64) int64 { return idleAt(e.Stream().Group(group), minIdle, now) }
+			w.Due = func(e *keyspace.Entry, now int64) int64 { return nextClaimTime(e.Stream().Group(group), minIdle, now) }
 		}
 		return c.Block(w)
 	}
@@ -82,8 +82,8 @@ func onlyStream(grouped bool) func(args [][]byte, key []byte) [][]byte {
 	}
 }
 
-// idleAt returns when a group may have an entry that has been pending for minIdle ms. What isn't delivered yet won't be before.
-func idleAt(g *keyspace.StreamGroup, minIdle, now int64) int64 {
+// nextClaimTime returns when a group may have an entry that has been pending for minIdle ms. What isn't delivered yet won't be before.
+func nextClaimTime(g *keyspace.StreamGroup, minIdle, now int64) int64 {
 	if g == nil {
 		return now // an error
 	}

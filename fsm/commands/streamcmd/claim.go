@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	errClaimIdle      = "ERR Invalid min-idle-time argument for XCLAIM"
-	errClaimIdleOpt   = "ERR Invalid IDLE option argument for XCLAIM"
-	errClaimTime      = "ERR Invalid TIME option argument for XCLAIM"
-	errClaimRetry     = "ERR Invalid RETRYCOUNT option argument for XCLAIM"
-	errAutoClaimIdle  = "ERR Invalid min-idle-time argument for XAUTOCLAIM"
-	errAutoClaimCount = "ERR COUNT must be > 0"
-	errAutoClaimRoom  = "ERR Insufficient memory, failed allocating transient memory, COUNT too high."
+	errClaimIdle       = "ERR Invalid min-idle-time argument for XCLAIM"
+	errClaimIdleOpt    = "ERR Invalid IDLE option argument for XCLAIM"
+	errClaimTime       = "ERR Invalid TIME option argument for XCLAIM"
+	errClaimRetry      = "ERR Invalid RETRYCOUNT option argument for XCLAIM"
+	errAutoClaimIdle   = "ERR Invalid min-idle-time argument for XAUTOCLAIM"
+	errAutoClaimCount  = "ERR COUNT must be > 0"
+	errAutoClaimMemory = "ERR Insufficient memory, failed allocating transient memory, COUNT too high."
 )
 
 // claim is what XCLAIM and XAUTOCLAIM do with an entry.
@@ -92,7 +92,7 @@ func xclaim(c *call.WriteCall) {
 		cl.g.LastID = lastID
 		changedQuietly(c, c.Args[1])
 	}
-	cl.takePart(c)
+	cl.registerConsumer(c)
 	mark, n, counted := c.Mark(), 0, c.AddChanges(0)
 	for _, id := range ids {
 		if claimOne(c, &cl, id) {
@@ -166,8 +166,8 @@ func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID
 	return lastID, true
 }
 
-// takePart notes that the consumer takes part, whether there is anything for it or not.
-func (cl *claim) takePart(c *call.WriteCall) {
+// registerConsumer notes that the consumer takes part, whether there is anything for it or not.
+func (cl *claim) registerConsumer(c *call.WriteCall) {
 	if c.Rules().Has(rules.StreamConsumers) {
 		cl.isNew = cl.g.Consumer(c.Args[3]) == nil
 		cl.consumer = ensureConsumer(c, cl.g, c.Args[1], c.Args[3], false)
@@ -270,13 +270,13 @@ func xautoclaim(c *call.WriteCall) {
 	// than a process can have. Here nothing depends on it but the reply.
 	const addressable = 1 << 43 // IDs in 47 bits
 	if count > addressable {
-		c.Error(errAutoClaimRoom)
+		c.Error(errAutoClaimMemory)
 		return
 	}
 	cl.minIdle, cl.justID, cl.retries, cl.time = max(minIdle, 0), justID, -1, c.Now()
 
 	c.PropagateNothing()
-	cl.takePart(c)
+	cl.registerConsumer(c)
 	c.Array(3)
 	head, n := c.Mark(), 0
 	var gone []keyspace.StreamID

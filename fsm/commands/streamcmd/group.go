@@ -85,8 +85,8 @@ func xgroupCreate(c *call.WriteCall) {
 		c.Error(errGroupNoKey)
 		return
 	}
-	const mostArgs = 8
-	if len(c.Args) > mostArgs {
+	const maxArgs = 8
+	if len(c.Args) > maxArgs {
 		errSubcommand(&c.Request)
 		return
 	}

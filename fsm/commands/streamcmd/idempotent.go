@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	errProducedTwice  = "ERR syntax error, IDMP/IDMPAUTO specified multiple times"
-	errProducedOwnID  = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"
-	errNoProducer     = "ERR syntax error, IDMP requires a non-empty producer ID"
-	errNoMessageID    = "ERR syntax error, IDMP requires a non-empty idempotent ID"
-	errAutoNoProducer = "ERR syntax error, IDMPAUTO requires a non-empty producer ID"
-	errProducedNone   = "ERR At least one parameter must be specified"
-	errProducedTime   = "ERR IDMP-DURATION must be between 1 and 86400 seconds"
-	errProducedMost   = "ERR IDMP-MAXSIZE must be between 1 and 10000 entries"
-	errRecordProducer = "ERR producer ID must be non-empty"
-	errRecordMessage  = "ERR idempotent ID must be non-empty"
-	errRecordNoEntry  = "ERR No such message in stream"
-	errRecordOther    = "ERR IID already exists for this producer with a different stream ID"
+	errIdmpTwice       = "ERR syntax error, IDMP/IDMPAUTO specified multiple times"
+	errIdmpExplicitID  = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"
+	errNoProducer      = "ERR syntax error, IDMP requires a non-empty producer ID"
+	errNoMessageID     = "ERR syntax error, IDMP requires a non-empty idempotent ID"
+	errAutoNoProducer  = "ERR syntax error, IDMPAUTO requires a non-empty producer ID"
+	errIdmpNoParameter = "ERR At least one parameter must be specified"
+	errIdmpDuration    = "ERR IDMP-DURATION must be between 1 and 86400 seconds"
+	errIdmpMaxSize     = "ERR IDMP-MAXSIZE must be between 1 and 10000 entries"
+	errRecordProducer  = "ERR producer ID must be non-empty"
+	errRecordMessage   = "ERR idempotent ID must be non-empty"
+	errRecordNoEntry   = "ERR No such message in stream"
+	errRecordOther     = "ERR IID already exists for this producer with a different stream ID"
 )
 
 // producedID returns what identifies the message of a producer that XADD adds.
@@ -31,9 +31,9 @@ func (o *addOptions) producedID(pairs [][]byte) keyspace.ProducedID {
 	return keyspace.NewProducedID(o.producer, o.message)
 }
 
-// repliedBefore replies the ID of the entry that the message of a producer has become already, or reports false if it hasn't as far as
+// replyIfDuplicate replies the ID of the entry that the message of a producer has become already, or reports false if it hasn't as far as
 // the stream remembers.
-func repliedBefore(c *call.WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
+func replyIfDuplicate(c *call.WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
 	p := s.Producers()
 	if p == nil {
 		return false
@@ -96,14 +96,14 @@ func xidmprecord(c *call.WriteCall) {
 func xcfgset(c *call.WriteCall) {
 	seconds, most := int64(0), int64(0) // 0: as it is
 	for i := 2; i < len(c.Args); i += 2 {
-		to, largest, errRange := &seconds, int64(keyspace.MostProducedSeconds), errProducedTime
+		to, largest, errRange := &seconds, int64(keyspace.MostProducedSeconds), errIdmpDuration
 		switch {
 		case i+1 == len(c.Args):
 			c.Error(call.ErrSyntax)
 			return
 		case call.IsWord(c.Args[i], "IDMP-DURATION"):
 		case call.IsWord(c.Args[i], "IDMP-MAXSIZE"):
-			to, largest, errRange = &most, keyspace.MostProduced, errProducedMost
+			to, largest, errRange = &most, keyspace.MostProduced, errIdmpMaxSize
 		default:
 			c.Error(call.ErrSyntax)
 			return
@@ -122,7 +122,7 @@ func xcfgset(c *call.WriteCall) {
 		*to = n
 	}
 	if seconds == 0 && most == 0 {
-		c.Error(errProducedNone)
+		c.Error(errIdmpNoParameter)
 		return
 	}
 	s, ok := modifyStream(c, c.Args[1])

@@ -51,8 +51,8 @@ const noBlock = -1
 // is writing ">".
 var newEntries = keyspace.MaxStreamID
 
-// claimsIdle is Option.End for CLAIM: groups, consumers and keys may have that name, too.
-func claimsIdle(args [][]byte) int {
+// claimOptionEnd is Option.End for CLAIM: groups, consumers and keys may have that name, too.
+func claimOptionEnd(args [][]byte) int {
 	if r, _ := parseStreamRead(args, true); r.claims {
 		return len(args)
 	}
@@ -148,7 +148,7 @@ func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspac
 			}
 			r.groups = append(r.groups, g)
 		}
-		last := call.CString(r.ids[i]) == "+" && knowsPlus(c, r.grouped)
+		last := call.CString(r.ids[i]) == "+" && acceptsPlus(c, r.grouped)
 		after, errText := keyspace.StreamID{}, ""
 		switch {
 		case !last:
@@ -165,8 +165,8 @@ func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspac
 	return true
 }
 
-// knowsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
-func knowsPlus(c *call.ReadCall, grouped bool) bool {
+// acceptsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
+func acceptsPlus(c *call.ReadCall, grouped bool) bool {
 	return !grouped && !c.InScript() || c.Level().Has(rules.LaterCommands)
 }
 
@@ -219,7 +219,7 @@ func replyStreams(c *call.ReadCall, r *streamRead) bool {
 			replyEntries(&c.Request, s, s.TopID(), keyspace.MaxStreamID, false, 1)
 			continue
 		}
-		if s == nil || r.last[i] || !waitedFor(c, s, r.after[i]) && (s.Len() == 0 || !r.after[i].Less(s.TopID())) {
+		if s == nil || r.last[i] || !addedWhileBlocked(c, s, r.after[i]) && (s.Len() == 0 || !r.after[i].Less(s.TopID())) {
 			continue
 		}
 		served++
@@ -234,9 +234,9 @@ func replyStreams(c *call.ReadCall, r *streamRead) bool {
 	return true
 }
 
-// waitedFor reports whether a command that has waited for what is behind an ID has its reply: as in
+// addedWhileBlocked reports whether a command that has waited for what is behind an ID has its reply: as in
 // Redis also if it was added and is deleted by now.
-func waitedFor(c *call.ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
+func addedWhileBlocked(c *call.ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
 	return c.Retried() && id.Less(s.LastID())
 }
 

@@ -53,7 +53,7 @@ func (c delivery) streams() bool {
 			continue
 		case !fresh:
 			// Nothing but the reply may depend on it that the command has waited.
-			if waitedFor(&c.ReadCall, s, g.LastID) {
+			if addedWhileBlocked(&c.ReadCall, s, g.LastID) {
 				served++
 				streamHead(&c.Request, r.keys[i])
 				c.Array(0)
@@ -86,13 +86,13 @@ func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
 
 // ensureConsumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
 // says it, tell has others hear of a new one.
-func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte, tell bool) *keyspace.StreamConsumer {
+func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte, propagate bool) *keyspace.StreamConsumer {
 	consumer := g.ModifyConsumer(name)
 	if consumer == nil {
 		changedQuietly(c, key)
 		c.Notify('t', "xgroup-createconsumer", key)
 		consumer = createConsumer(c, g, name)
-		if tell {
+		if propagate {
 			propagateConsumer(c, g, key, name)
 		}
 		return consumer

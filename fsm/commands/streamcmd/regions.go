@@ -42,12 +42,12 @@ func (s sharedStream) done(group []byte, id keyspace.StreamID) {
 	s.to.Record(s.key, converge.Done(group, id))
 }
 
-// idsApart is how far apart the sequence numbers of a region are: the last two digits are its number.
-const idsApart = 100
+// regionSeqStride is how far apart the sequence numbers of a region are: the last two digits are its number.
+const regionSeqStride = 100
 
-// ownID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
-func ownID(c *call.WriteCall, id keyspace.StreamID) keyspace.StreamID {
-	more := (uint64(c.Regions().Number()) + idsApart - id.Seq%idsApart) % idsApart
+// regionalID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
+func regionalID(c *call.WriteCall, id keyspace.StreamID) keyspace.StreamID {
+	more := (uint64(c.Regions().Number()) + regionSeqStride - id.Seq%regionSeqStride) % regionSeqStride
 	if id.Seq > math.MaxUint64-more {
 		return keyspace.StreamID{}
 	}

@@ -17,7 +17,7 @@ var Family = call.Family{Commands: streamCommands}
 // the stream's last ID, and so do the times of deliveries: every replica has
 // the same.
 var streamCommands = []*call.Command{
-	{Write: xadd, Options: addedOptions, Spec: command.Spec{
+	{Write: xadd, Options: xaddOptions, Spec: command.Spec{
 		Name: "XADD", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, "UPDATE instead of INSERT because of the optional trimming feature"),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1), and O(N) for trimming where N is the number of entries removed",
@@ -110,7 +110,7 @@ var streamCommands = []*call.Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimsIdle}}, ChangesReadKeys: true, Spec: command.Spec{
+	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -247,10 +247,10 @@ var xinfoCommands = []*call.Command{
 	}},
 }
 
-// addedOptions are those of XADD that came later than it.
-var addedOptions = append(referenceOptions(idOfXADD),
-	call.Option{Word: "IDMP", From: 2, Level: rules.StreamConsumers, End: idOfXADD},
-	call.Option{Word: "IDMPAUTO", From: 2, Level: rules.StreamConsumers, End: idOfXADD})
+// xaddOptions are those of XADD that came later than it.
+var xaddOptions = append(referenceOptions(xaddIDIndex),
+	call.Option{Word: "IDMP", From: 2, Level: rules.StreamConsumers, End: xaddIDIndex},
+	call.Option{Word: "IDMPAUTO", From: 2, Level: rules.StreamConsumers, End: xaddIDIndex})
 
 // referenceOptions are the options that say what trimming does about consumer groups.
 func referenceOptions(end func(args [][]byte) int) (all []call.Option) {

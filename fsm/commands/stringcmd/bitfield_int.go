@@ -91,9 +91,9 @@ func (t intType) add(old, by int64, o overflow) (int64, bool) {
 	// can only be too large for an int64 if old is negative in 64 bits.
 	switch {
 	case by > 0 && (old >= 0 || t.bits < 64) && by > hi-old:
-		return t.settle(uint64(old)+uint64(by), hi, o)
+		return t.applyOverflow(uint64(old)+uint64(by), hi, o)
 	case by < 0 && (old < 0 || t.bits < 64) && by < lo-old:
-		return t.settle(uint64(old)+uint64(by), lo, o)
+		return t.applyOverflow(uint64(old)+uint64(by), lo, o)
 	}
 	return old + by, true
 }
@@ -104,14 +104,14 @@ func (t intType) fit(v int64, o overflow) (int64, bool) {
 	lo, hi := t.limits()
 	switch {
 	case v > hi || !t.signed && v < 0:
-		return t.settle(uint64(v), hi, o)
+		return t.applyOverflow(uint64(v), hi, o)
 	case v < lo:
-		return t.settle(uint64(v), lo, o)
+		return t.applyOverflow(uint64(v), lo, o)
 	}
 	return v, true
 }
 
-func (t intType) settle(v uint64, nearest int64, o overflow) (int64, bool) {
+func (t intType) applyOverflow(v uint64, nearest int64, o overflow) (int64, bool) {
 	switch o {
 	case overflowWrap:
 		return t.wrap(v), true

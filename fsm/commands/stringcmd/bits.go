@@ -39,7 +39,7 @@ var bitCommands = []*call.Command{
 		Syntax:  "key bit [start [end [BYTE | BIT]]]",
 		Summary: "Finds the first set or clear bit in a string, or in a range of it.",
 	}},
-	{Write: bitop, Needs: bitopNeeds, Options: laterBitops(), Spec: command.Spec{
+	{Write: bitop, Needs: bitopNeeds, Options: bitopOptions(), Spec: command.Spec{
 		Name: "BITOP", Arity: -4, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 2, Step: 1},

@@ -11,27 +11,27 @@ import (
 
 // bitOperation is something that BITOP can do.
 type bitOperation struct {
-	name    string
-	least   int  // number of sources
-	later   bool // redis-server 7.0 doesn't know it
-	combine func(dst []byte, others [][]byte)
+	name         string
+	minSources   int  // number of sources
+	afterRedis70 bool // redis-server 7.0 doesn't know it
+	combine      func(dst []byte, others [][]byte)
 }
 
 var bitOperations = []bitOperation{
-	{"AND", 1, false, each(andBits)},
-	{"OR", 1, false, each(orBits)},
-	{"XOR", 1, false, each(xorBits)},
+	{"AND", 1, false, fold(andBits)},
+	{"OR", 1, false, fold(orBits)},
+	{"XOR", 1, false, fold(xorBits)},
 	{"NOT", 1, false, func(dst []byte, _ [][]byte) { notBits(dst) }},
-	{"DIFF", 2, true, each(dropBits)},
+	{"DIFF", 2, true, fold(andNotBits)},
 	{"DIFF1", 2, true, diff1Bits},
 	{"ANDOR", 2, true, andorBits},
 	{"ONE", 1, true, oneBits},
 }
 
-// laterBitops are the operations that came later as options of BITOP. Only the first argument can be one: the others are keys.
-func laterBitops() (options []call.Option) {
+// bitopOptions are the operations that came later as options of BITOP. Only the first argument can be one: the others are keys.
+func bitopOptions() (options []call.Option) {
 	for _, op := range bitOperations {
-		if op.later {
+		if op.afterRedis70 {
 			options = append(options, call.Option{Word: op.name, From: 1, Level: rules.LaterCommands,
 				In: func(args [][]byte) bool { return len(args) > 1 && call.IsWord(args[1], op.name) }})
 		}
@@ -53,7 +53,7 @@ func bitop(c *call.WriteCall) {
 	}
 	op := &bitOperations[i]
 	switch n := len(c.Args) - 3; {
-	case n < op.least:
+	case n < op.minSources:
 		c.Error("ERR BITOP " + op.name + " must be called with at least two source keys.")
 		return
 	case n > 1 && op.name == "NOT":
@@ -76,7 +76,7 @@ func bitop(c *call.WriteCall) {
 	if length == 0 {
 		if c.Remove(dest) {
 			c.Changed('g', "del", dest)
-			if op.later {
+			if op.afterRedis70 {
 				c.Propagate(wordDel, dest)
 			}
 		}
@@ -88,7 +88,7 @@ func bitop(c *call.WriteCall) {
 	op.combine(result, sources[1:])
 	c.Put(dest, keyspace.NewOwnedString(result))
 	c.Changed('$', "set", dest)
-	if op.later { // behind the end of a destination that has expired
+	if op.afterRedis70 { // behind the end of a destination that has expired
 		propagateString(c, dest, result, false, 0)
 	}
 	c.Int(int64(length))
@@ -103,8 +103,8 @@ func bitopNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	return n
 }
 
-// each returns a combination of one source after the other.
-func each(op func(dst, src []byte)) func(dst []byte, others [][]byte) {
+// fold returns a combination of one source after the other.
+func fold(op func(dst, src []byte)) func(dst []byte, others [][]byte) {
 	return func(dst []byte, others [][]byte) {
 		for _, s := range others {
 			op(dst, s)
@@ -115,7 +115,7 @@ func each(op func(dst, src []byte)) func(dst []byte, others [][]byte) {
 // anyBits returns the bits that at least one of the sources has.
 func anyBits(length int, sources [][]byte) []byte {
 	found := make([]byte, length)
-	each(orBits)(found, sources)
+	fold(orBits)(found, sources)
 	return found
 }
 
@@ -168,8 +168,8 @@ func orBits(dst, src []byte) {
 	}
 }
 
-// dropBits is dst AND NOT src, which isn't longer.
-func dropBits(dst, src []byte) {
+// andNotBits is dst AND NOT src, which isn't longer.
+func andNotBits(dst, src []byte) {
 	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
 		binary.NativeEndian.PutUint64(dst, binary.NativeEndian.Uint64(dst)&^binary.NativeEndian.Uint64(src))
 	}

@@ -17,7 +17,7 @@ var bitcountStart = call.Option{Word: "START", From: 2, Level: rules.LaterComman
 // Source: Redis 7.0 docs for BITCOUNT, and Valkey 8.0 for a start without an
 // end. A missing key has no bits, whatever the other arguments are.
 func bitcount(c *call.ReadCall) {
-	if !bitRangeMakesSense(c, 2) {
+	if !checkBitRange(c, 2) {
 		return
 	}
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
@@ -129,7 +129,7 @@ func bitpos(c *call.ReadCall) {
 		c.Error(errBitArgument)
 		return
 	}
-	if !bitRangeMakesSense(c, 3) {
+	if !checkBitRange(c, 3) {
 		return
 	}
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
@@ -197,9 +197,9 @@ func findBit(s []byte, from, to int64, bit byte) int64 {
 	return -1
 }
 
-// bitRangeMakesSense looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
+// checkBitRange looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
 // writes the error.
-func bitRangeMakesSense(c *call.ReadCall, i int) bool {
+func checkBitRange(c *call.ReadCall, i int) bool {
 	if len(c.Args) <= i || !c.Strict() {
 		return true
 	}

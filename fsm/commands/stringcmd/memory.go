@@ -69,10 +69,10 @@ func setNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 
 // replaces returns the InPlace of a command that gives keys a string: pairs of both begin at the argument first, and the value is so far
 // behind its key.
-func replaces(first, apart int) func(*call.ReadCall) bool {
+func replaces(first, valueOffset int) func(*call.ReadCall) bool {
 	return func(c *call.ReadCall) bool {
-		for i := first; i+apart < len(c.Args); i += apart + 1 {
-			if previousSize(c, c.Args[i]) < len(c.Args[i+apart]) {
+		for i := first; i+valueOffset < len(c.Args); i += valueOffset + 1 {
+			if previousSize(c, c.Args[i]) < len(c.Args[i+valueOffset]) {
 				return false
 			}
 		}
@@ -83,8 +83,8 @@ func replaces(first, apart int) func(*call.ReadCall) bool {
 // setInPlace is for SET, behind whose value are options.
 func setInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= len(c.Args[2]) }
 
-// countsInPlace is for commands that change the number in a string.
-func countsInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= 0 }
+// incrInPlace is for commands that change the number in a string.
+func incrInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= 0 }
 
 // writesWithin returns the InPlace of a command that changes a part of a string. needs is its Needs: 0 if the string is long enough.
 func writesWithin(needs func(*call.ReadCall, *call.Command) int64) func(*call.ReadCall) bool {

@@ -25,13 +25,13 @@ func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 		case call.IsWord(args[i], "GET"):
 			o.get = true
 			i++
-		case !o.when.asked() && i+1 < len(args) && o.when.take(args[i], args[i+1]):
+		case !o.when.isSet() && i+1 < len(args) && o.when.take(args[i], args[i+1]):
 			i += 2
 		default:
 			return o, false
 		}
 	}
-	return o, !o.when.asked() || !o.NX && !o.XX
+	return o, !o.when.isSet() || !o.NX && !o.XX
 }
 
 // set implements SET; its syntax stands in the table.
@@ -91,7 +91,7 @@ func setString(c *call.WriteCall, key, value []byte, o *setOptions, name string)
 		}
 		return
 	}
-	if o.when.asked() {
+	if o.when.isSet() {
 		if met, ok := o.when.met(c, key); !ok {
 			return
 		} else if !met {
@@ -122,7 +122,7 @@ func assign(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
 func propagateSet(c *call.WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
 	case !c.Propagating():
-	case at != 0 || o.when.asked():
+	case at != 0 || o.when.isSet():
 		propagateString(c, key, value, o.KeepTTL, at)
 	case o.get: // then it is SET itself
 		args := make([][]byte, 0, len(c.Args))
@@ -165,7 +165,7 @@ func logSet(args [][]byte, now int64) [][]byte {
 		return args
 	}
 	out := append(make([][]byte, 0, 8), args[:3]...)
-	if o.when.asked() {
+	if o.when.isSet() {
 		out = append(out, o.when.word, o.when.want)
 	}
 	if o.NX {

@@ -122,35 +122,35 @@ var stringCommands = []*call.Command{
 		Syntax:  "key start end",
 		Summary: "Returns the part of a string between two offsets. This is the former name of GETRANGE.",
 	}},
-	{Write: incr, InPlace: countsInPlace, Spec: command.Spec{
+	{Write: incr, InPlace: incrInPlace, Spec: command.Spec{
 		Name: "INCR", Arity: 2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Adds one to the integer at a key; a missing key counts as 0.",
 	}},
-	{Write: decr, InPlace: countsInPlace, Spec: command.Spec{
+	{Write: decr, InPlace: incrInPlace, Spec: command.Spec{
 		Name: "DECR", Arity: 2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key",
 		Summary: "Subtracts one from the integer at a key; a missing key counts as 0.",
 	}},
-	{Write: incrby, InPlace: countsInPlace, Spec: command.Spec{
+	{Write: incrby, InPlace: incrInPlace, Spec: command.Spec{
 		Name: "INCRBY", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key increment",
 		Summary: "Adds a number to the integer at a key; a missing key counts as 0.",
 	}},
-	{Write: decrby, InPlace: countsInPlace, Spec: command.Spec{
+	{Write: decrby, InPlace: incrInPlace, Spec: command.Spec{
 		Name: "DECRBY", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key decrement",
 		Summary: "Subtracts a number from the integer at a key; a missing key counts as 0.",
 	}},
-	{Write: incrbyfloat, InPlace: countsInPlace, Spec: command.Spec{
+	{Write: incrbyfloat, InPlace: incrInPlace, Spec: command.Spec{
 		Name: "INCRBYFLOAT", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "string", Since: "2.6.0", Complexity: "O(1)",
@@ -310,7 +310,7 @@ func getdel(c *call.WriteCall) {
 func mget(c *call.ReadCall) {
 	c.Array(len(c.Args) - 1)
 	for i, key := range c.Args[1:] {
-		warmKeys(c, 1+i, 1)
+		prefetchKeys(c, 1+i, 1)
 		e := c.Find(key)
 		if e != nil && e.Kind() != keyspace.KindString {
 			e = nil
@@ -321,7 +321,7 @@ func mget(c *call.ReadCall) {
 
 // mset implements MSET key value [key value ...].
 func mset(c *call.WriteCall) {
-	if paired(c, "mset") {
+	if checkPairs(c, "mset") {
 		setAll(c)
 		c.OK()
 	}
@@ -330,7 +330,7 @@ func mset(c *call.WriteCall) {
 // msetnx implements MSETNX key value [key value ...]. Reply: 1 if all were set,
 // 0 if none was because a key exists.
 func msetnx(c *call.WriteCall) {
-	if !paired(c, "msetnx") {
+	if !checkPairs(c, "msetnx") {
 		return
 	}
 	for i := 1; i < len(c.Args); i += 2 {
@@ -343,8 +343,8 @@ func msetnx(c *call.WriteCall) {
 	c.Int(1)
 }
 
-// paired reports whether every key has a value, or writes the error.
-func paired(c *call.WriteCall, name string) bool {
+// checkPairs reports whether every key has a value, or writes the error.
+func checkPairs(c *call.WriteCall, name string) bool {
 	if len(c.Args)%2 == 0 {
 		c.Error(call.ErrArity(name))
 		return false
@@ -355,7 +355,7 @@ func paired(c *call.WriteCall, name string) bool {
 // setAll sets each key to the value behind it.
 func setAll(c *call.WriteCall) {
 	for i := 1; i < len(c.Args); i += 2 {
-		warmKeys(&c.ReadCall, i, 2)
+		prefetchKeys(&c.ReadCall, i, 2)
 		c.PutString(c.Args[i], c.Args[i+1], false)
 		c.Changed('$', "set", c.Args[i])
 	}
@@ -364,11 +364,11 @@ func setAll(c *call.WriteCall) {
 // msetOverwrites reports whether MSET has a value for each key, and is thus certain to succeed.
 func msetOverwrites(args [][]byte) bool { return len(args)%2 == 1 }
 
-// warmKeys prefetches entries into the CPU caches for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
-func warmKeys(c *call.ReadCall, at, step int) {
-	const warmFrom = 4 // Prefetching does not pay for fewer keys.
+// prefetchKeys prefetches entries into the CPU caches for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
+func prefetchKeys(c *call.ReadCall, at, step int) {
+	const minKeys = 4 // Prefetching does not pay for fewer keys.
 	left := (len(c.Args) - at + step - 1) / step
-	if at/step%keyspace.WarmBatch != 0 && at > step || left < warmFrom {
+	if at/step%keyspace.WarmBatch != 0 && at > step || left < minKeys {
 		return
 	}
 	var w keyspace.Warmer

@@ -82,13 +82,13 @@ func setScores(c *call.WriteCall, o zaddOptions) {
 	}
 	var done [zaddOutcomes]int64
 	var score float64
-	says := c.RecordsMutations()
+	recording := c.RecordsMutations()
 	for i := 0; z != nil && i < len(scores); i++ {
 		var what zaddOutcome
 		member := pairs[2*i+1]
 		old, exists := z.Score(member)
 		score, what = o.apply(z, member, old, exists, scores[i], c.Limits())
-		if done[what]++; says {
+		if done[what]++; recording {
 			recordScore(c, &o, member, old, exists, what)
 		}
 	}

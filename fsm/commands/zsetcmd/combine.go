@@ -22,10 +22,10 @@ const (
 // zinput is a sorted set, or a set whose members all have the score 1, or a key
 // that is missing.
 type zinput struct {
-	zset   *keyspace.ZSet
-	set    *keyspace.Set
-	weight float64
-	alike  bool // all members count as if they had the score 1
+	zset       *keyspace.ZSet
+	set        *keyspace.Set
+	weight     float64
+	unitScores bool // all members count as if they had the score 1
 }
 
 func (in *zinput) len() int {
@@ -43,7 +43,7 @@ func (in *zinput) score(member []byte) (float64, bool) {
 	switch {
 	case in.zset != nil:
 		score, ok := in.zset.Score(member)
-		if ok && in.alike {
+		if ok && in.unitScores {
 			score = 1
 		}
 		return score, ok
@@ -56,7 +56,7 @@ func (in *zinput) score(member []byte) (float64, bool) {
 // each calls fn for every member until it returns false.
 func (in *zinput) each(fn func(member []byte, score float64) bool) {
 	switch {
-	case in.zset != nil && in.alike:
+	case in.zset != nil && in.unitScores:
 		in.zset.Range(0, in.zset.Len(), false, func(member []byte, _ float64) bool { return fn(member, 1) })
 	case in.zset != nil:
 		in.zset.Range(0, in.zset.Len(), false, fn)
@@ -77,13 +77,13 @@ func (in *zinput) weighted(score float64) float64 {
 
 // zcombination is an operation with its inputs and options.
 type zcombination struct {
-	op         zoperation
-	inputs     []zinput
-	aggregate  func(a, b float64) float64
-	counts     bool // AGGREGATE COUNT: aggregate sums the weights
-	later      bool // it stands among the options, which redis-server 7.0 refuses even if another one behind it counts
-	withScores bool
-	limit      int64 // for a count: where to stop; 0 for none
+	op           zoperation
+	inputs       []zinput
+	aggregate    func(a, b float64) float64
+	counts       bool // AGGREGATE COUNT: aggregate sums the weights
+	afterRedis70 bool // it stands among the options, which redis-server 7.0 refuses even if another one behind it counts
+	withScores   bool
+	limit        int64 // for a count: where to stop; 0 for none
 }
 
 // aggregateCount is AGGREGATE COUNT, which Redis has had since 8.8, of a combination that has the number of keys at an argument.
@@ -214,10 +214,10 @@ func combinationOptions(c *call.Request, z *zcombination, i int, form zform) boo
 			}
 			z.aggregate, z.counts = aggregates[n].of, aggregates[n].of == nil
 			if z.counts {
-				z.aggregate, z.later = aggregates[0].of, true
+				z.aggregate, z.afterRedis70 = aggregates[0].of, true
 			}
 			for i := range z.inputs {
-				z.inputs[i].alike = z.counts
+				z.inputs[i].unitScores = z.counts
 			}
 		case form == zReply && call.IsWord(a, "WITHSCORES"):
 			z.withScores = true

@@ -113,9 +113,9 @@ func geodist(c *call.ReadCall) {
 
 // replyDistance replies a distance with four decimals.
 func replyDistance(c *call.Request, d float64) {
-	var room [32]byte
+	var scratch [32]byte
 	n := int64(math.RoundToEven(float64(d * 10000))) // never near the end of the range
-	b := strconv.AppendInt(room[:0], n/10000, 10)
+	b := strconv.AppendInt(scratch[:0], n/10000, 10)
 	b = append(b, '.')
 	for rest, unit := n%10000, int64(1000); unit > 0; unit /= 10 {
 		b = append(b, byte('0'+rest/unit%10))
@@ -125,8 +125,8 @@ func replyDistance(c *call.Request, d float64) {
 
 // replyDegrees replies a coordinate with up to 17 decimals.
 func replyDegrees(c *call.Request, f float64) {
-	var room [32]byte
-	b := strconv.AppendFloat(room[:0], f, 'f', 17, 64)
+	var scratch [32]byte
+	b := strconv.AppendFloat(scratch[:0], f, 'f', 17, 64)
 	for b[len(b)-1] == '0' {
 		b = b[:len(b)-1]
 	}
@@ -153,11 +153,11 @@ func geohash(c *call.ReadCall) {
 		return
 	}
 	c.Array(len(c.Args) - 2)
-	var room [16]byte
+	var scratch [16]byte
 	for _, member := range c.Args[2:] {
 		if z != nil {
 			if score, ok := z.Score(member); ok {
-				c.Bulk(geo.AppendText(room[:0], score))
+				c.Bulk(geo.AppendText(scratch[:0], score))
 				continue
 			}
 		}

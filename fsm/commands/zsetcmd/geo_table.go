@@ -37,7 +37,7 @@ var geoCommands = []*call.Command{
 		Syntax:  "key [member [member ...]]",
 		Summary: "Returns the longitudes and latitudes of members.",
 	}},
-	{Read: geosearch, Options: []call.Option{laterPolygon}, Spec: command.Spec{
+	{Read: geosearch, Options: []call.Option{polygonOption}, Spec: command.Spec{
 		Name: "GEOSEARCH", Arity: -7, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "6.2.0", Complexity: geoComplexity,
@@ -46,7 +46,7 @@ var geoCommands = []*call.Command{
 			" [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
 		Summary: "Returns the members inside a circle, a rectangle or a polygon.",
 	}},
-	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []call.Option{laterPolygon}, Spec: command.Spec{
+	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []call.Option{polygonOption}, Spec: command.Spec{
 		Name: "GEOSEARCHSTORE", Arity: -8, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},

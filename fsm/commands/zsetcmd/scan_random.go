@@ -110,8 +110,8 @@ func zrandmember(c *call.ReadCall) {
 
 // randomRepeating replies count members drawn independently of each other.
 func randomRepeating(c *call.ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
-	const least = 6 // bytes that the shortest bulk string takes
-	if count > maxRandomReply/least {
+	const minBulkBytes = 6 // bytes that the shortest bulk string takes
+	if count > maxRandomReply/minBulkBytes {
 		c.Error(call.ErrRange)
 		return
 	}
@@ -120,7 +120,7 @@ func randomRepeating(c *call.ReadCall, z *keyspace.ZSet, count int64, withScores
 	size := 0
 	for range count {
 		member, score := z.ByRank(c.Rand().IntN(z.Len()))
-		if size += least + len(member); size > maxRandomReply {
+		if size += minBulkBytes + len(member); size > maxRandomReply {
 			c.Buf = c.Buf[:mark]
 			c.Error(call.ErrRange)
 			return

@@ -28,7 +28,7 @@ func storeCombination(c *call.WriteCall, name string, op zoperation) {
 	}
 	result := z.result()
 	result.ConvertToListpackIfNeeded(c.Limits())
-	if z.later {
+	if z.afterRedis70 {
 		propagateZSet(c, c.Args[1], result)
 	}
 	storeZSet(c, c.Args[1], result, name)

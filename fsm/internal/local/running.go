@@ -51,11 +51,11 @@ func (t *Turn) Take(s *Script) bool {
 // Give returns the turn.
 func (t *Turn) Give() {
 	t.taken.Store(false)
-	t.look()
+	t.wakeWaiters()
 }
 
-// look has those who wait look again.
-func (t *Turn) look() {
+// wakeWaiters has those who wait look again.
+func (t *Turn) wakeWaiters() {
 	if changed := t.changed.Swap(nil); changed != nil {
 		close(*changed)
 	}
@@ -162,14 +162,14 @@ func (r *Running) Kill(function bool) string {
 // Abort ends a script that can be ended.
 func (s *Script) Abort(r *Running) {
 	s.Stop.Store(true)
-	r.Large.look()
+	r.Large.wakeWaiters()
 }
 
 // EndAll ends the scripts of one group, nil: of all, that can be ended: it has lost
 // its leadership, or closes.
-func (r *Running) EndAll(group *Stats) {
+func (r *Running) EndAll(shard *Stats) {
 	for i := range r.slots {
-		if s := r.slots[i].Load(); s != nil && (group == nil || s.Shard == group) {
+		if s := r.slots[i].Load(); s != nil && (shard == nil || s.Shard == shard) {
 			s.Abort(r)
 		}
 	}

@@ -38,7 +38,7 @@ func sortPart[E any](s []E, first, last, depth int, compare func(a, b *E) int) {
 			}
 			return
 		}
-		less, greater := split(a, compare)
+		less, greater := partition(a, compare)
 		if less > 1 && first < lo+less && last >= lo {
 			sortPart(a[:less], first-lo, last-lo, depth-1, compare)
 		}
@@ -49,9 +49,9 @@ func sortPart[E any](s []E, first, last, depth int, compare func(a, b *E) int) {
 	}
 }
 
-// split brings the elements less than a pivot to the front of a, those greater
+// partition brings the elements less than a pivot to the front of a, those greater
 // than it to the end, and returns how many there are of either.
-func split[E any](a []E, compare func(a, b *E) int) (less, greater int) {
+func partition[E any](a []E, compare func(a, b *E) int) (less, greater int) {
 	n := len(a)
 	p := pivot(a, compare)
 	a[0], a[p] = a[p], a[0]
@@ -87,14 +87,14 @@ func split[E any](a []E, compare func(a, b *E) int) (less, greater int) {
 		i++
 		j--
 	}
-	exchange(a, 0, i, min(left, i-left))
-	exchange(a, i, n, min(right-j, n-1-right))
+	swapRanges(a, 0, i, min(left, i-left))
+	swapRanges(a, i, n, min(right-j, n-1-right))
 	return i - left, right - j
 }
 
-// exchange swaps the k elements from position from on with the k in front of
+// swapRanges swaps the k elements from position from on with the k in front of
 // position end.
-func exchange[E any](a []E, from, end, k int) {
+func swapRanges[E any](a []E, from, end, k int) {
 	for x := range k {
 		a[from+x], a[end-k+x] = a[end-k+x], a[from+x]
 	}

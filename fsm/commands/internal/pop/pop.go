@@ -16,9 +16,9 @@ type Args struct {
 	Count int64
 }
 
-// manyPopArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
+// parseArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
 // begin at argument at, or writes the error. For sorted sets the ends are MIN and MAX.
-func manyPopArgs(c *call.Request, at int, kind keyspace.Kind) (p Args, ok bool) {
+func parseArgs(c *call.Request, at int, kind keyspace.Kind) (p Args, ok bool) {
 	numKeys, ok := c.PositiveArg(at, call.ErrNumKeys)
 	if !ok {
 		return p, false
@@ -67,23 +67,23 @@ func (p Args) first(c *call.WriteCall, take TakeFunc) bool {
 
 // First is LMPOP and ZMPOP.
 func First(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
-	if p, ok := manyPopArgs(&c.Request, 1, kind); ok && !p.first(c, take) {
+	if p, ok := parseArgs(&c.Request, 1, kind); ok && !p.first(c, take) {
 		c.NullArray()
 	}
 }
 
 // ManyWait is what BLMPOP and BZMPOP wait for.
 func ManyWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
-	p, ok := manyPopArgs(&c.Request, 2, kind)
+	p, ok := parseArgs(&c.Request, 2, kind)
 	if !ok {
 		return call.Wait{}, false
 	}
 	timeout, ok := c.TimeoutArg(1)
-	return call.Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: manyPopOnly, One: p.Count == 1}, ok
+	return call.Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: multiPopOnly, One: p.Count == 1}, ok
 }
 
-// manyPopOnly leaves one key of BLMPOP or BZMPOP.
-func manyPopOnly(args [][]byte, key []byte) [][]byte {
+// multiPopOnly leaves one key of BLMPOP or BZMPOP.
+func multiPopOnly(args [][]byte, key []byte) [][]byte {
 	n, _ := keyspace.ParseInt(args[2]) // parsed before
 	return append([][]byte{args[0], args[1], []byte("1"), key}, args[3+n:]...)
 }
@@ -94,7 +94,7 @@ func FirstOrBlock(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
 	if !ok {
 		return
 	}
-	if p, _ := manyPopArgs(&c.Request, 2, kind); !p.first(c, take) && !c.Block(w) {
+	if p, _ := parseArgs(&c.Request, 2, kind); !p.first(c, take) && !c.Block(w) {
 		c.NullArray()
 	}
 }

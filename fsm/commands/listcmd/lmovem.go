@@ -10,17 +10,17 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// manyMove are the arguments of LMOVEM and BLMOVEM.
-type manyMove struct {
+// multiMove are the arguments of LMOVEM and BLMOVEM.
+type multiMove struct {
 	from, to listEnd
 	count    int64
 	exactly  bool // as many or nothing
 	bulk     bool // they keep their order
 }
 
-// manyMoveArgs parses LEFT|RIGHT LEFT|RIGHT, and [COUNT count|EXACTLY count
+// parseMultiMove parses LEFT|RIGHT LEFT|RIGHT, and [COUNT count|EXACTLY count
 // OBO|BULK] from argument at on, or writes the error.
-func manyMoveArgs(c *call.Request, at int) (m manyMove, ok bool) {
+func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 	if m.from, ok = endArg(c, 3); !ok {
 		return m, false
 	}
@@ -45,7 +45,7 @@ func manyMoveArgs(c *call.Request, at int) (m manyMove, ok bool) {
 }
 
 // enough reports whether a list of a length has something to move.
-func (m *manyMove) enough(length int) bool {
+func (m *multiMove) enough(length int) bool {
 	return length > 0 && (!m.exactly || int64(length) >= m.count)
 }
 
@@ -55,7 +55,7 @@ func (m *manyMove) enough(length int) bool {
 // Source: Redis 8.10 docs for LMOVEM. Reply: the elements in the order in which
 // the destination has them, or null if there are none, or fewer than EXACTLY so many.
 func lmovem(c *call.WriteCall) {
-	m, ok := manyMoveArgs(&c.Request, 5)
+	m, ok := parseMultiMove(&c.Request, 5)
 	if !ok {
 		return
 	}
@@ -72,7 +72,7 @@ func lmovem(c *call.WriteCall) {
 }
 
 // move takes the elements out of the first key's list, and then puts them into the second one's, which may be the same.
-func (m *manyMove) move(c *call.WriteCall, src *keyspace.List) {
+func (m *multiMove) move(c *call.WriteCall, src *keyspace.List) {
 	source, destination := c.Args[1], c.Args[2]
 	dst, ok := modifyList(c, destination)
 	if !ok {
@@ -119,7 +119,7 @@ func (e listEnd) pushName() []byte {
 }
 
 func blmovemWait(c *call.ReadCall) (call.Wait, bool) {
-	m, ok := manyMoveArgs(&c.Request, 6)
+	m, ok := parseMultiMove(&c.Request, 6)
 	if !ok {
 		return call.Wait{}, false
 	}
@@ -138,7 +138,7 @@ func blmovem(c *call.WriteCall) {
 	if !ok {
 		return
 	}
-	m, _ := manyMoveArgs(&c.Request, 6)
+	m, _ := parseMultiMove(&c.Request, 6)
 	src, ok := modifyList(c, c.Args[1])
 	switch {
 	case !ok:
@@ -149,10 +149,10 @@ func blmovem(c *call.WriteCall) {
 	}
 }
 
-// manyMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
-func manyMoveNeeds(c *call.ReadCall, _ *call.Command) int64 {
+// multiMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
+func multiMoveNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	e := c.Peek(c.Args[1])
-	m, ok := manyMoveArgs(&c.Request, len(c.Args)-3)
+	m, ok := parseMultiMove(&c.Request, len(c.Args)-3)
 	if !ok || e == nil || e.Kind() != keyspace.KindList || m.count == 1 {
 		return 0
 	}

@@ -44,8 +44,8 @@ const (
 	geoFarthestFirst
 )
 
-// options reports whether the form is that of a GEOSEARCH.
-func (f geoForm) options() bool { return f <= geoSearchStore }
+// isSearch reports whether the form is that of a GEOSEARCH.
+func (f geoForm) isSearch() bool { return f <= geoSearchStore }
 
 // storable reports whether the options STORE and STOREDIST with a key are known.
 func (f geoForm) storable() bool { return f == geoAroundStore || f == geoByMemberStore }
@@ -130,7 +130,7 @@ func geoOption(c *call.Request, q *geoQuery, i int) int {
 func geoArea(c *call.Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
-	case !q.form.options():
+	case !q.form.isSearch():
 	case q.byPolygon && !call.IsWord(a, "BYPOLYGON"): // which has a centre of its own
 	case call.IsWord(a, "FROMMEMBER") && more >= 1 && !q.fromPoint:
 		q.fromMember = true
@@ -165,8 +165,8 @@ func geoArea(c *call.Request, q *geoQuery, i int) int {
 	return 0
 }
 
-// laterPolygon is BYPOLYGON, which came with Valkey 9.0. A member can have the name.
-var laterPolygon = call.Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
+// polygonOption is BYPOLYGON, which came with Valkey 9.0. A member can have the name.
+var polygonOption = call.Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 	for i := 2; i < len(args); i++ {
 		if call.IsWord(args[i], "FROMMEMBER") {
 			i++
@@ -249,9 +249,9 @@ func geoCheck(c *call.Request, q *geoQuery) bool {
 	switch {
 	case q.store != nil && (q.withDist || q.withHash || q.withCoord):
 		c.Error(errGeoStore(q.form == geoSearchStore))
-	case q.form.options() && !q.fromMember && !q.fromPoint && !q.byPolygon:
+	case q.form.isSearch() && !q.fromMember && !q.fromPoint && !q.byPolygon:
 		c.Error(errGeoFrom(call.CString(c.Args[0])))
-	case q.form.options() && !q.byRadius && !q.byBox && !q.byPolygon:
+	case q.form.isSearch() && !q.byRadius && !q.byBox && !q.byPolygon:
 		c.Error(errGeoBy(call.CString(c.Args[0])))
 	case q.any && q.count == 0:
 		c.Error(errGeoAny)

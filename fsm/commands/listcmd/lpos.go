@@ -78,12 +78,12 @@ func parseLposOptions(c *call.ReadCall) (o lposOptions, ok bool) {
 				return o, false
 			}
 		case call.IsWord(option, "COUNT"):
-			if o.count, ok = naturalArg(&c.Request, i+1, errCountNegative); !ok {
+			if o.count, ok = nonNegativeArg(&c.Request, i+1, errCountNegative); !ok {
 				return o, false
 			}
 			o.counted = true
 		case call.IsWord(option, "MAXLEN"):
-			if o.maxLen, ok = naturalArg(&c.Request, i+1, errMaxLenNegative); !ok {
+			if o.maxLen, ok = nonNegativeArg(&c.Request, i+1, errMaxLenNegative); !ok {
 				return o, false
 			}
 		default:

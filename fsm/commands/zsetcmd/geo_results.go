@@ -108,9 +108,9 @@ func replyFound(c *call.Request, q *geoQuery) {
 	}
 }
 
-// geoFound is the result of a search. How far points are away as exactly as Redis has it takes time, and matters only where it is replied or
+// geoResult is the result of a search. How far points are away as exactly as Redis has it takes time, and matters only where it is replied or
 // stored, or where two are about as far.
-type geoFound struct {
+type geoResult struct {
 	finder  *geo.Finder
 	points  []geoPoint
 	members []byte // the members' bytes, one behind the other
@@ -125,10 +125,10 @@ type geoPoint struct {
 	from, to int // of its bytes
 }
 
-func (f *geoFound) member(p *geoPoint) []byte { return f.members[p.from:p.to] }
+func (f *geoResult) member(p *geoPoint) []byte { return f.members[p.from:p.to] }
 
 // distance returns how far a point is.
-func (f *geoFound) distance(p *geoPoint) float64 {
+func (f *geoResult) distance(p *geoPoint) float64 {
 	if !p.known {
 		p.dist, p.known = f.finder.Distance(geo.FromScore(p.score)), true
 	}
@@ -137,14 +137,14 @@ func (f *geoFound) distance(p *geoPoint) float64 {
 
 // find looks through the cells that the shape touches, and sorts and cuts what
 // it finds there.
-func (q *geoQuery) find() (f geoFound) {
+func (q *geoQuery) find() (f geoResult) {
 	if q.zset == nil {
 		return f
 	}
-	var room [9]geo.Span
+	var scratch [9]geo.Span
 	f.finder = geo.NewFinder(&q.shape)
 	full := func() bool { return q.any && int64(len(f.points)) >= q.count }
-	for _, span := range q.shape.Spans(room[:0]) {
+	for _, span := range q.shape.Spans(scratch[:0]) {
 		start, end := q.zset.ScoreSpan(keyspace.ScoreRange{Min: span.From, Max: span.To, MaxExcl: true})
 		q.zset.Range(start, end, false, func(member []byte, score float64) bool {
 			if chord, in := f.finder.Find(geo.FromScore(score)); in {
@@ -165,7 +165,7 @@ func (q *geoQuery) find() (f geoFound) {
 // sort brings the points into order and leaves out those beyond the count.
 // Points of the same distance stay in the order in which they were found, unless
 // some of them are left out: see partialSort.
-func (q *geoQuery) sort(f *geoFound) {
+func (q *geoQuery) sort(f *geoResult) {
 	keep := len(f.points)
 	if q.count > 0 {
 		keep = int(min(int64(keep), q.count))

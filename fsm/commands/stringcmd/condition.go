@@ -42,7 +42,7 @@ func (w *condition) take(word, want []byte) bool {
 	return true
 }
 
-func (w *condition) asked() bool { return w.word != nil }
+func (w *condition) isSet() bool { return w.word != nil }
 
 // valid reports whether what should be a digest is one. Where the key has no string it doesn't matter.
 func (w *condition) valid(c *call.WriteCall, key []byte) bool {
@@ -132,7 +132,7 @@ func delex(c *call.WriteCall) {
 // delete deletes the first key if it meets the condition.
 func (w *condition) delete(c *call.WriteCall) {
 	key := c.Args[1]
-	if w.asked() {
+	if w.isSet() {
 		if met, ok := w.met(c, key); !ok {
 			return
 		} else if !met {

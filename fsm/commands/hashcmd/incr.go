@@ -14,13 +14,13 @@ import (
 // hincrby implements HINCRBY key field increment. Reply: the sum.
 //
 // Source: Redis 7.0 docs for HINCRBY. What makes it fail is in a field that
-// exists, so a hash that growHash created is never left empty.
+// exists, so a hash that ensureHash created is never left empty.
 func hincrby(c *call.WriteCall) {
 	n, ok := c.IntArg(3)
 	if !ok {
 		return
 	}
-	h, ok := growHash(c, c.Args[1])
+	h, ok := ensureHash(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -61,7 +61,7 @@ func hincrbyfloat(c *call.WriteCall) {
 		c.Error(errInfinite)
 		return
 	}
-	h, ok := growHash(c, c.Args[1])
+	h, ok := ensureHash(c, c.Args[1])
 	if !ok {
 		return
 	}
