@@ -9,14 +9,13 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Request is what a command has to do with its client: the arguments, with the readers of options, and the reply. It knows no data.
+// Request holds a command's arguments and its reply writer. It has no access to the data.
 type Request struct {
 	*resp.Writer
-	Args [][]byte // Args[0] is the command's name (a subcommand's name is Args[1])
+	Args [][]byte // Args[0] is the command's name. A subcommand's name is Args[1].
 }
 
-// IsWord reports whether an argument is the word given in upper case, in any
-// case of letters.
+// IsWord reports whether arg equals upper, ignoring case. upper must be in upper case.
 func IsWord(arg []byte, upper string) bool {
 	if len(arg) != len(upper) {
 		return false
@@ -61,7 +60,7 @@ func (c *Request) IntArgIn(i int, lo, hi int64) (int64, bool) {
 	return n, ok
 }
 
-// PositiveArg parses argument i as a number from 1 on, or writes errText.
+// PositiveArg parses argument i as a positive integer, or writes errText.
 func (c *Request) PositiveArg(i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok || n < 1 {
@@ -81,9 +80,9 @@ func (c *ReadCall) DBArg(i int) (int, bool) {
 	return int(n), ok
 }
 
-// TimeoutArg parses argument i as seconds with a fraction, rounded up to ms, or
-// writes the error. What doesn't fit into 64 bits counts as negative, as in
-// Redis 7.0.15, where the conversion overflows.
+// TimeoutArg parses argument i as fractional seconds and rounds up to milliseconds, or writes the
+// error. Unless the call is Strict, a timeout that overflows 64 bits counts as negative, as it does
+// in Redis 7.0.15.
 func (c *ReadCall) TimeoutArg(i int) (ms int64, ok bool) {
 	x, ok := keyspace.ParseExtended(c.Args[i])
 	if !ok {
@@ -102,13 +101,14 @@ func (c *ReadCall) TimeoutArg(i int) (ms int64, ok bool) {
 	return ms, true
 }
 
-// UnusualNumber reports whether a number, if it is one, has white space in front or is hexadecimal.
+// UnusualNumber reports whether b has leading white space or looks hexadecimal. It does not check
+// that b is a number.
 func UnusualNumber(b []byte) bool {
 	return len(b) > 0 && (b[0] == ' ' || b[0] >= '\t' && b[0] <= '\r') || bytes.ContainsAny(b, "xX")
 }
 
-// Help replies the lines of a container's HELP: subcommands and what they do,
-// by turns. The first and last lines are the same for every container.
+// Help writes the reply to a HELP subcommand. pairs alternates between a subcommand's syntax and
+// its description. Help adds the standard first and last lines.
 func (c *Request) Help(container string, pairs ...string) {
 	for i := 1; i < len(pairs); i += 2 {
 		pairs[i] = "    " + pairs[i]
@@ -116,7 +116,7 @@ func (c *Request) Help(container string, pairs ...string) {
 	c.HelpLines(container, pairs...)
 }
 
-// HelpLines is help with lines that are indented already.
+// HelpLines is like Help, for lines that are already indented.
 func (c *Request) HelpLines(container string, lines ...string) {
 	c.Array(len(lines) + 3)
 	c.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")

@@ -2,6 +2,7 @@ package call
 
 import "strings"
 
+// Error replies that several command families share. Their texts are those of Redis.
 const (
 	ErrWrongType       = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	ErrNotInteger      = "ERR value is not an integer or out of range"
@@ -21,20 +22,20 @@ const (
 	ErrCount           = "ERR count should be greater than 0"
 	ErrRange           = "ERR value is out of range"
 	ErrNumKeysArgs     = "ERR Number of keys can't be greater than number of args"
-	// ErrReplyLimit has no counterpart in Redis: see ReadCall.repeat.
+	// ErrReplyLimit has no counterpart in Redis. See ReadCall.ReplyRepeated.
 	ErrReplyLimit = "ERR the reply would exceed proto-max-bulk-len"
 )
 
-// ErrExpireTime is the reply to an expiry that overflows or must not be
-// negative; name is the command's in lower case.
+// ErrExpireTime returns the error reply for an expiry that is out of range. name is the command's
+// name in lower case.
 func ErrExpireTime(name string) string { return "ERR invalid expire time in '" + name + "' command" }
 
-// ErrArity is the reply to a wrong number of arguments where the arity of the
-// table can't say it (MSET); name is the command's in lower case.
+// ErrArity returns the error reply for a wrong number of arguments. It is for rules that Spec.Arity
+// cannot express, such as the pairs of MSET. name is the command's name in lower case.
 func ErrArity(name string) string {
 	return "ERR wrong number of arguments for '" + name + "' command"
 }
 
-// ErrFormat finishes the text of an error that ends in a client's argument:
-// Redis cuts line breaks off its end.
+// ErrFormat trims trailing line breaks, as Redis does, from an error that ends with a client's
+// argument.
 func ErrFormat(text string) string { return strings.TrimRight(text, "\r\n") }

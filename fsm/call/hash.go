@@ -8,22 +8,23 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// LiveHash is a hash as a read sees it.
+// LiveHash is a view of a hash that hides expired fields, which a read cannot delete.
 type LiveHash struct {
 	*keyspace.Hash
 	c          *ReadCall
-	hasExpired bool // fields that are there don't count any more
+	hasExpired bool // The hash contains expired fields.
 
-	expired      []int // their positions, if looked is true
+	expired      []int // The positions of those fields, if expiredKnown is set.
 	expiredKnown bool
 }
 
+// LiveHash returns a view of h without the fields that have expired at the time of the call.
 func (c *ReadCall) LiveHash(h *keyspace.Hash) LiveHash {
 	at := h.NextExpiry()
 	return LiveHash{Hash: h, c: c, hasExpired: at != 0 && c.Passed(at)}
 }
 
-// allExpired reports whether all fields are due: the key is gone then.
+// allExpired reports whether all fields have expired, in which case the key counts as missing.
 func (l *LiveHash) allExpired() bool {
 	if !l.hasExpired || l.Volatile() < l.Hash.Len() {
 		return false
@@ -50,12 +51,12 @@ func (l *LiveHash) Get(field []byte, scratch *listpack.Scratch) (value []byte, o
 	return l.Hash.Get(field, scratch)
 }
 
-// Has reports whether a field is there.
+// Has reports whether a field exists.
 func (l *LiveHash) Has(field []byte) bool {
 	return l.Hash.Has(field) && (!l.hasExpired || !l.c.Expired(l.ExpireAt(field)))
 }
 
-// Reply replies the value of a field, or null.
+// Reply replies with the value of a field, or null.
 func (l *LiveHash) Reply(field []byte) {
 	var scratch listpack.Scratch
 	if value, ok := l.Get(field, &scratch); ok {
@@ -65,12 +66,13 @@ func (l *LiveHash) Reply(field []byte) {
 	}
 }
 
-// At returns the field and value at position i of those that are left.
+// At returns the field and value at position i, counting only fields that have not expired.
 func (l *LiveHash) At(i int, scratch *keyspace.HashScratch) (field, value []byte) {
 	if l.hasExpired && !l.expiredKnown {
 		l.expired, l.expiredKnown = l.Due(l.c.Now()), true
 	}
-	// The due fields up to there push it back: their number is the first for which as many fields are left in front of the next due one.
+	// Skip n expired fields, where n is the smallest number for which more than i live fields
+	// precede the next expired one.
 	i += sort.Search(len(l.expired), func(n int) bool { return l.expired[n]-n > i })
 	return l.Hash.At(i, scratch)
 }
@@ -84,7 +86,7 @@ func (l *LiveHash) Each(fn func(field, value []byte) bool) {
 	l.EachTimed(func(field, value []byte, at int64) bool { return l.c.Expired(at) || fn(field, value) })
 }
 
-// Scan is keyspace.Hash.Scan.
+// Scan is like keyspace.Hash.Scan, but skips expired fields.
 func (l *LiveHash) Scan(cursor uint64, count int, fn func(field, value []byte)) uint64 {
 	return l.Hash.Scan(cursor, count, func(field, value []byte) {
 		if !l.hasExpired || !l.c.Expired(l.ExpireAt(field)) {
@@ -93,7 +95,7 @@ func (l *LiveHash) Scan(cursor uint64, count int, fn func(field, value []byte)) 
 	})
 }
 
-// PropagateFieldExpiry notes as an effect that fields expire at a time.
+// PropagateFieldExpiry propagates an HPEXPIREAT that makes fields expire at the given time.
 func (c *WriteCall) PropagateFieldExpiry(key []byte, at int64, fields ...[]byte) {
 	if c.Propagating() {
 		effect := [][]byte{[]byte("HPEXPIREAT"), key, strconv.AppendInt(nil, at, 10), []byte("FIELDS"), strconv.AppendInt(nil, int64(len(fields)), 10)}
@@ -101,7 +103,7 @@ func (c *WriteCall) PropagateFieldExpiry(key []byte, at int64, fields ...[]byte)
 	}
 }
 
-// PropagateFieldExpiries notes when fields of a hash expire, if they do.
+// PropagateFieldExpiries propagates the current expiry of each of the fields that has one.
 func (c *WriteCall) PropagateFieldExpiries(key []byte, h *keyspace.Hash, fields [][]byte) {
 	for from := 0; from < len(fields); {
 		at, to := h.ExpireAt(fields[from]), from+1

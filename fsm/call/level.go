@@ -6,21 +6,21 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Option is a word that a command takes as an option from a feature level on.
+// Option describes a command option that requires a feature level.
 type Option struct {
-	Word  string // upper case
-	From  int    // the first argument that can be it: what stands before is a key or a value
+	Word  string // The keyword, in upper case.
+	From  int    // Its first possible index. Earlier arguments are keys or values.
 	Level rules.Level
 
-	// In reports whether args have the option, for one whose word can also be a key or a value behind From, or that is no word;
-	// nil: the word is enough.
+	// In reports whether args use the option. Set it if a key or value after From could equal Word,
+	// or if the option has no keyword. If it is nil, any occurrence of Word counts.
 	In func(args [][]byte) bool
-	// End returns the argument behind the last one that can be it, where others follow that can be any word; nil: none do.
+	// End returns the index at which the options end. Set it if arbitrary values follow them.
 	End func(args [][]byte) int
 }
 
-// CheckLevel returns a *rules.NeededError if the command, or one of its options among args, needs a higher feature level
-// than at. name is what the error calls the command.
+// CheckLevel returns a *rules.NeededError if the command, or an option in args, needs a feature
+// level above at. name is the command's name in the error.
 func (c *Command) CheckLevel(name string, args [][]byte, at rules.Level) error {
 	if c.Level > at {
 		return &rules.NeededError{What: name, Level: c.Level, Now: at}
@@ -31,12 +31,13 @@ func (c *Command) CheckLevel(name string, args [][]byte, at rules.Level) error {
 	return nil
 }
 
-// LaterThan reports whether CheckLevel can return an error at a level. All commands are checked, so the usual answer costs nothing.
+// LaterThan reports whether CheckLevel can fail at the given level. It is a fast path, because
+// every command is checked.
 func (c *Command) LaterThan(at rules.Level) bool {
 	return at < rules.Newest && (c.Level > rules.First || c.Options != nil)
 }
 
-// LaterOption returns an option among args that isn't known yet at a level, or nil.
+// LaterOption returns an option in args that needs a feature level above at, or nil.
 func (c *Command) LaterOption(args [][]byte, at rules.Level) *Option {
 	if at >= rules.Newest {
 		return nil

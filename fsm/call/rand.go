@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Rand draws numbers from the seed of an entry: the same on every replica.
-// The generator is splitmix64. It is for choosing elements, not for secrets.
+// Rand generates random numbers from the seed of a log entry, so they are the same on all replicas.
+// It uses splitmix64, which is suitable for choosing elements but not for secrets.
 type Rand struct{ state uint64 }
 
 // NewRand returns a generator that starts at seed.
@@ -31,23 +31,22 @@ func (r *Rand) IntN(n int) int {
 	return int(hi)
 }
 
-// Sample calls visit with k different numbers from [0, n), 0 <= k <= n. Every
-// choice of k numbers is equally likely, not every order of them. It draws k
-// times (Robert Floyd's algorithm) and takes memory for k numbers or n bits,
-// whichever is less.
+// Sample calls visit with k distinct numbers from [0, n), where 0 <= k <= n. All subsets are
+// equally likely, but not all orders. It uses Robert Floyd's algorithm, which consumes k random
+// numbers, and needs memory for k numbers or n bits, whichever is less.
 func (r *Rand) Sample(n, k int, visit func(i int)) {
 	has, add := newIndexSet(n, k)
 	for i := n - k; i < n; i++ {
 		pick := r.IntN(i + 1)
 		if has(pick) {
-			pick = i // i itself can't have been drawn before
+			pick = i // i cannot have been chosen yet.
 		}
 		add(pick)
 		visit(pick)
 	}
 }
 
-// mapBits is about what a number in a map takes, in bits.
+// mapBits is the approximate size in bits of one map entry.
 const mapBits = 256
 
 // newIndexSet returns an empty set for k numbers below n.
@@ -63,13 +62,12 @@ func newIndexSet(n, k int) (has func(i int) bool, add func(i int)) {
 // EmptyBulk is the size in bytes of the shortest bulk string in a reply.
 const EmptyBulk = len("$0\r\n\r\n")
 
-// ReplyRepeated replies an array of count draws with repetition, count > 0: one writes
-// a draw, which adds each elements to the array.
+// ReplyRepeated replies with an array of count random picks that may repeat. count must be
+// positive. Each call of draw writes one pick, which consists of perDraw array elements.
 //
-// A count with repetition is the one place where a few bytes from a client ask
-// for a reply of any size. Redis begins to write it and runs out of memory; here
-// a reply of more than proto-max-bulk-len bytes (512 MiB by default), which no
-// single value may exceed either, is refused with an error and nothing else.
+// Such a count lets a tiny request ask for a reply of any size. Redis starts to write the reply and
+// runs out of memory. ReplyRepeated instead writes only an error if the reply would exceed
+// proto-max-bulk-len (512 MiB by default), which is also the limit for a single value.
 func (c *ReadCall) ReplyRepeated(count int64, perDraw int, draw func()) {
 	limit := c.Limits().ProtoMaxBulkLen
 	if count > int64(limit/(perDraw*EmptyBulk)) {
@@ -81,7 +79,7 @@ func (c *ReadCall) ReplyRepeated(count int64, perDraw int, draw func()) {
 	for range count {
 		draw()
 		if len(c.Buf)-mark > limit {
-			c.Buf = slices.Clone(c.Buf[:mark]) // lets go of the rest
+			c.Buf = slices.Clone(c.Buf[:mark]) // Release the large buffer.
 			c.Error(ErrReplyLimit)
 			return
 		}

@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// ScanOptions are the options of SCAN and of the scans of collections.
+// ScanOptions are the options of SCAN, HSCAN, SSCAN and ZSCAN.
 type ScanOptions struct {
-	Match []byte // nil: everything
-	Count int    // how many elements to visit, at least 1
-	Type  []byte // nil: any type
+	Match []byte // The glob pattern. Nil matches everything.
+	Count int    // The number of elements to visit, at least 1.
+	Type  []byte // The type name. Nil matches any type.
 
-	KeysOnly bool // neither the values of fields nor the scores of members
+	KeysOnly bool // Omit the values of fields, or the scores of members.
 }
 
-// LoneScanOption is an option of a scan of a collection that has no value, among others that have one.
+// LoneScanOption describes an option of HSCAN or ZSCAN that, unlike the others, takes no value.
 func LoneScanOption(word string) Option {
 	return Option{Word: word, From: 3, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 		for i := 3; i < len(args); i += 2 {
@@ -32,7 +32,7 @@ func LoneScanOption(word string) Option {
 
 // ScanCursor parses argument i as a cursor like C's strtoul, or writes the error.
 func (c *ReadCall) ScanCursor(i int) (uint64, bool) {
-	// strtoul stops at a zero byte, and takes nothing at all for zero.
+	// strtoul stops at a zero byte, and parses an empty string as zero.
 	digits, negative := CString(c.Args[i]), false
 	if c.Strict() && (digits == "" || digits[0] == '-') {
 		c.Error(ErrCursor)
@@ -56,8 +56,9 @@ func (c *ReadCall) ScanCursor(i int) (uint64, bool) {
 	return n, true
 }
 
-// ScanOptions parses the options from argument i on, or writes the error. own is the one that a command has beside the others: TYPE is for
-// SCAN itself, NOVALUES for HSCAN, NOSCORES for ZSCAN.
+// ScanOptions parses the options starting at argument i, or writes the error. own is the option
+// that the command accepts besides MATCH and COUNT: TYPE for SCAN, NOVALUES for HSCAN, or NOSCORES
+// for ZSCAN.
 func (c *Request) ScanOptions(i int, own string) (o ScanOptions, ok bool) {
 	o.Count = 10
 	for ; i < len(c.Args); i += 2 {
@@ -81,7 +82,7 @@ func (c *Request) ScanOptions(i int, own string) (o ScanOptions, ok bool) {
 			o.Type = c.Args[i+1]
 		case own != "" && own != "TYPE" && IsWord(a, own):
 			o.KeysOnly = true
-			i-- // it has no argument
+			i-- // This option takes no value.
 		default:
 			c.Error(ErrSyntax)
 			return o, false
@@ -95,8 +96,7 @@ func (o *ScanOptions) Matches(element []byte) bool {
 	return o.Match == nil || glob.Match(o.Match, element, false)
 }
 
-// ReplyScan replies the next cursor and the n elements that were written to
-// found.
+// ReplyScan replies with the next cursor and the n elements that were written to found.
 func (c *Request) ReplyScan(next uint64, n int, found *resp.Writer) {
 	var digits [20]byte
 	c.Array(2)

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// fieldExpiryCommands are the commands on the expiries of fields. Where Redis 7.4 and Valkey 9.0 differ it is Valkey's way.
+// fieldExpiryCommands read and change the expiry of fields. They follow Valkey 9.0 where it differs
+// from Redis 7.4.
 var fieldExpiryCommands = []*call.Command{
 	expireCommand("HEXPIRE", "seconds", "Sets the expiry of fields of a hash to a number of seconds from now.", hexpire, logHexpire),
 	expireCommand("HPEXPIRE", "milliseconds", "Sets the expiry of fields of a hash to a number of milliseconds from now.", hpexpire, logHexpire),
@@ -50,8 +51,9 @@ func ttlCommand(name, summary string, read func(*call.ReadCall)) *call.Command {
 	}}
 }
 
-// findFields returns what follows "FIELDS numfields" in args, which has to be as many times each as numfields says, and where that word is.
-// Options stand between from and there.
+// findFields searches args for "FIELDS numfields", starting at the first option, args[from]. It
+// returns the remaining arguments and the index of FIELDS. There must be argsPerField arguments for
+// each field.
 func findFields(args [][]byte, from, argsPerField int) (fields [][]byte, at int, errText string) {
 	at = from
 	for at < len(args)-1 && !call.IsWord(args[at], "FIELDS") {
@@ -83,7 +85,7 @@ func hexpireat(c *call.WriteCall) { expireFields(c, "hexpireat", true, 0) }
 // hpexpireat implements HPEXPIREAT, whose time is a Unix time in milliseconds.
 func hpexpireat(c *call.WriteCall) { expireFields(c, "hpexpireat", false, 0) }
 
-// parseHexpire reads the arguments of the four commands: the time counts from base.
+// parseHexpire parses the arguments of HEXPIRE and its variants. The time is relative to base.
 func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields [][]byte, cond expiry.Condition, at int64, errText string) {
 	fields, end, errText := findFields(args, 3, 1)
 	if end < len(args)-1 {
@@ -99,7 +101,7 @@ func parseHexpire(args [][]byte, name string, seconds bool, base int64) (fields 
 	return fields, cond, at, errText
 }
 
-// fieldTimeArg is expiryTime for fields, which takes no time below zero.
+// fieldTimeArg is like expiry.Time, but rejects negative times.
 func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, errText string) {
 	if n, ok := keyspace.ParseInt(arg); ok && n < 0 {
 		return 0, call.ErrExpireTime(name)
@@ -107,10 +109,11 @@ func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, 
 	return expiry.Time(arg, seconds, base, name)
 }
 
-// expireFields is what the four share.
+// expireFields implements HEXPIRE and its variants. Reply for each field: 1 if the expiry was set,
+// 2 if it has passed and the field was deleted, 0 if the condition was not met, or -2 if the field
+// is missing.
 //
-// Source: Valkey 9.0 docs for HEXPIRE. Reply for each field: 1 if the expiry was set, 2 if it is past and the field was deleted, 0 if an
-// option forbade it, -2 if there is no such field.
+// Source: Valkey 9.0 docs for HEXPIRE.
 func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
 	fields, cond, at, errText := parseHexpire(c.Args, name, seconds, base)
 	if errText != "" {
@@ -151,7 +154,8 @@ func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
 	announceExpiry(c, key, h, changed, at)
 }
 
-// announceExpiry announces that fields of a hash have got an expiry, or are deleted because that is past.
+// announceExpiry announces and propagates the new expiry of fields, or their deletion if that time
+// has passed.
 func announceExpiry(c *call.WriteCall, key []byte, h *keyspace.Hash, changed [][]byte, at int64) {
 	switch {
 	case len(changed) == 0:
@@ -179,8 +183,8 @@ func logHexpire(args [][]byte, now int64) [][]byte {
 	return append(out, args[3:]...)
 }
 
-// hpersist implements HPERSIST key FIELDS numfields field [field ...]. Reply for each field: 1 if it had an expiry, -1 if it hadn't, -2 if
-// there is none.
+// hpersist implements HPERSIST key FIELDS numfields field [field ...]. Reply for each field: 1 if
+// its expiry was removed, -1 if it had none, or -2 if the field is missing.
 func hpersist(c *call.WriteCall) {
 	key, e, fields, ok := beginFieldReplies(c)
 	if !ok {
@@ -202,7 +206,7 @@ func hpersist(c *call.WriteCall) {
 	announcePersist(c, key, changed)
 }
 
-// announcePersist announces that fields of a hash don't expire any more.
+// announcePersist announces and propagates that fields no longer expire.
 func announcePersist(c *call.WriteCall, key []byte, changed [][]byte) {
 	if len(changed) == 0 {
 		return
@@ -215,8 +219,9 @@ func announcePersist(c *call.WriteCall, key []byte, changed [][]byte) {
 	c.AddChanges(len(changed) - 1)
 }
 
-// beginFieldReplies returns the hash at the key of a command that has no options, nil if there is none, and its fields, and begins an array with a
-// reply for each of these. False: the reply is an error.
+// beginFieldReplies parses a command without options, looks up its hash, and starts a reply array
+// with one element per field. e is nil if the key is missing. It returns false if it has written an
+// error.
 func beginFieldReplies(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields [][]byte, ok bool) {
 	fields, errText := fieldsAfterKey(&c.ReadCall, errNumFields)
 	if errText != "" {
@@ -230,7 +235,8 @@ func beginFieldReplies(c *call.WriteCall) (key []byte, e *keyspace.Entry, fields
 	return key, e, fields, ok
 }
 
-// fieldsAfterKey returns the fields of a command that has no options: "FIELDS numfields" stands behind the key.
+// fieldsAfterKey returns the fields of a command in which "FIELDS numfields" directly follows the
+// key.
 func fieldsAfterKey(c *call.ReadCall, errNumber string) (fields [][]byte, errText string) {
 	args := c.Args
 	if !call.IsWord(args[2], "FIELDS") && c.Level().Has(rules.FieldsWord) {
@@ -246,7 +252,8 @@ func fieldsAfterKey(c *call.ReadCall, errNumber string) (fields [][]byte, errTex
 	return fields, ""
 }
 
-// httl implements HTTL key FIELDS numfields field [field ...]. Reply for each field: seconds, -1 without an expiry, -2 without a field.
+// httl implements HTTL key FIELDS numfields field [field ...]. Reply for each field: the remaining
+// seconds, -1 if it has no expiry, or -2 if it is missing.
 func httl(c *call.ReadCall) { replyFieldTimes(c, c.Now(), true) }
 
 // hpttl implements HPTTL; see httl.
@@ -258,7 +265,8 @@ func hexpiretime(c *call.ReadCall) { replyFieldTimes(c, 0, true) }
 // hpexpiretime implements HPEXPIRETIME; see httl.
 func hpexpiretime(c *call.ReadCall) { replyFieldTimes(c, 0, false) }
 
-// replyFieldTimes replies how long after base (Unix ms) fields expire. Seconds are rounded to the nearest.
+// replyFieldTimes replies with each field's expiry relative to base (Unix ms). Seconds are rounded
+// to the nearest integer.
 func replyFieldTimes(c *call.ReadCall, base int64, seconds bool) {
 	fields, errText := fieldsAfterKey(c, call.ErrSyntax)
 	if errText != "" {
@@ -278,7 +286,7 @@ func replyFieldTimes(c *call.ReadCall, base int64, seconds bool) {
 		case at == 0:
 			c.Int(-1)
 		case seconds:
-			c.Int(int64((uint64(max(at-base, 0)) + 500) / 1000)) // the sum may not fit
+			c.Int(int64((uint64(max(at-base, 0)) + 500) / 1000)) // The sum may overflow int64.
 		default:
 			c.Int(max(at-base, 0))
 		}

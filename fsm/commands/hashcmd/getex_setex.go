@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// fieldCommands get and set fields together with their expiry, or take them out.
+// fieldCommands read or write fields, and also change their expiry or delete them.
 var fieldCommands = []*call.Command{
 	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Spec: command.Spec{
 		Name: "HGETEX", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
@@ -36,13 +36,14 @@ var fieldCommands = []*call.Command{
 	}},
 }
 
-// fieldOptions are the options of HGETEX and HSETEX: those of SET, and two about fields.
+// fieldOptions are the options of HGETEX and HSETEX: those of SET, plus FNX and FXX.
 type fieldOptions struct {
 	expiry.Options
 	fnx, fxx bool
 }
 
-// parseFieldOptions reads options, or reports false on a syntax error. set says that they are those of HSETEX.
+// parseFieldOptions parses the options of HSETEX if set is true, and otherwise those of HGETEX. It
+// returns false on a syntax error.
 func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 	others := make([][]byte, 0, 4)
 	for i := 0; i < len(args); i++ {
@@ -51,7 +52,7 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 			o.fnx = true
 		case set && call.IsWord(a, "FXX") && !o.fnx:
 			o.fxx = true
-		case expiry.Word(a) != "" && i+1 < len(args): // its number isn't looked at here
+		case expiry.Word(a) != "" && i+1 < len(args): // The number is validated later.
 			others = append(others, a, args[i+1])
 			i++
 		default:
@@ -66,7 +67,8 @@ func parseFieldOptions(args [][]byte, set bool) (o fieldOptions, ok bool) {
 	return o, ok
 }
 
-// parseFields reads the arguments of HGETEX, which has one for each field, or of HSETEX, which has two. It returns where "FIELDS" is, too.
+// parseFields parses the arguments of HGETEX (one per field) or HSETEX (two per field). at is the
+// index of FIELDS.
 func parseFields(args [][]byte, argsPerField int) (fields [][]byte, o fieldOptions, at int, errText string) {
 	fields, at, errText = findFields(args, 2, argsPerField)
 	if at < len(args)-1 {
@@ -78,7 +80,7 @@ func parseFields(args [][]byte, argsPerField int) (fields [][]byte, o fieldOptio
 	return fields, o, at, errText
 }
 
-// fieldExpiry returns the expiry that options ask for in Unix milliseconds, 0 for none.
+// fieldExpiry returns the requested expiry in Unix milliseconds, or 0 if there is none.
 func (o *fieldOptions) fieldExpiry(now int64, name string) (at int64, errText string) {
 	if o.Number == nil {
 		return 0, ""
@@ -139,13 +141,13 @@ func hgetex(c *call.WriteCall) {
 	}
 }
 
-// logHgetex makes the expiry of a HGETEX absolute.
+// logHgetex makes the expiry of HGETEX absolute.
 func logHgetex(args [][]byte, now int64) [][]byte { return withAbsoluteExpiry(args, now, 1) }
 
-// logHsetex makes that of a HSETEX absolute.
+// logHsetex makes the expiry of HSETEX absolute.
 func logHsetex(args [][]byte, now int64) [][]byte { return withAbsoluteExpiry(args, now, 2) }
 
-// withAbsoluteExpiry makes the expiry absolute of a command that has each arguments for a field.
+// withAbsoluteExpiry replaces EX or PX with PXAT in the arguments of HGETEX or HSETEX.
 func withAbsoluteExpiry(args [][]byte, now int64, argsPerField int) [][]byte {
 	_, o, end, errText := parseFields(args, argsPerField)
 	if errText != "" || o.Number == nil || !o.Relative {
@@ -158,7 +160,7 @@ func withAbsoluteExpiry(args [][]byte, now int64, argsPerField int) [][]byte {
 	out := append(make([][]byte, 0, len(args)), args[:2]...)
 	for i := 2; i < end; i++ {
 		if expiry.Word(args[i]) != "" {
-			i++ // the last one counts
+			i++ // Drop every occurrence. The last one has determined at.
 			continue
 		}
 		out = append(out, args[i])
@@ -167,8 +169,8 @@ func withAbsoluteExpiry(args [][]byte, now int64, argsPerField int) [][]byte {
 	return append(out, args[end:]...)
 }
 
-// hsetex implements HSETEX. Reply: 1 if all fields were set, 0 if an option forbade it for one of them. With an expiry that is past they are
-// deleted.
+// hsetex implements HSETEX. Reply: 1 if all fields were set, or 0 if a condition was not met. An
+// expiry in the past deletes the fields.
 //
 // Source: Valkey 9.0 docs for HSETEX.
 func hsetex(c *call.WriteCall) {
@@ -202,9 +204,9 @@ func hsetex(c *call.WriteCall) {
 	c.Int(1)
 }
 
-// setExpiring sets fields that expire at a time, 0 for none.
+// setExpiring sets fields and their expiry. Zero means no expiry.
 func setExpiring(c *call.WriteCall, key []byte, pairs [][]byte, at int64, o *fieldOptions) {
-	h, _ := ensureHash(c, key) // the type was looked at
+	h, _ := ensureHash(c, key) // The caller has checked the type.
 	past := at != 0 && c.Passed(at)
 	if !past {
 		h.TryConvert(pairs, c.Limits())
@@ -242,7 +244,8 @@ func setExpiring(c *call.WriteCall, key []byte, pairs [][]byte, at int64, o *fie
 	}
 }
 
-// hgetdel implements HGETDEL key FIELDS numfields field [field ...]. Reply: the value of each field, or null.
+// hgetdel implements HGETDEL key FIELDS numfields field [field ...]. Reply: the value of each
+// field, or null.
 //
 // Source: Valkey 9.1 docs for HGETDEL.
 func hgetdel(c *call.WriteCall) {
@@ -269,7 +272,7 @@ func hgetdel(c *call.WriteCall) {
 	}
 }
 
-// propagateFields notes as an effect that fields of a hash, with their values in pairs, were set as they are now.
+// propagateFields propagates the fields and values in pairs, followed by their current expiries.
 func propagateFields(c *call.WriteCall, key []byte, h *keyspace.Hash, pairs [][]byte) {
 	if !c.Propagating() {
 		return

@@ -17,8 +17,7 @@ var (
 	wordPXAT = []byte("PXAT")
 )
 
-// hashCommands are the commands on hashes. Handlers that need room of their own
-// stand in the other cmd_hash files.
+// hashCommands are the basic hash commands.
 var hashCommands = []*call.Command{
 	{Write: hset, InPlace: hsetInPlace, Mutations: hsetMutations, Spec: command.Spec{
 		Name: "HSET", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Hash,
@@ -140,11 +139,11 @@ var hashCommands = []*call.Command{
 	}},
 }
 
-// emptyHash stands for a missing key in reads. It is never written to.
+// emptyHash represents a missing key in reads. It must not be changed.
 var emptyHash keyspace.Hash
 
-// readHash returns the hash at key, an empty one if the key is missing, or
-// false after it has written WRONGTYPE.
+// readHash returns the hash at key, an empty one if the key is missing, or false if it has written
+// WRONGTYPE.
 func readHash(c *call.ReadCall, key []byte) (call.LiveHash, bool) {
 	e, ok := c.FindKind(key, keyspace.KindHash)
 	if e == nil {
@@ -153,9 +152,8 @@ func readHash(c *call.ReadCall, key []byte) (call.LiveHash, bool) {
 	return c.LiveHash(e.Hash()), true
 }
 
-// ensureHash returns the hash at key to put something into. A missing one is
-// created: whoever calls it goes on to set a field. It returns false after it
-// has written WRONGTYPE.
+// ensureHash returns the hash at key, ready to be changed. It creates a missing hash, so the caller
+// must then set a field. It returns false if it has written WRONGTYPE.
 func ensureHash(c *call.WriteCall, key []byte) (*keyspace.Hash, bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindHash)
 	if !ok {
@@ -184,8 +182,8 @@ func hmset(c *call.WriteCall) {
 	}
 }
 
-// setFields sets the fields that the arguments name and counts the new ones,
-// or writes an error. All arguments together decide about the encoding.
+// setFields sets the fields in the arguments and returns how many are new, or writes an error. It
+// chooses the encoding from all arguments before it sets any field.
 func setFields(c *call.WriteCall, name string) (added int, ok bool) {
 	if len(c.Args)%2 != 0 {
 		c.Error(call.ErrArity(name))
@@ -231,8 +229,8 @@ func hget(c *call.ReadCall) {
 	}
 }
 
-// hmget implements HMGET key field [field ...]. A missing field replies null in
-// its place.
+// hmget implements HMGET key field [field ...]. Reply: the value of each field, or null if it is
+// missing.
 func hmget(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
@@ -244,7 +242,7 @@ func hmget(c *call.ReadCall) {
 	}
 }
 
-// hgetall implements HGETALL key. Reply: a map, which RESP2 has flat.
+// hgetall implements HGETALL key. Reply: a map, or a flat array in RESP2.
 func hgetall(c *call.ReadCall) {
 	h, ok := readHash(c, c.Args[1])
 	if !ok {
@@ -307,8 +305,7 @@ func hexists(c *call.ReadCall) {
 	}
 }
 
-// hdel implements HDEL key field [field ...]. Reply: the number of fields that
-// were there.
+// hdel implements HDEL key field [field ...]. Reply: the number of deleted fields.
 func hdel(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindHash)
@@ -331,12 +328,13 @@ func hdel(c *call.WriteCall) {
 	c.Int(int64(deleted))
 }
 
-// hsetInPlace is for commands that give fields values.
+// hsetInPlace reports whether HSET or HMSET only overwrites values that are at least as long as the
+// new ones.
 func hsetInPlace(c *call.ReadCall) bool {
 	var scratch listpack.Scratch
 	h := c.Peek(c.Args[1])
 	if h == nil || h.Kind() != keyspace.KindHash {
-		return h != nil // the error needs nothing
+		return h != nil // A WRONGTYPE error needs no memory.
 	}
 	for i := 2; i+1 < len(c.Args); i += 2 {
 		if old, ok := h.Hash().Get(c.Args[i], &scratch); !ok || len(old) < len(c.Args[i+1]) {

@@ -13,8 +13,9 @@ import (
 
 // hincrby implements HINCRBY key field increment. Reply: the sum.
 //
-// Source: Redis 7.0 docs for HINCRBY. What makes it fail is in a field that
-// exists, so a hash that ensureHash created is never left empty.
+// After the lookup, only an existing field can cause an error, so a new hash is never left empty.
+//
+// Source: Redis 7.0 docs for HINCRBY.
 func hincrby(c *call.WriteCall) {
 	n, ok := c.IntArg(3)
 	if !ok {
@@ -46,11 +47,13 @@ func hincrby(c *call.WriteCall) {
 	c.Int(old + n)
 }
 
-// hincrbyfloat implements HINCRBYFLOAT key field increment. Reply: the sum as
-// text, which is also the new value.
+// hincrbyfloat implements HINCRBYFLOAT key field increment. Reply: the sum as text, which is also
+// the new value.
 //
-// Source: Redis 7.0 docs for HINCRBYFLOAT; see incrbyfloat for the arithmetic
-// and hincrby for when it fails.
+// See keyspace.Extended for the arithmetic. As in hincrby, a new hash is never left empty.
+//
+// Source: Redis 7.0 docs for HINCRBYFLOAT; see incrbyfloat for the arithmetic and hincrby for when
+// it fails.
 func hincrbyfloat(c *call.WriteCall) {
 	incr, ok := keyspace.ParseExtended(c.Args[3])
 	if !ok {
@@ -87,7 +90,8 @@ func hincrbyfloat(c *call.WriteCall) {
 	h.SetExpiring(c.Args[2], sum, at, c.Limits())
 	c.Changed('h', "hincrbyfloat", c.Args[1])
 	if c.Propagating() {
-		c.Propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum)) // a copy, so that buf stays on the stack
+		// The copy keeps buf on the stack.
+		c.Propagate([]byte("HSET"), c.Args[1], c.Args[2], bytes.Clone(sum))
 	}
 	if at != 0 {
 		c.PropagateFieldExpiry(c.Args[1], at, c.Args[2])
@@ -95,7 +99,7 @@ func hincrbyfloat(c *call.WriteCall) {
 	c.Bulk(sum)
 }
 
-// hincrbyInPlace is for commands that change the number in a field.
+// hincrbyInPlace reports whether HINCRBY or HINCRBYFLOAT is certain not to add a field.
 func hincrbyInPlace(c *call.ReadCall) bool {
 	h := c.Peek(c.Args[1])
 	return h != nil && (h.Kind() != keyspace.KindHash || h.Hash().Has(c.Args[2]))

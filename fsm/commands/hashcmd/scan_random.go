@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// hscan implements HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]. The pattern
-// is for the fields. A missing key replies an empty scan whatever the options.
+// hscan implements HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]. Reply: the next
+// cursor (see keyspace.Hash.Scan), and alternating fields and values. The pattern applies to
+// fields. For a missing key, the options are ignored and the result is empty.
 //
-// Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and fields and values
-// by turns. The cursor is that of keyspace.Hash.Scan.
+// Source: Redis 7.0 docs for SCAN.
 func hscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {
@@ -45,12 +45,11 @@ func hscan(c *call.ReadCall) {
 	c.ReplyScan(next, n, &found)
 }
 
-// hrandfield implements HRANDFIELD key [count [WITHVALUES]].
+// hrandfield implements HRANDFIELD key [count [WITHVALUES]]. Reply: one field or null without a
+// count, up to count distinct fields for a positive count, or -count fields that may repeat for a
+// negative one. WITHVALUES adds each field's value; in RESP3, the two form a nested array.
 //
-// Source: Redis 7.0 docs for HRANDFIELD. Reply: without a count one field or
-// null; with a positive one so many different fields, at most all; with a
-// negative one so many draws of any field. WITHVALUES puts the value behind
-// each field, in RESP3 in an array of the two.
+// Source: Redis 7.0 docs for HRANDFIELD.
 func hrandfield(c *call.ReadCall) {
 	if len(c.Args) > 2 {
 		randomFields(c)
@@ -68,7 +67,7 @@ func hrandfield(c *call.ReadCall) {
 	}
 }
 
-// randomFields is hrandfield with a count.
+// randomFields implements HRANDFIELD with a count.
 func randomFields(c *call.ReadCall) {
 	count, ok := c.IntArgIn(2, -math.MaxInt64, math.MaxInt64)
 	if !ok {
@@ -121,8 +120,8 @@ func randomFields(c *call.ReadCall) {
 	c.Rand().Sample(h.Len(), int(count), func(i int) { reply(at(i)) })
 }
 
-// fieldsByPosition returns a function for many draws from h: Hash.At walks a
-// listpack from its beginning, so its fields and values are copied out once.
+// fieldsByPosition returns a function for repeated random access to h. It copies the contents of a
+// listpack once, because Hash.At would scan it from the start each time.
 func fieldsByPosition(h *call.LiveHash) func(i int) (field, value []byte) {
 	if _, packed := h.Packed(); !packed {
 		var scratch keyspace.HashScratch

@@ -57,8 +57,7 @@ func pfdebug(c *call.WriteCall) {
 	}
 }
 
-// toDense makes the HyperLogLog b at e dense and returns it, or nil after it has
-// written an error.
+// toDense makes the HyperLogLog b at e dense and returns it, or nil if it has written an error.
 func toDense(c *call.WriteCall, e *keyspace.Entry, b []byte) []byte {
 	if hyperloglog.EncodingOf(b) == hyperloglog.Dense {
 		return b

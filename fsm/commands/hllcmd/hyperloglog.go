@@ -11,7 +11,7 @@ import (
 // Family contains the commands of this package.
 var Family = call.Family{Commands: hyperloglogCommands}
 
-// hyperloglogCommands are the commands on strings as HyperLogLogs.
+// hyperloglogCommands treat strings as HyperLogLogs.
 var hyperloglogCommands = []*call.Command{
 	{Write: pfadd, Mutations: sketchMutations, Spec: command.Spec{
 		Name: "PFADD", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.HyperLogLog,
@@ -57,8 +57,8 @@ var pfcountSpec = command.Spec{
 		"the value, because only a log entry can change a value.",
 }
 
-// sketch returns the bytes of the HyperLogLog that e is, which must not be
-// changed, or nil after it has written an error.
+// sketch returns the HyperLogLog stored in e, or writes an error and returns nil. The caller must
+// not change the bytes.
 func sketch(c *call.Request, e *keyspace.Entry) []byte {
 	if e.Kind() != keyspace.KindString {
 		c.Error(call.ErrWrongType)
@@ -77,16 +77,15 @@ func sparseMax(c *call.ReadCall) int {
 	return min(c.Limits().HLLSparseMaxBytes, keyspace.MaxString)
 }
 
-// pfadd implements PFADD key [element [element ...]]. Reply: 1 if the key was created or a
-// register changed, else 0.
+// pfadd implements PFADD key [element [element ...]]. Reply: 1 if the key was created or a register
+// changed, and otherwise 0. As in Redis, changes made before corruption is detected are kept.
 //
-// Source: Redis 7.0 docs for PFADD. What the elements before a corrupt place
-// changed stays, as in Redis.
+// Source: Redis 7.0 docs for PFADD.
 func pfadd(c *call.WriteCall) {
 	key := c.Args[1]
 	e := c.Modify(key)
 	var b []byte
-	changes := 0 // as Redis counts them: the key and each register
+	changes := 0 // Redis counts the new key and each changed register.
 	if e == nil {
 		changes++
 		b = hyperloglog.New()
@@ -129,10 +128,10 @@ func pfadd(c *call.WriteCall) {
 	}
 }
 
-// pfcount implements PFCOUNT key [key ...].
+// pfcount implements PFCOUNT key [key ...]. For a single key, Redis caches the estimate in the
+// value. If that cache is stale, pfcount asks the machine to run pfcountLogged instead.
 //
-// Source: Redis 7.0 docs for PFCOUNT. With one key Redis keeps the estimate in
-// the value: pfcountLogged does, when this asks for it.
+// Source: Redis 7.0 docs for PFCOUNT.
 func pfcount(c *call.ReadCall) {
 	if len(c.Args) > 2 {
 		countUnion(&c.Request, c.Find)
@@ -157,13 +156,14 @@ func pfcount(c *call.ReadCall) {
 		c.Error(errHLLCorrupt)
 		return
 	}
-	if n != cached { // an impossible estimate looks like one that is out of date
+	if n != cached { // An out-of-range estimate looks stale even when it is cached.
 		c.RequireLog()
 	}
 	c.Int(int64(n))
 }
 
-// pfcountLogged is PFCOUNT within an entry: it keeps the estimate in the value.
+// pfcountLogged implements PFCOUNT inside a log entry, where it can cache the estimate in the
+// value.
 func pfcountLogged(c *call.WriteCall) {
 	if len(c.Args) > 2 {
 		countUnion(&c.Request, c.TakeAny)
@@ -193,7 +193,7 @@ func pfcountLogged(c *call.WriteCall) {
 	c.Int(int64(n))
 }
 
-// countUnion replies the estimate for all keys together.
+// countUnion replies with the estimate for the union of all keys.
 func countUnion(c *call.Request, find func(key []byte) *keyspace.Entry) {
 	var all [hyperloglog.Registers]byte
 	if _, ok := mergeSketches(c, &all, c.Args[1:], find); ok {
@@ -201,8 +201,8 @@ func countUnion(c *call.Request, find func(key []byte) *keyspace.Entry) {
 	}
 }
 
-// mergeSketches merges the HyperLogLogs at keys and reports whether one is dense. It
-// returns false at the end after it has written an error.
+// mergeSketches merges the HyperLogLogs at keys into all, and reports whether any is dense. ok is
+// false if it has written an error.
 func mergeSketches(c *call.Request, all *[hyperloglog.Registers]byte, keys [][]byte, find func(key []byte) *keyspace.Entry) (dense, ok bool) {
 	for _, key := range keys {
 		e := find(key)
@@ -222,10 +222,10 @@ func mergeSketches(c *call.Request, all *[hyperloglog.Registers]byte, keys [][]b
 	return dense, true
 }
 
-// pfmerge implements PFMERGE destkey [sourcekey [sourcekey ...]].
+// pfmerge implements PFMERGE destkey [sourcekey [sourcekey ...]]. It raises the same event as
+// PFADD. The result is dense if any input is, including the destination's old value.
 //
-// Source: Redis 7.0 docs for PFMERGE. The event is PFADD's. The result is dense
-// if one of the HyperLogLogs is, the destination's old value included.
+// Source: Redis 7.0 docs for PFMERGE.
 func pfmerge(c *call.WriteCall) {
 	var all [hyperloglog.Registers]byte
 	dense, ok := mergeSketches(&c.Request, &all, c.Args[1:], c.TakeAny)
@@ -247,7 +247,7 @@ func pfmerge(c *call.WriteCall) {
 	if err == nil {
 		b, err = hyperloglog.RaiseAll(b, &all, sparseMax(&c.ReadCall))
 	}
-	if err != nil { // not after the destination was merged like the others
+	if err != nil { // Not expected: mergeSketches has validated the destination.
 		c.Error(errHLLCorrupt)
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm/commands/internal/expiry"
 )
 
-// expireCommands are the commands on expiries.
+// expireCommands read and change the expiry of keys.
 var expireCommands = []*call.Command{
 	{Write: expire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
 		Name: "EXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
@@ -89,10 +89,11 @@ func expireat(c *call.WriteCall) { expireKey(c, "expireat", true, 0) }
 // pexpireat implements PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT].
 func pexpireat(c *call.WriteCall) { expireKey(c, "pexpireat", false, 0) }
 
-// expireKey is what the four share: the number counts from base (Unix ms).
+// expireKey implements EXPIRE and its variants. The time is relative to base (Unix ms). Reply: 1 if
+// the expiry was set, or 0 if the key is missing or the condition was not met. An expiry in the
+// past deletes the key.
 //
-// Source: Redis 7.0 docs for EXPIRE. Reply: 1 if the expiry was set, which
-// deletes the key if it is past; 0 if the key is missing or an option forbade it.
+// Source: Redis 7.0 docs for EXPIRE.
 func expireKey(c *call.WriteCall, name string, seconds bool, base int64) {
 	key := c.Args[1]
 	cond, errText := expiry.ParseCondition(c.Args)
@@ -127,7 +128,8 @@ func logExpire(args [][]byte, now int64) [][]byte {
 	return append(out, args[3:]...)
 }
 
-// ttl implements TTL key. Reply: seconds, -1 without an expiry, -2 without a key.
+// ttl implements TTL key. Reply: the remaining seconds, -1 if the key has no expiry, or -2 if it is
+// missing.
 func ttl(c *call.ReadCall) { replyExpiry(c, c.Now(), true) }
 
 // pttl implements PTTL key; see ttl.
@@ -139,8 +141,8 @@ func expiretime(c *call.ReadCall) { replyExpiry(c, 0, true) }
 // pexpiretime implements PEXPIRETIME key; see ttl.
 func pexpiretime(c *call.ReadCall) { replyExpiry(c, 0, false) }
 
-// replyExpiry replies how long after base (Unix ms) the key expires. Seconds
-// are rounded to the nearest.
+// replyExpiry replies with the key's expiry relative to base (Unix ms). Seconds are rounded to the
+// nearest integer.
 func replyExpiry(c *call.ReadCall, base int64, seconds bool) {
 	e := c.Inspect(c.Args[1])
 	if e == nil {
@@ -154,7 +156,7 @@ func replyExpiry(c *call.ReadCall, base int64, seconds bool) {
 	}
 	left := at - base
 	if seconds {
-		left = int64((uint64(left) + 500) / 1000) // left is positive, and the sum may not fit
+		left = int64((uint64(left) + 500) / 1000) // left is positive. The sum may overflow int64.
 	}
 	c.Int(left)
 }

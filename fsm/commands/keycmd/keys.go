@@ -16,9 +16,7 @@ var (
 	wordDel = []byte("DEL")
 )
 
-// keyCommands are the commands that work on a key whatever its value is.
-// Handlers that need room of their own stand in the other cmd_keys files and
-// in cmd_scan.go.
+// keyCommands work on keys of any type.
 var keyCommands = []*call.Command{
 	{Write: del, Overwrites: func([][]byte) bool { return true }, Split: splitDel, Spec: command.Spec{
 		Name: "DEL", Arity: -2, Flags: command.Write, ACL: command.Keyspace,
@@ -169,12 +167,11 @@ var keyCommands = []*call.Command{
 	}},
 }
 
-// lazyFreeEffort is the effort above which Redis leaves it to the background to
-// free a value.
+// lazyFreeEffort is the cost of freeing a value above which Redis frees it in the background.
 const lazyFreeEffort = 64
 
-// unlink implements UNLINK key [key ...]: it is DEL, and counts what Redis frees
-// in the background.
+// unlink implements UNLINK key [key ...]. It works like DEL, but also counts the values that Redis
+// would free in the background.
 //
 // Source: Redis 7.0 docs for UNLINK.
 func unlink(c *call.WriteCall) {
@@ -185,12 +182,13 @@ func unlink(c *call.WriteCall) {
 	})
 }
 
-// del implements DEL key [key ...]. Reply: how many keys were there.
+// del implements DEL key [key ...]. Reply: the number of deleted keys.
 //
 // Source: Redis 7.0 docs for DEL.
 func del(c *call.WriteCall) { deleteKeys(c, nil) }
 
-// deleteKeys deletes the keys of the arguments; before, if set, sees each value.
+// deleteKeys deletes the keys in the arguments. If before is not nil, it is called with each value
+// first.
 func deleteKeys(c *call.WriteCall, before func(*keyspace.Value)) {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
@@ -207,11 +205,12 @@ func deleteKeys(c *call.WriteCall, before func(*keyspace.Value)) {
 	c.Int(n)
 }
 
-// exists implements EXISTS key [key ...]. Reply: how many of the keys are there,
-// one given twice counted twice.
+// exists implements EXISTS key [key ...]. Reply: the number of keys that exist. A repeated key
+// counts each time.
 func exists(c *call.ReadCall) { countKeys(&c.Request, c.Inspect) }
 
-// touch implements TOUCH key [key ...], which is EXISTS and an access to the keys, also after CLIENT NO-TOUCH.
+// touch implements TOUCH key [key ...]. It works like EXISTS, but counts as an access to the keys,
+// even after CLIENT NO-TOUCH.
 func touch(c *call.ReadCall) {
 	no := c.AccessPolicy().Skip
 	c.AccessPolicy().Skip = false
@@ -238,8 +237,8 @@ func typeOf(c *call.ReadCall) {
 	c.Simple("none")
 }
 
-// randomTries is how many keys RANDOMKEY draws before it gives up on luck: so
-// many in a row have only expired if nearly all keys have.
+// randomTries is the number of random picks after which RANDOMKEY falls back to a linear search.
+// That is only likely if nearly all keys have expired.
 const randomTries = 100
 
 // randomkey implements RANDOMKEY. Reply: a key, or null if there is none.

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 )
 
-// memoryCommands is MEMORY. Of its subcommands only those are here that are
-// about one key; the others describe an allocator that this server doesn't have.
+// memoryCommands holds MEMORY with its subcommands USAGE and HELP. The other subcommands describe
+// the process, not a key, so they are not data commands.
 var memoryCommands = []*call.Command{
 	{Spec: command.Spec{
 		Name: "MEMORY", Arity: -2,
@@ -34,9 +34,8 @@ var memoryCommands = []*call.Command{
 	}},
 }
 
-// memoryUsage implements MEMORY USAGE key [SAMPLES count]. Reply: bytes, or null
-// if the key is missing. Values know their size, so there is nothing to sample
-// and count only has to be valid.
+// memoryUsage implements MEMORY USAGE key [SAMPLES count]. Reply: the size in bytes, or null if the
+// key is missing. Values track their size, so count is validated but not used.
 //
 // Source: Redis 7.0 docs for MEMORY USAGE.
 func memoryUsage(c *call.ReadCall) {

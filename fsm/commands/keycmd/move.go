@@ -25,8 +25,8 @@ func renamenx(c *call.WriteCall) {
 	}
 }
 
-// renameKey renames and reports true, or replies why not (which for RENAME
-// includes the OK for a key that has the name already).
+// renameKey renames a key and returns true, or writes the reply and returns false. If keep is set,
+// it does not overwrite the destination. Otherwise, renaming a key to itself succeeds.
 func renameKey(c *call.WriteCall, keep bool) bool {
 	from, to := c.Args[1], c.Args[2]
 	e := c.Modify(from)
@@ -95,7 +95,7 @@ func copyKey(c *call.WriteCall) {
 		c.Int(0)
 		return
 	}
-	// An expired key that was in the way is gone: entries may lie elsewhere.
+	// Look up the source again, because deleting an expired destination may have moved its entry.
 	e = c.Keyspace().DB(c.DB).Find(hashslot.Of(from), from)
 	v, at := e.Clone(), e.ExpireAt()
 	if old != nil {
@@ -112,8 +112,8 @@ func copyKey(c *call.WriteCall) {
 	c.Int(1)
 }
 
-// move implements MOVE key db. Reply: 1 if it was moved, 0 if it is missing here
-// or exists there.
+// move implements MOVE key db. Reply: 1 if the key was moved, or 0 if it is missing or already
+// exists in db.
 func move(c *call.WriteCall) {
 	key := c.Args[1]
 	if c.Clustered() {

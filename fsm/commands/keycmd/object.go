@@ -5,8 +5,8 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// findObject returns the entry that a subcommand of OBJECT asks about, or nil after
-// it has replied null.
+// findObject returns the entry that an OBJECT subcommand names. If the key is missing, it replies
+// with null and returns nil.
 func findObject(c *call.ReadCall) *keyspace.Entry {
 	e := c.Peek(c.Args[2])
 	if c.CountLookup(e); e == nil { // Redis raises no keymiss event here.
@@ -15,16 +15,16 @@ func findObject(c *call.ReadCall) *keyspace.Entry {
 	return e
 }
 
-// objectEncoding implements OBJECT ENCODING key. Reply: the name that Redis has
-// for the representation, or null if the key is missing.
+// objectEncoding implements OBJECT ENCODING key. Reply: Redis's name for the encoding, or null if
+// the key is missing.
 func objectEncoding(c *call.ReadCall) {
 	if e := findObject(c); e != nil {
 		c.BulkString(e.Encoding())
 	}
 }
 
-// objectRefcount implements OBJECT REFCOUNT key. Nothing is shared here; the
-// reply is what a client of Redis sees.
+// objectRefcount implements OBJECT REFCOUNT key. Quorate does not count references, so the reply
+// imitates that of Redis.
 func objectRefcount(c *call.ReadCall) {
 	e := findObject(c)
 	if e == nil {
@@ -33,9 +33,8 @@ func objectRefcount(c *call.ReadCall) {
 	c.Int(e.Refcount())
 }
 
-// objectIdletime implements OBJECT IDLETIME key. Reply: the seconds since the
-// last access to the key, as far as this node knows (a replica knows of no
-// reads but its own), or null if the key is missing.
+// objectIdletime implements OBJECT IDLETIME key. Reply: the seconds since the last access that this
+// node knows of, or null if the key is missing. A replica does not see reads on other replicas.
 func objectIdletime(c *call.ReadCall) {
 	e := findObject(c)
 	switch {

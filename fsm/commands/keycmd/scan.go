@@ -11,10 +11,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// keys implements KEYS pattern.
+// keys implements KEYS pattern. Reply: the matching keys, in SCAN order.
 //
-// Source: Redis 7.0 docs for KEYS. Reply: the keys that match, in the order of
-// the dictionaries.
+// Source: Redis 7.0 docs for KEYS.
 func keys(c *call.ReadCall) {
 	all := string(c.Args[1]) == "*"
 	mark, n := c.Mark(), 0
@@ -32,7 +31,8 @@ func keys(c *call.ReadCall) {
 	c.InsertArray(mark, n)
 }
 
-// A cursor of SCAN is a slot, and behind that the place in it. What is in front belongs to whoever walks through several groups.
+// The low bits of a SCAN cursor are a position within a slot, and the next 14 bits are the slot.
+// The higher bits are reserved for callers that scan several shards.
 const (
 	positionBits = 32
 	cursorBits   = positionBits + 14
@@ -47,7 +47,9 @@ func scan(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	if cursor>>cursorBits != 0 { // it is from when the server had several groups: its place in the slot is another group's
+	// The cursor dates from when the server had several shards. Its position refers to another
+	// shard, so restart the slot.
+	if cursor>>cursorBits != 0 {
 		cursor = cursor >> positionBits & (hashslot.Count - 1) << positionBits
 	}
 	o, ok := c.ScanOptions(2, "TYPE")

@@ -8,10 +8,7 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// listBlockingCommands are the commands on lists that wait for elements. What
-// is logged is the command itself: on every replica it takes what there is when
-// its place in the log has come, and nothing if there is nothing. That it waits
-// then is the affair of the node that leads: see wait.go.
+// listBlockingCommands are the list commands that can wait for elements.
 var listBlockingCommands = []*call.Command{
 	{Write: blpop, Wait: blpopWait, Spec: command.Spec{
 		Name: "BLPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
@@ -67,10 +64,10 @@ func blpop(c *call.WriteCall) { blockingPop(c, leftEnd) }
 // brpop implements BRPOP key [key ...] timeout.
 func brpop(c *call.WriteCall) { blockingPop(c, rightEnd) }
 
-// blockingPop is what the two have in common.
+// blockingPop implements BLPOP and BRPOP. Reply: the key and the element, or a null array. A key of
+// another type is an error, unless an earlier key holds a list.
 //
-// Source: Redis 7.0 docs for BLPOP. Reply: the key and the element, or a null
-// array. A key of another type is an error, unless a list stands before it.
+// Source: Redis 7.0 docs for BLPOP.
 func blockingPop(c *call.WriteCall, end listEnd) {
 	pop.OneOrBlock(c, keyspace.KindList, func(key []byte) bool {
 		l, ok := modifyList(c, key)
@@ -122,10 +119,10 @@ func blmove(c *call.WriteCall) {
 	blockingMove(c, w, from, to)
 }
 
-// blockingMove is what the two have in common.
+// blockingMove implements BLMOVE and BRPOPLPUSH. Reply: as for LMOVE. The destination's type is
+// checked only when there is an element to move.
 //
-// Source: Redis 7.0 docs for BLMOVE. What the destination holds matters only
-// when there is an element to move. Reply: as LMOVE.
+// Source: Redis 7.0 docs for BLMOVE.
 func blockingMove(c *call.WriteCall, w call.Wait, from, to listEnd) {
 	if src, ok := modifyList(c, c.Args[1]); !ok || src == nil && c.Block(w) {
 		return
@@ -144,5 +141,5 @@ func blmpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.ManyWait(c, key
 
 // blmpop implements BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count].
 //
-// Source: Redis 7.0 docs for BLMPOP. Reply: as LMPOP.
+// Source: Redis 7.0 docs for BLMPOP. Reply: as for LMPOP.
 func blmpop(c *call.WriteCall) { pop.FirstOrBlock(c, keyspace.KindList, takeElements) }

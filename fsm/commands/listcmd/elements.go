@@ -18,10 +18,10 @@ func llen(c *call.ReadCall) {
 	}
 }
 
-// lindex implements LINDEX key index.
+// lindex implements LINDEX key index. Reply: the element, or null. Negative indexes count from the
+// end. If the key is missing, the index is not validated.
 //
-// Source: Redis 7.0 docs for LINDEX. Negative indexes count from the end.
-// Reply: the element, or null. The index of a missing key isn't looked at.
+// Source: Redis 7.0 docs for LINDEX.
 func lindex(c *call.ReadCall) {
 	l, ok := findList(c, c.Args[1])
 	if !ok {
@@ -165,10 +165,10 @@ func lrem(c *call.WriteCall) {
 	c.Int(int64(removed))
 }
 
-// ltrim implements LTRIM key start stop.
+// ltrim implements LTRIM key start stop. Reply: OK, even for a missing key. For an existing list,
+// the event is raised even if nothing was removed.
 //
-// Source: Redis 7.0 docs for LTRIM. Reply: OK, even for a missing key. The
-// event comes even if nothing was removed.
+// Source: Redis 7.0 docs for LTRIM.
 func ltrim(c *call.WriteCall) {
 	start, ok := c.IntArg(2)
 	if !ok {

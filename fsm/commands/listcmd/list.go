@@ -20,9 +20,7 @@ var (
 	wordRPopLPush = []byte("RPOPLPUSH")
 )
 
-// listCommands are the commands on lists that don't wait for elements. The
-// handlers stand in the other cmd_list files: cmd_list_ends.go has what works
-// on the ends of a list, cmd_list_inside.go and cmd_list_pos.go the rest.
+// listCommands are the list commands that never block.
 var listCommands = []*call.Command{
 	{Write: lpush, Adds: pushAdds, Mutations: lpushMutations, Spec: command.Spec{
 		Name: "LPUSH", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.List,
@@ -160,13 +158,13 @@ var moveKeys = []command.KeySpec{
 	{Flags: command.KeyRW | command.KeyInsert, Pos: 2, Step: 1},
 }
 
-// findList is findKind for a list; it returns nil, true for a missing key.
+// findList is FindKind for a list. It returns nil and true for a missing key.
 func findList(c *call.ReadCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.FindKind(key, keyspace.KindList))
 }
 
-// modifyList is modifyKind for a list. Unlike an entry, the list stays valid
-// while other keys change.
+// modifyList is ModifyKind for a list. Unlike an entry, the list remains valid when other keys
+// change.
 func modifyList(c *call.WriteCall, key []byte) (*keyspace.List, bool) {
 	return listOf(c.ModifyKind(key, keyspace.KindList))
 }

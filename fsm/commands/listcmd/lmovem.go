@@ -10,16 +10,16 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// multiMove are the arguments of LMOVEM and BLMOVEM.
+// multiMove holds the arguments of LMOVEM and BLMOVEM.
 type multiMove struct {
 	from, to listEnd
 	count    int64
-	exactly  bool // as many or nothing
-	bulk     bool // they keep their order
+	exactly  bool // Move count elements or none.
+	bulk     bool // Keep the order of the elements.
 }
 
-// parseMultiMove parses LEFT|RIGHT LEFT|RIGHT, and [COUNT count|EXACTLY count
-// OBO|BULK] from argument at on, or writes the error.
+// parseMultiMove parses the two list ends, and [COUNT count|EXACTLY count OBO|BULK] starting at
+// c.Args[at], or writes the error.
 func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 	if m.from, ok = endArg(c, 3); !ok {
 		return m, false
@@ -44,16 +44,16 @@ func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 	return m, ok
 }
 
-// enough reports whether a list of a length has something to move.
+// enough reports whether a list of the given length can satisfy the move.
 func (m *multiMove) enough(length int) bool {
 	return length > 0 && (!m.exactly || int64(length) >= m.count)
 }
 
-// lmovem implements LMOVEM source destination LEFT|RIGHT LEFT|RIGHT [COUNT
-// count|EXACTLY count OBO|BULK].
+// lmovem implements LMOVEM source destination LEFT|RIGHT LEFT|RIGHT [COUNT count|EXACTLY count
+// OBO|BULK]. Reply: the moved elements in their order at the destination, or null if there are
+// none, or fewer than EXACTLY requires.
 //
-// Source: Redis 8.10 docs for LMOVEM. Reply: the elements in the order in which
-// the destination has them, or null if there are none, or fewer than EXACTLY so many.
+// Source: Redis 8.10 docs for LMOVEM.
 func lmovem(c *call.WriteCall) {
 	m, ok := parseMultiMove(&c.Request, 5)
 	if !ok {
@@ -71,7 +71,8 @@ func lmovem(c *call.WriteCall) {
 	}
 }
 
-// move takes the elements out of the first key's list, and then puts them into the second one's, which may be the same.
+// move pops all the elements from the source, and then pushes them to the destination, which may be
+// the same list.
 func (m *multiMove) move(c *call.WriteCall, src *keyspace.List) {
 	source, destination := c.Args[1], c.Args[2]
 	dst, ok := modifyList(c, destination)
@@ -85,7 +86,8 @@ func (m *multiMove) move(c *call.WriteCall, src *keyspace.List) {
 	for i := range moved {
 		moved[i] = m.from.pop(src, nil)
 	}
-	// One by one, what is put in front comes to stand the other way round. In bulk they stand as they did, and were taken from the end backwards.
+	// Put the elements in their final order. Pushing one by one to the head reverses them. BULK
+	// keeps the source's order, which popping from the tail has reversed.
 	if m.bulk && m.from == rightEnd || !m.bulk && m.to == leftEnd {
 		slices.Reverse(moved)
 	}
@@ -101,11 +103,12 @@ func (m *multiMove) move(c *call.WriteCall, src *keyspace.List) {
 	}
 	c.Changed('l', m.to.pushEvent(), destination)
 	c.Shrunk('l', m.from.popEvent(), source, src.Len())
-	c.AddChanges(len(moved) - 2) // two were announced
+	c.AddChanges(len(moved) - 2) // Changed and Shrunk have counted one each.
 	if c.Propagating() {
 		c.Propagate(m.from.popName(), source, strconv.AppendInt(nil, int64(len(moved)), 10))
 		c.Propagate(append([][]byte{m.to.pushName(), destination}, moved...)...)
-		if e := c.Peek(destination); bytes.Equal(source, destination) && e.ExpireAt() != 0 { // lost there if the list was empty in between
+		// The receiver loses the expiry if the pop empties the list.
+		if e := c.Peek(destination); bytes.Equal(source, destination) && e.ExpireAt() != 0 {
 			c.Propagate([]byte("PEXPIREAT"), destination, strconv.AppendInt(nil, e.ExpireAt(), 10))
 		}
 	}
@@ -128,11 +131,10 @@ func blmovemWait(c *call.ReadCall) (call.Wait, bool) {
 	return w, ok
 }
 
-// blmovem implements BLMOVEM source destination LEFT|RIGHT LEFT|RIGHT timeout
-// [COUNT count|EXACTLY count OBO|BULK].
+// blmovem implements BLMOVEM source destination LEFT|RIGHT LEFT|RIGHT timeout [COUNT count|EXACTLY
+// count OBO|BULK].
 //
-// Source: Redis 8.10 docs for BLMOVEM. Reply: as LMOVEM, but null if there was
-// nothing to move.
+// Source: Redis 8.10 docs for BLMOVEM. Reply: as for LMOVEM, but null if there was nothing to move.
 func blmovem(c *call.WriteCall) {
 	w, ok := blmovemWait(&c.ReadCall)
 	if !ok {
@@ -149,7 +151,8 @@ func blmovem(c *call.WriteCall) {
 	}
 }
 
-// multiMoveNeeds is for LMOVEM and BLMOVEM: what they take out is there twice for a moment.
+// multiMoveNeeds estimates the memory for LMOVEM and BLMOVEM, which briefly hold two copies of the
+// moved elements.
 func multiMoveNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	e := c.Peek(c.Args[1])
 	m, ok := parseMultiMove(&c.Request, len(c.Args)-3)

@@ -9,10 +9,10 @@ import (
 
 // lposOptions are the options of LPOS.
 type lposOptions struct {
-	rank    int64 // which match is the first to be replied; below 0: from the end
-	count   int64 // how many, 0 for all
-	counted bool  // COUNT was given: the reply is an array
-	maxLen  int64 // how many elements to compare, 0 for all
+	rank    int64 // The first match to return. If it is negative, search from the tail.
+	count   int64 // The number of matches to return, or 0 for all.
+	counted bool  // COUNT was given, so the reply is an array.
+	maxLen  int64 // The number of elements to compare, or 0 for all.
 }
 
 // lpos implements LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len].
@@ -31,8 +31,8 @@ func lpos(c *call.ReadCall) {
 	mark, found := c.Mark(), 0
 	if l != nil {
 		fromEnd := o.rank < 0
-		// The smallest integer has no opposite and stays below 0: then every
-		// match counts and none is the last, as in Redis 7.0.
+		// Negating MinInt64 leaves it negative. As in Redis 7.0, every match then counts, and COUNT
+		// never ends the search.
 		rank := max(o.rank, -o.rank)
 		walk := l.Each
 		if fromEnd {
@@ -94,7 +94,7 @@ func parseLposOptions(c *call.ReadCall) (o lposOptions, ok bool) {
 	return o, true
 }
 
-// signedArg is intArg without the smallest integer, which has no opposite.
+// signedArg is like IntArg, but a strict call rejects MinInt64, which cannot be negated.
 func signedArg(c *call.ReadCall, i int) (int64, bool) {
 	if c.Strict() {
 		return c.IntArgIn(i, -math.MaxInt64, math.MaxInt64)

@@ -36,7 +36,7 @@ func (e listEnd) push(l *keyspace.List, value []byte, lim *keyspace.Limits) {
 	}
 }
 
-// pop takes the element at the end of a list that has one, and appends it to dst.
+// pop removes the element at this end of a non-empty list, and appends it to dst.
 func (e listEnd) pop(l *keyspace.List, dst []byte) []byte {
 	if e == leftEnd {
 		dst, _ = l.PopLeft(dst)
@@ -78,10 +78,12 @@ func rpush(c *call.WriteCall) { pushAll(c, rightEnd, true) }
 // if there is no list.
 func lpushx(c *call.WriteCall) { pushAll(c, leftEnd, false) }
 
-// rpushx implements RPUSHX key element [element ...]. Reply: as LPUSHX.
+// rpushx implements RPUSHX key element [element ...]. Reply: as for LPUSHX.
 func rpushx(c *call.WriteCall) { pushAll(c, rightEnd, false) }
 
-// pushAll is what the four have in common. Source: Redis 7.0 docs for LPUSH.
+// pushAll implements LPUSH, RPUSH, LPUSHX and RPUSHX.
+//
+// Source: Redis 7.0 docs for LPUSH.
 func pushAll(c *call.WriteCall, end listEnd, create bool) {
 	key := c.Args[1]
 	l, ok := modifyList(c, key)
@@ -109,11 +111,10 @@ func lpop(c *call.WriteCall) { popEnd(c, leftEnd, "lpop") }
 // rpop implements RPOP key [count].
 func rpop(c *call.WriteCall) { popEnd(c, rightEnd, "rpop") }
 
-// popEnd is what the two have in common.
+// popEnd implements LPOP and RPOP. Reply: one element, or null for a missing key. With a count,
+// even 1, the reply is an array, or a null array for a missing key. A count of 0 removes nothing.
 //
-// Source: Redis 7.0 docs for LPOP. Reply: one element, or with a count, even
-// of 1, an array; for a missing key the null of the same kind. A count of 0
-// takes nothing from a list that is there.
+// Source: Redis 7.0 docs for LPOP.
 func popEnd(c *call.WriteCall, end listEnd, name string) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrArity(name))
@@ -144,8 +145,7 @@ func popEnd(c *call.WriteCall, end listEnd, name string) {
 	}
 }
 
-// nonNegativeArg parses argument i as a number from 0 on, or writes errText, also
-// for something that is no integer.
+// nonNegativeArg parses argument i as a non-negative integer. It writes errText for anything else.
 func nonNegativeArg(c *call.Request, i int, errText string) (int64, bool) {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	if !ok || n < 0 {
@@ -155,8 +155,8 @@ func nonNegativeArg(c *call.Request, i int, errText string) (int64, bool) {
 	return n, true
 }
 
-// popMany takes up to count elements, at least one, from the end of a list and
-// replies them as an array, the outermost first.
+// popMany pops up to count elements, and replies with them in the order of removal. count must be
+// positive.
 func popMany(c *call.WriteCall, end listEnd, key []byte, l *keyspace.List, count int64) {
 	n := int(min(count, int64(l.Len())))
 	c.Array(n)
@@ -195,11 +195,10 @@ func lmove(c *call.WriteCall) {
 	moveElement(c, from, to)
 }
 
-// moveElement is what the two have in common.
+// moveElement implements LMOVE and RPOPLPUSH, and reports whether it has moved an element. Reply:
+// the element, or null if the source is missing. If both keys are the same, the list is rotated.
 //
-// Source: Redis 7.0 docs for LMOVE. Source and destination may be the same
-// list, which it rotates. Reply: the element, or null if there is no source. It
-// reports whether there was something to move.
+// Source: Redis 7.0 docs for LMOVE.
 func moveElement(c *call.WriteCall, from, to listEnd) bool {
 	source, destination := c.Args[1], c.Args[2]
 	src, ok := modifyList(c, source)
@@ -223,18 +222,18 @@ func moveElement(c *call.WriteCall, from, to listEnd) bool {
 	c.Changed('l', to.pushEvent(), destination)
 	c.Bulk(value)
 	c.Shrunk('l', from.popEvent(), source, src.Len())
-	c.AddChanges(-1) // two were announced
+	c.AddChanges(-1) // Changed and Shrunk have counted one each.
 	return true
 }
 
-// lmpop implements LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count].
+// lmpop implements LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]. Reply: the first existing
+// key and an array of the popped elements, or a null array. A key of another type is an error,
+// unless an earlier key holds a list.
 //
-// Source: Redis 7.0 docs for LMPOP. Reply: the key of the first list that is
-// there and an array of its elements, or a null array. A key of another type
-// is an error, unless a list stands before it.
+// Source: Redis 7.0 docs for LMPOP.
 func lmpop(c *call.WriteCall) { pop.First(c, keyspace.KindList, takeElements) }
 
-// takeElements is the manyTake of lists.
+// takeElements is the pop.TakeFunc for lists.
 func takeElements(c *call.WriteCall, key []byte, p pop.Args) bool {
 	l, ok := modifyList(c, key)
 	if !ok || l == nil {

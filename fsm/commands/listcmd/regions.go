@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// indexesOf returns where a list has a value, in order: up to count times from its head, from its tail if that is negative, and with 0 all.
+// indexesOf returns the indexes of the first count occurrences of value, in ascending order. A
+// negative count searches from the tail, and 0 finds all.
 func indexesOf(l *keyspace.List, value []byte, count int) (found []int) {
 	each := l.Each
 	if count < 0 {

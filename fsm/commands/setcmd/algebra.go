@@ -11,14 +11,13 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Intersection, union and difference of sets. A missing key is an empty set. The
-// order of a result is a function of the sets and their order alone, and the
-// encoding of a stored one is that which Redis 7.0 arrives at, step by step:
-// see difference.
+// This file implements intersection, union and difference. A missing key counts as an empty set.
+// The order of a result depends only on the input sets and their order. A stored result is built in
+// the same steps as in Redis 7.0, so that it gets the same encoding. See difference.
 
-// sinter implements SINTER key [key ...].
+// sinter implements SINTER key [key ...]. Reply: a set, or an array in RESP2.
 //
-// Source: Redis 7.0 docs for SINTER. Reply: a set, which RESP2 has as an array.
+// Source: Redis 7.0 docs for SINTER.
 func sinter(c *call.ReadCall) {
 	sets, ok := readSets(c, c.Args[1:])
 	if !ok {
@@ -48,15 +47,15 @@ func sdiff(c *call.ReadCall) {
 	}
 }
 
-// cardQuery is what SINTERCARD and its like are asked to count.
+// cardQuery holds the arguments of SINTERCARD, SUNIONCARD or SDIFFCARD.
 type cardQuery struct {
 	sets   []*keyspace.Set // nil for a missing key
 	limit  int64           // where to stop
 	approx bool
 }
 
-// parseCardQuery parses numkeys key [key ...] [LIMIT limit], and, if there is such an
-// option, APPROX, or writes the error. A limit of 0 is none.
+// parseCardQuery parses numkeys key [key ...] [LIMIT limit], or writes the error. It also accepts
+// APPROX if approx is set. LIMIT 0 means no limit.
 func parseCardQuery(c *call.ReadCall, approx bool) (q cardQuery, ok bool) {
 	numKeys, ok := keyspace.ParseInt(c.Args[1])
 	switch {
@@ -187,8 +186,7 @@ func sdiffstore(c *call.WriteCall) {
 	}
 }
 
-// readSets returns the sets at keys, nil for a missing key, or false after it
-// has written WRONGTYPE.
+// readSets returns the sets at keys, nil for a missing key, or false if it has written WRONGTYPE.
 func readSets(c *call.ReadCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	sets := make([]*keyspace.Set, len(keys))
 	for i, key := range keys {
@@ -218,8 +216,7 @@ func takeSets(c *call.WriteCall, keys [][]byte) ([]*keyspace.Set, bool) {
 	return sets, true
 }
 
-// storeSet puts a result under the first key, without an expiry, and replies its
-// size.
+// storeSet stores result at the first key, without an expiry, and replies with its size.
 func storeSet(c *call.WriteCall, event string, result *keyspace.Set) {
 	key := c.Args[1]
 	if result.Len() > 0 {
@@ -231,8 +228,8 @@ func storeSet(c *call.WriteCall, event string, result *keyspace.Set) {
 	c.Int(int64(result.Len()))
 }
 
-// intersect calls visit with every member that all sets have, until it returns
-// false, in the order of the smallest set, the first of several.
+// intersect calls visit for each member of the intersection, until visit returns false. It iterates
+// over the smallest set, or the first of them if there is a tie.
 func intersect(sets []*keyspace.Set, visit func(member []byte) bool) {
 	if slices.Contains(sets, nil) {
 		return
@@ -269,14 +266,13 @@ func addAll(result, s *keyspace.Set, lim *keyspace.Limits) {
 	})
 }
 
-// difference returns a set of the members that only the first set has.
+// difference returns the members that are only in the first set.
 //
-// It either looks up each member of the first set in the others, at a cost of
-// about the size of the first for every set, or copies the first set and
-// removes the members of the others, at the cost of the size of them all. The
-// second way leaves a dictionary behind where the first may find that integers
-// are left; the choice between them is that of Redis, which gives the first,
-// faster step the benefit of a factor of two.
+// There are two algorithms. One looks up each member of the first set in the others, which costs
+// the size of the first set times the number of sets. The other copies the first set and removes
+// the members of the others, which costs the total size of all sets. The second can leave a
+// dictionary where the first produces an intset, so the choice follows Redis, which halves the
+// estimate for the first because its steps are faster.
 func difference(sets []*keyspace.Set, lim *keyspace.Limits) *keyspace.Set {
 	result := &keyspace.Set{}
 	first, others := sets[0], sets[1:]
@@ -314,9 +310,8 @@ func addDifference(result, first *keyspace.Set, others []*keyspace.Set, lim *key
 	})
 }
 
-// eachInDifference calls visit with the members of first that none of the others has,
-// until it returns false. Large sets come first, because they are the most
-// likely to have one.
+// eachInDifference calls visit for each member of first that is in none of the others, until visit
+// returns false. It checks large sets first, because they are the most likely to contain a member.
 func eachInDifference(first *keyspace.Set, others []*keyspace.Set, visit func(member []byte) bool) {
 	if first == nil {
 		return

@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// srandmember implements SRANDMEMBER key [count].
+// srandmember implements SRANDMEMBER key [count]. Reply: one member or null without a count, up to
+// count distinct members for a positive count, or -count members that may repeat for a negative
+// one.
 //
-// Source: Redis 7.0 docs for SRANDMEMBER. Reply: without a count one member or
-// null; with a positive one so many different members, at most all; with a
-// negative one so many draws of any member.
+// Source: Redis 7.0 docs for SRANDMEMBER.
 func srandmember(c *call.ReadCall) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrSyntax)
@@ -46,9 +46,9 @@ func srandmember(c *call.ReadCall) {
 	}
 }
 
-// spop implements SPOP key [count]. Reply: without a count one member or null;
-// with one a set of so many members, at most all. An entry's seed makes the
-// choice, so that every replica removes the same.
+// spop implements SPOP key [count]. Reply: one member or null without a count, and otherwise a set
+// of up to count members. The log entry's seed determines the choice, so all replicas remove the
+// same members.
 //
 // Source: Redis 7.0 docs for SPOP.
 func spop(c *call.WriteCall) {
@@ -98,10 +98,10 @@ func spop(c *call.WriteCall) {
 	c.AddChanges(k - 1)
 }
 
-// sremBatch turns the members that SPOP has removed into SREMs of up to popBatch
-// members each.
+// sremBatch propagates the members that SPOP has removed, as SREM commands of up to popBatch
+// members.
 type sremBatch struct {
-	c       *call.WriteCall // nil: nothing is noted
+	c       *call.WriteCall // If it is nil, nothing is propagated.
 	key     []byte
 	members [][]byte
 }
@@ -126,13 +126,12 @@ func (p *sremBatch) flush() {
 }
 
 const (
-	// keepFactor: when at least so many times as many members go as stay, the
-	// ones that stay become a new set. The limit is that of Redis, because the
-	// new set has the encoding that suits its members.
+	// keepFactor is the ratio of removed to remaining members from which SPOP builds a new set. It
+	// must match Redis, because the new set may have a different encoding.
 	keepFactor = 5
 
-	// maxIntsetPops: to remove one integer costs a copy of the intset, so more
-	// of them are removed together.
+	// maxIntsetPops is the most members that SPOP removes from an intset one by one, because each
+	// removal copies the intset.
 	maxIntsetPops = 64
 )
 
@@ -144,7 +143,7 @@ func popsEach(s *keyspace.Set, k int) bool {
 	return (s.Len()-k)*keepFactor > k || k == 1
 }
 
-// popEach removes and replies k members, one by one.
+// popEach removes k random members one by one, and replies with them.
 func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) {
 	var scratch listpack.Scratch
 	for range k {
@@ -155,7 +154,7 @@ func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) {
 	}
 }
 
-// popMost replies k members and returns a set of the others.
+// popMost replies with k members and returns a set of the others.
 func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) *keyspace.Set {
 	stays := make([]bool, s.Len())
 	c.Rand().Sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })

@@ -17,8 +17,7 @@ var (
 	wordDel = []byte("DEL")
 )
 
-// setCommands are the commands on sets. Random choice stands in
-// cmd_set_random.go, operations on several sets in cmd_set_algebra.go.
+// setCommands is the table of the set commands.
 var setCommands = []*call.Command{
 	{Write: sadd, Spec: command.Spec{
 		Name: "SADD", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Set,
@@ -176,11 +175,11 @@ var setCommands = []*call.Command{
 	}},
 }
 
-// emptySet stands for a missing key in reads. It is never written to.
+// emptySet represents a missing key in reads. It must not be changed.
 var emptySet keyspace.Set
 
-// readSet returns the set at key, an empty one if the key is missing, or false
-// after it has written WRONGTYPE.
+// readSet returns the set at key, an empty one if the key is missing, or false if it has written
+// WRONGTYPE.
 func readSet(c *call.ReadCall, key []byte) (*keyspace.Set, bool) {
 	e, ok := c.FindKind(key, keyspace.KindSet)
 	if e == nil {
@@ -189,7 +188,7 @@ func readSet(c *call.ReadCall, key []byte) (*keyspace.Set, bool) {
 	return e.Set(), true
 }
 
-// replySet replies all members: a set, which RESP2 has as an array.
+// replySet replies with all members as a set, or as an array in RESP2.
 func replySet(c *call.Request, s *keyspace.Set) {
 	c.Set(s.Len())
 	s.Each(func(member []byte) bool {
@@ -220,7 +219,8 @@ func sadd(c *call.WriteCall) {
 			added++
 		}
 	}
-	if c.RecordsMutations() { // also of those that were there: another region may remove them meanwhile
+	// Record existing members too, because another region may remove them concurrently.
+	if c.RecordsMutations() {
 		c.Record(key, converge.Put(keyspace.KindSet, c.Args[2:]...))
 	}
 	if added > 0 {
@@ -230,8 +230,7 @@ func sadd(c *call.WriteCall) {
 	c.Int(int64(added))
 }
 
-// srem implements SREM key member [member ...]. Reply: the number of members
-// that were there.
+// srem implements SREM key member [member ...]. Reply: the number of removed members.
 func srem(c *call.WriteCall) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindSet)
@@ -297,7 +296,7 @@ func smove(c *call.WriteCall) {
 	from, to, member := c.Args[1], c.Args[2], c.Args[3]
 	e := c.Modify(from)
 	if e == nil {
-		c.Modify(to) // deletes it if it has expired
+		c.Modify(to) // Delete the destination if it has expired.
 		c.Int(0)
 		return
 	}
@@ -329,11 +328,11 @@ func smove(c *call.WriteCall) {
 	c.Int(1)
 }
 
-// sscan implements SSCAN key cursor [MATCH pattern] [COUNT count]. A missing key
-// replies an empty scan whatever the options.
+// sscan implements SSCAN key cursor [MATCH pattern] [COUNT count]. Reply: the next cursor (see
+// keyspace.Set.Scan), and members. For a missing key, the options are ignored and the result is
+// empty.
 //
-// Source: Redis 7.0 docs for SCAN. Reply: the next cursor, and members. The
-// cursor is that of keyspace.Set.Scan.
+// Source: Redis 7.0 docs for SCAN.
 func sscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {

@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// largeSortElements is how many elements SORT orders at once, with the lock.
+// largeSortElements is the size from which a value is sorted without holding the shard's lock.
 const largeSortElements = 10000
 
-// replyLarge has a large value sorted in steps (read_steps.go), or reports false: that isn't worth it, or other keys
-// take part.
+// replyLarge sorts a large value in steps (see call.ReadCall.InSteps). It returns false if the
+// caller must sort at once, for example because the value is small or the query reads other keys.
 func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	if e == nil || q.readsOtherKeys() {
 		return false
@@ -48,12 +48,12 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	})
 }
 
-// readsOtherKeys reports whether the query looks at other keys than that of the value.
+// readsOtherKeys reports whether a BY or GET pattern refers to other keys.
 func (q *sortQuery) readsOtherKeys() bool {
 	return q.by != nil && !q.by.self && !q.unsorted || slices.ContainsFunc(q.gets, func(p sortPattern) bool { return !p.self && p.star >= 0 })
 }
 
-// gather adds the next elements of a frozen value, in the order that it has for SORT.
+// gather adds the next batch of elements of a frozen value, in SORT's input order.
 func (s *sortBuffer) gather(f *keyspace.Frozen, from int) (next int) {
 	const batchSize = 64
 	to := min(from+batchSize, f.Len())

@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// sortStore implements SORT key [BY pattern] [LIMIT offset count] [GET pattern
-// [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination].
+// sortStore implements SORT key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]
+// [ASC | DESC] [ALPHA] [STORE destination]. Reply: the sorted elements, or their GET results. With
+// STORE, the reply is the length of the stored list.
 //
-// Source: Redis 7.0 docs for SORT. Reply: the elements, or what GET finds for
-// them, in order; with STORE the length of the list that was stored.
+// ALPHA compares bytes, regardless of the locale. As in Redis, sorting a sorted set converts it to
+// the large encoding permanently.
 //
-// Nothing depends on the locale: ALPHA compares bytes. As in Redis a sorted set
-// that was sorted stays in its large form.
+// Source: Redis 7.0 docs for SORT.
 func sortStore(c *call.WriteCall) {
 	q, ok := parseSortQuery(&c.ReadCall, false)
 	if !ok {
@@ -29,7 +29,7 @@ func sortStore(c *call.WriteCall) {
 		e.ZSet().Unpack()
 	}
 	if q.store == nil {
-		if !c.Discard { // where nobody listens there is nothing left to do
+		if !c.Discard { // Skip the work if the reply is discarded.
 			by.reply(&q, e)
 		}
 		return
@@ -56,7 +56,7 @@ func sortStore(c *call.WriteCall) {
 	})
 	switch {
 	case remaining < 0:
-		c.Error(call.ErrReplyLimit) // see ReadCall.repeat
+		c.Error(call.ErrReplyLimit) // See call.ReadCall.ReplyRepeated.
 		return
 	case n > 0:
 		c.Put(q.store, keyspace.NewListValue(l))
@@ -68,7 +68,7 @@ func sortStore(c *call.WriteCall) {
 	c.Int(int64(n))
 }
 
-// sortWithoutStore is SORT without STORE.
+// sortWithoutStore runs SORT as a read.
 func sortWithoutStore(c *call.ReadCall) {
 	q, ok := parseSortQuery(c, false)
 	if !ok {
@@ -91,27 +91,29 @@ func sortRO(c *call.ReadCall) {
 	}
 }
 
-// sorter is a command that sorts a value.
+// sorter is one run of SORT or SORT_RO.
 type sorter struct {
 	*call.ReadCall
-	writes bool // it is in the log, as it stores what it finds
+	writes bool // The command stores its result, so it runs from the log.
 }
 
-// read is reply for a command that only reads: others needn't wait for a large value.
+// read is like reply, but lets other commands run while it sorts a large value. It is only for
+// reads.
 func (c sorter) read(q *sortQuery, e *keyspace.Entry) {
 	if !c.replyLarge(q, e) {
 		c.reply(q, e)
 	}
 }
 
-// reply replies the elements of a value, or what GET finds for them.
+// reply sorts a value, and replies with its elements or their GET results.
 func (c sorter) reply(q *sortQuery, e *keyspace.Entry) {
 	if s, ok := c.sorted(q, e); ok {
 		c.replyElements(q, s, c.Limits().ProtoMaxBulkLen)
 	}
 }
 
-// replyElements replies sorted elements, or what GET finds for them: up to limit bytes.
+// replyElements replies with the sorted elements, or with their GET results. It writes an error
+// instead if those results exceed limit bytes.
 func (c sorter) replyElements(q *sortQuery, s *sortBuffer, limit int) {
 	mark := c.Mark()
 	c.Array(max(len(q.gets), 1) * len(s.elements))
@@ -128,31 +130,31 @@ func (c sorter) replyElements(q *sortQuery, s *sortBuffer, limit int) {
 			}
 		}
 		if len(c.Buf)-mark > limit {
-			c.Buf = slices.Clone(c.Buf[:mark]) // lets go of the rest
-			c.Error(call.ErrReplyLimit)        // see ReadCall.repeat
+			c.Buf = slices.Clone(c.Buf[:mark]) // Release the large buffer.
+			c.Error(call.ErrReplyLimit)        // See call.ReadCall.ReplyRepeated.
 			return false
 		}
 		return true
 	})
 }
 
-// sortBuffer is the elements of a value and what to sort them by.
+// sortBuffer holds a copy of a value's elements, and their weights.
 type sortBuffer struct {
-	elements []sortElement // in order
-	bytes    []byte        // of the elements, one behind the other
-	ends     []int         // where the bytes of each end, by index
-	texts    [][]byte      // with BY and ALPHA: what each is sorted by, nil if there is nothing
+	elements []sortElement // The current order.
+	bytes    []byte        // All elements, concatenated.
+	ends     []int         // The end of each element in bytes, by original index.
+	texts    [][]byte      // With BY and ALPHA, each element's weight, or nil if it is missing.
 	keyBuf   []byte
 	scratch  listpack.Scratch
 }
 
-// sortElement is small, because sorting moves it about.
+// sortElement refers to an element. It is kept small, because sorting moves it often.
 type sortElement struct {
-	index int     // in the value
-	score float64 // what it is sorted by, without ALPHA
+	index int     // The element's original index.
+	score float64 // Its weight, unless ALPHA is given.
 }
 
-// element returns the bytes of the element with an index in the value.
+// element returns the element with the given original index.
 func (s *sortBuffer) element(index int) []byte {
 	if index == 0 {
 		return s.bytes[:s.ends[0]]
@@ -176,8 +178,7 @@ func (s *sortBuffer) add(element []byte) bool {
 	return true
 }
 
-// sorted returns the elements of a value, which may be missing, sorted and cut
-// as asked, or writes the error.
+// sorted returns the elements of e after sorting and LIMIT, or writes the error. e may be nil.
 func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sortBuffer, bool) {
 	s := &sortBuffer{}
 	if e == nil {
@@ -190,8 +191,8 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sortBuffer, bool) {
 	case keyspace.KindSet:
 		length = e.Set().Len()
 		if q.unsorted && (q.store != nil || c.InScript()) {
-			// What is stored must not depend on the order in a set, nor, as in
-			// Redis, what a script sees.
+			// A stored result must not depend on a set's internal order. As in Redis, the same
+			// applies to a result that a script sees.
 			q.unsorted, q.alpha, q.by = false, true, nil
 		}
 	case keyspace.KindZSet:
@@ -219,7 +220,7 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sortBuffer, bool) {
 	return s, c.order(q, s, first, end)
 }
 
-// order sorts the elements as asked and leaves those from first to end-1, or writes the error.
+// order sorts the elements and keeps those in [first, end), or writes the error.
 func (c sorter) order(q *sortQuery, s *sortBuffer, first, end int) bool {
 	if !q.unsorted {
 		if !c.loadWeights(q, s) {
@@ -237,8 +238,8 @@ func (c sorter) order(q *sortQuery, s *sortBuffer, first, end int) bool {
 	return true
 }
 
-// keysUnavailable reports whether SORT can't be because a pattern names a key for an element that is in another group. On a server in plain mode
-// such keys are wanted (wanted.go), and it goes on.
+// keysUnavailable reports whether a pattern names a key that cannot be obtained from another shard.
+// In plain mode, such keys are requested and the command continues. See call.ReadCall.KeyRequester.
 func (c sorter) keysUnavailable(p *sortPattern, s *sortBuffer) (found bool) {
 	if p.self || p.star < 0 {
 		return false
@@ -264,9 +265,8 @@ func (q *sortQuery) span(length int) (first, end int) {
 	return first, first + int(q.count)
 }
 
-// load adds the elements of a value that has an order of its own: all of them,
-// or when that order is asked for, only those from first to end, which then
-// become the whole.
+// load adds the elements of a list or sorted set. If the query keeps their order, it adds only
+// those in [first, end), and adjusts first and end to cover them.
 func (s *sortBuffer) load(q *sortQuery, length int, first, end *int, add func(from, to int)) {
 	if !q.unsorted {
 		add(0, length)
@@ -286,7 +286,8 @@ func (s *sortBuffer) load(q *sortQuery, length int, first, end *int, add func(fr
 	}
 }
 
-// remoteKeysError returns why SORT can't have keys of other groups: in cluster mode what Redis says.
+// remoteKeysError returns the error reply for keys in other shards. In cluster mode, that is
+// Redis's text, which the caller passes in.
 func (c sorter) remoteKeysError(clustered string) string {
 	if c.Clustered() {
 		return clustered
@@ -294,7 +295,7 @@ func (c sorter) remoteKeysError(clustered string) string {
 	return errSortRemote
 }
 
-// loadWeights finds out what each element is sorted by, or writes the error.
+// loadWeights determines the weight of each element, or writes the error.
 func (c sorter) loadWeights(q *sortQuery, s *sortBuffer) bool {
 	if q.by != nil && c.keysUnavailable(q.by, s) {
 		c.Error(c.remoteKeysError(errSortBy))
@@ -317,7 +318,8 @@ func (c sorter) loadWeights(q *sortQuery, s *sortBuffer) bool {
 			valid = valid && ok && !(strict && call.UnusualNumber(text))
 		case q.by != nil:
 			if len(text) <= 20 {
-				text = append(make([]byte, 0, len(text)), text...) // may be in the scratch room
+				// text may be in a scratch buffer.
+				text = append(make([]byte, 0, len(text)), text...)
 			}
 			s.texts[i] = text
 		}
@@ -328,8 +330,8 @@ func (c sorter) loadWeights(q *sortQuery, s *sortBuffer) bool {
 	return valid
 }
 
-// lookUp returns what a pattern finds for an element. The bytes must not be
-// changed; if they are 20 or less they are valid until the next call.
+// lookUp returns the value that a pattern selects for an element. The caller must not change it. A
+// value of up to 20 bytes is valid only until the next call.
 func (c sorter) lookUp(p *sortPattern, element []byte, s *sortBuffer) ([]byte, bool) {
 	if p.self {
 		return element, true
@@ -350,9 +352,8 @@ func (c sorter) lookUp(p *sortPattern, element []byte, s *sortBuffer) ([]byte, b
 	return nil, false
 }
 
-// sort brings the elements into order, at least those from first to end-1.
-// Elements that compare as equal stay in the order of the value, unless BY and
-// LIMIT come together: see partialSort.
+// sort sorts at least the elements in [first, end). It is stable unless BY is combined with LIMIT.
+// See package partialsort.
 func (s *sortBuffer) sort(q *sortQuery, first, end int) {
 	sign := 1
 	if q.desc {
@@ -394,8 +395,8 @@ func present(text []byte) int {
 	return 1
 }
 
-// collate compares texts: bytes when the result is stored, otherwise what is in
-// front of a zero byte, which is what strcoll makes of them in the locale "C".
+// collate compares two strings. With STORE, it compares all bytes. Otherwise it stops at a zero
+// byte, as strcoll does in the C locale.
 func collate(a, b []byte, q *sortQuery) int {
 	if q.store == nil {
 		a, b = beforeNUL(a), beforeNUL(b)

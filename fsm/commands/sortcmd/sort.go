@@ -53,10 +53,9 @@ var sortCommands = []*call.Command{
 	}},
 }
 
-// sortKeys finds the keys of SORT that its arguments name: the one it sorts and
-// the last STORE's. It reads options exactly as sortQuery does, so that what
-// runs touches no other key; Redis's own search takes the argument of STORE
-// for the next option.
+// sortKeys returns the positions of the source key and the last STORE destination. It skips options
+// exactly as parseSortQuery does, so that the command cannot write any other key. Redis's key
+// extraction instead mistakes the argument of STORE for the next option.
 func sortKeys(args [][]byte) ([]int, bool) {
 	stored := 0
 	for i := 2; i < len(args); i++ {
@@ -76,8 +75,8 @@ func sortKeys(args [][]byte) ([]int, bool) {
 	return []int{1, stored}, true
 }
 
-// sortReading is SORT without STORE, which only reads. A small sorted set takes
-// its large form when it is sorted: then the command becomes an entry (logged.go).
+// sortReading is the read that replaces SORT without STORE. It still needs a log entry for a
+// compact sorted set, because sorting changes the encoding.
 var sortReading = &call.Command{
 	Read: sortWithoutStore, ByPattern: sortsByPattern,
 	Logged: &call.Command{Write: sortStore, ByPattern: sortsByPattern},
@@ -88,7 +87,7 @@ func init() {
 	sortReading.Logged.Spec = sortCommands[0].Spec
 }
 
-// readingSort finds that SORT stores nothing; see Command.Reading.
+// readingSort returns sortReading unless args have STORE. See call.Command.Reading.
 func readingSort(args [][]byte) *call.Command {
 	if keys, _ := sortKeys(args); len(keys) > 1 {
 		return nil
@@ -96,18 +95,18 @@ func readingSort(args [][]byte) *call.Command {
 	return sortReading
 }
 
-// sortQuery is what SORT is asked for.
+// sortQuery holds the options of SORT.
 type sortQuery struct {
-	by          *sortPattern // nil: the elements themselves
-	unsorted    bool         // BY a pattern without "*"
+	by          *sortPattern // Nil means sort by the elements themselves.
+	unsorted    bool         // A BY pattern has no "*".
 	gets        []sortPattern
 	alpha, desc bool
-	offset      int64 // may be negative: none
-	count       int64 // negative: all
+	offset      int64 // A negative offset counts as 0.
+	count       int64 // A negative count means no limit.
 	store       []byte
 }
 
-// parseSortQuery reads the options, or writes the error.
+// parseSortQuery parses the options, or writes the error.
 func parseSortQuery(c *call.ReadCall, readOnly bool) (q sortQuery, ok bool) {
 	q.count = -1
 	for i := 2; i < len(c.Args); i++ {
@@ -134,7 +133,7 @@ func parseSortQuery(c *call.ReadCall, readOnly bool) (q sortQuery, ok bool) {
 			p := newSortPattern(c.Args[i])
 			q.by = &p
 			if p.star < 0 {
-				q.unsorted = true // and stays so, whatever comes
+				q.unsorted = true // A later BY does not reset this.
 			} else if c.Clustered() {
 				c.Error(errSortBy)
 				return q, false
@@ -161,17 +160,16 @@ func parseSortQuery(c *call.ReadCall, readOnly bool) (q sortQuery, ok bool) {
 	return q, true
 }
 
-// sortPattern names something for every element: a key's string, or with
-// "->" a field of a hash. "#" is the element itself.
+// sortPattern is a BY or GET pattern. It maps an element to a string key, or with "->" to a hash
+// field. "#" selects the element itself.
 type sortPattern struct {
 	text  []byte
 	self  bool
-	star  int // where the element goes; negative: nowhere, and nothing is found
-	arrow int // where the key ends and "->" begins; len(text) if there is no field
+	star  int // The index of "*". If it is negative, the pattern names no key.
+	arrow int // The index of "->", or len(text) if there is no field.
 }
 
-// newSortPattern reads a pattern. Stars and arrows count in front of a zero byte
-// only.
+// newSortPattern parses a pattern. "*" and "->" have no special meaning after a zero byte.
 func newSortPattern(text []byte) sortPattern {
 	seen := beforeNUL(text)
 	p := sortPattern{text: text, self: string(seen) == "#", arrow: len(text)}

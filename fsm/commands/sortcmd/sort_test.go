@@ -27,8 +27,8 @@ func newCall(line string, cluster bool) *call.ReadCall {
 	return c
 }
 
-// TestSortInCluster: patterns name keys that can be anywhere, so that they are
-// refused there, unless nothing is looked up.
+// TestSortInCluster checks that cluster mode rejects patterns, whose keys could be in any slot. BY
+// without "*" is allowed, because it reads no key.
 func TestSortInCluster(t *testing.T) {
 	for line, want := range map[string]string{
 		"SORT k":                    "",
@@ -46,8 +46,7 @@ func TestSortInCluster(t *testing.T) {
 	}
 }
 
-// TestSortKeys: the keys that are found are those that run, however the words
-// are placed.
+// TestSortKeys checks that sortKeys agrees with the parser for any order of arguments.
 func TestSortKeys(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))

@@ -21,19 +21,19 @@ const (
 	errTrimExactLimit  = "ERR syntax error, LIMIT cannot be used without the special ~ option"
 )
 
-// addOptions are the arguments of XADD and XTRIM in front of the ID.
+// addOptions are the arguments of XADD and XTRIM before the ID.
 type addOptions struct {
 	trims      bool
 	trim       keyspace.StreamTrim
-	trimAt     int  // argument with its threshold
-	policy     bool // what happens to references is said
+	trimAt     int  // The index of the threshold argument.
+	policy     bool // KEEPREF, DELREF or ACKED was given.
 	noMkStream bool
-	idempotent bool     // IDMP or IDMPAUTO is given,
-	producer   []byte   // with this producer
-	message    []byte   // and this ID; nil: the content is the ID
-	idAt       int      // argument with the ID; that behind the last if there is none
-	id         streamID // XADD's, if it is not auto
-	auto       bool     // "*"
+	idempotent bool     // IDMP or IDMPAUTO was given.
+	producer   []byte   // The producer ID.
+	message    []byte   // The idempotent ID, or nil to derive it from the content.
+	idAt       int      // The index of the ID argument, or len(Args) if there is none.
+	id         streamID // The ID, unless auto is set.
+	auto       bool     // The ID is "*".
 }
 
 // parseAddOptions parses the options of XADD (with withID, up to the ID) or XTRIM, or
@@ -121,7 +121,7 @@ options:
 	return o, checkTrim(&c.ReadCall, &o, withID, limitGiven)
 }
 
-// threshold parses argument i as the measure of a trimming, or writes the error.
+// threshold parses argument i as the value of MAXLEN or MINID, or writes the error.
 func threshold(c *call.Request, i int, t *keyspace.StreamTrim) (ok bool) {
 	if t.ByID {
 		t.MinID, ok = idArg(c, i)
@@ -135,8 +135,8 @@ func threshold(c *call.Request, i int, t *keyspace.StreamTrim) (ok bool) {
 	return ok
 }
 
-// checkTrim checks that the options of a trimming go together and chooses the
-// limit of an approximate one that has none: a hundred full nodes.
+// checkTrim checks that the trimming options are compatible. It also sets the default LIMIT for
+// approximate trimming, which is 100 full nodes.
 func checkTrim(c *call.ReadCall, o *addOptions, withID, limitGiven bool) bool {
 	switch {
 	case o.trim.Limit != 0 && !o.trims:
@@ -195,7 +195,8 @@ func xadd(c *call.WriteCall) {
 		if message = o.producedID(pairs); o.auto && replyIfDuplicate(c, s, message) {
 			return
 		}
-		if o.auto && !isNew && replaysProducers(c) { // a retry of a message that is not remembered here
+		// This is a retry of a message that this server does not remember.
+		if o.auto && !isNew && replaysProducers(c) {
 			c.Null()
 			return
 		}
@@ -249,9 +250,8 @@ func xadd(c *call.WriteCall) {
 	}
 }
 
-// trimmedArgs returns a copy of the arguments of XADD or XTRIM in which an
-// approximate trimming, which depends on how a stream lies in memory, is the exact one
-// that it came to.
+// trimmedArgs returns a copy of the arguments of XADD or XTRIM for propagation. It replaces
+// approximate trimming, which depends on the stream's memory layout, with its exact outcome.
 func trimmedArgs(c *call.WriteCall, s *keyspace.Stream, o *addOptions) [][]byte {
 	args := append([][]byte(nil), c.Args...)
 	if o.trims && o.trim.Approx {
@@ -265,7 +265,7 @@ func trimmedArgs(c *call.WriteCall, s *keyspace.Stream, o *addOptions) [][]byte 
 	return args
 }
 
-// newID returns the ID of the entry that XADD adds, or the text of an error.
+// newID returns the ID of the entry that XADD adds, or an error reply.
 func newID(c *call.WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.StreamID, errText string) {
 	last := s.LastID()
 	if last == keyspace.MaxStreamID {
@@ -275,7 +275,7 @@ func newID(c *call.WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.St
 	case o.auto:
 		id, _ = s.NextID(c.Now())
 	case o.id.anySeq && o.id.MS == last.MS:
-		// Wraps around at the end, and is then smaller.
+		// On overflow, the ID wraps around and is rejected below.
 		id = keyspace.StreamID{MS: last.MS, Seq: last.Seq + 1}
 	default:
 		id = o.id.StreamID
@@ -321,8 +321,8 @@ func xtrim(c *call.WriteCall) {
 	c.Int(removed)
 }
 
-// xdel implements XDEL key id [id ...]. Reply: how many entries were removed.
-// The key stays when the last one goes.
+// xdel implements XDEL key id [id ...]. Reply: the number of deleted entries. The key remains even
+// if the stream becomes empty.
 //
 // Source: Redis 7.0 docs for XDEL.
 func xdel(c *call.WriteCall) {

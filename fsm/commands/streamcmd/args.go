@@ -21,11 +21,10 @@ type streamID struct {
 	anySeq  bool // "ms-*"
 }
 
-// parseStreamID parses an ID; missingSeq is the sequence number of one without.
+// parseStreamID parses an ID. missingSeq is the default sequence number.
 //
-// Redis reads the two numbers with strtoull after a stricter attempt, and so
-// accepts white space in front, a plus sign, and a minus sign in the second one,
-// which turns it round. It stops at a zero byte.
+// Redis falls back to strtoull for both numbers. It therefore accepts leading white space, a plus
+// sign, and in the second number a minus sign, which wraps around. Parsing stops at a zero byte.
 func parseStreamID(arg []byte, missingSeq uint64) (id streamID, ok bool) {
 	const longest = 127
 	if len(arg) > longest {
@@ -108,8 +107,8 @@ func idArgs(c *call.Request, i int) ([]keyspace.StreamID, bool) {
 	return ids, true
 }
 
-// boundArg parses argument i as one end of a range of IDs, "(" leaving out the ID
-// itself, or writes the error.
+// boundArg parses argument i as a bound of an ID range, or writes the error. The prefix "(" makes
+// the bound exclusive.
 func boundArg(c *call.Request, i int, end bool) (keyspace.StreamID, bool) {
 	missingSeq := uint64(0)
 	if end {
@@ -139,13 +138,13 @@ func boundArg(c *call.Request, i int, end bool) (keyspace.StreamID, bool) {
 	return id.StreamID, ok
 }
 
-// replyID replies an ID.
+// replyID replies with an ID.
 func replyID(c *call.Request, id keyspace.StreamID) {
 	var buf [41]byte
 	c.Bulk(id.Append(buf[:0]))
 }
 
-// replyEntry replies an entry: its ID and its fields and values.
+// replyEntry replies with an entry: its ID and its fields and values.
 func replyEntry(c *call.Request, e *keyspace.StreamEntry) {
 	if c.Discard {
 		return
@@ -154,7 +153,7 @@ func replyEntry(c *call.Request, e *keyspace.StreamEntry) {
 	replyContent(c, e)
 }
 
-// replyContent replies the ID of an entry, and its fields and values.
+// replyContent replies with the ID of an entry, and its fields and values.
 func replyContent(c *call.Request, e *keyspace.StreamEntry) {
 	replyID(c, e.ID)
 	c.Array(2 * e.Fields)
@@ -164,7 +163,8 @@ func replyContent(c *call.Request, e *keyspace.StreamEntry) {
 	})
 }
 
-// replyDelivered is replyEntry that also says how long ago the entry was delivered before (ms) and how often.
+// replyDelivered is like replyEntry, but adds the milliseconds since the previous delivery, and the
+// delivery count.
 func replyDelivered(c *call.Request, e *keyspace.StreamEntry, idle, count int64) {
 	if c.Discard {
 		return
@@ -175,7 +175,7 @@ func replyDelivered(c *call.Request, e *keyspace.StreamEntry, idle, count int64)
 	c.Int(count)
 }
 
-// replyEntries replies entries as an array, at most count of them; 0: all.
+// replyEntries replies with an array of up to count entries. Zero means no limit.
 func replyEntries(c *call.Request, s *keyspace.Stream, start, end keyspace.StreamID, backwards bool, count int64) {
 	mark, n := c.Mark(), int64(0)
 	s.Walk(start, end, backwards, func(e *keyspace.StreamEntry) bool {
@@ -186,7 +186,7 @@ func replyEntries(c *call.Request, s *keyspace.Stream, start, end keyspace.Strea
 	c.InsertArray(mark, int(n))
 }
 
-// replyOne replies the entry id and reports whether there is one.
+// replyOne replies with the entry that has the given ID, and reports whether it exists.
 func replyOne(c *call.Request, s *keyspace.Stream, id keyspace.StreamID) (found bool) {
 	s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
 		replyEntry(c, e)
@@ -196,14 +196,14 @@ func replyOne(c *call.Request, s *keyspace.Stream, id keyspace.StreamID) (found 
 	return found
 }
 
-// errSubcommand is the reply to a subcommand whose arguments make no sense.
+// errSubcommand writes the error for a subcommand with invalid arguments.
 func errSubcommand(c *call.Request) {
 	sub := call.CString(c.Args[1])
 	c.Error("ERR unknown subcommand or wrong number of arguments for '" + sub[:min(len(sub), 128)] +
 		"'. Try " + strings.ToUpper(call.CString(c.Args[0])) + " HELP.")
 }
 
-// errNoGroup is the reply where a group or its key is missing; where says more.
+// errNoGroup writes the error for a missing key or group. where is appended to the text.
 func errNoGroup(c *call.Request, key, group []byte, where string) {
 	c.Error(noGroup(key, group, where))
 }
@@ -212,12 +212,13 @@ func noGroup(key, group []byte, where string) string {
 	return call.ErrFormat("NOGROUP No such key '" + call.CString(key) + "' or consumer group '" + call.CString(group) + "'" + where)
 }
 
-// errNoSuchGroup is the reply where a group of a stream that exists is missing.
+// errNoSuchGroup writes the error for a missing group of an existing stream.
 func errNoSuchGroup(c *call.Request, key, group []byte) {
 	c.Error(call.ErrFormat("NOGROUP No such consumer group '" + call.CString(group) + "' for key name '" + call.CString(key) + "'"))
 }
 
-// xaddIDIndex returns the argument of XADD with the ID: those behind it are fields and values, which can be any word.
+// xaddIDIndex returns the index of XADD's ID argument. The fields and values that follow it must
+// not be mistaken for options.
 func xaddIDIndex(args [][]byte) int {
 	for i := 2; i < len(args); i++ {
 		switch arg := args[i]; {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// xreadBlocks reports whether an XREAD may wait: with BLOCK only.
+// xreadBlocks reports whether XREAD has valid arguments that include BLOCK.
 func xreadBlocks(args [][]byte) bool {
 	r, errText := parseStreamRead(args, false)
 	return errText == "" && r.block != noBlock
@@ -19,8 +19,8 @@ func xreadgroupBlocks(args [][]byte) bool {
 	return errText == "" && r.block != noBlock
 }
 
-// awaitStreams lets XREAD or XREADGROUP, which has found nothing, wait for new
-// entries if it says BLOCK. "$" stands for the last ID as it is now.
+// awaitStreams blocks an XREAD or XREADGROUP that has found nothing, if BLOCK was given, and
+// reports whether it did. It replaces "$" with the current last ID.
 func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 	if r.block == noBlock || !c.MayBlock() {
 		return false
@@ -28,7 +28,7 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 	w := call.Wait{Kind: keyspace.KindStream, Keys: r.keys, Timeout: r.block, Only: onlyStream(r.grouped)}
 	w.Args = append(w.Args, c.Args[:len(c.Args)-len(r.ids)]...)
 	if r.grouped {
-		w.Args = append(w.Args, r.ids...) // all are ">": what is history is there
+		w.Args = append(w.Args, r.ids...) // All are ">", because reading history never blocks.
 		group, minIdle := append([]byte(nil), r.group...), r.minIdle
 		w.Gone = func(key string, e *keyspace.Entry) string {
 			if e != nil && e.Stream().Group(group) != nil {
@@ -39,7 +39,8 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 		regions := c.Regions()
 		w.Has = func(_ string, e *keyspace.Entry) bool {
 			g := e.Stream().Group(group)
-			return g == nil || g.LastID.Less(e.Stream().LastID()) || hasUnread(regions, e.Stream(), g) // nil: an error
+			// A missing group ends the wait with an error.
+			return g == nil || g.LastID.Less(e.Stream().LastID()) || hasUnread(regions, e.Stream(), g)
 		}
 		if r.claims {
 			w.Due = func(e *keyspace.Entry, now int64) int64 { return nextClaimTime(e.Stream().Group(group), minIdle, now) }
@@ -68,11 +69,11 @@ func awaitStreams(c *call.ReadCall, r *streamRead) bool {
 	return c.Block(w)
 }
 
-// onlyStream returns what leaves one stream of XREAD's or XREADGROUP's arguments.
+// onlyStream returns a function that reduces the arguments of XREAD or XREADGROUP to one stream.
 func onlyStream(grouped bool) func(args [][]byte, key []byte) [][]byte {
 	return func(args [][]byte, key []byte) [][]byte {
 		n := len(args)
-		r2, _ := parseStreamRead(args, grouped) // parsed before
+		r2, _ := parseStreamRead(args, grouped) // The handler has validated them.
 		for i, k := range r2.keys {
 			if bytes.Equal(k, key) {
 				return append(append([][]byte(nil), args[:n-2*len(r2.keys)]...), key, r2.ids[i])
@@ -82,10 +83,11 @@ func onlyStream(grouped bool) func(args [][]byte, key []byte) [][]byte {
 	}
 }
 
-// nextClaimTime returns when a group may have an entry that has been pending for minIdle ms. What isn't delivered yet won't be before.
+// nextClaimTime returns the earliest time at which an entry of g can have been idle for minIdle
+// milliseconds. Entries that are delivered later cannot qualify sooner.
 func nextClaimTime(g *keyspace.StreamGroup, minIdle, now int64) int64 {
 	if g == nil {
-		return now // an error
+		return now // Run the command now, so that it reports the missing group.
 	}
 	earliest := min(g.Earliest(), now+1)
 	if minIdle > math.MaxInt64-earliest {

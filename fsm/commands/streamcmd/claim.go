@@ -19,17 +19,17 @@ const (
 	errAutoClaimMemory = "ERR Insufficient memory, failed allocating transient memory, COUNT too high."
 )
 
-// claim is what XCLAIM and XAUTOCLAIM do with an entry.
+// claim holds the state and options of one XCLAIM or XAUTOCLAIM.
 type claim struct {
 	s        *keyspace.Stream
 	g        *keyspace.StreamGroup
-	consumer *keyspace.StreamConsumer // below rules.StreamConsumers nil until the first entry is claimed
+	consumer *keyspace.StreamConsumer // Below rules.StreamConsumers, nil until the first claim.
 
-	isNew bool // it was made for this command
+	isNew bool // This command has created the consumer.
 
-	minIdle int64 // ms
-	time    int64 // of the delivery, Unix ms
-	retries int64 // number of deliveries; -1: one more, with justID as many as before
+	minIdle int64 // In milliseconds.
+	time    int64 // The new delivery time, in Unix milliseconds.
+	retries int64 // The new delivery count. -1 increments it, unless justID is set.
 	justID  bool
 	force   bool
 }
@@ -58,10 +58,10 @@ func numberArg(c *call.Request, i int, errText string) (int64, bool) {
 	return n, ok
 }
 
-// xclaim implements XCLAIM key group consumer min-idle-time id [id ...] [IDLE
-// ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID
-// id]. Reply: the entries that the consumer has now, or their IDs. Those that are
-// no longer in the stream are no longer pending either.
+// xclaim implements XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME
+// unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]. Reply: the claimed
+// entries, or their IDs. Entries that were deleted from the stream are removed from the pending
+// list.
 //
 // Source: Redis 7.0 docs for XCLAIM.
 func xclaim(c *call.WriteCall) {
@@ -78,7 +78,7 @@ func xclaim(c *call.WriteCall) {
 	for ; at < len(c.Args); at++ {
 		id, ok := strictStreamID(c.Args[at])
 		if !ok {
-			break // an option, or wrong as such
+			break // The options start here. claimOptions rejects anything else.
 		}
 		ids = append(ids, id)
 	}
@@ -104,13 +104,13 @@ func xclaim(c *call.WriteCall) {
 		propagateGroupID(c, c.Args[1], cl.g)
 	}
 	if further && c.AddChanges(0) > counted {
-		c.AddChanges(-1) // as in Redis a claim stands for it
+		c.AddChanges(-1) // As in Redis, LASTID does not count in addition to a claim.
 	}
 	c.InsertArray(mark, n)
 }
 
-// propagateClaim notes that an entry is pending for a consumer, or with one that
-// has been deleted that it isn't pending any more.
+// propagateClaim propagates an XCLAIM that makes an entry pending for a consumer. For a deleted
+// entry, the same command removes it from the pending list.
 func propagateClaim(c *call.WriteCall, key []byte, g *keyspace.StreamGroup, consumer string, id keyspace.StreamID, p *keyspace.StreamPending) {
 	if !c.Propagating() {
 		return
@@ -120,7 +120,8 @@ func propagateClaim(c *call.WriteCall, key []byte, g *keyspace.StreamGroup, cons
 		[]byte("FORCE"), []byte("JUSTID"), []byte("LASTID"), g.LastID.Append(nil))
 }
 
-// propagateGroupID notes how far a group has read. A claim alone says the last ID, and leaves who follows without the group's lag.
+// propagateGroupID propagates a group's last ID and read counter. XCLAIM carries only the ID, from
+// which the receiver cannot compute the group's lag.
 func propagateGroupID(c *call.WriteCall, key []byte, g *keyspace.StreamGroup) {
 	if c.Propagating() {
 		c.Propagate([]byte("XGROUP"), []byte("SETID"), key, []byte(g.Name()), g.LastID.Append(nil),
@@ -128,7 +129,7 @@ func propagateGroupID(c *call.WriteCall, key []byte, g *keyspace.StreamGroup) {
 	}
 }
 
-// claimOptions parses the options of XCLAIM from argument i on, or writes the error.
+// claimOptions parses the options of XCLAIM starting at argument i, or writes the error.
 func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
 	cl.retries, cl.time = -1, c.Now()
 	for ; i < len(c.Args); i++ {
@@ -158,15 +159,14 @@ func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID
 		}
 		i++
 	}
-	// What can't be is taken as now: clients compute these times by clocks of
-	// their own.
+	// Clients compute these times with their own clocks, so treat an impossible time as now.
 	if cl.time < 0 || cl.time > c.Now() {
 		cl.time = c.Now()
 	}
 	return lastID, true
 }
 
-// registerConsumer notes that the consumer takes part, whether there is anything for it or not.
+// registerConsumer creates the consumer or updates its seen time, even if it claims nothing.
 func (cl *claim) registerConsumer(c *call.WriteCall) {
 	if c.Rules().Has(rules.StreamConsumers) {
 		cl.isNew = cl.g.Consumer(c.Args[3]) == nil
@@ -174,15 +174,15 @@ func (cl *claim) registerConsumer(c *call.WriteCall) {
 	}
 }
 
-// propagateNew notes that the consumer is new, if nothing that it has claimed says so.
+// propagateNew propagates the creation of the consumer, unless a propagated claim implies it.
 func (cl *claim) propagateNew(c *call.WriteCall, claimed int) {
 	if cl.isNew && claimed == 0 {
 		propagateConsumer(c, cl.g, c.Args[1], c.Args[3])
 	}
 }
 
-// claimOne hands one entry to the consumer, replies it and reports true, or reports
-// false if there is nothing to hand over.
+// claimOne transfers one entry to the consumer and adds it to the reply. It returns false if the
+// entry cannot be claimed.
 func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	p := cl.g.Find(id)
 	if !cl.s.Has(id) {
@@ -226,10 +226,9 @@ func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	return true
 }
 
-// xautoclaim implements XAUTOCLAIM key group consumer min-idle-time start [COUNT
-// count] [JUSTID]. Reply: the ID to go on with, 0-0 at the end; the entries that
-// the consumer has now, or their IDs; the IDs of those that were pending but are no
-// longer in the stream.
+// xautoclaim implements XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID].
+// Reply: the next cursor (0-0 at the end), the claimed entries or their IDs, and the IDs of pending
+// entries that are no longer in the stream.
 //
 // Source: Redis 7.0 docs for XAUTOCLAIM.
 func xautoclaim(c *call.WriteCall) {
@@ -266,9 +265,9 @@ func xautoclaim(c *call.WriteCall) {
 	if !ok {
 		return
 	}
-	// Redis makes room for so many IDs beforehand and fails where that is more
-	// than a process can have. Here nothing depends on it but the reply.
-	const addressable = 1 << 43 // IDs in 47 bits
+	// Redis allocates count IDs in advance, and fails if they exceed the address space. This check
+	// only reproduces that error.
+	const addressable = 1 << 43 // The number of IDs that fit in a 47-bit address space.
 	if count > addressable {
 		c.Error(errAutoClaimMemory)
 		return
@@ -309,7 +308,7 @@ func xautoclaim(c *call.WriteCall) {
 	}
 }
 
-// insertID replies an ID in front of what was written since the mark.
+// insertID inserts an ID into the reply at mark.
 func insertID(c *call.Request, mark int, id keyspace.StreamID) {
 	if c.Discard {
 		return

@@ -9,14 +9,15 @@ import (
 
 const errNumIDs = "ERR Number of IDs must be a positive integer"
 
-// What deleting an entry does about the consumer groups that refer to it: one that hasn't read it yet, or has it pending.
+// The policies for deleting an entry that a consumer group still refers to. A group refers to the
+// entries that are pending in it, and to those that it has not read.
 const (
-	keepReferences   = "KEEPREF" // they keep it pending
-	deleteReferences = "DELREF"  // it is no longer pending
-	onlyAcknowledged = "ACKED"   // it stays as long as there is one
+	keepReferences   = "KEEPREF" // Delete the entry, but leave it pending.
+	deleteReferences = "DELREF"  // Also remove it from all pending lists.
+	onlyAcknowledged = "ACKED"   // Keep the entry while any group refers to it.
 )
 
-// referencePolicy returns which of the three an argument is.
+// referencePolicy parses KEEPREF, DELREF or ACKED.
 func referencePolicy(arg []byte) (keyspace.StreamReferences, bool) {
 	switch {
 	case call.IsWord(arg, keepReferences):
@@ -41,8 +42,8 @@ const (
 	entryStays   = 2 // a group still refers to it
 )
 
-// policyAndIDs parses [KEEPREF | DELREF | ACKED] IDS numids id [id ...] from argument i on, the policy in front of the IDs or behind
-// them, or writes the error.
+// policyAndIDs parses [KEEPREF | DELREF | ACKED] IDS numids id [id ...] starting at argument i, or
+// writes the error. The policy may also follow the IDs.
 func policyAndIDs(c *call.Request, i int) (p keyspace.StreamReferences, ids []keyspace.StreamID, ok bool) {
 	given, from, to := false, 0, 0
 	for ; i < len(c.Args); i++ {
@@ -85,8 +86,8 @@ func policyAndIDs(c *call.Request, i int) (p keyspace.StreamReferences, ids []ke
 	return p, ids, true
 }
 
-// xdelex implements XDELEX key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]. Reply: for each ID 1 if the entry
-// was removed, 2 if a group still refers to it, -1 if there is none.
+// xdelex implements XDELEX key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]. Reply: for each
+// ID 1 if the entry was removed, 2 if a group still refers to it, -1 if there is none.
 //
 // Source: Redis 8.2 docs for XDELEX, and xdelexCommand of Valkey 9.2.
 func xdelex(c *call.WriteCall) {
@@ -101,8 +102,8 @@ func xdelex(c *call.WriteCall) {
 	entryDeletion{c, s, policy}.entries(nil, ids)
 }
 
-// xackdel implements XACKDEL key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]. Reply: like XDELEX's, with -1 for
-// what isn't pending in the group.
+// xackdel implements XACKDEL key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]. Reply: as
+// for XDELEX, with -1 for an entry that is not pending in the group.
 //
 // Source: Redis 8.2 docs for XACKDEL, and xackdelCommand of Valkey 9.2.
 func xackdel(c *call.WriteCall) {
@@ -119,19 +120,19 @@ func xackdel(c *call.WriteCall) {
 		g = s.ModifyGroup(c.Args[2])
 	}
 	if g == nil {
-		s = nil // nothing is deleted for a group that isn't there
+		s = nil // Delete nothing if the group is missing.
 	}
 	entryDeletion{c, s, policy}.entries(g, ids)
 }
 
-// entryDeletion deletes entries of a stream, nil for none, by one of the policies.
+// entryDeletion deletes stream entries according to a policy. s is nil if the stream is missing.
 type entryDeletion struct {
 	*call.WriteCall
 	s      *keyspace.Stream
 	policy keyspace.StreamReferences
 }
 
-// entries deletes entries, which the group, if there is one, acknowledges first.
+// entries deletes entries and writes the reply. If g is not nil, it first acknowledges them in g.
 func (c entryDeletion) entries(g *keyspace.StreamGroup, ids []keyspace.StreamID) {
 	c.Array(len(ids))
 	if c.s == nil {
@@ -181,7 +182,7 @@ func (c entryDeletion) entries(g *keyspace.StreamGroup, ids []keyspace.StreamID)
 	}
 }
 
-// references makes an entry no longer pending in any group, and returns in how many it was.
+// references removes an entry from all pending lists, and returns how many contained it.
 func (c entryDeletion) references(id keyspace.StreamID) (were int) {
 	for _, g := range c.s.DeleteReferences(id) {
 		were++
@@ -190,14 +191,14 @@ func (c entryDeletion) references(id keyspace.StreamID) (were int) {
 	return were
 }
 
-// propagateAck notes that an entry isn't pending in a group any more.
+// propagateAck propagates an XACK of one entry.
 func (c entryDeletion) propagateAck(g *keyspace.StreamGroup, id keyspace.StreamID) {
 	if c.Propagating() {
 		c.Propagate([]byte("XACK"), c.Args[1], []byte(g.Name()), id.Append(nil))
 	}
 }
 
-// propagateDeleted notes that entries are gone.
+// propagateDeleted propagates an XDEL of the entries.
 func (c entryDeletion) propagateDeleted(ids []keyspace.StreamID) {
 	if !c.Propagating() {
 		return
@@ -209,12 +210,12 @@ func (c entryDeletion) propagateDeleted(ids []keyspace.StreamID) {
 	c.Propagate(args...)
 }
 
-// trim trims the stream for XADD or XTRIM with a policy, and returns how many entries are gone.
+// trim trims the stream for XADD or XTRIM with a policy, and returns the number of deleted entries.
 func (c entryDeletion) trim(t keyspace.StreamTrim) (removed int64) {
 	if c.policy == keyspace.KeepReferences {
 		removed = c.s.Trim(t)
 	} else {
-		var ids []keyspace.StreamID // that are gone out of the middle
+		var ids []keyspace.StreamID // Deleted entries, which with ACKED need not be contiguous.
 		removed = c.s.TrimReferred(t, func(id keyspace.StreamID) {
 			if c.policy == keyspace.DeleteReferences {
 				c.references(id)

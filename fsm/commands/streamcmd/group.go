@@ -18,7 +18,7 @@ type groupOptions struct {
 	read     int64
 }
 
-// parseGroupOptions parses the options from the sixth argument on, or writes the error.
+// parseGroupOptions parses the options that follow the ID, or writes the error.
 func parseGroupOptions(c *call.Request, create bool) (o groupOptions, ok bool) {
 	o.read = keyspace.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
@@ -42,8 +42,8 @@ func parseGroupOptions(c *call.Request, create bool) (o groupOptions, ok bool) {
 	return o, true
 }
 
-// groupKey returns the stream that a subcommand of XGROUP is about, or writes
-// the error if there is none.
+// groupKey returns the stream that an XGROUP subcommand names, or writes the error if there is
+// none.
 func groupKey(c *call.WriteCall) (*keyspace.Stream, bool) {
 	s, ok := modifyStream(c, c.Args[2])
 	if ok && s == nil {
@@ -53,8 +53,7 @@ func groupKey(c *call.WriteCall) (*keyspace.Stream, bool) {
 	return s, ok
 }
 
-// modifyGroup returns the stream and group that a subcommand of XGROUP is about, or
-// writes the error.
+// modifyGroup returns the stream and group that an XGROUP subcommand names, or writes the error.
 func modifyGroup(c *call.WriteCall) (*keyspace.Stream, *keyspace.StreamGroup, bool) {
 	s, ok := groupKey(c)
 	if !ok {
@@ -101,7 +100,7 @@ func xgroupCreate(c *call.WriteCall) {
 	if s == nil {
 		s = newStream(c, key)
 		c.Modified(key)
-		c.AddChanges(-1) // the group counts
+		c.AddChanges(-1) // Only the creation of the group counts as a change.
 	}
 	if s.CreateGroup(c.Args[3], id, o.read) == nil {
 		c.Error(errBusyGroup)
@@ -247,7 +246,9 @@ func xack(c *call.WriteCall) {
 		return
 	}
 	shared, shares := sharedStreamAt(c, c.Args[1])
-	if shares { // the effect has all IDs, also of entries that haven't arrived
+	// Do not derive records from the effect: it may name entries that have not arrived in this
+	// region.
+	if shares {
 		c.RecordsMutations()
 	}
 	acked := int64(0)

@@ -23,7 +23,7 @@ const (
 	errRecordOther     = "ERR IID already exists for this producer with a different stream ID"
 )
 
-// producedID returns what identifies the message of a producer that XADD adds.
+// producedID returns the ID by which XADD recognizes a producer's repeated message.
 func (o *addOptions) producedID(pairs [][]byte) keyspace.ProducedID {
 	if o.message == nil {
 		return keyspace.ContentID(o.producer, pairs)
@@ -31,8 +31,8 @@ func (o *addOptions) producedID(pairs [][]byte) keyspace.ProducedID {
 	return keyspace.NewProducedID(o.producer, o.message)
 }
 
-// replyIfDuplicate replies the ID of the entry that the message of a producer has become already, or reports false if it hasn't as far as
-// the stream remembers.
+// replyIfDuplicate replies with the ID of the original entry if the stream remembers the message.
+// Otherwise it returns false.
 func replyIfDuplicate(c *call.WriteCall, s *keyspace.Stream, message keyspace.ProducedID) bool {
 	p := s.Producers()
 	if p == nil {
@@ -83,18 +83,19 @@ func xidmprecord(c *call.WriteCall) {
 		} else if !known {
 			p.Remember(message, id, c.Now())
 			p.Added++
-			c.PropagateNothing() // Redis 7.0 has nothing of the kind
+			c.PropagateNothing() // Redis 7.0 has no equivalent.
 			c.Modified(c.Args[1])
 		}
 		c.OK()
 	}
 }
 
-// xcfgset implements XCFGSET key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]. Reply: OK.
+// xcfgset implements XCFGSET key [IDMP-DURATION idmp-duration] [IDMP-MAXSIZE idmp-maxsize]. Reply:
+// OK.
 //
 // Source: Redis 8.6 docs for XCFGSET.
 func xcfgset(c *call.WriteCall) {
-	seconds, most := int64(0), int64(0) // 0: as it is
+	seconds, most := int64(0), int64(0) // Zero keeps the current setting.
 	for i := 2; i < len(c.Args); i += 2 {
 		to, largest, errRange := &seconds, int64(keyspace.MostProducedSeconds), errIdmpDuration
 		switch {
@@ -141,12 +142,13 @@ func xcfgset(c *call.WriteCall) {
 		most = p.Most
 	}
 	p.Limit(seconds, most)
-	c.PropagateNothing() // Redis 7.0 has nothing of the kind
+	c.PropagateNothing() // Redis 7.0 has no equivalent.
 	c.Modified(c.Args[1])
 	c.OK()
 }
 
-// replyProducers replies what a stream remembers of producers, as producerFields pairs of a map.
+// replyProducers writes a stream's idempotency settings and counters, as producerFields map
+// entries.
 func replyProducers(c *call.ReadCall, p *keyspace.StreamProducers) {
 	messages, producers := p.Count(c.Now())
 	for _, field := range [producerFields]struct {

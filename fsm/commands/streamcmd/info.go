@@ -6,10 +6,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// xpending implements XPENDING key group [[IDLE min-idle-time] start end count
-// [consumer]]. Reply: the number of pending entries, the first and last of them
-// and how many each consumer has; or with a range, of each entry ID, consumer,
-// ms since it was delivered and number of deliveries.
+// xpending implements XPENDING key group [[IDLE min-idle-time] start end count [consumer]]. Reply:
+// the number of pending entries, the first and last ID, and the count for each consumer. With a
+// range, the reply lists each entry's ID, consumer, idle time in milliseconds and delivery count.
 //
 // Source: Redis 7.0 docs for XPENDING.
 func xpending(c *call.ReadCall) {
@@ -39,14 +38,14 @@ func xpending(c *call.ReadCall) {
 	}
 }
 
-// pendingQuery is what XPENDING with a range asks for.
+// pendingQuery holds the arguments of XPENDING with a range.
 type pendingQuery struct {
 	start, end     keyspace.StreamID
 	count, minIdle int64
-	consumer       []byte // nil: all
+	consumer       []byte // Nil means all consumers.
 }
 
-// pendingArgs parses the arguments of XPENDING behind the group, or writes the error.
+// pendingArgs parses the arguments of XPENDING after the group, or writes the error.
 func pendingArgs(c *call.Request, q *pendingQuery) (ok bool) {
 	at := 3
 	if call.IsWord(c.Args[3], "IDLE") {
@@ -125,7 +124,7 @@ func replyPending(c *call.ReadCall, g *keyspace.StreamGroup, q *pendingQuery) {
 	c.InsertArray(mark, int(n))
 }
 
-// infoStream finds the stream that a subcommand of XINFO is about, or writes the error.
+// infoStream finds the stream that an XINFO subcommand names, or writes the error.
 func infoStream(c *call.ReadCall) (*keyspace.Stream, bool) {
 	s, ok := findStream(c, c.Args[2])
 	if ok && s == nil {
@@ -192,7 +191,7 @@ func xinfoGroups(c *call.ReadCall) {
 	}
 }
 
-// replyProgress replies how far a group has read, as three pairs of a map.
+// replyProgress writes a group's last ID, read counter and lag, as three map entries.
 func replyProgress(c *call.ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup) {
 	c.BulkString("last-delivered-id")
 	replyID(&c.Request, g.LastID)
@@ -242,7 +241,9 @@ func xinfoStream(c *call.ReadCall) {
 		fields = 9
 	}
 	producers := s.Producers()
-	if producers != nil { // else as from Redis 7.2: clients that are older than 8.6 refuse fields that they don't know
+	// Without producers, reply as Redis 7.2 does, because clients older than 8.6 reject unknown
+	// fields.
+	if producers != nil {
 		fields += producerFields
 	}
 	c.Map(fields)
@@ -281,7 +282,7 @@ func xinfoStream(c *call.ReadCall) {
 	replyEdge(&c.Request, s, true)
 }
 
-// replyEdge replies the first or last entry, or null.
+// replyEdge replies with the first or last entry, or null.
 func replyEdge(c *call.Request, s *keyspace.Stream, last bool) {
 	found := false
 	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, last, func(e *keyspace.StreamEntry) bool {
@@ -294,7 +295,8 @@ func replyEdge(c *call.Request, s *keyspace.Stream, last bool) {
 	}
 }
 
-// replyGroup replies all about a group; of pending entries at most count, 0: all.
+// replyGroup describes a group in full, with up to count entries per pending list. Zero means no
+// limit.
 func replyGroup(c *call.ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")
@@ -327,8 +329,8 @@ func replyGroup(c *call.ReadCall, s *keyspace.Stream, g *keyspace.StreamGroup, c
 	}
 }
 
-// replyFirstPending replies the first pending entries of a group, with their
-// consumers, or of one consumer.
+// replyFirstPending replies with the first pending entries of a group, with their consumers, or of
+// one consumer.
 func replyFirstPending(c *call.Request, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, count int64) {
 	mark, n := c.Mark(), int64(0)
 	g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, consumer, func(id keyspace.StreamID, p *keyspace.StreamPending) bool {

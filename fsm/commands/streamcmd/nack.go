@@ -15,7 +15,7 @@ const (
 	errNackRetries = "ERR Invalid RETRYCOUNT value, must be >= 0"
 )
 
-// nackOptions are the arguments of XNACK behind the group.
+// nackOptions are the arguments of XNACK after the group.
 type nackOptions struct {
 	silent  bool  // the last delivery does not count
 	retries int64 // the new delivery count; -1: not given

@@ -17,8 +17,8 @@ func xlen(c *call.ReadCall) {
 	c.Int(int64(s.Len()))
 }
 
-// xrange implements XRANGE key start end [COUNT count]. Reply: the entries, each
-// its ID and its fields and values; null if count is 0 or less.
+// xrange implements XRANGE key start end [COUNT count]. Reply: the entries, each with its ID,
+// fields and values, or null if count is not positive.
 //
 // Source: Redis 7.0 docs for XRANGE.
 func xrange(c *call.ReadCall) { streamRange(c, 2, 3, false) }
@@ -26,7 +26,8 @@ func xrange(c *call.ReadCall) { streamRange(c, 2, 3, false) }
 // xrevrange implements XREVRANGE key end start [COUNT count]: XRANGE from the end.
 func xrevrange(c *call.ReadCall) { streamRange(c, 3, 2, true) }
 
-// streamRange is XRANGE with the arguments startAt and endAt as ends.
+// streamRange implements XRANGE and XREVRANGE. startAt and endAt are the indexes of the bounds in
+// the arguments.
 func streamRange(c *call.ReadCall, startAt, endAt int, backwards bool) {
 	start, ok := boundArg(&c.Request, startAt, false)
 	if !ok {

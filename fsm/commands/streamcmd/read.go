@@ -22,36 +22,36 @@ const (
 // whereReadGroup is what errNoGroup adds for XREADGROUP.
 const whereReadGroup = " in XREADGROUP with GROUP option"
 
-// streamRead is what XREAD and XREADGROUP ask for.
+// streamRead holds the arguments of XREAD or XREADGROUP.
 type streamRead struct {
-	grouped         bool   // GROUP is given
-	group, consumer []byte // in XREADGROUP
+	grouped         bool   // GROUP was given.
+	group, consumer []byte // Only for XREADGROUP.
 	noAck           bool
-	count           int64 // most entries of a stream; 0: all
-	block           int64 // how long to wait if there is nothing, ms; 0: for ever; noBlock: not at all
-	claims          bool  // CLAIM is given: pending entries come, too, that were
-	minIdle         int64 // delivered so long ago, ms
-	mayBlock        bool  // BLOCK was met, also if its number or what follows is wrong
+	count           int64 // The maximum number of entries per stream, or 0 for all.
+	block           int64 // The timeout in milliseconds, 0 to wait forever, or noBlock.
+	claims          bool  // CLAIM was given, so idle pending entries are delivered too.
+	minIdle         int64 // The minimum idle time for CLAIM, in milliseconds.
+	mayBlock        bool  // BLOCK was seen, even if parsing failed afterwards.
 
 	keys [][]byte
-	ids  [][]byte // as the client wrote them, one for each key
+	ids  [][]byte // One unparsed ID per key.
 
-	// Set by resolve, one for each key: the entries behind this ID are wanted,
-	// which in XREADGROUP is newEntries for those that no consumer was given.
+	// resolve sets the remaining fields, with one element per key. after is the ID after which to
+	// read. In XREADGROUP, newEntries selects the entries that have not been delivered.
 	after   []keyspace.StreamID
-	last    []bool             // only the last entry is wanted, whatever count says: XREAD's "+"
-	streams []*keyspace.Stream // nil: no such key
+	last    []bool             // The ID is "+": read only the last entry, regardless of count.
+	streams []*keyspace.Stream // Nil for a missing key.
 	groups  []*keyspace.StreamGroup
 }
 
 // noBlock is streamRead.block without BLOCK.
 const noBlock = -1
 
-// newEntries is what XREADGROUP's ">" becomes. As in Redis 7.0, writing this ID
-// is writing ">".
+// newEntries represents XREADGROUP's ">". As in Redis 7.0, the literal ID has the same meaning.
 var newEntries = keyspace.MaxStreamID
 
-// claimOptionEnd is Option.End for CLAIM: groups, consumers and keys may have that name, too.
+// claimOptionEnd is call.Option.End for CLAIM. It parses the command, because a group, consumer or
+// key may also be named CLAIM.
 func claimOptionEnd(args [][]byte) int {
 	if r, _ := parseStreamRead(args, true); r.claims {
 		return len(args)
@@ -64,8 +64,8 @@ func errScriptBlock(args [][]byte) string {
 	return "ERR " + string(args[0]) + " command is not allowed with BLOCK option from scripts"
 }
 
-// parseStreamRead parses the arguments of XREAD or XREADGROUP as far as that is
-// possible without the data, or returns the text of an error.
+// parseStreamRead parses the arguments of XREAD or XREADGROUP as far as that is possible without
+// the data, or returns an error reply.
 //
 // Source: Redis 7.0 docs for XREAD and XREADGROUP.
 func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string) {
@@ -127,9 +127,8 @@ func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string)
 	return r, ""
 }
 
-// resolve finds the streams, the groups and the IDs behind which to read, with "$"
-// as the last ID now, or writes the error and reports false. lookup finds a
-// stream as findStream does.
+// resolve looks up the streams, groups and start IDs, or writes the error and returns false. "$"
+// becomes the current last ID. lookup must behave like findStream.
 func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspace.Stream, bool)) bool {
 	for i, key := range r.keys {
 		s, ok := lookup(key)
@@ -142,7 +141,7 @@ func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspac
 			if s != nil {
 				g = s.ModifyGroup(r.group)
 			}
-			if g == nil { // also if it was there when the wait for it began
+			if g == nil { // The group may also have been deleted while the command was blocked.
 				errNoGroup(&c.Request, key, r.group, whereReadGroup)
 				return false
 			}
@@ -165,7 +164,8 @@ func (r *streamRead) resolve(c *call.ReadCall, lookup func(key []byte) (*keyspac
 	return true
 }
 
-// acceptsPlus reports whether "+" is an ID to read from. Entries of earlier feature levels don't know it, nor do their scripts.
+// acceptsPlus reports whether "+" is recognized as an ID. Below rules.LaterCommands, logged
+// commands and scripts must reject it.
 func acceptsPlus(c *call.ReadCall, grouped bool) bool {
 	return !grouped && !c.InScript() || c.Level().Has(rules.LaterCommands)
 }
@@ -190,9 +190,9 @@ func (r *streamRead) startID(arg []byte, s *keyspace.Stream) (id keyspace.Stream
 	return id, ""
 }
 
-// xread implements XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...]
-// id [id ...]. Reply: the streams that have entries behind their ID, with
-// these; null if there is none. The ID "+" stands for the last entry that is there.
+// xread implements XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...].
+// Reply: each stream that has entries after its ID, with those entries, or null if there are none.
+// The ID "+" selects the last entry.
 //
 // Source: Redis 7.4 docs for XREAD.
 func xread(c *call.ReadCall) {
@@ -209,7 +209,8 @@ func xread(c *call.ReadCall) {
 	}
 }
 
-// replyStreams replies what XREAD finds, or reports false if that is nothing.
+// replyStreams writes the reply to XREAD. It writes nothing and returns false if no stream has a
+// result.
 func replyStreams(c *call.ReadCall, r *streamRead) bool {
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
@@ -234,14 +235,13 @@ func replyStreams(c *call.ReadCall, r *streamRead) bool {
 	return true
 }
 
-// addedWhileBlocked reports whether a command that has waited for what is behind an ID has its reply: as in
-// Redis also if it was added and is deleted by now.
+// addedWhileBlocked reports whether the command has blocked, and an entry after id has been added.
+// As in Redis, that ends the wait even if the entry has since been deleted.
 func addedWhileBlocked(c *call.ReadCall, s *keyspace.Stream, id keyspace.StreamID) bool {
 	return c.Retried() && id.Less(s.LastID())
 }
 
-// streamHead begins the reply about one stream: a pair in a map, which RESP2 has
-// as an array of two.
+// streamHead starts the result for one stream: a map entry, or a two-element array in RESP2.
 func streamHead(c *call.Request, key []byte) {
 	if c.Proto < 3 {
 		c.Array(2)
@@ -249,7 +249,7 @@ func streamHead(c *call.Request, key []byte) {
 	c.Bulk(key)
 }
 
-// insertStreams puts the header of the reply about n streams in front of it.
+// insertStreams inserts the reply header for n streams at mark.
 func insertStreams(c *call.Request, mark, n int) {
 	if c.Proto >= 3 {
 		c.InsertMap(mark, n)

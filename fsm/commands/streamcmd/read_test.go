@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestStreamReadParsing pins what blocking is going to build on.
+// TestStreamReadParsing checks the parsed arguments on which blocking depends.
 func TestStreamReadParsing(t *testing.T) {
 	words := func(line ...string) (args [][]byte) {
 		for _, w := range line {

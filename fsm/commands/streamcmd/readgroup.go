@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// xreadgroup implements XREADGROUP GROUP group consumer [COUNT count] [BLOCK
-// milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]. Reply: like XREAD's;
-// the history of a consumer comes also if it is empty.
+// xreadgroup implements XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM
+// min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]. Reply: as for XREAD, but a consumer's
+// history is included even if it is empty.
 //
 // Source: Redis 8.4 docs for XREADGROUP.
 func xreadgroup(c *call.WriteCall) {
@@ -25,14 +25,14 @@ func xreadgroup(c *call.WriteCall) {
 	}
 }
 
-// delivery gives a consumer what XREADGROUP asks for.
+// delivery is one run of XREADGROUP.
 type delivery struct {
 	*call.WriteCall
 	r *streamRead
 }
 
-// streams delivers and replies what there is, or reports false if
-// that is nothing.
+// streams delivers entries from all streams and writes the reply. It writes nothing and returns
+// false if no stream has a result.
 func (c delivery) streams() bool {
 	r := c.r
 	c.PropagateNothing()
@@ -41,7 +41,8 @@ func (c delivery) streams() bool {
 		g, after := r.groups[i], r.after[i]
 		history, fresh := after != newEntries, c.fresh(s, g)
 		var consumer *keyspace.StreamConsumer
-		if history || fresh || c.Rules().Has(rules.StreamConsumers) { // it takes part also if there is nothing for it
+		// From rules.StreamConsumers on, the consumer is registered even if it receives nothing.
+		if history || fresh || c.Rules().Has(rules.StreamConsumers) {
 			consumer = ensureConsumer(c.WriteCall, g, r.keys[i], r.consumer, r.noAck || history || !fresh)
 		}
 		switch {
@@ -52,7 +53,7 @@ func (c delivery) streams() bool {
 			}
 			continue
 		case !fresh:
-			// Nothing but the reply may depend on it that the command has waited.
+			// Only the reply may depend on whether the command has blocked.
 			if addedWhileBlocked(&c.ReadCall, s, g.LastID) {
 				served++
 				streamHead(&c.Request, r.keys[i])
@@ -84,8 +85,8 @@ func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
 	return s.Len() > 0 && g.LastID.Less(s.TopID()) || hasUnread(c.Regions(), s, g)
 }
 
-// ensureConsumer returns a consumer of a group, who takes part now, and makes it if need be. Unless an entry becomes pending for it, which
-// says it, tell has others hear of a new one.
+// ensureConsumer returns a consumer and updates its seen time, creating it if necessary. propagate
+// says whether to propagate the creation, which is unnecessary if a propagated claim will imply it.
 func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte, propagate bool) *keyspace.StreamConsumer {
 	consumer := g.ModifyConsumer(name)
 	if consumer == nil {
@@ -105,15 +106,15 @@ func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte
 	return consumer
 }
 
-// propagateConsumer notes that there is a new consumer.
+// propagateConsumer propagates the creation of a consumer.
 func propagateConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte) {
 	if c.Propagating() {
 		c.Propagate([]byte("XGROUP"), []byte("CREATECONSUMER"), key, []byte(g.Name()), name)
 	}
 }
 
-// createConsumer makes a consumer, or returns nil if there is one of that name. Below the level that tells the two times of a
-// consumer apart they are the same.
+// createConsumer creates a consumer, or returns nil if it exists. Below rules.StreamConsumers, its
+// active time always equals its seen time.
 func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *keyspace.StreamConsumer {
 	consumer := g.CreateConsumer(name, c.Now())
 	if consumer != nil && !c.Rules().Has(rules.StreamConsumers) {
@@ -122,8 +123,8 @@ func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *ke
 	return consumer
 }
 
-// claimed delivers with CLAIM what stream i has, if new entries are wanted: the consumer gets those first that
-// have been pending for long, whoever has them. It reports false if there is nothing.
+// claimed serves stream i for the ID ">" with CLAIM. It delivers the idle pending entries of any
+// consumer first, and then new entries. It returns false if there are neither.
 func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	r := c.r
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
@@ -153,7 +154,8 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	return true
 }
 
-// entries delivers those that the group hasn't read. n is how many entries of the stream are in the reply before and, as the result, with them.
+// entries delivers the entries that the group has not read. n is the number of this stream's
+// entries that are already in the reply. It returns the new total.
 func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, n int64) int64 {
 	r, advance := c.r, s.Advance70
 	if c.Rules().Has(rules.StreamConsumers) {
@@ -175,7 +177,8 @@ func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	return n
 }
 
-// deliver replies an entry. Unless NOACK is given it is pending for the consumer then, whoever had it before.
+// deliver adds an entry to the reply. Without NOACK, the entry becomes pending for the consumer,
+// even if it had another owner.
 func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, e *keyspace.StreamEntry) {
 	if c.r.claims {
 		replyDelivered(&c.Request, e, 0, 0)
@@ -189,8 +192,8 @@ func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspac
 	}
 }
 
-// history replies the consumer's pending entries from start on as delivered once
-// more. One that is no longer in the stream comes with null for its fields.
+// history redelivers the consumer's pending entries, beginning at start. A deleted entry has null
+// in place of its fields.
 func (c delivery) history(s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, start keyspace.StreamID) {
 	mark, n := c.Mark(), int64(0)
 	consumer.Each(start, func(id keyspace.StreamID) bool {

@@ -28,7 +28,8 @@ func sharedStreamAt(c *call.WriteCall, key []byte) (sharedStream, bool) {
 	return sharedStream{c, key}, c.Regions().Shares(key)
 }
 
-// added says that a cell was written. That of the stream itself goes with it, and so stays beside a deletion elsewhere.
+// added records that a CRDT element was written. It includes the element of the stream itself, so
+// that the stream survives a concurrent deletion in another region.
 func (s sharedStream) added(name []byte) {
 	s.to.Record(s.key, converge.Put(keyspace.KindStream, nil, name))
 }
@@ -37,15 +38,17 @@ func (s sharedStream) removed(id keyspace.StreamID) {
 	s.to.Record(s.key, converge.Put(keyspace.KindStream, cells.EntryName(id)))
 }
 
-// done says that a group is done with an entry.
+// done records that a group has finished with an entry.
 func (s sharedStream) done(group []byte, id keyspace.StreamID) {
 	s.to.Record(s.key, converge.Done(group, id))
 }
 
-// regionSeqStride is how far apart the sequence numbers of a region are: the last two digits are its number.
+// regionSeqStride is the distance between the sequence numbers that one region generates. Their
+// last two decimal digits are the region's number.
 const regionSeqStride = 100
 
-// regionalID returns the first ID from one on that no other region gives an entry; 0-0 if there is none in its millisecond.
+// regionalID returns the first ID at or after id that only this region can generate, or 0-0 if none
+// is left in that millisecond.
 func regionalID(c *call.WriteCall, id keyspace.StreamID) keyspace.StreamID {
 	more := (uint64(c.Regions().Number()) + regionSeqStride - id.Seq%regionSeqStride) % regionSeqStride
 	if id.Seq > math.MaxUint64-more {
@@ -54,7 +57,8 @@ func regionalID(c *call.WriteCall, id keyspace.StreamID) keyspace.StreamID {
 	return keyspace.StreamID{MS: id.MS, Seq: id.Seq + more}
 }
 
-// hasUnread reports whether a group has passed entries that it is still to read: see converge.Unread.
+// hasUnread reports whether a group's last ID has passed entries that it has not read. See
+// converge.Unread.
 func hasUnread(r call.Regions, s *keyspace.Stream, g *keyspace.StreamGroup) (has bool) {
 	if r.Configured() {
 		converge.EachUnread(s, g, func(keyspace.StreamID) bool {
@@ -65,7 +69,7 @@ func hasUnread(r call.Regions, s *keyspace.Stream, g *keyspace.StreamGroup) (has
 	return has
 }
 
-// unread is entries for those that a group has passed.
+// unread is like entries, for the unread entries that the group's last ID has already passed.
 func (c delivery) unread(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, n int64) int64 {
 	if !c.Regions().Configured() || consumer.Name() == converge.Unread {
 		return n

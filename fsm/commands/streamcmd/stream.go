@@ -10,12 +10,7 @@ import (
 // Family contains the commands of this package.
 var Family = call.Family{Commands: streamCommands}
 
-// streamCommands are the commands on streams. The handlers stand in the other
-// cmd_stream files.
-//
-// An ID that the server gives an entry comes from the time of the log entry and
-// the stream's last ID, and so do the times of deliveries: every replica has
-// the same.
+// streamCommands is the table of the stream commands.
 var streamCommands = []*call.Command{
 	{Write: xadd, Options: xaddOptions, Spec: command.Spec{
 		Name: "XADD", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.Stream,
@@ -247,12 +242,12 @@ var xinfoCommands = []*call.Command{
 	}},
 }
 
-// xaddOptions are those of XADD that came later than it.
+// xaddOptions are the options of XADD that require a feature level.
 var xaddOptions = append(referenceOptions(xaddIDIndex),
 	call.Option{Word: "IDMP", From: 2, Level: rules.StreamConsumers, End: xaddIDIndex},
 	call.Option{Word: "IDMPAUTO", From: 2, Level: rules.StreamConsumers, End: xaddIDIndex})
 
-// referenceOptions are the options that say what trimming does about consumer groups.
+// referenceOptions describes the options KEEPREF, DELREF and ACKED of XADD and XTRIM.
 func referenceOptions(end func(args [][]byte) int) (all []call.Option) {
 	for _, word := range []string{keepReferences, deleteReferences, onlyAcknowledged} {
 		all = append(all, call.Option{Word: word, From: 2, Level: rules.LaterCommands, End: end})
@@ -268,19 +263,19 @@ func streamSubKey(f command.KeyFlags) []command.KeySpec {
 	return []command.KeySpec{{Flags: f, Pos: 2, Step: 1}}
 }
 
-// streamsKeys finds the keys behind STREAMS, which make up half of what follows;
-// the word is searched from argument from on.
+// streamsKeys describes the keys that make up the first half of the arguments after STREAMS. The
+// search for that keyword starts at index from.
 func streamsKeys(from int) []command.KeySpec {
 	return []command.KeySpec{{Flags: command.KeyRO | command.KeyAccess, Keyword: "STREAMS", Pos: from, Last: -1, Step: 1, Limit: 2}}
 }
 
-// findStream looks a stream up for reading. It returns nil, true for a missing
-// key, and nil, false after it has written WRONGTYPE.
+// findStream looks a stream up for reading. It returns nil, true for a missing key, and nil, false
+// if it has written WRONGTYPE.
 func findStream(c *call.ReadCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.FindKind(key, keyspace.KindStream))
 }
 
-// modifyStream looks a stream up for a change, like findStream.
+// modifyStream is like findStream, but the caller may change the stream.
 func modifyStream(c *call.WriteCall, key []byte) (*keyspace.Stream, bool) {
 	return streamOf(c.ModifyKind(key, keyspace.KindStream))
 }
@@ -297,16 +292,16 @@ func streamOf(e *keyspace.Entry, ok bool) (*keyspace.Stream, bool) {
 	return e.Stream(), ok
 }
 
-// newStream makes an empty stream.
+// newStream creates an empty stream at key.
 func newStream(c *call.WriteCall, key []byte) *keyspace.Stream {
 	s := &keyspace.Stream{}
 	c.Put(key, keyspace.NewStreamValue(s))
 	return s
 }
 
-// changedQuietly announces a change for INFO's changes counter, the digest and a
-// move of the slot, but not for WATCH, for which in Redis 7.0 what happens to consumer groups and a
-// stream's last ID doesn't count. Nobody who waits for the stream is woken by it.
+// changedQuietly announces a change to INFO's change counter, the digest and slot migration. It
+// neither wakes blocked clients nor affects WATCH, which in Redis 7.0 ignores changes to consumer
+// groups and to a stream's last ID.
 func changedQuietly(c *call.WriteCall, key []byte) {
 	c.ModifiedIn(c.DB, key, call.QuietChange)
 }

@@ -5,17 +5,17 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// fieldOp is one step of BITFIELD.
+// fieldOp is one operation of BITFIELD.
 type fieldOp struct {
 	what     byte // 'g'et, 's'et or 'i'ncrby
 	overflow overflow
 	kind     intType
-	at       int64 // bit
-	value    int64 // of SET and INCRBY
+	at       int64 // the bit offset
+	value    int64 // the operand of SET or INCRBY
 }
 
-// fieldOps parses the steps of BITFIELD and returns the last bit that they write
-// to, -1 if they only read. It reports false after it has written an error.
+// fieldOps parses the operations of BITFIELD, or writes the error. last is the highest bit offset
+// that they write, or -1 if they only read.
 func fieldOps(c *call.ReadCall) (ops []fieldOp, last int64, ok bool) {
 	last = -1
 	o := overflowWrap
@@ -73,13 +73,13 @@ func parseOverflow(arg []byte) (overflow, bool) {
 	return 0, false
 }
 
-// bitfield implements BITFIELD key [GET encoding offset | [OVERFLOW WRAP | SAT |
-// FAIL] SET encoding offset value | INCRBY encoding offset increment ...]. Reply: an
-// array with the integer of each step: what was there for GET and SET, the sum
-// for INCRBY, null where OVERFLOW FAIL kept it from being written.
+// bitfield implements BITFIELD key [GET encoding offset | [OVERFLOW WRAP | SAT | FAIL] SET encoding
+// offset value | INCRBY encoding offset increment ...]. Reply for each operation: the old value for
+// GET and SET, the sum for INCRBY, or null if OVERFLOW FAIL prevented the write.
 //
-// Source: Redis 7.0 docs for BITFIELD. The string grows first for all steps
-// that write, also for those that fail.
+// The string is first extended for all writes, including those that then fail.
+//
+// Source: Redis 7.0 docs for BITFIELD.
 func bitfield(c *call.WriteCall) {
 	ops, last, ok := fieldOps(&c.ReadCall)
 	if !ok {
@@ -127,12 +127,11 @@ func bitfield(c *call.WriteCall) {
 	case grew:
 		c.Modified(key) // without an event, as in Redis
 		c.AddChanges(-1)
-		c.PropagateAlways() // which Redis forgets
+		c.PropagateAlways() // Redis fails to propagate the growth.
 	}
 }
 
-// readingBitfield returns BITFIELD's form that only reads, unless an argument
-// may begin a step that writes.
+// readingBitfield returns the read-only form of BITFIELD, or nil if any argument is SET or INCRBY.
 func readingBitfield(args [][]byte) *call.Command {
 	for _, a := range args[2:] {
 		if call.IsWord(a, "SET") || call.IsWord(a, "INCRBY") {
@@ -142,7 +141,7 @@ func readingBitfield(args [][]byte) *call.Command {
 	return bitfieldReads
 }
 
-// bitfieldReads is BITFIELD where it only reads.
+// bitfieldReads is the read-only form of BITFIELD.
 var bitfieldReads = &call.Command{Read: bitfieldGets}
 
 func init() {
@@ -171,7 +170,7 @@ func bitfieldRO(c *call.ReadCall) {
 	}
 }
 
-// readFields runs steps that are all GET.
+// readFields runs operations that are all GET.
 func readFields(c *call.ReadCall, ops []fieldOp) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {

@@ -2,16 +2,16 @@ package stringcmd
 
 import "github.com/quorate/quorate/fsm/call"
 
-// Integers of 1 to 64 bits within a string, for BITFIELD: two's complement, the
-// highest bit first, beginning at any bit.
+// BITFIELD stores integers of 1 to 64 bits at any bit offset of a string. They use two's
+// complement, with the most significant bit first.
 
-// overflow says what happens to a value that an integer can't hold.
+// overflow selects what happens to a value that is out of range for its type.
 type overflow uint8
 
 const (
-	overflowWrap overflow = iota // the bits that it has no room for are lost
-	overflowSat                  // it becomes the nearest that fits
-	overflowFail                 // nothing is written, and the reply is null
+	overflowWrap overflow = iota // Discard the high bits.
+	overflowSat                  // Use the type's minimum or maximum.
+	overflowFail                 // Write nothing, and reply with null.
 )
 
 // intType is the type of an integer: i1 to i64, u1 to u63.
@@ -36,7 +36,7 @@ func parseIntType(arg []byte) (t intType, ok bool) {
 	return t, t.bits <= 63 || t.signed && t.bits == 64
 }
 
-// get returns the integer at a bit of s. Bits behind the end are 0.
+// get returns the integer at a bit offset of s. Bits beyond the end are 0.
 func (t intType) get(s []byte, at int64) int64 {
 	var v uint64
 	for left, i := t.bits, at>>3; left > 0; i++ {
@@ -53,7 +53,7 @@ func (t intType) get(s []byte, at int64) int64 {
 	return t.wrap(v)
 }
 
-// set writes v at a bit of s, which is long enough.
+// set writes v at a bit offset of s, which must be long enough.
 func (t intType) set(s []byte, at, v int64) {
 	for left := t.bits; left > 0; {
 		n := min(8-at&7, left)
@@ -65,7 +65,7 @@ func (t intType) set(s []byte, at, v int64) {
 	}
 }
 
-// wrap returns the integer that the low bits of v are.
+// wrap truncates v to the type's width, and extends the sign if the type is signed.
 func (t intType) wrap(v uint64) int64 {
 	shift := 64 - t.bits
 	if t.signed {
@@ -83,12 +83,12 @@ func (t intType) limits() (lo, hi int64) {
 	return 0, int64(uint64(1)<<t.bits - 1)
 }
 
-// add returns old + by, settled as o says, and false if it overflows and
-// nothing must be written. old is an integer of the type.
+// add returns old + by under the overflow policy o, or false if nothing must be written. old must
+// be in the type's range.
 func (t intType) add(old, by int64, o overflow) (int64, bool) {
 	lo, hi := t.limits()
-	// Neither difference overflows where it is looked at: with by > 0, hi-old
-	// can only be too large for an int64 if old is negative in 64 bits.
+	// The guards keep both differences from overflowing. For example, hi-old can overflow only if
+	// old is negative and the type has 64 bits.
 	switch {
 	case by > 0 && (old >= 0 || t.bits < 64) && by > hi-old:
 		return t.applyOverflow(uint64(old)+uint64(by), hi, o)
@@ -98,8 +98,8 @@ func (t intType) add(old, by int64, o overflow) (int64, bool) {
 	return old + by, true
 }
 
-// fit returns v, settled as o says, and false if it doesn't fit and nothing must
-// be written. A negative v is larger than any unsigned integer, as in Redis.
+// fit returns v under the overflow policy o, or false if nothing must be written. As in Redis, a
+// negative v counts as too large for an unsigned type.
 func (t intType) fit(v int64, o overflow) (int64, bool) {
 	lo, hi := t.limits()
 	switch {

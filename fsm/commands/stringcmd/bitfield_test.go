@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// TestIntTypes reads and writes integers of all types at random bits and
-// compares with single bits, and sums with those of big integers.
+// TestIntTypes checks reads and writes of all integer types at random offsets bit by bit, and
+// checks sums against math/big.
 func TestIntTypes(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -66,7 +66,7 @@ func TestIntTypes(t *testing.T) {
 	}
 }
 
-// TestBitRanges compares counting and searching with going through the bits.
+// TestBitRanges compares countBits and findBit with a loop over single bits.
 func TestBitRanges(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))

@@ -6,8 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// bitCommands are the commands on strings as bitmaps. Bit 0 is the highest of
-// the first byte.
+// bitCommands treat strings as bitmaps. Bit 0 is the most significant bit of the first byte.
 var bitCommands = []*call.Command{
 	{Write: setbit, Needs: setbitNeeds, InPlace: writesWithin(setbitNeeds), Patches: true, Spec: command.Spec{
 		Name: "SETBIT", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
@@ -68,9 +67,8 @@ var bitCommands = []*call.Command{
 	}},
 }
 
-// bitOffset parses argument i as the offset of a bit. If bits isn't 0, it can be
-// "#n", which means n integers of so many bits. The product isn't checked for
-// overflow, as in Redis: it wraps, and what comes out counts.
+// bitOffset parses argument i as a bit offset, or writes the error. If bits is not 0, it also
+// accepts "#n", which means n*bits. As in Redis, that product wraps around on overflow.
 func bitOffset(c *call.ReadCall, i int, bits int64) (int64, bool) {
 	arg := c.Args[i]
 	unit := int64(1)
@@ -86,9 +84,8 @@ func bitOffset(c *call.ReadCall, i int, bits int64) (int64, bool) {
 	return n, true
 }
 
-// growString returns the bytes of the string at key, ready to be changed, with room up
-// to the bit given, and whether it was created or became longer for that. It
-// returns nil after it has written WRONGTYPE.
+// growString returns the string at key, ready to be changed and long enough to contain the given
+// bit. grew reports whether it was created or extended. It returns nil if it has written WRONGTYPE.
 func growString(c *call.WriteCall, key []byte, bit int64) (s []byte, grew bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindString)
 	if !ok {
@@ -104,10 +101,10 @@ func growString(c *call.WriteCall, key []byte, bit int64) (s []byte, grew bool) 
 	return e.Raw(size), grew
 }
 
-// setbit implements SETBIT key offset value. Reply: the bit that was there.
+// setbit implements SETBIT key offset value. Reply: the old bit. The key counts as changed only if
+// the bit differs or the string grows.
 //
-// Source: Redis 7.0 docs for SETBIT. A bit that stays the same in a string that
-// stays as long is no change.
+// Source: Redis 7.0 docs for SETBIT.
 func setbit(c *call.WriteCall) {
 	key := c.Args[1]
 	offset, ok := bitOffset(&c.ReadCall, 2, 0)
@@ -132,7 +129,7 @@ func setbit(c *call.WriteCall) {
 	c.Int(old)
 }
 
-// getbit implements GETBIT key offset. Bits behind the end are 0.
+// getbit implements GETBIT key offset. Bits after the end are 0.
 func getbit(c *call.ReadCall) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {

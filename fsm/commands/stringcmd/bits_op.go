@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// bitOperation is something that BITOP can do.
+// bitOperation is an operation of BITOP.
 type bitOperation struct {
 	name         string
-	minSources   int  // number of sources
-	afterRedis70 bool // redis-server 7.0 doesn't know it
+	minSources   int  // The minimum number of source keys.
+	afterRedis70 bool // Redis 7.0 does not support it.
 	combine      func(dst []byte, others [][]byte)
 }
 
@@ -28,7 +28,8 @@ var bitOperations = []bitOperation{
 	{"ONE", 1, true, oneBits},
 }
 
-// bitopOptions are the operations that came later as options of BITOP. Only the first argument can be one: the others are keys.
+// bitopOptions describes the operations of BITOP that require a feature level. Only the first
+// argument is checked, because the others are keys.
 func bitopOptions() (options []call.Option) {
 	for _, op := range bitOperations {
 		if op.afterRedis70 {
@@ -39,12 +40,11 @@ func bitopOptions() (options []call.Option) {
 	return options
 }
 
-// bitop implements BITOP operation destkey key [key ...]. Reply: the length of
-// the result, which is that of the longest source.
+// bitop implements BITOP operation destkey key [key ...]. Reply: the length of the result, which is
+// that of the longest source. Shorter sources are padded with zero bytes, and a missing key counts
+// as an empty string. An empty result deletes the destination.
 //
 // Source: Redis 7.0 docs for BITOP, and 8.2 for the operations from DIFF on.
-// Shorter sources go on with zero bytes, and a missing key is an empty string.
-// An empty result deletes the destination.
 func bitop(c *call.WriteCall) {
 	i := slices.IndexFunc(bitOperations, func(op bitOperation) bool { return call.IsWord(c.Args[1], op.name) })
 	if i < 0 {
@@ -88,13 +88,15 @@ func bitop(c *call.WriteCall) {
 	op.combine(result, sources[1:])
 	c.Put(dest, keyspace.NewOwnedString(result))
 	c.Changed('$', "set", dest)
-	if op.afterRedis70 { // behind the end of a destination that has expired
+	// This must follow Put, which propagates the deletion of an expired destination.
+	if op.afterRedis70 {
 		propagateString(c, dest, result, false, 0)
 	}
 	c.Int(int64(length))
 }
 
-// bitopNeeds is copyNeeds, and for some operations as much again for bits that are no result.
+// bitopNeeds is call.CopyNeeds, doubled for the newer operations, which may need a temporary
+// bitmap.
 func bitopNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	n := call.CopyNeeds(c, cmd)
 	if cmd.LaterOption(c.Args, rules.First) != nil {
@@ -103,7 +105,7 @@ func bitopNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	return n
 }
 
-// fold returns a combination of one source after the other.
+// fold returns a function that applies op to dst and each source in turn.
 func fold(op func(dst, src []byte)) func(dst []byte, others [][]byte) {
 	return func(dst []byte, others [][]byte) {
 		for _, s := range others {
@@ -112,23 +114,23 @@ func fold(op func(dst, src []byte)) func(dst []byte, others [][]byte) {
 	}
 }
 
-// anyBits returns the bits that at least one of the sources has.
+// anyBits returns the OR of the sources.
 func anyBits(length int, sources [][]byte) []byte {
 	found := make([]byte, length)
 	fold(orBits)(found, sources)
 	return found
 }
 
-// diff1Bits leaves the bits that others have and the first source hasn't.
+// diff1Bits sets dst to the bits that are set in any of the others, but not in dst.
 func diff1Bits(dst []byte, others [][]byte) {
 	notBits(dst)
 	andBits(dst, anyBits(len(dst), others))
 }
 
-// andorBits leaves the bits that another source has, too.
+// andorBits keeps the bits of dst that are also set in any of the others.
 func andorBits(dst []byte, others [][]byte) { andBits(dst, anyBits(len(dst), others)) }
 
-// oneBits leaves the bits that exactly one of the sources has.
+// oneBits sets dst to the bits that are set in exactly one source, counting dst itself.
 func oneBits(dst []byte, others [][]byte) {
 	several := make([]byte, len(dst))
 	for _, s := range others {
@@ -147,7 +149,7 @@ func oneBits(dst []byte, others [][]byte) {
 	andBits(dst, several)
 }
 
-// andBits is dst AND src, which isn't longer.
+// andBits sets dst to dst AND src. src must not be longer than dst.
 func andBits(dst, src []byte) {
 	clear(dst[len(src):])
 	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
@@ -158,7 +160,7 @@ func andBits(dst, src []byte) {
 	}
 }
 
-// orBits is dst OR src, which isn't longer.
+// orBits sets dst to dst OR src. src must not be longer than dst.
 func orBits(dst, src []byte) {
 	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
 		binary.NativeEndian.PutUint64(dst, binary.NativeEndian.Uint64(dst)|binary.NativeEndian.Uint64(src))
@@ -168,7 +170,7 @@ func orBits(dst, src []byte) {
 	}
 }
 
-// andNotBits is dst AND NOT src, which isn't longer.
+// andNotBits sets dst to dst AND NOT src. src must not be longer than dst.
 func andNotBits(dst, src []byte) {
 	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
 		binary.NativeEndian.PutUint64(dst, binary.NativeEndian.Uint64(dst)&^binary.NativeEndian.Uint64(src))
@@ -178,7 +180,7 @@ func andNotBits(dst, src []byte) {
 	}
 }
 
-// xorBits is dst XOR src, which isn't longer.
+// xorBits sets dst to dst XOR src. src must not be longer than dst.
 func xorBits(dst, src []byte) {
 	for ; len(src) >= 8; dst, src = dst[8:], src[8:] {
 		binary.NativeEndian.PutUint64(dst, binary.NativeEndian.Uint64(dst)^binary.NativeEndian.Uint64(src))
@@ -188,7 +190,7 @@ func xorBits(dst, src []byte) {
 	}
 }
 
-// notBits is NOT dst.
+// notBits inverts dst.
 func notBits(dst []byte) {
 	for ; len(dst) >= 8; dst = dst[8:] {
 		binary.NativeEndian.PutUint64(dst, ^binary.NativeEndian.Uint64(dst))

@@ -8,11 +8,13 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// TestBitOperations compares the operations that look at several sources at once with their definition, bit by bit.
+// TestBitOperations compares the operations that look at several sources at once with their
+// definition, bit by bit.
 func TestBitOperations(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 7))
-	means := map[string]func(first, others int) bool{ // whether the first source has the bit, and how many others
+	// first is the bit of the first source. others counts the other sources in which it is set.
+	means := map[string]func(first, others int) bool{
 		"DIFF":  func(first, others int) bool { return first == 1 && others == 0 },
 		"DIFF1": func(first, others int) bool { return first == 0 && others > 0 },
 		"ANDOR": func(first, others int) bool { return first == 1 && others > 0 },

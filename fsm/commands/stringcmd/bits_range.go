@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// bitcountStart is a BITCOUNT with a start alone, which came later.
+// bitcountStart describes BITCOUNT with a start but no end, which requires a feature level.
 var bitcountStart = call.Option{Word: "START", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) == 3 }}
 
-// bitcount implements BITCOUNT key [start [end [BYTE | BIT]]].
+// bitcount implements BITCOUNT key [start [end [BYTE | BIT]]]. A missing key has no set bits. Its
+// range is validated only if the call is strict.
 //
-// Source: Redis 7.0 docs for BITCOUNT, and Valkey 8.0 for a start without an
-// end. A missing key has no bits, whatever the other arguments are.
+// Source: Redis 7.0 docs for BITCOUNT, and Valkey 8.0 for a start without an end.
 func bitcount(c *call.ReadCall) {
 	if !checkBitRange(c, 2) {
 		return
@@ -73,9 +73,8 @@ func bitUnit(c *call.Request, i int) (int64, bool) {
 	return 0, false
 }
 
-// bitRange returns the range of bits of s, the end exclusive, that two inclusive
-// indexes mean, which count from the end of s if they are negative. The range
-// is empty if from >= to.
+// bitRange converts two inclusive indexes to the bit range [from, to) of s. Negative indexes count
+// from the end. The range is empty if from >= to.
 func bitRange(s []byte, start, end, unit int64) (from, to int64) {
 	n := int64(len(s)) * 8 / unit
 	if start < 0 {
@@ -91,7 +90,7 @@ func bitRange(s []byte, start, end, unit int64) (from, to int64) {
 	return start * unit, (end + 1) * unit
 }
 
-// countBits counts the bits that are set from one bit up to another, exclusive.
+// countBits counts the set bits in [from, to).
 func countBits(s []byte, from, to int64) int64 {
 	if from >= to {
 		return 0
@@ -116,10 +115,10 @@ func countBits(s []byte, from, to int64) int64 {
 	return int64(n)
 }
 
-// bitpos implements BITPOS key bit [start [end [BYTE | BIT]]].
+// bitpos implements BITPOS key bit [start [end [BYTE | BIT]]]. Reply: the position, or -1 if there
+// is none. A search for 0 without an end treats the string as padded with zeros.
 //
-// Source: Redis 7.0 docs for BITPOS. Reply: -1 if there is none; but a clear bit
-// that is searched without an end is found behind the string.
+// Source: Redis 7.0 docs for BITPOS.
 func bitpos(c *call.ReadCall) {
 	bit, ok := c.IntArg(2)
 	if !ok {
@@ -170,11 +169,10 @@ func bitpos(c *call.ReadCall) {
 	c.Int(pos)
 }
 
-// findBit returns the first bit of the value given from one bit up to another,
-// exclusive, or -1.
+// findBit returns the first position in [from, to) that has the given bit, or -1.
 func findBit(s []byte, from, to int64, bit byte) int64 {
-	// What is searched becomes the bits that are set: others are skipped by
-	// eight bytes.
+	// XOR with flip turns the wanted bits into ones. Runs without a match are skipped eight bytes
+	// at a time.
 	flip := bit - 1
 	skip := uint64(0)
 	if bit == 0 {
@@ -197,8 +195,8 @@ func findBit(s []byte, from, to int64, bit byte) int64 {
 	return -1
 }
 
-// checkBitRange looks at start, end and unit of BITCOUNT and BITPOS, the first of which is argument i, before the key is looked up. It
-// writes the error.
+// checkBitRange validates the start, end and unit of BITCOUNT or BITPOS, or writes the error. The
+// start is argument i. Only a strict call checks them this early, before the key is looked up.
 func checkBitRange(c *call.ReadCall, i int) bool {
 	if len(c.Args) <= i || !c.Strict() {
 		return true

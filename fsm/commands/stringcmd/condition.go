@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Writes that depend on the value that a key has: a client that has read it changes or deletes it only if nobody else was faster. Large
-// values are compared by their digest.
+// Conditional writes provide compare-and-set: a client changes or deletes a value only if it is
+// unchanged since the client read it. Large values can be compared by digest.
 
-// condition is what IFEQ, IFNE, IFDEQ or IFDNE ask of the string at a key. The zero value asks nothing.
+// condition is an IFEQ, IFNE, IFDEQ or IFDNE option. The zero value means no condition.
 type condition struct {
 	word   []byte // as the client wrote it
 	want   []byte // the string, or its digest in text
@@ -23,7 +23,7 @@ type condition struct {
 	not    bool
 }
 
-// conditionOptions are the conditions as options of SET, where they came later than the command.
+// conditionOptions are the conditions of SET, which require a feature level.
 var conditionOptions = []call.Option{
 	{Word: "IFEQ", From: 3, Level: rules.LaterCommands},
 	{Word: "IFNE", From: 3, Level: rules.LaterCommands},
@@ -31,7 +31,7 @@ var conditionOptions = []call.Option{
 	{Word: "IFDNE", From: 3, Level: rules.LaterCommands},
 }
 
-// take makes it the condition of a word and what stands behind it, and reports false if the word is none.
+// take sets the condition from a keyword and its operand. It returns false for an unknown keyword.
 func (w *condition) take(word, want []byte) bool {
 	eq, ne := call.IsWord(word, "IFEQ"), call.IsWord(word, "IFNE")
 	digestEq, digestNe := call.IsWord(word, "IFDEQ"), call.IsWord(word, "IFDNE")
@@ -44,7 +44,8 @@ func (w *condition) take(word, want []byte) bool {
 
 func (w *condition) isSet() bool { return w.word != nil }
 
-// valid reports whether what should be a digest is one. Where the key has no string it doesn't matter.
+// valid reports whether the digest, if any, is well-formed. From rules.DigestLater on, that matters
+// only if the key holds a string.
 func (w *condition) valid(c *call.WriteCall, key []byte) bool {
 	if !w.digest {
 		return true
@@ -56,8 +57,8 @@ func (w *condition) valid(c *call.WriteCall, key []byte) bool {
 	return c.Rules().Has(rules.DigestLater) && (e == nil || e.Kind() != keyspace.KindString)
 }
 
-// met reports whether the string at a key meets the condition. A missing key has no value that could be the same. Not ok: the value is of
-// another type, and the error is written.
+// met reports whether the string at key meets the condition. A missing key equals no value. ok is
+// false if met has written WRONGTYPE.
 func (w *condition) met(c *call.WriteCall, key []byte) (met, ok bool) {
 	e := c.Visit(c.DB, c.SlotOf(key), key)
 	switch {
@@ -77,7 +78,7 @@ func (w *condition) met(c *call.WriteCall, key []byte) (met, ok bool) {
 	return same != w.not, true
 }
 
-// parseDigest reads a digest as DIGEST replies it, in small or capital letters.
+// parseDigest parses a digest in the format of DIGEST, in upper or lower case.
 func parseDigest(text []byte) (sum uint64, ok bool) {
 	if len(text) != 16 {
 		return 0, false
@@ -110,8 +111,8 @@ func delifeq(c *call.WriteCall) { (&condition{word: c.Args[0], want: c.Args[2]})
 
 // delex implements DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest].
 //
-// Source: Redis 8.4 docs for DELEX. Reply: as DELIFEQ. Without a condition the
-// value may be of any type.
+// Source: Redis 8.4 docs for DELEX. Reply: as for DELIFEQ. Without a condition the value may be of
+// any type.
 func delex(c *call.WriteCall) {
 	var w condition
 	switch {

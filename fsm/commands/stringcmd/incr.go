@@ -34,8 +34,8 @@ func decrby(c *call.WriteCall) {
 	addInt(c, -n)
 }
 
-// addInt adds n to the integer at the first key, which counts as 0 if it is
-// missing, and replies the sum. The expiry stays.
+// addInt adds n to the integer at the first key, and replies with the sum. A missing key counts as
+// 0. The expiry is kept.
 func addInt(c *call.WriteCall, n int64) {
 	key := c.Args[1]
 	e, ok := c.ModifyKind(key, keyspace.KindString)
@@ -65,7 +65,7 @@ func addInt(c *call.WriteCall, n int64) {
 	c.Int(old + n)
 }
 
-// stringInt returns the integer that a string is the text of.
+// stringInt parses a string value as an integer.
 func stringInt(e *keyspace.Entry) (int64, bool) {
 	if n, ok := e.Int(); ok {
 		return n, true
@@ -73,7 +73,7 @@ func stringInt(e *keyspace.Entry) (int64, bool) {
 	return keyspace.ParseInt(e.Str(nil))
 }
 
-// stringFloat returns the number that a string is the text of.
+// stringFloat parses a string value as a floating-point number.
 func stringFloat(e *keyspace.Entry) (keyspace.Extended, bool) {
 	var buf [20]byte
 	return keyspace.ParseExtended(e.Str(buf[:]))
@@ -118,7 +118,8 @@ func incrbyfloat(c *call.WriteCall) {
 	}
 	c.Changed('$', "incrbyfloat", key)
 	if c.Propagating() {
-		c.Propagate(wordSet, key, bytes.Clone(sum), []byte("KEEPTTL")) // a copy, so that buf stays on the stack
+		// The copy keeps buf on the stack.
+		c.Propagate(wordSet, key, bytes.Clone(sum), []byte("KEEPTTL"))
 	}
 	c.Bulk(sum)
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// increxOptions are the options of INCREX. Of setOptions it has NX, XX, PERSIST and the expiry.
+// increxOptions are the options of INCREX. Of expiry.Options, it uses all but KEEPTTL.
 type increxOptions struct {
 	expiry.Options
 	enx, saturate bool
 
-	by           []byte // nil: 1
+	by           []byte // Nil means 1.
 	float        bool   // BYFLOAT
-	lower, upper []byte // nil: what the type holds
+	lower, upper []byte // Nil means the limit of the number type.
 }
 
-// parseIncrexOptions reports false on a syntax error.
+// parseIncrexOptions returns false on a syntax error.
 func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 	for i := 2; i < len(args); i++ {
 		a, more := args[i], i+1 < len(args)
@@ -53,11 +53,10 @@ func parseIncrexOptions(args [][]byte) (o increxOptions, ok bool) {
 	return o, true
 }
 
-// increx implements INCREX; its syntax stands in the table.
+// increx implements INCREX. Reply: the value and the applied increment. If a bound or condition
+// prevents the change, the increment is 0 and the expiry is unchanged.
 //
-// Source: Redis 8.8 and Valkey 9.2 docs for INCREX. Reply: the value and by how
-// much it has changed, which is 0 where a bound or a condition forbade it: then
-// the expiry stays, too.
+// Source: Redis 8.8 and Valkey 9.2 docs for INCREX.
 func increx(c *call.WriteCall) {
 	o, ok := parseIncrexOptions(c.Args)
 	switch {
@@ -181,7 +180,7 @@ func (o *increxOptions) addFloat(c *call.WriteCall, at int64) {
 			return
 		}
 	}
-	sum, fits := old.Add(&by) // one that doesn't fit is beyond all finite bounds
+	sum, fits := old.Add(&by) // A sum that overflows is outside all finite bounds.
 	within := fits
 	switch {
 	case sum.Cmp(&lower) < 0:
@@ -208,7 +207,7 @@ func (o *increxOptions) addFloat(c *call.WriteCall, at int64) {
 	c.Double(applied.Append(buf[:0]))
 }
 
-// store gives the key its new value, and an expiry that is at unless that is 0. One that is past deletes it.
+// store sets the key's value, and its expiry unless at is 0. An expiry in the past deletes the key.
 func (o *increxOptions) store(c *call.WriteCall, e *keyspace.Entry, v keyspace.Value, event string, at int64) {
 	key := c.Args[1]
 	if o.enx && e != nil && e.ExpireAt() != 0 {
@@ -234,7 +233,7 @@ func (o *increxOptions) store(c *call.WriteCall, e *keyspace.Entry, v keyspace.V
 	}
 	var text []byte
 	if c.Propagating() {
-		text = append(text, e.Str(nil)...) // a copy: what follows may move the entry
+		text = append(text, e.Str(nil)...) // Copy it, because the calls below may move the entry.
 	}
 	c.Changed('$', event, key)
 	switch {

@@ -38,9 +38,8 @@ func lcs(c *call.ReadCall) {
 		c.Error(errLCSBoth)
 		return
 	}
-	// Redis needs four bytes a pair of positions and refuses what doesn't fit
-	// into its limit. This implementation needs a bit, but the time that the
-	// limit allows is long enough.
+	// Redis needs four bytes per pair of positions, and fails if that exceeds the limit. This
+	// implementation needs only one bit, but keeps the limit to bound the running time.
 	a, b := text[0], text[1]
 	if cells := 4 * (uint64(len(a)) + 1) * (uint64(len(b)) + 1); cells > uint64(c.Limits().ProtoMaxBulkLen) {
 		c.Error(errLCSMemory)
@@ -79,7 +78,7 @@ func parseLCSOptions(c *call.Request) (o lcsOptions, ok bool) {
 	return o, true
 }
 
-// replyRanges replies the runs of matches that are contiguous in both strings.
+// replyRanges replies with the runs of matches that are contiguous in both strings.
 func replyRanges(c *call.Request, t *lcsTable, o *lcsOptions) {
 	c.Map(2)
 	c.BulkString("matches")
@@ -108,18 +107,17 @@ func replyRanges(c *call.Request, t *lcsTable, o *lcsOptions) {
 	c.Int(int64(t.length))
 }
 
-// lcsTable is the outcome of the textbook dynamic program over all prefixes of
-// two strings. Only the last two rows of lengths are kept; what the walk back
-// needs is one bit for each pair of positions that differ: whether dropping the
-// byte of a leaves more than dropping the byte of b.
+// lcsTable is the result of the standard dynamic programming algorithm over all prefixes of two
+// strings. Only two rows of lengths are kept. Backtracking needs one bit for each pair of differing
+// bytes: whether dropping the byte of a leaves a longer subsequence than dropping that of b.
 type lcsTable struct {
 	a, b   []byte
 	length int
 	dropA  []uint64
 }
 
-// newLCSTable fills the table, with the bits for the walk back if walk is set.
-// O(len(a)*len(b)).
+// newLCSTable fills the table in O(len(a)*len(b)). If walk is set, it keeps the bits for
+// backtracking.
 func newLCSTable(a, b []byte, walk bool) *lcsTable {
 	t := &lcsTable{a: a, b: b}
 	if walk {

@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// growthBytes is what a string takes that gets a byte at an offset: if it has to become longer there are two of it for a moment.
+// growthBytes returns the memory needed to write a string up to the offset last. If the string must
+// grow, that is its whole new size, because the old and new copies briefly coexist.
 func growthBytes(c *call.ReadCall, key []byte, last int64) int64 {
 	old := int64(0)
 	if e := c.Peek(key); e != nil && e.Kind() == keyspace.KindString {
@@ -50,7 +51,8 @@ func appendNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	return 0
 }
 
-// valueNeeds is for commands that replace a string and reply it: a reply for which there is no room would be lost.
+// valueNeeds returns the size of the old string, for commands that replace or delete it and reply
+// with it. Without memory for the reply, that value would be lost.
 func valueNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	if e := c.Peek(c.Args[1]); e != nil && e.Kind() == keyspace.KindString {
 		return int64(e.StrLen())
@@ -67,8 +69,8 @@ func setNeeds(c *call.ReadCall, cmd *call.Command) int64 {
 	return 0
 }
 
-// replaces returns the InPlace of a command that gives keys a string: pairs of both begin at the argument first, and the value is so far
-// behind its key.
+// replaces returns the InPlace function of a command that sets keys to strings. The first key is at
+// index first, and each value is valueOffset arguments after its key.
 func replaces(first, valueOffset int) func(*call.ReadCall) bool {
 	return func(c *call.ReadCall) bool {
 		for i := first; i+valueOffset < len(c.Args); i += valueOffset + 1 {
@@ -80,13 +82,14 @@ func replaces(first, valueOffset int) func(*call.ReadCall) bool {
 	}
 }
 
-// setInPlace is for SET, behind whose value are options.
+// setInPlace is the InPlace function of SET, whose value may be followed by options.
 func setInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= len(c.Args[2]) }
 
-// incrInPlace is for commands that change the number in a string.
+// incrInPlace reports whether the key of INCR or a similar command already exists.
 func incrInPlace(c *call.ReadCall) bool { return previousSize(c, c.Args[1]) >= 0 }
 
-// writesWithin returns the InPlace of a command that changes a part of a string. needs is its Needs: 0 if the string is long enough.
+// writesWithin returns the InPlace function of a command that changes part of a string. needs must
+// return 0 if the string is already long enough.
 func writesWithin(needs func(*call.ReadCall, *call.Command) int64) func(*call.ReadCall) bool {
 	return func(c *call.ReadCall) bool { return needs(c, nil) == 0 }
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// msetexOptions returns where the options of a MSETEX begin, or the text of the error.
+// msetexOptions returns where the options of MSETEX begin, or an error reply.
 func msetexOptions(args [][]byte) (from int, errText string) {
 	n, ok := keyspace.ParseInt(args[1])
 	switch {
@@ -60,7 +60,7 @@ func msetex(c *call.WriteCall) {
 	c.Int(1)
 }
 
-// logMsetex makes the expiry of a MSETEX absolute.
+// logMsetex makes the expiry of MSETEX absolute.
 func logMsetex(args [][]byte, now int64) [][]byte {
 	end, errText := msetexOptions(args)
 	if errText != "" {

@@ -16,9 +16,9 @@ func fitsString(c *call.ReadCall, length, more int64) bool {
 	return true
 }
 
-// appendTo implements APPEND key value. Reply: the new length.
+// appendTo implements APPEND key value. Reply: the new length. A missing key is created as by SET.
 //
-// Source: Redis 7.0 docs for APPEND. A missing key is set like by SET.
+// Source: Redis 7.0 docs for APPEND.
 func appendTo(c *call.WriteCall) {
 	key, value := c.Args[1], c.Args[2]
 	e, ok := c.ModifyKind(key, keyspace.KindString)

@@ -15,8 +15,8 @@ type setOptions struct {
 	when condition
 }
 
-// parseSetOptions parses the options of SET, and returns false on a syntax error. A condition on the
-// value cannot be repeated, or combined with NX or XX.
+// parseSetOptions parses the options of SET, and returns false on a syntax error. A condition on
+// the value cannot be repeated, or combined with NX or XX.
 func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 	for i := 3; i < len(args); {
 		switch n := o.Take(args, i, expiry.SetForm); {
@@ -34,13 +34,12 @@ func parseSetOptions(args [][]byte) (o setOptions, ok bool) {
 	return o, !o.when.isSet() || !o.NX && !o.XX
 }
 
-// set implements SET; its syntax stands in the table.
+// set implements SET. Reply: OK, or null if a condition was not met. With GET, the reply is the old
+// string or null, whether or not the key was set.
 //
-// Source: Redis 7.0 docs for SET, and 8.4 for conditions on the value. Reply: OK,
-// or null if a condition forbade it; with GET the old string or null, whether it
-// was set or not.
+// Source: Redis 7.0 docs for SET, and 8.4 for conditions on the value.
 func set(c *call.WriteCall) {
-	if len(c.Args) == 3 { // most are like that
+	if len(c.Args) == 3 { // Fast path for SET without options.
 		c.PutString(c.Args[1], c.Args[2], false)
 		c.Changed('$', "set", c.Args[1])
 		c.OK()
@@ -68,7 +67,7 @@ func psetex(c *call.WriteCall) {
 	setString(c, c.Args[1], c.Args[3], &setOptions{Options: expiry.Options{Number: c.Args[2], Relative: true}}, "psetex")
 }
 
-// setString is what SET, SETEX and PSETEX share.
+// setString implements SET, SETEX and PSETEX after their options have been parsed.
 func setString(c *call.WriteCall, key, value []byte, o *setOptions, name string) {
 	at := int64(0)
 	if o.Number != nil {
@@ -108,9 +107,9 @@ func setString(c *call.WriteCall, key, value []byte, o *setOptions, name string)
 	}
 }
 
-// assign gives a key a string, and an expiry unless at is 0.
+// assign sets key to a string, with an expiry unless at is 0.
 func assign(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
-	c.PutString(key, value, keepTTL || at != 0) // a new expiry takes the old one's place below
+	c.PutString(key, value, keepTTL || at != 0) // A new expiry replaces the old one below.
 	c.Changed('$', "set", key)
 	if at != 0 {
 		c.ExpireAt(key, at)
@@ -118,13 +117,13 @@ func assign(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
 	}
 }
 
-// propagateSet notes what a SET has done: what its conditions were doesn't matter.
+// propagateSet propagates a successful SET, without GET or conditions on the value.
 func propagateSet(c *call.WriteCall, key, value []byte, o *setOptions, at int64) {
 	switch {
 	case !c.Propagating():
 	case at != 0 || o.when.isSet():
 		propagateString(c, key, value, o.KeepTTL, at)
-	case o.get: // then it is SET itself
+	case o.get: // Only SET itself has this option.
 		args := make([][]byte, 0, len(c.Args))
 		for i, a := range c.Args {
 			if i < 3 || !call.IsWord(a, "GET") {
@@ -135,7 +134,7 @@ func propagateSet(c *call.WriteCall, key, value []byte, o *setOptions, at int64)
 	}
 }
 
-// propagateString notes that a key has got a string: a new expiry, the one that it had, or none.
+// propagateString propagates a SET that sets, keeps or removes the key's expiry.
 func propagateString(c *call.WriteCall, key, value []byte, keepTTL bool, at int64) {
 	switch {
 	case !c.Propagating():
@@ -148,7 +147,7 @@ func propagateString(c *call.WriteCall, key, value []byte, keepTTL bool, at int6
 	}
 }
 
-// wordSet and the others are words of commands as they are logged. Nobody changes arguments.
+// wordSet and wordPXAT can be shared by logged commands, because arguments are never modified.
 var wordSet, wordPXAT = []byte("SET"), []byte("PXAT")
 
 // logSet makes the expiry of a SET absolute.
@@ -190,11 +189,11 @@ func logSetex(args [][]byte, now int64) [][]byte {
 	return [][]byte{wordSet, args[1], args[3], wordPXAT, strconv.AppendInt(nil, at, 10)}
 }
 
-// getex implements GETEX key [EX seconds | PX milliseconds | EXAT
-// unix-time-seconds | PXAT unix-time-milliseconds | PERSIST].
+// getex implements GETEX key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT
+// unix-time-milliseconds | PERSIST].
 //
-// Source: Redis 7.0 docs for GETEX. Reply: the string, or null if the key is
-// missing. An absolute expiry that is past deletes the key.
+// Source: Redis 7.0 docs for GETEX. Reply: the string, or null if the key is missing. An absolute
+// expiry in the past deletes the key.
 func getex(c *call.WriteCall) {
 	key := c.Args[1]
 	o, ok := expiry.Parse(c.Args[2:], expiry.GetForm)

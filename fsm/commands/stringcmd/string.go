@@ -19,8 +19,7 @@ var (
 	wordPersist = []byte("PERSIST")
 )
 
-// stringCommands are the commands on strings. Handlers that need room of their
-// own stand in the other cmd_string files.
+// stringCommands is the table of the string commands.
 var stringCommands = []*call.Command{
 	{Read: get, Spec: command.Spec{
 		Name: "GET", Arity: 2, Flags: command.ReadOnly | command.Fast, ACL: command.String,
@@ -242,7 +241,7 @@ func get(c *call.ReadCall) {
 	replyString(&c.Request, e)
 }
 
-// replyString replies the string of an entry, or null for none.
+// replyString replies with the string of an entry, or null for none.
 func replyString(c *call.Request, e *keyspace.Entry) {
 	if e == nil {
 		c.Null()
@@ -305,8 +304,8 @@ func getdel(c *call.WriteCall) {
 	}
 }
 
-// mget implements MGET key [key ...]. A key that is missing or no string
-// replies null in its place.
+// mget implements MGET key [key ...]. Reply: each key's value, or null if it is missing or not a
+// string.
 func mget(c *call.ReadCall) {
 	c.Array(len(c.Args) - 1)
 	for i, key := range c.Args[1:] {
@@ -352,7 +351,7 @@ func checkPairs(c *call.WriteCall, name string) bool {
 	return true
 }
 
-// setAll sets each key to the value behind it.
+// setAll sets each key to the value after it.
 func setAll(c *call.WriteCall) {
 	for i := 1; i < len(c.Args); i += 2 {
 		prefetchKeys(&c.ReadCall, i, 2)
@@ -364,7 +363,8 @@ func setAll(c *call.WriteCall) {
 // msetOverwrites reports whether MSET has a value for each key, and is thus certain to succeed.
 func msetOverwrites(args [][]byte) bool { return len(args)%2 == 1 }
 
-// prefetchKeys prefetches entries into the CPU caches for a command with many keys, of which it is about to look up the one at argument at; each step arguments there is another.
+// prefetchKeys loads a batch of entries into the CPU caches, for a command with many keys. at is
+// the index of the next key to be looked up, and step is the distance between keys.
 func prefetchKeys(c *call.ReadCall, at, step int) {
 	const minKeys = 4 // Prefetching does not pay for fewer keys.
 	left := (len(c.Args) - at + step - 1) / step

@@ -7,16 +7,15 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// zadd implements ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score
-// member ...].
+// zadd implements ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]. Reply:
+// the number of added members, or with CH of added and updated members. With INCR, the reply is the
+// new score, or null if a condition was not met.
 //
-// Source: Redis 7.0 docs for ZADD. Reply: how many members are new, with CH how
-// many are new or have another score than before; with INCR the new score, or
-// null if a condition has ruled the operation out.
+// Source: Redis 7.0 docs for ZADD.
 func zadd(c *call.WriteCall) { setScores(c, zaddOptions{}) }
 
-// zincrby implements ZINCRBY key increment member. Reply: the new score. As in
-// Redis it is ZADD with INCR and takes an option for what it is.
+// zincrby implements ZINCRBY key increment member. Reply: the new score. As in Redis, it runs as
+// ZADD with INCR, so an increment that spells a ZADD option is parsed as that option.
 func zincrby(c *call.WriteCall) { setScores(c, zaddOptions{incr: true}) }
 
 type zaddOptions struct{ nx, xx, gt, lt, ch, incr bool }
@@ -55,8 +54,7 @@ options:
 	return 0, false
 }
 
-// setScores sets or raises scores. Nothing is changed unless all scores are
-// numbers.
+// setScores sets or increments scores. It changes nothing unless all scores are valid.
 func setScores(c *call.WriteCall, o zaddOptions) {
 	first, ok := parseZaddOptions(&c.Request, &o)
 	if !ok {
@@ -78,7 +76,7 @@ func setScores(c *call.WriteCall, o zaddOptions) {
 	if z == nil && !o.xx {
 		z = new(keyspace.ZSet)
 		z.Reserve(pairs, c.Limits())
-		z = c.Put(key, keyspace.NewZSetValue(z)).ZSet() // any option but XX adds at least one member
+		z = c.Put(key, keyspace.NewZSetValue(z)).ZSet() // Without XX, it cannot remain empty.
 	}
 	var done [zaddOutcomes]int64
 	var score float64
@@ -104,7 +102,7 @@ func setScores(c *call.WriteCall, o zaddOptions) {
 	c.AddChanges(int(done[zaddAdded]+done[zaddUpdated]) - 1)
 }
 
-// replyScores replies what setScores has done, score being the last result.
+// replyScores writes the reply for setScores. score is the last resulting score.
 func replyScores(c *call.WriteCall, o *zaddOptions, done *[zaddOutcomes]int64, score float64) {
 	switch {
 	case done[zaddNaN] > 0:
@@ -120,19 +118,20 @@ func replyScores(c *call.WriteCall, o *zaddOptions, done *[zaddOutcomes]int64, s
 	}
 }
 
-// zaddOutcome is what became of one pair of ZADD.
+// zaddOutcome is the result of ZADD for one member.
 type zaddOutcome int
 
 const (
-	zaddRefused zaddOutcome = iota // by a condition
-	zaddSame                       // the score is what it was
+	zaddRefused zaddOutcome = iota // A condition was not met.
+	zaddSame                       // The score is unchanged.
 	zaddUpdated
 	zaddAdded
-	zaddNaN // infinities that cancel each other out
+	zaddNaN // Opposite infinities were added.
 	zaddOutcomes
 )
 
-// apply does with one member, which has the score old if it exists, what the options ask for and returns its new score.
+// apply adds or updates one member according to the options, and returns its new score. old is its
+// current score, if it exists.
 func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, old float64, exists bool, score float64, lim *keyspace.Limits) (float64, zaddOutcome) {
 	switch {
 	case !exists && o.xx, exists && o.nx:
@@ -155,16 +154,18 @@ func (o *zaddOptions) apply(z *keyspace.ZSet, member []byte, old float64, exists
 	return score, zaddUpdated
 }
 
-// zaddInPlace is for ZADD: a member's score is as long as any other.
+// zaddInPlace reports whether ZADD is certain not to add a member. Changing a score does not count
+// as growth.
 func zaddInPlace(c *call.ReadCall) bool {
 	first, ok := parseZaddOptions(&c.Request, &zaddOptions{})
 	return !ok || hasMembers(c, first+1)
 }
 
-// zincrbyInPlace is for ZINCRBY.
+// zincrbyInPlace is like zaddInPlace, for ZINCRBY.
 func zincrbyInPlace(c *call.ReadCall) bool { return hasMembers(c, 3) }
 
-// hasMembers reports whether every other argument from the first on is a member of the sorted set.
+// hasMembers reports whether every second argument, starting at index first, is a member of the
+// sorted set. It also returns true for a key of another type.
 func hasMembers(c *call.ReadCall, first int) bool {
 	z := c.Peek(c.Args[1])
 	if z == nil || z.Kind() != keyspace.KindZSet {
@@ -178,7 +179,7 @@ func hasMembers(c *call.ReadCall, first int) bool {
 	return true
 }
 
-// zaddAdds knows ZADD key score member: of several members two may be one.
+// zaddAdds predicts only ZADD key score member, because several members could include duplicates.
 func zaddAdds(args [][]byte) call.Added {
 	if len(args) == 4 {
 		if _, ok := keyspace.ParseFloat(args[2]); ok {

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// zsetBlockingCommands are the commands on sorted sets that wait for members:
-// see listBlockingCommands.
+// zsetBlockingCommands are the sorted set commands that can wait for members. See package pop.
 var zsetBlockingCommands = []*call.Command{
 	{Write: bzpopmin, Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMIN", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
@@ -42,10 +41,10 @@ func bzpopmin(c *call.WriteCall) { blockingPopOne(c, false) }
 // bzpopmax implements BZPOPMAX key [key ...] timeout.
 func bzpopmax(c *call.WriteCall) { blockingPopOne(c, true) }
 
-// blockingPopOne is what the two have in common.
+// blockingPopOne implements BZPOPMIN and BZPOPMAX. Reply: the key, the member and its score, or a
+// null array.
 //
-// Source: Redis 7.0 docs for BZPOPMIN. Reply: the key, the member and its
-// score, or a null array.
+// Source: Redis 7.0 docs for BZPOPMIN.
 func blockingPopOne(c *call.WriteCall, highest bool) {
 	pop.OneOrBlock(c, keyspace.KindZSet, func(key []byte) bool {
 		z, ok := modifyZSet(c, key)
@@ -64,5 +63,5 @@ func bzmpopWait(c *call.ReadCall) (call.Wait, bool) { return pop.ManyWait(c, key
 
 // bzmpop implements BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count].
 //
-// Source: Redis 7.0 docs for BZMPOP. Reply: as ZMPOP.
+// Source: Redis 7.0 docs for BZMPOP. Reply: as for ZMPOP.
 func bzmpop(c *call.WriteCall) { pop.FirstOrBlock(c, keyspace.KindZSet, takeMembers) }

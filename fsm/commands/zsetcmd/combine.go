@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// zoperation is what is done with several sets.
+// zoperation is a union, an intersection or a difference.
 type zoperation uint8
 
 const (
@@ -38,7 +38,7 @@ func (in *zinput) len() int {
 	return 0
 }
 
-// score returns the score of member, not weighted, and whether it is there.
+// score returns the unweighted score of a member, and whether it exists.
 func (in *zinput) score(member []byte) (float64, bool) {
 	switch {
 	case in.zset != nil:
@@ -65,8 +65,8 @@ func (in *zinput) each(fn func(member []byte, score float64) bool) {
 	}
 }
 
-// weighted returns a score times the input's weight, rounded: the product must
-// not be fused with a sum that follows. Zero times infinity is 0 to begin with.
+// weighted returns score times the input's weight. The conversion forces rounding, so that the
+// compiler cannot fuse the product with a later sum. Zero times infinity gives 0.
 func (in *zinput) weighted(score float64) float64 {
 	p := float64(in.weight * score)
 	if math.IsNaN(p) {
@@ -80,13 +80,14 @@ type zcombination struct {
 	op           zoperation
 	inputs       []zinput
 	aggregate    func(a, b float64) float64
-	counts       bool // AGGREGATE COUNT: aggregate sums the weights
-	afterRedis70 bool // it stands among the options, which redis-server 7.0 refuses even if another one behind it counts
+	counts       bool // With AGGREGATE COUNT, aggregate sums the weights.
+	afterRedis70 bool // AGGREGATE COUNT appears. Redis 7.0 rejects it even if it is overridden.
 	withScores   bool
-	limit        int64 // for a count: where to stop; 0 for none
+	limit        int64 // The LIMIT of ZINTERCARD, or 0 for none.
 }
 
-// aggregateCount is AGGREGATE COUNT, which Redis has had since 8.8, of a combination that has the number of keys at an argument.
+// aggregateCount describes AGGREGATE COUNT, which Redis added in 8.8. numKeys is the index of the
+// command's numkeys argument.
 func aggregateCount(numKeys int) call.Option {
 	return call.Option{Word: "COUNT", From: numKeys + 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 		if len(args) <= numKeys {
@@ -105,9 +106,9 @@ func aggregateCount(numKeys int) call.Option {
 	}}
 }
 
-// The aggregates. In a sum infinities that cancel each other out leave 0; in
-// the others the first argument is the one that stays unless b is beyond it,
-// which decides about NaN and the sign of zero as in Redis.
+// aggregates are the functions of the AGGREGATE option. The sum of opposite infinities is 0. MIN
+// and MAX return a unless b is strictly smaller or larger, which treats NaN and signed zeros as
+// Redis does.
 var aggregates = []struct {
 	name string
 	of   func(a, b float64) float64
@@ -130,11 +131,11 @@ var aggregates = []struct {
 		}
 		return a
 	}},
-	{"COUNT", nil}, // the sum, of other scores
+	{"COUNT", nil}, // SUM, with every score taken as 1.
 }
 
-// zform says what becomes of the result of a combination, and with it which
-// options there are.
+// zform selects whether a combination is returned, stored or counted. That also determines its
+// options.
 type zform uint8
 
 const (
@@ -143,8 +144,8 @@ const (
 	zCount
 )
 
-// parseCombination parses a combination, the number of keys being argument i, or
-// writes the error. name is the command's in lower case; find looks a key up.
+// parseCombination parses a combination whose numkeys is argument i, or writes the error. name is
+// the command's name in lower case, and find looks up a key.
 func parseCombination(c *call.Request, name string, i int, op zoperation, form zform, find func(key []byte) *keyspace.Entry) (*zcombination, bool) {
 	numKeys, ok := c.IntArg(i)
 	if !ok {
@@ -168,7 +169,7 @@ func parseCombination(c *call.Request, name string, i int, op zoperation, form z
 		switch {
 		case e == nil:
 		case e.Kind() == keyspace.KindZSet:
-			zset := *e.ZSet() // to look for another key may move the entry
+			zset := *e.ZSet() // Looking up another key may move the entry.
 			in.zset = &zset
 		case e.Kind() == keyspace.KindSet:
 			in.set = e.Set()
@@ -181,13 +182,13 @@ func parseCombination(c *call.Request, name string, i int, op zoperation, form z
 		return nil, false
 	}
 	if op != zDiff {
-		// As in Redis: small inputs first, which also is the order of sums.
+		// As in Redis, small inputs come first. This also determines the order of summation.
 		slices.SortStableFunc(z.inputs, func(a, b zinput) int { return cmp.Compare(a.len(), b.len()) })
 	}
 	return z, true
 }
 
-// combinationOptions parses the options from argument i on, or writes the error.
+// combinationOptions parses the options starting at argument i, or writes the error.
 func combinationOptions(c *call.Request, z *zcombination, i int, form zform) bool {
 	scored := z.op != zDiff && form != zCount // scores are computed
 	for i < len(c.Args) {
@@ -238,8 +239,8 @@ func combinationOptions(c *call.Request, z *zcombination, i int, form zform) boo
 	return true
 }
 
-// result returns the combination as a new sorted set in the large form, in
-// which scores are what they are computed to be, down to the sign of zero.
+// result returns the combination as a new sorted set. It uses the large encoding, which preserves
+// scores exactly, including the sign of zero.
 func (z *zcombination) result() *keyspace.ZSet {
 	out := keyspace.NewBigZSet(0)
 	add := func(member []byte, score float64) { out.Add(member, score, nil) }
@@ -257,7 +258,7 @@ func (z *zcombination) result() *keyspace.ZSet {
 	return out
 }
 
-// zsum is a member of a union with what its score has come to.
+// zsum is a member of a union, with its aggregated score so far.
 type zsum struct {
 	keyspace.Name
 	score float64
@@ -284,7 +285,7 @@ func (z *zcombination) union(add func(member []byte, score float64)) {
 	}
 }
 
-// inter calls fn for the members of all inputs until it returns false.
+// inter calls fn for each member of the intersection, until fn returns false.
 func (z *zcombination) inter(fn func(member []byte, score float64) bool) {
 	first, rest := &z.inputs[0], z.inputs[1:]
 	first.each(func(member []byte, score float64) bool {
@@ -294,7 +295,7 @@ func (z *zcombination) inter(fn func(member []byte, score float64) bool) {
 			if !ok {
 				return true
 			}
-			// Not made a number first: the aggregate sees a NaN, as in Redis.
+			// As in Redis, a NaN product is passed to the aggregate instead of becoming 0.
 			score = z.aggregate(score, float64(rest[i].weight*other))
 		}
 		return fn(member, score)

@@ -29,8 +29,8 @@ const (
 	errGeoAny            = "ERR the ANY argument requires COUNT argument"
 )
 
-// errNoInput is the reply to a number of keys below one; name is the command's
-// in lower case.
+// errNoInput returns the error reply for a numkeys below 1. name is the command's name in lower
+// case.
 func errNoInput(name string) string {
 	return "ERR at least 1 input key is needed for '" + name + "' command"
 }
@@ -51,7 +51,7 @@ func cFloat(f float64) string {
 	return strconv.FormatFloat(f, 'f', 6, 64)
 }
 
-// errGeoStore is the reply to storing what can only be replied.
+// errGeoStore returns the error reply for a search that stores its result and has a WITH option.
 func errGeoStore(search bool) string {
 	what := "STORE option in GEORADIUS"
 	if search {
@@ -60,8 +60,8 @@ func errGeoStore(search bool) string {
 	return "ERR " + what + " is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
 }
 
-// errGeoFrom is the reply to a search without a centre; name is the command's
-// as the client wrote it.
+// errGeoFrom returns the error reply for a search without a center. name is the command's name as
+// the client wrote it.
 func errGeoFrom(name string) string {
 	return call.ErrFormat("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + name)
 }

@@ -24,7 +24,7 @@ options:
 			nx = true
 		case call.IsWord(a, "XX"):
 			xx = true
-		case call.IsWord(a, "CH"): // ZADD's own
+		case call.IsWord(a, "CH"): // Passed on to ZADD.
 		default:
 			break options
 		}
@@ -42,13 +42,12 @@ options:
 		}
 		args = append(args, strconv.AppendInt(nil, int64(p.Score()), 10), places[i+2])
 	}
-	args[0] = []byte("zadd") // what its effect is, too
+	args[0] = []byte("zadd") // The command is also propagated as ZADD.
 	c.Args = args
 	setScores(c, zaddOptions{})
 }
 
-// parseGeoPoint reads a longitude at argument i and a latitude behind it, or writes
-// the error.
+// parseGeoPoint parses a longitude at argument i and a latitude after it, or writes the error.
 func parseGeoPoint(c *call.Request, i int) (p geo.Point, ok bool) {
 	if p.Longitude, ok = keyspace.ParseFloat(c.Args[i]); ok {
 		p.Latitude, ok = keyspace.ParseFloat(c.Args[i+1])
@@ -63,8 +62,7 @@ func parseGeoPoint(c *call.Request, i int) (p geo.Point, ok bool) {
 	return p, ok
 }
 
-// geoUnit reads argument i as a unit of length and returns its metres, or
-// writes the error.
+// geoUnit parses argument i as a unit and returns its length in meters, or writes the error.
 func geoUnit(c *call.Request, i int) (metres float64, ok bool) {
 	switch a := c.Args[i]; {
 	case call.IsWord(a, "M"):
@@ -111,10 +109,10 @@ func geodist(c *call.ReadCall) {
 	c.Null()
 }
 
-// replyDistance replies a distance with four decimals.
+// replyDistance replies with a distance with four decimals.
 func replyDistance(c *call.Request, d float64) {
 	var scratch [32]byte
-	n := int64(math.RoundToEven(float64(d * 10000))) // never near the end of the range
+	n := int64(math.RoundToEven(float64(d * 10000))) // Distances are far too small to overflow.
 	b := strconv.AppendInt(scratch[:0], n/10000, 10)
 	b = append(b, '.')
 	for rest, unit := n%10000, int64(1000); unit > 0; unit /= 10 {
@@ -123,7 +121,7 @@ func replyDistance(c *call.Request, d float64) {
 	c.Bulk(b)
 }
 
-// replyDegrees replies a coordinate with up to 17 decimals.
+// replyDegrees replies with a coordinate with up to 17 decimals.
 func replyDegrees(c *call.Request, f float64) {
 	var scratch [32]byte
 	b := strconv.AppendFloat(scratch[:0], f, 'f', 17, 64)
@@ -136,7 +134,7 @@ func replyDegrees(c *call.Request, f float64) {
 	c.Double(b)
 }
 
-// replyPoint replies longitude and latitude.
+// replyPoint replies with longitude and latitude.
 func replyPoint(c *call.Request, p geo.Point) {
 	c.Array(2)
 	replyDegrees(c, p.Longitude)
@@ -186,8 +184,8 @@ func geopos(c *call.ReadCall) {
 	}
 }
 
-// geoStoreKeys finds the keys of GEORADIUS and GEORADIUSBYMEMBER, whose options
-// begin at an argument: of several STORE and STOREDIST the last one counts.
+// geoStoreKeys returns the key extractor of GEORADIUS or GEORADIUSBYMEMBER. options is the index of
+// the first option. Only the last STORE or STOREDIST counts.
 func geoStoreKeys(options int) func(args [][]byte) ([]int, bool) {
 	return func(args [][]byte) ([]int, bool) {
 		stored := 0
@@ -207,7 +205,7 @@ func geoStoreKeys(options int) func(args [][]byte) ([]int, bool) {
 	}
 }
 
-// geoStoreSpecs are the key specifications of the same commands.
+// geoStoreSpecs returns the key specifications of GEORADIUS or GEORADIUSBYMEMBER.
 func geoStoreSpecs(options int) []command.KeySpec {
 	return []command.KeySpec{
 		{Flags: command.KeyRO | command.KeyAccess, Pos: 1, Step: 1},

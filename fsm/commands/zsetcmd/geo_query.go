@@ -19,19 +19,20 @@ const (
 	geoByMemberStore
 )
 
-// geoQuery is a search as a command asks for it.
+// geoQuery holds the parsed arguments of a search.
 type geoQuery struct {
 	form  geoForm
-	zset  *keyspace.ZSet // nil: the key is missing
+	zset  *keyspace.ZSet // Nil if the key is missing.
 	shape geo.Shape
 
 	withDist, withHash, withCoord bool
 	order                         geoOrder
-	count                         int64 // 0: all
-	any                           bool  // any members will do, not only the nearest
+	count                         int64 // Zero means no limit.
+	// Stop at the first count matches, which need not be the nearest.
+	any bool
 
-	store     []byte // nil: reply them
-	storeDist bool   // the scores are distances
+	store     []byte // The destination key, or nil to reply with the result.
+	storeDist bool   // Store distances as the scores.
 
 	fromMember, fromPoint, byRadius, byBox, byPolygon bool
 }
@@ -44,14 +45,13 @@ const (
 	geoFarthestFirst
 )
 
-// isSearch reports whether the form is that of a GEOSEARCH.
+// isSearch reports whether the command is GEOSEARCH or GEOSEARCHSTORE.
 func (f geoForm) isSearch() bool { return f <= geoSearchStore }
 
-// storable reports whether the options STORE and STOREDIST with a key are known.
+// storable reports whether the command accepts STORE and STOREDIST with a key.
 func (f geoForm) storable() bool { return f == geoAroundStore || f == geoByMemberStore }
 
-// parseGeoQuery reads a command, or writes the error. Errors come in the order in
-// which Redis finds them.
+// parseGeoQuery parses a search, or writes the error. It detects errors in the same order as Redis.
 func parseGeoQuery(c *call.ReadCall, form geoForm) (q geoQuery, ok bool) {
 	q.form = form
 	source, first := 1, 2
@@ -70,7 +70,7 @@ func parseGeoQuery(c *call.ReadCall, form geoForm) (q geoQuery, ok bool) {
 		}
 	case geoByMember, geoByMemberStore:
 		first = 5
-		// Without a set Redis looks at neither member nor radius.
+		// If the key is missing, Redis validates neither the member nor the radius.
 		if q.zset != nil && !(geoCenter(&c.Request, &q, 2) && geoRadius(&c.Request, &q.shape, 3)) {
 			return q, false
 		}
@@ -85,8 +85,8 @@ func parseGeoQuery(c *call.ReadCall, form geoForm) (q geoQuery, ok bool) {
 	return q, geoCheck(&c.Request, &q)
 }
 
-// geoOption reads the option at argument i and returns how many arguments it
-// has taken, or writes the error and returns 0.
+// geoOption parses the option at argument i and returns how many arguments it has taken, or writes
+// the error and returns 0.
 func geoOption(c *call.Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
@@ -126,12 +126,12 @@ func geoOption(c *call.Request, q *geoQuery, i int) int {
 	return 1
 }
 
-// geoArea is geoOption for those that GEOSEARCH alone has.
+// geoArea is like geoOption, for the options that specify the center and shape of GEOSEARCH.
 func geoArea(c *call.Request, q *geoQuery, i int) int {
 	a, more := c.Args[i], len(c.Args)-i-1
 	switch {
 	case !q.form.isSearch():
-	case q.byPolygon && !call.IsWord(a, "BYPOLYGON"): // which has a centre of its own
+	case q.byPolygon && !call.IsWord(a, "BYPOLYGON"): // A polygon defines its own center.
 	case call.IsWord(a, "FROMMEMBER") && more >= 1 && !q.fromPoint:
 		q.fromMember = true
 		if q.zset != nil && !geoCenter(c, q, i+1) {
@@ -165,7 +165,8 @@ func geoArea(c *call.Request, q *geoQuery, i int) int {
 	return 0
 }
 
-// polygonOption is BYPOLYGON, which came with Valkey 9.0. A member can have the name.
+// polygonOption describes BYPOLYGON, which Valkey added in 9.0. It skips the argument of
+// FROMMEMBER, which could be the same word.
 var polygonOption = call.Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCommands, In: func(args [][]byte) bool {
 	for i := 2; i < len(args); i++ {
 		if call.IsWord(args[i], "FROMMEMBER") {
@@ -177,8 +178,8 @@ var polygonOption = call.Option{Word: "BYPOLYGON", From: 2, Level: rules.LaterCo
 	return false
 }}
 
-// geoPolygon reads the number of vertices at argument i and their positions, and returns how many arguments the option has, or writes the
-// error and returns 0.
+// geoPolygon parses the number of vertices at argument i and their positions, and returns how many
+// arguments the option has, or writes the error and returns 0.
 func geoPolygon(c *call.Request, s *geo.Shape, i int) int {
 	n, ok := keyspace.ParseInt(c.Args[i])
 	switch {
@@ -199,7 +200,7 @@ func geoPolygon(c *call.Request, s *geo.Shape, i int) int {
 	return 2 + 2*len(vertices)
 }
 
-// geoCenter makes the member at argument i the centre, or writes the error.
+// geoCenter makes the member at argument i the center, or writes the error.
 func geoCenter(c *call.Request, q *geoQuery, i int) bool {
 	score, ok := q.zset.Score(c.Args[i])
 	if !ok {
@@ -210,8 +211,7 @@ func geoCenter(c *call.Request, q *geoQuery, i int) bool {
 	return true
 }
 
-// geoRadius reads a radius at argument i and a unit behind it, or writes the
-// error.
+// geoRadius parses a radius at argument i and a unit after it, or writes the error.
 func geoRadius(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	if s.Radius, ok = keyspace.ParseFloat(c.Args[i]); !ok {
 		c.Error(errGeoRadius)
@@ -225,7 +225,7 @@ func geoRadius(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	return ok
 }
 
-// geoBox reads width, height and unit from argument i on, or writes the error.
+// geoBox parses width, height and unit starting at argument i, or writes the error.
 func geoBox(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	s.Box = true
 	if s.Width, ok = keyspace.ParseFloat(c.Args[i]); !ok {
@@ -244,7 +244,7 @@ func geoBox(c *call.Request, s *geo.Shape, i int) (ok bool) {
 	return ok
 }
 
-// geoCheck looks for what is missing and for what doesn't go together.
+// geoCheck rejects missing and conflicting options, and sets the default order.
 func geoCheck(c *call.Request, q *geoQuery) bool {
 	switch {
 	case q.store != nil && (q.withDist || q.withHash || q.withCoord):

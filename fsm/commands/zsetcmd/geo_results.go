@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// geosearch implements GEOSEARCH; its syntax stands in the table.
+// geosearch implements GEOSEARCH. Reply: the members. With WITH options, each is an array of the
+// member and the requested distance, geohash and position.
 //
-// Source: Redis 7.0 docs for GEOSEARCH. Reply: members, or arrays of a member and
-// what the WITH options ask for: distance, geohash, position.
+// Source: Redis 7.0 docs for GEOSEARCH.
 func geosearch(c *call.ReadCall) { replyGeo(c, geoSearch) }
 
 // georadiusRO implements GEORADIUS_RO; see geosearch.
@@ -29,14 +29,14 @@ func replyGeo(c *call.ReadCall, form geoForm) {
 	}
 }
 
-// geosearchstore implements GEOSEARCHSTORE; its syntax stands in the table.
+// geosearchstore implements GEOSEARCHSTORE. Reply: the number of stored members. Their scores are
+// geohashes, or distances with STOREDIST.
 //
-// Source: Redis 7.0 docs for GEOSEARCHSTORE. Reply: how many members were stored;
-// their scores are geohashes, or with STOREDIST distances.
+// Source: Redis 7.0 docs for GEOSEARCHSTORE.
 func geosearchstore(c *call.WriteCall) { storeGeo(c, geoSearchStore, "geosearchstore") }
 
-// georadius implements GEORADIUS. Reply: as GEOSEARCH, or with STORE or
-// STOREDIST as GEOSEARCHSTORE.
+// georadius implements GEORADIUS. Reply: as for GEOSEARCH, or with STORE or STOREDIST as
+// GEOSEARCHSTORE.
 func georadius(c *call.WriteCall) { storeGeo(c, geoAroundStore, "georadiusstore") }
 
 // georadiusbymember implements GEORADIUSBYMEMBER; see georadius.
@@ -48,7 +48,7 @@ func storeGeo(c *call.WriteCall, form geoForm, event string) {
 	case !ok:
 		return
 	case q.store == nil:
-		if !c.Discard { // where nobody listens there is nothing to do
+		if !c.Discard { // Skip the search if the reply is discarded.
 			replyFound(&c.Request, &q)
 		}
 		return
@@ -67,7 +67,8 @@ func storeGeo(c *call.WriteCall, form geoForm, event string) {
 	if q.byPolygon {
 		propagateZSet(c, q.store, z)
 	} else if q.storeDist && len(found.points) > 0 && c.Propagating() {
-		// As effects: the C library may have another last bit of a distance.
+		// Propagate the result, because the receiver's C library may compute distances that differ
+		// in the last bit.
 		c.Propagate([]byte("DEL"), q.store)
 		effect := [][]byte{[]byte("ZADD"), q.store}
 		for i := range found.points {
@@ -80,7 +81,7 @@ func storeGeo(c *call.WriteCall, form geoForm, event string) {
 	c.AddChanges(max(z.Len()-1, 0))
 }
 
-// replyFound replies what a search finds.
+// replyFound runs a search and replies with its result.
 func replyFound(c *call.Request, q *geoQuery) {
 	found := q.find()
 	c.Array(len(found.points))
@@ -108,26 +109,26 @@ func replyFound(c *call.Request, q *geoQuery) {
 	}
 }
 
-// geoResult is the result of a search. How far points are away as exactly as Redis has it takes time, and matters only where it is replied or
-// stored, or where two are about as far.
+// geoResult is the result of a search. Distances with Redis's precision are expensive, so they are
+// computed on demand: for a reply, for storing, or to order points at nearly the same distance.
 type geoResult struct {
 	finder  *geo.Finder
 	points  []geoPoint
-	members []byte // the members' bytes, one behind the other
+	members []byte // All members, concatenated.
 }
 
 // geoPoint is a member that was found.
 type geoPoint struct {
-	chord    float64 // to the centre
-	dist     float64 // from the centre, metres, if known
+	chord    float64 // The chord to the center, for cheap comparisons.
+	dist     float64 // The distance from the center in meters, if known is set.
 	known    bool
 	score    float64
-	from, to int // of its bytes
+	from, to int // The member's range in geoResult.members.
 }
 
 func (f *geoResult) member(p *geoPoint) []byte { return f.members[p.from:p.to] }
 
-// distance returns how far a point is.
+// distance returns a point's distance from the center, in meters.
 func (f *geoResult) distance(p *geoPoint) float64 {
 	if !p.known {
 		p.dist, p.known = f.finder.Distance(geo.FromScore(p.score)), true
@@ -135,8 +136,7 @@ func (f *geoResult) distance(p *geoPoint) float64 {
 	return p.dist
 }
 
-// find looks through the cells that the shape touches, and sorts and cuts what
-// it finds there.
+// find scans the geohash cells that the shape overlaps, sorts the matches and applies COUNT.
 func (q *geoQuery) find() (f geoResult) {
 	if q.zset == nil {
 		return f
@@ -162,9 +162,8 @@ func (q *geoQuery) find() (f geoResult) {
 	return f
 }
 
-// sort brings the points into order and leaves out those beyond the count.
-// Points of the same distance stay in the order in which they were found, unless
-// some of them are left out: see partialSort.
+// sort orders the points and drops those beyond COUNT. It is stable unless it drops points. See
+// package partialsort.
 func (q *geoQuery) sort(f *geoResult) {
 	keep := len(f.points)
 	if q.count > 0 {
@@ -185,9 +184,9 @@ func (q *geoQuery) sort(f *geoResult) {
 		partialsort.Sort(f.points, 0, keep-1, compare)
 	default:
 		for i := range f.points {
-			f.distance(&f.points[i]) // once for all, as what is sorted are copies
+			f.distance(&f.points[i]) // Cache it now, because the comparison gets copies.
 		}
-		// What was found earlier has its bytes further in front.
+		// Offsets in f.members break ties in the order in which the points were found.
 		slices.SortFunc(f.points, func(a, b geoPoint) int {
 			if n := compare(&a, &b); n != 0 {
 				return n

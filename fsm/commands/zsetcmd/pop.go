@@ -48,8 +48,8 @@ func popOne(c *call.WriteCall, highest bool) {
 	popMembers(c, c.Args[1], z, n, highest, counted && c.Proto >= 3)
 }
 
-// popMembers removes n members of z, at least one and at most all, from one end
-// and replies them, with their scores behind them or in pairs.
+// popMembers removes n members from one end of z, where 1 <= n <= z.Len(). It writes each member
+// and its score, as a nested array if inPairs is set.
 func popMembers(c *call.WriteCall, key []byte, z *keyspace.ZSet, n int, highest, inPairs bool) {
 	start, event := 0, "zpopmin"
 	if highest {
@@ -85,7 +85,7 @@ func zpopName(highest bool) []byte {
 // Source: Redis 7.0 docs for ZMPOP.
 func zmpop(c *call.WriteCall) { pop.First(c, keyspace.KindZSet, takeMembers) }
 
-// takeMembers is the manyTake of sorted sets.
+// takeMembers is the pop.TakeFunc for sorted sets.
 func takeMembers(c *call.WriteCall, key []byte, p pop.Args) bool {
 	z, ok := modifyZSet(c, key)
 	if !ok || z == nil {

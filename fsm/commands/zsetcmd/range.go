@@ -7,32 +7,32 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// zrangeKind says what the bounds of a range are.
+// zrangeKind is the type of a range's bounds.
 type zrangeKind uint8
 
 const (
-	byAny zrangeKind = iota // the options say
+	byAny zrangeKind = iota // Determined by the options.
 	byRank
 	byScore
 	byLex
 )
 
-// zrangeOrder says from which end a range is met.
+// zrangeOrder is the direction in which a range is read.
 type zrangeOrder uint8
 
 const (
-	anyOrder zrangeOrder = iota // the options say
+	anyOrder zrangeOrder = iota // Determined by the options.
 	ascending
 	descending
 )
 
-// zrangeQuery is a range of a sorted set as a command asks for it.
+// zrangeQuery holds the parsed arguments of a range command.
 type zrangeQuery struct {
 	kind       zrangeKind
 	reverse    bool
 	withScores bool
-	offset     int64 // members to leave out; negative: all of them
-	limit      int64 // members at most; negative: no limit
+	offset     int64 // The number of members to skip. A negative offset skips all.
+	limit      int64 // The maximum number of members. A negative value means no limit.
 
 	first, last int64 // byRank
 	scores      keyspace.ScoreRange
@@ -84,11 +84,11 @@ func replyRange(c *call.ReadCall, kind zrangeKind, order zrangeOrder) {
 	})
 }
 
-// zrangestore implements ZRANGESTORE dst src min max [BYSCORE | BYLEX] [REV]
-// [LIMIT offset count]. Reply: how many members were stored.
+// zrangestore implements ZRANGESTORE dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count].
+// Reply: the number of stored members. The result starts in the compact encoding, unless a range of
+// ranks is known to be too long for it.
 //
-// Source: Redis 7.0 docs for ZRANGESTORE. The result begins as small and grows,
-// unless a range of ranks is known to be too long.
+// Source: Redis 7.0 docs for ZRANGESTORE.
 func zrangestore(c *call.WriteCall) {
 	q, ok := parseZrangeQuery(&c.ReadCall, 2, byAny, anyOrder, true)
 	if !ok {
@@ -112,8 +112,8 @@ func zrangestore(c *call.WriteCall) {
 	storeZSet(c, c.Args[1], result, "zrangestore")
 }
 
-// parseZrangeQuery parses a range and its options, or writes the error. The key is
-// argument i; kind and order are those of the command's name.
+// parseZrangeQuery parses a range and its options, or writes the error. The key is argument i. kind
+// and order are those that the command's name implies.
 func parseZrangeQuery(c *call.ReadCall, i int, kind zrangeKind, order zrangeOrder, store bool) (q zrangeQuery, ok bool) {
 	q.limit = -1
 	min, max := i+1, i+2
@@ -227,7 +227,7 @@ func (q *zrangeQuery) rankSpan(size int) (start, end int) {
 	return int(first), int(last + 1)
 }
 
-// scoreRange reads the bounds of a range of scores.
+// scoreRange parses the bounds of a range of scores.
 func scoreRange(c *call.ReadCall, low, high []byte) (keyspace.ScoreRange, error) {
 	if c.Strict() && (call.UnusualNumber(bytes.TrimPrefix(low, []byte("("))) || call.UnusualNumber(bytes.TrimPrefix(high, []byte("(")))) {
 		return keyspace.ScoreRange{}, keyspace.ErrScoreRange

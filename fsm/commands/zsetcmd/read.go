@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// findZSet returns the sorted set at key. It returns nil, true for a missing key,
-// and nil, false after it has written WRONGTYPE.
+// findZSet returns the sorted set at key. It returns nil, true for a missing key, and nil, false if
+// it has written WRONGTYPE.
 func findZSet(c *call.ReadCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.FindKind(key, keyspace.KindZSet)
 	if e == nil {
@@ -17,7 +17,7 @@ func findZSet(c *call.ReadCall, key []byte) (*keyspace.ZSet, bool) {
 	return e.ZSet(), true
 }
 
-// modifyZSet returns the sorted set at key, ready to be changed; see zset.
+// modifyZSet is like findZSet, but the caller may change the sorted set.
 func modifyZSet(c *call.WriteCall, key []byte) (*keyspace.ZSet, bool) {
 	e, ok := c.ModifyKind(key, keyspace.KindZSet)
 	if e == nil {
@@ -26,13 +26,14 @@ func modifyZSet(c *call.WriteCall, key []byte) (*keyspace.ZSet, bool) {
 	return e.ZSet(), true
 }
 
-// replyScore replies a score: a double in RESP3, its text in RESP2.
+// replyScore replies with a score: a double in RESP3, its text in RESP2.
 func replyScore(c *call.ReadCall, score float64) {
 	var buf [32]byte
 	c.Double(appendDouble(c, buf[:0], score))
 }
 
-// appendDouble appends a double as replies have it. The level is the state's, as scripts see it and ONCE keeps it.
+// appendDouble appends a double in the format of replies. That format depends on the shard's
+// feature level, because scripts see replies and ONCE stores them.
 func appendDouble(c *call.ReadCall, dst []byte, f float64) []byte {
 	if c.Level().Has(rules.ShortNumbers) {
 		return resp.AppendDouble(dst, f)
@@ -40,8 +41,8 @@ func appendDouble(c *call.ReadCall, dst []byte, f float64) []byte {
 	return keyspace.AppendFloat(dst, f)
 }
 
-// memberArray begins an array of n members, which replyMember adds. Members and
-// scores take turns in RESP2; in RESP3 they are pairs.
+// memberArray starts an array of n members, which replyMember then writes. Members and scores
+// alternate in RESP2, and form pairs in RESP3.
 func memberArray(c *call.Request, n int, withScores bool) {
 	if withScores && c.Proto < 3 {
 		n *= 2
@@ -81,8 +82,8 @@ func zscore(c *call.ReadCall) {
 	}
 }
 
-// zmscore implements ZMSCORE key member [member ...]. Reply: what ZSCORE replies
-// for each.
+// zmscore implements ZMSCORE key member [member ...]. Reply: each member's score, or null if it is
+// missing.
 func zmscore(c *call.ReadCall) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {
@@ -94,7 +95,7 @@ func zmscore(c *call.ReadCall) {
 	}
 }
 
-// replyScoreOf replies the score of member, or null if it is missing or z nil.
+// replyScoreOf replies with the score of member, or null if it is missing or z is nil.
 func replyScoreOf(c *call.ReadCall, z *keyspace.ZSet, member []byte) {
 	if z != nil {
 		if score, ok := z.Score(member); ok {
@@ -105,18 +106,16 @@ func replyScoreOf(c *call.ReadCall, z *keyspace.ZSet, member []byte) {
 	c.Null()
 }
 
-// rankWithScore is what ZRANK and ZREVRANK have had since Redis 7.2: a fourth argument.
+// rankWithScore describes the WITHSCORE option of ZRANK and ZREVRANK, which Redis added in 7.2.
 var rankWithScore = call.Option{Word: "WITHSCORE", From: 3, Level: rules.LaterCommands, In: func(args [][]byte) bool { return len(args) > 3 }}
 
-// zrank implements ZRANK key member [WITHSCORE]. Reply: the position from the
-// lowest score on, from 0, or null if the member is missing; with its score an
-// array.
+// zrank implements ZRANK key member [WITHSCORE]. Reply: the zero-based rank in ascending order, or
+// null if the member is missing. With WITHSCORE, the reply is an array of the rank and the score.
 //
 // Source: Redis 7.2 docs for ZRANK.
 func zrank(c *call.ReadCall) { replyRank(c, false) }
 
-// zrevrank implements ZREVRANK key member [WITHSCORE]: ZRANK from the highest
-// score on.
+// zrevrank implements ZREVRANK key member [WITHSCORE], which is ZRANK in descending order.
 func zrevrank(c *call.ReadCall) { replyRank(c, true) }
 
 func replyRank(c *call.ReadCall, reverse bool) {
@@ -174,7 +173,7 @@ func zlexcount(c *call.ReadCall) {
 	replySpan(c, func(z *keyspace.ZSet) (int, int) { return z.LexSpan(r, false) })
 }
 
-// replySpan replies the length of a span of the sorted set at the first key.
+// replySpan replies with the length of a span of the sorted set at the first key.
 func replySpan(c *call.ReadCall, span func(*keyspace.ZSet) (start, end int)) {
 	z, ok := findZSet(c, c.Args[1])
 	if !ok {

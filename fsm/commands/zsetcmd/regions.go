@@ -14,7 +14,8 @@ func zremMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindZSet, args[2:]...))
 }
 
-// recordScore records what ZADD has done to a member. If the member existed, before is its old score.
+// recordScore records what ZADD has done to a member. If the member existed, before is its old
+// score.
 func recordScore(c *call.WriteCall, o *zaddOptions, member []byte, before float64, existed bool, outcome zaddOutcome) {
 	switch {
 	case outcome == zaddRefused, outcome == zaddNaN:

@@ -5,7 +5,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// zrem implements ZREM key member [member ...]. Reply: how many were there.
+// zrem implements ZREM key member [member ...]. Reply: the number of removed members.
 //
 // Source: Redis 7.0 docs for ZREM.
 func zrem(c *call.WriteCall) {
@@ -56,8 +56,8 @@ func removeRange(c *call.WriteCall, kind zrangeKind, event string) {
 	replyRemoved(c, z, n, event)
 }
 
-// replyRemoved announces and replies that n members were removed from z, the
-// sorted set at the first key or nil. A set without members is no key.
+// replyRemoved announces the removal of n members from the first key, and replies with n. It
+// deletes the key if z is now empty. z may be nil if n is 0.
 func replyRemoved(c *call.WriteCall, z *keyspace.ZSet, n int, event string) {
 	if n > 0 {
 		c.Shrunk('z', event, c.Args[1], z.Len())

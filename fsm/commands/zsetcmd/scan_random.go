@@ -9,11 +9,12 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// zscan implements ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES].
+// zscan implements ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]. Reply: the next
+// cursor (see keyspace.ZSet.Scan), and alternating members and scores, or only members with
+// NOSCORES. Scores are strings even in RESP3. As in Redis, the options are ignored for a missing
+// key.
 //
-// Source: Redis 7.0 docs for ZSCAN. Reply: the next cursor, and members and, but
-// for NOSCORES, scores by turns, all of them strings in RESP3 too. The cursor is that of
-// keyspace.ZSet.Scan. As in Redis the options of a missing key don't matter.
+// Source: Redis 7.0 docs for ZSCAN.
 func zscan(c *call.ReadCall) {
 	cursor, ok := c.ScanCursor(2)
 	if !ok {
@@ -47,8 +48,8 @@ func zscan(c *call.ReadCall) {
 	c.ReplyScan(next, n, &found)
 }
 
-// appendScanScore appends a score as ZSCAN shows it. Of a small set Redis shows
-// the text it holds, in which an integral score up to 2^62 has all its digits.
+// appendScanScore appends a score in the format of ZSCAN. For a compact sorted set, Redis returns
+// the stored text, in which integers up to 2^62 have all their digits.
 func appendScanScore(c *call.ReadCall, dst []byte, score float64, small bool) []byte {
 	if small && math.Abs(score) <= 1<<62 && score == math.Trunc(score) {
 		return strconv.AppendInt(dst, int64(score), 10)
@@ -56,17 +57,18 @@ func appendScanScore(c *call.ReadCall, dst []byte, score float64, small bool) []
 	return appendDouble(c, dst, score)
 }
 
-// maxRandomReply bounds the bytes of a reply whose length is the client's wish
-// and not the data's: ZRANDMEMBER with a negative count.
+// maxRandomReply limits the bytes of a reply to ZRANDMEMBER with a negative count, whose size is
+// not bounded by the data.
 const maxRandomReply = 64 << 20
 
-// zrandmember implements ZRANDMEMBER key [count [WITHSCORES]]. Reply: without a
-// count a member, or null if the key is missing; with a positive count so many
-// different members, all of them from the highest score down if there are no
-// more; with a negative count so many that may repeat.
+// zrandmember implements ZRANDMEMBER key [count [WITHSCORES]]. Reply: one member or null without a
+// count, count distinct members for a positive count, or -count members that may repeat for a
+// negative one. If a positive count covers the whole set, all members are returned in descending
+// order.
 //
-// Source: Redis 7.0 docs for ZRANDMEMBER. Redis goes on without end for a huge
-// negative count; here a reply above maxRandomReply is an error.
+// Redis has no limit for a negative count. Here, a reply larger than maxRandomReply is an error.
+//
+// Source: Redis 7.0 docs for ZRANDMEMBER.
 func zrandmember(c *call.ReadCall) {
 	if len(c.Args) == 2 {
 		if z, ok := findZSet(c, c.Args[1]); z != nil {
@@ -108,7 +110,7 @@ func zrandmember(c *call.ReadCall) {
 	}
 }
 
-// randomRepeating replies count members drawn independently of each other.
+// randomRepeating replies with count members drawn independently of each other.
 func randomRepeating(c *call.ReadCall, z *keyspace.ZSet, count int64, withScores bool) {
 	const minBulkBytes = 6 // bytes that the shortest bulk string takes
 	if count > maxRandomReply/minBulkBytes {
@@ -129,9 +131,8 @@ func randomRepeating(c *call.ReadCall, z *keyspace.ZSet, count int64, withScores
 	}
 }
 
-// randomDistinct replies count different members, fewer than z has. They are
-// the first ones of a shuffle of the ranks, of which only those that have
-// changed places are kept.
+// randomDistinct replies with count distinct members, where count < z.Len(). It performs a partial
+// Fisher-Yates shuffle of the ranks, and stores only those that have moved.
 func randomDistinct(c *call.ReadCall, z *keyspace.ZSet, count int, withScores bool) {
 	memberArray(&c.Request, count, withScores)
 	moved := map[int]int{}

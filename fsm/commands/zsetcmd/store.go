@@ -34,7 +34,7 @@ func storeCombination(c *call.WriteCall, name string, op zoperation) {
 	storeZSet(c, c.Args[1], result, name)
 }
 
-// propagateZSet notes that key gets a sorted set, or is deleted if that has no members.
+// propagateZSet propagates the replacement of key with z as DEL and, unless z is empty, ZADD.
 func propagateZSet(c *call.WriteCall, key []byte, z *keyspace.ZSet) {
 	if !c.Propagating() {
 		return
@@ -51,8 +51,8 @@ func propagateZSet(c *call.WriteCall, key []byte, z *keyspace.ZSet) {
 	c.Propagate(effect...)
 }
 
-// storeZSet puts z, which the keyspace takes over, under key and replies its
-// size. Without members it is no key: the old one is deleted.
+// storeZSet stores z at key and replies with its size. The keyspace takes ownership of z. If z is
+// empty, the key is deleted instead.
 func storeZSet(c *call.WriteCall, key []byte, z *keyspace.ZSet, event string) {
 	switch {
 	case z.Len() > 0:

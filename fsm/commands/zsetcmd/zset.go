@@ -16,14 +16,13 @@ var (
 	wordZPopMin = []byte("ZPOPMIN")
 )
 
-// storedCountedKeys are a destination, a number, and so many keys that are read.
+// storedCountedKeys describes the arguments destination numkeys key [key ...].
 var storedCountedKeys = []command.KeySpec{
 	{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
 	{Flags: command.KeyRO | command.KeyAccess, Pos: 2, NumKeys: true, FirstKey: 1, Step: 1},
 }
 
-// zsetCommands are the commands on sorted sets. The handlers stand in the other
-// cmd_zset files, by theme.
+// zsetCommands are the sorted set commands that never block.
 var zsetCommands = []*call.Command{
 	{Write: zadd, Adds: zaddAdds, InPlace: zaddInPlace, Spec: command.Spec{
 		Name: "ZADD", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.SortedSet,

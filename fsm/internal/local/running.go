@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// Error replies about running scripts. Their texts are those of Redis.
 const (
 	ErrNotBusy      = "NOTBUSY No scripts in execution right now."
 	ErrUnkillable   = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
@@ -14,7 +15,7 @@ const (
 	ErrBusyFunction = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
 )
 
-// AsideCall is a run of a command that needs no lock: see Command.Aside.
+// AsideCall is one run of a command that does not take the shard's lock. See call.Command.Aside.
 type AsideCall struct {
 	*resp.Writer
 	Running *Running
@@ -22,14 +23,15 @@ type AsideCall struct {
 	Now     int64 // Unix ms
 }
 
-// Turn belongs to the one script on the read path that may allocate more than smallScript. The others wait, and hold up none: who has the
-// turn waits for nothing. The zero value is ready. Safe for concurrent use.
+// Turn is a lock that lets one script at a time on the read path exceed the basic memory allowance.
+// It cannot deadlock, because its holder never waits. The zero value is ready to use. It is safe
+// for concurrent use.
 type Turn struct {
 	taken   atomic.Bool
-	changed atomic.Pointer[chan struct{}] // closed when those who wait should look again; nil: nobody waits
+	changed atomic.Pointer[chan struct{}] // Closed to wake the waiters. Nil if there are none.
 }
 
-// Take waits for the turn. False: the script was ended before.
+// Take acquires the lock. It returns false if the script is aborted first.
 func (t *Turn) Take(s *Script) bool {
 	for {
 		changed := t.changed.Load()
@@ -48,43 +50,42 @@ func (t *Turn) Take(s *Script) bool {
 	}
 }
 
-// Give returns the turn.
+// Give releases the lock.
 func (t *Turn) Give() {
 	t.taken.Store(false)
 	t.wakeWaiters()
 }
 
-// wakeWaiters has those who wait look again.
+// wakeWaiters makes all waiting scripts check the lock and their Stop flag again.
 func (t *Turn) wakeWaiters() {
 	if changed := t.changed.Swap(nil); changed != nil {
 		close(*changed)
 	}
 }
 
-// Running are the scripts that run on a node, in all its groups: what SCRIPT KILL
-// ends and what others get BUSY because of. The zero value is ready. Safe
-// for concurrent use, and by those who can't have the lock of a group: a script
-// holds it while it runs.
+// Running tracks the scripts that are running in all shards of a node, for SCRIPT KILL and the BUSY
+// error. The zero value is ready to use. It is safe for concurrent use without a shard's lock,
+// which a running script holds.
 type Running struct {
-	n     atomic.Int32 // of them; more than slots has room for can be
+	n     atomic.Int32 // The number of used slots. More scripts may run untracked.
 	slots [64]atomic.Pointer[Script]
-	Large Turn // of the one that may take much memory
+	Large Turn // Held by the script that may allocate a lot of memory.
 }
 
-// Script is a script or a function that runs.
+// Script describes a running script or function.
 type Script struct {
-	Stop     atomic.Bool // ends it
-	Shard    *Stats      // distinguishes the groups of the node
+	Stop     atomic.Bool // Set to abort the script.
+	Shard    *Stats      // Identifies the shard on which it runs.
 	Function bool
-	Logged   bool     // it runs from the log: it is part of the state and can't be ended
-	Name     string   // of the function
-	Command  [][]byte // that called it
-	Since    int64    // Unix ms
-	Entered  bool     // there was room for it
+	Logged   bool     // It runs from the log, so aborting it would make replicas diverge.
+	Name     string   // The function's name.
+	Command  [][]byte // The command that started it.
+	Since    int64    // The start time in Unix milliseconds.
+	Entered  bool     // Running.Begin has registered it.
 }
 
-// Begin enters a script; end removes it. False: there are too many already and
-// the script can't be ended.
+// Begin registers a script until End is called. It returns false if all slots are in use, in which
+// case the script cannot be killed.
 func (r *Running) Begin(s *Script) bool {
 	for i := range r.slots {
 		if r.slots[i].Load() == nil && r.slots[i].CompareAndSwap(nil, s) {
@@ -95,6 +96,7 @@ func (r *Running) Begin(s *Script) bool {
 	return false
 }
 
+// End unregisters a script that Begin has registered.
 func (r *Running) End(s *Script) {
 	for i := range r.slots {
 		if r.slots[i].CompareAndSwap(s, nil) {
@@ -109,7 +111,7 @@ func (r *Running) Oldest() *Script {
 	return r.oldestOf(func(*Script) bool { return true })
 }
 
-// oldestOf is oldest among the scripts that match.
+// oldestOf is like Oldest, for the scripts that match.
 func (r *Running) oldestOf(match func(*Script) bool) (first *Script) {
 	if r.n.Load() == 0 {
 		return nil
@@ -122,8 +124,8 @@ func (r *Running) oldestOf(match func(*Script) bool) (first *Script) {
 	return first
 }
 
-// Busy returns the error for commands that come at a time (Unix ms) when a script
-// has been running for longer than limit ms, or "".
+// Busy returns the BUSY error if a script has been running for at least limit milliseconds at the
+// time now (Unix ms). Otherwise it returns "".
 func (r *Running) Busy(now, limit int64) string {
 	s := r.Oldest()
 	switch {
@@ -135,10 +137,10 @@ func (r *Running) Busy(now, limit int64) string {
 	return ErrBusyScript
 }
 
-// Any reports whether a script runs.
+// Any reports whether any script is running.
 func (r *Running) Any() bool { return r.n.Load() > 0 }
 
-// Kill is SCRIPT KILL or FUNCTION KILL. It returns the error reply, or "".
+// Kill implements SCRIPT KILL and FUNCTION KILL. It returns the error reply, or "".
 func (r *Running) Kill(function bool) string {
 	s := r.Oldest()
 	if s != nil && s.Logged {
@@ -159,14 +161,14 @@ func (r *Running) Kill(function bool) string {
 	return ""
 }
 
-// Abort ends a script that can be ended.
+// Abort asks the script to stop, if it can be stopped.
 func (s *Script) Abort(r *Running) {
 	s.Stop.Store(true)
 	r.Large.wakeWaiters()
 }
 
-// EndAll ends the scripts of one group, nil: of all, that can be ended: it has lost
-// its leadership, or closes.
+// EndAll aborts the scripts of a shard that is closing or has lost its leadership. If shard is nil,
+// it aborts those of all shards. Logged scripts continue.
 func (r *Running) EndAll(shard *Stats) {
 	for i := range r.slots {
 		if s := r.slots[i].Load(); s != nil && (shard == nil || s.Shard == shard) {

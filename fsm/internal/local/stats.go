@@ -7,15 +7,15 @@ type Stats struct {
 	Hits, Misses, Expired, ExpiredFields, Evicted, Changes, Panics atomic.Int64
 
 	// LoggedHits and LoggedMisses are the part of Hits and Misses from log entries and cross-shard
-	// commands. Other replicas may count the same lookups, so they must not be added across replicas.
+	// commands. Other replicas may count the same lookups, so they must not be added across
+	// replicas.
 	LoggedHits, LoggedMisses atomic.Int64
 
-	// LazyFreed counts the values that UNLINK and the ASYNC forms of FLUSHALL and
-	// FLUSHDB have left to be freed later, as far as Redis would free them in the
-	// background. The collector frees those of DEL no earlier.
+	// LazyFreed counts the values that Redis would free in the background after UNLINK, FLUSHALL
+	// ASYNC or FLUSHDB ASYNC. Here, the garbage collector treats them like values deleted by DEL.
 	LazyFreed atomic.Int64
 
-	// Libraries and Functions are how many there are: FUNCTION STATS returns it
-	// also while a script holds the lock.
+	// Libraries and Functions count the loaded libraries and functions, so that FUNCTION STATS can
+	// report them while a script holds the lock.
 	Libraries, Functions atomic.Int64
 }

@@ -14,11 +14,10 @@ const (
 	errExpireGTLT = "ERR GT and LT options at the same time are not compatible"
 )
 
-// Condition are conditions on the expiry that a key has already.
+// Condition holds the options NX, XX, GT and LT, which test the current expiry of a key or field.
 type Condition struct{ nx, xx, gt, lt bool }
 
-// ParseCondition reads the options behind key and time, or returns the
-// text of the error.
+// ParseCondition parses the options that follow the key and the time, or returns an error reply.
 func ParseCondition(args [][]byte) (o Condition, errText string) {
 	for _, a := range args[3:] {
 		switch {
@@ -43,8 +42,8 @@ func ParseCondition(args [][]byte) (o Condition, errText string) {
 	return o, ""
 }
 
-// Allows reports whether a key whose expiry is old (0: none, which counts as
-// later than any) may get the expiry at.
+// Allows reports whether the expiry may change from old to at. If old is zero, there is no expiry,
+// which counts as infinitely late.
 func (o Condition) Allows(old, at int64) bool {
 	switch {
 	case o.nx && old != 0, o.xx && old == 0:
@@ -57,8 +56,8 @@ func (o Condition) Allows(old, at int64) bool {
 	return true
 }
 
-// Time returns the Unix time in milliseconds that arg means, counted from
-// base, or the text of the error that the command of this name replies.
+// Time converts arg, which is relative to base, to Unix milliseconds. If arg is invalid, it returns
+// the error reply for the named command.
 func Time(arg []byte, seconds bool, base int64, name string) (at int64, errText string) {
 	n, ok := keyspace.ParseInt(arg)
 	if !ok {
@@ -76,8 +75,8 @@ func Time(arg []byte, seconds bool, base int64, name string) (at int64, errText 
 	return n + base, ""
 }
 
-// SetOrDelete sets the expiry of a key that exists, or deletes it if the
-// expiry is past. The options are those of an EXPIRE.
+// SetOrDelete sets the expiry of an existing key, or deletes the key if that time has passed. It
+// announces and propagates the change. options are appended to the propagated PEXPIREAT.
 func SetOrDelete(c *call.WriteCall, key []byte, at int64, options [][]byte) {
 	if c.Passed(at) {
 		c.Remove(key)

@@ -38,8 +38,8 @@ func Parse(args [][]byte, form Form) (o Options, ok bool) {
 	return o, true
 }
 
-// Take parses the option at args[i]. It returns the number of arguments consumed, or 0 if the option
-// is unknown or conflicts with an earlier one. As in Redis, an option may be repeated.
+// Take parses the option at args[i]. It returns the number of arguments consumed, or 0 if the
+// option is unknown or conflicts with an earlier one. As in Redis, an option may be repeated.
 func (o *Options) Take(args [][]byte, i int, form Form) int {
 	switch a := args[i]; {
 	case form == SetForm && call.IsWord(a, "NX") && !o.XX:
@@ -58,7 +58,8 @@ func (o *Options) Take(args [][]byte, i int, form Form) int {
 	return 1
 }
 
-// TakeExpiry reads the expiry whose word is argument i, and reports false if there is none or it can't be there.
+// TakeExpiry parses EX, PX, EXAT or PXAT at args[i], and stores the number that follows. It returns
+// false if either is missing, or if the option conflicts with an earlier one.
 func (o *Options) TakeExpiry(args [][]byte, i int) bool {
 	word := Word(args[i])
 	if word == "" || o.Word != "" && o.Word != word || o.KeepTTL || o.Persist || i+1 == len(args) {
@@ -70,7 +71,7 @@ func (o *Options) TakeExpiry(args [][]byte, i int) bool {
 	return true
 }
 
-// Word returns which of the words for an expiry a is, or "".
+// Word returns a in upper case if it is EX, PX, EXAT or PXAT, and otherwise "".
 func Word(a []byte) string {
 	for _, word := range [...]string{"EX", "PX", "EXAT", "PXAT"} {
 		if call.IsWord(a, word) {
@@ -80,8 +81,8 @@ func Word(a []byte) string {
 	return ""
 }
 
-// At returns the expiry in Unix milliseconds at the time now, or the text
-// of the error that the command of this name replies.
+// At returns the expiry in Unix milliseconds, given the current time. If the number is invalid, it
+// returns the error reply for the named command.
 func (o *Options) At(now int64, name string) (at int64, errText string) {
 	n, ok := keyspace.ParseInt(o.Number)
 	if !ok {

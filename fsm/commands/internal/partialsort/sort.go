@@ -5,24 +5,15 @@ import (
 	"slices"
 )
 
-// Sort brings the elements that belong at positions from first to last
-// (included) there, in order, and leaves the others in some order.
-//
-// It is the quicksort of Bentley and McIlroy ("Engineering a Sort Function",
-// Software: Practice and Experience 23, 1993), which skips the parts that lie
-// outside: what Redis uses for SORT ... BY ... LIMIT and for GEOSEARCH ... COUNT.
-// Elements that compare as equal come out in the order that this algorithm
-// happens to give them, and clients can see it: the choice of the pivot and the
-// way in which elements are exchanged follow the paper. A sequence made to
-// defeat that choice doesn't make it slow: too many bad splits end in another
-// algorithm.
+// Sort rearranges s so that positions first to last, inclusive, hold the elements that a full sort
+// would put there. The other elements may remain unsorted. The sort is not stable.
 func Sort[E any](s []E, first, last int, compare func(a, b *E) int) {
 	sortPart(s, first, last, 4*bits.Len(uint(len(s))), compare)
 }
 
-// sortPart is partialSort with at most so many splits inside each other.
+// sortPart is Sort with a limit on the partitioning depth, at which it falls back to a stable sort.
 func sortPart[E any](s []E, first, last, depth int, compare func(a, b *E) int) {
-	lo, hi := 0, len(s) // the part that is sorted now
+	lo, hi := 0, len(s) // The range that remains to be sorted.
 	for ; ; depth-- {
 		a := s[lo:hi]
 		n := len(a)
@@ -49,13 +40,13 @@ func sortPart[E any](s []E, first, last, depth int, compare func(a, b *E) int) {
 	}
 }
 
-// partition brings the elements less than a pivot to the front of a, those greater
-// than it to the end, and returns how many there are of either.
+// partition moves the elements less than a pivot to the front of a, and the greater ones to the
+// end. It returns the size of both groups.
 func partition[E any](a []E, compare func(a, b *E) int) (less, greater int) {
 	n := len(a)
 	p := pivot(a, compare)
 	a[0], a[p] = a[p], a[0]
-	// Equal elements gather at both ends, and come to the middle afterwards.
+	// Elements equal to the pivot collect at both ends, and are then moved to the middle.
 	left, i, j, right := 1, 1, n-1, n-1
 	for {
 		for i <= j {
@@ -92,16 +83,15 @@ func partition[E any](a []E, compare func(a, b *E) int) (less, greater int) {
 	return i - left, right - j
 }
 
-// swapRanges swaps the k elements from position from on with the k in front of
-// position end.
+// swapRanges swaps a[from:from+k] with a[end-k:end].
 func swapRanges[E any](a []E, from, end, k int) {
 	for x := range k {
 		a[from+x], a[end-k+x] = a[end-k+x], a[from+x]
 	}
 }
 
-// pivot returns the position of the middle element, of the median of three, or
-// of the median of three such medians, as a is small, larger or large.
+// pivot returns the index of the pivot: the middle element of a small slice, the median of three
+// for a medium one, and the median of three such medians for a large one.
 func pivot[E any](a []E, compare func(a, b *E) int) int {
 	n := len(a)
 	mid := n / 2

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// TestPartialSort compares the part that was asked for with a full sort, also
-// for the sequences that make quicksort slow.
+// TestPartialSort compares the requested range with a full sort, including for inputs that make
+// quicksort slow.
 func TestPartialSort(t *testing.T) {
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -30,7 +30,7 @@ func TestPartialSort(t *testing.T) {
 		slices.Sort(want)
 		first := r.IntN(len(s))
 		last := first + r.IntN(len(s)-first)
-		depth := r.IntN(30) // few splits: the other algorithm
+		depth := r.IntN(30) // A small depth exercises the fallback.
 		sortPart(s, first, last, depth, func(a, b *int) int { return cmp.Compare(*a, *b) })
 		if !slices.Equal(s[first:last+1], want[first:last+1]) {
 			t.Fatalf("%d to %d: %v, want %v", first, last, s[first:last+1], want[first:last+1])

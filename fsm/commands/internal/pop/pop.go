@@ -6,9 +6,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Lists and sorted sets have the same commands that take something from the first of several keys that has anything: LMPOP and ZMPOP, and
-// those that wait until there is something, such as BLPOP and BZPOPMIN. What they share is here.
-
 // Args are the arguments of LMPOP, BLMPOP, ZMPOP and BZMPOP.
 type Args struct {
 	keys  [][]byte
@@ -16,8 +13,8 @@ type Args struct {
 	Count int64
 }
 
-// parseArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count], which
-// begin at argument at, or writes the error. For sorted sets the ends are MIN and MAX.
+// parseArgs parses numkeys key [key ...] LEFT|RIGHT [COUNT count] starting at c.Args[at], or writes
+// the error. Sorted sets use MIN and MAX instead of LEFT and RIGHT.
 func parseArgs(c *call.Request, at int, kind keyspace.Kind) (p Args, ok bool) {
 	numKeys, ok := c.PositiveArg(at, call.ErrNumKeys)
 	if !ok {
@@ -52,10 +49,11 @@ func parseArgs(c *call.Request, at int, kind keyspace.Kind) (p Args, ok bool) {
 	return p, true
 }
 
-// TakeFunc takes and replies what there is at a key, or an error. False: there is nothing.
+// TakeFunc pops elements from a key and writes the reply, which may be an error. If the key is
+// missing, it writes nothing and returns false.
 type TakeFunc func(c *call.WriteCall, key []byte, p Args) bool
 
-// first takes from the first key that has something. False: none has.
+// first pops from the first existing key. It returns false if all keys are missing.
 func (p Args) first(c *call.WriteCall, take TakeFunc) bool {
 	for _, key := range p.keys {
 		if take(c, key, p) {
@@ -65,14 +63,14 @@ func (p Args) first(c *call.WriteCall, take TakeFunc) bool {
 	return false
 }
 
-// First is LMPOP and ZMPOP.
+// First implements LMPOP and ZMPOP.
 func First(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
 	if p, ok := parseArgs(&c.Request, 1, kind); ok && !p.first(c, take) {
 		c.NullArray()
 	}
 }
 
-// ManyWait is what BLMPOP and BZMPOP wait for.
+// ManyWait returns what BLMPOP or BZMPOP waits for, or writes the error.
 func ManyWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 	p, ok := parseArgs(&c.Request, 2, kind)
 	if !ok {
@@ -82,13 +80,13 @@ func ManyWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 	return call.Wait{Kind: kind, Keys: p.keys, Timeout: timeout, Only: multiPopOnly, One: p.Count == 1}, ok
 }
 
-// multiPopOnly leaves one key of BLMPOP or BZMPOP.
+// multiPopOnly returns the arguments of BLMPOP or BZMPOP with key as the only key.
 func multiPopOnly(args [][]byte, key []byte) [][]byte {
-	n, _ := keyspace.ParseInt(args[2]) // parsed before
+	n, _ := keyspace.ParseInt(args[2]) // parseArgs has validated it.
 	return append([][]byte{args[0], args[1], []byte("1"), key}, args[3+n:]...)
 }
 
-// FirstOrBlock is BLMPOP and BZMPOP.
+// FirstOrBlock implements BLMPOP and BZMPOP.
 func FirstOrBlock(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
 	w, ok := ManyWait(&c.ReadCall, kind)
 	if !ok {
@@ -99,7 +97,7 @@ func FirstOrBlock(c *call.WriteCall, kind keyspace.Kind, take TakeFunc) {
 	}
 }
 
-// OneWait is what BLPOP and its like wait for.
+// OneWait returns what BLPOP, BRPOP, BZPOPMIN or BZPOPMAX waits for, or writes the error.
 func OneWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 	last := len(c.Args) - 1
 	timeout, ok := c.TimeoutArg(last)
@@ -108,7 +106,7 @@ func OneWait(c *call.ReadCall, kind keyspace.Kind) (call.Wait, bool) {
 
 func popOnly(args [][]byte, key []byte) [][]byte { return [][]byte{args[0], key, args[len(args)-1]} }
 
-// OneOrBlock is BLPOP and its like. take does what manyTake says.
+// OneOrBlock implements BLPOP, BRPOP, BZPOPMIN and BZPOPMAX. take behaves like a TakeFunc.
 func OneOrBlock(c *call.WriteCall, kind keyspace.Kind, take func(key []byte) bool) {
 	w, ok := OneWait(&c.ReadCall, kind)
 	if !ok {
