@@ -52,8 +52,7 @@ func hincrby(c *call.WriteCall) {
 //
 // See keyspace.Extended for the arithmetic. As in hincrby, a new hash is never left empty.
 //
-// Source: Redis 7.0 docs for HINCRBYFLOAT; see incrbyfloat for the arithmetic and hincrby for when
-// it fails.
+// Source: Redis 7.0 docs for HINCRBYFLOAT.
 func hincrbyfloat(c *call.WriteCall) {
 	incr, ok := keyspace.ParseExtended(c.Args[3])
 	if !ok {
