@@ -249,4 +249,6 @@ func takeElements(c *call.WriteCall, key []byte, p pop.Args) bool {
 	return true
 }
 
-func pushAdds(args [][]byte) call.Added { return call.Added{keyspace.KindList, len(args) - 2} }
+func pushAdds(args [][]byte) call.Added {
+	return call.Added{Kind: keyspace.KindList, Count: len(args) - 2}
+}

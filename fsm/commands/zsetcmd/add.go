@@ -183,7 +183,7 @@ func hasMembers(c *call.ReadCall, first int) bool {
 func zaddAdds(args [][]byte) call.Added {
 	if len(args) == 4 {
 		if _, ok := keyspace.ParseFloat(args[2]); ok {
-			return call.Added{keyspace.KindZSet, 1}
+			return call.Added{Kind: keyspace.KindZSet, Count: 1}
 		}
 	}
 	return call.Added{}
