@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// srandmember implements SRANDMEMBER key [count].
+// srandmember implements SRANDMEMBER key [count]. Reply: one member or null without a count, up to
+// count distinct members for a positive count, or -count members that may repeat for a negative
+// one.
 //
-// Source: Redis 7.0 docs for SRANDMEMBER. Reply: without a count one member or
-// null; with a positive one so many different members, at most all; with a
-// negative one so many draws of any member.
+// Source: Redis 7.0 docs for SRANDMEMBER.
 func srandmember(c *call.ReadCall) {
 	if len(c.Args) > 3 {
 		c.Error(call.ErrSyntax)
@@ -46,9 +46,9 @@ func srandmember(c *call.ReadCall) {
 	}
 }
 
-// spop implements SPOP key [count]. Reply: without a count one member or null;
-// with one a set of so many members, at most all. An entry's seed makes the
-// choice, so that every replica removes the same.
+// spop implements SPOP key [count]. Reply: one member or null without a count, and otherwise a set
+// of up to count members. The log entry's seed determines the choice, so all replicas remove the
+// same members.
 //
 // Source: Redis 7.0 docs for SPOP.
 func spop(c *call.WriteCall) {
@@ -77,7 +77,7 @@ func spop(c *call.WriteCall) {
 		return
 	}
 	s := e.Set()
-	out := popped{c: c, key: key}
+	out := sremBatch{c: c, key: key}
 	if withCount && count >= int64(s.Len()) {
 		c.Propagate(wordDel, key)
 		out.c = nil
@@ -98,17 +98,17 @@ func spop(c *call.WriteCall) {
 	c.AddChanges(k - 1)
 }
 
-// popped turns the members that SPOP has removed into SREMs of up to popBatch
-// members each.
-type popped struct {
-	c       *call.WriteCall // nil: nothing is noted
+// sremBatch propagates the members that SPOP has removed, as SREM commands of up to popBatch
+// members.
+type sremBatch struct {
+	c       *call.WriteCall // If it is nil, nothing is propagated.
 	key     []byte
 	members [][]byte
 }
 
 const popBatch = 1024
 
-func (p *popped) add(member []byte) {
+func (p *sremBatch) add(member []byte) {
 	if p.c == nil || !p.c.Propagating() {
 		return
 	}
@@ -118,7 +118,7 @@ func (p *popped) add(member []byte) {
 	}
 }
 
-func (p *popped) flush() {
+func (p *sremBatch) flush() {
 	if len(p.members) > 0 {
 		p.c.Propagate(append([][]byte{[]byte("SREM"), p.key}, p.members...)...)
 		p.members = p.members[:0]
@@ -126,26 +126,25 @@ func (p *popped) flush() {
 }
 
 const (
-	// keepFactor: when at least so many times as many members go as stay, the
-	// ones that stay become a new set. The limit is that of Redis, because the
-	// new set has the encoding that suits its members.
+	// keepFactor is the ratio of removed to remaining members from which SPOP builds a new set. It
+	// must match Redis, because the new set may have a different encoding.
 	keepFactor = 5
 
-	// popsFromIntset: to remove one integer costs a copy of the intset, so more
-	// of them are removed together.
-	popsFromIntset = 64
+	// maxIntsetPops is the most members that SPOP removes from an intset one by one, because each
+	// removal copies the intset.
+	maxIntsetPops = 64
 )
 
 // popsEach reports whether k members are removed one by one.
 func popsEach(s *keyspace.Set, k int) bool {
-	if _, ints := s.Intset(); ints && k > popsFromIntset {
+	if _, ints := s.Intset(); ints && k > maxIntsetPops {
 		return false
 	}
 	return (s.Len()-k)*keepFactor > k || k == 1
 }
 
-// popEach removes and replies k members, one by one.
-func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *popped) {
+// popEach removes k random members one by one, and replies with them.
+func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) {
 	var scratch listpack.Scratch
 	for range k {
 		member := s.At(c.Rand().IntN(s.Len()), &scratch)
@@ -155,8 +154,8 @@ func popEach(c *call.WriteCall, s *keyspace.Set, k int, out *popped) {
 	}
 }
 
-// popMost replies k members and returns a set of the others.
-func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *popped) *keyspace.Set {
+// popMost replies with k members and returns a set of the others.
+func popMost(c *call.WriteCall, s *keyspace.Set, k int, out *sremBatch) *keyspace.Set {
 	stays := make([]bool, s.Len())
 	c.Rand().Sample(len(stays), len(stays)-k, func(i int) { stays[i] = true })
 	kept, i := &keyspace.Set{}, 0
