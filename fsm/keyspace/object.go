@@ -99,6 +99,10 @@ func NewObjectValue(o Object) Value {
 // Object returns the object that the value holds. It panics for another kind.
 func (v *Value) Object() Object { return *(*Object)(v.object(KindObject)) }
 
+// SetObject replaces the value's content with o. Unlike an assignment, it keeps the access time and
+// the accounting state of the Entry that contains the value.
+func (v *Value) SetObject(o Object) { v.become(NewObjectValue(o)) }
+
 // ObjectType returns the type of the value's object, or nil if the value has another kind.
 func (v *Value) ObjectType() *ObjectType {
 	if v.kind != KindObject {

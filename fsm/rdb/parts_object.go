@@ -73,7 +73,7 @@ func (d *Decoder) growObject(v *keyspace.Value) error {
 	}
 	whole, err := b.finish()
 	if err == nil {
-		*v = whole
+		v.SetObject(whole.Object())
 	}
 	return err
 }
