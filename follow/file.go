@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
 )
 
 // file is the other server's RDB file on this disk.
@@ -126,6 +127,12 @@ func (s *session) check(ctx context.Context, f *file) error {
 			f.keys++
 			if rec.DB >= s.f.o.Databases {
 				return fmt.Errorf("there are keys in database %d, but this server has %d databases: raise the databases directive", rec.DB, s.f.o.Databases)
+			}
+			if t := rec.Value.ObjectType(); t != nil {
+				if needed, now := rules.Level(t.Level), s.g.Startup.Level(); !now.Has(needed) {
+					what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
+					return &rules.NeededError{What: what, Level: needed, Now: now}
+				}
 			}
 			if size >= largeFrom {
 				if n := len(rdb.AppendPlainDump(nil, &rec.Value)); n > largestValue {
