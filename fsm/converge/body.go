@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/rules"
 )
 
 // The body of a piece or a copy is records in the forms of package cells, each with its kind and a database in front. The stamp before the first one is that of
@@ -176,7 +177,7 @@ func (b *Body) EachKey(visit func(db int, key []byte)) bool {
 }
 
 // canShow reports whether the values of a record that are new to this region are such as commands take.
-func (rec *record) canShow(own stamp.Vector) bool {
+func (rec *record) canShow(own stamp.Vector, level rules.Level) bool {
 	for i := range rec.Cells {
 		c := &rec.Cells[i]
 		for _, v := range c.Versions {
@@ -184,8 +185,10 @@ func (rec *record) canShow(own stamp.Vector) bool {
 			case own.Has(v.At):
 			case c.Kind == keyspace.KindZSet && !cells.IsScore(v.Value):
 				return false
-			case c.Kind == keyspace.KindObject && typeOfDump(v.Value) == nil:
-				return false
+			case c.Kind == keyspace.KindObject:
+				if t := typeOfDump(v.Value); t == nil || !level.Has(rules.Level(t.Level)) {
+					return false
+				}
 			case c.Kind == keyspace.KindStream:
 				if _, entry := cells.EntryOf(c.Name); entry && pairsOf(v.Value) == nil {
 					return false

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -53,6 +54,7 @@ type Slot struct {
 	Life     stamp.Life   // this region's
 	Inherits []stamp.Life // those that are over, if this region looks after what they have left
 	Now      int64        // Unix ms
+	Level    rules.Level  // The feature level of the running entry.
 
 	DefersExpiry bool // see expiry.go
 	SignsZeros   bool // see key.showZeroSigns

@@ -19,7 +19,7 @@ type taking struct {
 // another value than the one here, or a value can't be read. No cell has changed then.
 func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []byte, d Deed)) bool {
 	for i := range b.records {
-		if rec := &b.records[i]; !rec.canShow(m.Own) || rec.kind == patchedKey && !s.open(rec.db, rec.name).fits(rec) {
+		if rec := &b.records[i]; !rec.canShow(m.Own, s.Level) || rec.kind == patchedKey && !s.open(rec.db, rec.name).fits(rec) {
 			return false
 		}
 	}
