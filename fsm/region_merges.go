@@ -34,7 +34,7 @@ func (r Region) slot(slot uint16, a *arriving) *converge.Slot {
 	s := r.State()
 	_, origin := r.vectorAndOrigin(room[:0], slot)
 	return &converge.Slot{Host: marksHost{r, a}, Keyspace: r.m.ks, Number: slot, Origin: origin, Life: s.Life, Inherits: s.Homes.Inherits, Now: r.m.now,
-		DefersExpiry: r.m.runs.Has(rules.DeferredExpiry), SignsZeros: r.m.runs.Has(rules.SignedZeroScores)}
+		Level: r.m.runs, DefersExpiry: r.m.runs.Has(rules.DeferredExpiry), SignsZeros: r.m.runs.Has(rules.SignedZeroScores)}
 }
 
 func (h marksHost) Changed(name []byte) {
