@@ -25,6 +25,8 @@ type needs struct {
 	large  map[keyspace.Kind]bool
 	// rebuilds has one example, by name, of each command that builds a large object.
 	rebuilds map[string][]string
+	// objects has, by type name, the payload of the first object that is sent with RESTORE.
+	objects map[string][]byte
 }
 
 // measure is a visitor that adds a key's needs.
@@ -39,6 +41,8 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	if size >= r.o.LargeFrom {
 		r.needs.large[rec.Value.Kind()] = true
 		r.noteRebuild(&rec.Value)
+	} else if t := rec.Value.ObjectType(); t != nil && r.needs.objects[t.Name] == nil {
+		r.needs.objects[t.Name] = rdb.AppendDump(nil, &rec.Value)
 	}
 	return nil
 }
@@ -65,6 +69,9 @@ func (r *restoring) prepare(ctx context.Context) error {
 	err := r.top.everywhere(ctx, func() {}, r.ready)
 	if err == nil && r.done.Contents.Keys > 0 {
 		err = r.mayWrite(ctx)
+	}
+	if err == nil {
+		err = r.acceptsObjects(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
@@ -184,7 +191,9 @@ func (r *restoring) mayBuild(c *conn) error {
 // mayWrite tries whether each server takes keys. Who may write the empty key may write any, as only the pattern
 // * matches it; for others all keys are tried.
 func (r *restoring) mayWrite(ctx context.Context) error {
-	err := r.try(ctx, func(add func(*item) error) error {
+	value := keyspace.NewString([]byte("x"))
+	payload := rdb.AppendDump(nil, &value)
+	err := r.try(ctx, payload, func(add func(*item) error) error {
 		err := add(&item{slot: int(hashslot.Of(nil))})
 		for _, at := range r.top.servers() {
 			if slot := r.top.slotOf(at); err == nil {
@@ -201,7 +210,7 @@ func (r *restoring) mayWrite(ctx context.Context) error {
 		return no // the key has no part in it
 	}
 	r.show.begin("permissions", r.s.size)
-	return r.try(ctx, func(add func(*item) error) error {
+	return r.try(ctx, payload, func(add func(*item) error) error {
 		_, err := r.s.read(ctx, r.show, func(rec *rdb.Record, _ int64) error {
 			if rec.Kind != rdb.KeyValue {
 				return nil
@@ -216,10 +225,29 @@ func (r *restoring) mayWrite(ctx context.Context) error {
 	})
 }
 
+// acceptsObjects returns an error if the server refuses a type of object. It may not know the type,
+// be below its feature level, or be an active-active database that cannot merge it.
+func (r *restoring) acceptsObjects(ctx context.Context) error {
+	for name, payload := range r.needs.objects {
+		// The key must be missing, or RESTORE would not read the payload.
+		slot := r.top.slotOf(r.top.servers()[0])
+		err := r.try(ctx, payload, func(add func(*item) error) error {
+			return add(&item{key: asideOf(slot), slot: slot})
+		})
+		var no refusal
+		switch {
+		case err == nil:
+		case !errors.As(err, &no):
+			return err
+		case no.code() != "NOPERM": // The user may be limited to the backup's own keys.
+			return fmt.Errorf("the server does not accept values of type %s: %w", name, no)
+		}
+	}
+	return nil
+}
+
 // try sends a RESTORE for keys that does nothing: the value has expired, and a key that exists stays.
-func (r *restoring) try(ctx context.Context, keys func(add func(*item) error) error) error {
-	value := keyspace.NewString([]byte("x"))
-	payload := rdb.AppendDump(nil, &value)
+func (r *restoring) try(ctx context.Context, payload []byte, keys func(add func(*item) error) error) error {
 	d := &delivery{top: r.top}
 	d.commands = func(it *item) [][][]byte {
 		commands := [][][]byte{{[]byte("RESTORE"), it.key, []byte("1"), payload, []byte("ABSTTL")}}

@@ -77,6 +77,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	began := time.Now()
 	r := &restoring{o: o, s: s, show: show, done: &Restored{Bytes: s.size}}
 	r.needs.large, r.needs.rebuilds = map[keyspace.Kind]bool{}, map[string][]string{}
+	r.needs.objects = map[string][]byte{}
 	if r.top, err = discover(ctx, o.To, show); err != nil {
 		return nil, err
 	}
