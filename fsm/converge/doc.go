@@ -16,6 +16,15 @@
 // no special handling. Storing timestamps beside the values would take less memory, but would
 // affect every encoding of every type, even in databases without regions.
 //
+// # Objects
+//
+// A [keyspace.Object] is a single element whose value is its DUMP payload. The latest write wins as
+// a whole, also against an object of another type, and a merge applies it with RESTORE. Every write
+// therefore encodes and sends the whole object. Package call refuses writes to types that do not set
+// ObjectType.Merges, but their existing values are replicated in the same way. A region that does
+// not know a type, or has not reached its feature level, rejects the delta. The slot then lags until
+// the region is upgraded.
+//
 // # Invariants
 //
 //   - Between log entries, the keyspace holds the visible value of each CRDT: that of the most

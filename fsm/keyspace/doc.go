@@ -8,6 +8,14 @@
 // Small collections use Redis's compact encodings until they exceed the [Limits]. The hidden
 // database [Aside] stores the server's own metadata in the slots of the keys that it describes.
 //
+// # Other types
+//
+// Any other type is defined outside this package. It implements [Object], and its command family
+// registers an [ObjectType]. All such values have the kind [KindObject], so code that switches over
+// kinds needs one case for all of them, and must use [Value.TypeName] to name a value's type. The
+// keyspace never looks inside an object: it counts MemUsage, and calls Clone to preserve the content
+// for a snapshot or a savepoint. Package test/types checks every registered type.
+//
 // # Determinism
 //
 // Replicas must agree on iteration order and memory use, because both affect the results of

@@ -19,8 +19,19 @@
 // own snapshots also use newer types for stream state that Redis 7.0 lacks.
 //
 // The package reads versions 1 to 12 and, with Decoder.Lenient, the files of Redis up to 8.10 and
-// Valkey 9.0. It supports the core data types, streams and functions. An unsupported type causes an
-// error that names it.
+// Valkey 9.0. It supports the core data types, streams, functions and registered objects. An
+// unsupported type causes an error that names it.
+//
+// # Objects
+//
+// A [keyspace.Object] is stored like the value of a Redis module: a [ModuleID], tagged items, and an
+// end marker. A type writes its items with [AppendStringItem] and the related functions, and reads
+// them with [Items]. It sees only one canonical form, because the Decoder expands the compressed and
+// integer strings that other servers write. The Encoder never compresses items.
+//
+// [Parts] cuts a large object's items at fixed offsets. Until the last part arrives, [Grow] keeps
+// the received bytes in a placeholder that snapshots can store and RESTORE rejects. The package does
+// not know feature levels, so callers that admit foreign data must check ObjectType.Level.
 //
 // # Untrusted input
 //
