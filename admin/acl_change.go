@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots"
@@ -62,16 +63,14 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 		if level := (*rules.NeededError)(nil); errors.As(err, &level) {
 			return security.Change{}, level
 		}
-		if err != nil && !strings.Contains(err.Error(), slots.ErrUsersChanged.Error()) {
+		if err != nil && !errors.Is(err, slots.ErrUsersChanged) {
 			ac.a.Node.Log().Warn("the users were not changed", "reason", err)
 			return change, errUsersUnknown
 		}
 		// Ours, or the one that was faster, is going to be in force here.
 		for users.Revision() <= revision {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, time.Millisecond) {
 				return change, errUsersUnknown
-			case <-time.After(time.Millisecond):
 			}
 		}
 		if err == nil {

@@ -12,13 +12,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/transport/peer"
 )
 
 // The port of the pages takes several protocols, and the first byte of a connection says which:
 // a handshake of TLS begins with one that no text begins with. What comes out of TLS is sorted
 // like what came without. links accepts, sorts and counts the connections, and each protocol gets
-// its own from a listener that has nothing else. Without a Sentinel's clients (sentinel_port.go) everything is HTTP.
+// its own from a listener that has nothing else. Without a Sentinel's clients (http_sentinel.go) everything is HTTP.
 //
 // Others may connect as they like, so nothing that they do holds up more than their own
 // connection, and of these there are only so many. When all places are taken the one that has been
@@ -100,21 +101,19 @@ func (p *links) Serve(l net.Listener) error {
 		defer p.mu.Unlock()
 		delete(p.listeners, l)
 	}()
-	for delay := time.Duration(0); ; {
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
 		if err != nil { // out of descriptors, or the reader is gone already
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
-			select {
-			case <-time.After(delay):
-				continue
-			case <-p.sorted.done:
+			if !retry.SleepOrStop(context.Background(), p.sorted.done, backoff.Next()) {
 				return nil
 			}
+			continue
 		}
-		delay = 0
+		backoff.Reset()
 		if k := p.admit(c); k != nil {
 			// Owned by links. Stops when the connection is sorted, or has let the server wait for too long.
 			go func() {

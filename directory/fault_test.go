@@ -13,6 +13,8 @@ import (
 
 	ber "github.com/go-asn1-ber/asn1-ber"
 	"github.com/go-ldap/ldap/v3"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // serve listens and has each connection handled; it returns the URL.
@@ -164,19 +166,21 @@ func TestOneQuestionForMany(t *testing.T) {
 		})
 	}
 	// A login that starts after the answer is a new question, so all must be waiting first.
-	waiting := func() (n int) {
+	poll.True(t, 10*time.Second, "all logins are waiting", func() bool {
 		d.mu.Lock()
 		defer d.mu.Unlock()
+		waiting := 0
 		for _, l := range d.logins {
-			n += l.people
+			waiting += l.people
 		}
-		return n
-	}
-	for began := time.Now(); binds.Load() < maxConns || waiting() < 100; time.Sleep(time.Millisecond) {
-		if time.Since(began) > 10*time.Second {
-			t.Fatalf("%d logins are under way", binds.Load())
+		return waiting == 100
+	})
+	poll.NoError(t, 10*time.Second, "all connections are in use", func() error {
+		if binds.Load() >= maxConns {
+			return nil
 		}
-	}
+		return fmt.Errorf("%d logins are under way", binds.Load())
+	})
 	close(go1)
 	wg.Wait()
 	if binds.Load() != 51 || most.Load() > maxConns {

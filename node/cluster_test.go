@@ -12,15 +12,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -51,7 +52,7 @@ func startClusterWith(t *testing.T, n int, adjust func(i int, o *Options)) *clus
 	c := &cluster{t: t}
 	var addrs []Address
 	for i := range n {
-		addrs = append(addrs, Address{"127.0.0.1", 1 + i, freePort(t)})
+		addrs = append(addrs, Address{Host: "127.0.0.1", Port: 1 + i, PeerPort: freePort(t)})
 	}
 	level := hclog.Warn
 	if os.Getenv("QUORATE_NODE_LOG") != "" { // not with -v, which CI sets: the reason of a failure would be hard to find
@@ -96,16 +97,19 @@ func (c *cluster) stop(i int) {
 
 func (c *cluster) wait(what string, ok func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			for _, n := range c.nodes {
-				if n != nil {
-					c.t.Logf("map of %s: %+v", n.ID()[:6], n.Map().Image())
-				}
-			}
-			c.t.Fatalf("timed out waiting: %s", what)
+	reached := false
+	defer func() {
+		if reached {
+			return
 		}
-	}
+		for _, n := range c.nodes {
+			if n != nil {
+				c.t.Logf("map of %s: %+v", n.ID()[:6], n.Map().Image())
+			}
+		}
+	}()
+	poll.True(c.t, time.Minute, what, ok)
+	reached = true
 }
 
 // serves reports whether all running nodes agree that every slot is served, and
@@ -392,7 +396,7 @@ func TestJoinWithoutRoom(t *testing.T) {
 	startClusterWith(t, 3, func(i int, o *Options) {
 		var asked atomic.Bool
 		o.Files = func(group uint32, dir string) (*store.Files, error) {
-			if i == 2 && group == controlGroup && !asked.Swap(true) {
+			if i == 2 && group == core.ControlGroup && !asked.Swap(true) {
 				return nil, unix.ENOSPC
 			}
 			return store.OpenFiles(dir, false, o.Logger)

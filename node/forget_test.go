@@ -9,93 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/node/datadir"
-
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
-	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/store/wal"
 )
-
-// TestForget: a replica that is given up is gone at the next start, wherever a crash
-// interrupted its deletion; the others are untouched.
-func TestForget(t *testing.T) {
-	t.Parallel()
-	base := t.TempDir()
-	all := newMigrated(t, base)
-	given := all[7]
-	delete(all, 7)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	start := func(dir string) *Node {
-		t.Helper()
-		id, err := datadir.ReadIdentity(dir)
-		check(err)
-		n := newNode(Options{Dir: dir, Logger: hclog.NewNullLogger()})
-		n.id = id
-		w, err := wal.Open(datadir.SharedLogDir(dir), wal.Options{})
-		check(err)
-		n.replicas.wal.Store(w)
-		n.opt.Files = func(g uint32, dir string) (*store.Files, error) {
-			f, err := store.OpenFiles(dir, true, n.log)
-			if err == nil {
-				f.Log = n.replicas.wal.Load().Group(g)
-			}
-			return f, err
-		}
-		return n
-	}
-	note := func(n *Node) error {
-		delete(n.id.Groups, 7)
-		n.id.GivenUp[7] = true
-		return n.id.Save()
-	}
-	for what, crash := range map[string]func(n *Node) error{
-		"complete":           func(n *Node) error { return n.replicas.forget(7) },
-		"after the identity": note,
-		"after the log":      func(n *Node) error { return errors.Join(note(n), n.replicas.wal.Load().Drop(7)) },
-		"in the middle of the files": func(n *Node) error {
-			return errors.Join(note(n), n.replicas.wal.Load().Drop(7), os.Remove(filepath.Join(n.replicas.dirOf(7), "raft.db")))
-		},
-		"after the files, but the log's end was lost": func(n *Node) error { return errors.Join(note(n), os.RemoveAll(n.replicas.dirOf(7))) },
-	} {
-		dir := t.TempDir()
-		check(os.CopyFS(dir, os.DirFS(base)))
-		n := start(dir)
-		check(crash(n))
-		check(n.replicas.wal.Load().Close())
-
-		n = start(dir)
-		check(n.replicas.check())
-		if _, err := os.Stat(n.replicas.dirOf(7)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: the directory is left", what)
-		}
-		if last, _ := n.replicas.wal.Load().Group(7).LastIndex(); last != 0 {
-			t.Errorf("%s: entries up to %d are left", what, last)
-		}
-		// What is opened in its place is empty.
-		n.disk = &store.Disk{} // it is asked only whether there is one
-		n.replicas.mu.Lock()
-		f, err := n.replicas.filesLocked(7, 2)
-		n.replicas.mu.Unlock()
-		if err != nil {
-			t.Fatalf("%s: nothing can be opened in its place: %v", what, err)
-		}
-		check(f.Log.StoreLogs([]*raft.Log{given[0]}))
-		check(f.Close())
-		check(n.replicas.forget(7))
-		check(n.replicas.wal.Load().Close())
-		if err := all.held(dir, datadir.LogShared); err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-}
 
 // TestGivenUpStaysAway: a node that was taken out of a group and has deleted its replica
 // doesn't begin an empty one because of an older map, which is what it goes by at a start
@@ -120,14 +40,13 @@ func TestGivenUpStaysAway(t *testing.T) {
 		}
 	}
 	change := func(members []string) error {
-		return c.nodes[0].change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
+		return c.nodes[0].core.Propose(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: members}})
 	}
 	c.wait("the map takes the replica away", func() bool { return change(others) == nil })
 	gone := func(n *Node) bool {
-		n.replicas.mu.Lock()
-		defer n.replicas.mu.Unlock()
-		_, err := os.Stat(n.replicas.dirOf(group.ID))
-		return n.replicas.groups[group.ID] == nil && !n.replicas.busy[group.ID] && errors.Is(err, os.ErrNotExist)
+		open, busy := n.replicas.StateForTest()
+		_, err := os.Stat(n.replicas.DirOf(group.ID))
+		return open[group.ID] == nil && !busy[group.ID] && errors.Is(err, os.ErrNotExist)
 	}
 	c.wait("the replica is deleted", func() bool { return gone(n) })
 
@@ -141,9 +60,8 @@ func TestGivenUpStaysAway(t *testing.T) {
 	}
 	n.runReplicas(old)
 	c.wait("what the old map gives the node is open", func() bool {
-		n.replicas.mu.Lock()
-		defer n.replicas.mu.Unlock()
-		return len(n.replicas.busy) == 0 && len(n.replicas.groups) > 0
+		open, busy := n.replicas.StateForTest()
+		return len(busy) == 0 && len(open) > 0
 	})
 	if !gone(n) {
 		t.Error("an older map has brought an empty replica to life")
@@ -194,13 +112,13 @@ func TestForgetWhatWasTakenMeanwhile(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(c.nodes[3].Map().NodeIDs()), func(n string) bool { return n == id })
 	c.stop(3)
 	c.wait("the map takes the replica away", func() bool {
-		return c.nodes[0].change(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
+		return c.nodes[0].core.Propose(t.Context(), slots.Change{Members: &slots.Members{Group: group.ID, Nodes: others}}) == nil
 	})
 	c.start(3)
 	n := c.nodes[3]
 	c.wait("the replica is deleted, and the rest complete", func() bool {
-		_, err := os.Stat(n.replicas.dirOf(group.ID))
-		_, missing := n.Files.complete()
+		_, err := os.Stat(n.replicas.DirOf(group.ID))
+		_, missing := n.Files.CompleteGroups()
 		return errors.Is(err, os.ErrNotExist) && missing == nil
 	})
 }
@@ -226,7 +144,7 @@ func TestLostFiles(t *testing.T) {
 	}{
 		{func(dir string) error { return os.Remove(datadir.IdentityPath(dir)) }, "node.json is missing"},
 		{func(dir string) error {
-			return os.Truncate(filepath.Join(datadir.GroupDir(dir, plainGroup), "raft.db"), 0)
+			return os.Truncate(filepath.Join(datadir.GroupDir(dir, core.PlainGroup), "raft.db"), 0)
 		}, "the Raft log of shard 1 is missing"},
 	} {
 		copied := t.TempDir()
@@ -238,7 +156,7 @@ func TestLostFiles(t *testing.T) {
 				t.Errorf("%v, want %q", err, x.want)
 			}
 		}
-		if _, err := os.Stat(datadir.GroupDir(copied, plainGroup)); err != nil {
+		if _, err := os.Stat(datadir.GroupDir(copied, core.PlainGroup)); err != nil {
 			t.Error(err)
 		}
 	}

@@ -3,111 +3,103 @@ package node
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/slots"
-	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
 
-// The reconcile loop makes this node what the map says and reports to the map
-// what it can't know: it runs after every change and a few times a second. Each
-// step looks at the state and does at most a little; what fails is tried again.
-
-const (
-	reconcileEvery = 250 * time.Millisecond
-	quietEvery     = 4 * reconcileEvery // while nothing changes and nobody writes
-)
+// The reconcile loop brings this node in line with the slot map and reports local state back to it.
+// It runs after every change and a few times a second. Each step does a small amount of work, and
+// the next round retries whatever failed.
 
 func (n *Node) reconcileLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	w := &failureDetector{n: n.mapWriter, leaders: n.leaders, health: &n.Health, placement: &n.Placement, seen: map[string]time.Time{}, greeted: map[string]time.Time{}, placed: map[uint32]uint64{}}
-	o := quorumLoss{n: n.core, leaders: n.leaders, health: &n.Health, askRemoved: n.Removal.askRemoved}
+	w := placement.NewFailureDetector(n.core, n.leaders, &n.Health, &n.Placement)
+	o := placement.NewQuorumMonitor(n.core.Core, n.leaders, &n.Health, n.Removal.RejoinIfRemoved)
 	for calls := false; ; {
-		rarely := quietEvery
-		if calls || !o.since.IsZero() { // a new node listens for calls for a moment only, and what others say of a leader counts no longer
-			rarely = reconcileEvery
+		rarely := core.QuietInterval
+		// A new node waits only briefly for probes, and leader hints expire just as fast.
+		if calls || !o.LeaderlessSince().IsZero() {
+			rarely = core.ReconcileInterval
 		}
-		next, changed := n.Pace.Next(reconcileEvery, rarely)
+		next, changed := n.Pace.Next(core.ReconcileInterval, rarely)
 		select {
-		case <-n.stop:
+		case <-n.core.Stop:
 			return
-		case <-n.changed:
+		case <-n.core.Woken():
 		case <-changed:
 		case <-next:
 		}
 		calls = false
-		o.look()
-		n.Removal.lookWhetherGone(o.since)
-		if n.removed() {
-			n.replicas.rest()
+		o.Check()
+		n.Removal.CheckRemoved(o.LeaderlessSince())
+		if n.core.Removed() {
+			n.replicas.CloseRemoved()
 			continue
 		}
 		m := n.Map()
 		if m.Cluster == "" {
-			calls = n.Replacement.callVacancies(m) // a node that has restarted learns the map with a leader only
+			// A restarted node learns the map only when there is a leader.
+			calls = n.Replacement.ProbeMissing(m)
 			continue
 		}
-		if err := n.noteLevel(m.Level); err != nil {
-			n.log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
+		if err := n.core.RaiseLevel(m.Level); err != nil {
+			n.core.Log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
 		}
-		n.Memory.lookForMemory(n.Settings.SettingsRevision())
-		n.Memory.warnOfGroupMemory(m)
-		if witness, data := n.Placement.followRole(ctx, m); witness {
-			n.Placement.runWitness(m)
+		n.Memory.UpdateLimitScope(n.Settings.SettingsRevision())
+		n.Memory.WarnOfGroupMemory(m)
+		if witness, data := n.Placement.ReconcileRole(ctx, m); witness {
+			n.Placement.RunWitness(m)
 		} else if data {
 			n.runReplicas(m)
 		}
-		n.Placement.followRegroupings(m)
+		n.Placement.ReconcileRecoveries(m)
 		n.reportLeaders(ctx, m)
-		if n.Leadership.hasLeft() || m.Nodes[n.ID()] == nil { // clients aren't sent to who isn't in the map
+		// Clients cannot be redirected to a node that is not in the map.
+		if n.Leadership.HasLeft() || m.Nodes[n.ID()] == nil {
 			n.leadNothing(ctx)
 			continue
 		}
-		n.Leadership.returning.look(n.core, m)
+		n.Leadership.ObserveLeaders(m)
 		n.leadGroups(ctx, m)
 		n.leadControl(ctx, m, w)
-		n.Placement.leadAsWitness(ctx, m)
-		n.Moves.tendSlots(m)
-		n.finishSwap(m)
-		calls = n.Replacement.callVacancies(m)
-		n.Health.shedLeaderships(ctx, m)
-		n.Health.shedSlow(ctx, m)
-		w.look(ctx, m)
+		n.Placement.LeadAsWitness(ctx, m)
+		n.Moves.ReconcileSlots(m)
+		n.swaps.FinishSwap(m)
+		calls = n.Replacement.ProbeMissing(m)
+		n.Health.TransferIfDiskFull(ctx, m)
+		n.Health.TransferIfDiskSlow(ctx, m)
+		w.Check(ctx, m)
 	}
 }
 
-func cmpString(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}
-
-// runReplicas starts the replicas that the map gives this node, and stops and
-// deletes those it has taken away.
+// runReplicas starts the replicas that the map gives this node, and stops and deletes those it has
+// taken away.
 func (n *Node) runReplicas(m *slots.Map) {
-	n.replicas.follow(m, n.Removal.released(m), n.beginnings(m))
+	n.replicas.Reconcile(m, n.Removal.ReleasedGroups(m), n.beginnings(m))
 }
 
-// beginnings returns the groups of which this node is to have a replica that it hasn't begun. An empty replica can vote, so it
-// must not be one that the newest map has given to another node since: only the newest one counts, which its leader confirms.
-// A replica that is there needs nobody's word, and nor do starts that follow.
+// beginnings returns the shards for which this node may create a replica. An empty replica can
+// vote, so it must not be created from an old map that has since been changed. Only a map that the
+// control leader confirms as the newest counts. Reopening an existing replica needs no
+// confirmation.
 func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
-	id := n.identity()
-	if !slices.ContainsFunc(m.GroupIDs(), func(group uint32) bool { return !id.Groups[group] && n.replicas.keeps(&id, m, group) }) {
+	id := n.core.Identity()
+	if !slices.ContainsFunc(m.GroupIDs(), func(group uint32) bool { return !id.Groups[group] && n.replicas.ShouldHave(&id, m, group) }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	version, ok := n.newestMap(ctx)
-	if !ok || !poll(ctx, func() bool { return n.Map().Version >= version }) {
+	version, ok := n.core.NewestVersion(ctx)
+	if !ok || !core.Poll(ctx, func() bool { return n.Map().Version >= version }) {
 		return nil
 	}
 	newest, begins := n.Map(), map[uint32]bool{}
@@ -122,51 +114,38 @@ func (n *Node) beginnings(m *slots.Map) map[uint32]bool {
 	return begins
 }
 
-// bringUpToDate puts into the group's own state what its new leader knows from
-// elsewhere: the slots the map gives it and the configured thresholds.
+// bringUpToDate proposes the slots from the map and the configured encoding thresholds to a shard
+// that this node has begun to lead.
 func (n *Node) bringUpToDate(g *store.Group, group uint32) error {
 	var ops []fsm.Op
 	hidden := -1
 	g.View(func(m *fsm.Machine) {
 		hidden = m.Databases.Hidden(m.Keyspace())
 		have, at := m.Owned()
-		if have != nil || n.divides() {
-			want, epoch := slotsOf(n.Map(), group)
-			// What the group has sealed may have another owner that this map doesn't know yet: see settle.
+		if have != nil || n.core.Sharded() {
+			want, epoch := migration.SlotsOf(n.Map(), group)
+			// Sealed slots may have a new owner that this map does not show yet. Package migration
+			// resolves them.
 			if want != nil && at <= epoch && (have == nil || *have != *want) {
 				ops = append(ops, fsm.Own(want, epoch)...)
 			}
 		}
-		ops = append(ops, n.Settings.limitOps(m)...)
+		ops = append(ops, n.Settings.LimitOps(m)...)
 	})
 	if hidden >= 0 {
-		n.log.Warn("there are keys in databases that clients cannot select, "+
+		n.core.Log.Warn("there are keys in databases that clients cannot select, "+
 			"because databases or cluster-databases was lowered", "group", group, "highest", hidden)
 	}
 	if len(ops) == 0 {
 		return nil
 	}
 	slices.SortFunc(ops, func(a, b fsm.Op) int {
-		return cmpString(string(a.Args[0])+string(a.Args[1]), string(b.Args[0])+string(b.Args[1]))
+		return strings.Compare(string(a.Args[0])+string(a.Args[1]), string(b.Args[0])+string(b.Args[1]))
 	})
 	return g.Propose(&fsm.Unit{Ops: ops})
 }
 
-// slotsOf returns the slots that a map gives a group, nil if it doesn't know the group.
-func slotsOf(m *slots.Map, group uint32) (*fsm.SlotSet, uint64) {
-	if m.Groups[group] == nil {
-		return nil, 0
-	}
-	var set fsm.SlotSet
-	for slot := range hashslot.Count {
-		if m.Slots[slot] == group {
-			set.Add(uint16(slot), uint16(slot))
-		}
-	}
-	return &set, m.Epoch
-}
-
-// reportLeaders has this node entered into the map for each group it leads.
+// reportLeaders records this node in the slot map as the leader of the shards that it leads.
 func (n *Node) reportLeaders(ctx context.Context, m *slots.Map) {
 	for id, g := range n.Groups() {
 		term := g.Serving()
@@ -174,61 +153,61 @@ func (n *Node) reportLeaders(ctx context.Context, m *slots.Map) {
 		if term == 0 || mg == nil || mg.Leader == n.ID() && mg.Term == term {
 			continue
 		}
-		n.report(ctx, slots.Change{Leader: &slots.Leader{Group: id, Node: n.ID(), Term: term}})
+		n.core.TryPropose(ctx, slots.Change{Leader: &slots.Leader{Group: id, Node: n.ID(), Term: term}})
 	}
 }
 
-// leadGroups does what only a group's leader can do: make the members those
-// of the map, one change at a time, and give the group to its preferred leader. The first group of plain mode
-// stays where it is, as each change of the leader is a pause.
+// leadGroups does the leader's work for each shard: it reconciles the members, one change at a
+// time, and transfers leadership to the preferred node. The first shard in plain mode stays where
+// it is, because each transfer pauses clients.
 func (n *Node) leadGroups(ctx context.Context, m *slots.Map) {
 	for id, g := range n.Groups() {
 		mg := m.Groups[id]
 		if g.Serving() == 0 || mg == nil {
 			continue
 		}
-		if n.oneServer() && id == plainGroup {
-			n.Placement.reportVotes(g.Replica, len(m.Nodes))
-			if !n.Placement.fixMembers(ctx, m, g.Replica, mg.Members, votesOf(g.Replica)) {
-				if n.Placement.fixVotes(ctx, m, g.Replica, n.Leadership.next.of(g.Serving(), n.ID())) {
-					n.poke()
+		if n.core.PlainCluster() && id == core.PlainGroup {
+			n.Placement.LogVoters(g.Replica, len(m.Nodes))
+			if !n.Placement.ReconcileMembers(ctx, m, g.Replica, mg.Members, core.VoterCount(g.Replica)) {
+				if n.Placement.ReconcileVoters(ctx, m, g.Replica, n.Leadership.NextLeader(g.Serving())) {
+					n.core.Wake()
 				}
 			}
 			continue
 		}
-		if n.Removal.leadsForOthers(m, mg) && n.Removal.giveAway(ctx, m, mg, g) || n.Placement.fixMembers(ctx, m, g.Replica, mg.Servers(), len(mg.Members)) {
+		if n.Placement.IsLosingReplica(m, mg) && n.Placement.TransferBeforeLeaving(ctx, m, mg, g) || n.Placement.ReconcileMembers(ctx, m, g.Replica, mg.Servers(), len(mg.Members)) {
 			continue
 		}
-		n.Leadership.leadAsWanted(ctx, m, mg, g)
+		n.Leadership.TransferToPreferred(ctx, m, mg, g)
 	}
 }
 
 // leadControl is leadGroups for the control group.
-func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *failureDetector) {
+func (n *Node) leadControl(ctx context.Context, m *slots.Map, w *placement.FailureDetector) {
 	c := n.Control()
 	if c == nil || c.Serving() == 0 {
 		return
 	}
-	if mg := m.Groups[plainGroup]; n.oneServer() && mg != nil {
-		if !n.Placement.fixMembers(ctx, m, c, m.NodeIDs(), votesOf(c)) && mg.Leader != "" {
-			n.Placement.fixVotes(ctx, m, c, mg.Leader)
+	if mg := m.Groups[core.PlainGroup]; n.core.PlainCluster() && mg != nil {
+		if !n.Placement.ReconcileMembers(ctx, m, c, m.NodeIDs(), core.VoterCount(c)) && mg.Leader != "" {
+			n.Placement.ReconcileVoters(ctx, m, c, mg.Leader)
 		}
 	} else {
-		want := w.controlNodesNow(m)
+		want := w.ControlMembers(m)
 		if !slices.Contains(want, n.ID()) {
 			if err := c.HandOver(ctx); err != nil {
-				n.log.Debug("cannot transfer leadership", "group", controlGroup, "error", err)
+				n.core.Log.Debug("cannot transfer leadership", "group", core.ControlGroup, "error", err)
 			}
 			return
 		}
-		if !n.Placement.fixMembers(ctx, m, c, want, controlVoters(len(want))) {
-			n.Removal.spareVotes(ctx, m, c)
+		if !n.Placement.ReconcileMembers(ctx, m, c, want, core.ControlVoters(len(want))) {
+			n.Placement.ReplaceControlVoters(ctx, m, c)
 		}
 	}
 }
 
-// leadNothing gives away what has come to this node while it leaves, which may take as
-// long as the writing of its RDB file.
+// leadNothing transfers any leadership that this node gains while it shuts down, which can take as
+// long as writing its RDB file.
 func (n *Node) leadNothing(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -240,8 +219,8 @@ func (n *Node) leadNothing(ctx context.Context) {
 		led = append(led, c)
 	}
 	for _, r := range led {
-		if err := r.HandOver(ctx); err != nil { // nil where it doesn't lead
-			n.log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
+		if err := r.HandOver(ctx); err != nil { // HandOver returns nil on a follower.
+			n.core.Log.Debug("cannot transfer leadership", "group", r.ID(), "error", err)
 		}
 	}
 }

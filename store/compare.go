@@ -22,7 +22,7 @@ type Comparison struct {
 
 // All replicas must have the same state after the same entry. A flipped bit in memory or a
 // nondeterministic command shows neither in the log nor in Machine.Chain, which covers only entries
-// and key names. Replicas are therefore compared while they serve (node/compare.go). The primary
+// and key names. Replicas are therefore compared while they serve (node/internal/storage). The primary
 // proposes an entry that all recognize by its seed, and each replica hashes a snapshot of its state
 // directly after that entry.
 //

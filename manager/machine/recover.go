@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/events"
 	"github.com/quorate/quorate/manager/servers"
@@ -18,40 +19,47 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// How a cluster goes on that has lost most of its machines for good, and databases that have lost most of their members. Somebody has to decide it:
-// nobody here can know whether the others burn or are only cut off.
+// A recovery lets a cluster continue after it has permanently lost most of its machines, and a
+// database after it has lost most of its members. An operator must request it, because a manager
+// cannot tell a destroyed machine from a network partition.
 //
-//  1. The machine that is asked writes a new generation of the newest state into its file, and begins anew. From here on it goes on by itself,
-//     whatever is killed.
-//  2. Its member of the system database is made a server of its own (package servers, recover.go), and gets that state.
-//  3. The other machines hear of the new generation (generation.go), and work by it: also those that come back later.
-//  4. Each database that has lost its majority goes on from one member, which its machine makes a server of its own. It gets new members as after any
-//     other loss.
+//  1. The machine that gets the request writes a new generation of the newest state to its file,
+//     and restarts its manager. From then on, the recovery continues even after a crash.
+//  2. Its member of the system database becomes a single-node server (manager/servers/recover.go)
+//     and receives that state.
+//  3. The other machines learn of the new generation and adopt it, including those that return
+//     later (generation.go).
+//  4. Each database that has lost its majority continues from one member, which becomes a
+//     single-node server. It then gets new members as after any other loss.
 //
-// To send the new state to the others was turned down: those that are away have to ask anyway.
+// The new state is not pushed to the other machines, because offline ones must fetch it anyway.
 
-// Recoverer is what a manager does for that.
-type Recoverer struct{ *Manager }
+// recovery plans and performs these steps. Its progress is stored in the cluster state.
+type recovery struct {
+	*core
+	servers *servers.Set
+	peers   *peers
+}
 
 // RecoveryPlan is what a recovery would do.
 type RecoveryPlan struct {
-	Renews    bool  // the system database has no majority: the cluster goes on without the machines that are away
-	Away      []int // machines that don't answer
-	From      int   // machine with the newest state
+	Renews    bool  // The system database has no majority, so a new generation starts.
+	Away      []int // The machines that do not respond.
+	From      int   // The machine with the newest state.
 	Revision  int64
 	Databases []DatabaseLoss
 	newest    *state.State
 }
 
-// DatabaseLoss is whether a database has lost its majority, and what a recovery would do then.
+// DatabaseLoss describes whether a database has lost its majority, and how it would be recovered.
 type DatabaseLoss struct {
 	Database *state.Database
-	Served   bool          // it has a majority, and goes on
-	Survivor *state.Member // from which it goes on; nil: it is served, or nobody who answers has its data
-	// Undecided is why nobody knows yet whether it has lost its majority. It isn't touched.
+	Served   bool          // It has a majority and needs no recovery.
+	Survivor *state.Member // The member to recover from. Nil if Served, or if none is reachable.
+	// Undecided explains why the status is still unknown. Such a database is left alone.
 	Undecided string
 
-	entries int64 // of the log that the survivor has
+	entries int64 // The number of log entries that Survivor has.
 }
 
 // Needed reports whether there is something to recover.
@@ -59,53 +67,53 @@ func (o *RecoveryPlan) Needed() bool {
 	return o.Renews || slices.ContainsFunc(o.Databases, func(f DatabaseLoss) bool { return f.Survivor != nil })
 }
 
-// looksAgain is the pause between two looks.
-const looksAgain = 300 * time.Millisecond
+// planRetryDelay is the pause between attempts to make a plan.
+const planRetryDelay = 300 * time.Millisecond
 
-// decidedWithin is how long servers may take until they know whether they have lost their majority, or have begun again.
-const decidedWithin = 25 * time.Second
+// planTimeout is how long servers get to restart or to detect that they have lost their majority.
+const planTimeout = 25 * time.Second
 
-// Plan returns what a recovery would do now. It changes nothing.
-func (m Recoverer) Plan(ctx context.Context) (*RecoveryPlan, error) {
-	if s := m.stored(); s != nil && s.Recovery != nil {
+// Plan implements [Recoverer.Plan].
+func (rc *recovery) Plan(ctx context.Context) (*RecoveryPlan, error) {
+	if s := rc.stored(); s != nil && s.Recovery != nil {
 		return nil, &state.Problem{Code: "already_recovering", Text: "a cluster recovery is already in progress", Busy: true}
 	}
-	for began := time.Now(); ; m.pause(looksAgain) {
-		last := time.Since(began) > decidedWithin
-		o, err := m.look(ctx, last)
+	for began := time.Now(); ; retry.Sleep(rc.ctx, planRetryDelay) {
+		last := time.Since(began) > planTimeout
+		o, err := rc.look(ctx, last)
 		if err != nil || last {
 			return o, err
 		}
 		if !slices.ContainsFunc(o.Databases, func(f DatabaseLoss) bool { return f.Undecided != "" }) {
 			return o, nil
 		}
-		if err := cmp.Or(ctx.Err(), m.ctx.Err()); err != nil {
+		if err := cmp.Or(ctx.Err(), rc.ctx.Err()); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// look looks once. With last it takes for lost what has no leader.
-func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
-	s := m.stored()
+// look makes one attempt at a plan. If last is set, a database without a leader counts as lost.
+func (rc *recovery) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
+	s := rc.stored()
 	if s == nil {
 		return nil, &state.Problem{Code: "node_not_in_cluster", Text: "this machine is not in a cluster", Busy: true}
 	}
-	o := &RecoveryPlan{From: m.Machine(), newest: s}
-	reports := m.peers.Look(ctx, false)
+	o := &RecoveryPlan{From: rc.Machine(), newest: s}
+	reports := rc.peers.Look(ctx, false)
 	for id := range s.Machines {
 		if reports[id] == nil {
 			o.Away = append(o.Away, id)
 		}
 	}
 	slices.Sort(o.Away)
-	own := m.lossOf(ctx, s.Databases[state.System], reports, last)
+	own := rc.lossOf(ctx, s.Databases[state.System], reports, last)
 	if own.Undecided != "" && !last {
 		o.Databases = []DatabaseLoss{own}
 		return o, nil
 	}
 	if o.Renews = !own.Served; o.Renews {
-		newer, err := m.newest(ctx, s, m.Machine())
+		newer, err := rc.peers.newest(ctx, s, rc.Machine())
 		if err != nil {
 			return nil, err
 		}
@@ -127,34 +135,36 @@ func (m Recoverer) look(ctx context.Context, last bool) (*RecoveryPlan, error) {
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, 8)
 	for i, id := range ids {
-		wg.Go(func() { // ends with the answers, at the latest when ctx does
+		wg.Go(func() { // Ends with the responses or with ctx.
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			o.Databases[i] = m.lossOf(ctx, o.newest.Databases[id], reports, last)
+			o.Databases[i] = rc.lossOf(ctx, o.newest.Databases[id], reports, last)
 		})
 	}
 	wg.Wait()
 	return o, ctx.Err()
 }
 
-// lossOf asks the members of a database whether it has a majority. Those whose managers don't answer may run all the same: the others know it.
-func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[int]*Report, last bool) DatabaseLoss {
+// lossOf asks a database's members whether it has a majority. A member may be running although its
+// manager does not respond, and the other members know that.
+func (rc *recovery) lossOf(ctx context.Context, d *state.Database, reports map[int]*Report, last bool) DatabaseLoss {
 	f := DatabaseLoss{Database: d}
-	if d.Status == state.Pending || d.Status == state.Failed || d.Status == state.Deleting { // nobody has data there, or wants it
+	if d.Status == state.Pending || d.Status == state.Failed || d.Status == state.Deleting {
+		// It has no data worth recovering.
 		f.Served = true
 		return f
 	}
-	s := m.State()
+	s := rc.State()
 	for _, member := range d.Members {
 		r := reports[member.Machine]
 		if r == nil || !slices.ContainsFunc(r.Servers, func(one servers.Status) bool { return one.Name == serverName(d.ID, member) }) {
-			continue // its machine is away, or its directory is gone
+			continue // Its machine is down, or its directory is gone.
 		}
-		if member.Recover != 0 && d.ID != state.System { // it is under way
+		if member.Recover != 0 && d.ID != state.System { // Its recovery is in progress.
 			f.Served = true
 			return f
 		}
-		texts, err := m.command(ctx, s, d, member, 0, [][]any{{"CLUSTER", "STATE"}, {"INFO", "quorate"}})
+		texts, err := rc.peers.Command(ctx, s, d, member, 0, [][]any{{"CLUSTER", "STATE"}, {"INFO", "quorate"}})
 		now := &shards.Layout{}
 		if err == nil {
 			now, err = shards.Parse(texts[0])
@@ -166,7 +176,7 @@ func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[in
 			return DatabaseLoss{Database: d, Served: true}
 		case !now.Lost():
 			f.Undecided = "its replicas are electing a primary"
-		case member.Joined: // others may never have had all data
+		case member.Joined: // Other members may never have had all the data.
 			if entries := countEntries(texts[1]); f.Survivor == nil || entries > f.entries {
 				f.Survivor, f.entries = member, entries
 			}
@@ -181,7 +191,8 @@ func (m Recoverer) lossOf(ctx context.Context, d *state.Database, reports map[in
 	return f
 }
 
-// countEntries returns how many entries the logs of a member have had, all groups together, by its INFO: of two members the one with more is newer.
+// countEntries sums the last log indexes of all shards in a member's INFO. The member with the
+// higher sum is more up to date.
 func countEntries(info string) (all int64) {
 	for line := range strings.Lines(info) {
 		if !strings.HasPrefix(line, "group") {
@@ -189,7 +200,7 @@ func countEntries(info string) (all int64) {
 		}
 		for field := range strings.SplitSeq(line, ",") {
 			if last, ok := strings.CutPrefix(field, "last="); ok {
-				n, _ := strconv.ParseInt(last, 10, 64) // the server has written it
+				n, _ := strconv.ParseInt(last, 10, 64) // The server writes a valid number.
 				all += n
 			}
 		}
@@ -197,9 +208,9 @@ func countEntries(info string) (all int64) {
 	return all
 }
 
-// Recover has the cluster and its databases go on without what is gone for good. It returns what that means, when it has begun.
-func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, error) {
-	o, err := m.Plan(ctx)
+// Recover implements [Recoverer.Recover].
+func (rc *recovery) Recover(ctx context.Context, who string) (*RecoveryPlan, error) {
+	o, err := rc.Plan(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -208,32 +219,32 @@ func (m Recoverer) Recover(ctx context.Context, who string) (*RecoveryPlan, erro
 	}
 	now := time.Now()
 	if !o.Renews {
-		_, err := m.change(ctx, who, func(s *state.State) ([]system.Event, error) { return o.abandon(s, now), nil })
+		_, err := rc.Change(ctx, who, func(s *state.State) ([]system.Event, error) { return o.abandon(s, now), nil })
 		return o, err
 	}
 	s := o.newest.Clone()
-	own := s.Databases[state.System].MemberOn(m.Machine())
-	how := state.Recovery{Who: who, Text: o.text(m.Machine())}
-	s.Renew(m.Machine(), own != nil && own.Joined && m.servers.Has(serverName(state.System, own)), how, now)
+	own := s.Databases[state.System].MemberOn(rc.Machine())
+	how := state.Recovery{Who: who, Text: o.text(rc.Machine())}
+	s.Renew(rc.Machine(), own != nil && own.Joined && rc.servers.Has(serverName(state.System, own)), how, now)
 	o.abandon(s, now)
 	s.NoteActions(o.newest, who, now)
-	if err := m.beginGeneration(s); err != nil {
+	if err := rc.beginGeneration(s); err != nil {
 		return nil, err
 	}
-	m.opt.Log.Warn("recovering the cluster without a majority of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
+	rc.opt.Log.Warn("recovering the cluster without a majority of its machines", "generation", s.Cluster.Generation, "revision", o.Revision, "of node", o.From, "without", o.Away)
 	return o, nil
 }
 
-// beginGeneration has this machine go on by the first state of a new generation.
-func (m Recoverer) beginGeneration(s *state.State) error {
-	if err := m.cluster.Load().Replace(s); err != nil {
+// beginGeneration saves the first state of a new generation and requests a restart.
+func (rc *recovery) beginGeneration(s *state.State) error {
+	if err := rc.cluster.Load().Replace(s); err != nil {
 		return fmt.Errorf("write the state of the new generation: %w", err)
 	}
-	m.beginAnew()
+	rc.requestRestart()
 	return nil
 }
 
-// abandon has the databases that have lost their majority go on from their survivors.
+// abandon marks the databases that have lost their majority to continue from their survivors.
 func (o *RecoveryPlan) abandon(s *state.State, now time.Time) (happened []system.Event) {
 	for _, f := range o.Databases {
 		d := s.Databases[f.Database.ID]
@@ -265,15 +276,16 @@ func (o *RecoveryPlan) text(machine int) string {
 	return text
 }
 
-// beginEmpty has the system database begin anew if this machine's member of it can't go on alone, as its data is damaged or gone. The state is here;
-// only the log of what has happened is lost.
-func (m Recoverer) beginEmpty() {
-	s := m.stored()
+// beginEmpty recreates the system database if the local member cannot be recovered, because its
+// data is damaged or missing. The state survives in the local file, and only the cluster log is
+// lost.
+func (rc *recovery) beginEmpty() {
+	s := rc.stored()
 	if s.Recovery == nil {
 		return
 	}
-	name := serverName(state.System, s.Databases[state.System].MemberOn(m.Machine()))
-	i := slices.IndexFunc(m.servers.Status(), func(one servers.Status) bool {
+	name := serverName(state.System, s.Databases[state.System].MemberOn(rc.Machine()))
+	i := slices.IndexFunc(rc.servers.Status(), func(one servers.Status) bool {
 		return one.Name == name && one.Recovery != nil && one.Recovery.Order == s.Cluster.Generation && one.Recovery.Problem != ""
 	})
 	if i < 0 {
@@ -282,20 +294,21 @@ func (m Recoverer) beginEmpty() {
 	s = s.Clone()
 	how := *s.Recovery
 	how.Text += "; the earlier cluster log was lost"
-	s.Renew(m.Machine(), false, how, time.Now())
-	if err := m.beginGeneration(s); err != nil {
-		m.opt.Log.Error("cannot reinitialize the system database", "reason", err)
+	s.Renew(rc.Machine(), false, how, time.Now())
+	if err := rc.beginGeneration(s); err != nil {
+		rc.opt.Log.Error("cannot reinitialize the system database", "reason", err)
 	}
 }
 
-// conclude writes down what the recovery of a database has saved, when its member can go on alone. It reports whether there was something to do.
-func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) {
+// conclude records the outcome of a database's recovery once its survivor can run alone. It reports
+// whether a recovery was in progress.
+func (rc *recovery) conclude(ctx context.Context, d *state.Database) (bool, error) {
 	i := slices.IndexFunc(d.Members, func(member *state.Member) bool { return member.Recover != 0 })
 	if i < 0 {
 		return false, nil
 	}
 	member := d.Members[i]
-	r := l.peers.Look(ctx, false)[member.Machine]
+	r := rc.peers.Look(ctx, false)[member.Machine]
 	if r == nil {
 		return true, control.Later(fmt.Sprintf("waiting to recover from the replica on node %d, which is unreachable", member.Machine))
 	}
@@ -305,8 +318,8 @@ func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) 
 	if at < 0 {
 		return true, control.Later(fmt.Sprintf("node %d is preparing its replica for recovery", member.Machine))
 	}
-	text, severity := saved(r.Servers[at].Recovery, member.Machine)
-	_, err := l.change(ctx, "", func(s *state.State) ([]system.Event, error) {
+	text, severity := describeRecovery(r.Servers[at].Recovery, member.Machine)
+	_, err := rc.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Loss == nil {
 			return nil, nil
@@ -317,15 +330,15 @@ func (l *leader) conclude(ctx context.Context, d *state.Database) (bool, error) 
 		}
 		same.Recover, then.Loss.Text, then.Reason = 0, text, ""
 		if then.Status == state.Recovering {
-			then.Status = state.Active // new members come when there is room
+			then.Status = state.Active // New members are added when machines have capacity.
 		}
 		return []system.Event{{Type: events.DatabaseRecovered, Severity: severity, Database: d.ID, Machine: member.Machine, Text: d.Wanted.Name + " " + text}}, nil
 	})
 	return true, err
 }
 
-// saved says what a recovery has saved, and how bad that is.
-func saved(r *servers.Recovery, machine int) (text, severity string) {
+// describeRecovery returns the text and severity of the event for a finished recovery.
+func describeRecovery(r *servers.Recovery, machine int) (text, severity string) {
 	switch {
 	case r.Problem != "":
 		return fmt.Sprintf("cannot be recovered from the replica on node %d: %s", machine, r.Problem), "ERROR"

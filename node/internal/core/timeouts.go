@@ -1,0 +1,58 @@
+package core
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// Silence does not prove a failure: the machine may be busy, the network may be changing, or a
+// virtual machine may be migrating. Redis Cluster waits for cluster-node-timeout, and Sentinel for
+// down-after-milliseconds. This node uses the same values, both to replace leaders and to mark
+// nodes as failed. A process exit is reported by its operating system and needs no wait (see
+// package placement).
+//
+// Monitoring tools expect a new leader within that time. Silence is therefore tolerated for only
+// three quarters of it, which leaves time for a few elections.
+
+// FailoverTimeout returns the time within which a silent node is replaced.
+func (c *Core) FailoverTimeout() time.Duration {
+	if d := c.tolerated.Load(); d > 0 {
+		return time.Duration(d)
+	}
+	if c.Options.ReplaceWithin == nil {
+		return 0
+	}
+	return c.Options.ReplaceWithin()
+}
+
+// SilenceTimeout returns how long a node may be silent before it counts as failed, or a leader
+// before an election starts.
+func (c *Core) SilenceTimeout() time.Duration { return c.FailoverTimeout() * 3 / 4 }
+
+// SetPeerTimeouts scales the timeouts of peer connections with the failover timeout, never below
+// the defaults of peer.Options. On a busy machine, a response or a handshake can take a second, and
+// closing the connection would only lose all contact.
+func (c *Core) SetPeerTimeouts(o *peer.Options) {
+	within := c.FailoverTimeout()
+	o.DialTimeout = min(max(within/8, 750*time.Millisecond), 2*time.Second)
+	o.RPCTimeout = min(max(within/5, time.Second), 3*time.Second)
+	o.StallTimeout = min(max(within/4, 2*time.Second), 4*time.Second)
+}
+
+// SetFailoverTimeout overrides Options.ReplaceWithin. Zero removes the override.
+func (c *Core) SetFailoverTimeout(d time.Duration) { c.tolerated.Store(int64(d)) }
+
+// The intervals of the reconcile loop, from which other periodic checks derive theirs.
+const (
+	ReconcileInterval = 250 * time.Millisecond
+	QuietInterval     = 4 * ReconcileInterval // Used while nothing changes and no client writes.
+)
+
+// RedirectWait is how long a command waits for a shard without a known leader, about the duration
+// of an election. The client then gets CLUSTERDOWN with the missing nodes. A command that the shard
+// has rejected has already waited there for up to GroupWait.
+const (
+	RedirectWait = 1400 * time.Millisecond
+	GroupWait    = 600 * time.Millisecond
+)

@@ -1,0 +1,96 @@
+package membership
+
+import (
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/node/internal/core"
+)
+
+// A removed node receives no more updates from the control group, and it may have been down during
+// its removal. A node that has had no leader for a while therefore asks its peers whether it was
+// removed. If so, its replicas no longer vote, and clients get an explanatory error. CLUSTER RESET
+// turns it into a new node that can rejoin.
+
+func (rm *Removal) serveGone(from string, _, dst []byte) []byte {
+	if slices.Contains(rm.n.Map().Gone, from) {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// Removed reports whether this node was removed from its cluster.
+func (rm *Removal) Removed() bool { return rm.n.Removed() }
+
+// askWhetherGone asks the peers whether this node was removed. It does not block.
+func (rm *Removal) askWhetherGone(id string) {
+	as := rm.n.MembershipKey(id)
+	for other, addr := range rm.othersKnown() {
+		rm.n.Mux.Go(other, addr, core.SvcGone, nil, core.ReconcileInterval, func(answer []byte, err error) {
+			if err == nil && len(answer) == 1 && answer[0] == 1 && as == rm.n.MembershipKey(id) {
+				rm.noteGone(id)
+			}
+		})
+	}
+}
+
+// CheckRemoved detects whether this node was removed. since is when it lost contact with the
+// control leader, or zero if it has contact.
+func (rm *Removal) CheckRemoved(since time.Time) {
+	m, id, between := rm.replicas.ChangingIdentity()
+	// During a change of identity, the node already has its new ID, but peers would answer for the
+	// old one.
+	if rm.n.Removed() || between || rm.n.Options.Witness {
+		return
+	}
+	gone := slices.Contains(m.Gone, id)
+	if !rm.n.ClusterMode() {
+		self := m.Nodes[id]
+		if self != nil {
+			rm.leaves.Store(self.Leaving && !self.Stays && !self.Failed)
+		}
+		if gone = gone && rm.takenOut(id); !gone && self != nil && rm.leaves.Load() {
+			// No peer would notify this node, and its clients would read stale data. Only one check
+			// runs at a time.
+			rm.n.Spawn(rm.RejoinIfRemoved)
+		}
+	}
+	if !gone && rm.n.ClusterMode() && !since.IsZero() && time.Since(since) > rm.n.Options.NodeTimeout {
+		rm.askWhetherGone(id)
+	}
+	if gone {
+		rm.noteGone(id)
+	}
+}
+
+// removedFile stores the ID of a plain-mode node that was removed while it was running. Without the
+// file, a node that learns of its removal assumes that it was down at the time, and rejoins.
+const removedFile = "removed"
+
+// takenOut reports whether this plain-mode node was running when it was removed.
+func (rm *Removal) takenOut(id string) bool {
+	if rm.leaves.Load() {
+		return true
+	}
+	text, err := descriptors.ReadFile(filepath.Join(rm.n.Options.Dir, removedFile))
+	return err == nil && string(text) == id
+}
+
+func (rm *Removal) noteGone(id string) {
+	if !rm.n.ClusterMode() && !rm.n.Removed() {
+		known := rm.othersKnown()
+		rm.staying.Store(&known)
+		if err := datadir.WriteFile(filepath.Join(rm.n.Options.Dir, removedFile), []byte(id)); err != nil {
+			rm.n.Log.Warn("cannot record that this node was removed: after its next start it will rejoin as a new node", "error", err)
+		}
+	}
+	if rm.n.EnterRemoved(id) {
+		rm.n.Log.Warn("this node has stopped serving: " + rm.n.RemovedReply()[len("CLUSTERDOWN "):])
+		if rm.n.Removed() { // It may have another ID by now.
+			rm.ends()
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/slots"
+)
+
+// Between the nodes of one server, REPLICAOF NO ONE makes a node the leader, and REPLICAOF with
+// another member's address makes it a follower. Both use Raft leadership transfers, so no
+// acknowledged write is lost and there are never two primaries.
+//
+// A learner is promoted to voter first. The leader does that in its normal reconciliation
+// (Placement.ReconcileVoters) once it knows the designated successor.
+
+// Outside calls f while preventing changes of membership. If this node belongs to the given
+// cluster, it returns ErrMember instead.
+func (r *Replication) Outside(cluster string, f func() error) error {
+	defer r.n.LockMembership()()
+	if cluster != "" && r.n.AdvertisedCluster() == cluster {
+		return ErrMember
+	}
+	return f()
+}
+
+// ErrNoPrimary means that leadership cannot be transferred because no leader responds.
+var ErrNoPrimary = errors.New("the primary does not respond")
+
+// Lead makes this node the primary without losing acknowledged writes. After ErrNoPrimary, nothing
+// has changed.
+func (r *Replication) Lead(ctx context.Context) error {
+	f := r.forwarder.Group()
+	if f == nil {
+		return nil // The node is standalone.
+	}
+	heard := time.Now()
+	for !r.leadsAll() {
+		// Check on each attempt, because a primary that has just stopped may still appear as the
+		// leader.
+		if r.mayTakeOver() && f.Leader() == nil {
+			if err := r.goAlone(ctx, true); !errors.Is(err, ErrNoPrimary) {
+				return err
+			}
+		}
+		err := errors.New("the control group has not moved yet")
+		if f.Here() == nil {
+			if err = r.leadership.RequestTransfer(ctx, r.n.ID()); err == placement.ErrTransferPending || errors.Is(err, placement.ErrNotVoterYet) || f.Leader() != nil && r.n.Mux.Up(f.Leader().ID) {
+				heard = time.Now()
+			}
+		} else {
+			heard = time.Now()
+			r.n.Wake()
+		}
+		r.n.Log.Debug("this node is not the primary yet", "reason", err)
+		if time.Since(heard) > r.n.Options.NodeTimeout {
+			return ErrNoPrimary
+		}
+		if !r.n.Sleep(ctx, placement.FailoverRetryDelay/2) {
+			if r.n.Stopping() {
+				return errors.New("the node is stopping")
+			}
+			return errors.Join(ErrNoPrimary, err)
+		}
+	}
+	return r.beReplica(ctx, false)
+}
+
+// leadsAll reports whether this node leads and no longer depends on the old primary. In a pair, the
+// control group must move too.
+func (r *Replication) leadsAll() bool {
+	c := r.n.Control()
+	if r.forwarder.Here() == nil || c == nil {
+		return false
+	}
+	return c.Serving() != 0 || core.VoterCount(c) > 2
+}
+
+// FollowMember makes this node a replica. If it leads, it first transfers leadership to the given
+// member.
+func (r *Replication) FollowMember(ctx context.Context, id string) error {
+	if f := r.forwarder.Group(); f != nil && f.Here() != nil {
+		for f.Here() != nil {
+			if err := r.leadership.RequestTransfer(ctx, id); err != nil && ctx.Err() != nil {
+				return err
+			}
+			if !r.n.Sleep(ctx, placement.FailoverRetryDelay/2) {
+				if r.n.Stopping() {
+					return errors.New("the node is stopping")
+				}
+				return ctx.Err()
+			}
+		}
+	}
+	return r.beReplica(ctx, true)
+}
+
+// beReplica records this node's role in the slot map. See slots.Node.
+func (r *Replication) beReplica(ctx context.Context, is bool) error {
+	for {
+		self := r.n.Map().Nodes[r.n.ID()]
+		if self == nil || self.Replica == is {
+			return nil
+		}
+		next := *self
+		next.Replica = is
+		err := r.n.Propose(ctx, slots.Change{Address: &next})
+		if err == nil || slots.StaleTerm(err) != nil {
+			return err
+		}
+		if !r.n.Sleep(ctx, placement.FailoverRetryDelay) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,243 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/node/forward"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/transport/peer"
+)
+
+// Replication presents a plain-mode cluster as a primary with replicas, and implements REPLICAOF
+// between its nodes.
+type Replication struct {
+	n          core.MapWriter
+	replicas   *core.Replicas
+	forwarder  *forward.Forwarder
+	leadership replicationLeadership
+	addresses  replicationAddresses
+	security   replicationSecurity
+	join       replicationJoin
+	host       host
+
+	began time.Time
+}
+
+// The methods of other parts that Replication calls.
+type (
+	replicationLeadership interface {
+		Followers() []*slots.Node
+		RequestTransfer(ctx context.Context, to string) error
+		HasLeft() bool
+		IsLeaving() bool
+	}
+	replicationAddresses interface{ Resolve(id, addr string) string }
+	replicationSecurity  interface {
+		visitor(self slots.Node, addr string) (*peer.Mux, error)
+	}
+	replicationJoin interface {
+		joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error
+	}
+)
+
+// NewReplication returns the Replication of a node.
+func NewReplication(n core.MapWriter, replicas *core.Replicas,
+	forwarder *forward.Forwarder, leadership replicationLeadership,
+	addresses replicationAddresses, security replicationSecurity,
+	join replicationJoin, host host) Replication {
+	return Replication{n: n, replicas: replicas, forwarder: forwarder,
+		leadership: leadership, addresses: addresses, security: security, join: join,
+		host: host, began: time.Now()}
+}
+
+// RegisterServices registers this part's handlers on the peer port.
+func (r *Replication) RegisterServices() {
+	if !r.n.ClusterMode() {
+		r.n.Mux.Handle(core.SvcEntrust, r.serveEntrust)
+		r.n.Mux.Handle(core.SvcReclaim, r.serveReclaim)
+	}
+}
+
+// A node that joined through REPLICAOF (slots.Node.Replica) appears to clients as a replica unless
+// it leads. Within the cluster, it is an ordinary member. The role that ROLE, INFO and HELLO report
+// depends on how the cluster was formed.
+//
+// Nodes joined by REPLICAOF have roles as in Redis: the leader is the primary, and the others are
+// replicas. After a failover, the former primary reports itself as a replica, but still accepts and
+// forwards writes (slave_read_only:0). If it rejected them, as it would under Sentinel,
+// applications that know only its address would fail until an operator intervenes.
+//
+// Nodes started with quorate-initial-nodes all report the role master in INFO and HELLO. Clients
+// may know only one node or a load balancer, and StackExchange.Redis never writes to a server that
+// reports itself as a replica. A Sentinel would also send REPLICAOF to the followers, which would
+// then reject writes. ROLE shows the leader, as do connected_slaves and quorate_role in INFO. The
+// leader does not list its followers there, because Sentinel sends REPLICAOF to any listed node
+// that claims to be a primary.
+
+// cutAfter is how long a replica must be without a leader before its link counts as down. It is
+// longer than an election.
+const cutAfter = time.Second
+
+// IsReplica reports whether this node is a replica at the moment.
+func (r *Replication) IsReplica() bool {
+	f := r.forwarder.Group()
+	if f == nil {
+		return false
+	}
+	self := r.n.Map().Nodes[r.n.ID()]
+	return self != nil && self.Replica && f.Here() == nil
+}
+
+// Cut reports whether this replica has lost its primary, so that clients can get only its local
+// data. It is false for a replica that has just joined, which has no data yet: keys that clients
+// have just read would vanish.
+func (r *Replication) Cut() bool {
+	f := r.forwarder.Group()
+	if f == nil || f.Leader() != nil || !r.IsReplica() {
+		return false
+	}
+	g := r.n.Groups()[core.PlainGroup]
+	if g == nil || time.Since(r.began) <= cutAfter {
+		return false
+	}
+	st := g.Raft()
+	return st.LastIndex > 0 && time.Since(st.LastContact) > cutAfter
+}
+
+// Primary returns this replica's primary from the slot map, or nil if this node is not a replica.
+// If this node was the last leader, it returns a node without the replica role. It takes no lock.
+func (r *Replication) Primary() *slots.Node {
+	if !r.IsReplica() {
+		return nil
+	}
+	m := r.n.Map()
+	if mg := m.Groups[core.PlainGroup]; mg != nil && mg.Leader != r.n.ID() {
+		return m.Nodes[mg.Leader]
+	}
+	for _, id := range m.NodeIDs() {
+		if node := m.Nodes[id]; !node.Replica && !node.Witness {
+			return node
+		}
+	}
+	return nil
+}
+
+// joined reports whether this node became clustered through REPLICAOF instead of its configuration.
+func (r *Replication) joined() bool { return r.forwarder.Group() != nil && !r.n.Options.Plain }
+
+// stoodIn returns the current or last leader that replaced this former primary, or nil.
+func (r *Replication) stoodIn() *slots.Node {
+	if !r.joined() || r.forwarder.Here() != nil {
+		return nil
+	}
+	if leader := r.forwarder.Leader(); leader != nil {
+		return leader
+	}
+	m := r.n.Map()
+	if mg := m.Groups[core.PlainGroup]; mg != nil && mg.Leader != r.n.ID() {
+		return m.Nodes[mg.Leader]
+	}
+	return nil
+}
+
+// Leads reports whether this node leads a plain-mode cluster. several is false if there is no such
+// cluster.
+func (r *Replication) Leads() (leads, several bool) {
+	f := r.forwarder.Group()
+	return f != nil && f.Here() != nil, f != nil
+}
+
+// Connected returns the number of connected followers.
+func (r *Replication) Connected() (count int) {
+	for _, node := range r.leadership.Followers() {
+		if r.n.Mux.Up(node.ID) {
+			count++
+		}
+	}
+	return count
+}
+
+// Upstream describes the link to the primary. It returns false if this node reports itself as a
+// primary.
+func (r *Replication) Upstream() (u core.Upstream, ok bool) {
+	// A second primary would confuse discovery.
+	if m := r.n.Map(); r.n.Removed() && !r.n.ClusterMode() {
+		u.Primary = m.Nodes[m.Groups[core.PlainGroup].Leader]
+		return u, u.Primary != nil
+	}
+	if !r.IsReplica() {
+		if u.Primary = r.stoodIn(); u.Primary == nil {
+			return u, false
+		}
+	}
+	if leader := r.forwarder.Leader(); leader != nil {
+		u.Primary, u.Up = leader, true
+	} else if u.Primary == nil {
+		u.Primary = r.Primary() // The last known primary.
+	}
+	g := r.n.Groups()[core.PlainGroup]
+	if g == nil {
+		u.Up, u.Syncing = false, true
+		return u, true
+	}
+	u.Heard = g.Raft().LastContact
+	if g.Startup.Absent() {
+		u.Up, u.Syncing = false, true
+	}
+	return u, true
+}
+
+// Replica describes a replica as seen by its primary.
+type Replica struct {
+	Node   *slots.Node
+	Behind uint64 // Lag in log entries.
+	Votes  bool   // Whether it counts towards the majority for writes.
+}
+
+// Replicas queries the replicas and returns those that respond. It returns nil unless this node
+// leads a plain-mode cluster.
+func (r *Replication) Replicas() (all []Replica) {
+	f := r.forwarder.Group()
+	if f == nil {
+		return nil
+	}
+	g := f.Here()
+	if g == nil {
+		return nil
+	}
+	m := r.n.Map()
+	counts := func(node *slots.Node) bool {
+		return node.ID != r.n.ID() && !node.Witness && (node.Replica || r.joined())
+	}
+	wanted := false
+	for _, node := range m.Nodes {
+		wanted = wanted || counts(node)
+	}
+	if !wanted {
+		return nil
+	}
+	votes := map[string]bool{}
+	for _, s := range g.Members() {
+		votes[string(s.ID)] = s.Suffrage == raft.Voter
+	}
+	answers := g.Statuses()
+	at := g.Status().Applied
+	for _, id := range m.NodeIDs() {
+		if st, ok := answers[id]; ok && counts(m.Nodes[id]) {
+			all = append(all, Replica{Node: m.Nodes[id], Behind: at - min(at, st.Applied), Votes: votes[id]})
+		}
+	}
+	return all
+}
+
+// Applied returns the applied index of the first shard in plain mode.
+func (r *Replication) Applied() uint64 {
+	if g := r.n.Groups()[core.PlainGroup]; g != nil && !r.n.ClusterMode() {
+		return g.Status().Applied
+	}
+	return 0
+}

@@ -1,0 +1,478 @@
+package migration
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/nodeerr"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+)
+
+// In a migration step, a shard's leader moves a set of slots and their keys to another shard
+// (slots/shift.go describes the protocol). It copies the keys while clients use them, and then
+// recopies changed keys until few remain. Client commands wait only for the handover: the seal in
+// the source log, the last keys, the change of the map, and the entry with which the target takes
+// ownership. A slot is never in two places, so clients see MOVED but never ASK.
+
+const (
+	pieceBytes   = 64 << 10               // Chunk size. Each chunk delays the target's clients.
+	fewKeys      = 32                     // Changed keys that may be left for the handover.
+	fewBytes     = 256 << 10              // Changed bytes that may be left for the handover.
+	copyRounds   = 20                     // Rounds of recopying before the handover starts anyway.
+	holdFor      = 2 * time.Second        // Timeout of the handover, during which commands wait.
+	DrainTimeout = 100 * time.Millisecond // Time for commands in flight to finish.
+	purgeAtOnce  = 500                    // Keys deleted per entry.
+	// Time for the target to delete the leftovers of an aborted attempt.
+	takeFor = time.Minute
+	sendFor = 10 * time.Second // Base timeout for sending a chunk.
+	slowest = 4 << 20          // Chunk bytes that add a second to that timeout.
+
+	largestPiece = 2 << 20  // Largest buffer that is reused.
+	hotTogether  = 8 << 20  // Bytes of large, frequently changing keys that may delay other slots.
+	hotRate      = 16 << 20 // Bytes of such keys that add a second to holdFor.
+)
+
+// errHasKeys means that slots which were expected to be empty have keys.
+var errHasKeys = errors.New("the slots have keys")
+
+// ActiveSteps tracks the running migration steps, and allows one per source shard. The zero value
+// is ready to use.
+type ActiveSteps struct {
+	tries atomic.Uint32 // Numbers the attempts of all shards.
+	held  atomic.Pointer[[]*handOver]
+
+	mu  sync.Mutex
+	now map[uint32]bool
+}
+
+// Busy reports whether a shard is running a migration step.
+func (s *ActiveSteps) Busy(group uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.now[group]
+}
+
+// handOver is a set of slots whose new owner is about to serve them.
+type handOver struct {
+	slots fsm.SlotSet
+	done  chan struct{}
+}
+
+// hold makes AwaitHandOver block for the slots until release is called.
+func (s *ActiveSteps) hold(set *fsm.SlotSet) (release func()) {
+	h := &handOver{slots: *set, done: make(chan struct{})}
+	change := func(with bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		var now []*handOver
+		if old := s.held.Load(); old != nil {
+			now = slices.DeleteFunc(slices.Clone(*old), func(o *handOver) bool { return o == h })
+		}
+		if with {
+			now = append(now, h)
+		}
+		if s.held.Store(&now); len(now) == 0 {
+			s.held.Store(nil)
+		}
+	}
+	change(true)
+	return func() {
+		change(false)
+		close(h.done)
+	}
+}
+
+// AwaitHandOver waits until the new owner serves a slot that is leaving this node. This node may
+// learn of the change first, and the new owner would redirect clients back.
+func (s *ActiveSteps) AwaitHandOver(slot int, stop <-chan struct{}) {
+	held := s.held.Load()
+	if held == nil {
+		return
+	}
+	for _, h := range *held {
+		if h.slots.Has(uint16(slot)) {
+			select {
+			case <-h.done:
+			case <-stop:
+			}
+		}
+	}
+}
+
+func (s *ActiveSteps) begin(group uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.now[group] {
+		return false
+	}
+	if s.now == nil {
+		s.now = map[uint32]bool{}
+	}
+	s.now[group] = true
+	return true
+}
+
+func (s *ActiveSteps) end(group uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.now, group)
+}
+
+// migrationStep is one attempt to move slots out of a shard that this node leads.
+type migrationStep struct {
+	of     *Moves
+	g      *store.Group
+	from   uint32
+	to     uint32 // Zero unassigns the slots.
+	set    fsm.SlotSet
+	ranges []slots.Range
+	move   string // The migration ID, or "" if the slots are empty or being unassigned.
+	empty  bool   // The slots must be empty, because no keys are sent.
+	// Receives the bytes sent, may block, and reports whether to continue. It may be nil.
+	pace    func(int) bool
+	out     *fsm.Outgoing
+	ticket  string
+	pieces  uint64 // Chunks sent.
+	carries bool   // Whether there are keys to send.
+	buffer  []byte
+	codes   []string // The function libraries that were sent to the target.
+
+	keys  int64 // Keys sent.
+	bytes int64
+	held  time.Duration // How long clients were blocked.
+}
+
+// turnFor is how long a step waits for another step of the same shard.
+const turnFor = time.Second
+
+// run moves the slots. After an error, the source serves them again as soon as it is certain that
+// it still owns them.
+func (s *migrationStep) run(ctx context.Context) error {
+	mvs := s.of
+	// A new leader briefly reserves its shard to reconcile slot ownership.
+	turn, cancel := context.WithTimeout(ctx, turnFor)
+	ours := core.Poll(turn, func() bool { return mvs.steps.begin(s.from) })
+	if cancel(); !ours {
+		return errors.New("TRYAGAIN other slots of the shard are being moved")
+	}
+	defer mvs.steps.end(s.from)
+	if err := mvs.settle(ctx, s.g, s.from); err != nil {
+		return err
+	}
+	if err := s.name(); err != nil {
+		return err
+	}
+	s.out = s.g.BeginOutgoing(&s.set)
+	s.out.InParts = mvs.n.Map().Level.Has(rules.MovesInParts)
+	defer func() { s.g.EndOutgoing(s.out) }()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	if s.carries {
+		if err := s.copy(ctx); err != nil {
+			return err
+		}
+	}
+	hotBytes := s.leaveHot()
+	if err := s.sendScripts(ctx); err != nil {
+		return err
+	}
+	began := time.Now()
+	open, err := s.g.Hold(ctx, DrainTimeout, &s.set)
+	if err != nil {
+		return fmt.Errorf("TRYAGAIN commands for the slots are taking too long: %w", err)
+	}
+	release := mvs.steps.hold(&s.set)
+	defer func() {
+		open()
+		release()
+		s.held = time.Since(began)
+	}()
+	hold, cancel := context.WithTimeout(ctx, holdFor+time.Duration(hotBytes/hotRate)*time.Second)
+	defer cancel()
+	if err = s.handOver(hold); err == nil {
+		return nil
+	}
+	back, cancel := context.WithTimeout(context.Background(), holdFor)
+	defer cancel()
+	if unsettled := mvs.settle(back, s.g, s.from); unsettled != nil {
+		mvs.n.Log.Warn("some slots are unavailable until the control group responds", "group", s.from, "reason", unsettled)
+	}
+	return err
+}
+
+// leaveHot excludes slots whose large keys change too often to be copied in the background, so that
+// they do not delay the other slots. If only such slots remain, it keeps one. It returns the bytes
+// of such keys that the handover must still copy.
+func (s *migrationStep) leaveHot() (bytes int) {
+	s.g.View(func(*fsm.Machine) {
+		var hot fsm.SlotSet
+		if hot, bytes = s.out.Hot(); bytes <= hotTogether {
+			return
+		}
+		rest := slots.RangesWhere(func(slot int) bool { return s.set.Has(uint16(slot)) && !hot.Has(uint16(slot)) })
+		if rest == nil {
+			first := slots.RangesWhere(func(slot int) bool { return hot.Has(uint16(slot)) })[0].First
+			rest = []slots.Range{{First: first, Last: first}}
+			hot.Remove(uint16(first))
+		}
+		s.out.Leave(&hot)
+		s.set, s.ranges = setOf(rest), rest
+		_, bytes = s.out.Hot()
+	})
+	return bytes
+}
+
+// name creates the attempt's ticket. It fails unless the shard serves all of the slots.
+func (s *migrationStep) name() error {
+	term := s.g.Serving()
+	if term == 0 {
+		return fmt.Errorf("%w %d", nodeerr.ErrNotGroupLeader, s.from)
+	}
+	served, epoch := true, uint64(0)
+	s.g.View(func(m *fsm.Machine) {
+		var have *fsm.SlotSet
+		have, epoch = m.Owned()
+		for i := range s.set {
+			served = served && s.set[i]&^have[i] == 0
+		}
+	})
+	if !served {
+		return fmt.Errorf("shard %d does not serve all of these slots", s.from)
+	}
+	move := s.move
+	if move == "" {
+		move = noMove
+	}
+	s.ticket = fsm.Ticket(move, s.from, epoch, term, s.of.steps.tries.Add(1))
+	return nil
+}
+
+// noMove replaces the migration ID in tickets for empty slots.
+const noMove = "-"
+
+// begin asks the target's leader to prepare for the slots.
+func (s *migrationStep) begin(ctx context.Context) error {
+	req := takeRequest{Group: s.to, Ticket: s.ticket, Slots: s.ranges}
+	s.g.View(func(m *fsm.Machine) {
+		s.carries = s.to != 0 && m.Transfer.KeysIn(&s.set) > 0
+		req.Libraries = m.Transfer.Libraries()
+	})
+	s.codes = req.Libraries
+	if s.carries && s.move == "" {
+		return errHasKeys
+	}
+	if s.to == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, takeFor)
+	defer cancel()
+	return s.of.leaders.CallLeader(ctx, s.to, core.SvcTake, req, nil)
+}
+
+// copy sends all keys, and then resends changed keys until few remain.
+func (s *migrationStep) copy(ctx context.Context) error {
+	for more := true; more; {
+		var err error
+		if more, err = s.sendAndRest(ctx, s.out.Next); err != nil {
+			return err
+		}
+	}
+	pace := s.pace
+	if pace != nil {
+		// Lift the rate limit, or keys could change faster than they are sent.
+		s.pace = func(int) bool { return pace(0) }
+	}
+	for range copyRounds {
+		dirty := 0
+		s.g.View(func(*fsm.Machine) { dirty = s.out.Dirty() })
+		if dirty == 0 {
+			return nil
+		}
+		keys, bytes := s.keys, s.bytes
+		for more := true; more && s.keys-keys < int64(dirty); {
+			var err error
+			if more, err = s.sendAndRest(ctx, s.out.Again); err != nil {
+				return err
+			}
+		}
+		if dirty <= fewKeys && s.bytes-bytes <= fewBytes {
+			return nil
+		}
+	}
+	return nil
+}
+
+// sendScripts sends the script cache if the shard is giving away its last slots, or the target is
+// getting its first. In cluster mode, clients load scripts at each primary themselves.
+func (s *migrationStep) sendScripts(ctx context.Context) (err error) {
+	if s.to == 0 || s.of.n.ClusterMode() || !s.of.n.Map().Level.Has(rules.ScriptsMove) {
+		return nil
+	}
+	more, first := false, !slices.Contains(s.of.n.Map().Slots[:], s.to)
+	s.g.View(func(m *fsm.Machine) {
+		count, _ := m.Scripting.Scripts()
+		more = count > 0 && (first || s.out.TakesLastSlots())
+	})
+	for more && err == nil {
+		more, err = s.send(ctx, s.out.NextScripts)
+	}
+	return err
+}
+
+// sendAndRest sends a chunk and, if clients are writing, pauses for as long as that took. This
+// leaves them half of the CPU, the disks and the target's log.
+func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
+	index := func() (i uint64) {
+		s.g.View(func(m *fsm.Machine) { i = m.Index() })
+		return i
+	}
+	began, before := time.Now(), index()
+	if more, err = s.send(ctx, next); err == nil && index() != before {
+		restAsLong(ctx, began)
+	}
+	return more, err
+}
+
+// restAsLong sleeps for as long as has passed since began.
+func restAsLong(ctx context.Context, began time.Time) {
+	retry.Sleep(ctx, time.Since(began))
+}
+
+// send sends one chunk, which may have no keys. Each chunk also carries the time up to which
+// clients have seen keys expire.
+func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
+	b := appendIntoHead(s.buffer[:0], s.to, s.ticket, s.pieces+1)
+	head, keys := len(b), 0
+	s.g.View(func(m *fsm.Machine) {
+		b, keys, more, err = next(b, head+pieceBytes)
+		if !planted.On(planted.MovedKeyComesBack) {
+			binary.BigEndian.PutUint64(b[intoTime:], uint64(m.Now()))
+		}
+	})
+	if s.buffer = b; err != nil {
+		return more, err
+	}
+	if cap(b) > largestPiece {
+		s.buffer = nil // Later chunks are unlikely to be as large.
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendFor+time.Duration(len(b)/slowest)*time.Second)
+	defer cancel()
+	// A chunk this large has a single key.
+	if _, err := s.of.leaders.SendToLeader(ctx, s.to, core.SvcInto, b); core.MatchesAny(err, store.ErrTooLarge) {
+		return false, s.tooLarge((len(b)-head)/1e6, err)
+	} else if err != nil {
+		return false, fmt.Errorf("send keys to shard %d: %w", s.to, err)
+	}
+	s.pieces++
+	s.keys, s.bytes = s.keys+int64(keys), s.bytes+int64(len(b)-head)
+	if s.pace != nil && !s.pace(len(b)-head) {
+		return false, errMoveEnded
+	}
+	return more, nil
+}
+
+// tooLarge returns the error for a key that is too large to move.
+func (s *migrationStep) tooLarge(megabytes int, err error) error {
+	what, needed := "an element", ""
+	if !s.out.InParts {
+		what, needed = "a key", " Larger keys need feature level "+strconv.Itoa(int(rules.MovesInParts))+", which a server reaches when all nodes support it."
+	}
+	return &tooLargeError{fmt.Sprintf("%s of about %d MB cannot be moved because it exceeds 128 MiB. Find "+
+		`the key with "redis-cli --memkeys", and delete or split it.%s`,
+		what, megabytes, needed), err}
+}
+
+// tooLargeError explains to the user why a key cannot move, and hides the text of the internal
+// error.
+type tooLargeError struct {
+	text string
+	of   error
+}
+
+func (e *tooLargeError) Error() string { return e.text }
+func (e *tooLargeError) Unwrap() error { return e.of }
+
+// handOver transfers ownership while client commands are held.
+func (s *migrationStep) handOver(ctx context.Context) error {
+	mvs := s.of
+	mg := mvs.n.Map().Groups[s.from]
+	if mg == nil {
+		return fmt.Errorf("shard %d no longer exists", s.from)
+	}
+	guard := mg.Guard // Read the guard before sealing, because lifting the seal increments it.
+	if err := s.g.Propose(&fsm.Unit{Ops: fsm.Seal(&s.set)}); err != nil {
+		return err
+	}
+	s.pace = nil
+	s.out.Seal()
+	left, sealed, same := 0, uint64(0), false
+	s.g.View(func(m *fsm.Machine) {
+		same = mvs.n.ClusterMode() || slices.Equal(s.codes, m.Transfer.Libraries())
+		left = m.Transfer.KeysIn(&s.set)
+		_, sealed = m.Transfer.Sealed()
+	})
+	if !same && s.to != 0 {
+		return errors.New("functions changed during the move: the target shard may not have them")
+	}
+	if s.move == "" && (s.empty || s.to != 0) && left > 0 {
+		return errHasKeys // A client has just written them.
+	}
+	// Send the scripts that were cached since the first call.
+	if err := s.sendScripts(ctx); err != nil {
+		return err
+	}
+	// Send the last chunk even if it is empty. By accepting it, the target confirms that it has all
+	// earlier chunks, and that no attempt by an intervening leader has replaced them.
+	for more := s.to != 0 && !planted.On(planted.LastKeysNotSent); more; {
+		var err error
+		if more, err = s.send(ctx, s.out.Again); err == nil && more {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	change := slots.Change{Shift: &slots.Shift{Slots: s.ranges, From: s.from, Guard: guard, To: s.to, Move: s.move, Keys: s.keys, Bytes: s.bytes, At: time.Now().UnixMilli()}}
+	epoch, err := mvs.n.ProposeEpoch(ctx, change)
+	if err != nil {
+		return err
+	}
+	// The move is now committed, and each shard would eventually learn that from the map. Update
+	// both at once, because clients are waiting.
+	lifted := make(chan struct{})
+	go func() { // Awaited below.
+		defer close(lifted)
+		if !mvs.knows(ctx, epoch) {
+			return
+		}
+		if err := mvs.own(s.g, s.from, sealed); err != nil {
+			mvs.n.Log.Debug("the source shard has not unsealed the migrated slots yet", "group", s.from, "error", err)
+		}
+	}()
+	if s.to != 0 {
+		if err := mvs.leaders.CallLeader(ctx, s.to, core.SvcOwn, ownRequest{s.to, s.ranges, epoch}, nil); err != nil {
+			mvs.n.Log.Debug("the new owner of the slots has not confirmed that it serves them", "group", s.to, "error", err)
+		}
+	}
+	<-lifted
+	return nil
+}
+
+// knows waits until the local slot map has reached an epoch.
+func (mvs *Moves) knows(ctx context.Context, epoch uint64) bool {
+	return core.PollFast(ctx, func() bool { return mvs.n.Map().Epoch >= epoch })
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/migration"
+	"github.com/quorate/quorate/rules"
+)
+
+// openPlain opens the shard of a standalone node, whose single voter elects itself. The peer port
+// stays closed.
+func (n *Node) openPlain() error {
+	return n.openGroup(core.PlainGroup, 1, []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.ID()), Address: core.PlainAddr}})
+}
+
+// awaitPlain waits until the shard has replayed its log and serves, because only then is its state
+// complete. It then applies encoding thresholds that changed in the meantime.
+func (n *Node) awaitPlain() {
+	g := n.Groups()[core.PlainGroup]
+	for g.Serving() == 0 {
+		g.Startup.Replaying() // Updates the loading progress.
+		if !n.core.Sleep(context.Background(), 2*time.Millisecond) {
+			return
+		}
+	}
+	n.Files.CountLoaded(g)
+	if err := n.core.RaiseLevel(n.HighestLevel()); err != nil {
+		n.core.Log.Warn("cannot raise the feature level", "error", err)
+	}
+	if err := n.bringUpToDate(g, core.PlainGroup); err != nil {
+		n.core.Log.Warn("encoding thresholds that were changed during loading are not in effect", "error", err)
+	}
+}
+
+// Loaded returns statistics of the data loaded at startup in plain mode, from an RDB file or from
+// the snapshot and log. They are complete once loading has finished.
+func (n *Node) Loaded() fsm.Loaded { return n.Files.LoadedData() }
+
+// beginShards divides a new standalone server into its configured number of shards.
+func (n *Node) beginShards() {
+	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() || n.core.Clustered() {
+		return
+	}
+	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 { // SetShards waits for the level.
+		return
+	}
+	ctx, cancel := n.core.StopContext()
+	defer cancel()
+	for {
+		moves, err := n.Slots.SetShards(ctx, n.core.Options.InitialGroups, 0)
+		if err == nil || ctx.Err() != nil {
+			n.core.Log.Info("dividing this server into its initial shards", "shards", n.core.Options.InitialGroups, "moves", len(moves))
+			return
+		}
+		n.core.Log.Warn("cannot divide this server into shards yet", "reason", err)
+		n.core.Sleep(ctx, migration.RetryDelay)
+	}
+}
