@@ -15,19 +15,22 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A command about all keys runs at each group of a server in plain mode, at another moment at each, and slots may change their group
-// meanwhile. So the groups say in the same transaction which slots they serve, and whoever has asked sees whether each slot was counted
-// once.
+// This file supports commands that concern all shards of a server in plain mode.
+//
+// A command on all keys runs on each shard at a different time, and slots may migrate in between.
+// Each shard therefore reports the slots that it serves in the same transaction, and the caller
+// checks that every slot was counted exactly once.
 
-// servedCommand is an internal read: it isn't in the log, and no client can send it.
+// servedCommand is an internal read. It is never logged, and no client can send it.
 var servedCommand = &Command{Read: onRead(served), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SERVED", Arity: 1}}
 
-// ServedSlots returns the step that replies which slots the group serves.
+// ServedSlots returns an operation that replies with the slots that the shard serves.
 func ServedSlots() Op {
 	return Op{Cmd: servedCommand, Args: [][]byte{[]byte(servedCommand.Name)}, Slot: -1}
 }
 
-// served implements #served. Reply: the epoch since which it is so, and the slots.
+// served implements #served. Reply: the epoch at which the served slots last changed, and the
+// slots.
 func served(c *frame) {
 	owned, epoch := c.m.Owned()
 	c.BulkString(strconv.FormatUint(epoch, 10) + " " + formatOwned(owned))
@@ -35,7 +38,7 @@ func served(c *frame) {
 
 var errServed = errors.New("malformed list of slots that a group serves")
 
-// ParseServed returns what #served has replied, without the reply's head and end.
+// ParseServed parses the reply of #served, given without its RESP framing.
 func ParseServed(text []byte) (slots SlotSet, epoch uint64, err error) {
 	head, ranges, ok := bytes.Cut(text, []byte{' '})
 	if epoch, err = strconv.ParseUint(string(head), 10, 64); err != nil || !ok {
@@ -49,7 +52,8 @@ func ParseServed(text []byte) (slots SlotSet, epoch uint64, err error) {
 	return slots, epoch, nil
 }
 
-// ServedIn returns the slots that a group served when a snapshot was made, nil for all, and reads no more of it than its beginning.
+// ServedIn returns the slots that a shard served when it wrote the snapshot r, or nil for all
+// slots. It reads only the beginning of the snapshot.
 func ServedIn(r io.Reader) (*SlotSet, error) {
 	for d := rdb.NewDecoder(r); ; {
 		rec, err := d.Next()
@@ -68,7 +72,7 @@ func ServedIn(r io.Reader) (*SlotSet, error) {
 	}
 }
 
-// Join adds slots to a set, and reports whether none of them was there.
+// Join adds the slots of more to s, and reports whether the two sets were disjoint.
 func (s *SlotSet) Join(more *SlotSet) bool {
 	apart := !s.meets(more)
 	for i := range s {
@@ -87,15 +91,16 @@ func (s *SlotSet) All() bool {
 	return true
 }
 
-// Strayed reports whether a key is another group's, on a server whose clients see no slots: what happens to it isn't seen here.
+// Strayed reports whether the server is in plain mode and the key belongs to another shard. This
+// machine does not see changes to such a key.
 func (m *Machine) Strayed(key []byte) bool {
 	return m.owned != nil && !m.slotted && !m.owned.Has(hashslot.Of(key))
 }
 
-// A SWAPDB on a server with several groups is a step in the log of each (slots/swap.go). It may come twice, from whoever has it carried
-// out, and late: so each has a number, and a group exchanges databases only for a higher one than the last.
-
-// Swap returns the step that exchanges two databases of the group, once for a number.
+// Swap returns an operation that swaps two databases of the shard, at most once per number.
+//
+// With several shards, SWAPDB is an operation in the log of each (slots/swap.go). The coordinator
+// may deliver it twice or late, so a shard swaps only if the number is higher than the last one.
 func Swap(number uint64, a, b int) Op {
 	return internalOp("#swapdb", strconv.FormatUint(number, 10), strconv.Itoa(a), strconv.Itoa(b))
 }
@@ -105,7 +110,7 @@ func swapOnce(c *frame) {
 	number, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	all := c.m.Databases.early
 	if c.m.Databases.said > 0 {
-		all = keyspace.MostDatabases // whoever has it carried out knows how many there are
+		all = keyspace.MostDatabases // The coordinator knows the number of databases.
 	}
 	a, b, problem := SwapArgs(c.Args[1:], all)
 	if err != nil || problem != "" {

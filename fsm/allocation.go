@@ -9,21 +9,25 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// A few commands need far more memory than they have bytes: SETBIT makes half a gigabyte of twenty. Every replica runs
-// what is in the log, so a process that has no room for that ends, and again at each start. So such commands say beforehand what they
-// need (Command.Needs). The leader asks before it takes one into the log, and a script pays for it from its budget, which is the same on
-// all replicas.
+// This file keeps commands from exhausting the memory of the process. The limit maxmemory is a
+// separate matter (memory.go).
+//
+// A few commands allocate far more than the size of their arguments: a SETBIT of twenty bytes can
+// need half a gigabyte. Every replica must run a committed command, so a process without enough
+// memory would crash, and crash again at every restart. Such commands therefore declare their needs
+// in advance (Command.Needs). The primary checks them before it logs the command. A script pays for
+// them from its budget, which is the same on all replicas.
 
-// errNoMemory is the reply to a command for which the process has no room.
+// errNoMemory is the reply to a command for which the process lacks memory.
 const errNoMemory = "OOM the process has no memory left for this command, nothing was executed"
 
-// The replies in the place of those for which the process has no room.
+// These errors replace a reply for which the process lacks memory.
 const (
 	errNoReply        = "OOM the process has no memory left for the reply"
 	errNoReplyToWrite = errNoReply + ", the command was executed"
 )
 
-// noReply returns what is said in the place of the reply to a step of an entry.
+// noReply returns the error that replaces the reply to an operation of a log entry.
 func (o *Op) noReply() string {
 	if o.Writes() {
 		return errNoReplyToWrite
@@ -31,7 +35,8 @@ func (o *Op) noReply() string {
 	return errNoReply
 }
 
-// Needs returns how many bytes a step needs at once, beside those of its arguments, as the state is now.
+// Needs returns how many bytes op would allocate at once in the current state, beyond the size of
+// its arguments.
 func (m *Machine) Needs(op *Op) int64 {
 	if op.Cmd == nil || op.Cmd.Needs == nil || !op.Cmd.ArityOK(len(op.Args)) {
 		return 0
@@ -43,7 +48,7 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 
-// Unaffordable puts the error in the place of a step for which the process has no room.
+// Unaffordable replaces operation i, for which the process lacks memory, with an error reply.
 func (u *Unit) Unaffordable(i int) {
 	w := resp.Writer{}
 	if u.Ops[i].Tx != nil {
@@ -55,7 +60,7 @@ func (u *Unit) Unaffordable(i int) {
 	u.Ops[i] = Op{Raw: w.Buf, Slot: -1}
 }
 
-// lacksRoom reports whether the process has no room for what a read needs.
+// lacksRoom reports whether the process lacks the memory that a read needs.
 func (m *Machine) lacksRoom(op *Op) bool {
 	const asking = 4 << 20
 	if m.room == nil {
@@ -65,7 +70,8 @@ func (m *Machine) lacksRoom(op *Op) bool {
 	return n >= asking && !m.room(n)
 }
 
-// prepare has the process make room for what a command needs, if it can. Nobody can refuse it any more.
+// prepare asks the process to free the memory that a command needs. It ignores the result, because
+// a committed command cannot be refused.
 func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
 	if m.room == nil || cmd.Needs == nil || !cmd.ArityOK(len(args)) {
 		return
@@ -75,16 +81,17 @@ func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
 	}
 }
 
-// A process that has no memory left refuses what may need some, by the flag of the command (DenyMemory). Most of it only replaces what is
-// there: the state of a device that reports each second, a counter. So a command can say by Command.InPlace that it surely leaves no more
-// behind than it found, and runs. What is gone for a moment, as the old value beside the new one, has room in the reserve: see package headroom.
-//
-// maxmemory goes by the flag alone, as in Redis.
-
-// noMemory is the limit that DenyMemory names: more than that is always used.
+// noMemory is the limit that DenyMemory sets. Memory usage always exceeds it.
 const noMemory = 1
 
-// inPlace reports whether a step may run although the process has no memory left.
+// inPlace reports whether op may run although the process is out of memory.
+//
+// Such a process refuses the commands that are flagged DenyOOM (see DenyMemory). However, most
+// writes only replace existing data, such as a counter or the state of a device. They may run if
+// Command.InPlace guarantees that they do not grow the data. The reserve of package headroom covers
+// temporary allocations, such as the new value while the old one still exists.
+//
+// This exception does not apply to maxmemory, which considers only the flag, as in Redis.
 func (m *Machine) inPlace(op *Op) bool {
 	if m.deny != noMemory || op.Cmd.InPlace == nil || !m.runs.Has(rules.ReplacesWhenFull) || !op.Cmd.ArityOK(len(op.Args)) {
 		return false
@@ -92,7 +99,8 @@ func (m *Machine) inPlace(op *Op) bool {
 	return op.Cmd.InPlace(&m.probe(op.DB, op.Args, m.now).ReadCall)
 }
 
-// standIn returns the value with which a key goes to a transaction that needs none: a string that says how many bytes it has.
+// standIn returns the DUMP payload that is sent instead of v to a cross-shard transaction that does
+// not need the value. It is a string that holds the size of v in bytes.
 func standIn(v *keyspace.Value) []byte {
 	n := v.MemUsage()
 	if v.Kind() == keyspace.KindString {

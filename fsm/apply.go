@@ -10,15 +10,16 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Apply runs one log entry. On the replica that proposed it, units are the
-// units it was made of: their reads run in their place among the writes and
-// the replies go to their sessions, with errors that name what the client has sent.
-// Elsewhere units is nil and the writes come from the entry's text. Both must do
-// exactly the same to the state.
+// Apply runs one log entry.
 //
-// An error means that this binary can't go on: see ErrEntry. Part of the entry may have been applied then.
-// A *DivergedError says that this replica's state is not that of the replica that
-// proposed the entry, a *PanicError that a handler panicked.
+// On the replica that proposed the entry, units are the batches from which it was built. Their
+// reads run in position between the writes, and their sessions get the replies, with errors that
+// name the commands as the client sent them. On other replicas, units is nil and the writes are
+// parsed from data. Both paths must change the state identically.
+//
+// After an error, the entry may be partly applied, and this binary cannot continue (see ErrEntry).
+// A *DivergedError means that the state differs from that of the proposing replica. A *PanicError
+// means that a handler panicked.
 func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	h, body, err := ParseHeader(data)
 	if err != nil {
@@ -38,14 +39,14 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	}
 	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
-		m.ks.Unpark() // a new primary may not know the cluster's level yet
+		m.ks.Unpark() // A new primary may not know the cluster's level yet.
 	}
 	m.index = index
 	m.mix(data)
 	m.setClock()
 	defer m.catch(&err)
 	defer m.tally()
-	defer func() { m.frame, m.source = frame{}, Source{} }() // nothing may keep the entry's bytes
+	defer func() { m.frame, m.source = frame{}, Source{} }() // Do not retain the entry's bytes.
 	if m.tracker != nil {
 		defer m.tracker.Applied()
 	}
@@ -83,7 +84,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		return nil
 	}
 	m.steps.begin(body)
-	defer m.steps.end() // nothing may keep the entry's bytes
+	defer m.steps.end() // Do not retain the entry's bytes.
 	nobody := &resp.Writer{Discard: true}
 	if m.foreign != nil {
 		nobody.Heard = m.foreign.refused
@@ -123,7 +124,7 @@ func (m *Machine) endEntry() {
 	m.Scripting.countFunctions()
 }
 
-// setClock makes the machine's time that of accesses from now on.
+// setClock makes subsequent key accesses record the machine's current time.
 func (m *Machine) setClock() {
 	m.access = accessAt(m.now, m.memory.Load())
 	m.ks.Fresh = m.access.Fresh()
@@ -139,8 +140,9 @@ func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last 
 	case op.Borrowed != nil:
 		m.KeyLoans.runOwn(op, reply, seed, last)
 	case op.Tx != nil:
-		// The same test as on the other replicas, which only have the index.
-		// A transaction that only reads runs on this replica alone, and may look.
+		// A transaction that writes needs the same test as on the other replicas, which know only
+		// the index. One that only reads runs on this replica alone, and may check the watch
+		// itself.
 		if op.Watch != nil && (op.Writes() && op.decided != last || !op.Writes() && !m.Waiting.WatchHolds(op.Watch, m.now)) {
 			reply.NullArray()
 			return
@@ -160,7 +162,7 @@ func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last 
 	}
 }
 
-// runServed runs a command whose keys are here.
+// runServed runs a command whose slots the shard serves.
 func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	if m.deny > 0 && m.refuses(op) {
 		reply.Error(errOOM)
@@ -190,10 +192,10 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	m.runCmd(op, reply, w, seed)
 }
 
-// runTx runs a transaction. unserved is a slot of its keys that the group doesn't serve in cluster mode, or -1.
-// Ownership is settled for the whole before its first command: a transaction
-// never stops half-way, and every replica knows the slot, also where only reads
-// have keys.
+// runTx runs a transaction. unserved is a slot of its keys that the shard does not serve, or -1.
+//
+// Ownership is checked once, before the first command, so that a transaction never stops halfway.
+// Every replica knows the slot, even if only the transaction's reads have keys.
 func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 	if unserved >= 0 {
 		if !reply.Discard {
@@ -252,8 +254,8 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 		case tx[i].Raw != nil:
 			reply.Raw(tx[i].Raw)
 		case !m.savepoint.allows(tx[i].Cmd), d != nil && tx[i].Cmd.ACL&command.Scripting == 0 && !d.load(m, tx[i].Cmd, tx[i].Args, tx[i].DB):
-			return // nobody gets this reply
-		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // a script, as there is no write
+			return // The reply is discarded.
+		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // Only a script gets here.
 			reply.Error(m.writeRefusal.replyInTx())
 		case m.deny > 0 && planted.On(planted.HalfTransaction) && m.refuses(&tx[i]):
 			reply.Error(errOOM)
@@ -265,20 +267,20 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 
 func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	if op.Before != nil && m.savepoint != nil {
-		m.savepoint.held.hold(0, op.Before) // in order with the step's invalidations
+		m.savepoint.held.hold(0, op.Before) // Keep it in order with the operation's invalidations.
 	} else {
 		op.begin()
 	}
 	c := &m.frame
-	// Field by field: a literal would be put together on the stack and copied.
+	// The fields are set one by one, because a literal would be built on the stack and copied.
 	*c = frame{}
 	c.bind(m, m.now, reply)
 	c.Access, c.waiter = m.access, w
 	c.begin(op)
 	mark, errors := reply.Mark(), reply.Errors
 	if op.Cmd.Write == nil {
-		// A read draws from its own numbers: replicas that only see the
-		// writes must be at the same place in the entry's.
+		// A read must not advance the entry's generator, because other replicas run only the
+		// writes.
 		c.Random = seed.Fork(0x5bf03635)
 		if planted.On(planted.ReadDrawsForWrites) {
 			c.Random = *NewRand(seed.Uint64())
@@ -304,14 +306,15 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 	m.misses += c.Misses
 }
 
-// slot returns the hash slot of the step's keys, or -1. The session has made
-// sure that all keys of a command share it in cluster mode.
+// slot returns the hash slot of the command's first key. It returns -1 if there is no key, or if
+// the machine has no set of owned slots. In cluster mode, the session has checked that all keys
+// share the slot, unless Across lists several.
 func (o *Op) slot(m *Machine) int {
 	if m.owned == nil {
 		return -1
 	}
 	if o.Slot > 0 {
-		return o.Slot // known; else not, or it is 0 or -1, which may be none
+		return o.Slot // The values 0 and -1 may mean that the slot is unknown.
 	}
 	var buf [8]int
 	keys, _ := o.Cmd.AppendKeys(buf[:0], o.Args)

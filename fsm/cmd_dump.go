@@ -15,7 +15,7 @@ import (
 
 const restoreSyntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"
 
-// dumpCommands carry values from one server to another.
+// dumpCommands transfer serialized values between servers.
 var dumpCommands = []*Command{
 	{Read: onRead(dumpKey), Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "DUMP", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace,
@@ -69,7 +69,8 @@ func dumpKey(c *frame) {
 	c.Bulk(c.m.dump(make([]byte, 0, room), &e.Value, c.Scripted))
 }
 
-// dump appends the payload for a value, as the server is configured or, for a script, as every replica does it.
+// dump appends the DUMP payload of v in the configured format. Scripts get the default format,
+// which is the same on all replicas.
 func (m *Machine) dump(dst []byte, v *keyspace.Value, scripted bool) []byte {
 	if scripted || m.dumps == nil {
 		return rdb.AppendDump(dst, v)
@@ -77,9 +78,8 @@ func (m *Machine) dump(dst []byte, v *keyspace.Value, scripted bool) []byte {
 	return rdb.AppendDumpAs(dst, v, m.dumps())
 }
 
-// restoreOptions are the options of RESTORE. How long a value was not used
-// (seconds) and how often it was (0 to 255) are -1 if they are not given; one or
-// the other counts, as the policy is: see accessed.
+// restoreOptions are the options of RESTORE. idle (seconds) and frequency (0 to 255) are -1 if they
+// are not given. The eviction policy decides which of them applies; see frame.accessed.
 type restoreOptions struct {
 	replace, absTTL bool
 	idle, frequency int64
@@ -122,9 +122,8 @@ func parseRestoreOptions(args [][]byte) (o restoreOptions, errText string) {
 	return o, ""
 }
 
-// restoreTime returns the expiry in Unix milliseconds that a time to live means,
-// 0 for none. A time beyond what can be counted wraps in Redis and counts as
-// past; here too.
+// restoreTime converts a TTL to an expiry time in Unix milliseconds, or to 0 for none. A time that
+// overflows counts as past, because it wraps around in Redis.
 func restoreTime(ttl int64, absolute bool, now int64) int64 {
 	switch {
 	case ttl == 0 || absolute:
@@ -176,7 +175,7 @@ func restoreValue(c *frame) {
 		return
 	}
 	d := rdb.Decoder{Limits: c.Limits(), Newer: c.Rules().Has(rules.NewerDumps), Latest: c.Rules().Has(rules.LatestDumps)}
-	if !c.m.Transfer.bringing { // else it is what another group has
+	if !c.m.Transfer.bringing { // Otherwise, the value is migrating from another shard.
 		d.OldStreams, d.Untimed = !c.Rules().Has(rules.StreamConsumers), !c.Rules().Has(rules.FieldExpiry)
 	} else if c.Rules().Has(rules.KeepsForm) {
 		d.Limits = nil
@@ -192,7 +191,7 @@ func restoreValue(c *frame) {
 		return
 	}
 	if err != nil {
-		c.Error(errDumpFormat) // where the payload is wrong is nothing that Redis reports
+		c.Error(errDumpFormat) // Redis does not report what is wrong with the payload.
 		return
 	}
 	if t := v.ObjectType(); t != nil && !c.m.Transfer.bringing {
@@ -223,8 +222,8 @@ func restoreValue(c *frame) {
 	c.OK()
 }
 
-// restoreNeeds is for RESTORE: strings say how long they are when they aren't compressed any more. Others are taken to become
-// four times as large.
+// restoreNeeds implements Command.Needs for RESTORE. A compressed string states its uncompressed
+// length. Any other value is estimated at four times the size of its payload.
 func restoreNeeds(c *ReadCall, _ *Command) int64 {
 	if len(c.Args) < 4 {
 		return 0
@@ -235,7 +234,7 @@ func restoreNeeds(c *ReadCall, _ *Command) int64 {
 		return 4 * int64(len(b))
 	}
 	b = b[2:]
-	length := func() (n int64) { // of a length in an RDB file
+	length := func() (n int64) { // Consumes an RDB-encoded length.
 		switch {
 		case b[0] < in14Bits:
 			n, b = int64(b[0]), b[1:]
@@ -246,11 +245,13 @@ func restoreNeeds(c *ReadCall, _ *Command) int64 {
 		}
 		return n
 	}
-	length() // compressed
+	length() // Skip the compressed length.
 	return min(length(), keyspace.MaxString)
 }
 
-// propagateRestored notes what RESTORE has made of a payload that Redis 7.0 doesn't read.
+// propagateRestored propagates a RESTORE whose payload Redis 7.0 cannot read. It encodes the value
+// in that version's format. Field expiry times follow as HPEXPIREAT, which both Redis 7.4 and
+// Valkey have. HSETEX is newer, and neither server can restore the other's dump of such a hash.
 func (c *frame) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
 	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
 	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}

@@ -9,15 +9,14 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// stepReader reads the steps of an entry's body, only the writes in them, some
-// at a time: they are in the CPU's nearest cache then from when they are read until they
-// have run, and their room is used again.
+// stepReader parses the operations in an entry's body, which contains only writes. It parses a few
+// at a time into reused buffers, so that they stay in the CPU's L1 cache until they have run.
 type stepReader struct {
-	body []byte // what is still to be read; arguments are slices of it
+	body []byte // The unread part. Arguments are slices of it.
 
 	ops      []loggedOp
-	args     [][]byte // of the commands of ops
-	usedOps  int      // so much of their room has been used for the entry
+	args     [][]byte // Backs the arguments of ops.
+	usedOps  int      // The peak length of ops during this entry.
 	usedArgs int
 
 	db     int
@@ -26,11 +25,11 @@ type stepReader struct {
 	evict  bool
 	as     *RunAs
 	across []uint16
-	before *Command // of the step in front, if its name is one word: many are alike
-	word   []byte   // as it was written there
+	before *Command // The previous command, if its name is one word. Commands often repeat.
+	word   []byte   // Its name as spelled in the entry.
 }
 
-// begin begins with the body of an entry.
+// begin starts reading the body of an entry.
 func (r *stepReader) begin(body []byte) {
 	*r = stepReader{ops: r.ops, args: r.args, body: body, watch: -1, slot: -1}
 	if r.args == nil {
@@ -38,11 +37,11 @@ func (r *stepReader) begin(body []byte) {
 	}
 }
 
-// stepArgs is the room for the arguments of the steps that are read at once. Commands with many
-// get slices of their own.
+// stepArgs is the capacity of the argument buffer for one call of next. A command whose arguments
+// do not fit gets its own slice.
 const stepArgs = 8 * warmSteps
 
-// end gives up what refers to the entry.
+// end drops all references to the entry.
 func (r *stepReader) end() {
 	r.used()
 	clear(r.ops[:r.usedOps])
@@ -54,8 +53,8 @@ func (r *stepReader) used() {
 	r.usedOps, r.usedArgs = max(r.usedOps, len(r.ops)), max(r.usedArgs, len(r.args))
 }
 
-// next returns up to most of the steps to come, none at the end. Those it returned before
-// are gone.
+// next returns up to most operations, or none at the end of the entry. The result is valid until
+// the next call.
 func (r *stepReader) next(most int) ([]loggedOp, error) {
 	r.used()
 	r.ops, r.args = r.ops[:0], r.args[:0]
@@ -76,7 +75,7 @@ func (r *stepReader) next(most int) ([]loggedOp, error) {
 			}
 			if len(found) <= cap(room) {
 				r.args = r.args[:len(r.args)+len(found)]
-			} else { // it has a slice of its own, but began here
+			} else { // The arguments filled the buffer before they moved to their own slice.
 				r.usedArgs = cap(r.args)
 			}
 			r.body, args = rest, found[:len(found):len(found)]
@@ -96,7 +95,7 @@ func (r *stepReader) next(most int) ([]loggedOp, error) {
 	return r.ops, nil
 }
 
-// add adds a step that is one command. It is put together in its place.
+// add appends an operation for one command. It builds the operation in place to avoid a copy.
 func (r *stepReader) add(cmd *Command, args [][]byte) *loggedOp {
 	if len(r.ops) < cap(r.ops) {
 		r.ops = r.ops[:len(r.ops)+1]
@@ -109,8 +108,8 @@ func (r *stepReader) add(cmd *Command, args [][]byte) *loggedOp {
 	return o
 }
 
-// line takes what isn't a command like the one in front. tx is the transaction that it is
-// in, or nil; what it is in afterwards is returned.
+// line handles an annotation, or a command that is not a plain repeat of the previous one. tx is
+// the open transaction, or nil. It returns the transaction that is open afterwards.
 func (r *stepReader) line(tx *loggedOp, args [][]byte) (_ *loggedOp, err error) {
 	switch name := string(args[0]); {
 	case name == "#watch" && len(args) == 2:
@@ -125,7 +124,7 @@ func (r *stepReader) line(tx *loggedOp, args [][]byte) (_ *loggedOp, err error) 
 		if r.across, err = parseAcross(args[1:]); err != nil {
 			return nil, err
 		}
-	case name == heldLine && len(args) == 2 && tx == nil: // for who reads the logs of all groups
+	case name == heldLine && len(args) == 2 && tx == nil: // For readers of all shards' logs.
 	case name == asLine:
 		if r.as, err = parseAs(r.as, args); err != nil {
 			return nil, err
@@ -185,9 +184,8 @@ func parseAcross(args [][]byte) ([]uint16, error) {
 	return across, nil
 }
 
-// nextCommand reads the RESP array of strings at the beginning of data and appends
-// them to args. The entry has been checked by the log; what is wrong here is
-// of a version that this one doesn't know.
+// nextCommand parses the RESP array of strings at the start of data, and appends the strings to
+// args. The log has already verified the entry, so malformed data comes from an unknown version.
 func nextCommand(data []byte, args [][]byte) (_ [][]byte, rest []byte, ok bool) {
 	n, rest, ok := respNumber(data, '*')
 	if !ok || n == 0 {
@@ -204,7 +202,7 @@ func nextCommand(data []byte, args [][]byte) (_ [][]byte, rest []byte, ok bool) 
 	return args, rest, true
 }
 
-// respNumber reads a line of a kind with a number of up to ten digits.
+// respNumber parses a line that consists of the type byte kind and up to ten digits.
 func respNumber(data []byte, kind byte) (n int, rest []byte, ok bool) {
 	if len(data) == 0 || data[0] != kind {
 		return 0, nil, false
@@ -222,16 +220,16 @@ func respNumber(data []byte, kind byte) (n int, rest []byte, ok bool) {
 	return 0, nil, false
 }
 
-// loggedOp is a step as a replica reads it from the log.
+// loggedOp is an operation that was parsed from a log entry.
 type loggedOp struct {
 	op    Op
-	tx    []Op  // a transaction, if not nil
-	watch int64 // the index that must have been applied last, or -1
-	slot  int   // of the transaction's keys, or -1
+	tx    []Op  // The commands of a transaction, or nil.
+	watch int64 // The index that must have been applied last, or -1.
+	slot  int   // The slot of the transaction's keys, or -1.
 }
 
-// Steps calls visit with each line and command of an entry behind its header, for who
-// wants to show them. A line begins with "#". The arguments are slices of body.
+// Steps calls visit for each annotation and command in an entry's body, for tools that display
+// them. An annotation starts with "#". The arguments are slices of body.
 func Steps(body []byte, visit func(args [][]byte)) error {
 	for len(body) > 0 {
 		if body[0] == '#' {

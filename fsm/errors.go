@@ -1,7 +1,7 @@
 package fsm
 
-// Error replies of data commands. The texts are those of redis-server 7.0.15,
-// or of the version that introduced the command.
+// These are the error replies of the machine and its own commands. The texts are those of
+// redis-server 7.0.15, or of the version that introduced the command.
 const (
 	errBusyKey     = "BUSYKEY Target key name already exists."
 	errRestoreTTL  = "ERR Invalid TTL value, must be >= 0"
@@ -25,11 +25,11 @@ const (
 	errScriptNotSaved = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. Writable scripts are blocked. Use 'no-writes' flag for read only scripts."
 )
 
-// Strayed is the error reply to a command whose keys are another group's by now, on a server whose clients see no slots. The node that
-// has sent the command to this group sends it to the other one.
+// Strayed is the error reply in plain mode to a command whose keys have moved to another shard. The
+// node that routed the command then sends it to that shard.
 const Strayed = "TRYAGAIN The slot is changing its group"
 
-// HasStrayed reports whether a reply is that error.
+// HasStrayed reports whether reply is the error Strayed.
 func HasStrayed(reply []byte) bool {
 	return len(reply) == len(Strayed)+3 && reply[0] == '-' && string(reply[1:len(Strayed)+1]) == Strayed
 }

@@ -6,11 +6,15 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Fields of hashes that expire. A command that writes to a hash deletes all that are due first, and every entry some of those that nobody
-// touches, so that the handlers of writes know nothing of them. Reads change nothing: they see a hash through living, which passes over what
-// is due.
+// This file deletes expired keys and hash fields.
+//
+// A write that looks up a key first deletes it, or its fields, if they have expired, so write
+// handlers never see expired data. Each entry also deletes a limited number of expired keys and
+// fields that no command touches. Reads change nothing. They see a hash through call.LiveHash,
+// which skips expired fields.
 
-// expireFields deletes up to so many fields of a hash whose time has come, and the key with the last one. It returns how many.
+// expireFields deletes up to most expired fields of a hash, and the key if no field remains. It
+// returns the number of deleted fields.
 func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int) (n int) {
 	key, h := []byte(e.Key()), e.Hash()
 	records := Region{m}
@@ -19,7 +23,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 		defer records.suppressMutations()()
 	}
 	if most >= h.Len() && (m.feed == nil || m.runs.Has(rules.HashExpiresWhole)) && m.allDue(e) {
-		n = h.Len() // which may be millions, and needs no time for each
+		n = h.Len() // There may be millions, so the hash is deleted as a whole.
 		if hides {
 			h.EachTimed(func(field, value []byte, at int64) bool {
 				records.record(db, key, converge.FieldLapse(at, field, value))
@@ -28,7 +32,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 		}
 		m.ks.Delete(db, slot, key)
 		m.modified(db, key)
-		m.changed-- // as in expire
+		m.changed-- // See expire.
 		m.Stats.ExpiredFields.Add(int64(n))
 		if m.feed != nil {
 			m.feed.add(db, []byte("DEL"), key)
@@ -53,7 +57,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 		h.Delete(field)
 	}
 	m.modified(db, key)
-	m.changed-- // as in expire
+	m.changed-- // See expire.
 	m.Stats.ExpiredFields.Add(int64(n))
 	if m.feed != nil {
 		m.feed.add(db, effect...)
@@ -66,7 +70,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 	return n
 }
 
-// allDue reports whether all fields of a hash are due.
+// allDue reports whether all fields of a hash have expired.
 func (m *Machine) allDue(e *keyspace.Entry) bool {
 	h := e.Hash()
 	if h.Volatile() < h.Len() {
@@ -76,7 +80,8 @@ func (m *Machine) allDue(e *keyspace.Entry) bool {
 	return n == h.Len()
 }
 
-// expireDue deletes up to budget keys whose time has come, earliest first, and then fields of hashes.
+// expireDue deletes expired keys, earliest first, and then expired hash fields, up to a total of
+// budget.
 func (m *Machine) expireDue(budget int) {
 	// Parking does not use the budget: a replica restored from a snapshot has nothing parked yet.
 	foreign := func(slot uint16) bool { return m.runs.Has(rules.OwnerExpires) && !m.serves(int(slot)) }
@@ -107,7 +112,7 @@ func (m *Machine) expireDue(budget int) {
 			most = e.Hash().Len()
 		}
 		if n := m.expireFields(db, slot, e, most); most > budget {
-			budget-- // as a key
+			budget-- // A hash that is deleted as a whole counts as one key.
 		} else {
 			budget -= n
 		}
@@ -116,20 +121,20 @@ func (m *Machine) expireDue(budget int) {
 	}
 }
 
-// expire deletes a key whose time has come.
+// expire deletes a key that has expired.
 func (m *Machine) expire(db int, slot uint16, key []byte) {
 	if m.region.state.Merges() {
 		Region{m}.recordExpiry(db, key)
 		defer Region{m}.suppressMutations()()
 	}
 	m.ks.Delete(db, slot, key)
-	if db == keyspace.Aside { // nobody hears of it
+	if db == keyspace.Aside { // Hidden metadata raises no events and is not in the feed.
 		m.mix(key)
 		Region{m}.noteAside(key)
 		return
 	}
 	m.modified(db, key)
-	m.changed-- // as in Redis, the passing of time is no change to save
+	m.changed-- // As in Redis, expiry does not count as an unsaved change.
 	m.Stats.Expired.Add(1)
 	if m.feed != nil {
 		m.feed.add(db, []byte("DEL"), key)

@@ -10,34 +10,37 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 )
 
-// feed collects what the entries that are applied did, as the commands that a
-// replica of Redis's kind is sent. The log won't do for that: its commands draw on the
-// entry's time and seed, and scripts run again on each replica. To send changed keys as a whole would
-// be right, too, but nothing that reads Redis's stream expects it, and a push would send the whole list.
+// feed collects the effects of applied entries, as the commands that a Redis replica would receive.
 //
-// A command that has changed something is its own effect, unless its handler says something else
-// (propagate), and each key that expires or is evicted is one. The feed exists
-// only while somebody listens on this node, is no part of the replicated state,
-// and changes nothing in what a command does.
+// The log cannot serve this purpose, because its commands depend on the entry's time and seed, and
+// its scripts run again on each replica. Sending whole changed keys would be correct, but no
+// consumer of a Redis replication stream expects that, and each push would send the entire list.
 //
-// A step of an entry (a command, a transaction, a script) that had several
-// effects stands between MULTI and EXEC, as in Redis 7.0.
+// A command that changed something is its own effect, unless its handler calls Propagate. Each
+// expired or evicted key is also an effect. If one operation (a command, transaction or script) has
+// several effects, they are wrapped in MULTI and EXEC, as in Redis 7.0.
+//
+// Commands that other servers may not understand are propagated as commands of Redis 7.0. Field
+// expiry uses those of Redis 7.4, which Valkey also has.
+//
+// The feed exists only while this node has a consumer for it. It is not replicated, and does not
+// change what a command does.
 type feed struct {
-	out     []byte // effects that nobody has taken yet
-	step    []byte // of the step that is running
-	effects int    // in step
-	db      int    // selected at the end of step; -1: none yet
-	moved   bool   // slots have come or gone, which is no command
-	whole   bool   // a command was about everything there is
-	timed   []byte // see Effects.Timed
+	out     []byte // The effects that have not been taken yet.
+	step    []byte // The effects of the running operation.
+	effects int    // The number of effects in step.
+	db      int    // The database selected at the end of step, or -1 for none.
+	moved   bool   // Slots were added or removed, which no command expresses.
+	whole   bool   // Effects.Whole
+	timed   []byte // Effects.Timed
 
-	tap  func(db int, args [][]byte) // hears of each effect, for other regions; may be nil
-	ends func()                      // and of the end of each step
-	mute bool                        // nobody else does
+	tap  func(db int, args [][]byte) // Receives each effect for other regions; may be nil.
+	ends func()                      // Called at the end of each operation; may be nil.
+	mute bool                        // Only tap consumes the effects.
 }
 
-// Record turns the recording of effects on or off for the entries to come. db is
-// the database that is selected where they will be read, -1 for none.
+// Record turns the recording of effects on or off for subsequent entries. db is the database that
+// the consumer has selected, or -1 for none.
 func (m *Machine) Record(on bool, db int) {
 	switch {
 	case !on:
@@ -49,16 +52,17 @@ func (m *Machine) Record(on bool, db int) {
 	}
 }
 
-// Effects are what TakeEffects returns.
+// Effects holds the recorded effects of one or more entries.
 type Effects struct {
-	Commands []byte // RESP; valid until the next entry is applied
-	DB       int    // the database selected at their end
-	Moved    bool   // the state has changed in a way that commands can't express
-	Whole    bool   // a command is about all there is (FLUSHALL), of this group only
-	Timed    []byte // a key of which fields expire now: older servers don't know the command; nil: there is none
+	Commands []byte // In RESP. Valid until the next entry is applied.
+	DB       int    // The database selected at the end of Commands.
+	Moved    bool   // The state changed in a way that commands cannot express.
+	Whole    bool   // A command without keys, such as FLUSHALL, ran. It covers only this shard.
+	Timed    []byte // The key of an HPEXPIREAT, which older servers do not know, or nil.
 }
 
-// Behind returns the commands for who has a database selected already.
+// Behind returns the commands for a consumer that has selected db, without a redundant first
+// SELECT.
 func (e *Effects) Behind(db int) []byte {
 	if db < 0 {
 		return e.Commands
@@ -66,8 +70,7 @@ func (e *Effects) Behind(db int) []byte {
 	return bytes.TrimPrefix(e.Commands, appendSelect(nil, db))
 }
 
-// TakeEffects returns the effects of the entries since the last call, nothing
-// if they aren't recorded.
+// TakeEffects returns the effects since the last call. They are empty if recording is off.
 func (m *Machine) TakeEffects() (e Effects) {
 	if f := m.feed; f != nil && !f.mute {
 		e = Effects{Commands: f.out, DB: f.db, Moved: f.moved, Whole: f.whole, Timed: f.timed}
@@ -79,20 +82,20 @@ func (m *Machine) TakeEffects() (e Effects) {
 	return e
 }
 
-// keepFeed is the size above which room for effects isn't kept.
+// keepFeed is the largest capacity, in bytes, at which a buffer for effects is reused.
 const keepFeed = 1 << 20
 
-// add notes an effect of the running step.
+// add records an effect of the running operation.
 func (f *feed) add(db int, args ...[]byte) {
 	if f.tap != nil {
-		f.tap(db, slices.Clone(args)) // else the words of all callers would be on the heap, with regions or without
+		f.tap(db, slices.Clone(args)) // Without the copy, every caller's args escape to the heap.
 	}
 	if f.mute {
 		return
 	}
 	if db != f.db {
 		if f.effects == 0 {
-			f.out = appendSelect(f.out, db) // before its MULTI
+			f.out = appendSelect(f.out, db) // The SELECT precedes the operation's MULTI.
 		} else {
 			f.step = appendSelect(f.step, db)
 		}
@@ -108,7 +111,7 @@ func (f *feed) add(db int, args ...[]byte) {
 	f.effects++
 }
 
-// end ends the running step.
+// end completes the running operation, and moves its effects to out.
 func (f *feed) end() {
 	if f.ends != nil {
 		f.ends()
@@ -126,21 +129,21 @@ func (f *feed) end() {
 	}
 }
 
-// back forgets what was added to the running step since old.
+// back discards the effects that the running operation has added since the copy old was made.
 func (f *feed) back(old *feed) {
 	f.out, f.step = f.out[:len(old.out)], f.step[:len(old.step)]
 	f.effects, f.db, f.moved, f.whole, f.timed = old.effects, old.db, old.moved, old.whole, old.timed
 }
 
-// endStep ends a step of an entry for the feed, if there is one.
+// endStep completes the running operation in the feed, if there is a feed.
 func (m *Machine) endStep() {
 	if m.feed != nil {
 		m.feed.end()
 	}
 }
 
-// changes counts what has changed in the running process but for keys that
-// expired, which are effects of their own.
+// changes returns the number of changes since the process started. It excludes expired keys, which
+// are separate effects.
 func (m *Machine) changes() int64 { return m.Stats.Changes.Load() + m.changed }
 
 // Constant words of propagated commands.
@@ -150,8 +153,8 @@ var (
 	wordSwapDB = []byte("SWAPDB")
 )
 
-// runWrite runs a write command and notes its effects: the command as the log
-// has it if it has changed anything and its handler hasn't said something else.
+// runWrite runs a write command and records its effects. Unless the handler propagates something
+// else, the effect of a command that changed data is its logged form.
 func (m *Machine) runWrite(c *frame, cmd *Command) {
 	if cmd.Options != nil && cmd.LaterOption(c.Args, m.runs) != nil {
 		c.Error(call.ErrSyntax)
@@ -180,8 +183,7 @@ func runFed(c *frame, cmd *Command) {
 		defer func() { m.region.said = false }()
 	}
 	before, effects := m.changes(), m.feed.effects
-	// The effects of a script are those of its commands; internal commands are
-	// none of Redis's.
+	// The effects of a script are those of its commands, and Redis does not know internal commands.
 	c.Propagated = cmd.RunsScript() || isInternal(cmd)
 	cmd.Write(&c.WriteCall)
 	if !c.Propagated && m.changes() != before {
@@ -196,18 +198,15 @@ func runFed(c *frame, cmd *Command) {
 	}
 }
 
-// What others can't read as it came is noted in words of Redis 7.0, and what that doesn't have, fields that expire, in those of 7.4, which Valkey
-// has, too: HSETEX came later, and neither of them restores what the other has dumped.
-
 func appendSelect(dst []byte, db int) []byte {
 	dst = redcon.AppendArray(dst, 2)
 	dst = redcon.AppendBulkString(dst, "SELECT")
 	return redcon.AppendBulkString(dst, strconv.Itoa(db))
 }
 
-// AppendEffect appends a command to effects that were taken from a machine, or
-// none, with the database db selected first where none is. It returns the one
-// that is selected then.
+// AppendEffect appends a command to the effects in dst, which may be empty. If selected is
+// negative, it first appends a SELECT of db. It also returns the database that is selected
+// afterwards.
 func AppendEffect(dst []byte, selected, db int, args ...[]byte) ([]byte, int) {
 	if selected < 0 {
 		dst, selected = appendSelect(dst, db), db

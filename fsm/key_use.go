@@ -6,24 +6,24 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Use is what a step does with a key.
+// Use describes how an operation uses a key.
 type Use struct {
-	Writes bool // it may change it
-	quiet  bool // it leaves alone what is known about the accesses to it
+	Writes bool // It may change the key.
+	quiet  bool // It leaves the key's access time and frequency unchanged.
 	value  valueUse
 }
 
-// valueUse is what a step has to do with the value that a key has before it.
+// valueUse describes how an operation uses the previous value of a key.
 type valueUse uint8
 
 const (
-	seesValue     valueUse = iota // or perhaps does
-	ignoresValue                  // it deletes or replaces it, or only asks whether the key exists, and until when
-	replacesValue                 // the same, and it certainly deletes or replaces it
+	seesValue     valueUse = iota // It may read the value.
+	ignoresValue                  // It may delete or replace it, or checks only existence or TTL.
+	replacesValue                 // It certainly deletes or replaces it, without reading it.
 )
 
-// Uses calls visit for each key that a step names, with what it does with it, and returns whether it is about others, too. Watched
-// keys are among them. A key may come twice.
+// Uses calls visit for each key that the operation names or watches, possibly more than once. The
+// result tells whether the operation also reaches other keys.
 func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 	if o.Watch != nil {
 		for k := range o.Watch.keys {
@@ -42,7 +42,7 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 	}
 	if carried, ok := o.carried(); ok {
 		for i := range carried {
-			r = max(r, carried[i].commandUses(ignoresValue, visit)) // they may have run before
+			r = max(r, carried[i].commandUses(ignoresValue, visit)) // They may have run before.
 		}
 		if name := onceName(o.Args); name != nil {
 			visit(keyspace.Aside, name, Use{Writes: true, quiet: true})
@@ -52,7 +52,7 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 	return max(r, o.commandUses(replacesValue, visit))
 }
 
-// commandUses is Uses for a step that is a command. To its keys' values it does no more than most.
+// commandUses is Uses for a single command. It reports no valueUse above most.
 func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use)) (r Reach) {
 	if o.Cmd.Reach != NamedKeys {
 		return o.Cmd.Reach
@@ -63,10 +63,10 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 	var buf [16]command.KeyUse
 	uses, ok := o.Cmd.AppendKeyUses(buf[:0], o.Args)
 	if len(uses) == 0 && len(o.Cmd.Keys) > 0 && o.Cmd.ACL&command.Scripting != 0 {
-		r = SeesAll // the script may use any key
+		r = SeesAll // The script may use any key.
 	}
 	if !ok && o.Cmd.Extract == nil {
-		return r // the command will say what is wrong with its arguments
+		return r // The handler will report the invalid arguments.
 	}
 	other := -1
 	if o.Cmd.TargetDB != nil {
@@ -75,7 +75,7 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 	changes := o.Cmd.Write != nil || o.Cmd.Logged != nil
 	for i, u := range uses {
 		db := o.DB
-		if other >= 0 && i == 1 { // where COPY puts it
+		if other >= 0 && i == 1 { // The destination of COPY.
 			db = other
 		}
 		writes := changes && (u.Flags&command.KeyRO == 0 || o.Cmd.ChangesReadKeys)

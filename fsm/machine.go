@@ -74,7 +74,7 @@ type entryState struct {
 	step   int         // The number of write commands so far.
 
 	// The primary puts these decisions into the entry as internal commands.
-	deny           int64         // Commands that need memory fail above this usage. Zero means never.
+	deny           int64         // If not zero, commands that need memory fail above this usage.
 	writeRefusal   WriteRefusal  // Why writes are refused.
 	entryNames     command.Names // The primary's renamed commands.
 	budget         scriptBudget  // The steps and memory that a script may use.
@@ -105,8 +105,8 @@ type processState struct {
 	// ScriptLog receives what scripts log, on the replica that answers. The levels range from
 	// redis.LOG_DEBUG (0) to redis.LOG_WARNING (3). It may be nil, and must not block.
 	ScriptLog func(level int, text string)
-	// Publish receives what scripts publish, on the replica that answers. It may be nil, and must not
-	// block.
+	// Publish receives what scripts publish, on the replica that answers. It may be nil, and must
+	// not block.
 	Publish func(shard bool, channel, payload []byte)
 
 	Stats *Stats
@@ -123,7 +123,7 @@ type processState struct {
 	room   func(int64) bool
 
 	commands    *security.Commands
-	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by their text.
+	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by text.
 	names       command.Names
 	renameSteps []Op // The internal commands that put names into an entry.
 
@@ -157,59 +157,66 @@ func newProcessState(o *Options) processState {
 // Options configure a machine.
 type Options struct {
 	Databases int
-	Cluster   bool // own no slot at first, and clients see slots
-	// Shard has the group own no slot at first although clients see none: it isn't the first of a server in plain mode.
+	Cluster   bool // Clients see hash slots, and the shard initially owns none.
+	// Shard makes the machine start without slots in plain mode. It is set for all shards but the
+	// first.
 	Shard bool
-	// Redirect appends the error reply for a command whose slot the group
-	// doesn't serve: -MOVED with the address known at the time. nil: Strayed.
+	// Redirect writes the error reply for a slot that the shard does not serve: -MOVED with the
+	// currently known address. If it is nil, the reply is Strayed.
 	Redirect func(reply *resp.Writer, slot uint16)
-	// Events becomes Machine.Events, Tracker gets the changed keys. Both may be nil.
-	// Listening is asked once an entry whether anybody hears events; nil: yes.
+	// Events becomes Machine.Events, and Tracker receives the changed keys. Both may be nil.
+	// Listening reports whether events have a subscriber, and Apply calls it at the start of each
+	// entry. If it is nil, a subscriber is assumed.
 	Events    func(class byte, event string, db int, key []byte)
 	Listening func() bool
 	Tracker   Tracker
 	// Messages, if set, is used instead of Events and Publish.
 	Messages Messages
-	// Skip are steps that panicked before and are left out.
+	// Skip lists the commands to skip because they panicked earlier.
 	Skip []Poison
-	// Memory says what may be used; nil: no limit.
+	// Memory holds the memory limit. Nil means no limit.
 	Memory *Memory
-	// Share returns what of l.Max, which is above 0, the data may take that take used bytes and are about to grow by
-	// growth; nil: all of it. Limit asks it, and Apply never does.
+	// Share returns the shard's share of l.Max, which is positive, if its data takes used bytes and
+	// is about to grow by growth. If it is nil, the shard may use all of l.Max. Limit calls it, but
+	// Apply never does.
 	Share func(l MemoryLimit, used, growth int64) MemoryLimit
 	// ScriptLog becomes Machine.ScriptLog.
 	ScriptLog func(level int, text string)
 	// Publish becomes Machine.Publish.
 	Publish func(shard bool, channel, payload []byte)
-	// Clock is read for Op.Took, in ns; nil: nothing is measured.
+	// Clock returns the time in nanoseconds, for Op.Took. If it is nil, nothing is measured.
 	Clock func() int64
 	// Micros returns the wall clock in Unix microseconds, for TIME in scripts that are not logged.
 	// If it is nil, they get the time of the read.
 	Micros func() int64
-	// Running are the scripts that run on the node; nil: the machine's own.
+	// Running tracks the node's running scripts. If it is nil, the machine creates its own.
 	Running *Running
-	// Brought are the scripts that clients bring to a replica; nil: the machine's own.
+	// Brought caches the scripts that clients load only on this replica. If it is nil, the machine
+	// creates its own.
 	Brought *BroughtScripts
-	// Loaded counts what Restore and Load have read; nil: nobody looks.
+	// Loaded counts what Restore and Load have read. It may be nil.
 	Loaded *LoadProgress
-	// Ahead decodes the records of a file ahead of who reads them, until done is called; nil:
-	// they are decoded when they are read.
+	// Ahead decodes the records of a file ahead of their reader, until done is called. If it is
+	// nil, they are decoded on demand.
 	Ahead func(*rdb.Decoder) (r Records, done func())
-	// Dumps says what the payloads of DUMP are like; nil: compressed, and as Valkey's where fields expire. In scripts they always are like
-	// that: what they write may depend on it.
+	// Dumps returns the format of DUMP payloads. If it is nil, they are compressed, and use
+	// Valkey's encoding for field expiry. Scripts always get that default, because their writes may
+	// depend on the payload.
 	Dumps func() rdb.Payload
-	// Level is that of the server while Load reads: what needs a higher one is refused. 0: nothing is.
+	// Level is the server's feature level. Load refuses data that needs a higher one. Zero disables
+	// the check.
 	Level rules.Level
-	// Tail says that Load may find something behind the file, which it leaves.
+	// Tail allows data after the end of the RDB file, which Load leaves unread.
 	Tail bool
-	// Room reports whether the process has room for so many bytes, and collects garbage if there is none without that; nil:
-	// there is always room. What is in the log runs whatever it says.
+	// Room reports whether the process can allocate the given number of bytes, and collects garbage
+	// first if necessary. Nil means that it always can. Committed commands run regardless.
 	Room func(bytes int64) bool
-	// Commands are all that rules of users can name; nil: the data commands.
+	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands
-	// AnyKey reports whether scripts of a cluster may use keys that they haven't declared, which other groups lend; nil: they may not.
+	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is
+	// nil, they may not.
 	AnyKey func() bool
-	// Names are those by which clients and scripts call commands on this node; nil: their own.
+	// Names holds the renamed commands of this node, for clients and scripts. It may be nil.
 	Names command.Names
 }
 
@@ -241,45 +248,45 @@ func (m *Machine) Index() uint64 { return m.index }
 // Level returns the highest feature level of any applied entry.
 func (m *Machine) Level() rules.Level { return m.level }
 
-// Now returns the machine's time: the largest of all applied entries.
+// Now returns the machine's time, which is the latest time of any applied entry.
 func (m *Machine) Now() int64 { return m.now }
 
-// Chain returns the rolling digest: replicas that applied the same index have
-// the same.
+// Chain returns the rolling digest. It is equal on all replicas at the same index.
 func (m *Machine) Chain() uint64 { return m.chain }
 
 // Keyspace returns the data, for reading.
 func (m *Machine) Keyspace() *keyspace.Keyspace { return m.ks }
 
-// Owned returns the slots the group serves, nil for all, and the epoch of that
-// decision.
+// Owned returns the slots that the shard serves, or nil for all, and the epoch of their last
+// change.
 func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 
-// TakeOver gives a machine that was just restored what belongs to this process
-// and not to the replicated state: the watches, the waiters, the hooks, the counters.
+// TakeOver passes the process-local state of old to m, which has just been restored: the watches,
+// blocked clients, hooks and counters.
 func (m *Machine) TakeOver(old *Machine) {
 	m.processState = old.processState
 	m.Waiting.watches, m.Waiting.waiters = old.Waiting.watches, old.Waiting.waiters
 	m.Scripting.countFunctions()
 	m.region.recent.Reset(m.index)
 	if old.Transfer.outgoing != nil {
-		old.Transfer.outgoing.lose() // it hasn't seen what has changed
+		old.Transfer.outgoing.lose() // The migration has missed the snapshot's changes.
 	}
 	if m.tracker != nil {
 		m.tracker.Replaced()
 	}
 }
 
-// Drop gives the memory of keys and values back. The machine is good for nothing afterwards, and
-// nobody may look at it but snapshots that are open: these keep it until the collector finds it.
+// Drop frees the memory of keys and values. The machine must not be used afterwards, except by
+// snapshots that are already open. If there are any, the garbage collector frees the memory later.
 func (m *Machine) Drop() { m.ks.Drop() }
 
-// serves reports whether the group serves the slot.
+// serves reports whether the shard serves the slot.
 func (m *Machine) serves(slot int) bool {
 	return m.owned == nil || slot < 0 || m.owned.Has(uint16(slot)) || planted.On(planted.SlotUnchecked)
 }
 
-// unserved returns a slot of a step's keys that the group doesn't serve, or -1. across are the slots if they are several.
+// unserved returns a slot of an operation's keys that the shard does not serve, or -1. across lists
+// the slots if there are several.
 func (m *Machine) unserved(slot int, across []uint16) int {
 	if !m.serves(slot) {
 		return slot
@@ -292,10 +299,9 @@ func (m *Machine) unserved(slot int, across []uint16) int {
 	return -1
 }
 
-// mix adds b to the rolling digest: XXH64 of b, then a step that can be undone,
-// so that what differs once differs for ever. It covers every byte of every entry
-// on every replica, and so had better be fast; against damage the log has a
-// checksum of its own.
+// mix adds the XXH64 hash of b to the rolling digest. The mixing step is invertible, so digests
+// that differ once stay different. It must be fast, because every replica hashes every byte of
+// every entry. The log has its own checksum against corruption.
 func (m *Machine) mix(b []byte) {
 	m.chain = bits.RotateLeft64(m.chain^xxhash.Sum64(b), 29) * 0x9e3779b97f4a7c15
 }

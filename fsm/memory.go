@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 )
 
-// Policy is what is evicted when memory is short: maxmemory-policy.
+// Policy is a value of maxmemory-policy. It selects the keys to evict when memory is short.
 type Policy uint8
 
 // The policies of Redis 7.0.
@@ -28,7 +28,7 @@ var policyNames = [...]string{"noeviction", "allkeys-lru", "allkeys-lfu", "allke
 // String returns the name that maxmemory-policy has for p.
 func (p Policy) String() string { return policyNames[p] }
 
-// PolicyNamed returns the policy of a name in lower case.
+// PolicyNamed returns the policy with the given lower-case name.
 func PolicyNamed(name string) (Policy, bool) {
 	for i, n := range policyNames {
 		if n == name {
@@ -44,39 +44,43 @@ func (p Policy) lfu() bool { return p == AllKeysLFU || p == VolatileLFU }
 // volatile reports whether only keys with an expiry are evicted.
 func (p Policy) volatile() bool { return p >= VolatileLRU }
 
-// MemoryLimit is what limits the use of memory on this node. It is no part
-// of the replicated state: the leader's is what counts, and what it decides by
-// it goes through the log.
+// MemoryLimit holds this node's memory settings. They are not replicated. Only the primary's
+// settings count, and the decisions that it bases on them go through the log.
 type MemoryLimit struct {
-	Max       int64 // bytes that the data may take: maxmemory, or a group's share of it (Machine.Limit); 0: no limit
+	Max       int64 // maxmemory in bytes, or a shard's share (Machine.Limit). Zero is no limit.
 	Policy    Policy
 	Samples   int // maxmemory-samples
 	Tenacity  int // maxmemory-eviction-tenacity, 0 to 100
 	LogFactor int // lfu-log-factor
 	DecayTime int // lfu-decay-time, minutes
 
-	ScriptSteps, ScriptBytes int64 // quorate-script-steps, quorate-script-memory; 0: the interpreter's own bounds
+	// ScriptSteps and ScriptBytes are quorate-script-steps and quorate-script-memory. Zero selects
+	// the interpreter's own limit.
+	ScriptSteps, ScriptBytes int64
 
-	// Elsewhere says that other replicas on the node have keys to evict: where this group has none, it refuses nothing.
+	// Elsewhere means that other replicas on the node have keys to evict, so this shard refuses no
+	// command even if it has none.
 	Elsewhere bool
-	// Others is how many bytes the other groups are to free for the growth that was asked about, and Least the score below which a key
-	// of this one stays, as theirs are better evicted. See Alone.
+	// Others is the number of bytes that the other shards should free for the requested growth.
+	// This shard keeps keys whose score is below Least, because the others have better candidates
+	// for eviction. See Alone.
 	Others int64
 	Least  uint64
-	// Ahead is how many bytes are to be free before somebody needs them: then nobody waits for other groups.
+	// Ahead is the number of bytes to free in advance, so that commands need not wait for other
+	// shards.
 	Ahead int64
 }
 
-// Alone has the group make room without the others.
+// Alone changes the limit so that the shard frees all the memory without the other shards.
 func (l *MemoryLimit) Alone() { l.Max, l.Others, l.Least = max(l.Max-l.Others, 1), 0, 0 }
 
-// Memory holds the limit in force for all groups of a node. Safe for concurrent use.
+// Memory holds the current limit for all shards of a node. It is safe for concurrent use.
 type Memory struct{ limit atomic.Pointer[MemoryLimit] }
 
 var defaultMemory = MemoryLimit{Samples: 5, Tenacity: 10, LogFactor: 10, DecayTime: 1}
 
-// Load returns the limit in force, which must not be changed: that of Redis's
-// defaults if none was stored.
+// Load returns the current limit, or Redis's defaults if none was stored. The caller must not
+// modify it.
 func (m *Memory) Load() *MemoryLimit {
 	if m == nil {
 		return &defaultMemory
@@ -87,15 +91,15 @@ func (m *Memory) Load() *MemoryLimit {
 	return &defaultMemory
 }
 
-// Store puts a limit in force.
+// Store sets the current limit.
 func (m *Memory) Store(l MemoryLimit) { m.limit.Store(&l) }
 
-// StartupMemory is what Used says of a group without data: about what its empty
-// dictionaries take. Redis counts something like it, too.
+// StartupMemory is what Used returns for an empty shard: roughly the size of its empty
+// dictionaries. Redis counts a similar overhead.
 const StartupMemory = 1 << 20
 
-// Used estimates the bytes of memory that the group's data take. Replicas that
-// have applied the same entries agree on it.
+// Used estimates the size of the shard's data in bytes. It is equal on replicas that have applied
+// the same entries.
 func (m *Machine) Used() int64 { return StartupMemory + m.ks.Used() }
 
 func accessAt(now int64, l *MemoryLimit) call.Access {
@@ -105,24 +109,24 @@ func accessAt(now int64, l *MemoryLimit) call.Access {
 	return call.Access{Clock: uint32(now/1000) & call.MaxClock}
 }
 
-// accessed sets what is known about the accesses to a key, for RESTORE: with an
-// LRU policy the seconds since the last one, with an LFU policy the counter.
-// A negative number is none. Redis 7.0's objectSetLRUOrLFU.
+// accessed sets a key's access counter under an LFU policy, and otherwise its idle time, for
+// RESTORE. It ignores a negative value.
+//
+// Source: objectSetLRUOrLFU in Redis 7.0.
 func (c *frame) accessed(key []byte, idleSeconds, frequency int64) {
 	if e := c.Peek(key); e != nil {
 		c.Access.Restore(e, idleSeconds, frequency)
 	}
 }
 
-// Full reports whether commands that may need memory are refused in the running
-// entry: the leader has found nothing to evict, and more is used than allowed.
+// Full reports whether the running entry refuses commands that may need memory, because the primary
+// found nothing to evict and usage exceeds the limit.
 func (m *Machine) Full() bool { return m.deny > 0 && m.Used() > m.deny }
 
-// refuses reports whether a step must not run because it may need memory.
+// refuses reports whether op must be refused for lack of memory.
 func (m *Machine) refuses(op *Op) bool { return m.Full() && m.needsMemory(op) && !m.inPlace(op) }
 
-// needsMemory reports whether a step may need memory, as far as its command says
-// or the flags of the script that it runs.
+// needsMemory reports whether op may need memory, according to the flags of its command or script.
 func (m *Machine) needsMemory(op *Op) bool {
 	if op.Cmd == nil || op.Cmd.Write == nil {
 		return false
@@ -137,7 +141,7 @@ func (m *Machine) refusesTx(tx []Op) bool {
 		return false
 	}
 	for i := range tx {
-		// Where keys are borrowed the value of one may be there or not: see had.
+		// A cross-shard transaction may have only a standIn for a value, so inPlace does not apply.
 		if m.needsMemory(&tx[i]) && (m.KeyLoans.step != nil || !m.inPlace(&tx[i])) {
 			return true
 		}
@@ -145,9 +149,9 @@ func (m *Machine) refusesTx(tx []Op) bool {
 	return false
 }
 
-// Limit returns the limit in force, with the share of maxmemory that the group's data may take at the moment if they
-// are about to grow by so many bytes. It depends on what else the node holds, so nothing that is applied may ask for it:
-// the leader decides by it what it puts into the log, and which reads it refuses.
+// Limit returns the current limit, with the share of maxmemory that the shard may use if its data
+// is about to grow by growth bytes. The share depends on the node's other data, so Apply must never
+// call it. The primary uses it to decide what to log and which reads to refuse.
 func (m *Machine) Limit(growth int64) MemoryLimit {
 	l := *m.memory.Load()
 	if l.Max > 0 && m.share != nil {
@@ -166,9 +170,9 @@ func (m *Machine) OutOfMemory() bool {
 	return m.Used() > l.Max && !l.Elsewhere
 }
 
-// Refused answers a unit that consists of nothing but commands which may need
-// memory, of slots that the group serves, and reports true; it has not run. Of
-// others it says false. The caller has found that the group is out of memory.
+// Refused answers a batch with OOM errors, without running it, and returns true if it consists only
+// of writes that may need memory, in slots that the shard serves. Otherwise it does nothing. The
+// caller has established that the shard is out of memory.
 func (m *Machine) Refused(u *Unit) bool {
 	for i := range u.Ops {
 		op := &u.Ops[i]

@@ -239,7 +239,7 @@ func intset(width int, numbers ...int64) string {
 	return string(out)
 }
 
-// lzfLiterals compresses by calling everything a literal and, at the end, a run.
+// lzfRun compresses by calling everything a literal and, at the end, a run.
 func (f *oldFile) lzfRun(c byte, n int) { // n from 10 to 264
 	f.WriteByte(0xc3)
 	f.length(5)

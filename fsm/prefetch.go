@@ -5,29 +5,28 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Where memory is much larger than the CPU's caches, a lookup is four or five
-// accesses, each of which waits for the one before. The lookups of different
-// commands don't depend on each other, so those of the commands to come are
-// begun together: their waits overlap. (Valkey 8 prefetches for the same reason.)
+// When the data is much larger than the CPU caches, a lookup takes four or five memory accesses,
+// each of which waits for the previous one. The lookups of different commands are independent, so
+// starting those of upcoming commands together overlaps the waits. Valkey 8 prefetches for the same
+// reason.
 const (
-	warmFrom  = 4  // commands from which that is worth it
-	warmSteps = 64 // at once: more push each other out
+	warmFrom  = 4  // Prefetching does not pay for fewer commands.
+	warmSteps = 64 // More commands at once would evict each other from the cache.
 )
 
-// warm brings the entries of a step's first key into the CPU's caches with the
-// warmer's others. It changes nothing that is replicated.
+// warm adds the first key of op to the keys that w prefetches. It changes no replicated state.
 func (m *Machine) warm(w *keyspace.Warmer, op *Op) {
-	// The commands that come in masses have their key first.
+	// The most frequent commands have their key as the first argument.
 	if op.Cmd != nil && len(op.Args) > 1 && op.Cmd.KeyIsFirst() {
 		slot := hashslot.Of(op.Args[1])
 		w.Add(m.ks.DB(op.DB), slot, op.Args[1])
 		if op.Slot == 0 {
-			op.Slot = int(slot) // see Op.slot
+			op.Slot = int(slot) // Op.slot then need not hash the key again.
 		}
 	}
 }
 
-// warmOps warms up for the first steps of ops.
+// warmOps prefetches keys for up to warmSteps operations at the start of ops.
 func (m *Machine) warmOps(ops []Op) {
 	if len(ops) < warmFrom {
 		return
@@ -39,8 +38,8 @@ func (m *Machine) warmOps(ops []Op) {
 	w.Finish()
 }
 
-// warmUnits warms up for the first units of an entry and returns how many: as many as have
-// warmSteps steps together.
+// warmUnits prefetches keys for the first batches, until they add up to warmSteps operations. It
+// returns the number of batches that it covered.
 func (m *Machine) warmUnits(units []*Unit) (n int) {
 	var w keyspace.Warmer
 	for steps := 0; n < len(units) && steps < warmSteps; n++ {
@@ -54,7 +53,7 @@ func (m *Machine) warmUnits(units []*Unit) (n int) {
 	return n
 }
 
-// warmText warms up for the first steps of an entry's text.
+// warmText prefetches keys for up to warmSteps operations that were parsed from an entry.
 func (m *Machine) warmText(steps []loggedOp) {
 	var w keyspace.Warmer
 	for i := range min(len(steps), warmSteps) {

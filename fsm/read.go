@@ -6,14 +6,17 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Read runs a unit that only reads, at the time now, and reports true if its
-// replies are good. False means that a key had expired by now but not by the
-// time the group has committed, or was not deleted yet (Unit.Sweep); nothing is
-// written, and the caller commits the time first: otherwise a later leader with a slower clock could show
-// the key again. Or it means that the unit has become one that writes, which the
-// caller commits (see unit.go). The caller has made sure that the state is recent enough.
+// Read runs a batch that only reads, at the time now. The caller must ensure that the state is
+// recent enough. Read returns false, and writes no replies, in two cases.
 //
-// A handler that panics has changed nothing: its unit is answered with errors.
+// First, a key has expired by now but not by the shard's committed time, or it still awaits
+// deletion and Unit.Sweep is set. The caller must commit the time first. Otherwise, a later primary
+// with a slower clock could revive the key.
+//
+// Second, the batch has become a write (see Unit.storeReads), which the caller must commit.
+//
+// A read handler that panics has changed nothing, so Read recovers and answers the batch with
+// errors.
 func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.read(u, now, seed, nil) }
 
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
@@ -23,7 +26,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	}
 	c := u.call
 	defer func() {
-		*c = frame{} // it knows the machine, which may be replaced
+		*c = frame{} // Do not retain the machine, which may be replaced.
 		if good {
 			u.held.notify()
 		}
@@ -64,7 +67,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			m.readOne(c, op, u)
 		}
 		if c.wanted.any() {
-			holder.kept = holder.kept[:kept] // the step runs again
+			holder.kept = holder.kept[:kept] // The operation will run again.
 		}
 		if u.steps != nil {
 			took.done(u.Ops[:i+1], i)
@@ -109,7 +112,7 @@ func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
 		return
 	}
 	if op.Cmd.Read != nil && op.Cmd.Flags.Has(command.DenyOOM) && m.OutOfMemory() {
-		c.Error(errOOM) // a write that only reads is refused by its flag, as in Redis
+		c.Error(errOOM) // As in Redis, the flag also applies to a write's read-only form.
 		return
 	}
 	if m.lacksRoom(op) {
@@ -156,17 +159,17 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
 				o.Cmd.Read(&c.ReadCall)
 			}
 			if c.wanted.any() {
-				c.wanted.answer(&c.Request, mark, errors) // that is the reply of the whole
+				c.wanted.answer(&c.Request, mark, errors) // This replaces the reply of EXEC.
 				return
 			}
 		}
 	}
 }
 
-// A client of a replica may not write. Its scripts may all the same call whatever they like, and only their writes fail, as
-// in Redis. So they run as reads: nothing of them gets into the log, and a script needs no trial first.
-
-// readOnly runs a command without a read for a client that may not write: a script.
+// readOnly runs a command that has no read handler, such as EVAL, for a client of a replica.
+//
+// Such a client may not write. As in Redis, it may still run any script, and only the script's
+// writes fail. The script therefore runs as a read. It is not logged, and needs no trial run.
 func (c *frame) readOnly(cmd *Command, u *Unit) {
 	if cmd.Local != nil && u.Stale {
 		cmd.Local(&c.ReadCall)
@@ -190,14 +193,15 @@ func (c *frame) readOnly(cmd *Command, u *Unit) {
 	u.loads = append(u.loads, a.load()...)
 }
 
-// Loads returns the steps that the leader should commit after a unit with ReadOnly: scripts for the cache.
+// Loads returns and clears the operations that the primary should commit after a ReadOnly batch.
+// They add the batch's scripts to the script cache.
 func (u *Unit) Loads() []Op {
 	loads := u.loads
 	u.loads = nil
 	return loads
 }
 
-// load returns the steps that put an attempt's scripts into the cache.
+// load returns the operations that add the attempt's scripts to the script cache.
 func (a *attempt) load() (loads []Op) {
 	for _, s := range a.loads.order {
 		loads = append(loads, Op{Cmd: writeNamed("SCRIPT LOAD"), Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), []byte(s.Body)}, Slot: -1})

@@ -8,20 +8,22 @@ import (
 	"github.com/quorate/quorate/internal/panics"
 )
 
-// Reads of large values in steps, which take the lock that Apply takes by themselves. A read holds the group's lock, and a write that waits for it holds up all
-// that come behind. So a read that would take long freezes its value (keyspace.Frozen) and gives the lock back. It gathers the
-// elements as they were a few at a time, with the lock, and does the rest without it. Reads that also look at other
-// keys can't, as these would change meanwhile.
+// This file reads large values incrementally.
+//
+// A read holds the shard's lock, and a write that waits for the lock delays all later commands. A
+// long read therefore freezes its value (keyspace.Frozen) and releases the lock. It then takes the
+// lock repeatedly to gather a few of the frozen elements, and does the remaining work without it. A
+// read that also uses other keys cannot do this, because they could change in between.
 
-// stepwise is what is left to do of a step of a unit.
+// stepwise is the unfinished part of an incremental read.
 type stepwise struct {
 	call.Steps
 	value *keyspace.Frozen
 	call  *frame
-	at    int // the step
+	at    int // The index of the read in Unit.Ops.
 }
 
-// gathered is how many calls of gather are made under one hold of the lock.
+// gathered is the number of calls to Steps.Gather per acquisition of the lock.
 const gathered = 16
 
 // InSteps leaves the rest of a read to Unit.Finish. The steps get a copy of the frame, because the
@@ -58,8 +60,9 @@ func thawValue(f *keyspace.Frozen) {
 	f.Thaw()
 }
 
-// Finish does what is left of a unit that Read has run with InSteps, without the group's lock, of which rlock is the half for
-// reading. Nothing may be left if nobody is going to call it.
+// Finish completes the incremental read, if any, that Read has left in a batch with InSteps. rlock
+// is the shard's read lock, which the caller must not hold. A caller that will not call Finish must
+// not set InSteps.
 func (u *Unit) Finish(rlock sync.Locker) {
 	s := u.steps
 	if s == nil {
@@ -110,7 +113,7 @@ func (u *Unit) gatherSteps(rlock sync.Locker) {
 	}
 }
 
-// dropSteps forgets what is left to do. The caller has the group's lock for reading.
+// dropSteps discards the unfinished read. The caller holds the shard's read lock.
 func (u *Unit) dropSteps() {
 	if u.steps != nil {
 		thawValue(u.steps.value)

@@ -11,31 +11,38 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Pieces are made of the effects that replicas of Redis's kind get (feed.go): at the other region they run on the very state on which they ran here. But that
-// region may have each slot in another group, at another moment. So an effect may look at one slot only, and those with keys in several are taken apart.
+// This file builds the deltas (pieces.Piece) that other regions receive, one per changed slot and
+// entry.
+//
+// If only one region writes, a delta consists of effects from the feed (feed.go), which the other
+// region runs on the same state as this one did. However, that region may keep each slot in a
+// different shard, and apply its deltas at a different time. An effect may therefore use only one
+// slot, and effects with keys in several slots are split. If several regions write, deltas are
+// built from mutation records instead (region_mutations.go).
 
-// largestPiece is the size above which a piece has no body, and so a value isn't even dumped.
+// largestPiece is the size above which a delta has no body. Larger values are not even serialized.
 const largestPiece = converge.LargestPiece
 
 // slotEffects are the effects of the running entry.
 type slotEffects struct {
 	all       []slotEffect
 	text      []byte
-	functions bool // they have changed, which is no slot's matter
-	step      int  // where those of the running step begin
-	sweeps    bool // that is about all keys
+	functions bool // The function libraries changed. They belong to no slot.
+	step      int  // The index in all of the running operation's first effect.
+	sweeps    bool // The running operation affects all keys.
 }
 
-// slotEffect is a command or a deed for one slot, in slotEffects.text. Without any text it says that something has happened that no command tells.
+// slotEffect locates a command or mutation record for one slot in slotEffects.text. An empty range
+// means that the slot changed in a way that no command describes.
 type slotEffect struct {
 	slot     uint16
 	from, to int
-	borrowed bool        // the key is, and the deed goes back with it
-	looks    bool        // it is a deed that may come to nothing
-	bond     pieces.Bond // see region_bonds.go
+	borrowed bool        // The key is another shard's, and the record returns with it.
+	looks    bool        // The record may result in no change.
+	bond     pieces.Bond // The transaction tag; see region_bonds.go.
 }
 
-// listen has the effects of the entry come here, if there are regions.
+// listen subscribes to the entry's effects if there are regions, and unsubscribes otherwise.
 func (r Region) listen() {
 	m := r.m
 	has := r.State().Has()
@@ -54,14 +61,14 @@ func (r Region) listen() {
 	}
 }
 
-// stamps reports whether a change of a key is one of this group's own.
+// stamps reports whether a change to the key is this shard's own, and so gets a timestamp here.
 func (r Region) stamps(db int, slot uint16, key []byte) bool {
 	m := r.m
 	held := m.serves(int(slot)) || m.Transfer.sealed != nil && m.Transfer.sealed.Has(slot)
 	return held && r.State().Has() && !m.streaming && !m.KeyLoans.step.has(db, key)
 }
 
-// note notes a command with a key of its slot.
+// note records a command as an effect on the slot of key.
 func (r Region) note(db int, key []byte, args ...[]byte) {
 	if slot := hashslot.Of(key); r.stamps(db, slot, key) {
 		r.m.region.effects.add(slot, db, args)
@@ -80,7 +87,7 @@ func (e *slotEffects) add(slot uint16, db int, args [][]byte) {
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text)})
 }
 
-// noteWhole notes a key as it is now.
+// noteWhole records the entire current state of a key as an effect.
 func (r Region) noteWhole(db int, key []byte) {
 	slot := hashslot.Of(key)
 	if !r.stamps(db, slot, key) {
@@ -94,7 +101,7 @@ func (r Region) noteWhole(db int, key []byte) {
 	r.m.region.effects.add(slot, db, h.op().Args)
 }
 
-// noteFlush notes that a database is about to be emptied.
+// noteFlush records that a database is about to be emptied.
 func (r Region) noteFlush(db int) {
 	if !r.State().Has() {
 		return
@@ -111,10 +118,10 @@ func (r Region) noteFlush(db int) {
 	}
 }
 
-// effect hears what a command has done, when it has.
+// effect receives each effect from the feed, after the change has been made.
 func (r Region) effect(db int, args [][]byte) {
 	cmd := findWrite(args)
-	if cmd == nil || r.m.streaming || r.m.region.said { // PUBLISH is none
+	if cmd == nil || r.m.streaming || r.m.region.said { // cmd is nil for PUBLISH.
 		return
 	}
 	var buf [16]int
@@ -146,7 +153,7 @@ func (r Region) effect(db int, args [][]byte) {
 func (r Region) keyless(cmd *Command) {
 	e := &r.m.region.effects
 	switch {
-	case cmd.Name == "FLUSHALL", cmd.Name == "FLUSHDB": // see noteFlush
+	case cmd.Name == "FLUSHALL", cmd.Name == "FLUSHDB": // See noteFlush.
 	case cmd.Group == "scripting":
 		e.functions = true
 	default: // SWAPDB
@@ -159,7 +166,8 @@ func (r Region) keyless(cmd *Command) {
 	}
 }
 
-// noteAside notes a change of what lies aside for clients: it travels like a key.
+// noteAside records a change to client data in the hidden metadata database. It is replicated like
+// any other key.
 func (r Region) noteAside(key []byte) {
 	switch {
 	case r.m.region.said:
@@ -170,12 +178,12 @@ func (r Region) noteAside(key []byte) {
 	}
 }
 
-// back forgets the effects behind the first so many.
+// back discards all but the first n effects, whose text has the given length.
 func (e *slotEffects) back(n, bytes int) {
 	e.all, e.text, e.step = e.all[:n], e.text[:bytes], min(e.step, n)
 }
 
-// makePieces gives each slot that the entry has changed a stamp.
+// makePieces builds a timestamped delta for each slot that the entry has changed.
 func (r Region) makePieces() {
 	m := r.m
 	e := &m.region.effects
@@ -213,7 +221,7 @@ func (r Region) makePieces() {
 	}
 }
 
-// stampEffects gives a piece its stamps where one region writes.
+// stampEffects sets the timestamps of a delta if only one region writes.
 func (r Region) stampEffects(p *pieces.Piece) {
 	var room [4]stamp.Seen
 	v := r.Vector(room[:0], p.Slot)

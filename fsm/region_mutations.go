@@ -8,10 +8,14 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Where several regions write, commands leave deeds (package converge). Most are read off their effects (feed.go), and what isn't known there has replaced its
-// keys, which is never wrong. A handler says them itself if it counts, or if its effect doesn't name what it has touched.
+// This file collects mutation records (converge.Deed), which commands produce if several regions
+// write.
+//
+// Most records are derived from a command's effects (feed.go). An effect without a rule of its own
+// counts as replacing its keys, which is always safe. A handler records its mutations itself if it
+// increments a counter, or if its effect does not name the changed elements.
 
-// suppressMutations has effects count for nothing until the function is called that it returns.
+// suppressMutations ignores effects until the returned function is called.
 func (r Region) suppressMutations() (again func()) {
 	part := &r.m.region
 	before := part.said
@@ -33,7 +37,8 @@ func (r Region) addRecord(slot uint16, db int, key []byte, deed converge.Deed, b
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text), borrowed: borrowed, looks: !deed.Writes()})
 }
 
-// recordBefore notes what a command may change of which its effects don't say how it was.
+// recordBefore runs before a write. It records the previous length of the command's lists, which
+// its effects do not reveal.
 func (r Region) recordBefore(c *frame, cmd *Command) {
 	if r.m.region.said = false; cmd.Group != "list" {
 		return
@@ -47,7 +52,7 @@ func (r Region) recordBefore(c *frame, cmd *Command) {
 	}
 }
 
-// effect is a propagated command. It implements Effect for the command's table entry.
+// effect is a propagated command. It implements call.Effect for the command's table entry.
 type effect struct {
 	region Region
 	cmd    *Command
@@ -85,17 +90,20 @@ func (e *effect) recordMutations(key []byte) {
 	}
 }
 
-// shares reports whether all regions may write a stream, and the running command is this region's.
+// shares reports whether all regions may write the stream at key, and the running command
+// originates in this region.
 func (r Region) shares(key []byte) bool {
 	return r.State().Merges() && !r.m.streaming && r.State().Homes.writer(key) == Everybody
 }
 
-// Deeds about borrowed keys go back with them, as a note. Else a count in a transaction over several groups would be a
-// new value for its lender, and lose against another region's.
+// In a cross-shard transaction, mutation records return to the participants with their keys, in a
+// note named deedsName. Otherwise, a participant would see an increment as a new value, which would
+// conflict with another region's increment instead of adding to it.
 
 const deedsName = "deeds"
 
-// attachMutations adds them to the keys that each lender gets.
+// attachMutations moves the records for other shards' keys into changed, which holds the write-back
+// for each participant.
 func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
 	e, texts := &r.m.region.effects, make([][]byte, len(changed))
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) bool {
@@ -114,7 +122,8 @@ func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
 	}
 }
 
-// acceptMutations notes the deeds that have come with the keys of a loan, before these get their values.
+// acceptMutations records the mutations that arrive with the write-back of lo. It must run before
+// the keys get their new values.
 func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
 	told := map[watchedKey]bool{}
 	isLent := func(db int, key []byte) bool {
@@ -140,7 +149,8 @@ func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
 	}
 }
 
-// wasRead reports whether a key that comes back changed without a deed is a stream whose groups have read, which is this region's own matter.
+// wasRead reports whether a key that returns changed, but without a mutation record, is a shared
+// stream. Its consumer groups have then read from it, which is local to this region.
 func (r Region) wasRead(h *HeldKey) bool {
 	shared := r.shares(h.Key)
 	e := r.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)

@@ -9,21 +9,22 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// What a client may do is decided before a command gets into a unit, but for the
-// commands that meet others or keys on their way: those that run scripts, and SORT
-// with BY or GET. They carry their user's rules, if these forbid anything, and the
-// log has them in front of the command, so that every replica decides the same
-// whatever users its node knows by then. Checks on the answering node alone would let others run what it refused, and
-// replicas that look the user up may know different revisions of the users:
+// This file checks ACL rules while a command runs.
 //
-//	#as = <rules>       in front of a command
-//	#as + <rules>       more of them: annotation lines are short
+// Permissions are normally checked before a command enters a batch. However, scripts, and SORT with
+// BY or GET, discover further commands or keys as they run. They carry their user's rules, unless
+// these allow everything. The log stores the rules before the command, so that all replicas decide
+// alike. If only the answering node checked, the others would run what it refused. If each replica
+// looked up the user, they might see different revisions.
+//
+//	#as = <rules>       precedes a command
+//	#as + <rules>       continues the rules, because annotation lines must be short
 
-// RunAs is the user for whom a step runs.
+// RunAs describes the user for whom an operation runs.
 type RunAs struct {
-	// Rules are what he may do, as security.Rules.Permissions writes it.
+	// Rules holds the user's permissions, in the format of security.Rules.Permissions.
 	Rules string
-	// Denied is called for what he may not do. Nil where nobody is answered.
+	// Denied is called for each denial. It is nil on replicas that do not answer the client.
 	Denied func(r security.Reason, object string)
 }
 
@@ -36,10 +37,10 @@ func (a *RunAs) notify(d security.Denial, spec *command.Spec, args [][]byte) {
 
 const (
 	asLine  = "#as"
-	asBytes = 800 // of rules in one line; Redis reads 1024 in all
+	asBytes = 800 // The bytes of rules per line. Redis reads lines of up to 1024 bytes.
 )
 
-// appendAs appends the lines of a step's user.
+// appendAs appends the #as lines for a.
 func appendAs(dst []byte, a *RunAs) []byte {
 	text := escapeAs(a.Rules)
 	for sign := " = "; ; sign = " + " {
@@ -96,11 +97,11 @@ func unescapeAs(text string) (string, error) {
 	return string(b), nil
 }
 
-// keepRules is how many users' compiled rules are kept.
+// keepRules is the maximum number of cached rule sets.
 const keepRules = 64
 
-// rulesOf returns the rules of a step's user. Those that this version can't read
-// allow nothing. It may be called by several readers at once.
+// rulesOf returns the parsed rules of a. Rules that this version cannot parse allow nothing. It is
+// safe for concurrent use.
 func (m *Machine) rulesOf(a *RunAs) *security.Rules {
 	known := m.rules.Load()
 	if known != nil {
@@ -154,8 +155,8 @@ func (h *scriptHost) checkUser(args [][]byte) (refused string) {
 	return errScriptUserCommand
 }
 
-// mayUser looks whether the script's user may run a command. What the rules can't
-// name is forbidden.
+// mayUser checks whether the script's user may run a command. A command that ACL rules cannot name
+// is denied.
 func (h *scriptHost) mayUser(args [][]byte) (security.Denial, *command.Spec) {
 	m := h.read.m
 	spec := m.commands.Find(args)
@@ -169,7 +170,7 @@ func (h *scriptHost) mayUser(args [][]byte) (security.Denial, *command.Spec) {
 	}
 	if spec.Extract != nil && h.wrongArity(spec, args) {
 		lenient := *spec
-		lenient.Extract = nil // the key specifications accept any number of arguments
+		lenient.Extract = nil // The key specifications accept any number of arguments.
 		spec = &lenient
 	}
 	return m.rulesOf(h.read.as).Check(spec, args, h.db), spec

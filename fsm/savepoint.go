@@ -10,26 +10,29 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// savepoint is what it takes to undo a step of an entry: a command or transaction that runs scripts, where these may want keys that aren't
-// here (undeclared_keys.go). All replicas undo the same. Each key is saved before the first command that may change it, and what others would hear
-// is held back until the step has come to its end.
+// savepoint holds what is needed to roll back a command or transaction whose scripts may need keys
+// that are not available here (undeclared_keys.go). All replicas roll back identically. Each key is
+// saved before the first command that may change it, and notifications are held back until the
+// operation ends.
 //
-// Of transactions that go together (lending_together.go), all behind one that wants keys are undone, too, and run meanwhile as if it had run: so each finds out what
-// it would want behind the others. If only the first one did, workers who take the next job off one list would get their turn one after the other.
+// If one of several batched cross-shard transactions (lending_together.go) lacks keys, the later
+// ones still run on its result, and are then rolled back too. Each thereby discovers the keys that
+// it needs after its predecessors. Otherwise, workers that take jobs from one list would advance
+// only one at a time.
 //
-// To refuse such a script at its first command would do for most. But then one that has written before would be half done, which no client of
-// Redis has ever seen.
+// Refusing the script at its first unavailable key would usually suffice. However, a script that
+// has already written would be left half done, which Redis clients do not expect.
 type savepoint struct {
 	wanted wantedKeys
 	keys   keyspace.Savepoint
-	held   attempt // what others are to hear
-	feed   feed    // as it was; only lengths count
+	held   attempt // The notifications that are held back.
+	feed   feed    // A copy of the feed. Only the lengths of its buffers are used.
 	pieces struct{ effects, bytes int }
 	stats  struct{ changed, hits, misses int64 }
-	lent   []bool // which of the borrowed keys had changed
+	lent   []bool // Which keys from other shards had already changed.
 }
 
-// modified holds back what watching and tracking clients learn of a changed key.
+// modified holds back the WATCH and tracking invalidations for a changed key.
 func (s *savepoint) modified(m *Machine, db int, key []byte) {
 	if watches := &m.Waiting.watches; watches.keys[watchedKey{db, string(key)}] != nil {
 		k, exists := watchedKey{db, string(key)}, m.ks.DB(db).Find(hashslot.Of(key), key) != nil
@@ -41,13 +44,13 @@ func (s *savepoint) modified(m *Machine, db int, key []byte) {
 	}
 }
 
-// reaches reports whether the step is a write that may use keys which it doesn't name.
+// reaches reports whether the operation is a write that may use keys that it does not name.
 func (o *Op) reaches() bool {
 	return o.runsScript() || o.Cmd != nil && o.looksUp() && o.storesResult()
 }
 
-// mayRollBack reports whether steps may have to be undone, because they reach for keys that may be
-// elsewhere or query the server.
+// mayRollBack reports whether the operations need a savepoint, because they may use unavailable
+// keys or query the server.
 func (m *Machine) mayRollBack(steps []Op) bool {
 	sc := &m.Scripting
 	if !m.runs.Has(rules.ScriptKeys) || sc.m.allShardsHeld {
@@ -55,7 +58,7 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 	}
 	for i := range steps {
 		if steps[i].Cmd == everywhereCommand && m.runs.Has(rules.WholeFlushes) {
-			return false // a flush cannot be undone, so keys of other shards are refused
+			return false // A flush cannot be undone, so keys of other shards are refused.
 		}
 		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i])) {
 			return true
@@ -64,7 +67,8 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 	return false
 }
 
-// runWithRollback runs a step that may have to be undone.
+// runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced
+// with a request for them, and it is rolled back, either at once or with its batch of transactions.
 func (m *Machine) runWithRollback(reply *resp.Writer, step func()) {
 	mark, errors := len(reply.Buf), reply.Errors
 	s := m.savepoint
@@ -81,7 +85,7 @@ func (m *Machine) runWithRollback(reply *resp.Writer, step func()) {
 			m.rollBack()
 		}
 	} else if step(); !s.wanted.any() {
-		return // join knows what that means
+		return // KeyLoans.join handles this case.
 	}
 	reply.Buf, reply.Errors = reply.Buf[:mark], errors
 	s.wanted.reply(reply)
@@ -109,7 +113,7 @@ func (m *Machine) beginSavepoint() *savepoint {
 // save saves the keys that a command is about to change.
 func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	if cmd.RunsScript() || cmd.Name == "ONCE" || !cmd.ArityOK(len(args)) {
-		return // its commands are saved one by one
+		return // Nested commands save their own keys.
 	}
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
@@ -119,7 +123,8 @@ func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	})
 }
 
-// rollBack makes everything what it was. Blocked clients look at the keys once more, which does no harm.
+// rollBack restores the state at the savepoint. Blocked clients still check the keys again, which
+// is harmless.
 func (m *Machine) rollBack() {
 	s := m.savepoint
 	m.savepoint = nil

@@ -9,20 +9,23 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Scripts call commands by the names that clients do: rename-command, which is a matter of a
-// node's configuration. What a script does must not depend on whose replica runs it, so the
-// leader says the names in every entry that runs scripts, as lines
+// This file controls which commands scripts can call, and implements DEBUG and PUBLISH for them.
 //
-//	#renamed <name> [<own name>]        without the second: no command has the name
+// Two settings of a node affect scripts. The directive rename-command applies to them as it does to
+// clients, and DEBUG SET-DISABLE-DENY-SCRIPTS lets them call commands that are flagged noscript. A
+// script must behave identically on all replicas, so the primary puts its settings into the entry,
+// before the commands (compare #maxmemory in evict.go):
 //
-// in front of the commands, and only scripts on the read path, which change nothing, look at
-// this node's own.
+//	#renamed <name> [<original>]    without <original>, no command has that name
+//	#letscripts
+//
+// Only scripts on the read path, which change nothing, use the local node's settings.
 
-// Renamed returns the steps that must come first in an entry with scripts to have this node's
-// names of commands in force there: none if it renames none.
+// Renamed returns the operations that apply this node's renamed commands, if any, to an entry with
+// scripts. They must come first in the entry.
 func (sc *Scripting) Renamed() []Op { return sc.m.renameSteps }
 
-// RunsScript reports whether a step of the unit runs a script that may write.
+// RunsScript reports whether the batch runs a script that may write.
 func (u *Unit) RunsScript() bool {
 	for i := range u.Ops {
 		if u.Ops[i].runsScript() {
@@ -57,7 +60,7 @@ func renamedSteps(names command.Names) []Op {
 func renamed(c *frame) {
 	called, err := unescapeAs(string(c.Args[1]))
 	if err != nil {
-		return // no name that a command could be called by
+		return // No command can have this name.
 	}
 	own := ""
 	if len(c.Args) > 2 {
@@ -69,8 +72,8 @@ func renamed(c *frame) {
 	c.m.entryNames[called] = own
 }
 
-// original puts the command's own name in the place of the one that the script calls it by.
-// False: it can't be called by that.
+// original replaces args[0] with the command's original name. It returns false if renaming has
+// disabled the name that the script used.
 func (h *scriptHost) original(args [][]byte) bool {
 	names := h.read.m.names
 	if h.write != nil {
@@ -83,17 +86,12 @@ func (h *scriptHost) original(args [][]byte) bool {
 	return !renamed || own != ""
 }
 
-// DEBUG SET-DISABLE-DENY-SCRIPTS lets scripts call commands that are not for
-// scripts. It is a switch of this process, but what a script does must not
-// depend on whose replica runs it. So the leader says it in every entry, as a
-// line "#letscripts" in front of the commands (compare #maxmemory in evict.go),
-// and only scripts on the read path, which change nothing, look at the switch.
-
-// LetScripts turns the switch on or off. Safe for concurrent use.
+// LetScripts sets whether scripts may call commands that are flagged noscript. It is safe for
+// concurrent use.
 func (sc *Scripting) LetScripts(on bool) { sc.m.letReads.Store(on) }
 
-// Let returns the steps that must come first in the next entry to have the switch
-// in force there: none if it is off.
+// Let returns the operations that apply LetScripts to the next entry, or nil if it is off. They
+// must come first in the entry.
 func (sc *Scripting) Let() []Op {
 	if !sc.m.letReads.Load() {
 		return nil
@@ -104,8 +102,8 @@ func (sc *Scripting) Let() []Op {
 // letScripts implements #letscripts.
 func letScripts(c *frame) { c.m.letScripts = true }
 
-// denies reports whether the command is not for scripts. Scripts never run
-// scripts, whatever the switch says: Redis crashes then.
+// denies reports whether scripts may not call a command with these flags. Even with LetScripts, a
+// script cannot run another script, which would crash Redis.
 func (h *scriptHost) denies(flags command.Flags, group string) bool {
 	if !flags.Has(command.NoScript) {
 		return false
@@ -115,8 +113,8 @@ func (h *scriptHost) denies(flags command.Flags, group string) bool {
 	return !let || group == "scripting"
 }
 
-// debugInScript is DEBUG in a script, as far as its answer is the same on all
-// replicas. Time stands still in scripts: SLEEP has nothing to wait for.
+// debugInScript implements the DEBUG subcommands whose reply is the same on all replicas. SLEEP
+// returns at once, because time does not advance in a script.
 func debugInScript(h *scriptHost, args [][]byte) {
 	switch {
 	case len(args) == 3 && call.IsWord(args[1], "PROTOCOL"):
@@ -128,16 +126,15 @@ func debugInScript(h *scriptHost, args [][]byte) {
 	}
 }
 
-// How many clients received a script's message is known only to the node that delivers it, and a
-// script could store that number. So the reply is 0 on every replica.
-
-// publish implements PUBLISH and SPUBLISH in a script.
+// publish implements PUBLISH and SPUBLISH in a script. The reply is always 0, because only the
+// delivering node knows the number of receivers, and the script could store that number.
 func (h *scriptHost) publish(shard bool, channel, payload []byte) {
 	h.reply.Int(0)
 	outletOf(h.read.m).message(h.read.holder(), shard, channel, payload)
 }
 
-// publishShard is SPUBLISH in a script: the channel's slot must be the group's.
+// publishShard implements SPUBLISH in a script. In cluster mode, the shard must serve the channel's
+// slot.
 func publishShard(h *scriptHost, args [][]byte) {
 	if h.read.m.slotted && !h.read.m.serves(int(hashslot.Of(args[1]))) {
 		h.reply.Error("ERR " + errScriptNonLocal)

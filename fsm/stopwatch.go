@@ -1,19 +1,18 @@
 package fsm
 
-// How long commands take, for the slow log. It is what Redis measures, the
-// execution alone: neither waiting for the quorum nor for others is in it. The
-// clock decides nothing that is replicated.
+// This file measures commands for the slow log. Like Redis, it measures only execution, not the
+// wait for a quorum or for other commands. The clock never affects replicated state.
 
-// lapOps is how many commands of a pipeline are measured together: a look at the
-// clock for each would cost a good part of what a small command does. They share
-// their time, so a slow one brings up to so many others into the slow log.
+// lapOps is the number of pipelined commands that are timed together, because reading the clock
+// costs a large fraction of a small command. Each of them reports the total time, so one slow
+// command also puts the others into the slow log.
 const lapOps = 16
 
-// Took returns how long the step took to execute, in ns, where the machine has a
-// clock and the step was answered here.
+// Took returns the operation's execution time in nanoseconds. It is set only if the machine has a
+// clock and this replica answered the operation.
 func (o *Op) Took() int64 { return o.took }
 
-// stopwatch measures steps that run one after the other.
+// stopwatch times consecutive operations.
 type stopwatch struct {
 	m     *Machine
 	start int64
@@ -28,7 +27,7 @@ func (m *Machine) startStopwatch() stopwatch {
 	return l
 }
 
-// done is called behind step i of ops.
+// done must be called after ops[i] has run.
 func (l *stopwatch) done(ops []Op, i int) {
 	if l.m.clock == nil || i-l.from < lapOps-1 && i < len(ops)-1 {
 		return

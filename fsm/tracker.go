@@ -15,7 +15,7 @@ type Tracker interface {
 	// Applied says that an entry has come to its end.
 	Applied()
 	// Missed says that a key that reader has read was changed before Tracker knew of it; nil: any may have been. The
-	// machine itself misses nothing: see node/forward/changes_heard.go.
+	// machine itself misses nothing: see node/forward/invalidations.go.
 	Missed(reader, client int64, key []byte)
 }
 

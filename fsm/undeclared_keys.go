@@ -12,26 +12,30 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A script may use keys that it hasn't declared. On a server with several groups another one may have them, or a transaction has borrowed
-// them. Then the script goes on as if there were no such keys, so that the others become known that it wants. All that it has done is taken
-// back (savepoint.go), and the reply names the keys: whoever has sent it sends it again with these (Op.Also), which other groups lend then.
+// This file handles scripts that use keys which they have not declared.
 //
-// The first choice was to try each script beforehand, on values that were copied: each call would have paid for the few that
-// want more than they say.
+// Such a key may belong to another shard, or be locked by a cross-shard transaction. The script
+// then continues as if the key did not exist, to reveal which other keys it needs. Its changes are
+// rolled back (savepoint.go), and the reply lists the keys. The sender retries with them in
+// Op.Also, and their shards lock and transfer them.
+//
+// The alternative is a trial run of every script on copied values. Every call would then pay for
+// the few that use undeclared keys.
 
-// wantedKeys are those that a script has used and that aren't here.
+// wantedKeys collects the keys that a script has used but that are not available here.
 type wantedKeys struct {
 	neededKeys
-	calls     int        // of commands, since the first of them
-	questions []Question // about all keys: see script_all.go
-	flushes   bool       // it calls FLUSHALL or FLUSHDB, for which all groups are held
+	calls     int        // The number of commands called since the first unavailable key.
+	questions []Question // Queries about all keys; see script_all.go.
+	flushes   bool       // The script calls FLUSHALL or FLUSHDB, which must pause all shards.
 
-	// Where all keys are here, it only collects calls of PUBSUB and COMMAND: see script_queries.go.
+	// queriesOnly is set if all keys are available. Only calls of PUBSUB and COMMAND are collected
+	// then; see script_queries.go.
 	queriesOnly bool
-	final       bool // the step can no longer be undone
+	final       bool // The operation can no longer be rolled back.
 }
 
-// A script that goes on without keys that it relies on may not come to an end.
+// These limits stop a script that continues without its keys, because it might never terminate.
 const (
 	maxWantedCalls = 100_000
 	maxWanted      = 100_000
@@ -39,7 +43,8 @@ const (
 
 func (w *wantedKeys) any() bool { return w != nil && (len(w.keys)+len(w.questions) > 0 || w.flushes) }
 
-// AnyKey returns the steps that must come first in an entry with scripts to have them use keys of other groups in a cluster: none if they may not.
+// AnyKey returns the operations that let an entry's scripts use keys of other shards in cluster
+// mode, or nil if that is not allowed. They must come first in the entry.
 func (sc *Scripting) AnyKey() []Op {
 	if !sc.m.slotted || sc.m.anyKeyHere == nil || !sc.m.anyKeyHere() {
 		return nil
@@ -50,7 +55,8 @@ func (sc *Scripting) AnyKey() []Op {
 // anyKey implements #anykey.
 func anyKey(c *frame) { c.m.undeclaredKeys = true }
 
-// spread reports whether scripts can find keys that they haven't declared elsewhere: in other groups, or lent to a transaction. writes says that they are in the log.
+// spread reports whether scripts can request undeclared keys that are in other shards or locked by
+// a transaction. writes is true for logged scripts.
 func (sc *Scripting) spread(writes bool) bool {
 	m := sc.m
 	if m.slotted && !(writes && m.undeclaredKeys || !writes && m.anyKeyHere != nil && m.anyKeyHere()) {
@@ -59,8 +65,9 @@ func (sc *Scripting) spread(writes bool) bool {
 	return (m.owned != nil && !m.owned.All() || m.KeyLoans.busy())
 }
 
-// lacking returns where keys are noted that the call needs and the group doesn't have; nil: it has to do with what is here. writes says that it is in the
-// log. What only reads is there on one replica alone, so that a transaction which writes can't be undone because of it.
+// lacking returns the collector for keys that the call needs but the shard lacks, or nil if the
+// call cannot request keys. writes is true if the call is logged. A read runs on only one replica,
+// so it must not cause the rollback of a transaction that writes.
 func lacking(c *frame, writes bool) *wantedKeys {
 	m := c.m
 	switch {
@@ -85,15 +92,16 @@ func (w *wantedKeys) forKeys() *wantedKeys {
 	return w
 }
 
-// wanted is lacking for what a script does.
+// wanted calls lacking for the script's commands.
 func (h *scriptHost) wanted() *wantedKeys {
-	if h.read.m.scratch != nil { // see beyond
+	if h.read.m.scratch != nil { // See scriptHost.beyond.
 		return nil
 	}
 	return lacking(h.read, h.write != nil)
 }
 
-// answer has the reply behind mark be what the call wants, if there is something.
+// answer replaces the reply that starts at mark with a request for what the call lacks, if
+// anything.
 func (w *wantedKeys) answer(c *Request, mark, errors int) {
 	if w.any() {
 		c.Buf, c.Errors = c.Buf[:min(mark, len(c.Buf))], errors
@@ -101,7 +109,7 @@ func (w *wantedKeys) answer(c *Request, mark, errors int) {
 	}
 }
 
-// here reports whether a key is where the call runs, and not lent to others.
+// here reports whether a key is available on this machine, and not locked by another transaction.
 func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 	m := l.m
 	if m.scratch != nil {
@@ -110,7 +118,8 @@ func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 	return m.KeyLoans.step.has(db, key) || m.serves(int(hashslot.Of(key))) && m.KeyLoans.LentTo(db, key, writes) == 0
 }
 
-// note notes which of a command's keys aren't here, and refuses it if the script had better end.
+// note collects a command's unavailable keys. It returns script.Abandon if the script has exceeded
+// maxWantedCalls or maxWanted.
 func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refused string) {
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
@@ -126,13 +135,13 @@ func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refu
 	return ""
 }
 
-// wantsPrefix begins the reply of a script that wants keys. No other reply does: see distinguish.
+// wantsPrefix starts the reply of a script that lacks keys, and no other reply; see distinguish.
 const wantsPrefix = "WANTS "
 
-// WantsStart is how a reply begins for which WantsOf is not nil.
+// WantsStart is the prefix of every reply for which WantsOf is not nil.
 const WantsStart = "-" + wantsPrefix
 
-// reply writes what the script wants.
+// reply writes the error that requests what the script lacks.
 func (w *wantedKeys) reply(to *resp.Writer) {
 	switch {
 	case to.Discard:
@@ -143,7 +152,8 @@ func (w *wantedKeys) reply(to *resp.Writer) {
 	}
 }
 
-// appendNeededKeys appends the number of keys, and of each the database, u8 1 if it may change, and its bytes.
+// appendNeededKeys appends the number of keys, and for each key its database, a byte that is 1 if
+// the key may change, and its name.
 func appendNeededKeys(dst []byte, keys []NeededKey) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(keys)))
 	for i := range keys {
@@ -153,13 +163,14 @@ func appendNeededKeys(dst []byte, keys []NeededKey) []byte {
 	return dst
 }
 
-// Wants is what a command or transaction wants that has changed nothing for want of it.
+// Wants lists what a command or transaction lacked. The operation has changed nothing.
 type Wants struct {
-	Keys      []NeededKey // besides those that it names
+	Keys      []NeededKey // In addition to the keys that it names.
 	Questions []Question
 }
 
-// WantsOf returns what a reply says that its step wants; nil: the step has run.
+// WantsOf decodes the request in a reply. It returns nil for an ordinary reply, which means that
+// the operation has run.
 func WantsOf(reply []byte) *Wants {
 	if !bytes.HasPrefix(reply, []byte("-"+wantsPrefix)) {
 		return nil
@@ -189,7 +200,8 @@ func (r *forwardReader) neededKeys() (keys []NeededKey) {
 	return keys
 }
 
-// distinguish makes sure that what a script replies of its own accord, behind mark, isn't taken for what it wants.
+// distinguish prefixes ERR to a script's own reply, which starts at mark, if it could be mistaken
+// for a request for keys.
 func distinguish(w *resp.Writer, mark int) {
 	if reply := w.Buf[min(mark, len(w.Buf)):]; bytes.HasPrefix(reply, []byte("-"+wantsPrefix)) {
 		text := bytes.Clone(reply[1:])

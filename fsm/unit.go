@@ -8,83 +8,83 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Unit is a run of commands from one session that goes to one group as one
-// piece and is answered as one piece.
+// Unit is a batch of consecutive commands from one session. It is sent to one shard and answered as
+// a whole.
 type Unit struct {
 	Ops []Op
 
-	// Reply takes the replies, in the order of Ops. Only one goroutine at a
-	// time writes to it: the session's own for a unit that only reads, the
-	// group's apply goroutine for a unit that is in an entry.
+	// Reply receives the replies, in the order of Ops. Only one goroutine writes to it at a time:
+	// the session's for a batch that only reads, or the shard's apply goroutine for a logged batch.
 	Reply *resp.Writer
 
-	// Client is the session's number, for Tracker; 0 is nobody's.
+	// Client is the session's ID, for Tracker. Zero means no client.
 	Client int64
 
-	// Stale says that the unit runs on whatever state the replica has and can't
-	// become an entry.
+	// Stale means that the batch runs on whatever state the replica has, and cannot be logged.
 	Stale bool
 
-	// ReadOnly says that the unit's client may not write, as it is connected to a replica: scripts run as reads, too, in
-	// which writes are refused. It can't become an entry.
+	// ReadOnly means that the client may not write, because it is connected to a replica. Its
+	// scripts run as reads, and their writes are refused. The batch cannot be logged.
 	ReadOnly bool
 
-	// Nearby says that the client has sent READONLY: it reads in this region also what has its home in another.
+	// Nearby means that the client has sent READONLY. It reads keys in this region even if their
+	// primary region is another one.
 	Nearby bool
 
-	// Sweep asks Read to report false for a key that has expired and is still
-	// there, though its expiry is committed: the caller then deletes it.
+	// Sweep makes Read return false for a key that still exists although its expiry time is
+	// committed. The caller then deletes the key.
 	Sweep bool
 
-	// Order says whether steps may run behind one that must run again. Stopped becomes true when an
-	// entry skips the rest of the unit for that reason.
+	// Order determines whether operations may run after one that must be retried. Stopped is set
+	// when an entry skips the rest of the batch for that reason.
 	Order   Order
 	Stopped bool
 
-	// Window limits how many steps are sent at once after steps were skipped; 0: no limit. It belongs
-	// to package forward, and lasts from one use of a session's unit to the next.
+	// Window limits how many operations are sent at once after some were skipped. Zero means no
+	// limit. It belongs to package forward, and persists when a session reuses the Unit.
 	Window int
 
-	// Held names the hold on the group's commands that this unit belongs to, and passes; 0: none. See package forward.
+	// Held identifies the pause of the shard that this batch belongs to and may bypass. Zero means
+	// none. See package forward.
 	Held uint64
 
-	// Waiter is set if the last step is a blocking command that may wait. If it
-	// finds nothing it writes no reply, and Waiter.Blocked says so.
+	// Waiter is set if the last operation is a command that may block. If it blocks, it writes no
+	// reply, and Waiter.Blocked reports that.
 	Waiter *Waiter
 
-	// Abandoned, if set, reports whether the client has closed its connection while the unit waited for long. Who has kept a unit waiting
-	// asks before it begins: nobody can hear the answer any more, and the client may have sent the commands again elsewhere. Safe for
-	// concurrent use.
+	// Abandoned, if set, reports whether the client disconnected while the batch was queued for a
+	// long time. Code that has delayed a batch checks it before running the batch, because nobody
+	// would get the reply, and the client may have retried elsewhere. It is safe for concurrent
+	// use.
 	Abandoned func() bool
 
-	// Flushed, if set, becomes true when a step has run FLUSHALL on the replica that
-	// answers the unit.
+	// Flushed, if not nil, is set when an operation runs FLUSHALL on the replica that answers.
 	Flushed *bool
 
-	// Seed, if not 0, is that of the random numbers of the unit's entry, by which others know it.
+	// Seed, if not zero, is the random seed of the batch's entry, and also identifies that entry.
 	Seed uint64
 
-	// Index is the log index of the entry that the unit was part of; 0: none.
+	// Index is the log index of the batch's entry, or zero if it was not logged.
 	Index uint64
 
-	// Room, if set, is how many bytes of replies Read writes before it leaves the steps that remain
-	// to another call. Ran is then how many steps have run; 0: all.
+	// Room, if set, is the number of reply bytes after which Read leaves the remaining operations
+	// to another call. Ran is then the number of operations that have run. Zero means all.
 	Room, Ran int
 
-	// Measure, if set, has Read leave out strings above so many bytes. Missing is then what was left out, and
-	// the replies are good for nothing.
+	// Measure, if set, makes Read omit strings beyond this number of bytes. Missing is the number
+	// of omitted bytes. If any are missing, the replies are unusable.
 	Measure, Missing int
 
-	// InSteps says that Finish is called when Read has run the unit, and the lock is given back.
+	// InSteps promises that the caller calls Finish after Read, once it has released the lock.
 	InSteps bool
 
-	steps *stepwise // what Finish has to do
-	call  *frame    // of Machine.Read, kept for the next
-	held  attempt   // events of Machine.Read that are held back
-	loads []Op      // see Loads
+	steps *stepwise // The work that is left for Finish.
+	call  *frame    // The frame of Machine.Read, kept for reuse.
+	held  attempt   // The events that Machine.Read holds back.
+	loads []Op      // See Loads.
 }
 
-// waiterOf returns the waiter of step i, or nil.
+// waiterOf returns the waiter of operation i, or nil.
 func (u *Unit) waiterOf(i int) *Waiter {
 	if i == len(u.Ops)-1 {
 		return u.Waiter
@@ -92,60 +92,62 @@ func (u *Unit) waiterOf(i int) *Waiter {
 	return nil
 }
 
-// Op is one step of a unit. Exactly one of Cmd, Tx and Raw is set.
+// Op is one operation of a batch. Exactly one of Cmd, Tx and Raw is set.
 type Op struct {
 	Cmd  *Command
-	Args [][]byte // owned by the session, unchanged until the unit is answered
-	Sent []byte   // the RESP array that Args were read from, likewise; nil: there is none, or Args say something else by now
+	Args [][]byte // Owned by the session, and unchanged until the batch is answered.
+	Sent []byte   // The RESP source of Args, owned likewise. Nil if absent or if Args changed.
 	DB   int
-	Slot int // hash slot of the command's or transaction's keys, or -1 if it has none
+	Slot int // The hash slot of the keys, or -1 if there are none.
 
-	// Across are the slots of the keys where these are several, which a group takes only from rules.CrossSlot on. Slot is one of them.
+	// Across lists the slots of the keys, including Slot, if there are several. It requires
+	// rules.CrossSlot.
 	Across []uint16
 
-	// Tx are the commands of a transaction; it runs as one piece or, if Watch
-	// doesn't hold, not at all. Its elements have Cmd or Raw set. A transaction
-	// with a Watch and a write is the first step of its unit, and its unit the
-	// first of its entry: what the proposer saw is then what it runs on.
+	// Tx holds the commands of a transaction, each with Cmd or Raw set. They run atomically, or not
+	// at all if Watch is invalidated. A transaction with a Watch and a write must be first in its
+	// batch, and the batch first in its entry, so that it runs on the state that the proposer
+	// checked.
 	Tx    []Op
 	Watch *Watch
 
-	// Also are keys that the command or transaction needs although it doesn't name them: its scripts have wanted them.
+	// Also lists the undeclared keys that the operation's scripts have requested.
 	Also []NeededKey
 
-	// Borrowed, if set, has the keys that other groups have lent to the command or transaction, which runs at its home. It is the only
-	// step of its unit, unless that is one of several clients: see Together.
+	// Borrowed, if set, holds the keys that participants have transferred to the coordinating shard
+	// for this operation. The operation is alone in its batch, unless the batch combines several
+	// clients; see Together.
 	Borrowed *Borrowed
 
-	// Before, if set, is called just before Cmd runs, at its place among the
-	// others and under the group's lock: CLIENT TRACKING notes what is read. It
-	// may be called again if the unit is run again.
+	// Before, if set, is called immediately before Cmd runs, under the shard's lock. CLIENT
+	// TRACKING uses it to record the keys that are read. It may be called again if the batch is
+	// retried.
 	Before func()
 
-	// Nested, if set, hears of the commands of a script that Cmd runs.
+	// Nested, if set, is notified of the commands that Cmd's script calls.
 	Nested *Nested
 
-	// Try says that Cmd runs a script that is worth trying as a read first. Steps
-	// like that share a unit with others that write only if all go into the log.
+	// Try means that Cmd runs a script that is worth trying as a read first. If the batch also has
+	// other writes, all of them are logged.
 	Try bool
 
-	// NoTouch says that the keys keep what is known about their accesses (CLIENT NO-TOUCH).
+	// NoTouch leaves the access time and frequency of the keys unchanged (CLIENT NO-TOUCH).
 	NoTouch bool
 
-	// RunAs is the user for whom Cmd runs, if it may meet commands or keys that are
-	// forbidden to him; nil: nothing is.
+	// RunAs is the user for whom Cmd runs, if it may encounter forbidden commands or keys. Nil
+	// means that everything is allowed.
 	RunAs *RunAs
 
-	took int64 // see Took
+	took int64 // See Took.
 
-	decided uint64 // the applied index on which the decision about Watch rests
+	decided uint64 // The applied index at which Watch was checked.
 
-	// Raw is a reply that is known already and only waits for its place: what
-	// a connection command inside MULTI answered.
+	// Raw is a reply that is already known and only needs to be written in position, such as that
+	// of a connection command inside MULTI.
 	Raw []byte
 }
 
-// Writes reports whether a command of the unit can change the state.
+// Writes reports whether a command of the batch can change the state.
 func (u *Unit) Writes() bool {
 	if u.ReadOnly {
 		return false
@@ -158,13 +160,13 @@ func (u *Unit) Writes() bool {
 	return false
 }
 
-// Internal reports whether the step is a decision of the leader, which no client can send.
+// Internal reports whether the operation is an internal command, which no client can send.
 func (o *Op) Internal() bool { return o.Cmd != nil && isInternal(o.Cmd) }
 
-// Writes reports whether the step can change the state.
+// Writes reports whether the operation can change the state.
 func (o *Op) Writes() bool {
 	if o.Borrowed != nil {
-		return true // at least that it has run
+		return true // The shard at least records that it has run.
 	}
 	if o.Cmd != nil {
 		return o.Cmd.Write != nil
@@ -177,8 +179,8 @@ func (o *Op) Writes() bool {
 	return false
 }
 
-// Scripts reports whether a step runs a script, ends one, or is about those that are known. What is cached and what runs belongs to
-// the replica that executed it.
+// Scripts reports whether the batch runs, kills or manages scripts. Cached and running scripts
+// belong to the replica that executed the command.
 func (u *Unit) Scripts() bool {
 	about := func(o Op) bool { return o.Cmd != nil && o.Cmd.ACL&command.Scripting != 0 }
 	for i := range u.Ops {
@@ -189,7 +191,7 @@ func (u *Unit) Scripts() bool {
 	return false
 }
 
-// Tracked reports whether somebody notes what the unit reads.
+// Tracked reports whether the batch's reads are recorded for client-side caching.
 func (u *Unit) Tracked() bool {
 	tracked := func(o Op) bool { return o.Before != nil || o.Nested != nil && o.Nested.Remembers }
 	for i := range u.Ops {
@@ -200,8 +202,8 @@ func (u *Unit) Tracked() bool {
 	return false
 }
 
-// Watched reports whether the unit begins with a transaction that writes and
-// has watched keys, and returns its watch.
+// Watched returns the watch of the batch's first operation, if that is a transaction that writes
+// and has watched keys.
 func (u *Unit) Watched() (*Watch, bool) {
 	if len(u.Ops) == 0 || u.Ops[0].Watch == nil || !u.Ops[0].Writes() {
 		return nil, false
@@ -209,20 +211,16 @@ func (u *Unit) Watched() (*Watch, bool) {
 	return u.Ops[0].Watch, true
 }
 
-// PFCOUNT is a read for clients and for a follower's stale reads, but Redis keeps
-// the estimate in the value, where GET shows it. A replica can't do that by
-// itself: values would differ. So a read like that has a second form, a write
-// under the same name (Command.Logged), and
+// storeReads replaces each eligible read with its logged form, and reports whether there was any.
 //
-//   - within an entry the write runs, on every replica;
-//   - a unit that only reads runs the read; if that finds something to store,
-//     the unit becomes an entry;
-//   - a stale read answers the same without storing anything, and so does a
-//     transaction with a watch that only reads, unless it is alone in its unit
-//     (as sessions make them): one that writes must be the first step of its entry.
-
-// storeReads puts the writing form in the place of every read of the unit that
-// has one and may use it. It reports whether there was any.
+// PFCOUNT is a read, but Redis caches the estimate in the value, where GET reveals it. One replica
+// cannot do that alone, or the values would diverge. Such a read therefore has a second form, a
+// write of the same name (Command.Logged). Within an entry, every replica runs the write. A batch
+// that only reads runs the read, and becomes an entry if there is something to store.
+//
+// A stale read gives the same reply without storing anything. So does a read-only transaction with
+// a watch, because as a write it would have to be first in its entry. The exception is a
+// transaction that is alone in its batch, which is how sessions send them.
 func (u *Unit) storeReads() (found bool) {
 	for i := range u.Ops {
 		op := &u.Ops[i]
@@ -249,15 +247,13 @@ func (o *Op) storeRead() bool {
 	return true
 }
 
-// Nodes of two releases work in one cluster, and the older ones must be able to apply every entry. So a command, or an
-// option of one, that came later than the first release has the feature level from which all nodes know it, and the
-// program sees to the rest:
+// CheckLevel returns an error if an operation of the batch needs a feature level above at.
 //
-//   - Sessions refuse it below that level, and a group lets no entry have it (CheckLevel).
-//   - A script finds below that level what it would find on an older node: no such command, or a syntax error.
-//   - So does an entry that an older node has written, which doesn't know the option and hence logs it unseen.
-
-// CheckLevel returns an error if a step of the unit needs a higher feature level than at.
+// A cluster may mix two releases, and the older nodes must be able to apply every entry. Each
+// command or option that was added after the first release therefore has a feature level. Below
+// that level, sessions refuse it, and shards use CheckLevel to keep it out of the log. A script
+// gets what it would get on an older node: an unknown command or a syntax error. So does an entry
+// from an older node, which logs the option without recognizing it.
 func (u *Unit) CheckLevel(at rules.Level) error { return checkLevels(u.Ops, at) }
 
 func checkLevels(ops []Op, at rules.Level) error {
@@ -284,7 +280,8 @@ func checkLevels(ops []Op, at rules.Level) error {
 	return nil
 }
 
-// Known returns the steps that nodes of a level can apply. It is for what a leader adds to an entry by itself.
+// Known filters steps in place, and keeps those that nodes at the given level can apply. It is for
+// the internal commands that a primary adds to an entry.
 func Known(steps []Op, at rules.Level) []Op {
 	known := steps[:0]
 	for _, s := range steps {

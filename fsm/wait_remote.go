@@ -6,21 +6,27 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A command that is blocked on keys of several groups runs elsewhere (node/lending), but has its place among those who wait for the keys here: all
-// are served in the order in which they came, whichever nodes they are at. When it is its turn it hears of that, and those behind it wait until
-// its watch is gone: it has been served, or there was nothing for it.
+// This file handles blocked commands that run somewhere else.
+//
+// A command that blocks on keys of several shards runs in node/lending, but has a Place in this
+// shard's queues. Clients are thus served in order of arrival, whichever node they use. The command
+// is notified when its turn comes. Later waiters then wait until its watch is removed, which means
+// that it was served or found nothing.
+//
+// A command can also wait entirely on another node; see Waiter.Elsewhere.
 
-// Place is that of a command which takes elements.
+// Place is the queue position of a remote command that removes elements.
 type Place struct {
-	At     int64 // when it came, Unix ms
-	Client int64 // as in Waiter
+	At     int64 // The arrival time, in Unix milliseconds.
+	Client int64 // Waiter.Client
 	Kind   keyspace.Kind
 
-	// Turn is called when it is the command's turn at a key, once, under a lock.
+	// Turn is called once, under a lock, when the command's turn comes at a key.
 	Turn func(key string)
 }
 
-// Place returns the place of a command that came at a time in Unix ms; nil: it takes nothing from others.
+// Place returns the queue position for a command that arrived at the given Unix time in
+// milliseconds. It returns nil if the command does not compete with others for elements.
 func (b *Blocked) Place(at, client int64) *Place {
 	if b.wait.Kind != keyspace.KindList && b.wait.Kind != keyspace.KindZSet {
 		return nil
@@ -28,7 +34,8 @@ func (b *Blocked) Place(at, client int64) *Place {
 	return &Place{At: at, Client: client, Kind: b.wait.Kind}
 }
 
-// At returns the step that looks at one of the keys only, as a waiter is served with the key that was changed.
+// At returns the operation restricted to one key, because a waiter is served from the key that
+// changed.
 func (b *Blocked) At(key string) Op {
 	op := b.Op
 	if b.wait.Only != nil {
@@ -37,7 +44,8 @@ func (b *Blocked) At(key string) Op {
 	return op
 }
 
-// LineUp gives a watch with a Place that among the waiters for its keys. From then on it doesn't break because these change.
+// LineUp adds a watch that has a Place to the queues of its keys. From then on, changes to these
+// keys do not invalidate the watch.
 func (wt *WaitingClients) LineUp(w *Watch) { wt.waiters.lineUp(w) }
 
 func (s *Waiters) lineUp(w *Watch) {
@@ -46,13 +54,14 @@ func (s *Waiters) lineUp(w *Watch) {
 	w.waiter = &Waiter{Client: w.Place.Client, set: s, at: w.Place.At, wait: Wait{Kind: w.Place.Kind}, cmd: placeCommand, state: stateWaiting, turn: w.Place.Turn}
 	for k := range w.keys {
 		s.enqueue(w.waiter, k)
-		s.mark(k) // there may be something already, for which others have their turn before
+		s.mark(k) // The key may already have elements. Earlier waiters get them first.
 	}
 	s.n.Add(1)
 	s.update()
 }
 
-// called reports whether it is the turn of a command that runs elsewhere and stands first among the waiters for a key, and says so to it.
+// called reports whether it is the turn of a remote command that is first in a key's queue. It
+// notifies the command when the turn begins.
 func (w *Waiter) called(k watchedKey, e *keyspace.Entry, now int64) bool {
 	if w.state == stateWaiting && canServe(&w.wait, k.key, e, now) {
 		w.state = stateServing
@@ -61,7 +70,7 @@ func (w *Waiter) called(k watchedKey, e *keyspace.Entry, now int64) bool {
 	return w.state == stateServing
 }
 
-// call calls the first waiter for a key, if its command runs elsewhere.
+// call notifies the first waiter for a key, if it is a remote command that can be served.
 func (s *Waiters) call(k watchedKey, e *keyspace.Entry, now int64) {
 	if queue := s.keys[k]; queue != nil {
 		if w := queue.Front().Value.(*Waiter); w.turn != nil {
@@ -70,10 +79,10 @@ func (s *Waiters) call(k watchedKey, e *keyspace.Entry, now int64) {
 	}
 }
 
-// placeCommand stands for the command, which is known only where it runs.
+// placeCommand is a placeholder for the remote command, which is known only where it runs.
 var placeCommand = &Command{}
 
-// leave takes the place away, and has those behind it looked at.
+// leave removes a remote command from its queues, and marks its keys for the next waiters.
 func (s *Waiters) leave(w *Waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,8 +95,9 @@ func (s *Waiters) leave(w *Waiter) {
 	s.update()
 }
 
-// Elsewhere makes the waiter one whose command waits on another node, which alone knows whether it is being served.
-// So it can't be ended here: end passes on that it should, under a lock, and must not block. Finish ends it.
+// Elsewhere marks the command as waiting on another node. Only that node knows whether the command
+// is being served, so a request to end the wait is passed to end, which runs under a lock and must
+// not block. Only Finish ends the wait.
 func (w *Waiter) Elsewhere(slot int, timeout int64, end func(End)) {
 	w.set = &Waiters{}
 	w.set.n.Store(1)
@@ -97,7 +107,8 @@ func (w *Waiter) Elsewhere(slot int, timeout int64, end func(End)) {
 // IsElsewhere reports whether the command waits on another node.
 func (w *Waiter) IsElsewhere() bool { return w.elsewhere != nil }
 
-// Finish ends a wait of Elsewhere: with the reply and the index of the entry, if it was served, or with an error.
+// Finish ends a wait that Elsewhere began, either with the reply and the index of the entry that
+// served the command, or with an error.
 func (w *Waiter) Finish(e End, reply []byte, index uint64, err error) {
 	w.set.mu.Lock()
 	defer w.set.mu.Unlock()

@@ -10,18 +10,18 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// WaitingClients are clients that wait for a key, and connections that watch one.
+// WaitingClients tracks the clients that are blocked on keys or watch them.
 type WaitingClients struct {
 	m       *Machine
 	waiters *Waiters
 	watches Watches
 }
 
-// Waiters returns the blocking commands that wait.
+// Waiters returns the blocked commands.
 func (wt *WaitingClients) Waiters() *Waiters { return wt.waiters }
 
-// settle registers the command if it wants to wait. One that has waited before
-// keeps its place: its key has lost again what it had.
+// settle registers the command as a waiter if it has blocked. A retried command that found its key
+// empty again keeps its position in the queue.
 func (wt *WaitingClients) settle(c *frame, cmd *Command) {
 	w := c.waiter
 	if w == nil {
@@ -36,17 +36,17 @@ func (wt *WaitingClients) settle(c *frame, cmd *Command) {
 	}
 }
 
-// Park registers the waiter of a unit whose only step is a blocking command
-// that finds none of its keys, and reports true. So it need not be logged that
-// nothing happened. The caller makes sure, before or after, that the state is
-// recent enough. Safe beside reads.
+// Park registers the batch's waiter and returns true if the only operation is a blocking command
+// none of whose keys exist. This avoids a log entry that would change nothing. The caller must
+// confirm, before or afterwards, that the state is recent enough. Park may run concurrently with
+// reads.
 func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 	op := &u.Ops[0]
 	if u.Waiter == nil || len(u.Ops) != 1 || op.Cmd == nil || op.Cmd.Wait == nil || wt.m.unserved(op.slot(wt.m), op.Across) >= 0 {
 		return false
 	}
 	reply := *u.Reply
-	reply.Discard = true // what is wrong with the arguments, its handler says
+	reply.Discard = true // The handler reports invalid arguments later.
 	var c frame
 	c.bind(wt.m, max(now, wt.m.now), &reply)
 	c.Args, c.DB, c.across, c.waiter = op.Args, op.DB, op.Across, u.Waiter
@@ -63,8 +63,8 @@ func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 	return true
 }
 
-// review runs after an entry: of the keys that were touched it keeps those that have something for somebody, and it sends
-// away those who wait for slots that the group has lost.
+// review runs after each entry. It redirects the waiters whose slots the shard has lost, and keeps
+// only those changed keys marked as ready that concern a waiter.
 func (wt *WaitingClients) review() {
 	s := wt.waiters
 	if s.n.Load() == 0 && !s.due.Load() {
@@ -76,7 +76,7 @@ func (wt *WaitingClients) review() {
 		s.moved = false
 		for _, w := range s.all() {
 			if w.turn != nil {
-				continue // its watch breaks
+				continue // Its watch is invalidated instead.
 			}
 			w.locate()
 			slot := wt.m.unserved(w.slot, w.slots)
@@ -84,7 +84,7 @@ func (wt *WaitingClients) review() {
 				continue
 			}
 			if wt.m.Transfer.sealed != nil && wt.m.Transfer.sealed.Has(uint16(slot)) {
-				s.moved = true // it goes on waiting until the slot has an owner again
+				s.moved = true // It waits until the slot has an owner again.
 			} else {
 				wt.m.redirect(&w.reply, uint16(slot))
 				s.finish(w, Served, nil)
@@ -93,9 +93,10 @@ func (wt *WaitingClients) review() {
 	}
 	kept := s.ready[:0]
 	for _, k := range s.ready {
-		if !wt.m.KeyLoans.lentEntry(k.db, k.key) && concerns(s.keys[k], k.key, wt.valueAt(k, wt.m.now), wt.m.now) { // one that is lent comes back
+		// A key that a cross-shard transaction has locked is checked again when it returns.
+		if !wt.m.KeyLoans.lentEntry(k.db, k.key) && concerns(s.keys[k], k.key, wt.valueAt(k, wt.m.now), wt.m.now) {
 			kept = append(kept, k)
-			s.call(k, wt.valueAt(k, wt.m.now), wt.m.now) // before whoever has changed it goes on
+			s.call(k, wt.valueAt(k, wt.m.now), wt.m.now) // Before the writing client continues.
 		} else {
 			delete(s.marked, k)
 		}
@@ -104,7 +105,8 @@ func (wt *WaitingClients) review() {
 	s.update()
 }
 
-// valueAt returns the entry of a key, nil if it is missing or expired. Called with waiters.mu held.
+// valueAt returns the entry of a key, or nil if it is missing or has expired. The caller holds
+// waiters.mu.
 func (wt *WaitingClients) valueAt(k watchedKey, now int64) *keyspace.Entry {
 	key := []byte(k.key)
 	e := wt.m.ks.DB(k.db).Find(hashslot.Of(key), key)
@@ -115,7 +117,7 @@ func (wt *WaitingClients) valueAt(k watchedKey, now int64) *keyspace.Entry {
 	return e
 }
 
-// concerns reports whether what is at a key is something for a waiter.
+// concerns reports whether the key's entry e can serve a waiter in the queue, or ends its wait.
 func concerns(queue *list.List, key string, e *keyspace.Entry, now int64) bool {
 	if queue == nil {
 		return false
@@ -128,17 +130,18 @@ func concerns(queue *list.List, key string, e *keyspace.Entry, now int64) bool {
 	return false
 }
 
-// canServe reports whether the value at a key, nil for none, has something for the command now.
+// canServe reports whether the key's entry e, which may be nil, can serve the command now.
 func canServe(w *Wait, key string, e *keyspace.Entry, now int64) bool {
 	return e != nil && e.Kind() == w.Kind && (w.Has == nil || w.Has(key, e) || w.Due != nil && w.Due(e, now) <= now)
 }
 
-// endsWait reports whether the command can't go on waiting with this at one of its keys.
+// endsWait reports whether the command must stop waiting because one of its keys now has the entry
+// e.
 func endsWait(w *Wait, e *keyspace.Entry) bool {
 	return w.Gone != nil && (e == nil || e.Kind() != w.Kind)
 }
 
-// waitError returns the error reply with which the command would end at this key if it came now, or "".
+// waitError returns the error that the command would get for this key if it arrived now, or "".
 func waitError(w *Wait, key string, e *keyspace.Entry) string {
 	switch {
 	case w.Gone == nil:
@@ -149,10 +152,10 @@ func waitError(w *Wait, key string, e *keyspace.Entry) string {
 	return w.Gone(key, e)
 }
 
-// Claim takes waiters for which there is something, up to limit, in the order
-// in which their keys were changed and they came: the units run their commands
-// again, each on the one key. A claimed waiter is out of its session's
-// hands until Deliver says what came of it. Safe beside reads.
+// Claim takes up to limit waiters that can be served, ordered by when their keys changed and then
+// by arrival. It returns batches that retry each command on the one ready key. A session has no
+// control over a claimed waiter until Deliver reports the result. Claim may run concurrently with
+// reads.
 func (wt *WaitingClients) Claim(now int64, limit int) []*Unit {
 	s := wt.waiters
 	s.mu.Lock()
@@ -185,12 +188,13 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 		switch {
 		case w.turn != nil:
 			if w.called(k, e, now) {
-				return units // those behind it wait for what it does
+				return units // Later waiters wait for the remote command's outcome.
 			}
 		case w.state != stateWaiting:
 			w.missed = append(w.missed, k)
 		case endsWait(&w.wait, e):
-			for _, k := range w.keys { // the first in the client's order counts, also if it isn't the one that is lost
+			// The first error in argument order counts, even if it is for another key.
+			for _, k := range w.keys {
 				if text := waitError(&w.wait, k.key, wt.valueAt(k, now)); text != "" {
 					w.reply.Error(text)
 					break
@@ -218,8 +222,9 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 	return units
 }
 
-// ComeDue looks for waiters for whom time alone brings something: pending entries of a stream that wait for too long. It reports whether
-// there is one by now, whom Claim takes then, and else when to look again (Unix ms). Safe beside reads.
+// ComeDue finds waiters that become ready through time alone, because pending stream entries have
+// been idle long enough. It reports whether any is ready for Claim, and otherwise when to check
+// again, in Unix milliseconds. It may run concurrently with reads.
 func (wt *WaitingClients) ComeDue(now int64) (come bool, next int64) {
 	s := wt.waiters
 	next = math.MaxInt64
@@ -246,7 +251,8 @@ func (wt *WaitingClients) ComeDue(now int64) (come bool, next int64) {
 	return come, next
 }
 
-// needsLent reports whether a waiter that could be served with what is at a key would change another one that is lent: BLMOVE.
+// needsLent reports whether serving w from k needs another key that a cross-shard transaction has
+// locked, such as the destination of BLMOVE.
 func (wt *WaitingClients) needsLent(w *Waiter, k watchedKey) (lent bool) {
 	if wt.m.KeyLoans.Open() == 0 {
 		return false
@@ -256,14 +262,14 @@ func (wt *WaitingClients) needsLent(w *Waiter, k watchedKey) (lent bool) {
 	return lent
 }
 
-// serve returns the unit of a waiter that is going to be served with what is at a key.
+// serve marks w as being served from k, and returns its batch.
 func (s *Waiters) serve(w *Waiter, k watchedKey) *Unit {
 	w.state, w.on, w.missed = stateServing, k, w.missed[:0]
 	s.serving++
 	return w.unit()
 }
 
-// supply is how many waiters a value has something for, at the most.
+// supply returns the maximum number of waiters that a value can serve.
 func supply(e *keyspace.Entry) int {
 	if e != nil {
 		switch e.Kind() {
@@ -274,19 +280,21 @@ func supply(e *keyspace.Entry) int {
 		default: // Any number of waiters may be served.
 		}
 	}
-	return int(^uint(0) >> 1) // what is read there stays there
+	return int(^uint(0) >> 1) // Reading does not consume the value.
 }
 
-// unit is the waiter's command, to be run again on the key it is served with.
+// unit returns a batch that retries the waiter's command on the key from which it is served.
 func (w *Waiter) unit() *Unit {
 	op := Op{Cmd: w.cmd, Args: w.argsFor(w.on), DB: w.db, Slot: w.slot, Across: w.slots, Before: w.Before}
 	if w.wait.Only != nil {
-		op.Slot = int(hashslot.Of([]byte(w.on.key))) // that is its first key now, by which the other replicas go
+		// This is now the first key, from which the other replicas derive the slot.
+		op.Slot = int(hashslot.Of([]byte(w.on.key)))
 	}
 	return &Unit{Ops: []Op{op}, Reply: &w.reply, Client: w.Client, Waiter: w}
 }
 
-// locate notes the slots of a waiter's keys if they are several. Nobody has said so of a command that was sent when the server had one group.
+// locate records the slots of a waiter's keys if there are several. They are not yet known for a
+// command that was sent while the server had only one shard.
 func (w *Waiter) locate() {
 	if w.slots != nil {
 		return
@@ -301,7 +309,7 @@ func (w *Waiter) locate() {
 	}
 }
 
-// argsFor returns the arguments with which the command looks at one of its keys.
+// argsFor returns the command's arguments, restricted to the key k.
 func (w *Waiter) argsFor(k watchedKey) [][]byte {
 	if w.wait.Only == nil {
 		return w.args
@@ -309,8 +317,8 @@ func (w *Waiter) argsFor(k watchedKey) [][]byte {
 	return w.wait.Only(w.args, []byte(k.key))
 }
 
-// Deliver says what came of a claimed waiter's unit: nil, or an error of the
-// group; with again nothing was executed and the waiter goes on waiting.
+// Deliver reports the result of a claimed waiter's batch. err is nil or the shard's error. If again
+// is true, nothing was executed, and the waiter continues to wait.
 func (s *Waiters) Deliver(u *Unit, err error, again bool) {
 	w := u.Waiter
 	s.mu.Lock()
@@ -324,7 +332,7 @@ func (s *Waiters) Deliver(u *Unit, err error, again bool) {
 	case err == nil && w.found:
 		w.index = u.Index
 		s.finish(w, Served, nil)
-		s.mark(k) // the next may find something, too
+		s.mark(k) // The next waiter may also find an element.
 	case err != nil && !again:
 		w.reply.Buf = w.reply.Buf[:0]
 		s.finish(w, Failed, err)
