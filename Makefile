@@ -57,7 +57,7 @@ linter:
 	@scripts/lint.sh --install
 
 upgrade: build ## test upgrades from the first release and rollbacks under load, with clusters, plain nodes and a client library
-	$(GO) test ./test/e2e -run Upgrade -e2e.long -timeout 30m -v -count=1
+	$(GO) test ./test/e2e/migration -run Upgrade -e2e.long -timeout 30m -v -count=1
 	$(GO) test ./test/clients -run Upgrade -timeout 30m -v -count=1
 	$(GO) test ./test/databases -run TestFromRelease -databases.release -timeout 30m -v -count=1
 
@@ -67,9 +67,13 @@ upgrade: build ## test upgrades from the first release and rollbacks under load,
 QUICK := $(addprefix $(MODULE)/test/,arch docs poll ports runner seeds wire)
 # The slowest packages come first, so that they do not finish last.
 UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MODULE)/packaging/linux,$(shell $(GO) list ./...)) $(QUICK)
-SERVERS = $(addprefix ./test/,e2e databases console compat compat/conversation compat/sweep jepsen sim clients course) \
-	$(filter-out $(QUICK),$(shell $(GO) list ./test/...)) ./packaging/linux
-# The three-node test of "make test", in test/e2e.
+# Three packages with servers run at a time: one of SEQUENTIAL and two of SERVERS. The end-to-end
+# packages must not overlap (see test/e2e/doc.go). The others in SEQUENTIAL balance the two lists,
+# so that both finish at about the same time.
+SEQUENTIAL := $(addprefix $(MODULE)/test/,e2e/... regions course clients)
+SERVERS = $(addprefix ./test/,databases console compat compat/conversation compat/sweep jepsen sim) ./packaging/linux \
+	$(filter-out $(QUICK) $(subst /...,%,$(SEQUENTIAL)),$(shell $(GO) list ./test/...))
+# The three-node test of "make test", in test/e2e/cluster.
 FAILOVER := ^TestFailoverTime$$
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
 RACED := ./node/... ./store/... ./transport/... ./config/...
@@ -77,9 +81,10 @@ ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|Flipp
 # These tests in test/ are left to the targets catch, faults, e2e and databases.
 LONGER := LiesAreFound|GeneratorReaches|TestQuick|KillAtPoints|TestBrokenDisk|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
 # In test-all, a failed test in one of these packages, which start servers, is retried once.
-RETRIED := /quorate/(node|transport|test/(archive|clients|compat(/.*)?|console|containers|course|databases|e2e|jepsen|moments|regions|sim|soak|tutorial))$$
+RETRIED := /quorate/(node|transport|test/(archive|clients|compat(/.*)?|console|containers|course|databases|e2e/.*|jepsen|moments|regions|sim|soak|tutorial))$$
 RUNNER := $(GO) run ./test/runner
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m
+SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -parallel=4
 
 test: vet ## run gofmt, go vet, all unit tests and a three-node failover test; needs only Go and make
 	@$(MAKE) --no-print-directory unittests
@@ -97,11 +102,11 @@ test-all: test ## run "make test", then the race detector and the tests that sta
 
 unittests:
 	@mkdir -p bin; echo "Compiling and running the unit tests and the failover test"
-	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) -short '-run=$(FAILOVER)' ./test/e2e
+	@$(RUNNER) -record=bin/$@.txt $(TESTFLAGS) -p=4 -parallel=4 $(UNITS) -- $(TESTFLAGS) '-run=$(FAILOVER)' ./test/e2e/cluster
 
 servertests:
 	@mkdir -p bin; echo "Compiling and running the tests that start servers"
-	@$(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -p=3 -parallel=4 $(SERVERS)
+	@$(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(SERVERFLAGS) -p=1 $(SEQUENTIAL) -- $(SERVERFLAGS) -p=2 $(SERVERS)
 
 racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt
 # The race detector checks every byte of a new log segment, so these are smaller than usual.
@@ -136,12 +141,12 @@ catch: ## check that the tests find planted bugs
 	$(GO) run ./test/catch
 
 e2e: build ## run the long end-to-end tests with real processes and redis-cli
-	$(GO) test ./test/e2e -e2e.long -timeout 40m -v -count=1
+	$(GO) test -p=1 ./test/e2e/... -e2e.long -timeout 40m -v -count=1
 	$(GO) test ./node -run TestLargeKeyMoves -node.large -timeout 10m -count=1
 	$(GO) test ./test/console -run TestLoss -v -count=1
 
 overload: build ## test with thousands of idle, slow and greedy clients, and with few file descriptors
-	$(GO) test ./test/e2e -run 'TestHalfOpen|TestFewDescriptors' -e2e.long -e2e.overload -timeout 30m -v -count=1
+	$(GO) test ./test/e2e/operations -run 'TestHalfOpen|TestFewDescriptors' -e2e.long -e2e.overload -timeout 30m -v -count=1
 	$(GO) run ./test/soak -overload 10000 -time 20s
 	$(GO) run ./test/soak -overload 10000 -time 20s -slow 50ms
 
@@ -150,7 +155,7 @@ soak: build ## load three nodes for SOAK_TIME and check for leaks of memory, gor
 	$(GO) run ./test/soak -time $(SOAK_TIME)
 
 faults: ## kill servers three times at each fault point (log, snapshots, votes), inject disk failures and crash the log
-	$(GO) test ./test/e2e -run 'TestKillAtPoints|TestBrokenDisk|TestFullDisk' -e2e.faultrounds=3 -timeout 30m -v -count=1
+	$(GO) test ./test/e2e/persistence -run 'TestKillAtPoints|TestBrokenDisk|TestFullDisk' -e2e.faultrounds=3 -timeout 30m -v -count=1
 	$(GO) test ./store/wal -run 'Crash|Broken|Crafted' -count=5 -timeout 30m
 
 compat: build ## compare a million random commands with redis-server

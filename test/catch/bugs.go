@@ -17,7 +17,7 @@ type entry struct {
 func sim(run string) tests { return tests{"test/sim", run} }
 
 // processTests are tests with servers of their own, on machines. They need root, or user namespaces.
-const processTests = "test/e2e"
+const processTests = "test/e2e/cluster"
 
 func e2e(run string) tests { return tests{processTests, run} }
 

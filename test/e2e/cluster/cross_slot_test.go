@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// TestCrossSlotMoves writes two keys of different slots together while one of the slots, or both, change their group. What one
+// command writes is never half there, and the command works again when the slots are together.
+func TestCrossSlotMoves(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartCluster(t, "--quorate-cross-slot", "same-group")
+	all := e2e.Shards(t, c)
+	x, y := all[0].Key("x", 0), all[0].Key("y", 0)
+	places := []string{c.Addr(all[0].Node), c.Addr(all[1].Node)}
+	ids := []string{e2e.Text(t, places[0], "CLUSTER", "MYID"), e2e.Text(t, places[1], "CLUSTER", "MYID")}
+
+	var stop atomic.Bool
+	var written, crossed atomic.Int64
+	var wait sync.WaitGroup
+	for w := range 2 {
+		wait.Go(func() {
+			for i := 1; !stop.Load(); i++ {
+				value := strconv.Itoa(w) + ":" + strconv.Itoa(i)
+				for _, at := range places {
+					r, err := wire.Once(t.Context(), at, e2e.ReplyTimeout, "MSET", x, value, y, value)
+					switch {
+					case err != nil && !r.IsError():
+						t.Error(err)
+						return
+					case string(r.Str) == "OK":
+						written.Add(1)
+					case strings.HasPrefix(string(r.Str), "CROSSSLOT"):
+						crossed.Add(1)
+					case !strings.HasPrefix(string(r.Str), "MOVED") && !strings.HasPrefix(string(r.Str), "TRYAGAIN"):
+						t.Errorf("MSET: %s", r.Str)
+						return
+					}
+					if r, err = wire.Once(t.Context(), at, e2e.ReplyTimeout, "MGET", x, y); err == nil && !r.IsError() && string(r.Elems[0].Str) != string(r.Elems[1].Str) {
+						t.Errorf("half a command is there: %s and %s", r.Elems[0].Str, r.Elems[1].Str)
+						return
+					}
+				}
+			}
+		})
+	}
+	works := func() error {
+		before := written.Load()
+		e2e.Eventually(t, "two keys are written together", func() error {
+			if written.Load() < before+5 {
+				return errors.New("none were")
+			}
+			return nil
+		})
+		return nil
+	}
+	for round := range 6 {
+		e2e.Must(t, works())
+		to := (round + 1) % 2
+		for _, key := range []string{y, x} {
+			slot := strconv.Itoa(int(hashslot.Of([]byte(key))))
+			e2e.Eventually(t, "the slot moves", func() error {
+				if r, err := wire.Once(t.Context(), places[to], e2e.ReplyTimeout, "CLUSTER", "SETSLOT", slot, "NODE", ids[to]); err != nil || r.IsError() {
+					return errors.Join(err, errors.New(string(r.Str)))
+				}
+				return nil
+			})
+			if key == y {
+				before := crossed.Load()
+				e2e.Eventually(t, "keys of two groups are refused", func() error {
+					if crossed.Load() == before {
+						return errors.New("they aren't")
+					}
+					return nil
+				})
+			}
+		}
+	}
+	e2e.Must(t, works())
+	stop.Store(true)
+	wait.Wait()
+	t.Logf("%d commands written, %d refused", written.Load(), crossed.Load())
+}

@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestRecover: all nodes but the last are gone with their disks. That one becomes a cluster of its own with all keys, and new
+// nodes join it.
+func TestRecover(t *testing.T) {
+	for _, o := range []harness.Options{
+		{Kind: harness.Quorate{Cluster: true}, Nodes: 3},
+		{Kind: harness.Quorate{Plain: true}, Nodes: 3},
+		{Kind: harness.Quorate{Plain: true}, Nodes: 5},
+	} {
+		t.Run(fmt.Sprintf("%+v of %d", o.Kind, o.Nodes), func(t *testing.T) {
+			t.Parallel()
+			c := harness.New(t, o)
+			last := o.Nodes - 1
+			const keys = 200
+			for i := range keys {
+				e2e.OnCluster(t, c.Addr(last), "SET", fmt.Sprint("key:", i), fmt.Sprint("value:", i))
+			}
+			complete := func(addr string) {
+				e2e.Eventually(t, "the cluster is complete", func() error {
+					info, err := e2e.AskWithRetry(addr, "INFO", "quorate")
+					if err == nil && !strings.Contains(string(info.Str), "cluster_complete:yes") {
+						err = fmt.Errorf("%.300s", info.Str)
+					}
+					return err
+				})
+			}
+			complete(c.Addr(last))
+			for i := range o.Nodes {
+				e2e.Must(t, c.Kill(i))
+			}
+			for i := range last {
+				e2e.Must(t, c.Wipe(i))
+			}
+			binary, err := harness.Binary()
+			e2e.Must(t, err)
+			out, err := e2e.RunTool("no\n", binary, "recover", "--dir", c.Node(last).Dir())
+			if err == nil || !strings.Contains(out, "nothing was changed") || !strings.Contains(out, fmt.Sprint("1 of ", o.Nodes)) {
+				t.Fatalf("without a yes: %v\n%s", err, out)
+			}
+			out, err = e2e.RunTool("yes\n", binary, "recover", "--dir", c.Node(last).Dir())
+			if err != nil || !strings.Contains(out, "before-recovery-") {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			e2e.Must(t, c.Restart(last))
+			e2e.Must(t, c.WaitReady(t.Context()))
+			all := func() {
+				t.Helper()
+				for i := range keys {
+					if got := e2e.OnCluster(t, c.Addr(last), "GET", fmt.Sprint("key:", i)); string(got.Str) != fmt.Sprint("value:", i) {
+						t.Fatalf("key %d is %q", i, got.Raw)
+					}
+				}
+			}
+			all()
+			for i := range last {
+				e2e.Must(t, c.Restart(i))
+			}
+			e2e.Eventually(t, "all have joined", func() error {
+				state, err := e2e.AskWithRetry(c.Addr(last), "CLUSTER", "STATE")
+				if n := strings.Count(string(state.Str), `"hostname"`); err == nil && n != o.Nodes {
+					err = fmt.Errorf("%d nodes", n)
+				}
+				return err
+			})
+			complete(c.Addr(last))
+			all()
+		})
+	}
+}

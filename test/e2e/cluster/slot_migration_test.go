@@ -1,0 +1,240 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// slotWriters are clients of a cluster whose slots move: each counts its own keys up.
+type slotWriters struct {
+	client *redis.ClusterClient
+	stop   chan struct{}
+	wg     sync.WaitGroup
+
+	mu     sync.Mutex
+	acked  map[string]int64 // the highest answer, by key
+	tried  map[string]int64 // commands that were sent, by key
+	errors []error
+	took   []time.Duration
+}
+
+const keysPerWriter = 40
+
+func writeToSlots(c *harness.Cluster, writers int) *slotWriters {
+	w := &slotWriters{stop: make(chan struct{}), acked: map[string]int64{}, tried: map[string]int64{},
+		client: redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs(), MaxRedirects: 8, ReadTimeout: 10 * time.Second, Protocol: 2})}
+	for i := range writers {
+		w.wg.Add(1)
+		go w.run(i) // ends with w.stop
+	}
+	return w
+}
+
+func (w *slotWriters) run(id int) {
+	defer w.wg.Done()
+	for i := 0; ; i++ {
+		select {
+		case <-w.stop:
+			return
+		default:
+		}
+		key := fmt.Sprintf("count:%d:%d", id, i%keysPerWriter)
+		began := time.Now()
+		n, err := w.client.Incr(context.Background(), key).Result()
+		took := time.Since(began)
+		w.mu.Lock()
+		w.tried[key]++
+		w.took = append(w.took, took)
+		if err != nil {
+			w.errors = append(w.errors, err)
+		} else if n <= w.acked[key] {
+			w.errors = append(w.errors, fmt.Errorf("%s was %d and is %d: a write is lost", key, w.acked[key], n))
+		} else {
+			w.acked[key] = n
+		}
+		w.mu.Unlock()
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// finish ends the writing and compares every key with what was answered. exact: nothing may have been counted twice.
+func (w *slotWriters) finish(t *testing.T, exact bool) {
+	t.Helper()
+	e2e.Eventually(t, "enough writes to prove something", func() error { // a busy machine needs longer for them
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if n := len(w.took) - len(w.errors); n < 500 {
+			return fmt.Errorf("%d writes", n)
+		}
+		return nil
+	})
+	close(w.stop)
+	w.wg.Wait()
+	defer w.client.Close()
+	total := int64(0)
+	for key, acked := range w.acked {
+		var n int64
+		e2e.Eventually(t, "a read of "+key, func() (err error) {
+			n, err = w.client.Get(context.Background(), key).Int64()
+			return err
+		})
+		if total += n; n < acked || exact && n != w.tried[key] {
+			t.Errorf("%s is %d: %d was acknowledged, %d commands were sent", key, n, acked, w.tried[key])
+		}
+	}
+	slices.Sort(w.took)
+	t.Logf("%d writes, %d errors; 99%% within %v, 99.9%% within %v, the longest took %v", total, len(w.errors),
+		w.took[len(w.took)*99/100], w.took[len(w.took)*999/1000], w.took[len(w.took)-1])
+	if total < 500 {
+		t.Errorf("%d writes: that proves nothing", total)
+	}
+}
+
+// migration returns a field of CLUSTER MIGRATION STATUS of a move.
+func migration(addr, id, field string) (string, error) {
+	r, err := e2e.Ask(addr, "CLUSTER", "MIGRATION", "STATUS", "ID", id)
+	if err != nil || len(r.Elems) != 1 {
+		return "", errors.Join(err, fmt.Errorf("%s doesn't know the move %s: %q", addr, id, r.Raw))
+	}
+	f := r.Elems[0].Elems
+	for i := 0; i+1 < len(f); i += 2 {
+		if string(f[i].Str) == field {
+			return string(f[i+1].Str), nil
+		}
+	}
+	return "", fmt.Errorf("no field %s", field)
+}
+
+// importSlots has a node get half of each range of slots that others serve, and returns the ID of the move.
+func importSlots(t *testing.T, c *harness.Cluster, to int) (id string) {
+	t.Helper()
+	e2e.Eventually(t, "the move begins", func() error {
+		m, err := e2e.Leaders(c.Addr(to))
+		if err != nil {
+			return err
+		}
+		args := []string{"CLUSTER", "MIGRATION", "IMPORT"}
+		for r, leader := range m {
+			if leader != c.Addr(to) {
+				args = append(args, strconv.Itoa(r[0]), strconv.Itoa(r[0]+(r[1]-r[0])/2))
+			}
+		}
+		r, err := e2e.Ask(c.Addr(to), args...)
+		if err != nil || r.Kind == '-' {
+			return fmt.Errorf("%q, %w", r.Raw, err)
+		}
+		id = string(r.Str)
+		return nil
+	})
+	return id
+}
+
+// moveEnds waits until a move has completed, asking whatever node answers.
+func moveEnds(t *testing.T, c *harness.Cluster, id string) {
+	t.Helper()
+	e2e.Eventually(t, "the move completes", func() error {
+		var last error
+		for i := range c.Len() {
+			state, err := migration(c.Addr(i), id, "state")
+			if err == nil && state == "completed" {
+				return nil
+			}
+			last = fmt.Errorf("%s: %w", state, err)
+		}
+		return last
+	})
+}
+
+// keysOnce checks that the keys of all nodes together are as many as were written: none is in two groups.
+func keysOnce(t *testing.T, c *harness.Cluster, want int) {
+	t.Helper()
+	e2e.Eventually(t, "each key is in one group", func() error {
+		sum := 0
+		for i := range c.Len() {
+			r, err := e2e.Ask(c.Addr(i), "DBSIZE")
+			if err != nil {
+				return err
+			}
+			n, _ := r.Int()
+			sum += int(n)
+		}
+		if sum != want {
+			return fmt.Errorf("%d keys, want %d", sum, want)
+		}
+		return nil
+	})
+}
+
+// TestSlotsMoveUnderLoad: while slots move there and back, clients of an ordinary library see no error, every command counts once,
+// and who writes to the slots waits for a moment.
+func TestSlotsMoveUnderLoad(t *testing.T) {
+	cli := e2e.Tool(t, "redis-cli")
+	t.Parallel()
+	c := e2e.StartCluster(t)
+	e2e.Shards(t, c)
+	w := writeToSlots(c, 8)
+	var waits []int
+	for i := range e2e.Scaled(200, 6) {
+		to := c.Addr(i % c.Len())
+		id := importSlots(t, c, i%c.Len())
+		moveEnds(t, c, id)
+		pause, err := migration(to, id, "write_pause_ms")
+		e2e.Must(t, err)
+		ms, _ := strconv.Atoi(pause)
+		waits = append(waits, ms)
+	}
+	w.finish(t, true)
+	for _, err := range w.errors {
+		t.Errorf("a client saw: %v", err)
+	}
+	slices.Sort(waits)
+	t.Logf("clients waited for the new owner of slots in %d moves: %v ms", len(waits), waits)
+	keysOnce(t, c, len(w.acked))
+	clusterIsClean(t, cli, c)
+	e2e.AwaitEqualReplicas(t, c)
+}
+
+// TestSlotsMoveWhileNodesDie: nodes are killed at random moments of a move. Whatever they did in it, the move goes on, and every
+// acknowledged write is there.
+func TestSlotsMoveWhileNodesDie(t *testing.T) {
+	cli := e2e.Tool(t, "redis-cli")
+	t.Parallel()
+	c := e2e.StartCluster(t)
+	e2e.Shards(t, c)
+	w := writeToSlots(c, 8)
+	for round := range e2e.Scaled(30, 3) { // source, target and the control group's leader are each some node
+		to, victim := round%c.Len(), rand.IntN(c.Len())
+		id := importSlots(t, c, to)
+		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond)
+		e2e.Must(t, c.Kill(victim))
+		time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)
+		e2e.Must(t, c.Restart(victim))
+		e2e.Must(t, c.WaitReady(context.Background()))
+		moveEnds(t, c, id)
+	}
+	w.finish(t, false)
+	for _, err := range w.errors {
+		if strings.Contains(err.Error(), "is lost") {
+			t.Error(err)
+		} else {
+			t.Log(err)
+		}
+	}
+	keysOnce(t, c, len(w.acked))
+	e2e.Eventually(t, "the cluster is whole", func() error { return c.WaitReady(context.Background()) })
+	clusterIsClean(t, cli, c)
+	e2e.AwaitEqualReplicas(t, c)
+}

@@ -1,0 +1,243 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// Ask sends one command to one node; an error reply is an error.
+func Ask(addr string, args ...string) (wire.Reply, error) {
+	return wire.Once(context.Background(), addr, ReplyTimeout, args...)
+}
+
+// Transient reports whether a reply says that nothing was executed because the group has
+// no leader here at the moment, or the node loads: on a busy machine a leader can lose
+// its place at any time, and gets it back (node.leadGroups).
+func Transient(r wire.Reply) bool {
+	if !r.IsError() {
+		return false
+	}
+	switch code, _, _ := strings.Cut(string(r.Str), " "); code {
+	case "MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING":
+		return true
+	}
+	return false
+}
+
+// Uncertain reports whether a reply says that nobody knows what became of the command: its
+// leader lost its place in between.
+func Uncertain(r wire.Reply) bool {
+	return r.IsError() && strings.HasPrefix(string(r.Str), "UNCERTAIN ")
+}
+
+// mayRepeat reports whether a command is to be sent again after such a reply: it was not
+// executed, or twice is the same as once.
+func mayRepeat(r wire.Reply, args []string) bool {
+	switch args[0] {
+	case "SET", "MSET", "HSET", "SADD", "DEL", "FLUSHALL":
+		return Transient(r) || Uncertain(r)
+	}
+	return Transient(r)
+}
+
+// Text is ask for a reply that must come and be a string. What passes is waited for.
+func Text(t *testing.T, addr string, args ...string) string {
+	t.Helper()
+	return string(Reply(t, addr, args...).Str)
+}
+
+// Reply is ask for a reply that must come and be no error, but for one that passes.
+func Reply(t *testing.T, addr string, args ...string) wire.Reply {
+	t.Helper()
+	r, err := AskWithRetry(addr, args...)
+	if err != nil {
+		t.Fatalf("%s on %s: %v", strings.Join(args, " "), addr, err)
+	}
+	return r
+}
+
+// AskWithRetry is ask, again and again as long as the reply passes.
+func AskWithRetry(addr string, args ...string) (wire.Reply, error) {
+	for deadline := time.Now().Add(Timeout); ; time.Sleep(20 * time.Millisecond) {
+		if r, err := Ask(addr, args...); err == nil || !mayRepeat(r, args) || time.Now().After(deadline) {
+			return r, err
+		}
+	}
+}
+
+// AskAs runs a command on a connection of its own after AUTH, if there is something to say to that.
+func AskAs(t *testing.T, addr string, auth []string, command ...string) (wire.Reply, error) {
+	t.Helper()
+	c, err := wire.Dial(t.Context(), addr, ReplyTimeout)
+	Must(t, err)
+	defer c.Close()
+	if len(auth) > 0 {
+		if r, err := c.Do(append([]string{"AUTH"}, auth...)...); err != nil || r.IsError() {
+			return r, errors.Join(err, errors.New(string(r.Str)))
+		}
+	}
+	r, err := c.Do(command...)
+	if err == nil && r.IsError() {
+		err = errors.New(string(r.Str))
+	}
+	return r, err
+}
+
+// AwaitText sends a command until its reply is no error.
+func AwaitText(t *testing.T, addr string, args ...string) (reply string) {
+	t.Helper()
+	Eventually(t, strings.Join(args, " "), func() error {
+		r, err := Ask(addr, args...)
+		if err == nil && r.IsError() {
+			err = errors.New(string(r.Str))
+		}
+		reply = string(r.Str)
+		return err
+	})
+	return reply
+}
+
+// OnCluster sends a command to the node that serves its key, and again while it can't be executed.
+func OnCluster(t *testing.T, addr string, args ...string) (r wire.Reply) {
+	t.Helper()
+	Eventually(t, strings.Join(args, " "), func() (err error) {
+		r, err = Ask(addr, args...)
+		for range 3 {
+			words := strings.Fields(string(r.Str))
+			if !r.IsError() || len(words) != 3 || words[0] != "MOVED" {
+				break
+			}
+			r, err = wire.Once(context.Background(), words[2], ReplyTimeout, args...)
+		}
+		return err
+	})
+	return r
+}
+
+// Do is reply over a connection. Push messages before the reply are left out.
+func Do(t *testing.T, conn *wire.Conn, args ...string) wire.Reply {
+	t.Helper()
+	for deadline := time.Now().Add(Timeout); ; time.Sleep(20 * time.Millisecond) {
+		r, err := conn.Do(args...)
+		for err == nil && r.Kind == '>' {
+			r, err = conn.Receive()
+		}
+		if err == nil && !r.IsError() {
+			return r
+		}
+		if err != nil || !mayRepeat(r, args) || time.Now().After(deadline) {
+			t.Fatalf("%s: %s %v", strings.Join(args, " "), r.Raw, err)
+		}
+	}
+}
+
+// Dial connects to a node for the time of the test.
+func Dial(t *testing.T, addr string, timeout time.Duration) *wire.Conn {
+	t.Helper()
+	conn, err := wire.Dial(context.Background(), addr, timeout)
+	Must(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// DialNode returns a new connection to a node.
+func DialNode(t *testing.T, c *harness.Cluster, node int) *wire.Conn {
+	t.Helper()
+	conn, err := wire.Dial(context.Background(), c.Addr(node), Timeout)
+	Must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// DialAll dials each node.
+func DialAll(t *testing.T, c *harness.Cluster) []*wire.Conn {
+	t.Helper()
+	var conns []*wire.Conn
+	for i := range c.Len() {
+		conn, err := wire.Dial(context.Background(), c.Addr(i), Timeout)
+		Must(t, err)
+		t.Cleanup(func() { conn.Close() })
+		conns = append(conns, conn)
+	}
+	return conns
+}
+
+// AwaitConn waits until a node answers a command of this connection without an error.
+func AwaitConn(t *testing.T, addr string, login []string, args ...string) *wire.Conn {
+	t.Helper()
+	var conn *wire.Conn
+	Eventually(t, addr+" answers", func() error {
+		c, err := wire.Dial(t.Context(), addr, ReplyTimeout)
+		if err != nil {
+			return err
+		}
+		for _, command := range [][]string{login, args} {
+			if len(command) == 0 {
+				continue
+			}
+			r, err := c.Do(command...)
+			if err == nil && r.IsError() {
+				err = errors.New(string(r.Str))
+			}
+			if err != nil {
+				_ = c.Close()
+				return err
+			}
+		}
+		conn = c
+		return nil
+	})
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// ExpectReply reads the next message or reply and compares it.
+func ExpectReply(t *testing.T, conn *wire.Conn, what, want string) {
+	t.Helper()
+	if r, err := conn.Receive(); err != nil || string(r.Raw) != want {
+		t.Errorf("%s: %q %v, want %q", what, r.Raw, err, want)
+	}
+}
+
+// Pipelined sends n commands to a node, many at a time; those among which one fails are sent
+// again, for instance as the node had lost its leadership for a moment.
+func Pipelined(t *testing.T, addr string, n int, command func(i int) []string) {
+	t.Helper()
+	conn, err := wire.Dial(t.Context(), addr, Timeout)
+	Must(t, err)
+	defer conn.Close()
+	const batch = 500
+	for i := 0; i < n; i += batch {
+		Eventually(t, "a batch is written", func() (failed error) {
+			for j := i; j < min(i+batch, n); j++ {
+				conn.Send(command(j)...)
+			}
+			Must(t, conn.Flush())
+			for range min(batch, n-i) {
+				r, err := conn.Receive()
+				Must(t, err)
+				if r.IsError() {
+					failed = errors.New(string(r.Str))
+				}
+			}
+			return failed
+		})
+	}
+}
+
+// ReplicaOf has a server follow another one.
+func ReplicaOf(t *testing.T, addr, of string) {
+	t.Helper()
+	host, port, err := net.SplitHostPort(of)
+	Must(t, err)
+	if r := Reply(t, addr, "REPLICAOF", host, port); string(r.Raw) != "+OK\r\n" {
+		t.Fatalf("REPLICAOF: %q", r.Raw)
+	}
+}

@@ -1,0 +1,99 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorate/quorate/test/harness"
+)
+
+// Tool returns the path of a program that Redis brings along, or skips.
+func Tool(t *testing.T, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		t.Skipf("%s is not installed", name)
+	}
+	return path
+}
+
+// RunTool runs a program to its end.
+func RunTool(stdin, path string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, args...)
+	cmd.Stdin = strings.NewReader(stdin)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// RunQuorate runs one of the program's tools and returns what it prints to standard output;
+// an error has what it prints to standard error.
+func RunQuorate(args ...string) (string, error) {
+	binary, err := harness.Binary()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 4*Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, binary, args...)
+	var out, bad bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &bad
+	if err := cmd.Run(); err != nil {
+		return out.String(), fmt.Errorf("%w: %s", err, bad.String())
+	}
+	return out.String(), nil
+}
+
+// MustRun is quorate for what must succeed and print all of want.
+func MustRun(t *testing.T, args []string, want ...string) string {
+	t.Helper()
+	out, err := RunQuorate(args...)
+	if err != nil {
+		t.Fatalf("quorate %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	for _, w := range want {
+		if !strings.Contains(out, w) {
+			t.Errorf("quorate %s: no %q in\n%s", strings.Join(args, " "), w, out)
+		}
+	}
+	return out
+}
+
+// MustFail is quorate for what must fail with a text.
+func MustFail(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if out, err := RunQuorate(args...); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("quorate %s: %v, want %q\n%s", strings.Join(args, " "), err, want, out)
+	}
+}
+
+// Output is output that a test reads while a program writes it.
+type Output struct {
+	mu sync.Mutex
+	b  strings.Builder
+}
+
+func (w *Output) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.b.Write(p)
+}
+
+func (w *Output) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.b.String()
+}
+
+func (w *Output) Has(s string) error {
+	if got := w.String(); !strings.Contains(got, s) {
+		return fmt.Errorf("no %q in %q", s, got)
+	}
+	return nil
+}

@@ -1,0 +1,49 @@
+package operations
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+)
+
+// TestPauseKeepsKeys: while writes are paused nothing is deleted that no client
+// deletes, although expired keys aren't shown; later it is.
+func TestPauseKeepsKeys(t *testing.T) {
+	c := e2e.StartStandalone(t, "--appendfsync", "no")
+	addr := c.Addr(0)
+	e2e.Text(t, addr, "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
+	for i := range 100 {
+		e2e.Text(t, addr, "SET", fmt.Sprint("k", i), "v", "PX", "500")
+	}
+	e2e.Text(t, addr, "CLIENT", "PAUSE", "100000", "WRITE")
+	before := e2e.InfoNumber(t, addr, "stats", "expired_keys")
+	if before > 0 {
+		t.Skip("this machine is too slow: keys expired before the pause")
+	}
+	e2e.Eventually(t, "the keys are past their time", func() error {
+		for i := range 100 {
+			if r, err := e2e.Ask(addr, "GET", fmt.Sprint("k", i)); err != nil || !r.Null {
+				return fmt.Errorf("k%d: %s %v", i, r.Raw, err)
+			}
+		}
+		return nil
+	})
+	e2e.Text(t, addr, "CONFIG", "SET", "maxmemory", "1")
+	if n := e2e.InfoNumber(t, addr, "stats", "expired_keys"); n != 0 {
+		t.Errorf("%d keys expired in the pause", n)
+	}
+	if r, err := e2e.Ask(addr, "DBSIZE"); err != nil || string(r.Str) != "100" {
+		t.Errorf("DBSIZE in the pause: %s %v", r.Raw, err)
+	}
+	if n := e2e.InfoNumber(t, addr, "stats", "evicted_keys"); n != 0 {
+		t.Errorf("%d keys were evicted in the pause", n)
+	}
+	e2e.Text(t, addr, "CLIENT", "UNPAUSE")
+	e2e.Eventually(t, "the keys are deleted", func() error {
+		if r, err := e2e.Ask(addr, "DBSIZE"); err != nil || string(r.Str) != "0" {
+			return fmt.Errorf("DBSIZE: %s %v", r.Raw, err)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,87 @@
+package operations
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestDaemon: daemonize yes returns at once and leaves a server with a pidfile
+// and a log, and SIGTERM ends it and removes the pidfile.
+func TestDaemon(t *testing.T) {
+	t.Parallel()
+	binary, err := harness.Quorate{}.Binary()
+	if err != nil {
+		t.Skip(err)
+	}
+	ports, err := harness.FreePorts(1, 0)
+	e2e.Must(t, err)
+	dir := t.TempDir()
+	pidfile, logfile := filepath.Join(dir, "server.pid"), filepath.Join(dir, "server.log")
+	start := func(pidfile, logfile string) (string, error) {
+		out, err := exec.Command(binary, "--port", strconv.Itoa(ports[0]), "--dir", dir, "--daemonize", "yes",
+			"--pidfile", pidfile, "--logfile", logfile).CombinedOutput()
+		return string(out), err
+	}
+	if out, err := start(pidfile, filepath.Join(dir, "missing", "server.log")); err == nil || !strings.Contains(out, "Can't open the log file") {
+		t.Errorf("a log that can't be opened: %v, %q", err, out)
+	}
+
+	// Without a place for its pidfile it runs all the same, and logs it.
+	for n, place := range []string{pidfile, filepath.Join(dir, "missing", "server.pid")} {
+		if out, err := start(place, logfile); err != nil || out != "" {
+			t.Fatalf("%v, %q", err, out)
+		}
+		addr := harness.Addr(ports[0])
+		e2e.Eventually(t, "the daemon answers", func() error { _, err := e2e.Ask(addr, "PING"); return err })
+		e2e.Eventually(t, "it is ready", func() error {
+			log, err := os.ReadFile(logfile)
+			if err == nil && strings.Count(string(log), "Ready to accept connections") != n+1 {
+				err = fmt.Errorf("log:\n%s", log)
+			}
+			return err
+		})
+		pid, err := strconv.Atoi(e2e.InfoField(e2e.Text(t, addr, "INFO", "server"), "process_id"))
+		e2e.Must(t, err)
+		written, err := os.ReadFile(place)
+		if place == pidfile && (err != nil || string(written) != fmt.Sprintln(pid)) {
+			t.Errorf("pidfile has %q, %v; the process is %d", written, err, pid)
+		}
+		// A second one can't begin, and leaves the pidfile of the first.
+		if out, err := exec.Command(binary, "--port", strconv.Itoa(ports[0]), "--dir", dir, "--pidfile", place).CombinedOutput(); err == nil {
+			t.Errorf("a second server on the port: %s", out)
+		}
+		if again, err := os.ReadFile(place); place == pidfile && (err != nil || string(again) != string(written)) {
+			t.Errorf("then the pidfile has %q, %v", again, err)
+		}
+		e2e.Must(t, syscall.Kill(pid, syscall.SIGTERM))
+		e2e.Eventually(t, "the daemon ends", func() error {
+			if err := syscall.Kill(pid, 0); err == nil && !isZombie(pid) {
+				return fmt.Errorf("process %d runs", pid)
+			}
+			return nil
+		})
+		if _, err := os.Stat(place); err == nil {
+			t.Errorf("%s is still there", place)
+		}
+	}
+	log, err := os.ReadFile(logfile)
+	if err != nil || strings.Count(string(log), "Ready to accept connections") != 2 || strings.Count(string(log), "no pidfile") != 1 {
+		t.Errorf("%v, log:\n%s", err, log)
+	}
+}
+
+// isZombie reports whether a process has ended and waits for its parent, which
+// may take its time: a daemon's is init, in a container maybe anything.
+func isZombie(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err == nil && strings.Contains(string(stat), ") Z ")
+}

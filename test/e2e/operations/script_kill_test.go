@@ -1,0 +1,154 @@
+package operations
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// endlessLibrary has functions that read the keys named by their keys and arguments, and then loop.
+const endlessLibrary = `#!lua name=endless
+local function spin(keys, args)
+	for _, k in ipairs(keys) do redis.call('GET', k) end
+	for _, k in ipairs(args) do if k == '*' then redis.call('DBSIZE') else redis.call('GET', k) end end
+	while true do end
+end
+redis.register_function('spin', spin)
+redis.register_function{function_name='spin_ro', callback=spin, flags={'no-writes'}}`
+
+// endlessScript is the same as a script.
+const endlessScript = `for _, k in ipairs(KEYS) do redis.call('GET', k) end
+for _, k in ipairs(ARGV) do if k == '*' then redis.call('DBSIZE') else redis.call('GET', k) end end
+while true do end`
+
+// Key arguments of the scripts. With four shards, a, b, c and d are in different ones.
+const (
+	noKeys         = "0"
+	oneKey         = "1 a"
+	severalKeys    = "4 a b c d"
+	undeclaredKeys = "1 a b c d"
+	onlyUndeclared = "0 a b c d"
+	wholeKeyspace  = "0 *"
+)
+
+var (
+	allKeyForms     = []string{noKeys, oneKey, severalKeys, undeclaredKeys, onlyUndeclared, wholeKeyspace}
+	scriptCommands  = []string{"EVAL", "EVAL_RO", "FCALL", "FCALL_RO"}
+	triedScripts    = []string{"EVAL", "FCALL"}
+	readOnlyScripts = []string{"EVAL_RO", "FCALL_RO"}
+)
+
+// TestScriptKill checks that SCRIPT KILL and FUNCTION KILL stop a script that has not written, in
+// every topology and through every node.
+func TestScriptKill(t *testing.T) {
+	for _, mode := range []struct{ nodes, shards int }{{1, 1}, {1, 4}, {3, 1}, {3, 4}} {
+		t.Run(fmt.Sprintf("nodes=%d,shards=%d", mode.nodes, mode.shards), func(t *testing.T) {
+			c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: mode.nodes > 1}, Nodes: mode.nodes, Loopback: true, Args: harness.Patient})
+			// EVAL and FCALL go through the log once they need the keys of a second shard.
+			tried := allKeyForms
+			if mode.shards > 1 {
+				e2e.Must(t, c.Divide(t.Context(), mode.shards))
+				tried = []string{noKeys, oneKey}
+			}
+			e2e.Text(t, c.Addr(0), "FUNCTION", "LOAD", endlessLibrary)
+			for _, runAt := range c.Addrs() {
+				for _, killAt := range c.Addrs() {
+					run := scriptRun{runAt: runAt, killAt: killAt}
+					killScripts(t, run, readOnlyScripts, allKeyForms)
+					killScripts(t, run, triedScripts, tried)
+				}
+			}
+		})
+	}
+	t.Run("pair", func(t *testing.T) {
+		primary, replica := e2e.StartStandalone(t).Addr(0), e2e.StartStandalone(t).Addr(0)
+		e2e.Text(t, primary, "FUNCTION", "LOAD", endlessLibrary)
+		e2e.ReplicaOf(t, replica, primary)
+		e2e.Eventually(t, "the replica has the library", func() error {
+			if r, err := e2e.Ask(replica, "FUNCTION", "LIST"); err != nil || len(r.Elems) == 0 {
+				return fmt.Errorf("%q %v", r.Raw, err)
+			}
+			return nil
+		})
+		killScripts(t, scriptRun{runAt: primary, killAt: primary}, scriptCommands, allKeyForms)
+		killScripts(t, scriptRun{runAt: replica, killAt: replica}, []string{"EVAL", "EVAL_RO", "FCALL_RO"}, allKeyForms)
+	})
+	t.Run("cluster", func(t *testing.T) {
+		c := e2e.StartLoopbackCluster(t, harness.Patient...)
+		for _, h := range e2e.Shards(t, c) {
+			addr, other, forms := c.Addr(h.Node), c.Addr((h.Node+1)%c.Len()), []string{"1 " + h.Key("k", 0)}
+			e2e.Text(t, addr, "FUNCTION", "LOAD", "REPLACE", endlessLibrary)
+			killScripts(t, scriptRun{runAt: addr, killAt: addr}, scriptCommands, append(forms, noKeys))
+			for _, reads := range []string{"stale", "linearizable"} {
+				e2e.Text(t, other, "CONFIG", "SET", "quorate-replica-reads", reads)
+				killScripts(t, scriptRun{runAt: other, killAt: other, readOnly: true}, readOnlyScripts, forms)
+			}
+		}
+	})
+}
+
+// scriptRun is one endless script and the attempt to stop it.
+type scriptRun struct {
+	runAt, killAt string
+	readOnly      bool // send READONLY first
+	command, keys string
+}
+
+// killScripts tries each command with each form of key arguments.
+func killScripts(t *testing.T, run scriptRun, commands, keyForms []string) {
+	t.Helper()
+	for _, run.command = range commands {
+		for _, run.keys = range keyForms {
+			if err := run.kill(t); err != nil {
+				t.Errorf("%+v: %v", run, err)
+			}
+		}
+	}
+}
+
+// kill starts the script, kills it as soon as it runs, and checks both replies.
+func (s scriptRun) kill(t *testing.T) error {
+	kind, body := "SCRIPT", endlessScript
+	if strings.HasPrefix(s.command, "FCALL") {
+		kind, body = "FUNCTION", "spin"+strings.ToLower(strings.TrimPrefix(s.command, "FCALL"))
+	}
+	conn, err := wire.Dial(t.Context(), s.runAt, e2e.Timeout)
+	e2e.Must(t, err)
+	defer conn.Close()
+	if s.readOnly {
+		e2e.Do(t, conn, "READONLY")
+	}
+	ended := make(chan string, 1)
+	go func() {
+		r, err := conn.Do(append([]string{s.command, body}, strings.Fields(s.keys)...)...)
+		ended <- fmt.Sprintf("%s (%v)", r.Str, err)
+	}()
+	// A write waits for the script's lock, and must not hold up the KILL.
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	if fields := strings.Fields(s.keys); fields[0] != "0" {
+		writer.Go(func() { _, _ = e2e.Ask(s.runAt, "SET", fields[1], "v") }) // refused at replicas
+	}
+	for killed := ""; ; {
+		select {
+		case got := <-ended:
+			if killed != "OK" || !strings.HasPrefix(got, "ERR Script killed by user") {
+				return fmt.Errorf("KILL replied %.60q, the script %.100q", killed, got)
+			}
+			return nil
+		case <-time.After(2 * time.Millisecond):
+		}
+		if killed != "OK" {
+			r, err := e2e.Ask(s.killAt, kind, "KILL")
+			if killed = string(r.Str); killed == "" {
+				killed = fmt.Sprint(err)
+			}
+		}
+	}
+}

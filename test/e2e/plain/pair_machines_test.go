@@ -1,0 +1,88 @@
+package plain
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// TestPairOnMachines has a primary, its replica and a Sentinel on three machines find each other by TLS and with a password, by the
+// directives that Redis has for it. Then the primary's machine fails.
+func TestPairOnMachines(t *testing.T) {
+	t.Parallel()
+	m := e2e.NewNetwork(t, 3)
+	binary, err := harness.Binary()
+	e2e.Must(t, err)
+	ca := e2e.NewCA(t, "pair")
+	start := func(i int, conf string, args ...string) *harness.Process {
+		t.Helper()
+		dir := t.TempDir()
+		files := ca.Directives(t, "server")
+		for j := 0; j < len(files); j += 2 {
+			conf += strings.TrimPrefix(files[j], "--") + " " + files[j+1] + "\n"
+		}
+		file := filepath.Join(dir, "redis.conf")
+		e2e.Must(t, os.WriteFile(file, []byte(conf+"tls-replication yes\ndir "+dir+"\n"), 0o600))
+		p := m.Process(i, filepath.Join(dir, "node"), binary, append([]string{file}, args...)...)
+		e2e.Must(t, p.Start())
+		return p
+	}
+	// The port without TLS is for this test.
+	data := "port 6379\ntls-port 6390\nrequirepass " + e2e.NetworkPassword + "\nmasterauth " + e2e.NetworkPassword + "\n"
+	primary := start(0, data)
+	e2e.Eventually(t, "the primary serves", func() error { return e2e.ErrorOf(m.Ask(0, "SET", "k", "v")) })
+	start(1, data+"replicaof "+m.Hosts[0]+" 6390\n")
+	says := func(i int, section, want string) func() error {
+		return func() error {
+			r, err := m.Ask(i, "INFO", section)
+			if err == nil && !strings.Contains(string(r.Str), want) {
+				err = fmt.Errorf("%s", r.Str)
+			}
+			return err
+		}
+	}
+	e2e.Eventually(t, "the replica is there", says(1, "replication", "master_link_status:up"))
+	start(2, "port 5000\ntls-port 5001\nprotected-mode no\nsentinel monitor mymaster "+m.Hosts[0]+" 6390 1\nsentinel auth-pass mymaster "+e2e.NetworkPassword+"\n", "--sentinel")
+	sentinel := m.Hosts[2] + ":5000"
+	e2e.Eventually(t, "the primary could be replaced", func() error {
+		r, err := e2e.Ask(sentinel, "SENTINEL", "CKQUORUM", "mymaster")
+		if err == nil && !strings.HasPrefix(string(r.Str), "OK 1 usable") {
+			err = errors.New(string(r.Str))
+		}
+		return err
+	})
+	e2e.Eventually(t, "three vote", says(0, "quorate", "\r\nvoters:3\r\n"))
+	master := func(want string) {
+		t.Helper()
+		e2e.Eventually(t, "the Sentinel names "+want, func() error {
+			r, err := e2e.Ask(sentinel, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+			if got := r.Strings(); err == nil && !slices.Equal(got, []string{want, "6390"}) {
+				err = fmt.Errorf("it names %q", got)
+			}
+			return err
+		})
+	}
+	master(m.Hosts[0])
+	// Who listens between the machines sees no data: the ports for nodes speak TLS only.
+	if _, err := wire.Once(t.Context(), m.Hosts[0]+":16379", e2e.ReplyTimeout, "PING"); err == nil {
+		t.Error("the port for nodes answers without TLS")
+	}
+	e2e.Must(t, e2e.ErrorOf(m.Ask(0, "SET", "k", "last")))
+	e2e.Must(t, primary.Kill())
+	master(m.Hosts[1])
+	e2e.Eventually(t, "the replica has taken over with all data", func() error {
+		r, err := m.Ask(1, "GET", "k")
+		if err == nil && string(r.Str) != "last" {
+			err = fmt.Errorf("%q", r.Raw)
+		}
+		return errors.Join(err, e2e.ErrorOf(m.Ask(1, "SET", "after", "1")))
+	})
+}

@@ -1,0 +1,91 @@
+package security
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestClientTLSSwitched: clients of a running server go over to TLS one after the other, on the port that they have, while nodes know each
+// other by certificates of another CA. Who has a client's certificate is no node by that.
+func TestClientTLSSwitched(t *testing.T) {
+	t.Parallel()
+	inner, outer := e2e.NewCA(t, "inner"), e2e.NewCA(t, "outer")
+	links := func(a *e2e.CA) []string {
+		args := a.Directives(t, "redis-node")
+		for i := 0; i < len(args); i += 2 {
+			args[i] = "--quorate-peer-" + strings.TrimPrefix(args[i], "--")
+		}
+		return append(args, "--tls-cluster", "yes")
+	}
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
+	for i := range c.Len() { // with arguments of their own, so that one of them can have others
+		e2e.Must(t, c.Terminate(i))
+		e2e.Must(t, c.Wipe(i))
+		c.Node(i).SetArgs(links(inner)...)
+	}
+	for i := range c.Len() {
+		e2e.Must(t, c.Node(i).Start())
+	}
+	e2e.Must(t, c.WaitReady(context.Background()))
+	at := c.Addr(0)
+	e2e.Text(t, at, "SET", "k", "1")
+	if _, err := e2e.Ask(at, "CONFIG", "SET", "quorate-client-tls", "optional"); err == nil {
+		t.Error("there is TLS without a certificate")
+	}
+	set := []string{"CONFIG", "SET", "tls-auth-clients", "no", "quorate-client-tls", "optional"}
+	for i, arg := range outer.Directives(t, "redis") {
+		if i%2 == 0 {
+			arg = strings.TrimPrefix(arg, "--")
+		}
+		set = append(set, arg)
+	}
+	old := e2e.Dial(t, at, e2e.ReplyTimeout)
+	e2e.Do(t, old, set...)
+	client, err := certs.Client(certs.Identity{}, certs.Trust{File: outer.File("ca.crt")}, "")
+	e2e.Must(t, err)
+	secure := func() {
+		t.Helper()
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: e2e.ReplyTimeout}, "tcp", at, client)
+		e2e.Must(t, err)
+		defer conn.Close()
+		e2e.Must(t, conn.SetDeadline(time.Now().Add(e2e.ReplyTimeout)))
+		_, err = io.WriteString(conn, "GET k\r\n")
+		e2e.Must(t, err)
+		got := make([]byte, 7)
+		if _, err := io.ReadFull(conn, got); err != nil || string(got) != "$1\r\n1\r\n" {
+			t.Errorf("over TLS: %q, %v", got, err)
+		}
+	}
+	secure()
+	e2e.Text(t, at, "GET", "k")
+	e2e.Do(t, old, "CONFIG", "SET", "quorate-client-tls", "required")
+	secure()
+	if _, err := e2e.Ask(at, "GET", "k"); err == nil {
+		t.Error("a client without TLS is served")
+	}
+	e2e.Do(t, old, "CONFIG", "SET", "quorate-client-tls", "no")
+	e2e.Text(t, at, "GET", "k")
+
+	e2e.Must(t, c.Terminate(2))
+	e2e.Must(t, c.Wipe(2))
+	c.Node(2).SetArgs(links(outer)...)
+	e2e.Must(t, c.Node(2).Start())
+	awaitLog(t, c, "waiting to form or join a cluster", 1, 2)
+	members, err := e2e.Members(at)
+	if err != nil || members[c.Addr(2)].Up {
+		t.Errorf("a node with a client's certificate is let in: %v, %v", members, err)
+	}
+	e2e.Must(t, c.Terminate(2))
+	c.Node(2).SetArgs(links(inner)...)
+	e2e.Must(t, c.Node(2).Start())
+	e2e.Must(t, c.WaitReady(context.Background()))
+}
