@@ -42,3 +42,32 @@ func TestUntilCancelled(t *testing.T) {
 		t.Errorf("got %v, want the cancellation and the last error", err)
 	}
 }
+
+func TestEvery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		err := Every(t.Context(), time.Second, 5*time.Second, func() error {
+			calls++
+			return io.EOF
+		})
+		if calls != 6 || !errors.Is(err, io.EOF) {
+			t.Errorf("got %v after %d checks, want the last error after 6", err, calls)
+		}
+	})
+}
+
+func TestStop(t *testing.T) {
+	for _, want := range []error{nil, io.EOF} {
+		if err := Until(t.Context(), time.Second, func() error { return Stop(want) }); err != want {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+func TestHolds(t *testing.T) {
+	for _, want := range []bool{false, true} {
+		if got := Holds(t.Context(), 0, func() bool { return want }); got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
