@@ -24,6 +24,7 @@ import (
 	"github.com/quorate/quorate/archive"
 	"github.com/quorate/quorate/node/offline"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -36,15 +37,7 @@ func ask(addr string, args ...string) (string, error) {
 
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s: %v", patience, what, err)
-		}
-	}
+	poll.NoError(t, patience, what, check)
 }
 
 // writer writes one key after the other until it is stopped, and notes those that were acknowledged.

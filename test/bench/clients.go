@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -34,7 +35,7 @@ func idleClients(ctx context.Context, o options, kind harness.Kind) (first, late
 		return 0, 0, err
 	}
 	defer func() { err = errors.Join(err, c.Stop()) }()
-	pause(ctx, 5*time.Second) // the program's own pages go back
+	retry.Sleep(ctx, 5*time.Second) // the program's own pages go back
 	before, err := harness.ResidentBytes(c.Pids())
 	if err != nil {
 		return 0, 0, err
@@ -52,7 +53,7 @@ func idleClients(ctx context.Context, o options, kind harness.Kind) (first, late
 		}
 	}
 	first, err0 := harness.ResidentBytes(c.Pids())
-	pause(ctx, clientsRest)
+	retry.Sleep(ctx, clientsRest)
 	later, err1 := harness.ResidentBytes(c.Pids())
 	return (first - before) / int64(o.clients), (later - before) / int64(o.clients), errors.Join(err0, err1, ctx.Err())
 }

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -175,7 +176,7 @@ func (c *failoverCase) round(ctx context.Context, s failoverSystem) (r failoverR
 	if !w.await(ctx, time.Now()) {
 		return r, errors.New("no service before the change")
 	}
-	pause(ctx, failoverCalm)
+	retry.Sleep(ctx, failoverCalm)
 	w.begin()
 	names := watchNames(ctx, s)
 	defer names.end()
@@ -189,7 +190,7 @@ func (c *failoverCase) round(ctx context.Context, s failoverSystem) (r failoverR
 		r.gap, r.never = failoverLimit, 1
 		return r, nil // Sentinels that haven't agreed try again only after minutes
 	}
-	pause(ctx, failoverAfter)
+	retry.Sleep(ctx, failoverAfter)
 	w.end()
 	r.gap = w.longest()
 	if r.named, err = names.wait(); err != nil {

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -59,7 +61,7 @@ func (c *failoverClient) do(ctx context.Context, args ...string) (wire.Reply, er
 }
 
 func (c *failoverClient) move(ctx context.Context) {
-	pause(ctx, again)
+	retry.Sleep(ctx, again)
 	if to := c.next(ctx, c.at); to != "" {
 		c.at = to
 	}
@@ -123,7 +125,7 @@ func (w *writers) write(ctx context.Context, i int) {
 			w.refused++
 		}
 		w.mu.Unlock()
-		pause(ctx, again) // so that clients don't take the processors from the servers
+		retry.Sleep(ctx, again) // so that clients don't take the processors from the servers
 	}
 }
 
@@ -131,17 +133,15 @@ func (c *failoverClient) name(n int) string { return fmt.Sprint(c.key, ":", n) }
 
 // await waits until each client has a write acknowledged after a moment, and reports whether that came in time.
 func (w *writers) await(ctx context.Context, since time.Time) bool {
-	for deadline := time.Now().Add(failoverLimit); ; pause(ctx, again) {
+	return poll.Holds(ctx, failoverLimit, func() bool {
 		all := true
 		w.mu.Lock()
 		for _, at := range w.last {
 			all = all && at.After(since)
 		}
 		w.mu.Unlock()
-		if all || ctx.Err() != nil || time.Now().After(deadline) {
-			return all
-		}
-	}
+		return all
+	})
 }
 
 // begin forgets gaps and failures so far.

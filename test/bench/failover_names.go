@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -58,7 +59,7 @@ func (n *names) ask(ctx context.Context, addr, old string, slot int) {
 			n.mu.Unlock()
 			return
 		}
-		if pause(ctx, 2*again); ctx.Err() != nil {
+		if retry.Sleep(ctx, 2*again); ctx.Err() != nil {
 			err = errors.New(addr + " never named another primary")
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -87,16 +89,17 @@ func (s *quorateSystem) Ready(ctx context.Context) (clients []*failoverClient, e
 		}
 		return clients, nil
 	}
-	for s.leader = -1; s.leader < 0; pause(ctx, again) {
+	s.leader = -1
+	if !poll.Holds(ctx, failoverLimit, func() bool {
 		for i := range s.Len() {
 			r, err := wire.Once(ctx, s.Addr(i), failoverReply, "INFO", "quorate")
 			if err == nil && strings.Contains(string(r.Str), "group1:state=leader,serving=true") {
 				s.leader = i
 			}
 		}
-		if ctx.Err() != nil {
-			return nil, errors.New("no node leads")
-		}
+		return s.leader >= 0
+	}) {
+		return nil, errors.New("no node leads")
 	}
 	for i := range failoverWriters {
 		clients = append(clients, &failoverClient{key: newKey(), next: inTurn(s.Addrs()), at: s.Addr((s.leader + i) % s.Len())})
@@ -118,7 +121,7 @@ func (s *quorateSystem) Mend(ctx context.Context) error {
 		}
 	}
 	err := s.WaitReady(ctx)
-	pause(ctx, failoverCalm)
+	retry.Sleep(ctx, failoverCalm)
 	return err
 }
 
@@ -192,10 +195,8 @@ func openRedis(after time.Duration) func(context.Context, options) (failoverSyst
 func (s *redisSystem) addr(i int) string { return harness.Addr(s.ports[i]) }
 
 func (s *redisSystem) await(ctx context.Context, what string, so func() bool) error {
-	for deadline := time.Now().Add(failoverReply); !so(); pause(ctx, 20*time.Millisecond) {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return fmt.Errorf("%s not ready", what)
-		}
+	if !poll.Holds(ctx, failoverReply, so) {
+		return fmt.Errorf("%s not ready", what)
 	}
 	return nil
 }
@@ -269,7 +270,7 @@ func (s *redisSystem) PrimaryAddr() string { return s.addr(s.first) }
 
 // Mend implements failoverSystem. With Sentinels each round has a system of its own.
 func (s *redisSystem) Mend(ctx context.Context) error {
-	pause(ctx, failoverCalm)
+	retry.Sleep(ctx, failoverCalm)
 	return nil
 }
 

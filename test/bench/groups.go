@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -73,7 +74,7 @@ func costOf(ctx context.Context, o options, groups int) (c groupCost, err error)
 	if err := t.discover(ctx); err != nil {
 		return c, err
 	}
-	pause(ctx, groupsCalm)
+	retry.Sleep(ctx, groupsCalm)
 	nodes := float64(t.cluster.Len())
 	cpu := func(during func() error) (float64, error) {
 		before, err0 := cpuTime(t)
@@ -86,7 +87,7 @@ func costOf(ctx context.Context, o options, groups int) (c groupCost, err error)
 		n, err := harness.ResidentBytes(t.Pids())
 		return n / int64(nodes), err
 	}
-	if c.IdleCPU, err = cpu(func() error { pause(ctx, o.window); return ctx.Err() }); err != nil {
+	if c.IdleCPU, err = cpu(func() error { retry.Sleep(ctx, o.window); return ctx.Err() }); err != nil {
 		return c, err
 	}
 	if c.Resident, err = resident(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -74,7 +75,7 @@ func idleNodes(ctx context.Context, o options, kind harness.Kind, n int) (all []
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, c.Stop()) }()
-	pause(ctx, idleCalm)
+	retry.Sleep(ctx, idleCalm)
 	look := func(pid int) (of idleCost, err error) {
 		cpu, err0 := harness.CPUTime([]int{pid})
 		woken, err1 := harness.Wakeups([]int{pid})
@@ -89,7 +90,7 @@ func idleNodes(ctx context.Context, o options, kind harness.Kind, n int) (all []
 		}
 		all = append(all, of)
 	}
-	pause(ctx, o.window)
+	retry.Sleep(ctx, o.window)
 	for i, pid := range pids {
 		of, err := look(pid)
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // sample is what one cell on one target gave in one round.
@@ -64,11 +66,11 @@ func runCell(ctx context.Context, t target, c cell, warmup, window time.Duration
 		// phaseStop, or on an error, which it leaves in w.err.
 		wg.Go(func() { w.run(c, &phase) })
 	}
-	pause(ctx, warmup)
+	retry.Sleep(ctx, warmup)
 	cpu0, err0 := cpuTime(t)
 	self0, start := selfCPU(), time.Now()
 	phase.Store(phaseMeasure)
-	pause(ctx, window)
+	retry.Sleep(ctx, window)
 	phase.Store(phaseStop)
 	elapsed, self1 := time.Since(start), selfCPU()
 	cpu1, err1 := cpuTime(t)
@@ -163,14 +165,6 @@ func fill(ctx context.Context, t target, total int) error {
 		return fmt.Errorf("wrote %d keys, want %d", n, total)
 	}
 	return nil
-}
-
-// pause waits, or returns early when ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // selfCPU is the processor time that this process has used.

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -136,7 +137,7 @@ func occupy(ctx context.Context, kind harness.Kind, s shape, dir string, args ..
 	if m.Loaded, err = harness.ResidentBytes(c.Pids()); err != nil {
 		return m, err
 	}
-	pause(ctx, restSeconds*time.Second)
+	retry.Sleep(ctx, restSeconds*time.Second)
 	if m.Rest, err = harness.ResidentBytes(c.Pids()); err != nil {
 		return m, err
 	}

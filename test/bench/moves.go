@@ -14,8 +14,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -94,7 +96,7 @@ func runMoves(ctx context.Context, o options, out, progress io.Writer) (err erro
 		writers.Go(func() {
 			due := time.Now().Add(time.Duration(i) * movesEvery / movesWriters)
 			for ; writing.Err() == nil; due = due.Add(movesEvery) {
-				pause(writing, time.Until(due))
+				retry.Sleep(writing, time.Until(due))
 				w := now.Load()
 				if err := client.Set(ctx, keys[rand.IntN(len(keys))], value, 0).Err(); writing.Err() == nil {
 					w.record(time.Since(due), err)
@@ -102,7 +104,7 @@ func runMoves(ctx context.Context, o options, out, progress io.Writer) (err erro
 			}
 		})
 	}
-	pause(ctx, o.window)
+	retry.Sleep(ctx, o.window)
 	now.Store(moving)
 	var moves []float64 // milliseconds
 	for round := range o.rounds {
@@ -155,16 +157,16 @@ func moveTo(ctx context.Context, addr string, first, last int) error {
 		return err
 	}
 	id := string(r.Str)
-	for deadline := time.Now().Add(movesLimit); time.Now().Before(deadline) && ctx.Err() == nil; pause(ctx, 20*time.Millisecond) {
+	return poll.Every(ctx, 20*time.Millisecond, movesLimit, func() error {
 		r, err := wire.Once(ctx, addr, 10*time.Second, "CLUSTER", "MIGRATION", "STATUS", "ID", id)
 		switch {
 		case err != nil:
-			return err
+			return poll.Stop(err)
 		case strings.Contains(string(r.Raw), "completed"):
 			return nil
 		case strings.Contains(string(r.Raw), "failed"):
-			return fmt.Errorf("the move failed: %q", r.Raw)
+			return poll.Stop(fmt.Errorf("the move failed: %q", r.Raw))
 		}
-	}
-	return errors.Join(ctx.Err(), fmt.Errorf("the slots are still moving after %v", movesLimit))
+		return errors.New("the slots are still moving")
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -122,7 +123,7 @@ func measureNodes(ctx context.Context, o options, n int, progress io.Writer) (f 
 			return f, err
 		}
 		if f.dead != nil {
-			pause(ctx, idleCalm/2)
+			retry.Sleep(ctx, idleCalm/2)
 		} else if f.dead, err = restingCost(ctx, c.Pids(), o.window); err != nil {
 			return f, err
 		}
@@ -141,10 +142,10 @@ func restingCost(ctx context.Context, pids []int, window time.Duration) ([]nodeC
 		}
 		return all, err
 	}
-	pause(ctx, idleCalm)
+	retry.Sleep(ctx, idleCalm)
 	before, err0 := look()
 	began := time.Now()
-	pause(ctx, window)
+	retry.Sleep(ctx, window)
 	all, err1 := look()
 	for i, passed := 0, time.Since(began).Seconds(); i < len(all); i++ {
 		all[i].cpu, all[i].bytes = (all[i].cpu-before[i].cpu)/passed, (all[i].bytes-before[i].bytes)/passed
@@ -174,7 +175,7 @@ func failOver(ctx context.Context, c *harness.Cluster, victim int) (time.Duratio
 	if err := c.Kill(victim); err != nil {
 		return 0, err
 	}
-	for at := next; time.Since(began) < time.Minute && ctx.Err() == nil; pause(ctx, 2*time.Millisecond) {
+	for at := next; time.Since(began) < time.Minute && ctx.Err() == nil; retry.Sleep(ctx, 2*time.Millisecond) {
 		if _, err = wire.Once(ctx, at, dialTimeout, "SET", key, "v"); err == nil {
 			return time.Since(began), nil
 		}

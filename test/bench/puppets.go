@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/test/harness"
@@ -168,7 +169,7 @@ func (p *puppet) serveStatus(_ string, req, dst []byte) []byte {
 // report says that the puppet's groups lack nothing, by the map that the leader has.
 func (p *puppet) report(groups []map[string]any, real map[string]string, every time.Duration) {
 	var last struct{ Version uint64 }
-	for pause(p.ctx, rand.N(every)); p.ctx.Err() == nil; {
+	for retry.Sleep(p.ctx, rand.N(every)); p.ctx.Err() == nil; {
 		p.mu.Lock()
 		leader, version := p.leader, last.Version
 		p.mu.Unlock()
@@ -177,7 +178,7 @@ func (p *puppet) report(groups []map[string]any, real map[string]string, every t
 			text, err = p.mux.Call(p.ctx, leader, real[leader], svcRedundancy, text)
 		}
 		if err != nil || json.Unmarshal(text, &last) != nil || last.Version == version {
-			pause(p.ctx, every)
+			retry.Sleep(p.ctx, every)
 		}
 	}
 }

@@ -15,8 +15,10 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -78,10 +80,8 @@ func regionWrites(ctx context.Context, o options, out io.Writer) (err error) {
 		defer func() { err = errors.Join(err, t.cluster.Stop()) }()
 		servers = append(servers, t)
 	}
-	for began := time.Now(); lateness(ctx, servers[2].cluster) != 0; pause(ctx, 50*time.Millisecond) {
-		if time.Since(began) > settleTime {
-			return errors.New("the copy doesn't get the data")
-		}
+	if !poll.Holds(ctx, settleTime, func() bool { return lateness(ctx, servers[2].cluster) == 0 }) {
+		return errors.New("the copy doesn't get the data")
 	}
 	rows, late := make([]result, len(servers)), []int64{}
 	for round := range o.settle + o.rounds {
@@ -89,7 +89,7 @@ func regionWrites(ctx context.Context, o options, out io.Writer) (err error) {
 			watching, stop := context.WithCancel(ctx)
 			var wg sync.WaitGroup
 			wg.Go(func() { // ends with watching; waited for below
-				for ; i == 1 && round >= o.settle && watching.Err() == nil; pause(watching, 100*time.Millisecond) {
+				for ; i == 1 && round >= o.settle && watching.Err() == nil; retry.Sleep(watching, 100*time.Millisecond) {
 					if ms := lateness(watching, servers[2].cluster); ms >= 0 {
 						late = append(late, ms)
 					}

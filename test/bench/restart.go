@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -161,7 +162,7 @@ func awaitReply(ctx context.Context, p *harness.Process, port int, command ...st
 			conn.Close()
 			conn = nil
 		}
-		pause(ctx, time.Millisecond)
+		retry.Sleep(ctx, time.Millisecond)
 	}
 }
 

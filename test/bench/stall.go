@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -133,9 +134,9 @@ func (t *stallTarget) measure(ctx context.Context, o options, progress io.Writer
 		return err
 	}
 	defer func() { err = errors.Join(err, l.stop()) }()
-	pause(ctx, o.window/2) // let it settle
+	retry.Sleep(ctx, o.window/2) // let it settle
 	fmt.Fprintf(progress, "%s without a snapshot\n", t.name)
-	err = l.window(&t.without, p.Pid(), func() error { pause(ctx, o.window); return ctx.Err() })
+	err = l.window(&t.without, p.Pid(), func() error { retry.Sleep(ctx, o.window); return ctx.Err() })
 	if err != nil {
 		return err
 	}
@@ -156,7 +157,7 @@ func saveInBackground(ctx context.Context, conn *wire.Conn) error {
 	if err != nil || reply.IsError() {
 		return fmt.Errorf("BGSAVE: %s %w", reply.Str, err)
 	}
-	for began := false; ; pause(ctx, 2*time.Millisecond) {
+	for began := false; ; retry.Sleep(ctx, 2*time.Millisecond) {
 		reply, err := conn.Do("INFO", "persistence")
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return err

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -38,12 +38,13 @@ func (t *plainTarget) keys() *keyPool {
 
 // node returns the address of the one that has the clients.
 func (t *plainTarget) node(ctx context.Context) (string, error) {
-	for deadline := time.Now().Add(settleTime); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	var found string
+	err := poll.Until(ctx, settleTime, func() error {
 		at, leader := "", false
 		for i := range t.cluster.Len() {
 			r, err := wire.Once(ctx, t.cluster.Addr(i), dialTimeout, "ROLE")
 			if err != nil {
-				return "", err
+				return poll.Stop(err)
 			}
 			leads := strings.Contains(string(r.Raw), "master")
 			leader = leader || leads
@@ -52,8 +53,10 @@ func (t *plainTarget) node(ctx context.Context) (string, error) {
 			}
 		}
 		if leader && at != "" {
-			return at, nil
+			found = at
+			return nil
 		}
-	}
-	return "", errors.New("no node leads")
+		return errors.New("no node leads")
+	})
+	return found, err
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -43,12 +44,13 @@ func (t *quorateTarget) discover(ctx context.Context) error {
 	if owners == 0 {
 		owners = t.cluster.Len()
 	}
-	for deadline := time.Now().Add(settleTime); ; time.Sleep(50 * time.Millisecond) {
-		err := t.look(ctx)
-		if err != nil || len(t.addrs) == owners || time.Now().After(deadline) {
-			return err
-		}
-	}
+	// After the timeout, the benchmark runs with the owners that there are.
+	var err error
+	poll.Holds(ctx, settleTime, func() bool {
+		err = t.look(ctx)
+		return err != nil || len(t.addrs) == owners
+	})
+	return err
 }
 
 func (t *quorateTarget) look(ctx context.Context) error {

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -51,11 +51,10 @@ func (t *relayedTarget) startRelay(ctx context.Context) error {
 	if err := errors.Join(os.WriteFile(file, text, 0o600), t.relay.Start()); err != nil {
 		return err
 	}
-	for began := time.Now(); ; pause(ctx, 20*time.Millisecond) {
-		if _, err := wire.Once(ctx, t.addr, dialTimeout, "PING"); err == nil || time.Since(began) > settleTime {
-			return err
-		}
-	}
+	return poll.Until(ctx, settleTime, func() error {
+		_, err := wire.Once(ctx, t.addr, dialTimeout, "PING")
+		return err
+	})
 }
 
 // Stop implements target.

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
@@ -191,10 +192,10 @@ func measureWorkers(ctx context.Context, window time.Duration, workers [][]*tran
 			all.Go(func() { w.run(&phase) }) // ends with phaseStop, or an error
 		}
 	}
-	pause(ctx, min(500*time.Millisecond, window/2))
+	retry.Sleep(ctx, min(500*time.Millisecond, window/2))
 	began := time.Now()
 	phase.Store(phaseMeasure)
-	pause(ctx, window)
+	retry.Sleep(ctx, window)
 	phase.Store(phaseStop)
 	elapsed := time.Since(began)
 	all.Wait()

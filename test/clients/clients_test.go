@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -250,10 +251,7 @@ func writeThrough(ctx context.Context, c *redis.ClusterClient, st stage) (acked,
 		}
 		if err != nil {
 			failed, inARow = failed+1, 0
-			select {
-			case <-ctx.Done():
-			case <-time.After(50 * time.Millisecond):
-			}
+			retry.Sleep(ctx, 50*time.Millisecond)
 			continue
 		}
 		if acked++; acked == 200 {

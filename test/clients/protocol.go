@@ -1,10 +1,13 @@
 package clients
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // stage is a directory through which a test and a client script agree on what
@@ -24,17 +27,15 @@ func (s stage) announce(event string) error { return os.WriteFile(s.path(event),
 
 // await polls for an event; it gives up when over is closed or the time is up.
 func (s stage) await(event string, limit time.Duration, over <-chan struct{}) error {
-	deadline := time.After(limit)
-	for {
+	return poll.Until(context.Background(), limit, func() error {
 		if _, err := os.Stat(s.path(event)); err == nil {
 			return nil
 		}
 		select {
 		case <-over:
-			return fmt.Errorf("the client ended before it was %s", event)
-		case <-deadline:
-			return fmt.Errorf("the client was not %s after %v", event, limit)
-		case <-time.After(20 * time.Millisecond):
+			return poll.Stop(fmt.Errorf("the client ended before it was %s", event))
+		default:
+			return fmt.Errorf("the client is not %s", event)
 		}
-	}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // pushLimit is how long a message may take, a change of leader included.
@@ -116,16 +117,14 @@ func TestPubSub(t *testing.T) {
 		t.Fatal(err)
 	}
 	heir := -1
-	for deadline := time.Now().Add(pushLimit); heir < 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("nobody took the slots over")
-		}
+	poll.True(t, pushLimit, "another node takes over the slots", func() bool {
 		for i, n := range nodes {
 			if i != owner && n.Set(ctx, "{k}2", "1", 0).Err() == nil {
 				heir = i
 			}
 		}
-	}
+		return heir >= 0
+	})
 	guest := nodes[heir].SSubscribe(ctx, "{k}guest")
 	defer guest.Close()
 	if _, err := guest.Receive(ctx); err != nil {

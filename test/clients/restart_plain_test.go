@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -105,28 +105,24 @@ func TestFailoverCommand(t *testing.T) {
 	// begin repeats a FAILOVER while the one before is still coming to its end.
 	begin := func(i int, args ...string) string {
 		t.Helper()
-		for deadline := time.Now().Add(failoverLimit); ; time.Sleep(5 * time.Millisecond) {
-			if got := say(i, append([]string{"FAILOVER"}, args...)...); !strings.Contains(got, "already in progress") || time.Now().After(deadline) {
-				return got
-			}
-		}
+		var got string
+		poll.Holds(t.Context(), failoverLimit, func() bool {
+			got = say(i, append([]string{"FAILOVER"}, args...)...)
+			return !strings.Contains(got, "already in progress")
+		})
+		return got
 	}
 	awaitLeader := func(want int) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), failoverLimit)
-		defer cancel()
-		for leaderOf(t, c) != want {
-			select {
-			case <-ctx.Done():
-				t.Fatalf("node %d doesn't lead, but %d", want, leaderOf(t, c))
-			case <-time.After(10 * time.Millisecond):
-			}
+		if !poll.Holds(t.Context(), failoverLimit, func() bool { return leaderOf(t, c) == want }) {
+			t.Fatalf("node %d doesn't lead, but %d", want, leaderOf(t, c))
 		}
 	}
 	var first int
-	for first = leaderOf(t, c); first < 0; first = leaderOf(t, c) {
-		time.Sleep(10 * time.Millisecond)
-	}
+	poll.True(t, failoverLimit, "a node is the leader", func() bool {
+		first = leaderOf(t, c)
+		return first >= 0
+	})
 	for args, want := range map[string]string{
 		"ABORT":                   "-ERR No failover in progress.\r\n",
 		"ABORT TIMEOUT 1":         "-ERR syntax error\r\n",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -159,10 +160,7 @@ func writeUntilStopped(ctx context.Context, c *redis.Client, st stage) (acked, f
 	for inARow := 0; !happened("stop") && ctx.Err() == nil; {
 		if c.Set(ctx, fmt.Sprint("w:", acked), acked, 0).Err() != nil {
 			failed, inARow = failed+1, 0
-			select {
-			case <-ctx.Done():
-			case <-time.After(20 * time.Millisecond):
-			}
+			retry.Sleep(ctx, 20*time.Millisecond)
 			continue
 		}
 		if acked++; acked == 200 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -110,15 +111,7 @@ func (w *watched) ask(r *wire.Reply, addr string, args ...string) error {
 
 func (w *watched) await(t *testing.T, what string, check func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(settleLimit); ; time.Sleep(50 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not after %v: %s: %v", settleLimit, what, err)
-		}
-	}
+	poll.NoError(t, settleLimit, what, check)
 }
 
 // primary waits until all Sentinels name the same server, another one than the first, which is no primary any more.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -106,13 +107,9 @@ func (s *stage) end() {
 // await waits until INFO clients has a line.
 func (s *stage) await(line string) {
 	s.t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !strings.Contains(string(s.must("INFO", "clients").Str), line+"\r\n") {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: INFO clients never says %s", s.addr, line)
-		}
-		time.Sleep(time.Millisecond)
-	}
+	poll.True(s.t, 20*time.Second, s.addr+" reports "+line, func() bool {
+		return strings.Contains(string(s.must("INFO", "clients").Str), line+"\r\n")
+	})
 }
 
 // play does what a line says and returns the reply.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -69,10 +70,8 @@ func (p *Pair) runUntilEqual(ctx context.Context, s Step) (*Difference, error) {
 		if try == tries {
 			return difference(0, s, sut, oracle, "not equal after two seconds either"), nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, between) {
 			return nil, ctx.Err()
-		case <-time.After(between):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -310,12 +311,10 @@ func (p *clusterPair) run(t *testing.T, script string) {
 			t.Fatalf("%q: %v", line, err)
 		}
 		var ours, theirs string
-		for deadline := time.Now().Add(15 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		poll.Holds(t.Context(), 15*time.Second, func() bool {
 			ours, theirs = sortedLines(p.ours.do(t, node, command)), sortedLines(p.theirs.do(t, node, command))
-			if (ours != theirs) == onPurpose || !settled(command) || time.Now().After(deadline) {
-				break
-			}
-		}
+			return (ours != theirs) == onPurpose || !settled(command)
+		})
 		switch {
 		case describes(command):
 			for _, l := range lacking(ours, theirs) {
@@ -381,12 +380,12 @@ func (s *clusterSide) nodesFile(t *testing.T, node int) string {
 func (p *clusterPair) sameFiles(t *testing.T, node int) {
 	t.Helper()
 	var ours, theirs string
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if ours, theirs = sortedLines(p.ours.nodesFile(t, node)), sortedLines(p.theirs.nodesFile(t, node)); ours == theirs {
-			return
-		}
+	if !poll.Holds(t.Context(), 10*time.Second, func() bool {
+		ours, theirs = sortedLines(p.ours.nodesFile(t, node)), sortedLines(p.theirs.nodesFile(t, node))
+		return ours == theirs
+	}) {
+		t.Errorf("nodes.conf of node %d\nours:\n%s\nredis-server:\n%s", node, ours, theirs)
 	}
-	t.Errorf("nodes.conf of node %d\nours:\n%s\nredis-server:\n%s", node, ours, theirs)
 }
 
 // shardMessages has clients of a master and of its replica hear a shard channel until its slot goes to another master, and returns
@@ -446,9 +445,9 @@ func (s *clusterSide) blocked(t *testing.T, key string) string {
 	if err := c.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	for !strings.Contains(s.do(t, 1, "INFO clients"), "blocked_clients:1") {
-		time.Sleep(time.Millisecond)
-	}
+	eventually(t, "the client is blocked", func() bool {
+		return strings.Contains(s.do(t, 1, "INFO clients"), "blocked_clients:1")
+	})
 	s.do(t, 1, "CLUSTER DELSLOTS 9000")
 	r, err := c.Receive()
 	if err != nil {

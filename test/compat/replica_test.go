@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -137,13 +138,7 @@ func field(info, name string) string {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(30 * time.Second); !holds(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain: ", what)
-		}
-	}
+	poll.True(t, 30*time.Second, what, holds)
 }
 
 // differing names the keys in which the two differ, and the steps that name them.

@@ -24,6 +24,8 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // patience is how long something may take that has to happen, also on a busy machine.
@@ -200,24 +202,18 @@ func (b *browser) until(what, expression string) {
 	b.t.Helper()
 	var is bool
 	var err error
-	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
-		if err = b.eval(expression, &is); err == nil && is { // a page that is just loaded has no answer yet
-			return
-		}
+	if poll.Every(context.Background(), 50*time.Millisecond, patience, poll.Condition(func() bool {
+		err = b.eval(expression, &is) // This fails while the page is loading.
+		return err == nil && is
+	})) != nil {
+		b.t.Fatalf("%s doesn't happen (%v). The page says: %s", what, err, b.text("main, dialog[open]"))
 	}
-	b.t.Fatalf("%s doesn't happen (%v). The page says: %s", what, err, b.text("main, dialog[open]"))
 }
 
 // wait repeats something until it works.
 func (b *browser) wait(what string, do func() error) {
 	b.t.Helper()
-	err := do()
-	for began := time.Now(); err != nil && time.Since(began) < patience; err = do() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	if err != nil {
-		b.t.Fatalf("%s: %v", what, err)
-	}
+	poll.NoError(b.t, patience, what, do)
 }
 
 func quoted(text string) string {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -9,10 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // machine has a manager and its databases' servers.
@@ -32,16 +33,14 @@ func (m *machine) serve(t *testing.T, port int, secret string, more ...string) *
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	poll.NoError(t, patience, "the server listens", func() error {
 		c, err := net.Dial("tcp", net.JoinHostPort(m.address, strconv.Itoa(port)))
 		if err == nil {
 			_ = c.Close() // it was only to see whether it listens
-			return p
 		}
-		if time.Since(began) > patience {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
+	return p
 }
 
 // page is where its console is.
@@ -90,8 +89,8 @@ func start(t *testing.T, n int) []*machine {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
-		for began := time.Now(); os.RemoveAll(dir) != nil && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) { // servers that end still write
-		}
+		// Servers still write files while they shut down.
+		poll.Holds(context.Background(), patience, func() bool { return os.RemoveAll(dir) == nil })
 	})
 	shared := filepath.Join(dir, "backups") // a disk that all machines have
 	if err := os.Mkdir(shared, 0o700); err != nil {

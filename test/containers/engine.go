@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // Image is the name of the image in all pages.
@@ -85,13 +87,11 @@ func (e *engine) container(options ...string) string {
 // waitFor asks until there is the answer.
 func (e *engine) waitFor(want string, words ...string) {
 	e.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	poll.NoError(e.t, time.Minute, strings.Join(words, " ")+" prints the expected output", func() error {
 		got, err := e.try(nil, words...)
 		if err == nil && strings.TrimSpace(got) == want {
-			return
+			return nil
 		}
-		if time.Now().After(deadline) {
-			e.t.Fatalf("%s: %q, %v, want %q", strings.Join(words, " "), got, err, want)
-		}
-	}
+		return fmt.Errorf("%q, %v, want %q", got, err, want)
+	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -142,14 +143,9 @@ func (w *world) must(err error) {
 // until waits for something.
 func (w *world) until(what string, check func() error) {
 	w.t.Helper()
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > patience {
-			w.t.Fatalf("not after %s: %s: %v", patience, what, err)
-		}
+	// Most checks call the REST API or start a program, which is too costly to do more often.
+	if err := poll.Every(context.Background(), 100*time.Millisecond, patience, check); err != nil {
+		w.t.Fatalf("waiting until %s: %v", what, err)
 	}
 }
 

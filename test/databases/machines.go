@@ -13,6 +13,7 @@
 package databases
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -22,6 +23,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // promised is how much memory each machine has for databases.
@@ -91,9 +94,7 @@ func (m *machine) off() error {
 	for _, pid := range m.servers() {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
-	for began := time.Now(); len(m.servers()) > 0 && time.Since(began) < 10*time.Second; {
-		time.Sleep(10 * time.Millisecond)
-	}
+	poll.Holds(context.Background(), 10*time.Second, func() bool { return len(m.servers()) == 0 })
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/machines"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // Options describe a cluster to start. The zero value is three Quorate nodes
@@ -245,22 +246,17 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 // waitFor repeats check until it returns nil, the node exits, or the time for
 // getting ready is over.
 func (c *Cluster) waitFor(ctx context.Context, i int, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, c.ready)
-	defer cancel()
-	for {
+	// The interval is fixed because benchmarks measure how long nodes take to become ready.
+	return poll.Every(ctx, pollEvery, c.ready, func() error {
 		err := check()
 		if err == nil {
 			return nil
 		}
 		if err := c.nodes[i].Crashed(); err != nil {
-			return err
+			return poll.Stop(err)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s (%s) not ready after %v: %w", c.nodes[i].Name(), c.Addr(i), c.ready, err)
-		case <-time.After(pollEvery):
-		}
-	}
+		return fmt.Errorf("%s (%s) not ready: %w", c.nodes[i].Name(), c.Addr(i), err)
+	})
 }
 
 // LogTails returns the last lines of every node's log.

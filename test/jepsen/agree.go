@@ -2,20 +2,18 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // agree waits until all replicas of each group have applied the same entries with the same result.
 func (n *Nodes) agree(limit time.Duration) error {
-	for deadline := time.Now().Add(limit); ; time.Sleep(50 * time.Millisecond) {
-		err := n.differ()
-		if err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
+	return poll.Until(context.Background(), limit, n.differ)
 }
 
 func (n *Nodes) differ() error {

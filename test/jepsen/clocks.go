@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/test/faulty"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // server returns the program for a plan: the ordinary one unless faults need another.
@@ -164,16 +166,16 @@ func failSync(n *Nodes, e Event) error {
 			n.unsynced[e.Node] = false
 			return err // nothing was written meanwhile
 		}
-		for deadline := time.Now().Add(10 * time.Second); n.nodes[e.Node].Running() && n.nodes[e.Node].Pid() == process; time.Sleep(10 * time.Millisecond) {
+		return poll.Until(context.Background(), 10*time.Second, func() error {
+			if !n.nodes[e.Node].Running() || n.nodes[e.Node].Pid() != process {
+				return nil
+			}
 			if lostSnapshots(n.nodes[e.Node]) > before {
 				n.unsynced[e.Node] = false
 				return nil
 			}
-			if time.Now().After(deadline) {
-				return fmt.Errorf("node %d goes on after a sync that failed", e.Node)
-			}
-		}
-		return nil
+			return fmt.Errorf("node %d goes on after a sync that failed", e.Node)
+		})
 	})
 	return n.controls[e.Node].Set(faulty.SyncErrors, 1)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/faulty"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // fault is a kind of fault. What it has begun is ended by Nodes.heal.
@@ -182,9 +184,7 @@ func rolling(n *Nodes, e Event) error {
 		if err := restart(n, Event{Node: (e.Node + i) % len(n.nodes)}); err != nil {
 			return err
 		}
-		for deadline := time.Now().Add(10 * time.Second); n.incomplete() != nil && time.Now().Before(deadline); {
-			time.Sleep(20 * time.Millisecond)
-		}
+		poll.Holds(context.Background(), 10*time.Second, func() bool { return n.incomplete() == nil })
 	}
 	return nil
 }

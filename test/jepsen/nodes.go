@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/test/faulty"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -198,22 +199,20 @@ func (n *Nodes) complete(limit time.Duration) error {
 
 // until waits until nothing is in the way any more.
 func (n *Nodes) until(limit time.Duration, incomplete func() error) error {
-	for deadline := time.Now().Add(limit); ; time.Sleep(50 * time.Millisecond) {
+	return poll.Until(context.Background(), limit, func() error {
 		if err := n.crashes(); err != nil {
-			return err
+			return poll.Stop(err)
 		}
 		err := incomplete()
 		if n.watch != nil && n.watch.over() {
-			return errors.New("the nodes aren't one cluster")
+			return poll.Stop(errors.New("the nodes aren't one cluster"))
 		}
 		if err == nil {
 			clear(n.damaged)
 			return nil
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("without faults for %v, and not whole: %w", limit, err)
-		}
-	}
+		return fmt.Errorf("without faults, and not whole: %w", err)
+	})
 }
 
 func (n *Nodes) incomplete() error {

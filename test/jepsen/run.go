@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 const (
@@ -229,18 +231,18 @@ func disturb(plan Plan, w *World) (spans []span, err error) {
 func insist(c *Client, operations [][]Step) error {
 	defer c.close()
 	for _, steps := range operations {
-		began, home := time.Now(), c.at
-		for {
+		home := c.at
+		err := poll.Until(context.Background(), 30*time.Second, func() error {
 			o := c.Do(context.Background(), append([]Step(nil), steps...))
 			if o.Outcome == OK {
-				break
-			}
-			if time.Since(began) > 30*time.Second {
-				return fmt.Errorf("without faults, and no answer for 30s: %s", o.Error)
+				return nil
 			}
 			c.close()
 			c.at = home
-			time.Sleep(10 * time.Millisecond)
+			return fmt.Errorf("without faults, and no answer: %s", o.Error)
+		})
+		if err != nil {
+			return err
 		}
 		if c.at != home { // it was sent elsewhere
 			c.close()

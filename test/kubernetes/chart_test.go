@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 var images = flag.String("images", "", "`directory` with the images as archives: test with them, as root and in a network namespace of its own")
@@ -99,15 +101,13 @@ func (c *cluster) volumes(n int) {
 // ready waits until so many pods are.
 func (c *cluster) ready(pods int) {
 	c.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	poll.NoError(c.t, patience, fmt.Sprintf("%d pods are ready", pods), func() error {
 		got, err := c.try("kubectl", "get", "statefulset", "quorate", "-o", "jsonpath={.status.readyReplicas} {.status.updatedReplicas} {.status.replicas}")
 		if want := fmt.Sprintf("%d %d %d", pods, pods, pods); err == nil && got == want {
-			return
+			return nil
 		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("%d pods should be ready: %q, %v", pods, got, err)
-		}
-	}
+		return fmt.Errorf("%q, %v", got, err)
+	})
 }
 
 // load writes until it is told to end, each member once more after an error.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -157,7 +158,7 @@ func TestAnyMoment(t *testing.T) {
 func flushes(t *testing.T, dir string, shards int) (entries []string) {
 	t.Helper()
 	out := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+	if !poll.Holds(t.Context(), patience, func() bool {
 		out, _ = tool("log", "dump", "--archive", dir, "--match", "flushall") // what fails is tried again
 		entries = nil
 		for line := range strings.Lines(out) {
@@ -166,12 +167,11 @@ func flushes(t *testing.T, dir string, shards int) (entries []string) {
 				entries = append(entries, fmt.Sprintf("%d:%d", group, index))
 			}
 		}
-		if len(entries) == shards {
-			return entries
-		}
+		return len(entries) == shards
+	}) {
+		t.Fatalf("no FLUSHALL of %d shards is in the archive after %v:\n%s", shards, patience, out)
 	}
-	t.Fatalf("no FLUSHALL of %d shards is in the archive after %v:\n%s", shards, patience, out)
-	return nil
+	return entries
 }
 
 // run runs one of the program's tools.
@@ -199,17 +199,19 @@ func tool(args ...string) (string, error) {
 func waitArchived(t *testing.T, dir string, at time.Time) {
 	t.Helper()
 	out := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+	if !poll.Holds(t.Context(), patience, func() bool {
 		out, _ = tool("verify", "--from", dir) // what fails is tried again
 		for line := range strings.Lines(out) {
 			_, to, found := strings.Cut(line, " to ")
 			last, err := time.Parse("2006-01-02 15:04:05.000 UTC", strings.TrimSpace(to))
 			if found && strings.HasPrefix(line, "can be restored") && err == nil && last.After(at) {
-				return
+				return true
 			}
 		}
+		return false
+	}) {
+		t.Fatalf("%v isn't in the archive after %v:\n%s", at.UTC(), patience, out)
 	}
-	t.Fatalf("%v isn't in the archive after %v:\n%s", at.UTC(), patience, out)
 }
 
 // read returns what the lists of a server have.

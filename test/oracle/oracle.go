@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // Start starts redis-server with more variables of the environment and arguments, ends it after the test, and returns the path of its socket.
@@ -39,14 +41,11 @@ func Start(t testing.TB, env []string, args ...string) (socket string) {
 // Dial connects as soon as the server listens, until the test ends.
 func Dial(t testing.TB, socket string) net.Conn {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		conn, err := net.Dial("unix", socket)
-		if err == nil {
-			t.Cleanup(func() { conn.Close() })
-			return conn
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("redis-server doesn't listen: %v", err)
-		}
-	}
+	var conn net.Conn
+	poll.NoError(t, 10*time.Second, "redis-server listens", func() (err error) {
+		conn, err = net.Dial("unix", socket)
+		return err
+	})
+	t.Cleanup(func() { conn.Close() })
+	return conn
 }

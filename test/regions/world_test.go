@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -233,13 +234,7 @@ func (r *region) ask(line string) (reply wire.Reply, err error) {
 
 func until(t *testing.T, what string, done func() error) {
 	t.Helper()
-	err := done()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = done() {
-		time.Sleep(20 * time.Millisecond)
-	}
-	if err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	poll.NoError(t, patience, what, done)
 }
 
 // await sends a command until its reply begins with something.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -96,16 +97,14 @@ func TestNobodyLosesItsPlace(t *testing.T) {
 				c.crash(i)
 				c.start(i)
 			}
-			for deadline := time.Now().Add(2 * time.Minute); !c.placed() || !c.complete(); time.Sleep(10 * time.Millisecond) {
-				if time.Now().After(deadline) {
-					for n := range c.members {
-						t.Logf("%s %s: %s", c.members[n].name, c.nodeAt(n).ID()[:6], c.nodeAt(n).Placement.Redundancy())
-					}
-					for id, n := range c.nodeAt(0).Map().Nodes {
-						t.Logf("%s is at %s, failed %v", id[:6], n.PeerAddr(), n.Failed)
-					}
-					t.Fatal("they don't all get their places")
+			if !poll.Holds(t.Context(), 2*time.Minute, func() bool { return c.placed() && c.complete() }) {
+				for n := range c.members {
+					t.Logf("%s %s: %s", c.members[n].name, c.nodeAt(n).ID()[:6], c.nodeAt(n).Placement.Redundancy())
 				}
+				for id, n := range c.nodeAt(0).Map().Nodes {
+					t.Logf("%s is at %s, failed %v", id[:6], n.PeerAddr(), n.Failed)
+				}
+				t.Fatal("they don't all get their places")
 			}
 			for k, at := range []int{i, j} {
 				if id := c.nodeAt(at).ID(); id != ids[k] {

@@ -24,6 +24,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
 
@@ -211,12 +212,11 @@ func (c *cluster) nodeAt(i int) *node.Node {
 	return c.members[i].node
 }
 
-// wait waits, in virtual time, until ok.
+// wait waits in virtual time until ok returns true. The interval is fixed because tests measure the
+// wait.
 func (c *cluster) wait(what string, limit time.Duration, ok func() bool) {
-	for deadline := time.Now().Add(limit); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("waited %s: %s", limit, what)
-		}
+	if poll.Every(context.Background(), 10*time.Millisecond, limit, poll.Condition(ok)) != nil {
+		c.t.Fatalf("waited %s: %s", limit, what)
 	}
 }
 

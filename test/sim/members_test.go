@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -94,16 +95,16 @@ func (c *cluster) holds(id string) (n int) {
 
 // ask has a node that runs do something until it succeeds.
 func (c *cluster) ask(what string, not int, do func(ctx context.Context, n *node.Node) error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	const timeout = 2 * time.Minute
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	var err error
-	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+	err := poll.Until(ctx, timeout, func() error {
 		n, _ := c.view(not)
-		if err = do(ctx, n); err == nil {
-			return
-		}
+		return do(ctx, n)
+	})
+	if err != nil {
+		c.t.Fatalf("%s: %v\n%s", what, err, c.replicas())
 	}
-	c.t.Fatalf("%s: %v\n%s", what, err, c.replicas())
 }
 
 // replicas describes where each node that runs thinks that replicas are to be, and what its own know.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -86,10 +87,7 @@ func (l *load) client(ctx context.Context, c *harness.Cluster, seed uint64, dept
 	for ctx.Err() == nil {
 		if err := l.session(ctx, c.Addr(r.IntN(c.Len())), r, depth, each); err != nil && ctx.Err() == nil {
 			l.fail(err.Error())
-			select { // who is turned away doesn't come back at once
-			case <-ctx.Done():
-			case <-time.After(time.Duration(r.IntN(1000)) * time.Millisecond):
-			}
+			retry.Sleep(ctx, time.Duration(r.IntN(1000))*time.Millisecond) // who is turned away doesn't come back at once
 		}
 	}
 }

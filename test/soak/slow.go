@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/test/faulty"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -47,21 +48,19 @@ func leads(ctx context.Context, c *harness.Cluster, i int) (bool, error) {
 
 // comesBack waits until a node leads, or doesn't, as it did before it was started again. Who leads instead has to give that back.
 func comesBack(ctx context.Context, c *harness.Cluster, i int, leader bool) error {
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	return poll.Until(ctx, time.Minute, func() error {
 		is, err := leads(ctx, c, i)
 		if err == nil && is == leader {
 			return nil
 		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return errors.Join(fmt.Errorf("node %d isn't what it was before the restart", i), err)
-		}
 		if err == nil && leader {
 			host, port, err := net.SplitHostPort(c.Addr(i))
 			if err != nil {
-				return err
+				return poll.Stop(err)
 			}
 			// Refused while it is under way, or while nobody leads: the next round asks again.
 			_, _ = wire.Once(ctx, c.Addr(i), 30*time.Second, "FAILOVER", "TO", host, port)
 		}
-	}
+		return errors.Join(fmt.Errorf("node %d isn't what it was before the restart", i), err)
+	})
 }

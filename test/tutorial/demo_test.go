@@ -15,8 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -139,9 +139,5 @@ func TestDemoKilled(t *testing.T) {
 	}
 	must(t, d.Process.Kill())
 	_ = d.Wait() // The error reports the kill.
-	for deadline := time.Now().Add(timeout); d.listening(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a node is still running")
-		}
-	}
+	poll.True(t, timeout, "all nodes have stopped", func() bool { return !d.listening() })
 }

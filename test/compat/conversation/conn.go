@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -138,13 +139,13 @@ func barrier(conns ...*conn) error {
 	return nil
 }
 
-// poll calls done until it returns true or an error, or until the timeout has passed.
-func poll(timeout time.Duration, done func() (bool, error)) (bool, error) {
-	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
-		if ok, err := done(); ok || err != nil || time.Now().After(deadline) {
-			return ok, err
-		}
-	}
+// waitFor calls done until it returns true or an error, or until the timeout has passed.
+func waitFor(timeout time.Duration, done func() (bool, error)) (ok bool, err error) {
+	poll.Holds(context.Background(), timeout, func() bool {
+		ok, err = done()
+		return ok || err != nil
+	})
+	return ok, err
 }
 
 // render returns a reply as text that keeps its RESP types. Errors are reduced to their codes

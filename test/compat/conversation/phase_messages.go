@@ -162,7 +162,7 @@ func expiry(w *workload) error {
 	if _, err := w.control[0].must(sets...); err != nil {
 		return err
 	}
-	empty, err := poll(replyTimeout, func() (bool, error) {
+	empty, err := waitFor(replyTimeout, func() (bool, error) {
 		replies, err := w.control[0].must(pick(w, reads...), command{"DBSIZE"})
 		return err == nil && string(replies[1].Str) == "0", err
 	})
@@ -174,7 +174,7 @@ func expiry(w *workload) error {
 	}
 	for node, c := range listeners {
 		// No command causes these events, so a single barrier does not have to deliver them.
-		_, err := poll(2*time.Second, func() (bool, error) {
+		_, err := waitFor(2*time.Second, func() (bool, error) {
 			err := barrier(c)
 			return len(distinct(c.pushes)) >= keys, err
 		})

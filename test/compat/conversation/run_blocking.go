@@ -74,7 +74,7 @@ func (r *run) startWait(blocked []wait, w wait) ([]wait, error) {
 	if err != nil || !slices.ContainsFunc(blocked, func(b wait) bool { return b.client == w.client }) {
 		return blocked, err
 	}
-	ok, err := poll(replyTimeout, func() (bool, error) { return r.sut.isBlocked(r.client(w.client)) })
+	ok, err := waitFor(replyTimeout, func() (bool, error) { return r.sut.isBlocked(r.client(w.client)) })
 	if !ok && err == nil {
 		err = failf(w.cmd[0]+" does not block", "%s> %s", w.client, r.format(w.cmd))
 	}

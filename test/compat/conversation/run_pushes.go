@@ -81,7 +81,7 @@ func (r *run) checkPushes(cl client, broadcast bool) error {
 		return pushes
 	}
 	want := before(len(batches))
-	complete, err := poll(lateTimeout, func() (bool, error) {
+	complete, err := waitFor(lateTimeout, func() (bool, error) {
 		if len(without(want, c.pushes)) == 0 {
 			return true, nil
 		}

@@ -71,7 +71,7 @@ func (s *session) close() {
 // reset removes everything that an earlier program left, and applies the settings of p.
 func (s *session) reset(p *program) error {
 	for _, c := range s.control {
-		if idle, err := poll(replyTimeout, func() (bool, error) { return isIdle(c) }); !idle {
+		if idle, err := waitFor(replyTimeout, func() (bool, error) { return isIdle(c) }); !idle {
 			return errors.Join(errors.New("closed clients are still subscribed or blocked"), err)
 		}
 	}

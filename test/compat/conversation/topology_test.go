@@ -71,7 +71,7 @@ func (top topology) start(t *testing.T) *server {
 func entryFirst(t *testing.T, addrs []string, role string) []string {
 	t.Helper()
 	primary := -1
-	found, err := poll(replyTimeout, func() (bool, error) {
+	found, err := waitFor(replyTimeout, func() (bool, error) {
 		for i, addr := range addrs {
 			r, err := wire.Once(t.Context(), addr, replyTimeout, "INFO", "replication")
 			if err != nil {

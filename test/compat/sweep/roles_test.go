@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -192,11 +193,5 @@ func awaitText(t *testing.T, addr, text string, args ...string) {
 
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for err := check(); err != nil; err = check() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s: %v", patience, what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	poll.NoError(t, patience, what, check)
 }

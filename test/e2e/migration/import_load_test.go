@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -139,13 +140,7 @@ func (c *movingClients) check(addr string) {
 // waitLong is eventually for what takes as long as the data is large.
 func waitLong(t *testing.T, mb int, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(e2e.Timeout + time.Duration(mb)*5*time.Second/2)
-	for err := check(); err != nil; err = check() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s: %v", what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	poll.NoError(t, e2e.Timeout+time.Duration(mb)*5*time.Second/2, what, check)
 }
 
 // TestMoveInUnderLoad moves a redis-server into three plain nodes while clients write: links break and leaders end during

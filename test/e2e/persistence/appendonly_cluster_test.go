@@ -16,25 +16,27 @@ import (
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // loadsFiles requires that redis-server, started on a copy of a node's append-only files, has a
 // digest. It is started again until it has: the files follow within a second or a rewrite.
 func loadsFiles(t *testing.T, c *harness.Cluster, node int, digest string) (addr string) {
 	t.Helper()
-	for deadline := time.Now().Add(e2e.Timeout); ; time.Sleep(200 * time.Millisecond) {
-		addr, err := onFiles(t, filepath.Join(c.Node(node).Dir(), "appendonlydir"))
-		if err == nil {
-			if d := e2e.Text(t, addr, "DEBUG", "DIGEST"); d == digest {
-				return addr
-			} else {
-				err = fmt.Errorf("digest %s, want %s", d, digest)
-			}
+	// Each check starts a redis-server, so the interval is long.
+	err := poll.Every(t.Context(), 200*time.Millisecond, e2e.Timeout, func() (err error) {
+		if addr, err = onFiles(t, filepath.Join(c.Node(node).Dir(), "appendonlydir")); err != nil {
+			return err
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("node %d: redis-server on its append-only files: %v", node, err)
+		if d := e2e.Text(t, addr, "DEBUG", "DIGEST"); d != digest {
+			return fmt.Errorf("digest %s, want %s", d, digest)
 		}
+		return nil
+	})
+	if err != nil {
+		t.Fatalf("node %d: redis-server on its append-only files: %v", node, err)
 	}
+	return addr
 }
 
 // onFiles starts redis-server on a copy of append-only files. They may be rewritten meanwhile,
@@ -66,19 +68,14 @@ func onFiles(t *testing.T, path string) (string, error) {
 	e2e.Must(t, p.Start())
 	t.Cleanup(func() { e2e.Must(t, p.Kill()) })
 	exited, addr := p.Exited(), harness.Addr(ports[0])
-	for deadline := time.Now().Add(e2e.Timeout); ; time.Sleep(20 * time.Millisecond) {
-		if _, err = e2e.Ask(addr, "DBSIZE"); err == nil {
-			return addr, nil
-		}
+	return addr, poll.Until(t.Context(), e2e.Timeout, func() error {
 		select {
 		case <-exited:
-			return "", errors.New(p.LogTail(10))
+			return poll.Stop(errors.New(p.LogTail(10)))
 		default:
+			return e2e.ErrorOf(e2e.Ask(addr, "DBSIZE"))
 		}
-		if time.Now().After(deadline) {
-			return "", err
-		}
-	}
+	})
 }
 
 // TestAppendOnlyCluster: with appendonly yes each node of a cluster keeps append-only files with

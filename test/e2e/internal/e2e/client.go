@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -140,19 +141,13 @@ func (c *Client) moved(slot uint16, from, addr string) {
 
 // Read repeats a command that only reads until it is answered, or gives up.
 func (c *Client) Read(args ...string) (wire.Reply, error) {
-	var last string
-	for deadline := time.Now().Add(Timeout); time.Now().Before(deadline); {
-		r, out, err := c.Try(args...)
-		if err != nil {
-			return r, err
+	var r wire.Reply
+	err := poll.Until(context.Background(), Timeout, func() (err error) {
+		var out Outcome
+		if r, out, err = c.Try(args...); err != nil || out == Acked {
+			return poll.Stop(err)
 		}
-		if out == Acked {
-			return r, nil
-		}
-		last = string(r.Str)
-		if !strings.HasPrefix(last, "MOVED") {
-			time.Sleep(20 * time.Millisecond)
-		}
-	}
-	return wire.Reply{}, fmt.Errorf("%s: no answer within %v, the last was %q", strings.Join(args, " "), Timeout, last)
+		return fmt.Errorf("%s: the last reply was %q", strings.Join(args, " "), r.Str)
+	})
+	return r, err
 }

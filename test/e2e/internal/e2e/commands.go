@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -64,12 +65,12 @@ func Reply(t *testing.T, addr string, args ...string) wire.Reply {
 }
 
 // AskWithRetry is ask, again and again as long as the reply passes.
-func AskWithRetry(addr string, args ...string) (wire.Reply, error) {
-	for deadline := time.Now().Add(Timeout); ; time.Sleep(20 * time.Millisecond) {
-		if r, err := Ask(addr, args...); err == nil || !mayRepeat(r, args) || time.Now().After(deadline) {
-			return r, err
-		}
-	}
+func AskWithRetry(addr string, args ...string) (r wire.Reply, err error) {
+	poll.Holds(context.Background(), Timeout, func() bool {
+		r, err = Ask(addr, args...)
+		return err == nil || !mayRepeat(r, args)
+	})
+	return r, err
 }
 
 // AskAs runs a command on a connection of its own after AUTH, if there is something to say to that.
@@ -124,18 +125,19 @@ func OnCluster(t *testing.T, addr string, args ...string) (r wire.Reply) {
 // Do is reply over a connection. Push messages before the reply are left out.
 func Do(t *testing.T, conn *wire.Conn, args ...string) wire.Reply {
 	t.Helper()
-	for deadline := time.Now().Add(Timeout); ; time.Sleep(20 * time.Millisecond) {
-		r, err := conn.Do(args...)
+	var r wire.Reply
+	var err error
+	poll.Holds(context.Background(), Timeout, func() bool {
+		r, err = conn.Do(args...)
 		for err == nil && r.Kind == '>' {
 			r, err = conn.Receive()
 		}
-		if err == nil && !r.IsError() {
-			return r
-		}
-		if err != nil || !mayRepeat(r, args) || time.Now().After(deadline) {
-			t.Fatalf("%s: %s %v", strings.Join(args, " "), r.Raw, err)
-		}
+		return err != nil || !mayRepeat(r, args)
+	})
+	if err != nil || r.IsError() {
+		t.Fatalf("%s: %s %v", strings.Join(args, " "), r.Raw, err)
 	}
+	return r
 }
 
 // Dial connects to a node for the time of the test.

@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // Timeout bounds every wait for something that must happen. It is generous:
@@ -17,16 +20,8 @@ const ReplyTimeout = 10 * time.Second
 // Eventually repeats check until it returns nil.
 func Eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(Timeout)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s: %v", Timeout, what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
+	if err := poll.Every(context.Background(), 20*time.Millisecond, Timeout, check); err != nil {
+		t.Fatalf("waiting until %s: %v", what, err)
 	}
 }
 
