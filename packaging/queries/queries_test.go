@@ -25,6 +25,8 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // portOffset has the test's manager stand beside others at 127.0.0.1.
@@ -94,13 +96,7 @@ func (s *started) run(args ...string) error {
 // until waits for something.
 func (s *started) until(what string, done func() error) {
 	s.t.Helper()
-	var err error
-	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(200 * time.Millisecond) {
-		if err = done(); err == nil {
-			return
-		}
-	}
-	s.t.Fatalf("until %s: %v", what, err)
+	poll.NoError(s.t, time.Minute, what, done)
 }
 
 // use sends a command of each kind.
