@@ -12,9 +12,10 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestAddressesChange has three machines with their default addresses to listen on form a cluster. One comes back with
-// another address while clients write. Then all do, at once: first found by the names that they announce, then by those in
-// quorate-initial-nodes. Nothing that was acknowledged is lost, and nobody loses its place.
+// TestAddressesChange forms a cluster on three machines with the default bind addresses. One
+// machine returns with a new address under load. Then all addresses change at once, and the nodes
+// find each other first by their announced names and then by quorate-initial-nodes. No acknowledged
+// write is lost, and every node remains a member.
 func TestAddressesChange(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewNetwork(t, 3)
@@ -42,7 +43,7 @@ func TestAddressesChange(t *testing.T) {
 	writing, stop := context.WithCancel(t.Context())
 	acked := 0
 	var writer sync.WaitGroup
-	// Ends with writing; waited for below. It has the addresses of those that stay.
+	// The writer uses the addresses that do not change. The test stops it and waits for it below.
 	writer.Go(func() {
 		for writing.Err() == nil {
 			for i := range 2 {
@@ -56,7 +57,7 @@ func TestAddressesChange(t *testing.T) {
 	defer writer.Wait()
 	defer stop()
 	e2e.Must(t, m.Nodes[2].Stop(e2e.Timeout))
-	moved := *m // the writer goes on with m
+	moved := *m // The writer keeps using m.
 	moved.Hosts = append([]string(nil), m.Hosts...)
 	moved.ChangeAddress(2, 20)
 	start(2)
@@ -100,7 +101,8 @@ func TestAddressesChange(t *testing.T) {
 	step("all is there")
 }
 
-// TestAnnouncedAlone: a node that is alone says from its first answer on what its operator has it called. Cluster clients connect to that next.
+// TestAnnouncedAlone checks that a single node reports its configured announce address from its
+// first reply, because cluster clients connect to that address next.
 func TestAnnouncedAlone(t *testing.T) {
 	for _, host := range []string{"10.1.2.3", "127.0.0.1"} {
 		addr, _ := e2e.StartNode(t, "--bind", "*", "--cluster-enabled", "yes", "--cluster-announce-ip", host)

@@ -9,13 +9,15 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestAwaitOperator: a server that has users serves nobody but its operator until he says that they are as they should be, or for as long as it may wait.
+// TestAwaitOperator checks that a server with ACL users serves only its operator, until the
+// operator confirms the users or the wait times out.
 func TestAwaitOperator(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(e2e.SocketDir(t), "operator")
 	args := []string{"--quorate-operator-socket", path, "--quorate-await-operator", "300", "--cluster-enabled", "yes"}
 	addr, p := e2e.StartNode(t, args...)
-	e2e.AwaitConn(t, addr, nil, "ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~*") // a new server waits for nobody
+	// A new server does not wait.
+	e2e.AwaitConn(t, addr, nil, "ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~*")
 	e2e.Must(t, p.Kill())
 	e2e.Must(t, p.Start())
 	operator := e2e.AwaitConn(t, path, nil, "ACL", "DELUSER", "ann")

@@ -13,14 +13,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// ledIn returns which groups a node follows or leads, and in which terms.
+// ledIn returns a node's role and term in each Raft group.
 func ledIn(t *testing.T, addr string) string {
 	t.Helper()
 	return strings.Join(regexp.MustCompile(`(?m)^group\d+:state=\w+,serving=\w+,term=\d+`).FindAllString(e2e.Text(t, addr, "INFO", "quorate"), -1), " ")
 }
 
-// TestBusyMachine: nodes that get no processor for a while, all at once, one after the other, or for most of the time, keep their leaders.
-// When one has ended its group stays with the node that took it over, and comes back later.
+// TestBusyMachine checks that leaders do not change when nodes are starved of CPU, whether all at
+// once, in turn or most of the time. After a node has exited, its shard stays with the successor
+// for a while before it moves back.
 func TestBusyMachine(t *testing.T) {
 	t.Parallel()
 	const back = 4 * time.Second
@@ -77,7 +78,8 @@ func TestBusyMachine(t *testing.T) {
 	e2e.Eventually(t, "the node leads its group again", func() error { return servedBy(0) })
 }
 
-// TestReplicaKeepsPlace: a replica that leads since its master has failed is the master from then on, as in Redis.
+// TestReplicaKeepsPlace checks that a replica that took over from a failed primary remains the
+// primary, as in Redis.
 func TestReplicaKeepsPlace(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Created{Replicas: 1}, Nodes: 6, Args: []string{"--cluster-node-timeout", "15000", "--quorate-spread-leaders-after", "300"}})

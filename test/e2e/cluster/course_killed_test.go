@@ -10,17 +10,18 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// kill kills redis-cli a while after it was started by a line.
+// kill starts a redis-cli command line and kills it after a delay.
 func (x *clusterExercise) kill(line string, after time.Duration) {
 	x.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), after)
 	defer cancel()
 	_, _, end := x.begin(ctx, line)
-	x.t.Logf("killed after %v: %s (%v)", after, line, end()) // it may have been through
+	x.t.Logf("killed after %v: %s (%v)", after, line, end()) // It may have finished already.
 }
 
-// TestCourseClusterKilled kills redis-cli while it makes a cluster, moves slots and adds a node, at moments left to chance. What it
-// leaves works, the second try gets to the end, and no key is lost or in two places.
+// TestCourseClusterKilled kills redis-cli at random times while it creates a cluster, moves slots
+// and adds a node. The cluster keeps working, a second attempt succeeds, and no key is lost or
+// duplicated.
 func TestCourseClusterKilled(t *testing.T) {
 	t.Parallel()
 	const create = "redis-cli --cluster create 127.0.0.1:$0 127.0.0.1:$1 127.0.0.1:$2 --cluster-yes"
@@ -29,7 +30,7 @@ func TestCourseClusterKilled(t *testing.T) {
 		x := startClusterExercise(t, 4, courseNode)
 		x.kill(create, within(1500*time.Millisecond))
 		for _, reset := range []string{"redis-cli -p $0 cluster reset", "redis-cli -p $1 cluster reset", "redis-cli -p $2 cluster reset"} {
-			x.prints(reset, "OK") // else redis-cli finds that the nodes aren't empty
+			x.prints(reset, "OK") // Otherwise redis-cli complains that the nodes are not empty.
 		}
 		x.run(create)
 		const keys = 3000

@@ -17,21 +17,21 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// The exercise on clusters of a course on Redis: a directory with a redis.conf for each server, and redis-cli --cluster for the
-// rest. $0 to $7 are 7000 to 7007 there.
+// This is the cluster exercise of the Redis course. Each server has a directory with a redis.conf,
+// and redis-cli --cluster does the rest. $0 to $7 stand for the course's ports 7000 to 7007.
 
 const courseNode = "port $PORT\ncluster-enabled yes\ncluster-config-file nodes.conf\ncluster-node-timeout 5000\nappendonly yes\n"
 
-// clusterExercise is a shell in the directory above those of the servers.
+// clusterExercise runs commands in the parent of the servers' directories.
 type clusterExercise struct {
 	t     *testing.T
 	dir   string
 	ports []int
-	args  []string // of each redis-cli
+	args  []string // passed to every redis-cli
 	nodes []*harness.Process
 }
 
-// startClusterExercise starts so many servers, as the students do: cd 7000; redis-server ./redis.conf.
+// startClusterExercise starts the servers as the course does: cd 7000; redis-server ./redis.conf.
 func startClusterExercise(t *testing.T, servers int, conf string, args ...string) *clusterExercise {
 	t.Helper()
 	e2e.Tool(t, "redis-cli")
@@ -70,10 +70,11 @@ func (x *clusterExercise) fill(line string) string {
 	return line
 }
 
-// answer is what is typed when redis-cli asks something.
+// answer is the input for one prompt of redis-cli.
 type answer struct{ question, text string }
 
-// begin starts redis-cli by a line of the shell. The answers are typed when it asks: it reads each with one read.
+// begin starts a redis-cli command line. It sends each answer only after its prompt, because
+// redis-cli consumes each with a single read.
 func (x *clusterExercise) begin(ctx context.Context, line string, answers ...answer) (cmd *exec.Cmd, output func() string, end func() error) {
 	x.t.Helper()
 	words := strings.Fields(x.fill(line))
@@ -108,7 +109,8 @@ func (x *clusterExercise) begin(ctx context.Context, line string, answers ...ans
 					break
 				}
 				seen += at + len(answers[0].question)
-				_, _ = io.WriteString(in, answers[0].text+"\n") // if it has ended its output says why
+				// If redis-cli has exited, its output shows why.
+				_, _ = io.WriteString(in, answers[0].text+"\n")
 				answers = answers[1:]
 			}
 			if err != nil {
@@ -122,7 +124,7 @@ func (x *clusterExercise) begin(ctx context.Context, line string, answers ...ans
 	}
 }
 
-// run is begin and the end of it, which has to be a success.
+// run is like begin, but waits for the command, which must succeed.
 func (x *clusterExercise) run(line string, answers ...answer) string {
 	x.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -142,8 +144,9 @@ func (x *clusterExercise) run(line string, answers ...answer) string {
 }
 
 // awaitSilence returns when ctx ends, or when output has shown no progress for the usual timeout.
-// redis-cli moves thousands of slots one by one, so its total time depends on the load of the machine.
-// For each slot, reshard prints a line and rebalance a "#". Dots mean only that it is waiting.
+// redis-cli moves thousands of slots one by one, so its total time depends on the load of the
+// machine. For each slot, reshard prints a line and rebalance a "#". Dots mean only that it is
+// waiting.
 func awaitSilence(ctx context.Context, output func() string) {
 	for steps := 0; ; {
 		select {
@@ -158,7 +161,7 @@ func awaitSilence(ctx context.Context, output func() string) {
 	}
 }
 
-// says is run for a line whose output has to have some text.
+// says is like run, and checks that the output contains want.
 func (x *clusterExercise) says(want, line string, answers ...answer) {
 	x.t.Helper()
 	if out := x.run(line, answers...); !strings.Contains(out, x.fill(want)) {
@@ -166,12 +169,13 @@ func (x *clusterExercise) says(want, line string, answers ...answer) {
 	}
 }
 
-// prints waits until a line prints something.
+// prints repeats a command line until it prints want.
 func (x *clusterExercise) prints(line, want string) {
 	x.t.Helper()
 	e2e.Eventually(x.t, line, func() error {
 		words := strings.Fields(x.fill(line))
-		out, _ := e2e.RunTool("", words[0], append(x.args, words[1:]...)...) // what failed is in the output
+		// The output includes any error.
+		out, _ := e2e.RunTool("", words[0], append(x.args, words[1:]...)...)
 		if got := strings.TrimSpace(out); got != x.fill(want) {
 			return fmt.Errorf("%q", got)
 		}
@@ -185,7 +189,7 @@ func (x *clusterExercise) id(node int) string {
 	return strings.TrimSpace(x.run(fmt.Sprintf("redis-cli -p $%d cluster myid", node)))
 }
 
-// served returns how many slots a node serves, as redis-cli --cluster info has it.
+// served returns a node's number of slots according to redis-cli --cluster info.
 func (x *clusterExercise) served(node int) int {
 	x.t.Helper()
 	for line := range strings.Lines(x.run("redis-cli --cluster info 127.0.0.1:$0")) {
@@ -200,7 +204,7 @@ func (x *clusterExercise) served(node int) int {
 	return 0
 }
 
-// check has to find nothing wrong, and all keys: fill has written them.
+// check verifies that redis-cli --cluster check succeeds and counts the given number of keys.
 func (x *clusterExercise) check(keys int) {
 	x.t.Helper()
 	x.says(fmt.Sprintf("[OK] %d keys in ", keys), "redis-cli --cluster check 127.0.0.1:$0")
@@ -214,16 +218,18 @@ func (x *clusterExercise) write(n int) {
 		for i := range n {
 			fmt.Fprintf(&all, "SET k:%d %d\n", i, i)
 		}
-		_, _ = e2e.RunTool(all.String(), "redis-cli", append(x.args, "-p", strconv.Itoa(port), "--pipe")...) // others' keys are errors
+		// Keys of other nodes cause errors.
+		_, _ = e2e.RunTool(all.String(), "redis-cli", append(x.args, "-p", strconv.Itoa(port), "--pipe")...)
 	}
 }
 
-// all is what creates a cluster of the first six servers.
+// all is the command that creates a cluster from the first six servers.
 const all = "redis-cli --cluster create 127.0.0.1:$0 127.0.0.1:$1 127.0.0.1:$2 127.0.0.1:$3 127.0.0.1:$4 127.0.0.1:$5 --cluster-replicas 1"
 
 var yes = answer{"(type 'yes' to accept): ", "yes"}
 
-// TestCourseCluster does rows C1 to C11 as printed, and what a cluster meets afterwards: each command has to end without an error.
+// TestCourseCluster runs steps C1 to C11 verbatim, followed by common maintenance commands. Each
+// must succeed.
 func TestCourseCluster(t *testing.T) {
 	t.Parallel()
 	x := startClusterExercise(t, 8, courseNode)
@@ -272,7 +278,8 @@ func TestCourseCluster(t *testing.T) {
 	x.run("redis-cli --cluster rebalance 127.0.0.1:$0 --cluster-weight " + added + "=0")
 	x.says("CLUSTER RESET SOFT", "redis-cli --cluster del-node 127.0.0.1:$0 "+added)
 	x.check(keys)
-	x.says("[OK] New node added correctly.", "redis-cli --cluster add-node 127.0.0.1:$6 127.0.0.1:$0") // it is new again
+	// The reset has made it a new node.
+	x.says("[OK] New node added correctly.", "redis-cli --cluster add-node 127.0.0.1:$6 127.0.0.1:$0")
 	x.run("redis-cli --cluster rebalance 127.0.0.1:$0 --cluster-use-empty-masters")
 	if n := x.served(6); n != 4096 {
 		t.Errorf("the node that was used again serves %d slots, want 4096", n)
@@ -280,7 +287,8 @@ func TestCourseCluster(t *testing.T) {
 	x.check(keys)
 }
 
-// TestCourseClusterFix has redis-cli mend slots that are open or that nobody serves, and import the keys of a server.
+// TestCourseClusterFix uses redis-cli to fix open and unassigned slots, and to import the keys of
+// another server.
 func TestCourseClusterFix(t *testing.T) {
 	t.Parallel()
 	x := startClusterExercise(t, 3, courseNode)
@@ -314,7 +322,8 @@ func TestCourseClusterFix(t *testing.T) {
 	x.check(keys + 3)
 }
 
-// TestCourseClusterSecure makes a cluster and moves slots with their keys, with a password and with TLS.
+// TestCourseClusterSecure makes a cluster and moves slots with their keys, with a password and with
+// TLS.
 func TestCourseClusterSecure(t *testing.T) {
 	t.Parallel()
 	dir, _ := e2e.CourseCerts(t)

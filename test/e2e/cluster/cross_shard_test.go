@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestCrossGroups: with quorate-cross-slot yes a cluster takes keys of several groups, at whichever node, as one moment.
+// TestCrossGroups checks that with quorate-cross-slot yes, any node executes commands on keys of
+// several shards atomically.
 func TestCrossGroups(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
@@ -46,7 +47,7 @@ func TestCrossGroups(t *testing.T) {
 		}
 	}
 
-	// Transfers keep the sum, whoever looks at it.
+	// Every reader sees a constant sum during transfers.
 	if got := do(0, "MSET", x, "100", y, "100", z, "100"); got != "OK" {
 		t.Fatal(got)
 	}

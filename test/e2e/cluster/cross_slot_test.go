@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestCrossSlotMoves writes two keys of different slots together while one of the slots, or both, change their group. What one
-// command writes is never half there, and the command works again when the slots are together.
+// TestCrossSlotMoves writes two keys of different slots in one command while one or both slots
+// migrate. A write is never partial, and the command works again once the slots are in the same
+// shard.
 func TestCrossSlotMoves(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-cross-slot", "same-group")

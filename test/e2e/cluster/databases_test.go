@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestClusterDatabases: the keys of all databases of a cluster move with their slots and outlive a node, and what names no key goes by the
-// database that the client has selected.
+// TestClusterDatabases checks that the keys of all databases migrate with their slots and survive a
+// node failure, and that keyless commands use the selected database.
 func TestClusterDatabases(t *testing.T) {
 	t.Parallel()
 	const databases, keys = 3, 20
@@ -78,7 +78,8 @@ func TestClusterDatabases(t *testing.T) {
 	total := 0
 	for i := range c.Len() {
 		var r string
-		e2e.Eventually(t, "DBSIZE", func() (err error) { // by a new connection, where the node has begun anew
+		// Use a new connection, because the node may have restarted.
+		e2e.Eventually(t, "DBSIZE", func() (err error) {
 			r, err = at(c.Addr(i), 1, "DBSIZE")
 			return err
 		})

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestDrainedHasNothing: a node counts as drained when the others have the data, and not when they are to have it. Whoever stops it then loses
-// nothing, also where it had the only copy of a shard.
+// TestDrainedHasNothing checks that a node counts as drained only once other nodes actually hold
+// its data. Stopping it then loses nothing, even if it had the only replica of a shard.
 func TestDrainedHasNothing(t *testing.T) {
 	t.Parallel()
 	ports, err := harness.FreePorts(2, 0)

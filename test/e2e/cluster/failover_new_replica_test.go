@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestFailoverOfNewReplica asks for a failover while the replica is still getting the data. It is refused until the replica votes, and
-// OK means that it happens.
+// TestFailoverOfNewReplica requests a failover while the replica is still syncing. The request is
+// refused until the replica is a voter, and OK guarantees that the failover happens.
 func TestFailoverOfNewReplica(t *testing.T) {
 	t.Parallel()
 	ports, err := harness.FreePorts(3, 0)

@@ -12,8 +12,8 @@ import (
 
 var rounds = flag.Int("e2e.rounds", 2, "how often the tests of interruptions repeat each fault, to measure it")
 
-// TestFailoverTime measures how long the slots of a leader that dies can't be
-// written. Not parallel, so that the figure means something.
+// TestFailoverTime measures how long the slots of a killed leader are unavailable for writes. It is
+// not parallel, so that other tests do not distort the result.
 func TestFailoverTime(t *testing.T) {
 	c := e2e.StartCluster(t)
 	var took []time.Duration
@@ -35,14 +35,14 @@ func TestFailoverTime(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("kill -9 of a leader to the first write acknowledged on its slots: median %v, max %v, all %v",
 		took[len(took)/2], took[len(took)-1], took)
-	// The timers are 300 ms; ten times a fair election allows for a busy machine.
+	// The election timeout is 300 ms. Allow ten times a normal election for a busy machine.
 	if m := took[len(took)-1]; m > 6*time.Second {
 		t.Errorf("a failover took %v", m)
 	}
 }
 
-// TestHandOverTime measures how long a planned stop of a leader keeps clients
-// from writing to its slots. No write may be left uncertain by it.
+// TestHandOverTime measures how long the graceful shutdown of a leader blocks writes to its slots.
+// No write may have an uncertain outcome.
 func TestHandOverTime(t *testing.T) {
 	c := e2e.StartCluster(t)
 	var gaps []time.Duration

@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestForgetOne: of several nodes of a plain server that are away CLUSTER FORGET and "quorate cluster remove" take out the one that they
-// name, and when they are through another one may end at once. A node that runs can be removed, too.
+// TestForgetOne checks that CLUSTER FORGET and "quorate cluster remove" remove only the named node
+// when several nodes of a server in plain mode are down. Another node may fail as soon as they
+// return. A running node can also be removed.
 func TestForgetOne(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Nodes: 5, Args: []string{"--cluster-node-timeout", "1000"}})
@@ -48,7 +49,7 @@ func TestForgetOne(t *testing.T) {
 	if _, there := left[c.Addr(3)]; !there || len(left) != 4 {
 		t.Fatalf("the members that are left: %v", left)
 	}
-	// Three vote, and three are there: one more may end, and can be forgotten before the other one is back.
+	// All three voters are up, so one more can fail and be forgotten before the other one returns.
 	e2e.Must(t, c.Kill(2))
 	e2e.Text(t, at, "SET", "k", "1")
 	forget(2)
@@ -62,7 +63,7 @@ func TestForgetOne(t *testing.T) {
 		}
 		return err
 	})
-	forget(3) // it runs
+	forget(3) // a running node
 	if votes, err := e2e.InfoOf(at, "quorate", "voters"); err != nil || votes != "1" {
 		t.Errorf("of two nodes %s vote: %v", votes, err)
 	}

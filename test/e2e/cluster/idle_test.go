@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestIdle: a server with nothing to do hardly wakes up. How often is counted, and not the processor time: that depends on what else
-// the machine does.
+// TestIdle checks that an idle server rarely wakes up. It counts wake-ups because CPU time depends
+// on the load of the machine.
 func TestIdle(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -20,7 +20,7 @@ func TestIdle(t *testing.T) {
 		name  string
 		kind  harness.Quorate
 		nodes int
-		most  int64 // wake-ups of a node in a second, a few times as many as there should be
+		most  int64 // wake-ups per node and second, a few times the expected number
 	}{
 		{"alone", harness.Quorate{}, 1, 80},
 		{"plain", harness.Quorate{Plain: true}, 3, 130},
@@ -34,7 +34,7 @@ func TestIdle(t *testing.T) {
 				e2e.Must(t, err)
 				return n
 			}
-			// After the start nodes look around for a while.
+			// Nodes remain active for a while after they start.
 			for deadline := time.Now().Add(time.Minute); ; {
 				before, began := wakeups(), time.Now()
 				time.Sleep(window)

@@ -19,11 +19,11 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// count is what a client knows of a key that it alone changes. The key's value is at least sure, and at most unsure more:
-// a command whose connection broke may have been executed.
+// count is the possible range of a counter that only one client changes. Its value is between sure
+// and sure+unsure, because a command whose connection broke may have been executed.
 type count struct{ sure, unsure int }
 
-// learn takes in a value that was read. It reports whether the value is possible.
+// learn records a value that was read, and reports whether it is in the possible range.
 func (c *count) learn(value int) bool {
 	if value < c.sure || value > c.sure+c.unsure {
 		return false
@@ -33,25 +33,26 @@ func (c *count) learn(value int) bool {
 	return true
 }
 
-// lifeClients count keys up and read them while a cluster changes: several through go-redis, one through redis-cli -c.
-// Each key belongs to one client, which checks every answer.
+// lifeClients increment and read counters while the cluster changes. Several use go-redis, and one
+// uses redis-cli -c. Each key belongs to one client, which checks every reply.
 type lifeClients struct {
 	x      *clusterExercise
 	client *redis.ClusterClient
-	keys   []count // of key:0, key:1 and so on; by go-redis
-	script []count // of cli:0 and so on; by redis-cli
+	keys   []count // key:0, key:1 and so on, used by go-redis
+	script []count // cli:0, cli:1 and so on, used by redis-cli
 	curve  e2e.Chart
 	stop   context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	entry []int // nodes that redis-cli is pointed at
+	entry []int // the nodes that redis-cli connects to
 	wrong []string
 }
 
 const lifeWriters = 4
 
-// attempts counts how often a command may have been executed without an answer. go-redis sends a command again by itself.
+// attempts counts how often a command may have been executed without a reply, because go-redis
+// retries automatically.
 type attempts struct{}
 
 type attemptKey struct{}
@@ -82,7 +83,7 @@ func hadNoEffect(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// startLifeClients writes so many keys, and then has the clients use them until finish.
+// startLifeClients creates the keys and starts the clients, which run until finish is called.
 func startLifeClients(x *clusterExercise, keys int) *lifeClients {
 	x.t.Helper()
 	ctx, cancel := context.WithCancel(x.t.Context())
@@ -121,7 +122,7 @@ func startLifeClients(x *clusterExercise, keys int) *lifeClients {
 	return l
 }
 
-// write counts keys up and reads them through go-redis. The library's settings are its defaults.
+// write increments and reads counters through go-redis with its default settings.
 func (l *lifeClients) write(ctx context.Context, writer int) {
 	r := rand.New(rand.NewPCG(uint64(writer), 1))
 	for i := 0; ctx.Err() == nil; i++ {
@@ -143,12 +144,12 @@ func (l *lifeClients) write(ctx context.Context, writer int) {
 			value, err = l.client.Get(sent, key).Int()
 		}
 		l.answered(key, c, before, value, err, began)
-		time.Sleep(time.Millisecond) // the servers need the processors
+		time.Sleep(time.Millisecond) // Leave CPU time for the servers.
 	}
 }
 
-// writeByScript does the same as a script in a shell: a redis-cli for each command. What it writes may be repeated, since redis-cli
-// sends a command again when its connection breaks.
+// writeByScript is like write, but starts redis-cli for each command, as a shell script would. Its
+// writes are safe to repeat, because redis-cli resends a command if its connection breaks.
 func (l *lifeClients) writeByScript(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		n := i / 2 % len(l.script)
@@ -182,7 +183,7 @@ func (l *lifeClients) writeByScript(ctx context.Context) {
 	}
 }
 
-// answered notes a command that has ended, and compares its answer with what is possible.
+// answered records a finished command and checks that its reply is possible.
 func (l *lifeClients) answered(key string, c *count, before count, value int, err error, began time.Time) {
 	l.curve.Add(began, err)
 	if err == nil && !c.learn(value) {
@@ -192,14 +193,14 @@ func (l *lifeClients) answered(key string, c *count, before count, value int, er
 	}
 }
 
-// use names the nodes that redis-cli is pointed at from now on.
+// use sets the nodes that redis-cli connects to.
 func (l *lifeClients) use(nodes ...int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entry = nodes
 }
 
-// finish ends the clients and compares every key with what they know.
+// finish stops the clients and checks every key against its possible range.
 func (l *lifeClients) finish() {
 	t := l.x.t
 	t.Helper()
@@ -234,16 +235,17 @@ func (l *lifeClients) finish() {
 	t.Logf("%d keys, counted up %d times", len(l.keys)+len(l.script), total)
 }
 
-// isDown reports whether an error is what clients get of a node that is down. go-redis goes on asking it until it reads the slots
-// again, which it does every ten seconds or after a MOVED, and gives up after three redirections. redis-cli only knows the node that it
-// was pointed at.
+// isDown reports whether an error is caused by a node being down. go-redis keeps using such a node
+// until it reloads the slots, every ten seconds or after a MOVED, and gives up after three
+// redirects. redis-cli knows only the node that it was given.
 func isDown(err error) bool {
 	var op *net.OpError
 	var exit *exec.ExitError
 	return errors.Is(err, io.EOF) || errors.As(err, &op) && !op.Timeout() || errors.As(err, &exit) || strings.HasPrefix(err.Error(), "MOVED ")
 }
 
-// findings returns the errors that clients must not see: all but those of nodes that are down in the steps that are named.
+// findings returns the unexpected errors. Only errors from stopped nodes during the named steps are
+// expected.
 func (l *lifeClients) findings(down ...string) (out []string) {
 	for _, s := range l.curve.Steps {
 		for _, err := range s.Errors {

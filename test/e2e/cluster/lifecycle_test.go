@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestClusterLife: a cluster of three grows, moves slots, is drained, has a dead node replaced and shrinks, by "quorate cluster",
-// while all keys stay.
+// TestClusterLife uses "quorate cluster" to grow a three-node cluster, move slots, drain a node,
+// replace a dead one and shrink the cluster. No key is lost.
 func TestClusterLife(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartLoopbackCluster(t)
@@ -113,9 +113,10 @@ func TestClusterLife(t *testing.T) {
 
 var lifeCurve = flag.String("e2e.curve", "bin/cluster-life.svg", "where TestClusterLifeUnderLoad draws how its commands went, from the top of the repository")
 
-// TestClusterLifeUnderLoad: a cluster made with redis-cli grows, moves slots, loses a leader in the middle of that, shrinks, has a dead
-// node replaced and is restarted node by node, while clients use it. They get no wrong answer, no write is lost or counted twice, and
-// there are errors only while nodes are down.
+// TestClusterLifeUnderLoad changes a cluster under load. It creates the cluster with redis-cli,
+// grows it, kills a leader during slot migration, shrinks it, replaces a dead node and performs a
+// rolling restart. No reply is wrong, no write is lost or duplicated, and errors occur only while
+// nodes are down.
 func TestClusterLifeUnderLoad(t *testing.T) {
 	if !*e2e.LongRuns {
 		t.Skip("two minutes: TestClusterLife and TestCourseCluster are the short forms")
@@ -156,8 +157,9 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 	l.curve.BeginStep("a leader is killed meanwhile")
 	e2e.Must(t, x.nodes[1].Kill())
 
-	t.Logf("rebalance ended with %v", end())                                               // redis-cli gives up if it needs the killed node
-	x.works("redis-cli --cluster fix 127.0.0.1:$0 --cluster-fix-with-unreachable-masters") // else it waits for the killed node
+	t.Logf("rebalance ended with %v", end()) // redis-cli gives up if it needs the killed node
+	// Without the option, redis-cli waits for the killed node.
+	x.works("redis-cli --cluster fix 127.0.0.1:$0 --cluster-fix-with-unreachable-masters")
 	x.works("redis-cli --cluster check 127.0.0.1:$0")
 	l.curve.BeginStep("the killed node is back")
 	e2e.Must(t, x.nodes[1].Start())
@@ -200,7 +202,7 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 	}
 	wellAgain()
 	l.curve.BeginStep("nothing happens")
-	time.Sleep(time.Second) // what the clients see without a change, for comparison
+	time.Sleep(time.Second) // Record a baseline.
 	l.finish()
 	x.check(keys)
 	x.replicasEqual(members)
@@ -214,7 +216,8 @@ func TestClusterLifeUnderLoad(t *testing.T) {
 	t.Log("drawn: ", path)
 }
 
-// works repeats a line until it succeeds: redis-cli fails while it finds a node that has just been killed.
+// works repeats a command line until it succeeds. redis-cli fails for a while after a node is
+// killed.
 func (x *clusterExercise) works(line string) {
 	x.t.Helper()
 	e2e.Eventually(x.t, line, func() error {
@@ -229,7 +232,7 @@ func (x *clusterExercise) works(line string) {
 	})
 }
 
-// replicasEqual waits until all replicas of each group have applied the same.
+// replicasEqual waits until all replicas of each group have applied the same entries.
 func (x *clusterExercise) replicasEqual(nodes []int) {
 	x.t.Helper()
 	e2e.Eventually(x.t, "replicas are equal", func() error {

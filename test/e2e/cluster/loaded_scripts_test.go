@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestLoadedScriptsSurviveLeader: scripts and functions are loaded node by node,
-// as in Redis, and belong to the groups that the node leads: another node that
-// takes over has them, and a command to it then reaches both of its groups.
+// TestLoadedScriptsSurviveLeader checks that scripts and functions survive a failover. They are
+// loaded per node, as in Redis, and stored in the shards that the node leads. A node that takes
+// over has them, and later commands to it reach both of its shards.
 func TestLoadedScriptsSurviveLeader(t *testing.T) {
 	c := e2e.StartCluster(t)
 	var sha string
 	var keys [3]string
-	own := e2e.Shards(t, c) // nothing moves any more
+	own := e2e.Shards(t, c) // Leadership is now stable.
 	for node := range 3 {
 		sha = e2e.Text(t, c.Addr(node), "SCRIPT", "LOAD", "return redis.call('incr', KEYS[1])")
 		e2e.Text(t, c.Addr(node), "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function(keys) return redis.call('incr', keys[1]) end)")
@@ -62,7 +62,7 @@ func TestLoadedScriptsSurviveLeader(t *testing.T) {
 	}
 }
 
-// runLoaded runs the script and the function, which count.
+// runLoaded runs the script and the function, which increment a counter.
 func runLoaded(t *testing.T, addr, sha, key string, want int64) {
 	t.Helper()
 	for i, line := range [][]string{{"EVALSHA", sha, "1", key}, {"FCALL", "f", "1", key}} {

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// brake lets servers run for a small part of the time only, as on a busy machine or with a limit on their processors. release ends it.
+// brake pauses the servers for most of the time until release is called. This simulates a busy
+// machine or a CPU limit.
 func brake(t *testing.T, x *clusterExercise, runs, rests time.Duration) (release func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	signal := func(sig syscall.Signal) {
@@ -52,8 +53,8 @@ func covered(x *clusterExercise) {
 	})
 }
 
-// TestCourseClusterSlow makes a cluster while the servers get a tenth of the time: redis-cli ends half way, and slots are served by nobody,
-// if a command fails for lack of it.
+// TestCourseClusterSlow creates a cluster while the servers run only a tenth of the time. If a
+// command timed out, redis-cli would stop halfway and leave slots unassigned.
 func TestCourseClusterSlow(t *testing.T) {
 	t.Parallel()
 	x := startClusterExercise(t, 3, courseNode)
@@ -62,8 +63,8 @@ func TestCourseClusterSlow(t *testing.T) {
 	covered(x)
 }
 
-// TestMeetStopped: CLUSTER MEET says OK while the other node hangs, as in Redis, and the nodes become one cluster when it goes on. Each
-// keeps the slots that it was given before.
+// TestMeetStopped checks that CLUSTER MEET returns OK while the other node is paused, as in Redis.
+// The nodes form one cluster when it resumes, and each keeps its slots.
 func TestMeetStopped(t *testing.T) {
 	t.Parallel()
 	x := startClusterExercise(t, 2, courseNode)
@@ -82,7 +83,8 @@ func TestMeetStopped(t *testing.T) {
 		return nil
 	})
 	covered(x)
-	e2e.Eventually(t, "each serves the slots that it was given", func() error { // for a moment a replica may lead
+	// A replica may lead briefly.
+	e2e.Eventually(t, "each serves the slots that it was given", func() error {
 		if n := x.served(0); n != 8001 {
 			return fmt.Errorf("the first node serves %d slots", n)
 		}

@@ -19,10 +19,10 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// ledger is writers that note each write that was acknowledged.
+// ledger is a set of writers that record each acknowledged write.
 type ledger struct {
 	c      *redis.ClusterClient
-	acked  [4][]string // keys by writer; their values are their names
+	acked  [4][]string // the keys of each writer; a key's value is its name
 	done   atomic.Int64
 	failed atomic.Int64
 	stop   context.CancelFunc
@@ -42,7 +42,7 @@ func newLedger(t *testing.T, addrs []string) *ledger {
 				} else if ctx.Err() == nil {
 					l.failed.Add(1)
 				}
-				time.Sleep(time.Millisecond) // the servers need the processors
+				time.Sleep(time.Millisecond) // Leave CPU time for the servers.
 			}
 		})
 	}
@@ -54,10 +54,11 @@ func newLedger(t *testing.T, addrs []string) *ledger {
 	return l
 }
 
-// check ends the writers and reads all that was acknowledged.
+// check stops the writers and reads back every acknowledged write.
 func (l *ledger) check(t *testing.T) {
 	t.Helper()
-	e2e.Eventually(t, "enough writes to prove something", func() error { // a busy machine needs longer for them
+	// This takes longer on a busy machine.
+	e2e.Eventually(t, "enough writes to prove something", func() error {
 		if n := l.done.Load(); n < 500 {
 			return fmt.Errorf("%d writes", n)
 		}
@@ -90,7 +91,7 @@ func (l *ledger) check(t *testing.T) {
 	t.Logf("%d writes acknowledged, %d failed", total, l.failed.Load())
 }
 
-// oneMore starts a node that belongs to nobody yet.
+// oneMore starts a node that is not yet in a cluster.
 func oneMore(t *testing.T, c *harness.Cluster, name string, args ...string) (addr string) {
 	t.Helper()
 	path, err := harness.Binary()
@@ -113,7 +114,7 @@ func oneMore(t *testing.T, c *harness.Cluster, name string, args ...string) (add
 	return addr
 }
 
-// whole waits until a cluster of so many nodes is complete.
+// whole waits until the cluster is complete and has the given number of nodes.
 func whole(t *testing.T, addr string, nodes int) {
 	t.Helper()
 	e2e.Eventually(t, fmt.Sprint("the cluster is complete with ", nodes, " nodes"), func() error {
@@ -125,8 +126,9 @@ func whole(t *testing.T, addr string, nodes int) {
 	})
 }
 
-// TestMembersUnderLoad changes the nodes of a cluster while a client library writes: two are added, one of them is removed, another
-// one is killed and replaced by itself, and both come back. Every acknowledged write is there at the end.
+// TestMembersUnderLoad changes the membership while a client library writes. Two nodes are added,
+// one of them is removed, another node is killed and replaced automatically, and both return. No
+// acknowledged write is lost.
 func TestMembersUnderLoad(t *testing.T) {
 	e2e.LongOnly(t)
 	args := []string{"--quorate-replace-after", "3"}

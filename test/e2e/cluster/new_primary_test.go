@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestSlotsForNewMaster: a replica that leads since its master was killed is given slots and a replica of its own, and keeps both when
-// the former master is back, which becomes its replica.
+// TestSlotsForNewMaster gives slots and a replica to a node that took over from a killed primary.
+// It keeps both when the former primary returns and becomes its replica.
 func TestSlotsForNewMaster(t *testing.T) {
 	t.Parallel()
 	x := startClusterExercise(t, 7, courseNode)
@@ -51,7 +51,7 @@ func TestSlotsForNewMaster(t *testing.T) {
 	x.check(keys)
 }
 
-// complete waits until each of the nodes says that the cluster can do without any one of them.
+// complete waits until each node reports that the cluster tolerates the loss of any one node.
 func (x *clusterExercise) complete(nodes []int) {
 	x.t.Helper()
 	for _, node := range nodes {

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestNoQuorum pauses two of three nodes: the third must not pretend.
+// TestNoQuorum pauses two of three nodes. The third must not act as if it had a quorum.
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -28,7 +28,7 @@ func TestNoQuorum(t *testing.T) {
 	const bound = 5 * time.Second
 	allowed, done := map[string]bool{"0": true}, 0
 	for round := range e2e.Scaled(2, 1) {
-		// A writer that is in the middle of it when the others stop.
+		// This writer is active when the other nodes are paused.
 		stop, stopped := make(chan struct{}), make(chan struct{})
 		sure, unsure := 0, 0
 		go func() { // ends when stop closes; stopped is waited for
@@ -56,7 +56,7 @@ func TestNoQuorum(t *testing.T) {
 		}()
 		e2e.Pause(t, c, 1, 2)
 		writes, reads := map[string]int{}, map[string]int{}
-		// In all, longer than the watchdog of the disk allows for one access.
+		// The total exceeds the disk watchdog's timeout for one operation.
 		for i := range e2e.Scaled(4, 2) {
 			value := fmt.Sprintf("%d.%d", round, i)
 			began := time.Now()
@@ -116,9 +116,8 @@ func TestNoQuorum(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// TestPausedLeader pauses a leader in the middle of writes. Whatever its
-// clients hear when it goes on must agree with what the others did meanwhile,
-// and it must not answer a read with what it knew before.
+// TestPausedLeader pauses a leader during writes. When it resumes, its replies must be consistent
+// with what the other nodes did meanwhile, and it must not serve stale reads.
 func TestPausedLeader(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -133,14 +132,15 @@ func TestPausedLeader(t *testing.T) {
 			}
 		}
 		key := victim.Key("paused", round)
-		e2e.Eventually(t, "the leader takes a write", func() error { // leadership may be on its way home
+		// Leadership may still be moving to the preferred node.
+		e2e.Eventually(t, "the leader takes a write", func() error {
 			if r, err := e2e.Ask(addr, "SET", key, "old"); err != nil || string(r.Str) != "OK" {
 				return fmt.Errorf("%q, %v", r.Raw, err)
 			}
 			return nil
 		})
 
-		// Writers that stay with the leader, whatever happens to it.
+		// These writers stay connected to the original leader.
 		const writers = 8
 		var mu sync.Mutex
 		answers := map[string]int{}
@@ -191,7 +191,7 @@ func TestPausedLeader(t *testing.T) {
 		}
 		e2e.Pause(t, c, victim.Node)
 		paused := time.Now()
-		// These wait in its socket.
+		// These commands wait in the paused leader's socket buffer.
 		late := e2e.Dial(t, addr, e2e.Timeout)
 		late.Send("GET", key)
 		late.Send("SET", key, "late")
@@ -202,8 +202,8 @@ func TestPausedLeader(t *testing.T) {
 			readers[i].Send("GET", key)
 			e2e.Must(t, readers[i].Flush())
 		}
-		// The others elect a leader, who acknowledges a new value. The paused one must
-		// not get this write too: it could run it later.
+		// The other nodes elect a leader, which acknowledges a new value. Do not send this write to
+		// the paused node, which could execute it later.
 		e2e.Eventually(t, "another leader takes a write", func() error {
 			var last error
 			for _, other := range others {

@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestOperatorTerm: whoever operates a server by an old term changes nothing, at whichever node he and his successor are.
+// TestOperatorTerm checks that an operator with a stale term cannot change the server, whichever
+// nodes it and its successor are connected to.
 func TestOperatorTerm(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
@@ -35,7 +36,7 @@ func TestOperatorTerm(t *testing.T) {
 	e2e.Must(t, err)
 	for _, conn := range old {
 		answer(conn, stale, "CONFIG", "SET", "maxmemory", "200mb")
-		answer(conn, stale, "CONFIG", "SET", "maxclients", "100") // of this node alone
+		answer(conn, stale, "CONFIG", "SET", "maxclients", "100") // a node-local setting
 		answer(conn, stale, "CONFIG", "SET", "quorate-feature-level", "4")
 		answer(conn, stale, "ACL", "SETUSER", "app", "off")
 		answer(conn, stale, "CLUSTER", "MIGRATION", "SHARDS", "2")
@@ -43,15 +44,17 @@ func TestOperatorTerm(t *testing.T) {
 		answer(conn, stale, "FAILOVER")
 		answer(conn, stale, "CLIENT", "OPERATOR-TERM", "7")
 		answer(conn, ":8\r\n", "CLIENT", "OPERATOR-TERM")
-		answer(conn, "+OK", "SET", "k", "1") // data are nobody's term
+		answer(conn, "+OK", "SET", "k", "1") // Terms do not apply to data.
 	}
 	answer(next, "*2\r\n$9\r\nmaxmemory\r\n$9\r\n104857600\r\n", "CONFIG", "GET", "maxmemory")
 	answer(next, "+OK", "CONFIG", "SET", "maxmemory", "300mb")
-	answer(e2e.Dial(t, c.Addr(0), e2e.ReplyTimeout), "+OK", "CONFIG", "SET", "maxmemory", "0") // who has no term isn't checked
+	// A connection without a term is not checked.
+	answer(e2e.Dial(t, c.Addr(0), e2e.ReplyTimeout), "+OK", "CONFIG", "SET", "maxmemory", "0")
 	app := e2e.AwaitConn(t, c.Addr(0), []string{"AUTH", "app", "a"}, "PING")
 	answer(app, "-NOPERM only users who may run CONFIG SET", "CLIENT", "OPERATOR-TERM", "9")
 	answer(next, "+OK", "ACL", "SETUSER", "app", "+config|get")
-	for _, args := range [][]string{{"CONFIG", "GET", "*"}, {"INFO", "server"}} { // where files are on the machine is nothing for those who can't change the server
+	// File paths are hidden from users who cannot change the server.
+	for _, args := range [][]string{{"CONFIG", "GET", "*"}, {"INFO", "server"}} {
 		mine, err := next.Do(args...)
 		e2e.Must(t, err)
 		theirs, err := app.Do(args...)

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestRecover: all nodes but the last are gone with their disks. That one becomes a cluster of its own with all keys, and new
-// nodes join it.
+// TestRecover loses all nodes but one, including their disks. The survivor becomes a new cluster
+// with all keys, and new nodes join it.
 func TestRecover(t *testing.T) {
 	for _, o := range []harness.Options{
 		{Kind: harness.Quorate{Cluster: true}, Nodes: 3},

@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestRemovedNodesEnd: with quorate-when-removed exit a node that was removed ends and says why, whether it was there or comes back.
+// TestRemovedNodesEnd checks that with quorate-when-removed exit, a removed node exits and logs
+// why, whether it was running at the time or returns later.
 func TestRemovedNodesEnd(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true,
@@ -46,7 +47,7 @@ func TestRemovedNodesEnd(t *testing.T) {
 		e2e.Must(t, c.Node(2).Start())
 		ends(2)
 	}
-	forget(1) // it runs
+	forget(1) // a running node
 	ends(1)
 	e2e.Must(t, c.Node(1).Start())
 	ends(1)
@@ -57,7 +58,7 @@ func TestRemovedNodesEnd(t *testing.T) {
 	if got := e2e.Text(t, at, "GET", "k"); got != "1" {
 		t.Errorf("k is %q", got)
 	}
-	// Its data are what it was removed with: without them it is a new node.
+	// The removal is tied to the data directory. Without it, the node is new.
 	e2e.Must(t, c.Wipe(1))
 	e2e.Must(t, c.Node(1).Start())
 	e2e.Eventually(t, "it joins as a new one", func() error {
@@ -69,7 +70,8 @@ func TestRemovedNodesEnd(t *testing.T) {
 	})
 }
 
-// TestResetDoesNotEnd: a node that leaves by CLUSTER RESET goes on as a new one, and ends when others remove it.
+// TestResetDoesNotEnd checks that a node that leaves with CLUSTER RESET continues as a new node,
+// and exits only when others remove it.
 func TestResetDoesNotEnd(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartLoopbackCluster(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// flags returns what CLUSTER NODES of one node says of another: "master", "slave" or "master,fail", and whether it has slots.
+// flags returns a node's flags in CLUSTER NODES of another ("master", "slave" or "master,fail"),
+// and whether it has slots.
 func flags(addr, of string) (string, error) {
 	r, err := e2e.Ask(addr, "CLUSTER", "NODES")
 	if err != nil {
@@ -29,8 +30,8 @@ func flags(addr, of string) (string, error) {
 	return "", fmt.Errorf("%s isn't listed: %s", of, r.Str)
 }
 
-// TestReplicaLeads: a replica that redis-cli gave a master leads while that is away, and takes its place for good by
-// CLUSTER FAILOVER. Keys are where they were.
+// TestReplicaLeads checks that a replica assigned by redis-cli leads while its primary is down, and
+// replaces it permanently after CLUSTER FAILOVER. No key moves.
 func TestReplicaLeads(t *testing.T) {
 	c := harness.New(t, harness.Options{Kind: harness.Created{Replicas: 1}, Nodes: 6})
 	e2e.Must(t, c.WaitLeaders(t.Context(), c.Addrs()[:3]...))
@@ -95,8 +96,9 @@ func TestReplicaLeads(t *testing.T) {
 	}
 }
 
-// TestReplicaAnswersAtOnce: what a replica answers has what its master acknowledged a moment before, for the first client that says
-// READONLY, and without keys (DBSIZE, SCAN, KEYS) for those that never do.
+// TestReplicaAnswersAtOnce checks that a replica's replies include the writes that its primary has
+// just acknowledged. This holds for the first client that sends READONLY, and for keyless commands
+// (DBSIZE, SCAN, KEYS) without READONLY.
 func TestReplicaAnswersAtOnce(t *testing.T) {
 	c := harness.New(t, harness.Options{Kind: harness.Created{Replicas: 1}, Nodes: 6})
 	e2e.Must(t, c.WaitLeaders(t.Context(), c.Addrs()[:3]...))
@@ -116,7 +118,7 @@ func TestReplicaAnswersAtOnce(t *testing.T) {
 	if here := e2e.Text(t, replica, "INFO", "quorate"); !group.MatchString(here) {
 		t.Errorf("it says that it follows, and has no group: %s", here)
 	}
-	// It may have yet to get what the group has. A client that reads there would be the first one.
+	// The replica may still be syncing. Wait without a read, which would count as the first client.
 	e2e.Eventually(t, "the replica has what the group has", func() error {
 		here := e2e.Text(t, replica, "INFO", "quorate")
 		for _, g := range group.FindAllStringSubmatch(e2e.Text(t, master, "INFO", "quorate"), -1) {

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestResetServesNothing: a node that was taken out of its cluster serves no slots. Clients that still know its address would write
-// there otherwise.
+// TestResetServesNothing checks that a node that was removed from its cluster serves no slots.
+// Otherwise, clients that still know its address would write to it.
 func TestResetServesNothing(t *testing.T) {
 	t.Parallel()
 	addr, _ := e2e.StartNode(t, "--cluster-enabled", "yes")

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// shardLeaders returns how many groups with slots each node leads. It is an error if one isn't led by the node that is to lead it.
+// shardLeaders returns how many shards with slots each node leads. It fails if a shard is not led
+// by its preferred node.
 func shardLeaders(addr string) (leads map[string]int, err error) {
 	r, err := e2e.Ask(addr, "CLUSTER", "STATE")
 	if err != nil {
@@ -39,23 +40,24 @@ func shardLeaders(addr string) (leads map[string]int, err error) {
 	return leads, nil
 }
 
-// groupsOf returns how many groups there are, with slots and without.
+// groupsOf returns the number of shards, including those without slots.
 func groupsOf(addr string) (n int, err error) {
 	r, err := e2e.Ask(addr, "CLUSTER", "STATE")
 	var state struct{ Groups []struct{} }
 	if err == nil {
 		err = json.Unmarshal(r.Str, &state)
 	}
-	return len(state.Groups) - 1, err // without that of the slot map
+	return len(state.Groups) - 1, err // Exclude the control group.
 }
 
-// TestClusterShards: a cluster gets other numbers of shards, led by one node or by all, while clients of an ordinary library see no error and
-// every command counts once. Whoever leads no slots is a master all the time, and runs scripts without keys.
+// TestClusterShards changes the number of shards, which are led by one node or by all. A standard
+// client library sees no error, and every command runs once. A node without slots remains a primary
+// and runs keyless scripts.
 func TestClusterShards(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-initial-groups", "1")
-	for i := range c.Len() { // from now on each node is to be a master
+	for i := range c.Len() { // From now on, every node must be a primary.
 		e2e.Must(t, c.Divide(t.Context(), 1))
 		e2e.Eventually(t, "scripts without keys run", func() error { return runsScripts(c.Addr(i)) })
 	}

@@ -18,15 +18,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// slotWriters are clients of a cluster whose slots move: each counts its own keys up.
+// slotWriters are clients that increment their own keys while slots migrate.
 type slotWriters struct {
 	client *redis.ClusterClient
 	stop   chan struct{}
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	acked  map[string]int64 // the highest answer, by key
-	tried  map[string]int64 // commands that were sent, by key
+	acked  map[string]int64 // the highest reply for each key
+	tried  map[string]int64 // the number of commands sent for each key
 	errors []error
 	took   []time.Duration
 }
@@ -70,10 +70,12 @@ func (w *slotWriters) run(id int) {
 	}
 }
 
-// finish ends the writing and compares every key with what was answered. exact: nothing may have been counted twice.
+// finish stops the writers and compares every key with the replies. If exact is set, no increment
+// may have been applied twice.
 func (w *slotWriters) finish(t *testing.T, exact bool) {
 	t.Helper()
-	e2e.Eventually(t, "enough writes to prove something", func() error { // a busy machine needs longer for them
+	// This takes longer on a busy machine.
+	e2e.Eventually(t, "enough writes to prove something", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if n := len(w.took) - len(w.errors); n < 500 {
@@ -103,7 +105,7 @@ func (w *slotWriters) finish(t *testing.T, exact bool) {
 	}
 }
 
-// migration returns a field of CLUSTER MIGRATION STATUS of a move.
+// migration returns a field of CLUSTER MIGRATION STATUS for one migration.
 func migration(addr, id, field string) (string, error) {
 	r, err := e2e.Ask(addr, "CLUSTER", "MIGRATION", "STATUS", "ID", id)
 	if err != nil || len(r.Elems) != 1 {
@@ -118,7 +120,8 @@ func migration(addr, id, field string) (string, error) {
 	return "", fmt.Errorf("no field %s", field)
 }
 
-// importSlots has a node get half of each range of slots that others serve, and returns the ID of the move.
+// importSlots migrates half of each slot range of the other nodes to one node, and returns the
+// migration's ID.
 func importSlots(t *testing.T, c *harness.Cluster, to int) (id string) {
 	t.Helper()
 	e2e.Eventually(t, "the move begins", func() error {
@@ -142,7 +145,7 @@ func importSlots(t *testing.T, c *harness.Cluster, to int) (id string) {
 	return id
 }
 
-// moveEnds waits until a move has completed, asking whatever node answers.
+// moveEnds waits until any node reports that a migration has completed.
 func moveEnds(t *testing.T, c *harness.Cluster, id string) {
 	t.Helper()
 	e2e.Eventually(t, "the move completes", func() error {
@@ -158,7 +161,8 @@ func moveEnds(t *testing.T, c *harness.Cluster, id string) {
 	})
 }
 
-// keysOnce checks that the keys of all nodes together are as many as were written: none is in two groups.
+// keysOnce checks that the nodes together hold as many keys as were written, so that no key is in
+// two shards.
 func keysOnce(t *testing.T, c *harness.Cluster, want int) {
 	t.Helper()
 	e2e.Eventually(t, "each key is in one group", func() error {
@@ -178,8 +182,8 @@ func keysOnce(t *testing.T, c *harness.Cluster, want int) {
 	})
 }
 
-// TestSlotsMoveUnderLoad: while slots move there and back, clients of an ordinary library see no error, every command counts once,
-// and who writes to the slots waits for a moment.
+// TestSlotsMoveUnderLoad migrates slots back and forth. A standard client library sees no error,
+// every command runs once, and writes to those slots are delayed only briefly.
 func TestSlotsMoveUnderLoad(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
@@ -207,15 +211,16 @@ func TestSlotsMoveUnderLoad(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// TestSlotsMoveWhileNodesDie: nodes are killed at random moments of a move. Whatever they did in it, the move goes on, and every
-// acknowledged write is there.
+// TestSlotsMoveWhileNodesDie kills nodes at random times during a migration. Whatever their role,
+// the migration continues and no acknowledged write is lost.
 func TestSlotsMoveWhileNodesDie(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
 	c := e2e.StartCluster(t)
 	e2e.Shards(t, c)
 	w := writeToSlots(c, 8)
-	for round := range e2e.Scaled(30, 3) { // source, target and the control group's leader are each some node
+	// Any node may be the source, the target or the leader of the control group.
+	for round := range e2e.Scaled(30, 3) {
 		to, victim := round%c.Len(), rand.IntN(c.Len())
 		id := importSlots(t, c, to)
 		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond)

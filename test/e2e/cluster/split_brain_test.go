@@ -14,16 +14,17 @@ import (
 	"github.com/quorate/quorate/test/machines"
 )
 
-// What happens to clusters on machines of their own, where all nodes have the same port and the default addresses to listen on. These
-// tests show it at its smallest; test/jepsen draws it.
+// These tests run clusters on separate machines, where all nodes use the same port and the default
+// bind addresses. They are minimal cases of the faults that test/jepsen generates at random.
 
-// masters is a cluster of cluster mode, each node of which began with the same file.
+// masters is a cluster whose nodes all started with the same configuration file.
 type masters struct {
 	*e2e.Network
-	dirs []string // of data
+	dirs []string // data directories
 }
 
-// newMasters starts nodes with a file that names no address, and has redis-cli make a cluster of them unless the file does it.
+// newMasters starts nodes with a configuration file that contains no address. Unless the file lists
+// the initial nodes, redis-cli creates the cluster.
 func newMasters(t *testing.T, n int, lines ...string) *masters {
 	t.Helper()
 	t.Parallel()
@@ -56,7 +57,7 @@ func newMasters(t *testing.T, n int, lines ...string) *masters {
 	return m
 }
 
-// initially returns the line that names all of some machines, as they will be called.
+// initially returns the directive that lists the host names of n machines as the initial nodes.
 func initially(n int) string {
 	line := "quorate-initial-nodes"
 	for i := range n {
@@ -65,13 +66,13 @@ func initially(n int) string {
 	return line
 }
 
-// whole waits until nothing is missing.
+// whole waits until the cluster is complete.
 func (m *masters) whole() {
 	m.T.Helper()
 	e2e.Eventually(m.T, "the cluster is complete", m.incomplete)
 }
 
-// incomplete returns nil if all nodes say that nothing is missing.
+// incomplete returns nil if all nodes report that the cluster is complete.
 func (m *masters) incomplete() error {
 	for i := range m.Nodes {
 		r, err := e2e.Ask(m.Addr(i), "CLUSTER", "INFO")
@@ -87,7 +88,7 @@ func (m *masters) incomplete() error {
 	return nil
 }
 
-// served returns the cluster for which each node answers clients.
+// served returns the cluster that each node is serving.
 func (m *masters) served() []string {
 	out := make([]string, len(m.Nodes))
 	for i := range m.Nodes {
@@ -134,11 +135,11 @@ func (m *masters) campaigns() []int {
 	return out
 }
 
-// elections is for how many elections TestOneLeaderATerm has two candidates ask a third node at the same moment.
+// elections is the number of contested elections in TestOneLeaderATerm.
 const elections = 4
 
-// TestOneLeaderATerm has two nodes that can't reach each other become candidates of the same terms. The third one stands still
-// meanwhile, so that it finds both requests when it goes on: it may give its vote once.
+// TestOneLeaderATerm makes two nodes that cannot reach each other campaign in the same terms. The
+// third node is paused, so it finds both requests when it resumes. It must vote only once per term.
 func TestOneLeaderATerm(t *testing.T) {
 	m := newMasters(t, 3)
 	for round := range elections {
@@ -148,7 +149,7 @@ func TestOneLeaderATerm(t *testing.T) {
 		e2e.Must(t, m.Nodes[voter].Signal(syscall.SIGSTOP))
 		e2e.Eventually(t, "both others ask for votes of all groups", func() error {
 			for i, n := range m.campaigns() {
-				if i != voter && n < before[i]+4 { // three masters have as many groups, and there is the control group
+				if i != voter && n < before[i]+4 { // three shards and the control group
 					return fmt.Errorf("node %d has begun %d elections", i, n-before[i])
 				}
 			}
@@ -170,8 +171,8 @@ func TestOneLeaderATerm(t *testing.T) {
 	}
 }
 
-// TestLostDiskOfMaster: a machine comes back with an empty disk and the same file, which names nobody. It takes its place again, and
-// doesn't serve a cluster of its own.
+// TestLostDiskOfMaster restarts a machine with an empty disk and its old configuration, which names
+// no other node. It must rejoin the cluster instead of serving a new one.
 func TestLostDiskOfMaster(t *testing.T) {
 	m := newMasters(t, 3)
 	e2e.Eventually(t, "a key is written", func() error { return e2e.ErrorOf(m.AskAny("SET", "k", "v")) })
@@ -187,8 +188,8 @@ func TestLostDiskOfMaster(t *testing.T) {
 	})
 }
 
-// TestOldNodesAfterRecover: a node was recovered alone, as the others seemed to be gone for good. When they are back with their old data
-// they don't serve beside it.
+// TestOldNodesAfterRecover recovers one node while the others seem permanently lost. When they
+// return with their old data, they must not serve as a second cluster.
 func TestOldNodesAfterRecover(t *testing.T) {
 	m := newMasters(t, 3, initially(3))
 	binary, err := harness.Binary()

@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestTour is what a new user might do, and what might happen to the cluster
-// meanwhile: write, lose a leader, get it back, lose a disk.
+// TestTour follows a new user's first experiments: write keys, kill a leader, restart it, and lose
+// a disk.
 func TestTour(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
 	c := e2e.StartCluster(t)
 	own := e2e.Shards(t, c)
 
-	// Keys through redis-cli by way of one node, the others by way of another.
+	// Write some keys with redis-cli through one node, and the rest through another.
 	byCLI, byWire := e2e.Scaled(1000, 200), e2e.Scaled(9000, 800)
 	var script strings.Builder
 	for i := range byCLI {
@@ -61,7 +61,7 @@ func TestTour(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 	clusterIsClean(t, cli, c)
 
-	// A disk is lost: the node comes back as another one, in the old one's place.
+	// After losing its disk, the node returns with a new ID and replaces its former self.
 	was := e2e.Text(t, c.Addr(2), "CLUSTER", "MYID")
 	l = e2e.StartLoad(t, c.Addrs(), 4, "wipe", nil)
 	e2e.Must(t, c.Kill(2))
@@ -90,14 +90,14 @@ func TestTour(t *testing.T) {
 	l.Check()
 	readBack(t, cli, c, byCLI)
 
-	// What the new node holds is enough to lose another one.
+	// The new node has all data, so another node can fail.
 	e2e.Must(t, c.Kill(0))
 	bulk.Check()
 	e2e.Must(t, c.Restart(0))
 	e2e.Must(t, c.WaitReady(context.Background()))
 }
 
-// clusterIsClean wants redis-cli to find nothing wrong.
+// clusterIsClean checks that redis-cli finds no problem in the cluster.
 func clusterIsClean(t *testing.T, cli string, c *harness.Cluster) {
 	t.Helper()
 	for i := range c.Len() {
@@ -122,7 +122,7 @@ func readBack(t *testing.T, cli string, c *harness.Cluster, n int) {
 			t.Fatalf("GET cli:%d: %q %v", i, r.Raw, err)
 		}
 	}
-	for i := range c.Len() { // and one key by redis-cli itself, through every living node
+	for i := range c.Len() { // Also read one key with redis-cli through every running node.
 		if !c.Node(i).Running() {
 			continue
 		}

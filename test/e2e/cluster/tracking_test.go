@@ -34,13 +34,12 @@ func ledBy(t *testing.T, c *harness.Cluster, node int) (key string) {
 	return key
 }
 
-// TestTrackingEndsWithLeadership: a client whose node loses a group is notified
-// that all it has cached may have changed: nobody notifies it of changes any
-// more.
+// TestTrackingEndsWithLeadership checks that a client's whole cache is invalidated when its node
+// stops leading a shard, because the node can no longer report changes.
 func TestTrackingEndsWithLeadership(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
-	e2e.Shards(t, c) // leadership has come to where it stays
+	e2e.Shards(t, c) // Leadership is now stable.
 	key := ledBy(t, c, 0)
 	conn, err := wire.Dial(context.Background(), c.Addr(0), e2e.Timeout)
 	e2e.Must(t, err)

@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// startGroups starts a cluster of three with so many groups.
+// startGroups starts a three-node cluster with the given number of shards.
 func startGroups(t *testing.T, groups int, args ...string) *harness.Cluster {
 	t.Helper()
 	return e2e.StartCluster(t, append([]string{"--quorate-initial-groups", strconv.Itoa(groups)}, args...)...)
@@ -61,7 +61,7 @@ func TestBackup(t *testing.T) {
 	e2e.MustRun(t, []string{"backup", "--from", c.Addr(1), "--to", single, "--force"}, "shard 2: ")
 	m.Stop()
 	for _, path := range []string{tree, single} {
-		// Clients have written since: what differs is reported.
+		// Clients have written since the backup, so verify reports differences.
 		out, err := e2e.RunQuorate("verify", "--from", path, "--against", c.Addr(0))
 		if err == nil || !strings.Contains(out, " is sound") || !strings.Contains(out, "all data is there: no") {
 			t.Errorf("verify against the cluster: %v\n%s", err, out)
@@ -72,7 +72,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("left over: %v %v", left, err)
 	}
 
-	// Into one server and a cluster with other groups, from both forms.
+	// Restore both backup formats into a standalone server and a cluster with different shards.
 	plain := e2e.StartStandalone(t)
 	e2e.MustRun(t, []string{"restore", "--from", tree, "--to", plain.Addr(0), "--verify"},
 		"all data is there: yes", "extra: 0\n", "backup took: ", "restore took: ", "size: ")
@@ -89,7 +89,7 @@ func TestBackup(t *testing.T) {
 	e2e.MustRun(t, []string{"restore", "--from", single, "--to", plain.Addr(0), "--flush", "--verify"}, "extra: 0\n", "all data is there: yes")
 	m.CheckRestored(t, plain.Addr(0), before)
 
-	// redis-server loads the one file, and a node without data begins with it.
+	// Both redis-server and a new node can load the single-file backup.
 	digest := e2e.Text(t, plain.Addr(0), "DEBUG", "DIGEST")
 	if out, err := e2e.RunTool("", e2e.Tool(t, "redis-check-rdb"), single); err != nil || !strings.Contains(out, "RDB looks OK") {
 		t.Errorf("redis-check-rdb: %v\n%s", err, out)
@@ -107,25 +107,26 @@ func TestBackup(t *testing.T) {
 	if d := e2e.Text(t, seeded.Addr(0), "DEBUG", "DIGEST"); d != digest {
 		t.Errorf("a node that begins with the file has the digest %s, want %s", d, digest)
 	}
-	// And the other way round: it is a backup's source, too, in plain mode.
+	// A server in plain mode can also be backed up.
 	e2e.MustRun(t, []string{"backup", "-h", "127.0.0.1", "-p", e2e.Port(seeded, 0), "--to", filepath.Join(dir, "plain")}, "shard 1: slots 0-16383 ")
 	e2e.MustRun(t, []string{"verify", "--from", filepath.Join(dir, "plain"), "-p", e2e.Port(plain, 0)}, "all data is there: yes", "extra: 0\n")
 	e2e.MustFail(t, "no target server", "restore", "--from", single)
 	e2e.MustFail(t, "not Quorate", "backup", "--from", redis, "--to", filepath.Join(dir, "redis"))
 }
 
-// TestBackupOverFailure: a leader is killed while its group is being sent; the group
-// comes from the next one, with all that was acknowledged.
+// TestBackupOverFailure kills a leader while it sends its shard. The backup gets the shard from the
+// next leader, with all acknowledged writes.
 func TestBackupOverFailure(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/proc/net/tcp"); err != nil {
 		t.Skip(err)
 	}
-	c := e2e.StartLoopbackCluster(t, "--appendfsync", "no") // whose sockets /proc/net/tcp has
+	// On the loopback interface, the nodes' sockets appear in /proc/net/tcp.
+	c := e2e.StartLoopbackCluster(t, "--appendfsync", "no")
 	hs := e2e.Shards(t, c)
 	value := make([]byte, 1<<20)
 	for i := range value {
-		value[i] = byte(i * i >> 8) // nothing that a file would have compressed
+		value[i] = byte(i * i >> 8) // incompressible
 	}
 	const perGroup = 16 // MiB, more than sockets hold
 	for i, h := range hs {
@@ -141,8 +142,8 @@ func TestBackupOverFailure(t *testing.T) {
 	e2e.Must(t, err)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "b")
-	// begin starts a backup and stops the tool as soon as something of a group has come, so
-	// that what happens then happens in the middle of the file.
+	// begin starts a backup and pauses the tool once it has received part of a shard, so that the
+	// next event happens in the middle of the file.
 	begin := func(to string, bad *e2e.Output) (cmd *exec.Cmd, from int) {
 		t.Helper()
 		cmd = exec.CommandContext(t.Context(), binary, "backup", "--from", c.Addr(0), "--to", to)
@@ -177,7 +178,7 @@ func TestBackupOverFailure(t *testing.T) {
 		cancel()
 		e2e.MustRun(t, []string{"verify", "--from", to, "--against", c.Addr(0)}, "all data is there: yes", "extra: 0\n", fmt.Sprintf("looked for: %d\n", 3*perGroup))
 
-		// One that is interrupted leaves nothing.
+		// An interrupted backup leaves no files.
 		cmd, _ = begin(filepath.Join(dir, "not"+filepath.Base(to)), &bad)
 		e2e.Must(t, cmd.Process.Signal(syscall.SIGINT))
 		e2e.Must(t, cmd.Process.Signal(syscall.SIGCONT))
@@ -192,9 +193,9 @@ func TestBackupOverFailure(t *testing.T) {
 	}
 }
 
-// TestBackupOfDeposed: a leader that was paused, and has been replaced, is asked for a
-// backup the moment it goes on and still thinks that it leads. What it sends, if it sends
-// anything, has what its successor has acknowledged.
+// TestBackupOfDeposed requests a backup from a paused and replaced leader, just as it resumes and
+// still believes that it leads. Any backup that it sends must include the writes that its successor
+// acknowledged.
 func TestBackupOfDeposed(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -204,7 +205,7 @@ func TestBackupOfDeposed(t *testing.T) {
 	for round := range 5 {
 		e2e.Shards(t, c)
 		value := fmt.Sprintf("round-%d", round)
-		conns := make([]*wire.Conn, 16) // one of them may be served before the node has noticed
+		conns := make([]*wire.Conn, 16) // One of these may be served before the node notices.
 		for i := range conns {
 			conns[i] = e2e.Dial(t, c.Addr(2), e2e.ReplyTimeout)
 			if r, err := conns[i].Do("REPLCONF", "quorate-slot", strconv.Itoa(h.First)); err != nil || r.IsError() {
@@ -257,8 +258,7 @@ func TestBackupOfDeposed(t *testing.T) {
 	}
 }
 
-// sending returns a node of the cluster that has more to send to a client than this
-// reads, or -1.
+// sending returns a node that has unsent data queued for a client, or -1.
 func sending(c *harness.Cluster) int {
 	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// usersOf returns the users of a server as a file of users has them.
+// usersOf returns the users of a server in ACL file format.
 func usersOf(t *testing.T, addr string, auth ...string) string {
 	t.Helper()
 	r, err := e2e.AskAs(t, addr, auth, "ACL", "LIST")
@@ -21,7 +21,8 @@ func usersOf(t *testing.T, addr string, auth ...string) string {
 	return strings.Join(r.Strings(), "\n") + "\n"
 }
 
-// sortedUsers has the words of each line in their order: redis-server lists single commands in that of a hash table.
+// sortedUsers sorts the words of each line, because redis-server lists commands in hash table
+// order.
 func sortedUsers(users string) string {
 	var all strings.Builder
 	for line := range strings.Lines(users) {
@@ -32,7 +33,7 @@ func sortedUsers(users string) string {
 	return all.String()
 }
 
-// refuses checks that a command after AUTH ends with an error.
+// refuses checks that AUTH or the following command fails with the given error.
 func refuses(t *testing.T, want, addr string, auth []string, command ...string) {
 	t.Helper()
 	if r, err := e2e.AskAs(t, addr, auth, command...); err == nil || !strings.Contains(err.Error(), want) {
@@ -40,7 +41,7 @@ func refuses(t *testing.T, want, addr string, auth []string, command ...string) 
 	}
 }
 
-// logins checks on one server that the users of manyUsers get in as they should, and may do what they should.
+// logins checks the authentication and permissions of manyUsers on one server.
 func logins(t *testing.T, addr string) {
 	t.Helper()
 	for _, password := range []string{"secret", "second"} {
@@ -58,7 +59,7 @@ func logins(t *testing.T, addr string) {
 		refuses(t, "NOPERM", addr, alice, strings.Fields(forbidden)...)
 	}
 	refuses(t, "WRONGPASS", addr, []string{"alice", "wrong"}, "PING")
-	refuses(t, "WRONGPASS", addr, []string{"bob", "secret"}, "PING") // he is off
+	refuses(t, "WRONGPASS", addr, []string{"bob", "secret"}, "PING") // This user is disabled.
 	refuses(t, "NOAUTH", addr, nil, "PING")
 	refuses(t, "WRONGPASS", addr, []string{"secret"}, "PING")
 	if _, err := e2e.AskAs(t, addr, []string{"key"}, "DBSIZE"); err != nil {
@@ -66,7 +67,7 @@ func logins(t *testing.T, addr string) {
 	}
 }
 
-// manyUsers makes users of all kinds, the default one last.
+// manyUsers defines users of all kinds, with the default user last.
 func manyUsers(t *testing.T, addr string) {
 	t.Helper()
 	for _, user := range []string{
@@ -74,14 +75,15 @@ func manyUsers(t *testing.T, addr string) {
 		"bob off >secret ~* +@all -@dangerous",
 		"carol on nopass skip-sanitize-payload allchannels +@all -debug +select|0",
 		"dora reset on %W~d* allcommands",
-		"keeper on >pw +sync +replconf +info +cluster|slots +acl|list", // what docs/backup.md says that a backup needs
+		// These are the permissions that docs/backup.md requires for a backup.
+		"keeper on >pw +sync +replconf +info +cluster|slots +acl|list",
 		"default >key",
 	} {
 		e2e.Text(t, addr, append([]string{"ACL", "SETUSER"}, strings.Fields(user)...)...)
 	}
 }
 
-// TestBackupUsers: users are in a backup and restored where they are asked for, and only there.
+// TestBackupUsers checks that users are backed up and restored only on request.
 func TestBackupUsers(t *testing.T) {
 	t.Parallel()
 	c := startGroups(t, 1)
@@ -118,7 +120,7 @@ func TestBackupUsers(t *testing.T) {
 		t.Error(out)
 	}
 
-	// A cluster of another size, which is left to those users on every node.
+	// Restore into a cluster of another size. Every node must get the users.
 	larger := harness.New(t, harness.Options{Nodes: 5, Args: []string{"--quorate-initial-groups", "2"}})
 	e2e.MustRun(t, []string{"restore", "--from", with, "--to", larger.Addr(3), "--users", "--verify"}, "restored 1 of 1", "all data is there: yes",
 		"users: 6, of which 6 were restored and 0 already existed\n")
@@ -133,7 +135,8 @@ func TestBackupUsers(t *testing.T) {
 	}
 	e2e.MustRun(t, []string{"restore", "--from", with, "--to", larger.Addr(0), "--users", "--replace", "-a", "key"}, "users: 6, of which 0 were restored and 6 already existed\n")
 
-	// A node in plain mode: none, as they weren't asked for; none, as there are none; all.
+	// Restore into a node in plain mode: without requesting users, from a backup without users, and
+	// with all users.
 	plain := e2e.StartStandalone(t).Addr(0)
 	before := usersOf(t, plain)
 	e2e.MustFail(t, "contains no users", "restore", "--from", without, "--to", plain, "--users")
@@ -155,7 +158,7 @@ func TestBackupUsers(t *testing.T) {
 	}
 	logins(t, plain)
 
-	// redis-server reads the file, and gets the same users by a restore.
+	// redis-server gets the same users from the ACL file and from a restore.
 	redis := e2e.StartRedis(t, "--aclfile", file)
 	if got := usersOf(t, redis, "key"); sortedUsers(got) != sortedUsers(want) {
 		t.Errorf("redis-server reads\n%s\nof\n%s", got, want)
@@ -167,13 +170,15 @@ func TestBackupUsers(t *testing.T) {
 	}
 }
 
-// TestRestoreUsersOverOthers: who is there and differs stays unless he is to be replaced, and
-// nothing is restored; others are left alone. The tool's own user may end with it.
+// TestRestoreUsersOverOthers checks that a conflicting user prevents the whole restore, unless
+// replacement is requested. Other users are unaffected. The restore may revoke the access of the
+// tool's own user.
 func TestRestoreUsersOverOthers(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartStandalone(t).Addr(0)
 	e2e.Text(t, source, "SET", "k", "v")
-	e2e.Text(t, source, "ACL", "SETUSER", "op", "on", ">pw", "+ping") // fewer than op has where he restores
+	// The user op has more permissions on the target.
+	e2e.Text(t, source, "ACL", "SETUSER", "op", "on", ">pw", "+ping")
 	manyUsers(t, source)
 	if _, err := e2e.AskAs(t, source, []string{"key"}, "ACL", "SETUSER", "default", "off"); err != nil {
 		t.Fatal(err)
@@ -204,7 +209,7 @@ func TestRestoreUsersOverOthers(t *testing.T) {
 	if _, err := e2e.AskAs(t, addr, []string{"alice", "second"}, "ACL", "WHOAMI"); err != nil {
 		t.Error(err)
 	}
-	var kept []string // those who were there and are not in the backup
+	var kept []string // existing users that are not in the backup
 	for line := range strings.Lines(before) {
 		if name := strings.Fields(line)[1]; name == "zoe" || name == "reader" {
 			kept = append(kept, line)
@@ -218,8 +223,8 @@ func TestRestoreUsersOverOthers(t *testing.T) {
 	}
 }
 
-// TestRestoreUsersOverFailure: the node that users are being restored through is killed. They are all
-// there in the end, through another, and none is taken for one that was there before.
+// TestRestoreUsersOverFailure kills the node through which users are being restored. The restore
+// finishes through another node, and does not mistake restored users for existing ones.
 func TestRestoreUsersOverFailure(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartStandalone(t).Addr(0)
@@ -270,8 +275,8 @@ func TestRestoreUsersOverFailure(t *testing.T) {
 	})
 }
 
-// TestRestoreUsersDamaged: a damaged file of users changes nothing, but is in nobody's way who wants
-// the data only.
+// TestRestoreUsersDamaged checks that a damaged users file changes nothing, and does not prevent
+// restoring only the data.
 func TestRestoreUsersDamaged(t *testing.T) {
 	addr := e2e.StartStandalone(t).Addr(0)
 	e2e.Text(t, addr, "SET", "k", "v")

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestMoveBack has a redis-server follow one of three plain nodes that doesn't lead. It goes on by itself after a failover and
-// after the end of its node, and has the same data.
+// TestMoveBack makes redis-server a replica of a follower in a three-node server. Replication
+// resumes automatically after a failover and after that node stops, and the data is equal.
 func TestMoveBack(t *testing.T) {
 	t.Parallel()
 	mb := *movingMB

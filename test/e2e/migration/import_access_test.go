@@ -26,7 +26,8 @@ func replicaOf(t *testing.T, addr, source string) string {
 	return string(r.Str)
 }
 
-// TestMoveInAccess moves in from servers that don't let everybody in. INFO says what is in the way, and data stays until there is other.
+// TestMoveInAccess imports from servers that restrict access. INFO reports the obstacle, and
+// existing data is kept until new data arrives.
 func TestMoveInAccess(t *testing.T) {
 	t.Parallel()
 	old := stock(t, "--user", "default", "on", "nopass", "~*", "&*", "+@all", "--user", "copy", "on", ">secret", "+psync", "+replconf", "+ping", "--user", "other", "on", ">secret", "+ping")
@@ -67,7 +68,7 @@ func TestMoveInAccess(t *testing.T) {
 	if got := e2e.Text(t, addr, "GET", "there"); got != "1" {
 		t.Errorf("the old server's key is %q", got)
 	}
-	// From one server to another without a stop between.
+	// Switch directly from one source to another.
 	e2e.Text(t, addr, "CONFIG", "SET", "masteruser", "")
 	if got := replicaOf(t, addr, closed); got != "OK" {
 		t.Errorf("REPLICAOF with a password: %q", got)
@@ -81,7 +82,8 @@ func TestMoveInAccess(t *testing.T) {
 	})
 }
 
-// TestReplicaOfBeforeMasterauth: the password for the primary may come after REPLICAOF, for a Redis server and for one of ours.
+// TestReplicaOfBeforeMasterauth checks that masterauth can be set after REPLICAOF, whether the
+// primary is Redis or Quorate.
 func TestReplicaOfBeforeMasterauth(t *testing.T) {
 	t.Parallel()
 	old := stock(t)
@@ -102,7 +104,8 @@ func TestReplicaOfBeforeMasterauth(t *testing.T) {
 			}
 			return err
 		})
-		// From then on it is there for every client, also while this server is about to get the data.
+		// From now on, the data is visible to every client, even while this server is still
+		// syncing.
 		e2e.Eventually(t, "the link is up", func() error {
 			if r, err := wire.Once(t.Context(), addr, e2e.ReplyTimeout, "GET", "there"); err == nil && !r.IsError() && string(r.Str) != "1" {
 				t.Fatalf("a key that was read is gone: %q", r.Raw)
@@ -112,7 +115,7 @@ func TestReplicaOfBeforeMasterauth(t *testing.T) {
 	}
 }
 
-// TestMoveInTLS moves in from a server that speaks TLS only. With a certificate that has expired it says so.
+// TestMoveInTLS imports from a TLS-only server, and checks that an expired certificate is reported.
 func TestMoveInTLS(t *testing.T) {
 	t.Parallel()
 	ca := e2e.NewCA(t, "moving")
@@ -142,7 +145,7 @@ func TestMoveInTLS(t *testing.T) {
 	}
 }
 
-// TestMoveInFromReplica follows a replica, and goes on with it when it takes its primary's place.
+// TestMoveInFromReplica imports from a replica, and continues when that replica is promoted.
 func TestMoveInFromReplica(t *testing.T) {
 	t.Parallel()
 	servers := harness.New(t, harness.Options{Kind: harness.Redis{}, Nodes: 2, Loopback: true})

@@ -23,7 +23,7 @@ const small = 8
 
 var movingMB = flag.Int("e2e.movingmb", small, "megabytes that move in under load; 1000 with -e2e.long")
 
-// fillMixed puts about so many megabytes of values of all types into a server.
+// fillMixed writes roughly the given number of megabytes, in values of all types.
 func fillMixed(t *testing.T, addr string, mb int) {
 	t.Helper()
 	const script = `local pad = string.rep(ARGV[1], 100)
@@ -52,7 +52,8 @@ func fillMixed(t *testing.T, addr string, mb int) {
 	}
 }
 
-// movingClients write all the time, and know what was acknowledged. They can be sent from one server to another.
+// movingClients write continuously and record the acknowledged writes. They can be switched to
+// another server.
 type movingClients struct {
 	t       *testing.T
 	addr    atomic.Pointer[string]
@@ -65,7 +66,7 @@ type movingClients struct {
 	acked map[string]int // the last value of each key
 }
 
-const movingKeys = 500 // of each client
+const movingKeys = 500 // per client
 
 func startClients(t *testing.T, addr string) *movingClients {
 	c := &movingClients{t: t, conns: map[*wire.Conn]bool{}, acked: map[string]int{}}
@@ -85,13 +86,13 @@ func startClients(t *testing.T, addr string) *movingClients {
 				for ; !c.stopped.Load(); n++ {
 					key := fmt.Sprintf("client%d:%d", w, n%movingKeys)
 					if r, err := conn.Do("SET", key, strconv.Itoa(n)); err != nil || r.IsError() {
-						break // the same again, elsewhere
+						break // Reconnect and repeat the write.
 					}
 					c.writes.Add(1)
 					c.mu.Lock()
 					c.acked[key] = n
 					c.mu.Unlock()
-					time.Sleep(time.Millisecond) // so that the servers get something of a small machine
+					time.Sleep(time.Millisecond) // Leave CPU time for the servers.
 				}
 				c.mu.Lock()
 				delete(c.conns, conn)
@@ -103,7 +104,7 @@ func startClients(t *testing.T, addr string) *movingClients {
 	return c
 }
 
-// move sends the clients to another server.
+// move switches the clients to another server.
 func (c *movingClients) move(addr string) {
 	c.addr.Store(&addr)
 	c.mu.Lock()
@@ -118,7 +119,7 @@ func (c *movingClients) stop() {
 	c.wg.Wait()
 }
 
-// check compares what was acknowledged with what a server has.
+// check verifies that a server has all acknowledged writes.
 func (c *movingClients) check(addr string) {
 	c.t.Helper()
 	conn, err := wire.Dial(context.Background(), addr, e2e.Timeout)
@@ -126,7 +127,7 @@ func (c *movingClients) check(addr string) {
 	defer conn.Close()
 	lost := 0
 	for key, want := range c.acked {
-		// The last write of each client may be there without an answer.
+		// The last write of each client may have been executed without a reply.
 		if got, _ := strconv.Atoi(string(e2e.Do(c.t, conn, "GET", key).Str)); got != want && got != want+movingKeys {
 			lost++
 			c.t.Logf("%s is %d, and %d was acknowledged", key, got, want)
@@ -137,14 +138,15 @@ func (c *movingClients) check(addr string) {
 	}
 }
 
-// waitLong is eventually for what takes as long as the data is large.
+// waitLong is like e2e.Eventually, with a timeout that grows with the size of the data.
 func waitLong(t *testing.T, mb int, what string, check func() error) {
 	t.Helper()
 	poll.NoError(t, e2e.Timeout+time.Duration(mb)*5*time.Second/2, what, check)
 }
 
-// TestMoveInUnderLoad moves a redis-server into three plain nodes while clients write: links break and leaders end during
-// the file and during the stream. After the cut-over the data is equal, and no acknowledged write is missing.
+// TestMoveInUnderLoad imports a redis-server into three nodes under load. Links break and leaders
+// fail during both the full sync and the command stream. After the cutover, the data is equal and
+// no acknowledged write is missing.
 func TestMoveInUnderLoad(t *testing.T) {
 	mb := *movingMB
 	if *e2e.LongRuns && mb == small {
@@ -154,12 +156,13 @@ func TestMoveInUnderLoad(t *testing.T) {
 	fillMixed(t, o.addr, mb)
 	clients := startClients(t, o.addr)
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true,
-		Args: []string{"--enable-debug-command", "yes", "--save", ""}}) // else they write a large file at their end
+		// Without save points, the nodes do not write a large file at shutdown.
+		Args: []string{"--enable-debug-command", "yes", "--save", ""}})
 	began := time.Now()
 	host, port, _ := net.SplitHostPort(o.proxy.Addr().String())
 	e2e.Text(t, c.Addr(0), "REPLICAOF", host, port)
 
-	if mb > small { // else the file is here before anybody looks
+	if mb > small { // A small sync finishes too quickly to be observed.
 		first := e2e.LeaderOf(t, c)
 		waitLong(t, mb, "the file comes", e2e.ReplicationFieldIs(c.Addr(first), "master_sync_read_bytes", func(s string) bool { return len(s) > 6 }))
 		o.cut()
@@ -195,7 +198,7 @@ func TestMoveInUnderLoad(t *testing.T) {
 		t.Errorf("the whole state was sent %s times before the failovers and %s after: %v", full, again, err)
 	}
 
-	// The cut-over as the manual has it.
+	// Perform the cutover as the manual describes it.
 	paused := time.Now()
 	e2e.Text(t, o.addr, "CLIENT", "PAUSE", "600000", "WRITE")
 	waitLong(t, mb, "the offsets meet", func() error {
@@ -228,7 +231,8 @@ func TestMoveInUnderLoad(t *testing.T) {
 	}
 }
 
-// TestMoveInWhileLeadMoves: a node that has lost the lead while the other server's file came, and has it back, goes on with that file.
+// TestMoveInWhileLeadMoves checks that a node that loses and regains its leadership during a full
+// sync continues with the same RDB file.
 func TestMoveInWhileLeadMoves(t *testing.T) {
 	t.Parallel()
 	o := startOldServer(t, "", "--repl-diskless-sync-delay", "0", "--rdb-key-save-delay", "1000")
@@ -245,7 +249,8 @@ func TestMoveInWhileLeadMoves(t *testing.T) {
 			if got == to {
 				return nil
 			}
-			_, err := e2e.Ask(first, "FAILOVER", "TO", host, port) // refused while the one before ends
+			// This is refused until the previous failover ends.
+			_, err := e2e.Ask(first, "FAILOVER", "TO", host, port)
 			return fmt.Errorf("%s leads; %v", got, err)
 		})
 	}
@@ -253,7 +258,7 @@ func TestMoveInWhileLeadMoves(t *testing.T) {
 	if n := e2e.Text(t, first, "DBSIZE"); n != "4000" {
 		t.Errorf("%s keys have come", n)
 	}
-	// The other leader may have asked, too.
+	// The other leader may also have requested a full sync.
 	if full, err := e2e.InfoOf(o.addr, "stats", "sync_full"); err != nil || full != "1" && full != "2" {
 		t.Errorf("the whole state was sent %s times: %v", full, err)
 	}

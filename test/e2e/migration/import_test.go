@@ -34,7 +34,7 @@ type oldServer struct {
 	written atomic.Int64
 }
 
-// startOldServer starts a redis-server; binary "" is the installed one.
+// startOldServer starts a redis-server. An empty binary selects the installed one.
 func startOldServer(t *testing.T, binary string, args ...string) *oldServer {
 	t.Helper()
 	c := harness.New(t, harness.Options{Kind: harness.Redis{}, Nodes: 1, Binary: binary, Args: append([]string{"--repl-backlog-size", "64mb"}, args...)})
@@ -53,7 +53,7 @@ func startOldServer(t *testing.T, binary string, args ...string) *oldServer {
 	return o
 }
 
-// fill sends as many commands, many at once. Replies that are errors don't matter.
+// fill sends the given number of commands in pipelines, and ignores error replies.
 func (o *oldServer) fill(n int, next func(r *rand.Rand) []string) {
 	o.t.Helper()
 	conn, err := wire.Dial(context.Background(), o.addr, e2e.Timeout)
@@ -76,7 +76,7 @@ func (o *oldServer) fill(n int, next func(r *rand.Rand) []string) {
 	}
 }
 
-// separate returns the commands that have ";" between them.
+// separate splits a list of words into commands at each ";".
 func separate(words []string) (commands [][]string) {
 	for {
 		end := slices.Index(words, ";")
@@ -87,7 +87,7 @@ func separate(words []string) (commands [][]string) {
 	}
 }
 
-// write has three clients write until stop is set.
+// write runs three writers until stop is set.
 func (o *oldServer) write(next func(r *rand.Rand) []string) {
 	o.t.Helper()
 	for w := range 3 {
@@ -110,7 +110,7 @@ func (o *oldServer) write(next func(r *rand.Rand) []string) {
 	}
 }
 
-// startOld starts a redis-server with keys of all types, and clients that go on writing.
+// startOld starts a redis-server with keys of all types, and clients that keep writing to it.
 func startOld(t *testing.T, keys int) *oldServer {
 	t.Helper()
 	o := startOldServer(t, "", "--enable-debug-command", "yes")
@@ -121,7 +121,7 @@ func startOld(t *testing.T, keys int) *oldServer {
 	return o
 }
 
-// randomWrite returns a command about a key whose number says its type.
+// randomWrite returns a random write command. The number in a key determines its type.
 func randomWrite(r *rand.Rand, keys int) []string {
 	n := r.IntN(keys)
 	key, value := "key"+strconv.Itoa(n), strconv.Itoa(r.IntN(1000))
@@ -163,7 +163,7 @@ func (o *oldServer) accept() {
 		o.mu.Unlock()
 		for _, pair := range [][2]net.Conn{{in, out}, {out, in}} {
 			o.wg.Go(func() {
-				_, _ = io.Copy(pair[0], pair[1]) // however it ends, both do
+				_, _ = io.Copy(pair[0], pair[1]) // Both connections are closed when either fails.
 				in.Close()
 				out.Close()
 			})
@@ -181,7 +181,7 @@ func (o *oldServer) cut() {
 	o.conns = nil
 }
 
-// follow has a server follow the old one, and waits until it does.
+// follow makes a server replicate from the old one, and waits until it does.
 func (o *oldServer) follow(addr string) {
 	o.t.Helper()
 	host, port, _ := net.SplitHostPort(o.proxy.Addr().String())
@@ -191,7 +191,7 @@ func (o *oldServer) follow(addr string) {
 	o.follows(addr)
 }
 
-// follows waits until a server has got more of the stream than there was.
+// follows waits until a server has advanced beyond the current replication offset.
 func (o *oldServer) follows(addr string) {
 	o.t.Helper()
 	before, err := e2e.InfoOf(o.addr, "replication", "master_repl_offset")
@@ -210,13 +210,13 @@ func (o *oldServer) follows(addr string) {
 	})
 }
 
-// quiet ends the writers.
+// quiet stops the writers.
 func (o *oldServer) quiet() {
 	o.stop.Store(true)
 	o.writers.Wait()
 }
 
-// meet waits until a server has all of the stream.
+// meet waits until a server has caught up with the replication stream.
 func (o *oldServer) meet(addr string) {
 	o.t.Helper()
 	e2e.Eventually(o.t, "the offsets meet", func() error {
@@ -230,7 +230,7 @@ func (o *oldServer) meet(addr string) {
 	})
 }
 
-// moveOut stops the writes at the old server, compares, and has the new one go on alone.
+// moveOut stops the writes to the old server, compares the data and promotes the new server.
 func (o *oldServer) moveOut(addrs []string) {
 	t := o.t
 	t.Helper()
@@ -264,8 +264,8 @@ func (o *oldServer) moveOut(addrs []string) {
 	}
 }
 
-// TestMoveIn follows a redis-server under load: a link that breaks, and an end without warning, lose and repeat nothing,
-// and cost no second copy of the whole.
+// TestMoveIn replicates from a redis-server under load. A broken link or a crash neither loses nor
+// repeats a write, and causes no second full sync.
 func TestMoveIn(t *testing.T) {
 	t.Parallel()
 	o := startOld(t, 20000)
@@ -292,7 +292,7 @@ func TestMoveIn(t *testing.T) {
 	}
 }
 
-// TestMoveInFailover follows with three plain nodes, and the one that leads ends.
+// TestMoveInFailover replicates into three nodes in plain mode while their leader fails.
 func TestMoveInFailover(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -324,7 +324,8 @@ func TestMoveInFailover(t *testing.T) {
 	o.moveOut(c.Addrs())
 }
 
-// TestReplicaOfRefusals: what can't be followed is refused at once, and nothing changes.
+// TestReplicaOfRefusals checks that REPLICAOF immediately rejects an invalid source and changes
+// nothing.
 func TestReplicaOfRefusals(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -352,7 +353,7 @@ func TestReplicaOfRefusals(t *testing.T) {
 	}
 }
 
-// fakeOld is a server that answers PSYNC with what a row says, and then closes the connection.
+// fakeOld starts a server that answers PSYNC with a fixed response and then closes the connection.
 func fakeOld(t *testing.T, answer string) (host, port string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	e2e.Must(t, err)
@@ -391,7 +392,8 @@ func fakeOld(t *testing.T, answer string) (host, port string) {
 	return host, port
 }
 
-// TestMoveInNonsense follows servers that send what is no state: INFO says what is wrong, and the data stays.
+// TestMoveInNonsense replicates from servers that send invalid data. INFO reports the problem, and
+// existing data is kept.
 func TestMoveInNonsense(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

@@ -19,11 +19,12 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// oldServersEnv names a directory whose subdirectories have a redis-server each, of any version.
+// oldServersEnv is the environment variable that names a directory with one subdirectory per
+// version of redis-server.
 const oldServersEnv = "QUORATE_OLD_SERVERS"
 
-// since is a command as of a version: "#" is the number of a key, "@" a value, "$name" a script, and ";" stands between the
-// commands of a transaction.
+// since is a command template and the version that introduced it. "#" stands for a key number, "@"
+// for a value and "$name" for a script. ";" separates the commands of a transaction.
 type since struct {
 	version int // 207 is 2.7
 	text    string
@@ -64,7 +65,8 @@ var vocabulary = []since{
 	{700, "PEXPIRETIME str#"}, {700, "SET str# @ NX GET"}, {700, "BITFIELD_RO bits# GET u8 0"}, {700, "XADD stream# 1-* f @"},
 }
 
-// scripts of the vocabulary. Old versions send them as they are, newer ones what they did.
+// scripts are used by the vocabulary. Old versions replicate them verbatim, and newer ones
+// replicate their effects.
 var scripts = map[string]string{
 	"$order":   "for _, m in ipairs(redis.call('SMEMBERS', KEYS[1])) do redis.call('RPUSH', KEYS[2], m) end return redis.call('LTRIM', KEYS[2], -200, -1)",
 	"$fields":  "local k, v = redis.call('HKEYS', KEYS[1]), redis.call('HVALS', KEYS[1]) for i = 1, #k do redis.call('LPUSH', KEYS[2], k[i], v[i]) end",
@@ -77,7 +79,7 @@ var scripts = map[string]string{
 	"$claim": "local m = redis.call('XPENDING', KEYS[1], 'all', '-', '+', 3) for _, e in ipairs(m) do redis.call('XCLAIM', KEYS[1], 'all', 'three', 0, e[1]) end",
 }
 
-// wordsOf returns a random command of a version.
+// wordsOf returns a random command that the given version supports.
 func wordsOf(r *rand.Rand, version int) []string {
 	row := vocabulary[r.IntN(len(vocabulary))]
 	for row.version > version {
@@ -94,7 +96,7 @@ func wordsOf(r *rand.Rand, version int) []string {
 			words[i] = hex.EncodeToString(sum[:])
 			continue
 		}
-		if !strings.HasPrefix(w, "#") { // of BITFIELD
+		if !strings.HasPrefix(w, "#") { // A leading "#" is a BITFIELD offset.
 			w = strings.ReplaceAll(w, "#", strconv.Itoa(r.IntN(40)))
 		}
 		words[i] = strings.ReplaceAll(w, "@", strconv.Itoa(r.IntN(1000)))
@@ -102,7 +104,7 @@ func wordsOf(r *rand.Rand, version int) []string {
 	return words
 }
 
-// versionOf returns a server's version as since has it.
+// versionOf returns a server's version in the format of since.version.
 func versionOf(t *testing.T, addr string) int {
 	t.Helper()
 	text, err := e2e.InfoOf(addr, "server", "redis_version")
@@ -116,7 +118,7 @@ func versionOf(t *testing.T, addr string) int {
 	return major*100 + minor
 }
 
-// TestMoveInVersions follows servers of other versions while clients use everything that each has.
+// TestMoveInVersions replicates from other Redis versions while clients use all features of each.
 func TestMoveInVersions(t *testing.T) {
 	dir := os.Getenv(oldServersEnv)
 	if dir == "" {
@@ -132,7 +134,7 @@ func TestMoveInVersions(t *testing.T) {
 	}
 }
 
-// TestMoveInEverything is the same with the installed version.
+// TestMoveInEverything is like TestMoveInVersions, for the installed version.
 func TestMoveInEverything(t *testing.T) {
 	t.Parallel()
 	moveInFrom(t, "")
@@ -190,14 +192,15 @@ func compareValues(t *testing.T, there, here string) {
 		failed := 0
 		for _, key := range slices.Sorted(maps.Keys(merged(a, b))) {
 			x, y := a[key], b[key]
-			if strings.HasPrefix(key, "hll") && x.text != y.text { // versions differ in its form, and in how they count
+			// Versions differ in how they encode and estimate a HyperLogLog.
+			if strings.HasPrefix(key, "hll") && x.text != y.text {
 				x.text, y.text = countHere(t, here, x.text), countHere(t, here, y.text)
 			}
 			if x.text == y.text && math.Abs(float64(x.ttl-y.ttl)) < 30000 && (x.ttl < 0) == (y.ttl < 0) {
 				continue
 			}
 			if failed++; failed <= 5 {
-				at := 0 // where they begin to differ
+				at := 0 // the offset of the first difference
 				for at < min(len(x.text), len(y.text)) && x.text[at] == y.text[at] {
 					at++
 				}
@@ -214,12 +217,13 @@ func compareValues(t *testing.T, there, here string) {
 	}
 }
 
-// countHere returns what a HyperLogLog counts by this server's method.
+// countHere returns Quorate's cardinality estimate for a HyperLogLog.
 func countHere(t *testing.T, here, value string) string {
 	t.Helper()
 	e2e.Text(t, here, "SET", "counted", value)
 	defer e2e.Text(t, here, "DEL", "counted")
-	return string(e2e.Reply(t, here, "PFCOUNT", "counted", "counted").Raw) // of one it has a count that came along
+	// With a single key, PFCOUNT would return the cached estimate.
+	return string(e2e.Reply(t, here, "PFCOUNT", "counted", "counted").Raw)
 }
 
 func merged(a, b map[string]valueOf) map[string]valueOf {
@@ -244,7 +248,7 @@ func valuesOf(t *testing.T, addr string, db int) map[string]valueOf {
 	for _, key := range e2e.Do(t, conn, "KEYS", "*").Strings() {
 		ttl, _ := e2e.Do(t, conn, "PTTL", key).Int()
 		if 0 <= ttl && ttl < 2000 || ttl == -2 {
-			continue // it goes in this moment
+			continue // The key is just expiring.
 		}
 		all[key] = valueOf{contentOf(t, conn, key), ttl}
 	}
@@ -284,7 +288,7 @@ func contentOf(t *testing.T, conn *wire.Conn, key string) string {
 		b := strings.Builder{}
 		b.Write(e2e.Do(t, conn, "XRANGE", key, "-", "+").Raw)
 		for _, g := range e2e.Do(t, conn, "XINFO", "GROUPS", key).Elems {
-			// Redis sends its replicas neither how often an entry was delivered again nor each consumer without entries.
+			// Redis does not replicate redelivery counts, or every consumer without entries.
 			w := g.Elems // name, consumers, pending, last-delivered-id with their names
 			fmt.Fprintf(&b, "\n%s has %s pending, last %s: ", w[1].Str, w[5].Raw, w[7].Str)
 			for _, p := range e2e.Do(t, conn, "XPENDING", key, string(w[1].Str), "-", "+", "10000").Elems {

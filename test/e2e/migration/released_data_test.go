@@ -18,11 +18,12 @@ import (
 
 var recordReleased = flag.Bool("e2e.record-released", false, "make the data directories of the first release in testdata anew")
 
-// Data directories that the first release has left must open whole in every later build. testdata/released has small ones,
-// packed with tar, each with the digest that the data had then; a backup has it too.
+// releasedData holds small data directories of the first release, which every later build must open
+// without loss. Each tar archive includes the digest of its data, which a backup must match too.
 const releasedData = "testdata/released"
 
-// releasedHost is the address of a node in them: the cluster's map names it, so it must be free on every machine.
+// releasedHost returns the address of a recorded node. It is stored in the cluster's slot map, so
+// it must be free on every machine.
 func releasedHost(i int) string { return fmt.Sprintf("127.77.0.%d", i+1) }
 
 const releasedPort = 16379
@@ -52,7 +53,7 @@ func releasedNodes(t *testing.T, dir, program string, nodes int) []*harness.Proc
 
 func releasedAddr(i int) string { return releasedHost(i) + ":" + strconv.Itoa(releasedPort) }
 
-// releasedDigest waits until the data are there and equal on all nodes, and returns their digest.
+// releasedDigest waits until all nodes have loaded the same data, and returns its digest.
 func releasedDigest(t *testing.T, nodes int, want string) string {
 	t.Helper()
 	digest := ""
@@ -99,7 +100,7 @@ func writeReleased(t *testing.T, nodes, from, to int) {
 	}
 }
 
-// TestReleasedData opens them with this build, twice.
+// TestReleasedData opens each recorded data directory twice with the current build.
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -154,14 +155,15 @@ func unpack(t *testing.T, packed, dir string) {
 	}
 }
 
-// recordReleasedData has the first release make a data directory.
+// recordReleasedData creates a data directory with the first release.
 func recordReleasedData(t *testing.T, packed string, nodes int, killed bool) {
 	t.Helper()
 	old, dir := e2e.ReleasedBinary(t), t.TempDir()
 	all := releasedNodes(t, dir, old, nodes)
 	writeReleased(t, nodes, 1, 40)
 	for i := range nodes {
-		_, err := e2e.Ask(releasedAddr(i), "BGREWRITEAOF") // takes snapshots; what follows is in the log alone
+		// Take snapshots, so that later writes exist only in the log.
+		_, err := e2e.Ask(releasedAddr(i), "BGREWRITEAOF")
 		e2e.Must(t, err)
 	}
 	writeReleased(t, nodes, 40, 60)

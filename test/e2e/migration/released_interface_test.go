@@ -21,8 +21,8 @@ import (
 // optionNames matches the names at the start of a line of help, as in "  -p, --port PORT".
 var optionNames = regexp.MustCompile(`^ {2,6}(-\w, )?-[-\w]+`)
 
-// offered returns what programs and people may rely on, a line each: commands with arity and flags, directives with
-// their defaults, fields of INFO, metrics, options of the tools.
+// offered lists the public interface, one item per line: commands with their arity and flags,
+// directives with their defaults, INFO fields, metrics and tool options.
 func offered(t *testing.T, program string) []string {
 	t.Helper()
 	var lines []string
@@ -92,7 +92,8 @@ func addOffered(add func(...any), command wire.Reply) {
 	}
 }
 
-// TestReleasedInterface: what the first release has offered is there, and the same.
+// TestReleasedInterface checks that the public interface of the first release still exists
+// unchanged.
 func TestReleasedInterface(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(releasedData, "interface.txt")

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// TestRestoreMissingDatabase: the keys of a database that a server doesn't have come into no other one, and
-// nothing is deleted for their sake.
+// TestRestoreMissingDatabase restores keys of a database that the target lacks. They must not end
+// up in another database, and nothing may be deleted.
 func TestRestoreMissingDatabase(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.rdb")
 	e2e.Must(t, os.WriteFile(path, []byte("REDIS0009\xfe\x00\x00\x01a\x011\xfe\x28\x00\x05owner\x04of40\xff\x00\x00\x00\x00\x00\x00\x00\x00"), 0o600))
@@ -29,7 +29,8 @@ func TestRestoreMissingDatabase(t *testing.T) {
 	}
 }
 
-// TestRestoreWithoutPermission: a user who may do only a part of what a restore needs changes nothing.
+// TestRestoreWithoutPermission checks that a restore changes nothing if its user has only some of
+// the required permissions.
 func TestRestoreWithoutPermission(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartStandalone(t)
@@ -75,7 +76,8 @@ func TestRestoreWithoutPermission(t *testing.T) {
 	}
 }
 
-// TestRestoreWithoutMemory: what doesn't fit into maxmemory is refused before anything is deleted.
+// TestRestoreWithoutMemory checks that a backup that exceeds maxmemory is refused before anything
+// is deleted.
 func TestRestoreWithoutMemory(t *testing.T) {
 	source := e2e.StartStandalone(t)
 	e2e.Text(t, source.Addr(0), "DEBUG", "POPULATE", "20000", "key", "500")

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// allTypes are commands that make values of every type, short and long, with and
-// without expiry. A name that ends in + is of a value in its large form.
+// allTypes provides commands that create short and long values of every type, with and without
+// expiry. A key that ends in + uses the large encoding.
 func allTypes() (commands [][]string) {
 	add := func(args ...string) { commands = append(commands, args) }
 	long := strings.Repeat("long text ", 50)
@@ -83,7 +83,7 @@ func fillWith(t *testing.T, addr string, commands [][]string) {
 	}
 }
 
-// digests returns what DEBUG DIGEST-VALUE says about each key of a database of one server.
+// digests returns DEBUG DIGEST-VALUE for each key in one database of a server.
 func digests(t *testing.T, addr string, keys []string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -95,7 +95,7 @@ func digests(t *testing.T, addr string, keys []string) map[string]string {
 	return all
 }
 
-// rdbOf saves what a redis-server has and returns the file.
+// rdbOf saves the data of a redis-server and returns the path of the file.
 func rdbOf(t *testing.T, addr string) string {
 	t.Helper()
 	e2e.Text(t, addr, "SAVE")
@@ -104,8 +104,8 @@ func rdbOf(t *testing.T, addr string) string {
 	return filepath.Join(r.Strings()[1], "dump.rdb")
 }
 
-// TestRestoreOfRedis: what redis-server has saved, in all types, comes into a cluster
-// and into one server as it was, in one piece and in many.
+// TestRestoreOfRedis restores a Redis RDB file with all types into a cluster and a standalone
+// server, sending values both whole and in chunks.
 func TestRestoreOfRedis(t *testing.T) {
 	t.Parallel()
 	redis := e2e.StartRedis(t, "--maxmemory-policy", "allkeys-lfu", "--maxmemory", "1gb")
@@ -139,7 +139,8 @@ func TestRestoreOfRedis(t *testing.T) {
 			}
 		}
 		e2e.Eventually(t, "the function is there", func() error {
-			r, err := e2e.Ask(c.Addr(i), "FCALL", "seven", "0") // an error where it leads nothing at the moment
+			// This fails on a node that currently leads no shard.
+			r, err := e2e.Ask(c.Addr(i), "FCALL", "seven", "0")
 			if err == nil && string(r.Str) != "7" {
 				t.Errorf("FCALL: %q", r.Str)
 			}
@@ -147,8 +148,8 @@ func TestRestoreOfRedis(t *testing.T) {
 		})
 	}
 
-	// In pieces, as values above a bound are sent. They come by other commands, and
-	// nothing is left of the keys under which they were put together.
+	// Values above a size limit are sent in chunks, with different commands. The temporary keys in
+	// which they are assembled must not remain.
 	plain := e2e.StartStandalone(t, "--maxmemory-policy", "allkeys-lfu")
 	o := backup.RestoreOptions{From: path, DB: -1, Progress: io.Discard, LargeFrom: 1,
 		To: backup.Access{Addr: plain.Addr(0), Timeout: e2e.ReplyTimeout}}
@@ -175,7 +176,7 @@ func TestRestoreOfRedis(t *testing.T) {
 	if done, err = backup.Restore(t.Context(), o); err != nil || done.Busy != int64(len(keys)) {
 		t.Errorf("a second time: %v, %d are there", err, done.Busy)
 	}
-	// How often a key was used comes along.
+	// The access frequency of a key is restored too.
 	e2e.MustRun(t, []string{"restore", "--from", path, "--to", plain.Addr(0), "--replace"})
 	r, err = e2e.Ask(plain.Addr(0), "OBJECT", "FREQ", "string")
 	e2e.Must(t, err)
@@ -184,12 +185,13 @@ func TestRestoreOfRedis(t *testing.T) {
 	}
 }
 
-// TestBackupOfRedis: redis-server has its own way, and who tries ours gets a hint at it.
+// TestBackupOfRedis checks that an attempt to back up redis-server points to Redis's own method.
 func TestBackupOfRedis(t *testing.T) {
 	e2e.MustFail(t, "redis-cli --rdb", "backup", "--from", e2e.StartRedis(t), "--to", filepath.Join(t.TempDir(), "x"))
 }
 
-// TestRestoreDatabases: a cluster takes one database only, one server all of them.
+// TestRestoreDatabases checks that a cluster accepts only one database, and a standalone server all
+// of them.
 func TestRestoreDatabases(t *testing.T) {
 	t.Parallel()
 	redis := e2e.StartRedis(t)
@@ -204,7 +206,7 @@ func TestRestoreDatabases(t *testing.T) {
 	e2e.MustRun(t, []string{"verify", "--from", path + ".4.rdb", "--against", redis}, "all data is there: yes", "extra: 0\n")
 }
 
-// TestRestoreDamaged: a backup that isn't whole changes nothing, whatever is wrong.
+// TestRestoreDamaged checks that a backup with any kind of damage changes nothing.
 func TestRestoreDamaged(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -259,8 +261,8 @@ func TestRestoreDamaged(t *testing.T) {
 	e2e.MustFail(t, "no such file", "restore", "--from", filepath.Join(dir, "nothing"), "--to", addr)
 }
 
-// TestRestoreOverFailure: a restore that is killed is done again; one during which a
-// leader is killed goes on, and nothing counts as there already that it has written itself.
+// TestRestoreOverFailure checks that a killed restore can be repeated. If a leader is killed
+// instead, the restore continues and does not mistake its own keys for existing ones.
 func TestRestoreOverFailure(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartStandalone(t, "--appendfsync", "no")
@@ -311,9 +313,8 @@ func TestRestoreOverFailure(t *testing.T) {
 	e2e.MustRun(t, []string{"verify", "--from", path, "--against", c.Addr(1)}, "all data is there: yes", "extra: 0\n", fmt.Sprintf("equal: %d\n", n))
 }
 
-// TestRestoreLargeOverFailure: the leader is killed to which a large value is being sent in
-// pieces. The value is complete in the end, each element once, and what it was put together
-// under is gone.
+// TestRestoreLargeOverFailure kills the leader while it receives a large value in chunks. In the
+// end, the value has each element exactly once, and the temporary key is gone.
 func TestRestoreLargeOverFailure(t *testing.T) {
 	t.Parallel()
 	source := e2e.StartStandalone(t, "--appendfsync", "no")
@@ -379,7 +380,7 @@ func keysOf(addr string) int64 {
 	return n
 }
 
-// TestBackupAsUser: the tools log in as redis-cli does.
+// TestBackupAsUser checks that the tools authenticate in the same way as redis-cli.
 func TestBackupAsUser(t *testing.T) {
 	c := e2e.StartCluster(t)
 	e2e.Text(t, c.Addr(0), "ACL", "SETUSER", "keeper", "on", ">pw", "+sync", "+replconf", "+info", "+cluster|slots")
@@ -397,8 +398,8 @@ func TestBackupAsUser(t *testing.T) {
 	e2e.MustRun(t, []string{"restore", "--from", path, "--to", c.Addr(0), "--verify"}, "all data is there: yes")
 }
 
-// TestRedisCLIRDB: redis-cli --rdb gets a file of a node in either mode (row P4 and the
-// tools of others), and such a file can be restored.
+// TestRedisCLIRDB checks that redis-cli --rdb downloads a restorable file in either mode. Step P4
+// of the course and third-party tools depend on this.
 func TestRedisCLIRDB(t *testing.T) {
 	t.Parallel()
 	cli, check := e2e.Tool(t, "redis-cli"), e2e.Tool(t, "redis-check-rdb")
@@ -407,7 +408,8 @@ func TestRedisCLIRDB(t *testing.T) {
 	path := ""
 	save := func(addr string) {
 		t.Helper()
-		path = filepath.Join(t.TempDir(), "cli.rdb") // redis-cli leaves what is in a file behind what it writes
+		// Use a new file, because redis-cli does not truncate an existing one.
+		path = filepath.Join(t.TempDir(), "cli.rdb")
 		if out, err := e2e.RunTool("", cli, "-u", "redis://"+addr, "--rdb", path); err != nil {
 			t.Fatalf("redis-cli --rdb: %v\n%s", err, out)
 		}

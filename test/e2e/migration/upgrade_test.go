@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// caughtUp returns nil when all groups have a leader and all nodes have applied the same.
+// caughtUp returns nil if every group has a leader and all nodes have caught up.
 func caughtUp(c *harness.Cluster) error {
 	first := map[string]map[string]string{}
 	for i := range c.Len() {
@@ -36,7 +36,7 @@ func caughtUp(c *harness.Cluster) error {
 			if err := errors.Join(err1, err2); err != nil {
 				return err
 			}
-			if applied+1000 < behind { // clients write meanwhile
+			if applied+1000 < behind { // Allow for concurrent writes.
 				return fmt.Errorf("%s of %s has applied %d, the first node %d", name, c.Addr(i), applied, behind)
 			}
 		}
@@ -44,9 +44,9 @@ func caughtUp(c *harness.Cluster) error {
 	return nil
 }
 
-// TestUpgrade replaces the first release by this build and back, node by node in random order, while clients
-// write; in between nodes are killed, snapshots taken, and a node loses its disk. At the end the feature level rises, and the first
-// release refuses the data.
+// TestUpgrade performs rolling upgrades from the first release and rollbacks, in random node order
+// under load. In between, it kills nodes, takes snapshots and wipes a disk. Finally the feature
+// level rises, and the first release refuses the data.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	old := e2e.ReleasedBinary(t)
@@ -82,7 +82,7 @@ func TestUpgrade(t *testing.T) {
 			e2e.Eventually(t, "all replicas are up to date after a kill", func() error { return caughtUp(c) })
 		}
 	}
-	for range e2e.Scaled(3, 0) { // there and back: make upgrade
+	for range e2e.Scaled(3, 0) { // Only long runs, such as "make upgrade", make these round trips.
 		replace(current, "--quorate-feature-level", "1")
 		for i := range c.Len() {
 			e2e.Must(t, e2e.CheckFeatureLevel(c.Addr(i), 1))
@@ -97,7 +97,7 @@ func TestUpgrade(t *testing.T) {
 	l.Finish()
 	e2e.AwaitEqualReplicas(t, c)
 
-	// The first release doesn't take part any more, and leaves the data as they are.
+	// The first release can no longer join, and leaves the data unchanged.
 	e2e.Must(t, c.Terminate(1))
 	node := c.Node(1)
 	node.SetBinary(old)
@@ -113,7 +113,7 @@ func TestUpgrade(t *testing.T) {
 	l.Check()
 }
 
-// TestUpgradePlain does the same to a single node.
+// TestUpgradePlain is like TestUpgrade, for a single node.
 func TestUpgradePlain(t *testing.T) {
 	t.Parallel()
 	old := e2e.ReleasedBinary(t)

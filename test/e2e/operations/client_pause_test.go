@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestPauseKeepsKeys: while writes are paused nothing is deleted that no client
-// deletes, although expired keys aren't shown; later it is.
+// TestPauseKeepsKeys checks that while writes are paused, expired keys are hidden but the server
+// deletes nothing. It deletes them after the pause.
 func TestPauseKeepsKeys(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no")
 	addr := c.Addr(0)

@@ -22,10 +22,10 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// fakeNodeEnv makes the test program behave as a node, so that cluster.sh can
-// be tested by itself: "ok" for one that answers as a complete cluster does, "first release" for one that doesn't
-// know whether it is complete, "learner" for one whose cluster serves and never is, "incomplete" for one whose
-// cluster doesn't serve, "broken" for one that ends.
+// fakeNodeEnv makes the test binary act as a node, so that cluster.sh can be tested in isolation.
+// With "ok", the node reports a complete cluster, and with "first release" it does not report
+// completeness. With "learner", the cluster is available but never complete. With "incomplete" it
+// is unavailable, and with "broken" the node exits.
 const fakeNodeEnv = "QUORATE_FAKE_NODE"
 
 // fakeNode reads its configuration as the server does and answers CLUSTER INFO until SIGTERM.
@@ -82,7 +82,7 @@ type script struct {
 	dir  string
 	port int
 	mode string
-	env  []string // what is different there
+	env  []string // additional environment variables
 }
 
 func newScript(t *testing.T) *script {
@@ -107,7 +107,7 @@ func (s *script) run(args ...string) (output string, ok bool) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "../../../scripts/cluster.sh", append(args, "--dir", s.dir)...)
 	wait := "30"
-	if s.mode == "incomplete" || s.mode == "learner" { // it is going to be waited out
+	if s.mode == "incomplete" || s.mode == "learner" { // The script will run into its timeout.
 		wait = "2"
 	}
 	cmd.Env = append(os.Environ(), "QUORATE_BIN="+self, fakeNodeEnv+"="+s.mode, "QUORATE_WAIT_SECONDS="+wait)
@@ -120,8 +120,8 @@ func (s *script) run(args ...string) (output string, ok bool) {
 	return string(out), err == nil
 }
 
-// want runs an action that must succeed or fail, and print all of the parts.
-// A no-break space in the action is a space inside an argument.
+// want runs an action and checks its status and output. A no-break space in the action stands for a
+// space inside an argument.
 func (s *script) want(ok bool, action string, parts ...string) {
 	s.t.Helper()
 	var args []string
@@ -180,7 +180,7 @@ func TestClusterScript(t *testing.T) {
 	}
 }
 
-// TestClusterScriptWithoutGo: the nodes run the installed program.
+// TestClusterScriptWithoutGo checks that the script uses the installed binary if Go is missing.
 func TestClusterScriptWithoutGo(t *testing.T) {
 	t.Parallel()
 	for _, dir := range []string{"/usr/bin", "/bin"} {
@@ -198,8 +198,8 @@ func TestClusterScriptWithoutGo(t *testing.T) {
 	s.want(true, "clean", "removed")
 }
 
-// TestDetached: what the scripts start keeps no file of the caller open. "flock FILE scripts/cluster.sh start" would hold that lock until the cluster
-// is stopped.
+// TestDetached checks that processes started by the scripts inherit no open files. Otherwise,
+// "flock FILE scripts/cluster.sh start" would hold its lock until the cluster stops.
 func TestDetached(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("bash"); err != nil {
@@ -252,7 +252,7 @@ func TestClusterScriptTrouble(t *testing.T) {
 	s.want(true, "status", "ok (pid ")
 	s.want(true, "clean", "removed")
 
-	// A directory of somebody else's stays as it is.
+	// A directory that the script did not create is left unchanged.
 	if err := os.Mkdir(s.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestConfigSetBack sets everything that CONFIG GET * shows to what it is: only
-// what redis-server refuses as well may be refused.
+// TestConfigSetBack sets every directive in CONFIG GET * to its current value. Quorate may refuse
+// only those that redis-server also refuses.
 func TestConfigSetBack(t *testing.T) {
 	c := e2e.StartStandalone(t, "--enable-protected-configs", "yes")
 	redis := harness.New(t, harness.Options{Kind: harness.Redis{}, Nodes: 1, Args: []string{"--enable-protected-configs", "yes"}})
@@ -24,7 +24,8 @@ func TestConfigSetBack(t *testing.T) {
 	for i := 0; i < len(pairs); i += 2 {
 		name, value := pairs[i], pairs[i+1]
 		r, err := e2e.Ask(c.Addr(0), "CONFIG", "SET", name, value)
-		if err == nil && !r.IsError() || name == "cluster-databases" { // Valkey's, and as fixed as databases
+		// cluster-databases comes from Valkey, and is immutable like databases.
+		if err == nil && !r.IsError() || name == "cluster-databases" {
 			continue
 		}
 		own, err := e2e.Ask(redis.Addr(0), "CONFIG", "GET", name)
@@ -38,8 +39,8 @@ func TestConfigSetBack(t *testing.T) {
 	}
 }
 
-// TestSyncAtRuntime: appendfsync takes effect while the server runs; with boltdb files,
-// which are always synced, it may say what it likes.
+// TestSyncAtRuntime checks that appendfsync takes effect at runtime. The boltdb store accepts any
+// value, and always syncs.
 func TestSyncAtRuntime(t *testing.T) {
 	for _, args := range [][]string{{"--appendfsync", "no"}, {"--quorate-log-store", "boltdb"}} {
 		addr := e2e.StartStandalone(t, args...).Addr(0)
@@ -50,7 +51,8 @@ func TestSyncAtRuntime(t *testing.T) {
 	}
 }
 
-// TestConfigSetAtOnce changes what is applied at once as soon as a server answers: nothing is "not changeable while the server runs".
+// TestConfigSetAtOnce checks that runtime settings can be changed as soon as the server answers,
+// without the error "not changeable while the server runs".
 func TestConfigSetAtOnce(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Quorate{}.Binary()

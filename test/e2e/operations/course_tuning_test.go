@@ -17,17 +17,18 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// The rows of a course on Redis that are about one server's start, its configuration and plain clients, typed as a
-// student types them and with the replies that he sees. $PORT is the server's port, $DIR its directory.
+// These are the steps of the Redis course about the startup, configuration and clients of one
+// server, with their verbatim commands and output. $PORT is the server's port, and $DIR its
+// directory.
 
-// courseRow is one of them. Each step is a line for the shell and what it prints; a step that begins with "restart" starts
-// the server again.
+// courseRow is one exercise. Each step is a shell command and its output. A step that begins with
+// "restart" restarts the server.
 type courseRow struct {
 	name  string
-	conf  string // redis.conf, which the server starts with; "": without one
-	args  string // behind it
+	conf  string // the content of redis.conf, or "" to start without one
+	args  string // arguments after the configuration file
 	steps [][2]string
-	log   string // what the server's log has to say
+	log   string // text that the server must log
 }
 
 var courseRows = []courseRow{
@@ -96,7 +97,8 @@ func TestCourseRows(t *testing.T) {
 			args = append(args, strings.Fields(fill(row.args))...)
 			p := e2e.StartIn(t, dir, append(args, "--quorate-metrics-port", "0"))
 			ready := func() {
-				e2e.Eventually(t, "the server answers", func() error { // connections wait from the moment when it has its port
+				// Connections queue up as soon as the server listens.
+				e2e.Eventually(t, "the server answers", func() error {
 					conn, err := net.Dial("tcp", harness.Addr(ports[0]))
 					if err != nil {
 						return err
@@ -106,7 +108,7 @@ func TestCourseRows(t *testing.T) {
 					if _, err = conn.Write([]byte("PING\r\n")); err == nil {
 						_, err = conn.Read(make([]byte, 1))
 					}
-					if errors.Is(err, io.EOF) { // it wants TLS, or another address
+					if errors.Is(err, io.EOF) { // The server requires TLS or another address.
 						return nil
 					}
 					return err
@@ -136,7 +138,8 @@ func TestCourseRows(t *testing.T) {
 	}
 }
 
-// TestCourseRowT9: replicaof isn't for cluster mode, and the log says so as Redis does.
+// TestCourseRowT9 checks that replicaof is rejected in cluster mode with the same message as in
+// Redis.
 func TestCourseRowT9(t *testing.T) {
 	t.Parallel()
 	p := e2e.StartIn(t, t.TempDir(), []string{"--port", "0", "--cluster-enabled", "yes", "--replicaof", "127.0.0.1", "6379"})
@@ -146,7 +149,7 @@ func TestCourseRowT9(t *testing.T) {
 	}
 }
 
-// TestCourseRowT19: one client more than maxclients gets an error.
+// TestCourseRowT19 checks that a client beyond maxclients gets an error.
 func TestCourseRowT19(t *testing.T) {
 	ports, err := harness.FreePorts(1, 0)
 	e2e.Must(t, err)
@@ -177,8 +180,8 @@ func TestCourseRowT19(t *testing.T) {
 	}
 }
 
-// TestCourseRowS4 connects from another machine, which is a network namespace: without bind and password a server
-// refuses it. Row T16 with it: the server has the default port.
+// TestCourseRowS4 checks that a server without bind and a password refuses connections from another
+// machine, which is a network namespace here. It also covers T16, the default port.
 func TestCourseRowS4(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Quorate{}.Binary()
@@ -202,7 +205,7 @@ func TestCourseRowS4(t *testing.T) {
 		}
 		return nil
 	})
-	// Not with redis-cli: what it sends resets the connection, with the reply still in it.
+	// Avoid redis-cli, whose request would reset the connection before the reply is read.
 	got, err := e2e.RunTool("", "ip", "netns", "exec", client, "/bin/bash", "-c", "cat </dev/tcp/"+m.Host(0)+"/6379")
 	if want := "-DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user."; err != nil || !strings.HasPrefix(got, want) {
 		t.Errorf("from another machine: %q, %v", got, err)

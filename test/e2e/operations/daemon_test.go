@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestDaemon: daemonize yes returns at once and leaves a server with a pidfile
-// and a log, and SIGTERM ends it and removes the pidfile.
+// TestDaemon checks that daemonize yes returns immediately and leaves a server with a pidfile and a
+// log. SIGTERM stops the server and removes the pidfile.
 func TestDaemon(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Quorate{}.Binary()
@@ -35,7 +35,7 @@ func TestDaemon(t *testing.T) {
 		t.Errorf("a log that can't be opened: %v, %q", err, out)
 	}
 
-	// Without a place for its pidfile it runs all the same, and logs it.
+	// If the pidfile cannot be written, the server logs that and still runs.
 	for n, place := range []string{pidfile, filepath.Join(dir, "missing", "server.pid")} {
 		if out, err := start(place, logfile); err != nil || out != "" {
 			t.Fatalf("%v, %q", err, out)
@@ -55,7 +55,7 @@ func TestDaemon(t *testing.T) {
 		if place == pidfile && (err != nil || string(written) != fmt.Sprintln(pid)) {
 			t.Errorf("pidfile has %q, %v; the process is %d", written, err, pid)
 		}
-		// A second one can't begin, and leaves the pidfile of the first.
+		// A second server fails to start, and keeps the pidfile of the first.
 		if out, err := exec.Command(binary, "--port", strconv.Itoa(ports[0]), "--dir", dir, "--pidfile", place).CombinedOutput(); err == nil {
 			t.Errorf("a second server on the port: %s", out)
 		}
@@ -79,8 +79,8 @@ func TestDaemon(t *testing.T) {
 	}
 }
 
-// isZombie reports whether a process has ended and waits for its parent, which
-// may take its time: a daemon's is init, in a container maybe anything.
+// isZombie reports whether a process has exited but has not been reaped. A daemon's parent is init,
+// or any process in a container, and may be slow to reap it.
 func isZombie(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && strings.Contains(string(stat), ") Z ")

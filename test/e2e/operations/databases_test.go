@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestNumberOfDatabasesChanges: a server starts with more databases, or fewer, than it had. What the log says has the effect that it had
-// when it was written, and keys of databases that are gone are there when they come back.
+// TestNumberOfDatabasesChanges restarts a server with more or fewer databases. Log entries keep
+// their original effect, and the keys of removed databases reappear when the number is raised
+// again.
 func TestNumberOfDatabasesChanges(t *testing.T) {
 	t.Parallel()
 	addr, p := e2e.NewNode(t)
@@ -42,7 +43,7 @@ func TestNumberOfDatabasesChanges(t *testing.T) {
 	says("-ERR DB index is out of range\r\n", "SWAPDB", "0", "5")
 	says("-ERR DB index is out of range\r\n", "MOVE", "s", "5")
 	start("16")
-	e2e.Must(t, p.Stop(e2e.Timeout)) // with a snapshot, perhaps
+	e2e.Must(t, p.Stop(e2e.Timeout)) // This may take a snapshot.
 	start("2")
 	start("16")
 	says("+OK\r\n", "SWAPDB", "0", "5")
@@ -57,7 +58,8 @@ func TestNumberOfDatabasesChanges(t *testing.T) {
 	}
 }
 
-// TestNodesWithOtherNumbersOfDatabases: the leader's number counts, and its followers do the same.
+// TestNodesWithOtherNumbersOfDatabases checks that the leader's number of databases determines the
+// effect of a command on all replicas.
 func TestNodesWithOtherNumbersOfDatabases(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
@@ -73,7 +75,8 @@ func TestNodesWithOtherNumbersOfDatabases(t *testing.T) {
 			t.Errorf("%s: %q, %v", line, r.Raw, err)
 		}
 	}
-	check := func() { // by the node whose clients can select the database, whoever leads
+	// Check through the node that can select the database, whether or not it leads.
+	check := func() {
 		t.Helper()
 		e2e.Eventually(t, "keys in database 12", func() error {
 			conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
@@ -85,10 +88,11 @@ func TestNodesWithOtherNumbersOfDatabases(t *testing.T) {
 			return nil
 		})
 	}
-	for i := range c.Len() { // others lead while one is away
+	for i := range c.Len() { // Each restart moves the leadership.
 		e2e.Must(t, c.Kill(i))
 		e2e.Eventually(t, "the others serve", func() error { _, err := e2e.Ask(c.Addr((i+1)%c.Len()), "SET", "x", "1"); return err })
-		_, _ = e2e.Ask(c.Addr((i+1)%c.Len()), "MOVE", "x", "12") // whether it can depends on who leads
+		// The result depends on which node leads.
+		_, _ = e2e.Ask(c.Addr((i+1)%c.Len()), "MOVE", "x", "12")
 		if i != 1 {
 			check()
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestFewDescriptorsInCluster has clients take every descriptor of three nodes that they can get, again and again, while
-// the nodes write their log and snapshots, lose and elect leaders, and start again.
+// TestFewDescriptorsInCluster lets clients repeatedly exhaust the file descriptors of three nodes,
+// while the nodes write logs and snapshots, elect leaders and restart.
 func TestFewDescriptorsInCluster(t *testing.T) {
 	e2e.LongOnly(t)
 	binary, err := harness.Quorate{}.Binary()
@@ -31,14 +31,16 @@ func TestFewDescriptorsInCluster(t *testing.T) {
 				"--quorate-snapshot-log-bytes", "1mb"}})
 			var release []func()
 			for i := range c.Len() {
-				// Half of the descriptors are for clients: the test needs a few itself. The port for nodes is open to all.
+				// Clients get half of the descriptors, of which the test needs a few. Anyone can
+				// connect to the peer port.
 				release = append(release, hog(t, c.Addr(i), limit/2-10), hog(t, peerAddr(t, c.Addr(i)), limit))
 			}
 			l := e2e.StartLoad(t, c.Addrs(), 4, "few", nil)
 			l.Wait(20)
 			for i := range overloadSize(c.Len(), 2) {
 				for _, command := range [][]string{{"BGSAVE"}, {"BGREWRITEAOF"}, {"CONFIG", "SET", "slowlog-max-len", fmt.Sprint(100 + i)}, {"ACL", "SETUSER", fmt.Sprint("u", i), "on"}} {
-					_, _ = e2e.Ask(c.Addr(i), command...) // it may be refused; the nodes must only go on
+					// The command may fail, as long as the node survives.
+					_, _ = e2e.Ask(c.Addr(i), command...)
 				}
 				l.Wait(20)
 				if i == 1 {
@@ -62,7 +64,7 @@ func TestFewDescriptorsInCluster(t *testing.T) {
 	}
 }
 
-// peerAddr returns where a node listens for the others.
+// peerAddr returns the address of a node's peer port.
 func peerAddr(t *testing.T, addr string) string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -72,7 +74,7 @@ func peerAddr(t *testing.T, addr string) string {
 	return net.JoinHostPort(host, strconv.Itoa(n+10000))
 }
 
-// hog keeps n connections to a server open, and opens another for each that it closes, until end is called or the
+// hog keeps n connections open, replacing those that the server closes, until end is called or the
 // test ends.
 func hog(t *testing.T, addr string, n int) (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
@@ -102,7 +104,7 @@ func hog(t *testing.T, addr string, n int) (end func()) {
 			if c := open[i]; c != nil {
 				_ = c.SetReadDeadline(time.Now().Add(50 * time.Microsecond))
 				if _, err := c.Read(buf); os.IsTimeout(err) {
-					continue // still there
+					continue // still open
 				}
 				_ = c.Close()
 			}

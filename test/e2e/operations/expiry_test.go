@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestExpiredKeyIsDeletedWhenSeen: as in Redis a key that has expired is deleted
-// when a read comes upon it, also when nobody looks for expired keys, and not
-// while writes are paused; likewise when it is looked at for somebody who waits.
+// TestExpiredKeyIsDeletedWhenSeen checks that a read deletes an expired key, as in Redis, even
+// without active expiry, but not while writes are paused. A lookup for a blocked client does the
+// same.
 func TestExpiredKeyIsDeletedWhenSeen(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no", "--enable-debug-command", "yes")
 	addr := c.Addr(0)
@@ -52,7 +52,7 @@ func TestExpiredKeyIsDeletedWhenSeen(t *testing.T) {
 		t.Errorf("%s keys expired, want 2", n)
 	}
 
-	// Somebody waits for k in database 0 when it comes there, expired.
+	// A client is blocked on k in database 0 when the expired key arrives there.
 	done := make(chan string)
 	go func() {
 		r, err := e2e.Ask(addr, "BLPOP", "k", "0")

@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// leftOut are the fields of redis-server 7.0.15 that INFO doesn't have, and why. Of a replica
-// only the master_* fields are there, and they aren't compared: a node here leads some groups and
-// follows others, so it never says that it is a replica (see TestInfoLeaders).
+// leftOut lists the INFO fields of redis-server 7.0.15 that Quorate omits, with reasons. Of the
+// replica fields, only master_* exist, and they are not compared: a node leads some shards and
+// follows others, so it never reports itself as a replica (see TestInfoLeaders).
 var leftOut = map[string]string{
 	"used_cpu_sys_main_thread":  "all threads serve clients; a redis-server on macOS has no such field either",
 	"used_cpu_user_main_thread": "likewise",
 }
 
-// ownField matches what redis-server 7.0.15 doesn't have, as it is of later versions or only this server's; it stands behind
-// the other fields.
+// ownField matches fields that come from later Redis versions or are specific to Quorate. They
+// follow the fields of redis-server 7.0.15.
 var ownField = regexp.MustCompile(`^(go|quorate|acl_access_denied)_|^client_.*_disconnections$|^(pubsub|watching)_clients$|^total_(watched|blocking)_keys`)
 
 // infoSection is a section of INFO: names and values in their order.
@@ -55,7 +55,7 @@ func parseInfo(t *testing.T, text string) (sections []infoSection) {
 	return sections
 }
 
-// shapes are the forms in which Redis prints numbers, the first that matches counts.
+// shapes are the number formats of Redis. The first match applies.
 var shapes = []struct {
 	name string
 	form *regexp.Regexp
@@ -68,7 +68,7 @@ var shapes = []struct {
 	{"size", regexp.MustCompile(`^(\d+B|\d+\.\d\d[KMGTP])$`)},
 }
 
-// shape returns the form of a value, and of each part of one like calls=1,usec=2.
+// shape returns the format of a value, or of each part of a value such as calls=1,usec=2.
 func shape(value string) string {
 	if strings.Contains(value, "=") {
 		parts := strings.Split(value, ",")
@@ -86,11 +86,12 @@ func shape(value string) string {
 	return "text"
 }
 
-// ackStat ends the names of fields about a command that replicas send every second, which may or may not have come.
+// ackStat is the suffix of the fields for a command that replicas send every second, and that may
+// not have arrived yet.
 const ackStat = "_replconf"
 
-// compareInfo compares the sections, the names of their fields in order, and the forms of the
-// values. Where Redis follows the order of a hash table names are sorted.
+// compareInfo compares sections, field names, their order and value formats. It sorts the names
+// that Redis lists in hash table order.
 func compareInfo(t *testing.T, ours, theirs []infoSection) {
 	t.Helper()
 	names := func(sections []infoSection) (out []string) {
@@ -119,7 +120,8 @@ func compareInfo(t *testing.T, ours, theirs []infoSection) {
 			if strings.HasSuffix(f[0], ackStat) {
 				continue
 			}
-			if f[0] == "expired_fields" || f[0] == "acl_access_denied_db" || strings.HasPrefix(f[0], "listener") { // they came later
+			// These fields come from later versions.
+			if f[0] == "expired_fields" || f[0] == "acl_access_denied_db" || strings.HasPrefix(f[0], "listener") {
 				continue
 			}
 			if ownField.MatchString(f[0]) {
@@ -195,7 +197,7 @@ func TestInfoAsRedis(t *testing.T) {
 	}
 }
 
-// attachReplica starts a redis-server that follows a server, and waits until that says so.
+// attachReplica starts redis-server as a replica, and waits until the primary reports it.
 func attachReplica(t *testing.T, addr string) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -210,7 +212,7 @@ func attachReplica(t *testing.T, addr string) {
 	})
 }
 
-// TestInfoCounts compares figures that must be equal after the same commands.
+// TestInfoCounts compares the counters that must match redis-server's after the same commands.
 func TestInfoCounts(t *testing.T) {
 	e2e.Tool(t, "redis-server")
 	theirs := harness.New(t, harness.Options{Kind: harness.Redis{}, Nodes: 1}).Addr(0)
@@ -258,8 +260,8 @@ func TestInfoCounts(t *testing.T) {
 	}
 }
 
-// TestInfoRates: what passes in a second is shown while it passes, and not any more afterwards. The
-// peak of memory is that of all the time, not of the moments at which somebody asked.
+// TestInfoRates checks that instantaneous rates rise under load and fall afterwards, and that peak
+// memory also covers the time between INFO calls.
 func TestInfoRates(t *testing.T) {
 	addr := e2e.StartStandalone(t).Addr(0)
 	conn := e2e.Dial(t, addr, e2e.ReplyTimeout)
@@ -271,7 +273,7 @@ func TestInfoRates(t *testing.T) {
 		e2e.Must(t, err)
 		return kbps
 	}
-	const busy = 50 // kbps; the questions of this test are a few
+	const busy = 50 // in kbps, well above the test's own INFO traffic
 	e2e.Eventually(t, "traffic has rates", func() error {
 		for range 100 {
 			e2e.Do(t, conn, "ECHO", value)
@@ -293,7 +295,8 @@ func TestInfoRates(t *testing.T) {
 	}
 }
 
-// TestInfoLeaders: a node of a cluster shows how it stands with the leaders that it follows.
+// TestInfoLeaders checks that a cluster node reports the state of its links to the leaders that it
+// follows.
 func TestInfoLeaders(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)

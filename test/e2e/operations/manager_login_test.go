@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// locksOut has a stranger guess the administrator's password. That locks the name for strangers, and not where the administrator always comes from,
-// until somebody ends it on a machine.
+// locksOut checks that failed logins lock the administrator's account, except from the
+// administrator's usual address, until it is unlocked on a machine.
 func (m *managed) locksOut(t *testing.T) {
 	t.Helper()
 	login := func(from, password string) int {

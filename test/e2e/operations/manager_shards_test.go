@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// movesShards has somebody who knows rladmin decide where shards are, and which copy leads. db:1 has copies on all three machines.
+// movesShards uses rladmin to place shards and to choose their primaries. db:1 has replicas on all
+// three machines.
 func (m *managed) movesShards(t *testing.T) {
 	t.Helper()
 	master := func(database string) (shard, node string) {
@@ -47,7 +48,7 @@ func (m *managed) movesShards(t *testing.T) {
 		return nil
 	})
 
-	// A database with one copy moves with its data.
+	// A database with a single replica moves with its data.
 	out, err := e2e.RunTool("", os.Getenv("QUORATE_BIN"), "manager", "database", "create", "moves", "--port", "12003", "--dir", m.dir+"/1")
 	if err != nil {
 		t.Fatalf("%s, %v", out, err)

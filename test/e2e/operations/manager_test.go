@@ -21,15 +21,16 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// managed are the machines of scripts/manager.sh, and what somebody types on them.
+// managed runs commands on the machines of scripts/manager.sh.
 type managed struct {
 	t            *testing.T
 	dir, rladmin string
 	hosts        []string
-	offset       int // by which each machine's ports are higher than those of the one before
+	offset       int // the port offset between consecutive machines
 }
 
-// startManaged starts three machines that are in no cluster. They need the usual ports, so they have addresses that nobody else uses.
+// startManaged starts three machines that are not in a cluster. They need the default ports, so
+// they use addresses that no other test uses.
 func startManaged(t *testing.T, hosts ...string) *managed {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -68,7 +69,7 @@ func (m *managed) script(args ...string) string {
 	return out
 }
 
-// types runs rladmin on a machine, with words or with what is typed at its prompt.
+// types runs rladmin on a machine, with arguments or with input for its prompt.
 func (m *managed) types(machine int, typed string, words ...string) string {
 	m.t.Helper()
 	cmd := exec.CommandContext(m.t.Context(), m.rladmin, words...)
@@ -81,7 +82,7 @@ func (m *managed) types(machine int, typed string, words ...string) string {
 	return string(out)
 }
 
-// at returns where a usual port of a machine is.
+// at returns the address that corresponds to a default port on a machine.
 func (m *managed) at(machine, port int) string {
 	return fmt.Sprintf("%s:%d", m.hosts[machine-1], port+(machine-1)*m.offset)
 }
@@ -102,7 +103,7 @@ func (m *managed) posts(machine int, path, body string) {
 	}
 }
 
-// table returns a section of the status as fields, without its two titles.
+// table splits a section of the status into fields, without its two heading lines.
 func (m *managed) table(machine int, section string) (rows [][]string) {
 	m.t.Helper()
 	for _, line := range strings.Split(strings.TrimSpace(m.types(machine, "", "status", section)), "\n")[2:] {
@@ -111,7 +112,8 @@ func (m *managed) table(machine int, section string) (rows [][]string) {
 	return rows
 }
 
-// TestManager types what people do who learn Redis Enterprise: a cluster of three machines, two databases, and a machine that dies.
+// TestManager follows the first steps with Redis Enterprise: create a three-machine cluster and two
+// databases, and then lose a machine.
 func TestManager(t *testing.T) {
 	t.Run("an address each", func(t *testing.T) { learn(t, "127.77.0.1", "127.77.0.2", "127.77.0.3") })
 	t.Run("one address", func(t *testing.T) { learn(t, "127.77.0.4", "127.77.0.4", "127.77.0.4") }) // as on macOS
@@ -128,7 +130,8 @@ func learn(t *testing.T, hosts ...string) {
 	is(m.types(1, "", strings.Fields("cluster create name cluster.local username admin@redis.com password redis123")...), "Creating a new cluster... ok\n")
 	m.posts(2, "/v1/bootstrap/join_cluster", `{"action":"join_cluster","cluster":{"nodes":["`+m.hosts[0]+`"]},"credentials":{"username":"admin@redis.com","password":"redis123"}}`)
 	e2e.Eventually(t, "the second machine has joined", func() error {
-		out, err := e2e.RunTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "nodes", "--dir", m.dir+"/2") // the first one knows it before it is there
+		// The first machine lists a new one before it has finished joining.
+		out, err := e2e.RunTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "nodes", "--dir", m.dir+"/2")
 		if err == nil && strings.Count(out, "machine:") != 2 {
 			err = errors.New(out)
 		}
@@ -160,7 +163,7 @@ func learn(t *testing.T, hosts ...string) {
 		return nil
 	})
 
-	// A command returns when that is done.
+	// A command returns only when its change is complete.
 	out, err := e2e.RunTool("", os.Getenv("QUORATE_BIN"), "manager", "database", "create", "solo", "--port", "12002", "--dir", m.dir+"/1")
 	if err != nil || !strings.Contains(out, "solo is active: redis-cli -h 127.77.0.") {
 		t.Fatalf("%s, %v", out, err)
@@ -218,7 +221,7 @@ func learn(t *testing.T, hosts ...string) {
 		if len(left) > 0 || err != nil {
 			return fmt.Errorf("%v %v", left, err)
 		}
-		// Its manager has begun anew, and can be told to join.
+		// The machine's manager has been reset, and can join again.
 		if out, err := e2e.RunTool("", os.Getenv("QUORATE_BIN"), "manager", "status", "--dir", m.dir+"/3"); err == nil || !strings.Contains(out, "is not in a cluster") {
 			return errors.New(out)
 		}
@@ -227,7 +230,7 @@ func learn(t *testing.T, hosts ...string) {
 	is(m.types(3, "", strings.Fields("cluster join nodes "+m.at(1, 9443)+" username admin@redis.com password redis123")...), "Joining cluster... ok\n")
 }
 
-// has returns nil if the database at port 12000 of a machine has a value.
+// has returns nil if the database on a machine's port 12000 contains the given value.
 func (m *managed) has(machine int, value string) error {
 	r, err := e2e.Ask(m.at(machine, 12000), "GET", "k")
 	if err == nil && string(r.Str) != value {

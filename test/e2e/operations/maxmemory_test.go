@@ -39,8 +39,8 @@ func connect(t *testing.T, addr string) *wire.Conn {
 
 const oom = "OOM command not allowed when used memory > 'maxmemory'."
 
-// TestMaxmemoryPolicies writes much more than maxmemory allows under each policy:
-// used_memory stays below it, and only what the policy may evict goes.
+// TestMaxmemoryPolicies writes far more than maxmemory under each policy. used_memory stays below
+// the limit, and only eligible keys are evicted.
 func TestMaxmemoryPolicies(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t, "--appendfsync", "no")
@@ -70,7 +70,7 @@ func TestMaxmemoryPolicies(t *testing.T) {
 						commands = append(commands, []string{"SETEX", key, fmt.Sprint(1000 + batch), strings.Repeat("y", 300)})
 					}
 				}
-				if batch%4 == 3 { // not everything comes in pipelines
+				if batch%4 == 3 { // Send some commands without pipelining.
 					for i, args := range commands {
 						if r, err := e2e.Ask(addr, args...); i < 10 && err != nil && !strings.Contains(err.Error(), oom) {
 							t.Fatalf("%q: %s %v", args, r.Raw, err)
@@ -105,8 +105,8 @@ func TestMaxmemoryPolicies(t *testing.T) {
 	}
 }
 
-// TestNoEviction: what needs memory is refused, alone, in transactions and while
-// they are queued; everything else passes, and deleting makes room.
+// TestNoEviction checks that commands that need memory are refused on their own, in transactions
+// and when queued. Other commands succeed, and deleting keys frees memory.
 func TestNoEviction(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no")
 	addr := c.Addr(0)
@@ -144,7 +144,7 @@ func TestNoEviction(t *testing.T) {
 	say("$1\r\nw", "GET", "k")
 }
 
-// TestShrinkMaxmemory: less room by CONFIG SET is room soon, without a write.
+// TestShrinkMaxmemory checks that lowering maxmemory evicts keys without waiting for a write.
 func TestShrinkMaxmemory(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no", "--maxmemory-policy", "allkeys-lru")
 	addr := c.Addr(0)
@@ -168,11 +168,11 @@ func TestShrinkMaxmemory(t *testing.T) {
 	}
 }
 
-// TestEvictionKeepsReplicasEqual: what three leaders evict under a heavy mixed
-// load, their replicas evict.
+// TestEvictionKeepsReplicasEqual checks that replicas evict the same keys as their three leaders
+// under a heavy mixed load.
 func TestEvictionKeepsReplicasEqual(t *testing.T) {
 	t.Parallel()
-	const limit = 3 * 1500000 // of a node with three groups, which take 3 MiB without data
+	const limit = 3 * 1500000 // per node with three shards, which use 3 MiB when empty
 	c := e2e.StartCluster(t, "--appendfsync", "no", "--maxmemory-policy", "allkeys-lru", "--maxmemory", fmt.Sprint(limit))
 	seed := seeds.New(t)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -216,7 +216,8 @@ func TestEvictionKeepsReplicasEqual(t *testing.T) {
 			t.Errorf("node %d has evicted nothing", i)
 		}
 	}
-	e2e.Eventually(t, "all replicas take the same", func() error { // a node may still have reported that it has too much
+	// A node's report of excess memory may still be pending.
+	e2e.Eventually(t, "all replicas take the same", func() error {
 		groups, err := e2e.GroupInfo(c.Addr(0))
 		for i := range c.Len() {
 			other, oerr := e2e.GroupInfo(c.Addr(i))

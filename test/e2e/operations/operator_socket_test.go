@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestOperatorSocket: the operator comes in where no client does, and only he.
+// TestOperatorSocket checks that the operator, and only the operator, can connect when clients are
+// locked out.
 func TestOperatorSocket(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(e2e.SocketDir(t), "operator")
@@ -40,7 +41,7 @@ func TestOperatorSocket(t *testing.T) {
 	is(again, "-ERR The name '(operator)' is reserved for", "ACL", "SETUSER", "(operator)", "off")
 	is(again, "-ERR CONFIG SET failed", "CONFIG", "SET", "quorate-operator-socket", path+"2")
 
-	// What a killed server leaves is replaced; the socket of one that lives is not.
+	// The socket of a killed server is replaced, but not that of a running one.
 	_, second := e2e.StartNode(t, "--quorate-operator-socket", path)
 	<-second.Exited()
 	if log := second.LogTail(5); !strings.Contains(log, "quorate-operator-socket "+path+": address already in use") {
@@ -57,7 +58,7 @@ func TestOperatorSocket(t *testing.T) {
 	})
 }
 
-// TestBackupBySocket: where no user may take a backup, the operator does.
+// TestBackupBySocket checks that the operator can take a backup even if no user has permission to.
 func TestBackupBySocket(t *testing.T) {
 	t.Parallel()
 	dir := e2e.SocketDir(t)
@@ -71,7 +72,8 @@ func TestBackupBySocket(t *testing.T) {
 	e2e.MustFail(t, "-s cannot be combined with", "backup", "-s", path, "-p", "6379", "--to", to)
 }
 
-// TestBackupBySocketOfCluster: one node's socket leads the operator to all nodes, though every user is shut out and members take no client.
+// TestBackupBySocketOfCluster checks that one node's socket lets the operator reach all nodes,
+// although all users are locked out and the members accept no clients.
 func TestBackupBySocketOfCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-operator-socket", "operator")

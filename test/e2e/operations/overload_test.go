@@ -16,10 +16,11 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// overload runs the tests of overload in their full size, which takes minutes and 20,000 descriptors for a process.
+// overload runs the overload tests at full size, which takes minutes and 20,000 file descriptors
+// per process.
 var overload = flag.Bool("e2e.overload", false, "full size for the tests of overload")
 
-// overloadSize returns the size of something with -e2e.overload, or that for every day.
+// overloadSize selects the full size if -e2e.overload is set, and the reduced size otherwise.
 func overloadSize(full, usual int) int {
 	if *overload {
 		return full
@@ -27,7 +28,8 @@ func overloadSize(full, usual int) int {
 	return usual
 }
 
-// TestFewDescriptors fills servers that may open few files with clients, while they write all kinds of files.
+// TestFewDescriptors floods servers that have a low file descriptor limit with clients, while they
+// write all kinds of files.
 func TestFewDescriptors(t *testing.T) {
 	e2e.LongOnly(t)
 	binary, err := harness.Quorate{}.Binary()
@@ -46,13 +48,14 @@ func TestFewDescriptors(t *testing.T) {
 			t.Cleanup(func() { _ = p.Kill() })
 			addr := harness.Addr(ports[0])
 			conn := e2e.AwaitConn(t, addr, nil, "PING")
-			// All may fail while descriptors are short, and none may end the server.
+			// Any of these may fail for lack of descriptors, but none may stop the server.
 			commands := [][]string{{"SAVE"}, {"BGREWRITEAOF"}, {"CONFIG", "REWRITE"}, {"EVAL", "return redis.call('INCR', 'n')", "0"},
 				{"MIGRATE", "127.0.0.1", strconv.Itoa(ports[0]), "k1", "0", "300", "COPY", "REPLACE"}, {"DEBUG", "RELOAD"}}
 			openHalf(t, addr, limit, "")
 			for i := range 40 {
 				if _, err := conn.Do("SET", fmt.Sprint("k", i), strings.Repeat("x", 100_000)); err != nil {
-					conn = e2e.AwaitConn(t, addr, nil, "PING") // its descriptor was needed
+					// The server closed the connection to free its descriptor.
+					conn = e2e.AwaitConn(t, addr, nil, "PING")
 				}
 				if _, err := conn.Do(commands[i%len(commands)]...); err != nil {
 					conn = e2e.AwaitConn(t, addr, nil, "PING")
@@ -68,7 +71,7 @@ func TestFewDescriptors(t *testing.T) {
 	}
 }
 
-// openHalf opens connections that send the beginning of something and go no further; the test closes them.
+// openHalf opens connections that send an incomplete request. They are closed when the test ends.
 func openHalf(t *testing.T, addr string, n int, begin string) []net.Conn {
 	t.Helper()
 	open := make([]net.Conn, 0, n)
@@ -88,8 +91,8 @@ func openHalf(t *testing.T, addr string, n int, begin string) []net.Conn {
 	return open
 }
 
-// TestHalfOpen: thousands of connections that have sent nothing or half a command cost little, before and after a password,
-// and give everything back.
+// TestHalfOpen checks that thousands of connections with no or partial commands use few resources,
+// before and after authentication, and release all of them.
 func TestHalfOpen(t *testing.T) {
 	e2e.LongOnly(t)
 	c := e2e.StartStandalone(t, "--maxclients", "12000")

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// shapeOf writes the types of a reply: '%' for a map, '*' for an array. What an array or a set repeats
-// stands once, as two servers have lists of different lengths.
+// shapeOf describes the types in a reply, such as '%' for a map and '*' for an array. Repeated
+// elements of an array or set appear once, because the lengths differ between servers.
 func shapeOf(r wire.Reply) string {
 	if !r.IsAggregate() || r.Null {
 		return string(r.Kind)
@@ -27,8 +27,8 @@ func shapeOf(r wire.Reply) string {
 	return string(r.Kind) + "(" + strings.Join(parts, " ") + ")"
 }
 
-// TestTypesInRESP3 compares the types of the replies about connections and clusters with
-// redis-server's: a library that gets an array in the place of a map fails.
+// TestTypesInRESP3 compares the reply types of connection and cluster commands with those of
+// redis-server. Client libraries fail if they get an array instead of a map.
 func TestTypesInRESP3(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("redis-server"); err != nil {

@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestBusyScript: while a script that hasn't written runs for too long, others are
-// refused with BUSY, it can be ended, and nothing of it is in the log. A
-// transaction that meets it isn't run in part.
+// TestBusyScript checks that a long-running script that has not written causes BUSY replies, can be
+// killed, and leaves nothing in the log. A concurrent transaction is never partly executed.
 func TestBusyScript(t *testing.T) {
 	t.Run("one server", func(t *testing.T) {
 		busyScript(t, e2e.StartStandalone(t, "--appendfsync", "no", "--lua-time-limit", "10").Addr(0), []string{"SHUTDOWN"})
@@ -22,11 +21,13 @@ func TestBusyScript(t *testing.T) {
 		for _, addr := range c.Addrs() {
 			e2e.Text(t, addr, "CONFIG", "SET", "lua-time-limit", "10")
 		}
-		busyScript(t, c.Addr((leader+1)%c.Len())) // SHUTDOWN ends a server that runs nothing
+		// SHUTDOWN would stop a node that is not running the script.
+		busyScript(t, c.Addr((leader+1)%c.Len()))
 	})
 }
 
-// busyScript runs scripts at a server that never end. refused are more commands that it refuses meanwhile.
+// busyScript runs endless scripts on a server. refused lists additional commands that must be
+// refused meanwhile.
 func busyScript(t *testing.T, addr string, refused ...[]string) {
 	e2e.Text(t, addr, "SET", "x", "1")
 	e2e.Text(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() while true do end end)")
@@ -70,8 +71,7 @@ func busyScript(t *testing.T, addr string, refused ...[]string) {
 	}
 }
 
-// TestStopWithScript: a script that runs for ever doesn't keep the server from
-// stopping.
+// TestStopWithScript checks that an endless script does not prevent shutdown.
 func TestStopWithScript(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no", "--lua-time-limit", "10")
 	addr := c.Addr(0)
@@ -94,7 +94,7 @@ func TestStopWithScript(t *testing.T) {
 	<-done
 }
 
-// TestScriptSleeps: DEBUG SLEEP of a script keeps its reply back, and nobody else.
+// TestScriptSleeps checks that DEBUG SLEEP in a script delays only that script's reply.
 func TestScriptSleeps(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no")
 	addr := c.Addr(0)

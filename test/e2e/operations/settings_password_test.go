@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// passwordServer is a server whose default user is changed in two ways, by a connection that is somebody else.
+// passwordServer is a server whose default user is changed in two ways, through a connection of
+// another user.
 type passwordServer struct {
 	addr  string
 	admin *wire.Conn
@@ -26,7 +27,7 @@ func (s *passwordServer) do(t *testing.T, args ...string) wire.Reply {
 	return r
 }
 
-// logins returns which of no password, a and b lets in.
+// logins reports which logins succeed: without a password, with a, and with b.
 func (s *passwordServer) logins(t *testing.T) string {
 	t.Helper()
 	var in []string
@@ -60,7 +61,8 @@ func (s *passwordServer) shown(t *testing.T) string {
 	return string(r.Raw)
 }
 
-// reported returns what should be shown, given what redis-server shows and who gets in: the same, unless that is a lie.
+// reported returns the expected value of requirepass. That is redis-server's value, unless it
+// contradicts the passwords that actually work.
 func reported(redis, logins string) string {
 	in := strings.Fields(logins)
 	if slices.Contains(in, redis) && (redis == `""`) == slices.Contains(in, `""`) {
@@ -69,7 +71,7 @@ func reported(redis, logins string) string {
 	return "error"
 }
 
-// enter logs in as a user who is there for that.
+// enter logs in as the user that makes the changes.
 func enter(t *testing.T, addr string) *passwordServer {
 	t.Helper()
 	return &passwordServer{addr, e2e.AwaitConn(t, addr, []string{"AUTH", "ops", "x"}, "PING")}
@@ -77,8 +79,9 @@ func enter(t *testing.T, addr string) *passwordServer {
 
 const opsLine = "user ops on >x ~* &* +@all\n"
 
-// TestPasswordInAnyOrder changes the default user's password by CONFIG SET and by ACL SETUSER in all orders of three steps. The
-// same passwords open as in redis-server, and CONFIG GET shows the truth or nothing.
+// TestPasswordInAnyOrder changes the default user's password with CONFIG SET and ACL SETUSER, in
+// all sequences of three steps. The same passwords work as in redis-server, and CONFIG GET returns
+// a valid password or nothing.
 func TestPasswordInAnyOrder(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.conf")
@@ -121,7 +124,7 @@ func TestPasswordInAnyOrder(t *testing.T) {
 		}
 		logins := redis.logins(t)
 		if refused != "" {
-			// redis-server takes a password for a user who is off, and it opens nothing.
+			// redis-server accepts a password for a disabled user, although it cannot be used.
 			if logins != "" || !strings.Contains(refused, "the default user is off") {
 				t.Errorf("%s: %s; in redis-server these passwords open: %s", order, refused, logins)
 			}
@@ -139,7 +142,8 @@ func TestPasswordInAnyOrder(t *testing.T) {
 	}
 }
 
-// TestPasswordFromFiles starts with what can be said of the default user's password in files, in both orders.
+// TestPasswordFromFiles starts servers with each way of setting the default user's password in
+// files, in both orders.
 func TestPasswordFromFiles(t *testing.T) {
 	t.Parallel()
 	for _, of := range []struct{ name, line string }{
@@ -184,7 +188,7 @@ func TestPasswordFromFiles(t *testing.T) {
 	}
 }
 
-// startOneOf is startOne with a configuration file.
+// startOneOf is like e2e.StartNode, with a configuration file.
 func startOneOf(t *testing.T, file string, args ...string) (string, *harness.Process) {
 	t.Helper()
 	return e2e.StartNode(t, append([]string{"--include", file}, args...)...)

@@ -40,7 +40,8 @@ func logged(p *harness.Process, texts ...string) error {
 	return fmt.Errorf("no line has all of %q", texts)
 }
 
-// TestSettingsEverywhere changes settings on one node after the other: all have them when the answer comes. Those of a node stay there.
+// TestSettingsEverywhere changes settings through each node in turn. Cluster-wide settings apply on
+// all nodes by the time of the reply, and node-local settings stay local.
 func TestSettingsEverywhere(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--maxmemory", "1gb")
@@ -62,7 +63,7 @@ func TestSettingsEverywhere(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("CONFIG SET took %v, the slowest %v", took[len(took)/2], took[len(took)-1])
 
-	// Both kinds together, and neither if one can't be.
+	// One command can set both kinds, and sets neither if one fails.
 	e2e.Text(t, c.Addr(0), "CONFIG", "SET", "loglevel", "verbose", "timeout", "77")
 	if _, err := e2e.Ask(c.Addr(0), "CONFIG", "SET", "loglevel", "debug", "timeout", "78", "port", "1"); err == nil {
 		t.Error("the port of a node is changed")
@@ -76,7 +77,7 @@ func TestSettingsEverywhere(t *testing.T) {
 		t.Errorf("quorate-cluster-settings has %v", all)
 	}
 
-	// Changes at the same time all count.
+	// Concurrent changes all take effect.
 	done := make(chan error)
 	names := []string{"slowlog-max-len", "latency-monitor-threshold", "lfu-log-factor", "tracking-table-max-keys", "acllog-max-len", "repl-ping-replica-period"}
 	for i, name := range names {
@@ -96,7 +97,7 @@ func TestSettingsEverywhere(t *testing.T) {
 		}
 	}
 
-	// A node that is down meanwhile has them when it serves again.
+	// A node that was down has the new settings before it serves again.
 	e2e.Must(t, c.Kill(2))
 	e2e.Text(t, c.Addr(0), "CONFIG", "SET", "maxmemory-policy", "allkeys-lfu", "hash-max-listpack-entries", "3")
 	e2e.Must(t, c.Restart(2))
@@ -110,7 +111,7 @@ func TestSettingsEverywhere(t *testing.T) {
 		t.Errorf("its group goes by other thresholds: %s", got)
 	}
 
-	// After a restart of all what was agreed on comes before the configuration.
+	// After a full restart, replicated settings take precedence over the configuration.
 	for i := range c.Len() {
 		e2e.Must(t, c.Terminate(i))
 	}
@@ -126,7 +127,8 @@ func TestSettingsEverywhere(t *testing.T) {
 	}
 }
 
-// TestSettingsEviction: a node that comes to lead evicts by the policy that another one got.
+// TestSettingsEviction checks that a new leader uses the eviction policy that was set through
+// another node.
 func TestSettingsEviction(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -157,7 +159,8 @@ func TestSettingsEviction(t *testing.T) {
 	})
 }
 
-// TestSettingsRewrite: each node writes what is in force into its own file, and goes by that.
+// TestSettingsRewrite checks that each node writes the effective settings to its own configuration
+// file, and then uses that file.
 func TestSettingsRewrite(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "node.conf")
@@ -184,7 +187,7 @@ func TestSettingsRewrite(t *testing.T) {
 	}
 }
 
-// startOneFile starts a node with a configuration file that it may write.
+// startOneFile starts a node with a writable configuration file.
 func startOneFile(t *testing.T, file string, args ...string) (string, *harness.Process) {
 	t.Helper()
 	binary, err := harness.Quorate{}.Binary()
@@ -208,8 +211,9 @@ func startOneFile(t *testing.T, file string, args ...string) (string, *harness.P
 	return harness.Addr(ports[0]), p
 }
 
-// TestSettingsAmongOld: while a node of the first release is in the cluster CONFIG SET changes one node, and the log says so. When
-// that node has this build, too, the next change holds on all.
+// TestSettingsAmongOld checks that CONFIG SET affects only one node, and logs that, while the
+// cluster includes a node of the first release. After that node is upgraded, the next change
+// applies to all.
 func TestSettingsAmongOld(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

@@ -31,8 +31,8 @@ func startArgs(t *testing.T, dir string, more ...string) (binary string, args []
 	return binary, append([]string{"--port", strconv.Itoa(ports[0]), "--bind", "127.0.0.1", "--dir", dir, "--quorate-metrics-port", "0"}, more...)
 }
 
-// TestStartRefused: a start that can't succeed says why in one line, ends with status 1, and leaves
-// no file behind.
+// TestStartRefused checks that a failed start prints a one-line reason, exits with status 1 and
+// leaves no files.
 func TestStartRefused(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -42,7 +42,7 @@ func TestStartRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		args []string
 		want string
-		data bool // the failure comes after the data is there
+		data bool // whether the failure occurs after the data has been created
 	}{
 		"a port in use":          {args: []string{"--port", port}, want: "listen for clients on 127.0.0.1:" + port + ".*address already in use"},
 		"an address that's gone": {args: []string{"--bind", "192.0.2.1"}, want: "listen for clients on 192.0.2.1:.*cannot assign requested address"},
@@ -71,7 +71,8 @@ func TestStartRefused(t *testing.T) {
 	}
 }
 
-// TestSecondOnDirectory: one directory of data is one process's. Without its name the second server gets one of its own.
+// TestSecondOnDirectory checks that only one process can use a data directory. If the directory is
+// not named explicitly, the second server gets its own.
 func TestSecondOnDirectory(t *testing.T) {
 	t.Parallel()
 	addr, p := e2e.StartNode(t)
@@ -85,8 +86,8 @@ func TestSecondOnDirectory(t *testing.T) {
 	e2e.Text(t, addr, "SET", "k", "2")
 }
 
-// TestFileModes: what a node writes is for its user alone, but for the files that redis-server lets
-// others read, too: those that are made to be copied.
+// TestFileModes checks that a node's files are private to its user, except those that are meant to
+// be copied, which redis-server also makes readable.
 func TestFileModes(t *testing.T) {
 	t.Parallel()
 	addr, p := e2e.StartNode(t, "--appendonly", "yes", "--pidfile", "x.pid", "--logfile", "x.log")
@@ -103,7 +104,7 @@ func TestFileModes(t *testing.T) {
 		e2e.Must(t, filepath.WalkDir(p.Dir(), func(path string, entry fs.DirEntry, err error) error {
 			name, _ := filepath.Rel(p.Dir(), path)
 			if os.IsNotExist(err) || name == "." || path == p.LogPath() {
-				return nil // the harness has made them
+				return nil // The harness created these.
 			}
 			if err != nil {
 				return err
@@ -131,8 +132,8 @@ func TestFileModes(t *testing.T) {
 	}
 }
 
-// TestFilesOfSomebodyElse: a server that isn't root names the file that it can't use, and whose it
-// is, after root has run on the same directory.
+// TestFilesOfSomebodyElse starts an unprivileged server in a directory that root has used. The
+// error must name the inaccessible file and its owner.
 func TestFilesOfSomebodyElse(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -142,9 +143,9 @@ func TestFilesOfSomebodyElse(t *testing.T) {
 	e2e.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	binary, args := startArgs(t, dir)
-	own := filepath.Join(dir, "program") // one that everybody may run
-	// Copied by another process: what a test beside this one starts would inherit the open file, and the system runs no program that
-	// somebody may still write.
+	own := filepath.Join(dir, "program") // a copy that any user can run
+	// Copy in a separate process. Otherwise the child of a parallel test could inherit the open
+	// file, and a file that is open for writing cannot be executed.
 	_, err = e2e.RunTool("", "cp", binary, own)
 	e2e.Must(t, errors.Join(err, os.Chmod(own, 0o755)))
 	const somebody = 54321

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestSystemd: with supervised systemd, or auto where systemd has started the server, it says
-// when it is ready and when it stops, and it stays in the foreground.
+// TestSystemd checks that with supervised systemd, or auto under systemd, the server reports
+// readiness and shutdown and stays in the foreground.
 func TestSystemd(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"systemd", "auto"} {
@@ -51,8 +51,8 @@ func TestSystemd(t *testing.T) {
 	}
 }
 
-// TestUpstart: where upstart has started the server, it stops itself when it is ready, and goes on
-// when it is asked to.
+// TestUpstart checks that under upstart, the server pauses itself when it is ready and continues on
+// request.
 func TestUpstart(t *testing.T) {
 	t.Parallel()
 	addr, p := e2e.NewNode(t, "--supervised", "auto")
@@ -68,7 +68,7 @@ func TestUpstart(t *testing.T) {
 	})
 }
 
-// TestUnixSocket: clients come in through unixsocket, also where there is no port.
+// TestUnixSocket checks that clients can connect through unixsocket, even without a TCP port.
 func TestUnixSocket(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "socket")
@@ -108,7 +108,7 @@ func TestUnixSocket(t *testing.T) {
 	if r, err := says("DEBUG JMAP"); err != nil || strings.Contains(r, "not allowed") {
 		t.Errorf("who comes through the socket isn't local: %q, %v", r, err)
 	}
-	// A second server leaves the socket alone, and so does one that finds no socket there.
+	// A second server replaces neither a live socket nor a file that is not a socket.
 	_, second := e2e.StartNode(t, "--unixsocket", path, "--port", "0")
 	<-second.Exited()
 	serves()
@@ -119,7 +119,7 @@ func TestUnixSocket(t *testing.T) {
 	if kept, err := os.ReadFile(file); err != nil || string(kept) != "precious" {
 		t.Errorf("a file in the way became %q, %v", kept, err)
 	}
-	// What a killed server leaves is replaced; an orderly end removes it.
+	// The socket of a killed server is replaced, and a clean shutdown removes it.
 	e2e.Must(t, p.Kill())
 	if _, err := os.Stat(path); err != nil {
 		t.Fatal("a killed server has removed its socket")
@@ -132,7 +132,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// TestOpenFiles: maxclients leaves room for the files of the server itself.
+// TestOpenFiles checks that maxclients leaves enough file descriptors for the server's own files.
 func TestOpenFiles(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Quorate{}.Binary()
@@ -155,7 +155,7 @@ func TestOpenFiles(t *testing.T) {
 	}
 	log, err := os.ReadFile(p.LogPath())
 	e2e.Must(t, err)
-	if clients() == "4000" { // who may raise the hard limit has done so
+	if clients() == "4000" { // A privileged server has raised the hard limit.
 		if strings.Contains(string(log), "maxclients has been reduced") {
 			t.Errorf("log:\n%s", log)
 		}

@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestTools runs the programs that Redis brings along, against a cluster and
-// against one node, and looks for what they print about errors.
+// TestTools runs the Redis command-line tools against a cluster and a single node, and checks their
+// output for errors.
 func TestTools(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	bench := e2e.Tool(t, "redis-benchmark")
 	t.Parallel()
 	cluster, plain := e2e.StartLoopbackCluster(t), e2e.StartStandalone(t)
-	e2e.Shards(t, cluster) // nothing moves any more
+	e2e.Shards(t, cluster) // Leadership is now stable.
 	cp, pp := e2e.Port(cluster, 0), e2e.Port(plain, 0)
 	tests := "set,get,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,lrange,mset"
 	n := strconv.Itoa(e2e.Scaled(500, 200))
@@ -63,8 +63,8 @@ func TestTools(t *testing.T) {
 	toolsOnTerminal(t, plain)
 }
 
-// toolsOnTerminal runs what behaves differently on a terminal: prompts with
-// hints from COMMAND DOCS, and output that is not held back in a buffer.
+// toolsOnTerminal tests behaviour that needs a terminal: prompts with hints from COMMAND DOCS, and
+// unbuffered output.
 func toolsOnTerminal(t *testing.T, c *harness.Cluster) {
 	script := e2e.Tool(t, "script")
 	// The size keeps redis-cli from asking the terminal, which can't answer here.

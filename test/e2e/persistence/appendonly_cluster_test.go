@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-// loadsFiles requires that redis-server, started on a copy of a node's append-only files, has a
-// digest. It is started again until it has: the files follow within a second or a rewrite.
+// loadsFiles checks that redis-server has the given digest after loading a copy of a node's
+// append-only files. It retries because the files may lag by a second or a rewrite.
 func loadsFiles(t *testing.T, c *harness.Cluster, node int, digest string) (addr string) {
 	t.Helper()
 	// Each check starts a redis-server, so the interval is long.
@@ -39,8 +39,8 @@ func loadsFiles(t *testing.T, c *harness.Cluster, node int, digest string) (addr
 	return addr
 }
 
-// onFiles starts redis-server on a copy of append-only files. They may be rewritten meanwhile,
-// which is an error.
+// onFiles starts redis-server on a copy of append-only files. It may fail if they are rewritten
+// during the copy.
 func onFiles(t *testing.T, path string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -51,7 +51,7 @@ func onFiles(t *testing.T, path string) (string, error) {
 	if err != nil || m == nil {
 		return "", fmt.Errorf("no manifest: %w", err)
 	}
-	for _, f := range slices.Backward(m.Files()) { // the last one grows, those before it are complete
+	for _, f := range slices.Backward(m.Files()) { // Only the last file still grows.
 		b, err := os.ReadFile(filepath.Join(from.Path, f.Name))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(to.Path, f.Name), b, 0o600)
@@ -78,8 +78,9 @@ func onFiles(t *testing.T, path string) (string, error) {
 	})
 }
 
-// TestAppendOnlyCluster: with appendonly yes each node of a cluster keeps append-only files with
-// which redis-server has all keys of the node's groups, whatever the groups do meanwhile.
+// TestAppendOnlyCluster checks that with appendonly yes, each cluster node maintains append-only
+// files from which redis-server loads all keys of the node's shards, whatever happens to those
+// shards.
 func TestAppendOnlyCluster(t *testing.T) {
 	e2e.LongOnly(t)
 	c := e2e.StartCluster(t, "--appendonly", "yes", "--save", "")
@@ -102,7 +103,8 @@ func TestAppendOnlyCluster(t *testing.T) {
 		e2e.Text(t, addr, "XADD", h.Key("stream", i), "*", "f", "v")
 		e2e.Text(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('seven', function() return 7 end)")
 	}
-	e2e.Eventually(t, "there is the function", func() error { // the digest doesn't show it
+	// The digest does not cover functions.
+	e2e.Eventually(t, "there is the function", func() error {
 		for _, redis := range all("in the beginning") {
 			if r, err := e2e.Ask(redis, "FCALL", "seven", "0"); err != nil || string(r.Str) != "7" {
 				return fmt.Errorf("FCALL: %q %v", r.Raw, err)
@@ -111,7 +113,8 @@ func TestAppendOnlyCluster(t *testing.T) {
 		return nil
 	})
 
-	// What draws lots and looks at the clock, and transactions that are one in the files, too.
+	// Test commands that depend on randomness or time, and transactions, which must remain atomic
+	// in the files.
 	for i, h := range hs {
 		addr := c.Addr(h.Node)
 		e2e.Text(t, addr, "SPOP", h.Key("set", i), "2")
@@ -120,8 +123,8 @@ func TestAppendOnlyCluster(t *testing.T) {
 	}
 	all("after commands that depend on chance and time")
 
-	// Rewrites beside writes to all groups: a counter in each of them, of which no step may be
-	// missing, and pairs whose sum is 0.
+	// Rewrite the files during writes to all shards. No increment may be missing, and each pair
+	// must sum to zero.
 	m := e2e.StartTransfers(t, c, hs)
 	e2e.Eventually(t, "the movers move", func() error {
 		for _, n := range m.Acked() {
@@ -137,7 +140,7 @@ func TestAppendOnlyCluster(t *testing.T) {
 		// Ends when stop is set; the test waits.
 		wg.Go(func() {
 			for !stop.Load() {
-				_, _ = e2e.Ask(c.Addr(i), "BGREWRITEAOF") // or one is under way
+				_, _ = e2e.Ask(c.Addr(i), "BGREWRITEAOF") // This fails if a rewrite is running.
 				time.Sleep(300 * time.Millisecond)
 			}
 		})
@@ -145,7 +148,8 @@ func TestAppendOnlyCluster(t *testing.T) {
 	looked := 0
 	for deadline := time.Now().Add(8 * time.Second); time.Now().Before(deadline) || looked == 0 && time.Now().Before(deadline.Add(e2e.Timeout)); {
 		before := m.Acked()
-		time.Sleep(1500 * time.Millisecond) // the files may be a second behind, and the followers a moment
+		// The files may lag by a second, and followers slightly more.
+		time.Sleep(1500 * time.Millisecond)
 		if redis, err := onFiles(t, filepath.Join(c.Node(looked%3).Dir(), "appendonlydir")); err == nil {
 			m.CheckRestored(t, redis, before)
 			looked++
@@ -165,14 +169,15 @@ func TestAppendOnlyCluster(t *testing.T) {
 	}
 	all("after rewrites")
 
-	// What one group says about all there is, is about its keys only.
+	// FLUSHALL in one shard affects only that shard's keys.
 	e2e.Text(t, c.Addr(hs[1].Node), "FLUSHALL")
 	e2e.Text(t, c.Addr(hs[1].Node), "SET", hs[1].Key("behind", 1), "FLUSHALL")
 	all("after FLUSHALL of one group")
 	for _, h := range hs {
 		e2e.Text(t, c.Addr(h.Node), "FUNCTION", "FLUSH")
 	}
-	e2e.Eventually(t, "there are no functions after FUNCTION FLUSH", func() error { // the digest doesn't show it
+	// The digest does not cover functions.
+	e2e.Eventually(t, "there are no functions after FUNCTION FLUSH", func() error {
 		for _, redis := range all("after FUNCTION FLUSH") {
 			if r := e2e.Reply(t, redis, "FUNCTION", "LIST"); len(r.Elems) != 0 {
 				return fmt.Errorf("FUNCTION LIST: %q", r.Raw)
@@ -181,7 +186,7 @@ func TestAppendOnlyCluster(t *testing.T) {
 		return nil
 	})
 
-	// Leadership moves, and a node begins again: by SIGTERM and by kill -9.
+	// Move the leadership and restart a node, after SIGTERM and after SIGKILL.
 	e2e.Must(t, c.Terminate(0))
 	e2e.Eventually(t, "another node has the group", func() error {
 		for i := 1; i < c.Len(); i++ {
@@ -202,7 +207,7 @@ func TestAppendOnlyCluster(t *testing.T) {
 	e2e.Text(t, c.Addr(2), "SET", hs[2].Key("again", 1), "v")
 	all("after kill -9")
 
-	// CONFIG SET turns it off and on, and somebody else's files are kept.
+	// CONFIG SET disables and enables the files, and foreign files are preserved.
 	e2e.Text(t, c.Addr(1), "CONFIG", "SET", "appendonly", "no")
 	dir := filepath.Join(c.Node(1).Dir(), "appendonlydir")
 	base, err := filepath.Glob(filepath.Join(dir, "*.base.rdb"))

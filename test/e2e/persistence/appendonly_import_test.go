@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// oldFiles returns what a server of before Redis 7 would have in its one append-only
-// file: what redis-server writes into its base and its increment, one behind the other.
+// oldFiles builds the single append-only file of a version before Redis 7, by concatenating the
+// base and incremental files of redis-server.
 func oldFiles(t *testing.T, preamble string) (base, tail []byte) {
 	t.Helper()
 	dir := t.TempDir()
@@ -55,9 +55,8 @@ func oldFiles(t *testing.T, preamble string) (base, tail []byte) {
 	return base, tail
 }
 
-// TestOldAppendOnlyFile: a single append-only file of Redis 6 and older is taken into the
-// directory and loaded where redis-server does that, whatever state it is in, and the log
-// says what its log says.
+// TestOldAppendOnlyFile checks that an append-only file of Redis 6 or older, intact or not, is
+// moved into the directory, loaded and logged exactly when redis-server does so.
 func TestOldAppendOnlyFile(t *testing.T) {
 	t.Parallel()
 	e2e.Tool(t, "redis-server")
@@ -118,8 +117,8 @@ func TestOldAppendOnlyFile(t *testing.T) {
 	}
 }
 
-// begin starts a server beside files and returns what comes of it: what it has
-// loaded, what its log says and where the file is then.
+// begin starts a server next to the given files. It returns the loaded data, the log messages and
+// the file's final location.
 func begin(t *testing.T, kind harness.Kind, files map[string]string, args []string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "d")

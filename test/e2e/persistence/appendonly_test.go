@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestAppendOnlyExercise is the exercise of the course: redis-cli turns the append-only
-// files on, CONFIG REWRITE keeps that, Ctrl-C, and everything is there again.
+// TestAppendOnlyExercise runs the course's exercise: enable append-only files with redis-cli, run
+// CONFIG REWRITE, press Ctrl-C, and find all data after a restart.
 func TestAppendOnlyExercise(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	binary, err := harness.Binary()
@@ -86,8 +86,8 @@ func TestAppendOnlyExercise(t *testing.T) {
 	e2e.Must(t, p.Stop(e2e.Timeout))
 }
 
-// TestAppendOnlyBegin: a node without data begins with append-only files, whoever has
-// written them, as redis-server does, and only then.
+// TestAppendOnlyBegin checks that a node loads existing append-only files from any source, as
+// redis-server does, but only if it has no data of its own.
 func TestAppendOnlyBegin(t *testing.T) {
 	dir := t.TempDir()
 	files := filepath.Join(dir, "aofs")
@@ -96,7 +96,7 @@ func TestAppendOnlyBegin(t *testing.T) {
 	addr := c.Addr(0)
 	e2e.Text(t, addr, "SET", "n", "1")
 	e2e.Text(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 7 end)")
-	// Clients are answered a moment before the files begin.
+	// The node serves clients shortly before it creates the files.
 	e2e.Eventually(t, "a first base", func() error { _, err := os.Stat(filepath.Join(files, "my.aof.1.base.rdb")); return err })
 	e2e.Eventually(t, "the first rewrite is over", func() error { _, err := e2e.Ask(addr, "BGREWRITEAOF"); return err })
 	e2e.Eventually(t, "a second base", func() error { _, err := os.Stat(filepath.Join(files, "my.aof.2.base.rdb")); return err })
@@ -143,7 +143,7 @@ func TestAppendOnlyBegin(t *testing.T) {
 	refused("Invalid AOF manifest file format")
 	put(filepath.Join(files, "my.aof.manifest"), manifest)
 
-	// A torn end is left out, what is before it counts.
+	// A torn tail is ignored, and everything before it is loaded.
 	e2e.Must(t, os.RemoveAll(filepath.Join(dir, "quorate-data")))
 	put(increment, append(slices.Clone(whole), "*3\r\n$3\r\nSET\r\n$1\r\nn\r\n$9\r\n4"...))
 	c = e2e.StartStandalone(t, args...)
@@ -154,7 +154,7 @@ func TestAppendOnlyBegin(t *testing.T) {
 	if v := e2e.Text(t, addr, "FCALL", "f", "0"); v != "7" {
 		t.Errorf("FCALL: %q", v)
 	}
-	// With data of its own the files are no source any more, and begin anew.
+	// A node with its own data ignores the files and starts new ones.
 	e2e.Text(t, addr, "SET", "n", "newer")
 	e2e.Must(t, c.Kill(0))
 	again(t, c)

@@ -22,9 +22,9 @@ func unfinished(t *testing.T, c *harness.Cluster, node int) []string {
 	return found
 }
 
-// TestCatchUpKilled has a node come back after its groups' logs were compacted several times
-// beyond what it has, under load. While it gets snapshots it is killed, and so are
-// those that send them. In the end it has everything, without any repair.
+// TestCatchUpKilled restarts a node under load after its shards' logs have been compacted several
+// times. The node and the senders are killed during the snapshot transfers. It must catch up
+// without any repair.
 func TestCatchUpKilled(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestCatchUpKilled(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	c := e2e.StartCluster(t, "--quorate-snapshot-log-bytes", "2mb")
 	own := e2e.Shards(t, c)
-	// A state that takes a while to send.
+	// Create enough data for the transfer to take a while.
 	value := noise(8 << 10)
 	for _, h := range own {
 		tag := h.Key("t", 0)
@@ -43,7 +43,8 @@ func TestCatchUpKilled(t *testing.T) {
 	e2e.Must(t, c.Kill(2))
 	l := e2e.StartLoad(t, c.Addrs(), 4, "catch up", nil)
 	away := func() {
-		// More than trails a snapshot (16 MiB), so that the log alone won't do.
+		// Write more than the 16 MiB of log that a snapshot leaves, so that the log is not
+		// sufficient.
 		fill(t, c, own[:2], "while away", 20<<20)
 		for i := range 2 {
 			e2e.Save(t, c.Addr(i))
@@ -65,7 +66,7 @@ func TestCatchUpKilled(t *testing.T) {
 			return fmt.Errorf("nothing to be seen of one")
 		})
 		if rnd.IntN(3) == 0 {
-			// Whoever sends it, node 0 or 1.
+			// The sender is node 0 or node 1.
 			i := rnd.IntN(2)
 			e2e.Must(t, c.Kill(i))
 			e2e.Must(t, c.Restart(i))

@@ -17,7 +17,7 @@ import (
 
 var literal = flag.Bool("literal", false, "wait as long as the course has its reader wait")
 
-// reader is somebody at a shell who starts a server in a directory.
+// reader simulates a student of the course who runs a server in a directory.
 type reader struct {
 	t    *testing.T
 	dir  string
@@ -26,8 +26,8 @@ type reader struct {
 	p    *harness.Process
 }
 
-// newReader makes the directory with a redis.conf and starts the server there, as
-// "quorate ./redis.conf" but for the port.
+// newReader creates a directory with a redis.conf, and runs "quorate ./redis.conf" there on a free
+// port.
 func newReader(t *testing.T, name, conf string) *reader {
 	t.Helper()
 	r := &reader{t: t, dir: filepath.Join(t.TempDir(), name), cli: e2e.Tool(t, "redis-cli")}
@@ -50,7 +50,7 @@ func (r *reader) start() {
 	e2e.Eventually(r.t, "the server answers", func() error { _, err := e2e.Ask(harness.Addr(ports[0]), "DEL", "probe"); return err })
 }
 
-// types types a command into redis-cli and wants an answer.
+// types runs a command with redis-cli and checks its output.
 func (r *reader) types(want string, args ...string) {
 	r.t.Helper()
 	out, err := e2e.RunTool("", r.cli, append([]string{"-p", r.port}, args...)...)
@@ -59,13 +59,13 @@ func (r *reader) types(want string, args ...string) {
 	}
 }
 
-// sees waits until a file is there.
+// sees waits until a file exists.
 func (r *reader) sees(path string) {
 	r.t.Helper()
 	e2e.Eventually(r.t, "ls shows "+path, func() error { _, err := os.Stat(filepath.Join(r.dir, path)); return err })
 }
 
-// TestRowP8: the exercise of 3.2.
+// TestRowP8 runs exercise 3.2 of the course.
 func TestRowP8(t *testing.T) {
 	save := "save 1 3"
 	if *literal {
@@ -84,7 +84,7 @@ func TestRowP8(t *testing.T) {
 	}
 }
 
-// TestRowP1: dbfilename and dir, in the file and by CONFIG SET.
+// TestRowP1 sets dbfilename and dir in the configuration file and with CONFIG SET.
 func TestRowP1(t *testing.T) {
 	r := newReader(t, "p1", "enable-protected-configs yes\n")
 	e2e.Must(t, os.MkdirAll(filepath.Join(r.dir, "rdbs"), 0o700))
@@ -97,13 +97,13 @@ func TestRowP1(t *testing.T) {
 
 	e2e.Must(t, os.WriteFile(filepath.Join(r.dir, "redis.conf"), []byte("dbfilename my_backup_file.rdb\ndir ./rdbs\n"), 0o600))
 	r.start()
-	r.types("v", "GET", "k") // the file that is there is what the server begins with
+	r.types("v", "GET", "k") // The server has loaded the existing file.
 	e2e.Must(t, os.Remove(filepath.Join(r.dir, "rdbs", "my_backup_file.rdb")))
 	r.types("OK", "SAVE")
 	r.sees("rdbs/my_backup_file.rdb")
 }
 
-// TestRowP2: the save points that there are by default, and one that is set.
+// TestRowP2 checks the default save points and a custom one.
 func TestRowP2(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, "p2", "")
@@ -114,7 +114,8 @@ func TestRowP2(t *testing.T) {
 	for n := range 10 {
 		e2e.Text(t, "127.0.0.1:"+r.port, "EVAL", "for i = 1, 100 do redis.call('set', KEYS[1] .. i, i) end", "1", fmt.Sprint("key", n))
 		if n == 8 { // 900 changes, one second and more
-			time.Sleep(1200 * time.Millisecond) // what doesn't happen offers nothing to wait on
+			// There is no condition to wait for, because nothing should happen.
+			time.Sleep(1200 * time.Millisecond)
 			if _, err := os.Stat(filepath.Join(r.dir, "dump.rdb")); err == nil {
 				t.Error("saved before the save point was reached")
 			}
@@ -123,8 +124,8 @@ func TestRowP2(t *testing.T) {
 	r.sees("dump.rdb")
 }
 
-// TestRowP3: BGSAVE while clients write. All of them are served, and the file has the
-// data of one moment: no pair of keys that one command wrote is torn.
+// TestRowP3 runs BGSAVE under load. All clients are served, and the file is a point-in-time
+// snapshot in which no pair of keys from one command is torn.
 func TestRowP3(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t, "--appendfsync", "no", "--save", "")
@@ -208,7 +209,7 @@ func onFile(t *testing.T, path string) string {
 		Args: []string{"--dir", dir, "--dbfilename", "copy.rdb", "--enable-debug-command", "yes"}}).Addr(0)
 }
 
-// TestRowP4: a server is cloned by its file, whoever has written it.
+// TestRowP4 clones a server from an RDB file written by Quorate or Redis.
 func TestRowP4(t *testing.T) {
 	r := newReader(t, "p4", "enable-debug-command yes\n")
 	addr := "127.0.0.1:" + r.port
@@ -239,7 +240,7 @@ func TestRowP4(t *testing.T) {
 	}
 }
 
-// TestDownloadRDB: redis-cli --rdb, from a node in plain mode and from all of a cluster.
+// TestDownloadRDB runs redis-cli --rdb against a node in plain mode and each node of a cluster.
 func TestDownloadRDB(t *testing.T) {
 	cli, check := e2e.Tool(t, "redis-cli"), e2e.Tool(t, "redis-check-rdb")
 	t.Parallel()
@@ -283,7 +284,7 @@ func TestDownloadRDB(t *testing.T) {
 	if keys != 300 {
 		t.Errorf("the files of all nodes have %d keys together, want 300", keys)
 	}
-	// A node's own file has all its groups, also those that others lead.
+	// A node's own file includes the shards that other nodes lead.
 	e2e.Text(t, cluster.Addr(0), "SAVE")
 	r, err := e2e.Ask(onFile(t, filepath.Join(cluster.Node(0).Dir(), "dump.rdb")), "DBSIZE")
 	e2e.Must(t, err)

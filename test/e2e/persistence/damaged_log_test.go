@@ -16,7 +16,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// damageLog changes a bit in the last records of a killed node's log but so many, whose format store/wal/doc.go describes.
+// damageLog flips a bit in a killed node's log, the given number of records before the end. Package
+// store/wal describes the format.
 func damageLog(t *testing.T, c *harness.Cluster, node, behind int) (file string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(c.Node(node).Dir(), "quorate-data", "log", "*.log"))
@@ -25,7 +26,7 @@ func damageLog(t *testing.T, c *harness.Cluster, node, behind int) (file string)
 	file = files[len(files)-1]
 	b, err := os.ReadFile(file)
 	e2e.Must(t, err)
-	var records []int // where they are
+	var records []int // offsets
 	for at := 512; string(b[at:at+8]) == string(b[8:16]); {
 		length := int(binary.LittleEndian.Uint64(b[at+24:]))
 		if length > 0 {
@@ -41,8 +42,9 @@ func damageLog(t *testing.T, c *harness.Cluster, node, behind int) (file string)
 	return file
 }
 
-// TestDamagedLogAlone: a node without others doesn't start when what it has acknowledged is damaged, names the
-// place and the command that has it go on, and after that has all but the damaged part.
+// TestDamagedLogAlone checks that a standalone node refuses to start if acknowledged entries are
+// damaged, and prints their location and the repair command. After the repair, only the damaged
+// part is missing.
 func TestDamagedLogAlone(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -72,7 +74,8 @@ func TestDamagedLogAlone(t *testing.T) {
 	}
 }
 
-// TestDamagedLogInCluster: a node whose log is damaged starts, and the others bring it up to date.
+// TestDamagedLogInCluster checks that a node with a damaged log starts and recovers from the other
+// nodes.
 func TestDamagedLogInCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -83,7 +86,7 @@ func TestDamagedLogInCluster(t *testing.T) {
 	for i := range c.Len() {
 		e2e.Must(t, c.Kill(i))
 	}
-	damageLog(t, c, 0, 1) // the last may have been under way: then it is no damage
+	damageLog(t, c, 0, 1) // Damage to the last record would look like an interrupted write.
 	for i := range c.Len() {
 		e2e.Must(t, c.Restart(i))
 	}
@@ -101,14 +104,14 @@ func TestDamagedLogInCluster(t *testing.T) {
 			t.Errorf("GET of key %d is %q", i, got)
 		}
 	}
-	killAll(t, c) // it doesn't recover once more
+	killAll(t, c) // The recovery must not run again.
 	e2e.Must(t, recovering(c))
 	if len(damagedFiles(t, c)) == 0 {
 		t.Error("the damaged files are gone from a disk that has room")
 	}
 }
 
-// damagedFiles returns those that a repair has kept at the first node.
+// damagedFiles returns the damaged files that a repair has preserved on the first node.
 func damagedFiles(t *testing.T, c *harness.Cluster) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(c.Node(0).Dir(), "quorate-data", "log", "*.damaged-*"))
@@ -116,8 +119,8 @@ func damagedFiles(t *testing.T, c *harness.Cluster) []string {
 	return files
 }
 
-// TestDamagedFilesFillDisk: what a repair keeps leaves less free on a disk than must be. The files stay as long as they may have what
-// nobody else has, and then make room.
+// TestDamagedFilesFillDisk lets the files preserved by a repair reduce free space below the
+// minimum. They are kept while they may hold the only copy of some data, and are then deleted.
 func TestDamagedFilesFillDisk(t *testing.T) {
 	t.Parallel()
 	disk := smallDisk(t, "86m") // two segments of 32 MB leave 22 MB
@@ -155,7 +158,7 @@ func TestDamagedFilesFillDisk(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// recovering returns an error if a replica recovers from damage.
+// recovering returns an error while a replica is recovering from damage.
 func recovering(c *harness.Cluster) error {
 	for i := range c.Len() {
 		groups, err := e2e.GroupInfo(c.Addr(i))

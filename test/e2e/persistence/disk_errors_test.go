@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// mustNotStart runs the server and wants it to give up by itself, naming the reason.
+// mustNotStart checks that the server exits on its own and prints the reason.
 func mustNotStart(t *testing.T, parts []string, args ...string) {
 	t.Helper()
 	bin, err := harness.Binary()
@@ -35,8 +35,7 @@ func mustNotStart(t *testing.T, parts []string, args ...string) {
 	}
 }
 
-// TestRefusesToStart is what a second process, and a mistake in the
-// configuration, get to hear.
+// TestRefusesToStart checks the errors for a second process and for configuration mistakes.
 func TestRefusesToStart(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -69,7 +68,7 @@ func TestRefusesToStart(t *testing.T) {
 		"--cluster-enabled", "yes", "--quorate-metrics-port", "0")
 }
 
-// isMisconf wants a write to be refused because the disk is full.
+// isMisconf checks that a write is refused because the disk is full.
 func isMisconf(addr, key string) error {
 	_, err := e2e.Ask(addr, "SET", key, "v")
 	if err == nil {
@@ -91,8 +90,8 @@ func noise(size int) string {
 	return string(b)
 }
 
-// TestMinFree: how much of the disk stays free can be said while the server runs, and who looks
-// into the log reads there why writes are refused.
+// TestMinFree checks that the minimum free disk space can be set at runtime, and that the log
+// explains why writes are refused.
 func TestMinFree(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -115,14 +114,14 @@ func TestMinFree(t *testing.T) {
 		}
 		return nil
 	})
-	// What is read at the start only is refused, not taken and forgotten.
+	// A setting that is read only at startup is refused, not silently ignored.
 	if _, err := e2e.Ask(addr, "CONFIG", "SET", "quorate-max-entry-bytes", "2mb"); err == nil || !strings.Contains(err.Error(), "immutable") {
 		t.Error(err)
 	}
 }
 
-// TestFullDisk fills the disk of all nodes from outside, frees it, and then
-// has clients fill it.
+// TestFullDisk fills the disk of all nodes with an unrelated file, frees it, and then fills it with
+// client writes.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, "160m")
@@ -156,8 +155,8 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	alive()
-	// There is room for what the nodes themselves must write: terms, votes, the
-	// first entry of a leader. A node dies, others lead, it comes back.
+	// Space remains for terms, votes and a leader's first entry, so failover and restart still
+	// work.
 	e2e.Must(t, c.Kill(0))
 	e2e.Eventually(t, "another node leads and answers reads on a full disk", func() error {
 		for _, h := range own {
@@ -181,7 +180,7 @@ func TestFullDisk(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 	alive()
 
-	// Now by what clients write, as fast as they can.
+	// Now fill the disk with client writes at full speed.
 	h := own[0]
 	value := noise(64 << 10)
 	conn, err := wire.Dial(t.Context(), c.Addr(h.Node), e2e.Timeout)
@@ -205,7 +204,7 @@ func TestFullDisk(t *testing.T) {
 				kept = h.Key("bulk", i+j)
 			case strings.HasPrefix(string(r.Str), "MISCONF"):
 				refusals++
-			case e2e.Transient(r), e2e.Uncertain(r): // not stored, or not for certain
+			case e2e.Transient(r), e2e.Uncertain(r): // not certainly stored
 			default:
 				t.Fatalf("SET: %s", r.Str)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// smallDisk returns a directory on a file system of its own, in memory.
+// smallDisk mounts a tmpfs of the given size and returns its path.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	if os.Getuid() != 0 {

@@ -18,8 +18,7 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// killAll ends all nodes with SIGKILL as nearly at once as can be, and starts
-// them again.
+// killAll sends SIGKILL to all nodes at nearly the same time, and restarts them.
 func killAll(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -45,7 +44,7 @@ func TestKillAll(t *testing.T) {
 	t.Parallel()
 	seed := seeds.New(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	// A small limit, so that a kill may fall into the writing of a snapshot.
+	// A small limit makes it likely that a kill interrupts a snapshot.
 	c := e2e.StartCluster(t, "--quorate-snapshot-log-bytes", "1mb")
 	var before []*e2e.Load
 	for round := range e2e.Scaled(3, 1) {
@@ -62,7 +61,7 @@ func TestKillAll(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// TestKillPlain does the same to a single node.
+// TestKillPlain is like TestKillAll, for a single node.
 func TestKillPlain(t *testing.T) {
 	t.Parallel()
 	seed := seeds.New(t)
@@ -80,7 +79,7 @@ func TestKillPlain(t *testing.T) {
 		}
 		before = append(before, l)
 	}
-	// The same keys come out of the log and out of a snapshot.
+	// Replaying the log and loading a snapshot produce the same keys.
 	digest := e2e.Text(t, c.Addr(0), "DEBUG", "DIGEST")
 	e2e.Compact(t, c.Addr(0))
 	killAll(t, c)
@@ -89,8 +88,7 @@ func TestKillPlain(t *testing.T) {
 	}
 }
 
-// fill writes values of some size until so many bytes have been written to
-// every group.
+// fill writes the given number of bytes to every shard.
 func fill(t *testing.T, c *harness.Cluster, own []e2e.Shard, name string, total int) {
 	t.Helper()
 	const size, atOnce = 16 << 10, 8
@@ -105,7 +103,7 @@ func fill(t *testing.T, c *harness.Cluster, own []e2e.Shard, name string, total 
 				cl := e2e.NewClient(c.Addrs(), e2e.ReplyTimeout, rand.New(rand.NewPCG(uint64(part), uint64(h.Node))))
 				defer cl.Close()
 				for i := part; i*size < total; i += atOnce {
-					// Few keys, written again and again: the log grows, the state doesn't.
+					// Overwriting a few keys grows the log but not the data set.
 					if _, err := cl.Read("SET", h.Key(name, i%32), strconv.Itoa(i)+value); err != nil {
 						t.Error(err)
 						return
@@ -125,8 +123,8 @@ func snapshotsOf(t *testing.T, c *harness.Cluster, node int, line string) int {
 	return strings.Count(string(log), line)
 }
 
-// compactedBeyond reports whether the first two nodes have deleted entries of a group that
-// come behind its last on a third.
+// compactedBeyond reports whether the first two nodes have compacted a group's log beyond the third
+// node's last entry.
 func compactedBeyond(t *testing.T, c *harness.Cluster, third map[string]map[string]string) bool {
 	t.Helper()
 	for group, f := range third {
@@ -151,8 +149,7 @@ func compactedBeyond(t *testing.T, c *harness.Cluster, third map[string]map[stri
 	return false
 }
 
-// TestSnapshots has the log compacted while a node is away: it catches up by a
-// snapshot.
+// TestSnapshots compacts the log while a node is down, so that it must catch up from a snapshot.
 func TestSnapshots(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-snapshot-log-bytes", "1mb", "--loglevel", "verbose")
@@ -169,8 +166,8 @@ func TestSnapshots(t *testing.T) {
 	var has map[string]map[string]string
 	e2e.Eventually(t, "what node 3 has", func() (err error) { has, err = e2e.GroupInfo(c.Addr(2)); return err })
 	e2e.Must(t, c.Kill(2))
-	// More than trails a snapshot (about 16 MiB), so that the log alone won't do. How many entries
-	// that is depends on how the writes have met.
+	// Write more than the 16 MiB or so of log that a snapshot leaves. The number of entries depends
+	// on how the writes are batched.
 	for gone := false; !gone; gone = compactedBeyond(t, c, has) {
 		fill(t, c, own[:2], "while away", e2e.Scaled(24<<20, 20<<20))
 		for i := range 2 {
@@ -188,14 +185,14 @@ func TestSnapshots(t *testing.T) {
 	if n := snapshotsOf(t, c, 2, "Installed remote snapshot"); n <= restored {
 		t.Errorf("node 3 has caught up without a snapshot (%d before, %d now)", restored, n)
 	}
-	// Everything once more from the disk.
+	// Reload everything from disk.
 	killAll(t, c)
 	e2e.Shards(t, c)
 	e2e.AwaitEqualReplicas(t, c)
 	l.Check()
 }
 
-// TestSave is SAVE, BGSAVE and LASTSAVE, and what they leave on the disk.
+// TestSave checks SAVE, BGSAVE and LASTSAVE, and the files that they produce.
 func TestSave(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -203,7 +200,7 @@ func TestSave(t *testing.T) {
 	for _, cmd := range []string{"SET s v", "SET n 12345", "RPUSH l a b c", "SADD set 1 2 3", "SADD words x y", "HSET h f v g w",
 		"ZADD z 1 a 2.5 b", "SET ttl v EX 10000"} {
 		if _, err := e2e.Ask(addr, strings.Fields(cmd)...); err != nil && !strings.Contains(err.Error(), "unknown command") {
-			t.Fatal(err) // a type this server doesn't have (docs/divergence.md) is none to save
+			t.Fatal(err) // Only unsupported types (docs/divergence.md) may be skipped.
 		}
 	}
 	last := func() int64 {

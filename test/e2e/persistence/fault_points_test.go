@@ -17,15 +17,15 @@ import (
 
 var faultRounds = flag.Int("e2e.faultrounds", 0, "how often the tests of faults go through all points; 0: through four that are drawn")
 
-// startFaulty starts a cluster of such servers, with a log that begins segments and
-// takes snapshots often.
+// startFaulty starts a cluster with fault points, which frequently starts log segments and takes
+// snapshots.
 func startFaulty(t *testing.T) *harness.Cluster {
 	t.Helper()
 	return harness.New(t, harness.Options{Binary: e2e.FaultBinary(t), Env: []string{"QUORATE_FAULT_SEGMENT=262144"},
 		Args: append([]string{"--enable-debug-command", "yes", "--quorate-snapshot-log-bytes", "1mb"}, harness.Prompt...)})
 }
 
-// plan starts a node again with a fault planned, or with none.
+// plan restarts a node with the given fault armed, or with none.
 func plan(t *testing.T, c *harness.Cluster, node int, what string) {
 	t.Helper()
 	e2e.Must(t, c.Kill(node))
@@ -33,14 +33,14 @@ func plan(t *testing.T, c *harness.Cluster, node int, what string) {
 	e2e.Must(t, c.Restart(node))
 }
 
-// strikes writes until the node has ended by the fault.
+// strikes writes until the fault has terminated the node.
 func strikes(t *testing.T, c *harness.Cluster, node int, what string) {
 	t.Helper()
 	exited := c.Node(node).Exited()
 	value := strings.Repeat("0123456789abcdef", 4<<10)
 	client := e2e.NewClient(c.Addrs(), time.Second, rand.New(rand.NewPCG(1, 1)))
 	defer client.Close()
-	// Before a segment is given up 16 MiB of each group have to be written.
+	// A segment is released only after 16 MiB have been written to each shard.
 	const limit = 4 * e2e.Timeout
 	deadline := time.Now().Add(limit)
 	for i := 0; ; i++ {
@@ -52,14 +52,13 @@ func strikes(t *testing.T, c *harness.Cluster, node int, what string) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s has not struck within %v", what, limit)
 		}
-		// What becomes of each is the load's business.
+		// Only the writes of the main load are verified.
 		_, _, _ = client.Try("SET", fmt.Sprint("filler:", i%64), value)
 	}
 }
 
-// TestKillAtPoints ends a node at each named point, a different node each time,
-// while clients write, and starts it again without any repair; the last point of
-// all is met while a log is opened that an earlier kill has left.
+// TestKillAtPoints kills a different node at each fault point under load, and restarts it without
+// any repair. The last point is reached while opening a log left by an earlier kill.
 func TestKillAtPoints(t *testing.T) {
 	t.Parallel()
 	c := startFaulty(t)
@@ -78,11 +77,11 @@ func TestKillAtPoints(t *testing.T) {
 	for round := range max(*faultRounds, 1) {
 		for i, point := range points {
 			node := (i + round) % c.Len()
-			// What a killed process has written stays, synced or not.
+			// The writes of a killed process survive even if they were not synced.
 			policy := []string{"always", "everysec", "no"}[(first+round)%3]
 			c.Node(node).SetArgs("--appendfsync", policy)
 			start := time.Now()
-			// Later ones each round, so that they fall elsewhere.
+			// Each round triggers on a later hit, to vary the state.
 			what := fmt.Sprintf("kill:%s:%d", point, 1+round*3)
 			switch {
 			case strings.HasPrefix(point, "vote:"):
@@ -120,7 +119,7 @@ func TestKillAtPoints(t *testing.T) {
 	}
 }
 
-// votes has a node end at a vote: others ask for it when a leader is gone.
+// votes restarts another node to cause elections, until the node is killed at its vote.
 func votes(t *testing.T, c *harness.Cluster, node int, what string) {
 	t.Helper()
 	plan(t, c, node, what)
@@ -154,8 +153,8 @@ func waitExit(t *testing.T, c *harness.Cluster, node int, what string) {
 	}
 }
 
-// TestBrokenDisk has the log's writes and syncs fail on one node: it must end with a
-// message that says what failed, the others go on, and without the fault it comes back.
+// TestBrokenDisk makes log writes and syncs fail on one node. It must exit with a message that
+// names the failure, while the others continue. Without the fault, it rejoins.
 func TestBrokenDisk(t *testing.T) {
 	t.Parallel()
 	c := startFaulty(t)
@@ -176,7 +175,7 @@ func TestBrokenDisk(t *testing.T) {
 			t.Errorf("%s: the log doesn't say what failed:\n%s", point, c.Node(node).LogTail(10))
 		}
 		t.Logf("%s: %s", point, c.Node(node).LogTail(1))
-		l.Wait(20) // by the others
+		l.Wait(20) // The other nodes acknowledge these.
 		plan(t, c, node, "")
 		e2e.Must(t, c.WaitReady(context.Background()))
 	}

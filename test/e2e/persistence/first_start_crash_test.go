@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// firstStart starts a node whose data is gone with a fault planned, and writes until that has struck, which it
-// reports, or the node has answered. acked says whether the write was acknowledged.
+// firstStart starts a wiped node with a fault armed, and writes until the fault triggers or the
+// node replies. It reports whether the fault triggered and whether the write was acknowledged.
 func firstStart(t *testing.T, c *harness.Cluster, node int, what string) (struck, acked bool) {
 	t.Helper()
 	c.Node(node).SetEnv("QUORATE_FAULT=" + what)
@@ -41,15 +41,15 @@ func firstStart(t *testing.T, c *harness.Cluster, node int, what string) (struck
 		}
 		if r, err := e2e.Ask(c.Addr(node), "SET", "first", what); err == nil || r.IsError() && strings.HasPrefix(string(r.Str), "MOVED ") {
 			acked = err == nil
-			if !acked { // another node of its cluster has the slot: this one serves
+			if !acked { // The node is serving, but another node owns the slot.
 				return false, false
 			}
 		}
 	}
 }
 
-// TestKillAtFirstStart ends a node at each write of its first start, beside an RDB file, and starts it again
-// without any repair: it has the file's data and what it has acknowledged.
+// TestKillAtFirstStart kills a node at each disk write of its first start, in which it imports an
+// RDB file. After a restart without repair, it has the file's data and all acknowledged writes.
 func TestKillAtFirstStart(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: e2e.FaultBinary(t)})
@@ -100,14 +100,16 @@ func TestKillAtFirstStart(t *testing.T) {
 	}
 	t.Log("struck:", hit)
 	for _, point := range points {
-		if slices.Contains(fault.StartPoints, point) && hit[point] == 0 && !strings.HasPrefix(point, "users:") { // they are a cluster's
+		// The excluded points occur only in a cluster.
+		if slices.Contains(fault.StartPoints, point) && hit[point] == 0 && !strings.HasPrefix(point, "users:") {
 			t.Errorf("%s was never met", point)
 		}
 	}
 }
 
-// TestKillWhileJoining ends a node at writes with which it founds a cluster together with others, or joins one
-// as a new node and gets replicas, and starts it again: the cluster is whole, with all that was acknowledged.
+// TestKillWhileJoining kills a node at disk writes while it bootstraps a cluster with others, or
+// joins one and receives replicas. After a restart, the cluster is complete and has all
+// acknowledged writes.
 func TestKillWhileJoining(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Binary: e2e.FaultBinary(t), Args: []string{"--enable-debug-command", "yes"}})
@@ -115,10 +117,11 @@ func TestKillWhileJoining(t *testing.T) {
 	r := e2e.NewRand(t)
 	hit := 0
 	rounds, times := 3, 1
-	points := fault.StartPoints[:7] // each is met at every first start
+	points := fault.StartPoints[:7] // Every first start reaches these points.
 	if *faultRounds > 0 {
 		points, times = slices.Concat(fault.StartPoints, fault.Points[:4], fault.Points[8:]), 4
-		rounds = *faultRounds * 3 * len(points) // each twice as a node joins, once as all found the cluster
+		// Each point is used twice for a join and once for a bootstrap.
+		rounds = *faultRounds * 3 * len(points)
 	}
 	r.Shuffle(len(points), func(i, j int) { points[i], points[j] = points[j], points[i] })
 	for round := range rounds {
@@ -145,7 +148,7 @@ func TestKillWhileJoining(t *testing.T) {
 		if struck {
 			hit++
 		}
-		c.Node(node).SetEnv() // also if the fault would strike only later
+		c.Node(node).SetEnv() // Disarm the fault even if it has not triggered yet.
 		e2e.Must(t, c.Restart(node))
 		if err := c.WaitReady(context.Background()); err != nil {
 			t.Fatalf("%s, founds the cluster: %v: %v", what, founds, err)

@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestRoomForSnapshots overwrites data on a disk of four times their size, as fast as it can: writes may be
-// refused for a moment and go on by themselves. Then the data grows until no snapshot of it fits any
-// more: there must be a way back, by deleting.
+// TestRoomForSnapshots overwrites data at full speed on a disk four times its size. Writes may be
+// refused briefly, but resume automatically. The data then grows until no snapshot fits, and
+// deleting keys must resolve that.
 func TestRoomForSnapshots(t *testing.T) {
 	t.Parallel()
 	const size, keys = 64 << 10, 900
@@ -85,7 +85,8 @@ func TestRoomForSnapshots(t *testing.T) {
 	}
 }
 
-// TestFirstStartWithoutRoom starts a new server on a full disk: it waits for room instead of ending, and then serves.
+// TestFirstStartWithoutRoom checks that a new server on a full disk waits for free space instead of
+// exiting.
 func TestFirstStartWithoutRoom(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Quorate{}.Binary()

@@ -13,14 +13,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// setMinFree has a node take its disk for full, or no longer.
+// setMinFree changes a node's minimum free space, to simulate a full disk or to end the simulation.
 func setMinFree(t *testing.T, addr, bytes string) {
 	t.Helper()
 	e2e.Text(t, addr, "CONFIG", "SET", "quorate-min-free-bytes", bytes)
 }
 
-// TestFullNodeLeadsNothing: a node with a full disk gives its leaderships to nodes that have room, and says so; with two of three
-// full only what frees memory is written, and all is read. With room again all is as before, by itself.
+// TestFullNodeLeadsNothing checks that a node with a full disk hands its shards over to other nodes
+// and reports that. If two of three disks are full, only reads and writes that free memory succeed.
+// The cluster recovers automatically once there is space.
 func TestFullNodeLeadsNothing(t *testing.T) {
 	t.Parallel()
 	const full, enough = "1000000gb", "1mb"
@@ -86,7 +87,7 @@ func TestFullNodeLeadsNothing(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// onClusterOnce sends a command to the node that has its key, and returns the answer's text.
+// onClusterOnce sends a command to the node that owns its key, and returns the text of the reply.
 func onClusterOnce(addr string, args ...string) string {
 	for range 3 {
 		r, err := e2e.Ask(addr, args...)
@@ -102,8 +103,8 @@ func onClusterOnce(addr string, args ...string) string {
 	return "redirected for ever"
 }
 
-// TestFollowerWithoutRoom: others write more than fits into the log of a node whose disk is full to the last byte. It goes on
-// without that, also after a restart, and gets it when there is room.
+// TestFollowerWithoutRoom writes more than fits into the log of a follower whose disk is completely
+// full. The follower keeps running, even after a restart, and catches up once there is space.
 func TestFollowerWithoutRoom(t *testing.T) {
 	t.Parallel()
 	disk := smallDisk(t, "256m")

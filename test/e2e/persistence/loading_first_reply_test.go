@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestFirstReply: a server that has nothing to load answers its first client when it takes writes.
+// TestFirstReply checks that a server with nothing to load accepts writes by the time of its first
+// reply.
 func TestFirstReply(t *testing.T) {
 	binary, err := harness.Binary()
 	e2e.Must(t, err)
@@ -21,7 +22,7 @@ func TestFirstReply(t *testing.T) {
 		ports, err := harness.FreePorts(1, 0)
 		e2e.Must(t, err)
 		p, addr := startProcess(t, binary, dir, "--quorate-metrics-port", "0", "--cluster-enabled", mode, "--quorate-peer-port", strconv.Itoa(ports[0]))
-		for start := range 2 { // the second finds what the node has entered into its log itself
+		for start := range 2 { // The second start finds the node's own internal log entries.
 			var conn *wire.Conn
 			e2e.Eventually(t, "the port is open", func() (err error) {
 				conn, err = wire.Dial(t.Context(), addr, e2e.Timeout)
@@ -29,7 +30,7 @@ func TestFirstReply(t *testing.T) {
 			})
 			for _, c := range [][]string{{"PING"}, {"SET", "a", "1"}} {
 				if start == 0 && mode == "no" && c[0] == "SET" {
-					continue // else there is something to load
+					continue // Otherwise there would be data to load.
 				}
 				if r, err := conn.Do(c...); err != nil || r.IsError() {
 					t.Errorf("cluster-enabled %s, start %d: %s replies %s %v", mode, start, c[0], r.Raw, err)

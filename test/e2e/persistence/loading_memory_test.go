@@ -27,13 +27,13 @@ func hundred(i int) string {
 	return string(b)
 }
 
-// loadingFactor is how much more memory than its data and itself a process may have had
-// at its peak: about 1.2, and more where the collector is late. With the data in memory
-// twice it would be 1.75.
+// loadingFactor limits the ratio of peak memory to the size of the data plus an empty process. The
+// ratio is about 1.2, or more if garbage collection is late. Two copies of the data would give
+// 1.75.
 const loadingFactor = 1.4
 
-// enoughMemory compares a process's peak with what it needs at rest: the data's account and what an
-// empty process has.
+// enoughMemory compares a process's peak memory with its accounted data plus the size of an empty
+// process.
 func enoughMemory(t *testing.T, what string, p *harness.Process, addr string, empty int64) {
 	t.Helper()
 	data, err := strconv.ParseInt(field(e2e.Text(t, addr, "INFO", "memory"), "used_memory:"), 10, 64)
@@ -52,7 +52,7 @@ func enoughMemory(t *testing.T, what string, p *harness.Process, addr string, em
 	}
 }
 
-// TestLoadingMemory: no way of loading a state has it in memory twice.
+// TestLoadingMemory checks that no way of loading data holds two copies in memory.
 func TestLoadingMemory(t *testing.T) {
 	const keys = 300_000
 	c := e2e.StartStandalone(t, "--save", "", "--appendfsync", "no", "--quorate-snapshot-log-bytes", "100gb")
@@ -65,7 +65,8 @@ func TestLoadingMemory(t *testing.T) {
 	e2e.Text(t, addr, "SAVE")
 	e2e.Compact(t, addr)
 	digestNow := func() string {
-		r, err := wire.Once(t.Context(), addr, e2e.Timeout, "DEBUG", "DIGEST") // seconds, on a busy machine
+		// This takes seconds on a busy machine.
+		r, err := wire.Once(t.Context(), addr, e2e.Timeout, "DEBUG", "DIGEST")
 		e2e.Must(t, err)
 		return string(r.Str)
 	}
@@ -92,8 +93,8 @@ func TestLoadingMemory(t *testing.T) {
 	same("RDB file")
 }
 
-// TestLargeStringMemory: a string that is a large part of a file is in memory once while the file is
-// loaded.
+// TestLargeStringMemory checks that a string that makes up much of a file is not duplicated in
+// memory during loading.
 func TestLargeStringMemory(t *testing.T) {
 	const size = 128 << 20
 	c := e2e.StartStandalone(t, "--save", "")
@@ -125,12 +126,12 @@ func TestLargeStringMemory(t *testing.T) {
 	enoughMemory(t, "large string", c.Node(0), addr, empty)
 }
 
-// TestInstallMemory: a follower that gets a snapshot drops what it has first.
+// TestInstallMemory checks that a follower frees its old data before it installs a snapshot.
 func TestInstallMemory(t *testing.T) {
 	e2e.LongOnly(t)
-	const keys = 80_000 // of each group
-	// With so little data garbage may gather to more than that (internal/process): here it
-	// is collected early, so that what is left is state.
+	const keys = 80_000 // per shard
+	// With so little data, garbage could exceed it (see internal/process). Collect early, so that
+	// the measurement reflects live data.
 	t.Setenv("GOGC", "20")
 	c := e2e.StartCluster(t, "--appendfsync", "no", "--quorate-snapshot-log-bytes", "100gb")
 	own := e2e.Shards(t, c)
@@ -150,7 +151,7 @@ func TestInstallMemory(t *testing.T) {
 	e2e.Save(t, c.Addr(2))
 	e2e.Must(t, c.Kill(2))
 	write(own[:2], 1)
-	for range 2 { // the second has the trailing log of the first deleted
+	for range 2 { // The second snapshot deletes the log that the first one left.
 		write(own[:2], 2)
 		for i := range 2 {
 			e2e.Save(t, c.Addr(i))
@@ -164,7 +165,7 @@ func TestInstallMemory(t *testing.T) {
 	if n := strings.Count(string(log), "Installed remote snapshot"); n < 2 {
 		t.Errorf("%d snapshots installed", n)
 	}
-	// Of what it leads alone INFO would report.
+	// INFO would cover only the shards that the node leads.
 	var sum int64
 	e2e.Eventually(t, "figures of all groups", func() error {
 		lines, err := e2e.GroupInfo(c.Addr(2))
@@ -179,12 +180,13 @@ func TestInstallMemory(t *testing.T) {
 	e2e.Must(t, err)
 	ratio := float64(peak) / float64(sum+empty)
 	t.Logf("%d MB of data, peak %d MB, %.2f of data and process", sum>>20, peak>>20, ratio)
-	if ratio > loadingFactor { // what arrives besides; with old states beside the new ones it would be 1.7
+	// The margin is for incoming data. Keeping the old data as well would give 1.7.
+	if ratio > loadingFactor {
 		t.Errorf("peak memory is %.2f times what is needed at rest", ratio)
 	}
 }
 
-// TestStopWhileReplaying: SIGTERM ends a node while it applies its log.
+// TestStopWhileReplaying checks that SIGTERM stops a node while it replays its log.
 func TestStopWhileReplaying(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t, "--save", "", "--appendfsync", "no", "--quorate-snapshot-log-bytes", "100gb")
@@ -202,7 +204,7 @@ func TestStopWhileReplaying(t *testing.T) {
 			}
 			return nil
 		})
-		e2e.Must(t, c.Kill(0)) // so that it counts as ordered
+		e2e.Must(t, c.Kill(0)) // Tell the harness that the exit was intended.
 	}
 	again(t, c)
 	if d := e2e.Text(t, addr, "DEBUG", "DIGEST"); d != digest {

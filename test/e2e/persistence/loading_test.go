@@ -17,10 +17,9 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// A server loads for as long as a test wants if the file that it loads is a pipe
-// whose other end the test has.
+// These tests control how long a server loads by replacing its file with a named pipe.
 
-// tap is a pipe at a file's path with that file's content behind it.
+// tap is a named pipe that supplies the content of a file.
 type tap struct {
 	t       *testing.T
 	pipe    *os.File
@@ -28,11 +27,11 @@ type tap struct {
 	wg      sync.WaitGroup
 }
 
-// newTap puts a pipe at path, out of which the first half of content comes.
+// newTap creates a pipe at path and writes the first half of content to it.
 func newTap(t *testing.T, path string, content []byte) *tap {
 	t.Helper()
 	e2e.Must(t, syscall.Mkfifo(path, 0o600))
-	// For reading too, so that it doesn't wait for the server to open it.
+	// Opening it for reading too avoids blocking until the server opens it.
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	e2e.Must(t, err)
 	p := &tap{t: t, pipe: f, content: content}
@@ -46,7 +45,7 @@ func newTap(t *testing.T, path string, content []byte) *tap {
 	return p
 }
 
-// write writes in a goroutine of its own, as a pipe doesn't take much.
+// write writes in the background, because a pipe's buffer is small.
 func (p *tap) write(b []byte) {
 	p.wg.Add(1)
 	// Ends when the server has read all, or when the pipe closes.
@@ -58,12 +57,12 @@ func (p *tap) write(b []byte) {
 	}()
 }
 
-// open lets the rest through.
+// open writes the rest of the content.
 func (p *tap) open() {
 	p.wg.Wait()
 	p.write(p.content)
 	p.wg.Wait()
-	e2e.Must(p.t, p.pipe.Close()) // the server comes to the end of the file
+	e2e.Must(p.t, p.pipe.Close()) // The server now reads EOF.
 }
 
 // rdbFile returns an RDB file of redis-server, larger than what a pipe holds, and its digest.
@@ -98,7 +97,7 @@ func startProcess(t *testing.T, path, dir string, args ...string) (*harness.Proc
 	return p, harness.Addr(ports[0])
 }
 
-// startLoading starts a node in plain mode that loads out of a tap.
+// startLoading starts a node in plain mode that loads from a tap.
 func startLoading(t *testing.T, content []byte) (*harness.Process, string, *tap) {
 	t.Helper()
 	bin, err := harness.Binary()
@@ -117,12 +116,12 @@ func startLoading(t *testing.T, content []byte) (*harness.Process, string, *tap)
 	return p, addr, pipe
 }
 
-// TestLoadingLikeRedis compares what clients get while a server loads.
+// TestLoadingLikeRedis compares the replies during loading with those of redis-server.
 func TestLoadingLikeRedis(t *testing.T) {
 	t.Parallel()
 	content, digest := rdbFile(t)
 
-	// redis-server reads as slowly as it is configured to.
+	// redis-server is slowed down by its configuration.
 	theirDir := filepath.Join(t.TempDir(), "redis")
 	e2e.Must(t, os.Mkdir(theirDir, 0o700))
 	e2e.Must(t, os.WriteFile(filepath.Join(theirDir, "dump.rdb"), content, 0o600))
@@ -205,15 +204,15 @@ func TestLoadingLikeRedis(t *testing.T) {
 	}
 }
 
-// field returns what stands behind a name in INFO.
+// field returns the value of an INFO field.
 func field(info, name string) string {
 	_, rest, _ := strings.Cut(info, name)
 	value, _, _ := strings.Cut(rest, "\r\n")
 	return value
 }
 
-// TestStopWhileLoading: SIGTERM and SHUTDOWN end a node that loads, and the next start
-// begins anew.
+// TestStopWhileLoading checks that SIGTERM and SHUTDOWN stop a loading node, and that the next
+// start loads from the beginning.
 func TestStopWhileLoading(t *testing.T) {
 	t.Parallel()
 	content, digest := rdbFile(t)
@@ -251,8 +250,8 @@ func TestStopWhileLoading(t *testing.T) {
 	}
 }
 
-// TestFollowerLoads has one replica of a cluster load: its node sends clients elsewhere or
-// says that it loads, and the others go on.
+// TestFollowerLoads checks that a cluster node with a loading replica redirects clients or replies
+// LOADING, while the other nodes continue.
 func TestFollowerLoads(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -265,7 +264,7 @@ func TestFollowerLoads(t *testing.T) {
 	e2e.Text(t, c.Addr(2), "SAVE")
 	e2e.Must(t, c.Terminate(2))
 
-	// Of the group that node 0 leads: the first map numbers them as the nodes.
+	// Node 0 leads this shard, because the initial slot map numbers shards in node order.
 	const group = "group-1"
 	files, err := filepath.Glob(filepath.Join(c.Node(2).Dir(), "quorate-data", group, "snapshots", "*", "state.bin"))
 	e2e.Must(t, err)
@@ -302,7 +301,7 @@ func TestFollowerLoads(t *testing.T) {
 	}
 	for i := range 2 {
 		key := own[i].Key("load", 0)
-		// Before the node knows the map, it loads whatever one asks for.
+		// Until the node knows the slot map, it replies LOADING for every key.
 		e2e.Eventually(t, fmt.Sprintf("it sends to node %d", i), func() error {
 			if _, err := e2e.Ask(addr, "GET", key); err == nil || !strings.Contains(err.Error(), "MOVED") {
 				return fmt.Errorf("GET: %v", err)

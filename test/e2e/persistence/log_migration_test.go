@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// migrate moves the log of a node that is stopped and has it start on that.
+// migrate converts a stopped node's log to another log store, and configures the node to use it.
 func migrate(t *testing.T, c *harness.Cluster, node int, to string) {
 	t.Helper()
 	bin, err := harness.Binary()
@@ -24,7 +24,8 @@ func migrate(t *testing.T, c *harness.Cluster, node int, to string) {
 	c.Node(node).SetArgs("--quorate-log-store", to)
 }
 
-// TestMigrateLog moves a single node's log there and back; all it has is the log.
+// TestMigrateLog converts a single node's log to the other store and back. The log is its only copy
+// of the data.
 func TestMigrateLog(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)
@@ -34,7 +35,7 @@ func TestMigrateLog(t *testing.T) {
 	digest := e2e.Text(t, c.Addr(0), "DEBUG", "DIGEST")
 	for _, to := range []string{"boltdb", "shared", "boltdb"} {
 		e2e.Must(t, c.Kill(0))
-		// With the other store it doesn't start, and says what to do.
+		// With the wrong store, the node refuses to start and explains what to do.
 		c.Node(0).SetArgs("--quorate-log-store", to)
 		e2e.Must(t, c.Node(0).Start())
 		waitExit(t, c, 0, "a start with "+to)
@@ -53,7 +54,7 @@ func TestMigrateLog(t *testing.T) {
 	}
 }
 
-// TestMigrateCluster moves the logs of a cluster node by node while clients write.
+// TestMigrateCluster converts the logs of a cluster, one node at a time under load.
 func TestMigrateCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--quorate-snapshot-log-bytes", "1mb")
@@ -75,7 +76,7 @@ func TestMigrateCluster(t *testing.T) {
 	l.Check()
 }
 
-// TestLogIsGone: a node whose log has lost its files must not begin a new one.
+// TestLogIsGone checks that a node whose log files are missing does not start a new log.
 func TestLogIsGone(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartStandalone(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestLogDump: the log of a stopped node as people read it, without a change to its files.
+// TestLogDump checks that "quorate log dump" prints a stopped node's log without changing its
+// files.
 func TestLogDump(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Binary()
@@ -72,7 +73,7 @@ func TestLogDump(t *testing.T) {
 			e2e.Must(t, err)
 			b, err := os.ReadFile(logs[0])
 			e2e.Must(t, err)
-			b[bytes.Index(b, []byte("harness:probe"))] ^= 1 // others follow it
+			b[bytes.Index(b, []byte("harness:probe"))] ^= 1 // This record is not the last one.
 			e2e.Must(t, os.WriteFile(logs[0], b, 0o600))
 			if out, err := dump(dir); err == nil || !strings.Contains(out, "the log is damaged at "+logs[0]+", offset ") {
 				t.Errorf("damaged: %v\n%s", err, out)
@@ -96,8 +97,8 @@ func contents(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// TestLogExportCluster: each node of a cluster has the data of all groups of which it
-// has a replica, as far as that is known to be committed.
+// TestLogExportCluster checks that a node's log export contains all shards that it replicates, up
+// to the last entry known to be committed.
 func TestLogExportCluster(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Binary()
@@ -115,10 +116,11 @@ func TestLogExportCluster(t *testing.T) {
 		}
 		if i == 0 {
 			e2e.Text(t, cluster[h.Node], "SAVE")
-			e2e.Text(t, cluster[h.Node], "FLUSHALL") // of one group
+			e2e.Text(t, cluster[h.Node], "FLUSHALL") // This affects one shard.
 		}
 		e2e.Text(t, cluster[h.Node], "SET", h.Key("certain", 0), "x")
-		e2e.Text(t, cluster[h.Node], "SET", h.Key("last", 0), "y") // says that the one before is committed
+		// This entry records that the previous one is committed.
+		e2e.Text(t, cluster[h.Node], "SET", h.Key("last", 0), "y")
 		certain, last = append(certain, h.Key("certain", 0)), append(last, h.Key("last", 0))
 	}
 	e2e.AwaitEqualReplicas(t, c)

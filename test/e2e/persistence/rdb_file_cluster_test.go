@@ -16,12 +16,12 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// nodeFile is where a node of a cluster has its RDB file.
+// nodeFile returns the path of a cluster node's RDB file.
 func nodeFile(c *harness.Cluster, node int) string {
 	return filepath.Join(c.Node(node).Dir(), "node.rdb")
 }
 
-// soundFile requires a file that redis-check-rdb accepts.
+// soundFile checks that redis-check-rdb accepts a file.
 func soundFile(t *testing.T, path string) {
 	t.Helper()
 	if out, err := e2e.RunTool("", e2e.Tool(t, "redis-check-rdb"), path); err != nil || !strings.Contains(out, "RDB looks OK") {
@@ -29,8 +29,7 @@ func soundFile(t *testing.T, path string) {
 	}
 }
 
-// holdsAll requires that redis-server has the keys and the function of a cluster when it
-// is started on a file.
+// holdsAll checks that redis-server loads the cluster's keys and function from a file.
 func holdsAll(t *testing.T, path, digest string, keys int64) {
 	t.Helper()
 	soundFile(t, path)
@@ -46,7 +45,7 @@ func holdsAll(t *testing.T, path, digest string, keys int64) {
 	}
 }
 
-// backgroundSaved waits until a node saves nothing and says that status.
+// backgroundSaved waits until a node has finished saving and reports the given status.
 func backgroundSaved(t *testing.T, addr, status string) {
 	t.Helper()
 	e2e.Eventually(t, addr+" has saved: "+status, func() error {
@@ -69,7 +68,7 @@ func keysTogether(t *testing.T, c *harness.Cluster) (n int64) {
 	return n
 }
 
-// shutDown ends a node by SHUTDOWN and waits for that.
+// shutDown sends SHUTDOWN and waits for the node to exit.
 func shutDown(t *testing.T, c *harness.Cluster, node int, options ...string) {
 	t.Helper()
 	exited := c.Node(node).Exited()
@@ -83,8 +82,8 @@ func shutDown(t *testing.T, c *harness.Cluster, node int, options ...string) {
 	}
 }
 
-// TestRDBFileCluster: each node of a cluster leaves an RDB file with the keys of all its
-// groups where redis-server would.
+// TestRDBFileCluster checks that each cluster node writes an RDB file with the keys of all its
+// shards, in the same situations as redis-server.
 func TestRDBFileCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--save", "", "--dbfilename", "node.rdb", "--enable-protected-configs", "yes")
@@ -99,8 +98,7 @@ func TestRDBFileCluster(t *testing.T) {
 		e2e.Text(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('seven', function() return 7 end)")
 	}
 
-	// While clients write: what is in a file is consistent, and what was acknowledged before is
-	// there.
+	// Under load, the file is consistent and includes all previously acknowledged writes.
 	m := e2e.StartTransfers(t, c, hs)
 	e2e.Eventually(t, "the movers move", func() error {
 		for _, n := range m.Acked() {
@@ -123,8 +121,8 @@ func TestRDBFileCluster(t *testing.T) {
 		m.CheckRestored(t, onFile(t, nodeFile(c, i)), before)
 	}
 
-	// All groups, on each node: the digest is that of the node, and the keys are those of
-	// the cluster. A redis-server of a cluster takes it, too, and a node in plain mode.
+	// Each node's file matches its digest and holds all keys of the cluster. A redis-server in
+	// cluster mode and a node in plain mode can also load it.
 	e2e.AwaitEqualReplicas(t, c)
 	digest, keys := e2e.Text(t, c.Addr(0), "DEBUG", "DIGEST"), keysTogether(t, c)
 	if keys < 600 {
@@ -158,7 +156,8 @@ func TestRDBFileCluster(t *testing.T) {
 	}
 	e2e.MustRun(t, []string{"restore", "--from", nodeFile(c, 0), "--to", plain.Addr(0), "--flush", "--verify"}, "all data is there: yes", "extra: 0\n")
 
-	// Save points count what the node's groups change, whoever leads them.
+	// Save points count the changes in all shards of the node, including those that it does not
+	// lead.
 	for i := range c.Len() {
 		e2e.Must(t, os.Remove(nodeFile(c, i)))
 		e2e.Text(t, c.Addr(i), "CONFIG", "SET", "save", "1 3")
@@ -178,8 +177,8 @@ func TestRDBFileCluster(t *testing.T) {
 	soundFile(t, filepath.Join(other, "moved.rdb"))
 	e2e.Text(t, c.Addr(1), "CONFIG", "SET", "dbfilename", "node.rdb", "dir", c.Node(1).Dir())
 
-	// A file that can't be written: writes of the groups that this node leads are refused, those of
-	// the others aren't, and it heals by itself.
+	// If the file cannot be written, only the shards that this node leads refuse writes. They
+	// recover automatically.
 	e2e.AwaitEqualReplicas(t, c)
 	victim, h := c.Addr(2), hs[2]
 	e2e.Must(t, os.Remove(nodeFile(c, 2)))
@@ -201,7 +200,7 @@ func TestRDBFileCluster(t *testing.T) {
 	backgroundSaved(t, victim, "ok")
 	e2e.Text(t, victim, "SET", h.Key("refused", 1), "v")
 
-	// SHUTDOWN hands over, then leaves the file; kill -9 leaves the one before.
+	// SHUTDOWN hands over leadership and then writes the file. SIGKILL leaves the previous file.
 	e2e.AwaitEqualReplicas(t, c)
 	digest, keys = e2e.Text(t, c.Addr(0), "DEBUG", "DIGEST"), keysTogether(t, c)
 	for i := range c.Len() {
@@ -222,7 +221,7 @@ func TestRDBFileCluster(t *testing.T) {
 	e2e.Must(t, c.Kill(1))
 	holdsAll(t, nodeFile(c, 1), digest, keys)
 
-	// A node that doesn't know yet what is committed says so, and leaves the file alone.
+	// A node that does not yet know the commit index reports that, and keeps the old file.
 	e2e.Must(t, c.Terminate(2))
 	old, err := os.ReadFile(nodeFile(c, 1))
 	e2e.Must(t, err)
@@ -241,7 +240,7 @@ func TestRDBFileCluster(t *testing.T) {
 		t.Errorf("a node without a quorum has written its file: %v", err)
 	}
 
-	// A file of somebody else is neither loaded nor lost.
+	// A foreign file is neither loaded nor lost.
 	theirs := []byte("REDIS0011 and something that nobody else has")
 	e2e.Must(t, os.WriteFile(nodeFile(c, 1), theirs, 0o600))
 	for i := range c.Len() {
@@ -263,8 +262,8 @@ func TestRDBFileCluster(t *testing.T) {
 	}
 }
 
-// TestShutdownSaveCluster: SHUTDOWN SAVE hands leadership over before it writes, and the node
-// stays, and leads again, if there is no file.
+// TestShutdownSaveCluster checks that SHUTDOWN SAVE hands over leadership before it saves. If
+// saving fails, the node keeps running and leads again.
 func TestShutdownSaveCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--save", "", "--dbfilename", "node.rdb")
@@ -288,8 +287,8 @@ func TestShutdownSaveCluster(t *testing.T) {
 	}
 }
 
-// TestChangesAfterSaveCluster: what a follower has only caught up with for its file is in it,
-// and isn't a change since then.
+// TestChangesAfterSaveCluster checks that entries that a follower applies just before saving are in
+// the file, and do not count as changes since the last save.
 func TestChangesAfterSaveCluster(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t, "--save", "")

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestRDBFile: a node in plain mode leaves an RDB file where redis-server would, and
-// begins with one that it finds, whoever has written it.
+// TestRDBFile checks that a node in plain mode writes an RDB file in the same situations as
+// redis-server, and initially loads an existing one from any source.
 func TestRDBFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -54,7 +54,7 @@ func TestRDBFile(t *testing.T) {
 	}
 	digest := e2e.Text(t, addr, "DEBUG", "DIGEST")
 
-	// DEBUG RELOAD NOSAVE takes what lies there, and a damaged file changes nothing.
+	// DEBUG RELOAD NOSAVE loads the existing file, and a damaged file changes nothing.
 	e2e.Text(t, addr, "SET", "later", "x")
 	whole, err := os.ReadFile(path)
 	e2e.Must(t, err)
@@ -93,7 +93,7 @@ func TestRDBFile(t *testing.T) {
 	}
 	e2e.Text(t, addr, "DEL", "behind")
 
-	// The file of another server: the first state, and only that.
+	// The file of another server is used only as the initial data.
 	e2e.Must(t, c.Stop())
 	e2e.Must(t, os.RemoveAll(filepath.Join(dir, "quorate-data")))
 	e2e.Must(t, os.WriteFile(path, whole, 0o600))
@@ -125,7 +125,7 @@ func TestRDBFile(t *testing.T) {
 	}
 	e2e.Must(t, c.Stop())
 
-	// With save points the end of the process leaves a file, but for NOSAVE.
+	// With save points, shutdown writes a file unless NOSAVE is given.
 	e2e.Must(t, os.Remove(path))
 	c = start("--save", "3600 1")
 	if _, err := e2e.Ask(c.Addr(0), "SHUTDOWN", "NOSAVE"); err == nil {
@@ -143,7 +143,7 @@ func TestRDBFile(t *testing.T) {
 	if _, err := os.Stat(path); err != nil {
 		t.Errorf("after SIGTERM: %v", err)
 	}
-	// Also if it comes the moment the first command is answered.
+	// This also holds directly after the first reply, so the loop polls without a delay.
 	for range 10 {
 		_ = os.Remove(path)
 		e2e.Must(t, c.Restart(0))
@@ -161,7 +161,7 @@ func TestRDBFile(t *testing.T) {
 	}
 }
 
-// again starts a node that has ended and waits until it serves.
+// again restarts a node that has exited, and waits until it is ready.
 func again(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	e2e.Must(t, c.Restart(0))
@@ -170,8 +170,8 @@ func again(t *testing.T, c *harness.Cluster) {
 	e2e.Must(t, c.WaitReady(ctx))
 }
 
-// TestRDBFileDamaged: a node that would begin with a file that it can't read doesn't
-// start, and begins with it once it is whole.
+// TestRDBFileDamaged checks that a new node refuses to start with an unreadable RDB file, and loads
+// the file once it is intact.
 func TestRDBFileDamaged(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "dump.rdb")
@@ -189,8 +189,8 @@ func TestRDBFileDamaged(t *testing.T) {
 	e2e.Text(t, c.Addr(0), "SET", "k", "v")
 }
 
-// TestFilesPutThere: who stops a node and puts a backup in the place of its files, as one does with
-// redis-server, finds the backup again: the node has data of its own, says so, and doesn't write over it.
+// TestFilesPutThere replaces a stopped node's files with a backup, as one would for redis-server.
+// The node logs that it has its own data, and does not overwrite the backup.
 func TestFilesPutThere(t *testing.T) {
 	args := func(dir string) []string {
 		return []string{"--dir", dir, "--save", "3600 1", "--appendonly", "yes", "--appendfsync", "no"}
@@ -221,7 +221,8 @@ func TestFilesPutThere(t *testing.T) {
 	if v := e2e.Text(t, c.Addr(0), "GET", "k"); v != "mine" {
 		t.Errorf("GET: %q", v)
 	}
-	e2e.Eventually(t, "the log says what to do", func() error { // some time after the node answers
+	// The message appears some time after the node is ready.
+	e2e.Eventually(t, "the log says what to do", func() error {
 		if !strings.Contains(c.LogTails(30), "quorate restore") {
 			return errors.New("it doesn't")
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// redisFiles returns a directory in which a redis-server with one key has left a dump.rdb and an appendonlydir.
+// redisFiles returns a directory in which a redis-server with one key has left a dump.rdb and an
+// appendonlydir.
 func redisFiles(t *testing.T, greeting string) string {
 	t.Helper()
 	e2e.Tool(t, "redis-server")
@@ -32,8 +33,9 @@ func copyFile(t *testing.T, from, to string) (content string) {
 	return string(b)
 }
 
-// TestFilesBesideUnusedNode: what is copied beside a node that ran, and that nobody has written to, is its data at the
-// next start, also if it is killed and whether it has append-only files of its own.
+// TestFilesBesideUnusedNode checks that a node that has never received a write loads files copied
+// into its directory at the next start. This also holds after a kill, and with or without its own
+// append-only files.
 func TestFilesBesideUnusedNode(t *testing.T) {
 	theirs := redisFiles(t, "hello")
 	for _, c := range []struct {
@@ -76,8 +78,8 @@ func TestFilesBesideUnusedNode(t *testing.T) {
 	}
 }
 
-// TestFilesOfOthersStay: what somebody else puts where the node writes its files is there afterwards, under
-// another name, and the log says so.
+// TestFilesOfOthersStay checks that a node renames foreign files instead of overwriting them, and
+// logs that.
 func TestFilesOfOthersStay(t *testing.T) {
 	theirs := redisFiles(t, "hello")
 	dir := t.TempDir()
@@ -93,7 +95,7 @@ func TestFilesOfOthersStay(t *testing.T) {
 		t.Errorf("the file that was loaded was kept: %v %v", kept, err)
 	}
 
-	// kept reports whether a file with that content is there under a name that begins so.
+	// kept checks that a file with this content exists under a name that starts with path.
 	kept := func(when, path, content string) {
 		t.Helper()
 		e2e.Eventually(t, when+": the file was kept", func() error {
@@ -108,7 +110,7 @@ func TestFilesOfOthersStay(t *testing.T) {
 	}
 	own, err := os.ReadFile(rdb)
 	e2e.Must(t, err)
-	unfinished := filepath.Join(dir, "temp-77.rdb") // of a redis-server that was killed
+	unfinished := filepath.Join(dir, "temp-77.rdb") // as left by a killed redis-server
 	e2e.Must(t, os.WriteFile(unfinished, []byte("all that it had saved"), 0o600))
 	for _, w := range []struct {
 		when, file string
@@ -137,13 +139,13 @@ func TestFilesOfOthersStay(t *testing.T) {
 	}
 	kept("the file of a killed server", unfinished, "all that it had saved")
 
-	// An older file of its own that is put back while the node runs is a backup.
+	// An older file of the node, put back while it runs, is treated as a backup.
 	e2e.Text(t, addr, "SAVE")
 	e2e.Must(t, os.WriteFile(rdb, own, 0o600))
 	e2e.Text(t, addr, "SAVE")
 	kept("a backup of its own", rdb+".found*", string(own))
 
-	// Append-only files without a manifest, with one, and in a directory that the node has.
+	// Test append-only files without a manifest, with one, and in the node's own directory.
 	increment := "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$13\r\nthe only copy\r\n"
 	e2e.Must(t, os.Mkdir(files, 0o700))
 	e2e.Must(t, os.WriteFile(filepath.Join(files, "appendonly.aof.1.incr.aof"), []byte(increment), 0o600))
@@ -154,7 +156,8 @@ func TestFilesOfOthersStay(t *testing.T) {
 		e2e.Eventually(t, "the append-only files are written", func() error {
 			_, err := os.Stat(filepath.Join(files, fmt.Sprintf("appendonly.aof.%d.base.rdb", of)))
 			if info := e2e.Text(t, addr, "INFO", "persistence"); err == nil && !strings.Contains(info, "aof_rewrite_in_progress:0\r\n") {
-				err = fmt.Errorf("%s", info) // the base has its name a moment before the end
+				// The base file is renamed shortly before the rewrite ends.
+				err = fmt.Errorf("%s", info)
 			}
 			return err
 		})
@@ -174,7 +177,8 @@ func TestFilesOfOthersStay(t *testing.T) {
 	kept("in the node's own directory", filepath.Join(files, "*"), "the only copy")
 }
 
-// TestTornFilesStay: append-only files whose end was left out aren't deleted when the node's own are complete.
+// TestTornFilesStay checks that append-only files with a torn tail are preserved after the node has
+// written its own.
 func TestTornFilesStay(t *testing.T) {
 	dir := t.TempDir()
 	files := filepath.Join(dir, "appendonlydir")
@@ -186,7 +190,8 @@ func TestTornFilesStay(t *testing.T) {
 	if v := e2e.Text(t, c.Addr(0), "GET", "k"); v != "v" {
 		t.Errorf("GET replies %q", v)
 	}
-	e2e.Eventually(t, "the files make room for the node's own", func() error { // which it begins once it serves
+	// The node starts its own files once it is serving.
+	e2e.Eventually(t, "the files make room for the node's own", func() error {
 		_, err := os.Stat(files + ".found")
 		return err
 	})

@@ -21,7 +21,7 @@ type twins struct {
 	t     *testing.T
 	nodes [2]*harness.Cluster
 	conns [2]*wire.Conn
-	dirs  [2]string // in which each began
+	dirs  [2]string // the initial directory of each
 }
 
 var twinNames = [2]string{"quorate", "redis-server"}
@@ -41,8 +41,8 @@ func startTwins(t *testing.T, args ...string) *twins {
 	return w
 }
 
-// say sends a command to both, wherever it says DIR with its own directory, and
-// requires the same reply, which it returns.
+// say sends a command to both servers, replacing DIR with each one's directory. It checks that the
+// replies are equal and returns the reply.
 func (w *twins) say(args ...string) string {
 	w.t.Helper()
 	var replies [2]string
@@ -61,7 +61,7 @@ func (w *twins) say(args ...string) string {
 	return replies[1]
 }
 
-// want is say, and the reply must begin so.
+// want is like say, and checks the prefix of the reply.
 func (w *twins) want(reply string, args ...string) {
 	w.t.Helper()
 	if got := w.say(args...); !strings.HasPrefix(got, reply) {
@@ -69,7 +69,7 @@ func (w *twins) want(reply string, args ...string) {
 	}
 }
 
-// each does something to the directory of each.
+// each calls a function for the directory of each server.
 func (w *twins) each(do func(dir string) error) {
 	w.t.Helper()
 	for _, dir := range w.dirs {
@@ -77,7 +77,7 @@ func (w *twins) each(do func(dir string) error) {
 	}
 }
 
-// saved waits until both have finished what they save, with that status.
+// saved waits until both servers have finished saving with the given status.
 func (w *twins) saved(status string) {
 	w.t.Helper()
 	for i := range w.nodes {
@@ -91,7 +91,7 @@ func (w *twins) saved(status string) {
 	}
 }
 
-// TestSaveFails: what clients get when the RDB file can't be written, and after.
+// TestSaveFails checks the replies while the RDB file cannot be written, and afterwards.
 func TestSaveFails(t *testing.T) {
 	w := startTwins(t)
 	w.want("+OK", "CONFIG", "SET", "save", "3600 1")
@@ -99,7 +99,7 @@ func TestSaveFails(t *testing.T) {
 	// A directory that isn't empty is in the way.
 	w.each(func(dir string) error { return os.MkdirAll(filepath.Join(dir, "dump.rdb", "x"), 0o700) })
 	w.want("-ERR", "SAVE")
-	w.want("+OK", "SET", "a", "2") // who said SAVE has heard it
+	w.want("+OK", "SET", "a", "2") // A failed SAVE does not block writes.
 	w.want("+Background saving started", "BGSAVE")
 	w.saved("err")
 	for _, reply := range []string{"-MISCONF Redis is configured", "-MISCONF"} { // with and without a transaction's first error
@@ -140,7 +140,8 @@ func TestSaveFails(t *testing.T) {
 	w.want("-ERR wrong number of arguments", "SAVE", "NOW")
 }
 
-// TestSaveKilled: what a killed server has written of an RDB file is gone with the next one.
+// TestSaveKilled checks that the partial RDB file of a killed server does not outlast the next
+// save.
 func TestSaveKilled(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 1, Args: []string{"--enable-debug-command", "yes"}})
@@ -171,8 +172,8 @@ func TestSaveKilled(t *testing.T) {
 	}
 }
 
-// TestConfigSetDir: CONFIG SET dir and dbfilename move the RDB file as in Redis; the
-// data stays where it is, also after CONFIG REWRITE and a restart.
+// TestConfigSetDir checks that CONFIG SET dir and dbfilename move the RDB file as in Redis. The
+// data directory does not move, even after CONFIG REWRITE and a restart.
 func TestConfigSetDir(t *testing.T) {
 	w := startTwins(t)
 	w.want("-ERR CONFIG SET failed", "CONFIG", "SET", "dir", "DIR")
@@ -202,7 +203,7 @@ func TestConfigSetDir(t *testing.T) {
 	w.saved("err")
 }
 
-// TestConfigRewriteDir: a node whose dir was moved finds its data after CONFIG REWRITE.
+// TestConfigRewriteDir checks that a node finds its data after a change of dir and CONFIG REWRITE.
 func TestConfigRewriteDir(t *testing.T) {
 	binary, err := harness.Binary()
 	e2e.Must(t, err)
@@ -240,7 +241,7 @@ func TestConfigRewriteDir(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(other, "quorate-data")); err == nil {
 		t.Error("there is a second data directory")
 	}
-	// Back again nothing is left of it.
+	// Changing dir back leaves no trace of the move.
 	e2e.Text(t, addr, "CONFIG", "SET", "dir", home)
 	e2e.Text(t, addr, "CONFIG", "REWRITE")
 	if b, err := os.ReadFile(conf); err != nil || strings.Contains(string(b), home+"/quorate-data") {
@@ -254,8 +255,8 @@ func TestConfigRewriteDir(t *testing.T) {
 	e2e.Must(t, p.Stop(e2e.Timeout))
 }
 
-// TestInfoPersistence: the lines about RDB are those of redis-server, in its order, and
-// count what it counts.
+// TestInfoPersistence checks that the RDB fields of INFO match those of redis-server in name, order
+// and value.
 func TestInfoPersistence(t *testing.T) {
 	w := startTwins(t)
 	lines := func() (all [2][]string) {
@@ -263,7 +264,7 @@ func TestInfoPersistence(t *testing.T) {
 			for line := range strings.Lines(e2e.Text(t, w.nodes[i].Addr(0), "INFO", "persistence")) {
 				if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && (strings.HasPrefix(name, "rdb_") || strings.HasPrefix(name, "current_")) {
 					if name == "rdb_last_save_time" || strings.Contains(name, "cow") || name == "rdb_last_bgsave_time_sec" && value != "-1" {
-						value = "" // of the machine
+						value = "" // This value depends on the machine.
 					}
 					all[i] = append(all[i], name+":"+value)
 				}
@@ -278,7 +279,7 @@ func TestInfoPersistence(t *testing.T) {
 			t.Errorf("%s:\n%s\n\nredis-server has\n%s", when, a, b)
 		}
 	}
-	for _, i := range []int{0} { // the harness has written to it: start afresh
+	for _, i := range []int{0} { // Start afresh, because the harness has written to this node.
 		e2e.Text(t, w.nodes[i].Addr(0), "CONFIG", "SET", "save", "")
 		e2e.Text(t, w.nodes[i].Addr(0), "SAVE")
 		e2e.Text(t, w.nodes[i].Addr(0), "CONFIG", "RESETSTAT")
@@ -300,7 +301,8 @@ func TestInfoPersistence(t *testing.T) {
 	same("after FLUSHDB")
 	w.want("+OK", "CONFIG", "RESETSTAT")
 	same("after CONFIG RESETSTAT")
-	for i, of := range w.nodes { // not compared: the second may end between the two
+	// The replies are not compared, because they may fall into different seconds.
+	for i, of := range w.nodes {
 		at, err := strconv.ParseInt(e2e.Text(t, of.Addr(0), "LASTSAVE"), 10, 64)
 		if age := time.Since(time.Unix(at, 0)); err != nil || age < 0 || age > time.Minute {
 			t.Errorf("%s: LASTSAVE %d, %s ago %v", twinNames[i], at, age, err)
@@ -308,8 +310,8 @@ func TestInfoPersistence(t *testing.T) {
 	}
 }
 
-// TestFlushallSaves: with save points FLUSHALL leaves an RDB file without what it has
-// deleted before it replies, also from scripts and while a BGSAVE runs.
+// TestFlushallSaves checks that with save points, FLUSHALL rewrites the RDB file before it replies,
+// even in a script or during BGSAVE.
 func TestFlushallSaves(t *testing.T) {
 	t.Parallel()
 	w := startTwins(t, "--enable-debug-command", "yes")
@@ -329,8 +331,8 @@ func TestFlushallSaves(t *testing.T) {
 			t.Errorf("%s:\n%s\nredis-server has\n%s", when, got[0], got[1])
 		}
 	}
-	// keys is how many each file has: that the server under test writes what Redis
-	// reads is shown elsewhere.
+	// keys checks the number of keys in each file. Other tests show that Redis can read these
+	// files.
 	keys := func(when string, want int) {
 		t.Helper()
 		for i, dir := range w.dirs {
@@ -384,18 +386,19 @@ func TestFlushallSaves(t *testing.T) {
 	w.want("+OK", "SET", "a", "1")
 	w.each(func(dir string) error { return os.Remove(filepath.Join(dir, "dump.rdb")) })
 	w.each(func(dir string) error { return os.MkdirAll(filepath.Join(dir, "dump.rdb", "x"), 0o700) })
-	w.want("+OK", "FLUSHALL") // all the same
+	w.want("+OK", "FLUSHALL") // It succeeds regardless.
 	counts("FLUSHALL that can't save")
-	w.each(func(dir string) error { return os.RemoveAll(filepath.Join(dir, "dump.rdb")) }) // else redis-server doesn't end
+	// Otherwise redis-server refuses to shut down.
+	w.each(func(dir string) error { return os.RemoveAll(filepath.Join(dir, "dump.rdb")) })
 }
 
-// TestDumpUncompressed: DUMP compresses what redis-server's compresses, by rdbcompression.
+// TestDumpUncompressed checks that DUMP follows rdbcompression as in redis-server.
 func TestDumpUncompressed(t *testing.T) {
 	w := startTwins(t, "--enable-debug-command", "yes", "--enable-protected-configs", "yes")
 	long := strings.Repeat("abcd", 100)
 	w.want("+OK", "SET", "string", long)
 	w.want(":2", "RPUSH", "list", long, "short")
-	w.want(":1", "HSET", "hash", "field", long) // beyond a listpack
+	w.want(":1", "HSET", "hash", "field", long) // too long for a listpack
 	w.want(":1", "HSET", "small", "field", strings.Repeat("x", 60))
 	w.want(":1", "ZADD", "zset", "1", strings.Repeat("x", 60))
 	w.want(":1", "SADD", "set", long)
@@ -424,7 +427,7 @@ func TestDumpUncompressed(t *testing.T) {
 			t.Errorf("%s: %q", key, objects)
 		}
 	}
-	// What a script writes may depend on it, and must be the same when it is replayed.
+	// A script's writes may depend on the output of DUMP, and must be the same on replay.
 	if _, err := w.conns[0].Do("EVAL", "return redis.call('set', KEYS[2], redis.call('dump', KEYS[1]))", "2", "string", "copy"); err != nil {
 		t.Fatal(err)
 	}
@@ -433,8 +436,8 @@ func TestDumpUncompressed(t *testing.T) {
 	}
 }
 
-// TestKeysLoaded: INFO shows how many keys a node had when it began with its own data, and
-// how many more had expired meanwhile.
+// TestKeysLoaded checks that INFO reports how many keys a node loaded from its own data, and how
+// many had expired in the meantime.
 func TestKeysLoaded(t *testing.T) {
 	c := e2e.StartStandalone(t)
 	addr := c.Addr(0)

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestDamagedMemory: a bit flips in the memory of a replica. INFO and the log say that it was found, and the replica has the right
-// value again.
+// TestDamagedMemory flips a bit in a replica's memory. INFO and the log must report the mismatch,
+// and the replica must be repaired.
 func TestDamagedMemory(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 3,

@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// The exercise on replication of a course on Redis: two configuration files in one directory, a primary and its replica.
-// $PRIMARY and $REPLICA are 6379 and 6380 there.
+// This is the replication exercise of the Redis course: a primary and its replica, with both
+// configuration files in one directory. $PRIMARY and $REPLICA stand for the ports 6379 and 6380.
 
 const (
 	coursePrimary = "port $PRIMARY\nrequirepass a_strong_password\nappendonly yes\nappendfilename \"primary.aof\"\n"
 	courseReplica = "port $REPLICA\nreplicaof 127.0.0.1 $PRIMARY\nmasterauth a_strong_password\nrequirepass a_strong_password\n"
 )
 
-// replicaExercise is a shell in the directory of both servers.
+// replicaExercise runs shell commands in the directory of both servers.
 type replicaExercise struct {
 	t    *testing.T
 	dir  string
@@ -51,16 +51,16 @@ func startExercise(t *testing.T) (x replicaExercise, start func(file string) *ha
 	}
 }
 
-// run runs a line of the shell, with the password that the students type behind AUTH, and returns what it prints.
+// run runs a shell command with the course's password, and returns its output.
 func (x replicaExercise) run(line string) string {
 	x.t.Helper()
 	cmd := exec.Command("/bin/bash", "-c", x.fill(line))
 	cmd.Dir, cmd.Env = x.dir, append(os.Environ(), "REDISCLI_AUTH=a_strong_password")
-	out, _ := cmd.CombinedOutput() // what failed is in the output
+	out, _ := cmd.CombinedOutput() // The output includes any error.
 	return strings.TrimSpace(strings.ReplaceAll(string(out), "\r", ""))
 }
 
-// prints waits until a line prints something.
+// prints repeats a shell command until it prints the expected output.
 func (x replicaExercise) prints(line, want string) {
 	x.t.Helper()
 	e2e.Eventually(x.t, line, func() error {
@@ -71,12 +71,13 @@ func (x replicaExercise) prints(line, want string) {
 	})
 }
 
-// TestCourseReplica does rows H1 to H10 as printed.
+// TestCourseReplica runs steps H1 to H10 verbatim.
 func TestCourseReplica(t *testing.T) {
 	t.Parallel()
 	x, start := startExercise(t)
 	primary := start("./primary.conf")
-	x.prints("redis-cli -p $PRIMARY ping", "PONG") // the first of both takes quorate-data
+	// The server that starts first gets the directory quorate-data.
+	x.prints("redis-cli -p $PRIMARY ping", "PONG")
 	replica := start("./replica.conf")
 	field := func(port, name string) string {
 		return "redis-cli -p " + port + " info replication | tr -d '\\r' | grep ^" + name + ":"
@@ -86,7 +87,7 @@ func TestCourseReplica(t *testing.T) {
 	x.prints(`printf 'auth a_strong_password\nget a\n' | env -u REDISCLI_AUTH redis-cli -p $REPLICA`, "OK") // H9
 	x.prints("redis-cli -p $REPLICA config get replicaof", "replicaof\n127.0.0.1 $PRIMARY")
 
-	// H10: MONITOR in the tab of the replica, SET in that of the primary.
+	// H10: run MONITOR on the replica and SET on the primary.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	tab := exec.CommandContext(ctx, "redis-cli", "-p", x.fill("$REPLICA"), "monitor")
@@ -112,7 +113,7 @@ func TestCourseReplica(t *testing.T) {
 	offset := strings.TrimPrefix(x.run(field("$PRIMARY", "master_repl_offset")), "master_repl_offset:")
 	x.prints(field("$REPLICA", "slave_repl_offset"), "slave_repl_offset:"+offset)
 
-	// The primary is gone and comes back; each server finds its own data.
+	// The primary is killed and restarted. Each server finds its own data.
 	e2e.Must(t, primary.Kill())
 	x.prints(field("$REPLICA", "master_link_status"), "master_link_status:down")
 	x.prints("redis-cli -p $REPLICA get foo", "bar")

@@ -18,16 +18,17 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// The rows of a course on Redis about high availability: a primary and a replica, and beside them three Sentinels with the
-// files as they are printed there. Only the ports differ, as tests run beside each other.
+// This is the high availability exercise of the Redis course: a primary, a replica and three
+// Sentinels. The configuration files are verbatim except for the ports, because tests run in
+// parallel.
 
-// exercise is what a student has in front of him.
+// exercise holds the servers of the Sentinel exercise.
 type exercise struct {
 	t         *testing.T
 	primary   *harness.Process // port 6379
 	replica   *harness.Process // port 6380
 	sentinels []*harness.Process
-	ports     map[string]int // as printed -> as they are
+	ports     map[string]int // maps the course's ports to the actual ones
 }
 
 const exercisePassword = "a_strong_password"
@@ -68,7 +69,7 @@ sentinel auth-pass myprimary a_strong_password
 	return e
 }
 
-// start starts the server with a file, which gets the ports of this run.
+// start starts a server with a configuration file, after substituting the actual ports.
 func (e *exercise) start(file, conf string, args ...string) *harness.Process {
 	e.t.Helper()
 	dir := e.t.TempDir()
@@ -83,7 +84,7 @@ func (e *exercise) start(file, conf string, args ...string) *harness.Process {
 
 func (e *exercise) addr(port string) string { return harness.Addr(e.ports[port]) }
 
-// data asks one of the two servers, with the password.
+// data sends an authenticated command to the primary or the replica.
 func (e *exercise) data(port string, args ...string) (wire.Reply, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.ReplyTimeout)
 	defer cancel()
@@ -118,7 +119,7 @@ func fieldsOf(r wire.Reply) map[string]string {
 	return f
 }
 
-// ready waits until a Sentinel says that the master could be replaced.
+// ready waits until a Sentinel reports that a failover is possible.
 func (e *exercise) ready() {
 	e.t.Helper()
 	e2e.Eventually(e.t, "there is a quorum without the master", func() error {
@@ -144,10 +145,10 @@ func (e *exercise) await(sentinel, master string) time.Duration {
 	return time.Since(began)
 }
 
-// configured is the time after which the files have a server count as down.
+// configured is the down-after-milliseconds setting of the configuration files.
 const configured = 5 * time.Second
 
-// TestCourseSentinel: the exercise, with a client that finds the primary through the Sentinels.
+// TestCourseSentinel runs the exercise with a client that finds the primary through the Sentinels.
 func TestCourseSentinel(t *testing.T) {
 	t.Parallel()
 	e := startWithSentinels(t) // H11
@@ -221,7 +222,8 @@ func TestCourseSentinel(t *testing.T) {
 	if refused > 1 {
 		t.Errorf("a client that stays got READONLY %d times", refused)
 	}
-	e.await("5001", "6379") // who hasn't seen it lead won't report that it is gone
+	// A Sentinel reports the failure only if it has seen this server as the primary.
+	e.await("5001", "6379")
 	e.ready()
 	e2e.Must(t, client.Set(ctx, "k", "last", 0).Err())
 	e2e.Must(t, e.primary.Kill())
@@ -235,7 +237,7 @@ func TestCourseSentinel(t *testing.T) {
 		t.Errorf("the client reads %q: %v", got, err)
 	}
 
-	// H15: with one Sentinel of three, nobody decides anything.
+	// H15: one of three Sentinels cannot decide anything.
 	e2e.Must(t, e.sentinels[1].Kill())
 	e2e.Must(t, e.sentinels[2].Kill())
 	if _, err := e2e.Ask(e.addr("5000"), "SENTINEL", "CKQUORUM", "myprimary"); err == nil || !strings.Contains(err.Error(), "NOQUORUM 1 usable Sentinels.") {
@@ -243,7 +245,8 @@ func TestCourseSentinel(t *testing.T) {
 	}
 }
 
-// TestCourseSentinelMinority: H15, with two of three Sentinels gone nobody takes the primary's place.
+// TestCourseSentinelMinority checks that no failover happens while two of three Sentinels are down
+// (H15).
 func TestCourseSentinelMinority(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

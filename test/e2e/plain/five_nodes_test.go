@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestFivePlainNodes has clients at the last two of five nodes, hands the lead to each of these, and kills two of the others:
-// sessions and what waits in them go on.
+// TestFivePlainNodes connects clients to the last two of five nodes, makes each of those the
+// leader, and kills two others. Sessions and their blocked commands survive.
 func TestFivePlainNodes(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Nodes: 5})
@@ -46,7 +46,7 @@ func TestFivePlainNodes(t *testing.T) {
 		same(five, ":1\r\n", "PUBLISH", "news", round)
 		e2e.ExpectReply(t, sub, round+": a message", fmt.Sprintf("*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$%d\r\n%s\r\n", len(round), round))
 		same(five, ":1\r\n", "DEL", "a")
-		// After a change of the leader there may be more than one message that nothing cached is valid.
+		// A leader change may invalidate the whole cache more than once.
 		if r, err := cache.Receive(); err != nil || string(r.Raw) != invalid("a") && string(r.Raw) != ">2\r\n$10\r\ninvalidate\r\n_\r\n" {
 			t.Errorf("%s: what was cached: %q %v", round, r.Raw, err)
 		}
@@ -60,7 +60,8 @@ func TestFivePlainNodes(t *testing.T) {
 				if leader := e2e.LeaderOf(t, c); leader != node {
 					return fmt.Errorf("node %d does", leader)
 				}
-				// The one that was asked makes sure of it for a moment more, and would take the next change back.
+				// The node that received FAILOVER briefly keeps enforcing it, and would undo the
+				// next one.
 				if info, err := e2e.Ask(c.Addr(node), "INFO", "replication"); err != nil || !strings.Contains(string(info.Str), "master_failover_state:no-failover") {
 					return fmt.Errorf("the failover goes on: %v", err)
 				}

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestMinReplicas: writes are refused while fewer other replicas answer than
-// min-replicas-to-write wants, and only then.
+// TestMinReplicas checks that writes are refused exactly while fewer replicas respond than
+// min-replicas-to-write requires.
 func TestMinReplicas(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartCluster(t)
@@ -36,7 +36,7 @@ func TestMinReplicas(t *testing.T) {
 	if r, err := e2e.AskWithRetry(addr, "GET", key); err != nil || string(r.Str) != "v" {
 		t.Errorf("GET: %s %v", r.Raw, err)
 	}
-	// A script that only reads may run, unless it says that it could write.
+	// A read-only script may run, unless its flags allow writes.
 	for script, want := range map[string]string{
 		"return redis.call('get',KEYS[1])":                        "v",
 		"#!lua flags=no-writes\nreturn redis.call('get',KEYS[1])": "v",

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestPlainNodes uses three plain nodes as one server: what a client of one does those of the others see at once,
-// and nobody is redirected.
+// TestPlainNodes checks that three nodes in plain mode act as one server. Writes are immediately
+// visible on all nodes, and no client is redirected.
 func TestPlainNodes(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)
@@ -45,7 +45,7 @@ func TestPlainNodes(t *testing.T) {
 	})
 	for i, conn := range conns {
 		other := conns[(i+1)%len(conns)]
-		// Keys of several slots together, and another database.
+		// Commands on keys of several slots, and in another database.
 		same("MSET", e2e.Do(t, conn, "MSET", "a", fmt.Sprint(i), "b", "2", "c", "3"), "+OK\r\n")
 		same("MGET", e2e.Do(t, other, "MGET", "a", "c"), fmt.Sprintf("*2\r\n$1\r\n%d\r\n$1\r\n3\r\n", i))
 		e2e.Do(t, conn, "SELECT", "3")
@@ -94,7 +94,7 @@ func TestPlainNodes(t *testing.T) {
 		}
 		sub.Close()
 	}
-	// Keys that clients track are invalidated, whoever changes them.
+	// Tracked keys are invalidated by writes through any node.
 	for i, conn := range conns {
 		e2e.Do(t, conn, "HELLO", "3")
 		e2e.Do(t, conn, "CLIENT", "TRACKING", "ON")
@@ -106,7 +106,7 @@ func TestPlainNodes(t *testing.T) {
 	}
 }
 
-// TestPlainNodesClients has commands about clients and subscriptions see those of all nodes.
+// TestPlainNodesClients checks that commands about clients and subscriptions cover all nodes.
 func TestPlainNodesClients(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -137,7 +137,7 @@ func TestPlainNodesClients(t *testing.T) {
 		}
 	}
 
-	// Subscribers of two nodes count and get the message, by channel and by pattern.
+	// Channel and pattern subscribers on two nodes are counted and receive the message.
 	subs := e2e.DialAll(t, c)
 	for i, what := range [][]string{{"SUBSCRIBE", "news"}, {"PSUBSCRIBE", "n*"}, {"SSUBSCRIBE", "shard"}} {
 		_, err := subs[i].Do(what...)
@@ -168,7 +168,7 @@ func TestPlainNodesClients(t *testing.T) {
 		}
 	}
 
-	// A client that waits at one node is found at another.
+	// A client that is blocked on one node is visible from another.
 	for i, conn := range conns {
 		other := conns[(i+1)%len(conns)]
 		id := fmt.Sprint(number(e2e.Do(t, conn, "CLIENT", "ID")))
@@ -214,8 +214,8 @@ func TestPlainNodesClients(t *testing.T) {
 	}
 }
 
-// TestPlainNodesLarge has clients of all nodes read more than a message between nodes may have, and use a connection each for
-// more commands at a time than one link runs.
+// TestPlainNodesLarge reads replies that exceed the size limit of a peer message, and pipelines
+// more commands than one peer link runs at a time. It does so through every node.
 func TestPlainNodesLarge(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -250,7 +250,7 @@ func TestPlainNodesLarge(t *testing.T) {
 	}
 }
 
-// adopting is a kind whose first node has the directory of another one.
+// adopting is a harness.Kind whose first node uses an existing data directory.
 type adopting struct {
 	harness.Quorate
 	dir string
@@ -264,8 +264,8 @@ func (a adopting) Args(addrs []string, i int, dir string) []string {
 	return args
 }
 
-// TestPlainNodesAdopt starts a node alone, gives it data, and starts it again as the first of three. It serves at once, and
-// the others get the data while a client goes on writing.
+// TestPlainNodesAdopt restarts a standalone node with data as the first of three. It serves
+// immediately, and the others sync while a client keeps writing.
 func TestPlainNodesAdopt(t *testing.T) {
 	t.Parallel()
 	alone := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1})
@@ -290,15 +290,16 @@ func TestPlainNodesAdopt(t *testing.T) {
 		}
 		return nil
 	})
-	// Now the first may go.
+	// The first node is no longer needed.
 	e2e.Must(t, c.Terminate(0))
 	if r := e2e.Do(t, conns[1], "GET", "new"); string(r.Raw) != "$2\r\n50\r\n" {
 		t.Errorf("after the first node has gone: %q", r.Raw)
 	}
 }
 
-// TestPlainNodesSurvive ends the node that leads while clients of all nodes count. Connections to the others stay, the
-// command under way gets an honest answer, and no acknowledged one is lost.
+// TestPlainNodesSurvive stops the leader while clients of all nodes increment counters. Connections
+// to the other nodes stay open, commands in flight get accurate replies, and no acknowledged write
+// is lost.
 func TestPlainNodesSurvive(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)

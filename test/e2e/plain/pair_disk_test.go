@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestPrimaryLosesItsDisk: the configuration of the first primary names nobody to follow. When it comes back without its disk it follows
-// the others, and a write that it acknowledges is one of theirs.
+// TestPrimaryLosesItsDisk restarts the original primary, whose configuration has no replicaof, with
+// an empty disk. It must rejoin the others, and acknowledge only writes that they also have.
 func TestPrimaryLosesItsDisk(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewNetwork(t, 3)

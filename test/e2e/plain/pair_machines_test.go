@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestPairOnMachines has a primary, its replica and a Sentinel on three machines find each other by TLS and with a password, by the
-// directives that Redis has for it. Then the primary's machine fails.
+// TestPairOnMachines connects a primary, a replica and a Sentinel on three machines, using Redis's
+// directives for TLS and passwords. The primary's machine then fails.
 func TestPairOnMachines(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewNetwork(t, 3)
@@ -35,7 +35,7 @@ func TestPairOnMachines(t *testing.T) {
 		e2e.Must(t, p.Start())
 		return p
 	}
-	// The port without TLS is for this test.
+	// Only the test itself uses the port without TLS.
 	data := "port 6379\ntls-port 6390\nrequirepass " + e2e.NetworkPassword + "\nmasterauth " + e2e.NetworkPassword + "\n"
 	primary := start(0, data)
 	e2e.Eventually(t, "the primary serves", func() error { return e2e.ErrorOf(m.Ask(0, "SET", "k", "v")) })
@@ -71,7 +71,7 @@ func TestPairOnMachines(t *testing.T) {
 		})
 	}
 	master(m.Hosts[0])
-	// Who listens between the machines sees no data: the ports for nodes speak TLS only.
+	// The peer ports accept only TLS, so no data crosses the network in plain text.
 	if _, err := wire.Once(t.Context(), m.Hosts[0]+":16379", e2e.ReplyTimeout, "PING"); err == nil {
 		t.Error("the port for nodes answers without TLS")
 	}

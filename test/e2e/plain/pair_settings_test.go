@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestReplicaHasUsersAndLimits: the users and the limit of memory that a server had while it was alone hold when its replica leads.
+// TestReplicaHasUsersAndLimits checks that the users and memory limit of a formerly standalone
+// server still apply after its replica takes over.
 func TestReplicaHasUsersAndLimits(t *testing.T) {
 	t.Parallel()
 	ports, err := harness.FreePorts(2, 10000)

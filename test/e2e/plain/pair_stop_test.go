@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestPairStopped: the replica of a primary that was stopped takes over by REPLICAOF NO ONE, and the former primary is its replica
-// when it is back. After a crash that needs FORCE.
+// TestPairStopped checks that REPLICAOF NO ONE promotes the replica of a stopped primary, which
+// later returns as its replica. After a crash, promotion requires FORCE.
 func TestPairStopped(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
@@ -44,8 +44,8 @@ func TestPairStopped(t *testing.T) {
 	}
 }
 
-// TestJoinKilled kills the one or the other server while a replica joins its primary. Nobody loses what is his before the replica has
-// the primary's data, and REPLICAOF can be sent again.
+// TestJoinKilled kills either server while a replica joins its primary. Neither loses its own data
+// before the replica has synced, and REPLICAOF can be repeated.
 func TestJoinKilled(t *testing.T) {
 	t.Parallel()
 	for round := range e2e.Scaled(24, 2) {
@@ -73,7 +73,7 @@ func TestJoinKilled(t *testing.T) {
 				defer close(sent)
 				_, _ = e2e.Ask(replica, "REPLICAOF", host, port)
 			}()
-			time.Sleep(delay) // a step of joining, whichever it is
+			time.Sleep(delay) // Interrupt an arbitrary step of the join.
 			e2e.Must(t, c.Kill(side))
 			<-sent
 			e2e.Must(t, c.Restart(side))

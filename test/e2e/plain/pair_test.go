@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// steadyWriters write to a server through connections that are never made anew, and keep count of what was acknowledged.
+// steadyWriters write to a server without ever reconnecting, and count the acknowledged writes.
 type steadyWriters struct {
 	name  string
 	stop  atomic.Bool
 	wg    sync.WaitGroup
-	acked [3]atomic.Int64 // by writer, how many
-	errs  [3]error        // why a writer has ended early
+	acked [3]atomic.Int64 // the count for each writer
+	errs  [3]error        // the error that stopped each writer
 }
 
 func writeSteadily(t *testing.T, name, addr string) *steadyWriters {
@@ -42,7 +42,7 @@ func writeSteadily(t *testing.T, name, addr string) *steadyWriters {
 					w.errs[i] = fmt.Errorf("write %d of writer %d: %q %v", n, i, r.Raw, err)
 					return
 				}
-				if out != e2e.Acked { // on a busy machine a leader can lose its place: once more
+				if out != e2e.Acked { // Retry, because leaders can change on a busy machine.
 					n--
 					continue
 				}
@@ -56,7 +56,7 @@ func writeSteadily(t *testing.T, name, addr string) *steadyWriters {
 
 func (w *steadyWriters) key(i int, n int64) string { return fmt.Sprintf("%s:%d:%d", w.name, i, n) }
 
-// end stops the writers, and returns an error if one of them has met one.
+// end stops the writers and returns their errors.
 func (w *steadyWriters) end() error {
 	w.stop.Store(true)
 	w.wg.Wait()
@@ -90,7 +90,8 @@ func (w *steadyWriters) check(addr string) error {
 	return nil
 }
 
-// awaitVoters waits until so many nodes vote in the group of data, and the nodes know that nothing is missing.
+// awaitVoters waits until the shard has the given number of voters and the nodes report it as
+// complete.
 func awaitVoters(t *testing.T, voters int, addrs ...string) {
 	t.Helper()
 	e2e.Eventually(t, fmt.Sprintf("%d voters", voters), func() error {
@@ -107,14 +108,15 @@ func awaitVoters(t *testing.T, voters int, addrs ...string) {
 	})
 }
 
-// TestPair: a server alone takes in a replica and then a third node while clients write, and none of them notices. Leadership
-// moves by REPLICAOF NO ONE, and each node can be killed.
+// TestPair adds a replica and then a third node to a standalone server, without disturbing its
+// writers. REPLICAOF NO ONE moves the leadership, and any node can be killed.
 func TestPair(t *testing.T) {
 	t.Parallel()
 	base, err := harness.PagesBase(3)
 	e2e.Must(t, err)
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, PortBase: base,
-		Args: append([]string{"--replica-read-only", "no"}, harness.PagesArg...)}) // as clients write through any node
+		// Clients write through any node.
+		Args: append([]string{"--replica-read-only", "no"}, harness.PagesArg...)})
 	first, second, third := c.Addr(0), c.Addr(1), c.Addr(2)
 	e2e.Text(t, first, "SET", "before", "1")
 	e2e.Text(t, second, "SET", "own", "1")
@@ -143,7 +145,7 @@ func TestPair(t *testing.T) {
 	e2e.Must(t, c.Restart(1))
 	awaitVoters(t, 1, first, second)
 
-	// By way of the replica, as of the primary.
+	// A node can join through the replica as well as through the primary.
 	e2e.ReplicaOf(t, third, second)
 	awaitVoters(t, 3, first, second, third)
 	if err := writers.end(); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestPlainNodesReload has a node that doesn't lead load its RDB file: the data of all nodes is that of the file then. A
-// damaged one changes nothing.
+// TestPlainNodesReload checks that reloading the RDB file of a follower replaces the data on all
+// nodes, and that a damaged file changes nothing.
 func TestPlainNodesReload(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestReplicaWithoutAccess: a server whose file has it follow another one, with a wrong masterauth, takes no writes of its own. It goes
-// on trying, and follows once the password is right.
+// TestReplicaWithoutAccess checks that a configured replica with a wrong masterauth accepts no
+// writes. It keeps retrying, and syncs once the password is correct.
 func TestReplicaWithoutAccess(t *testing.T) {
 	t.Parallel()
 	free, err := harness.FreePorts(2, 0)

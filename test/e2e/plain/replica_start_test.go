@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestReplicaTakesNothingBeforeItFollows starts servers whose primary is away, silent, or wants another password. They never take a
-// write: it would be lost when the primary is back.
+// TestReplicaTakesNothingBeforeItFollows starts replicas whose primary is down, is unresponsive or
+// requires another password. They must never accept a write, which would be lost when the primary
+// returns.
 func TestReplicaTakesNothingBeforeItFollows(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")

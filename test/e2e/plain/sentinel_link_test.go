@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestSentinelBrokenConnection: a Sentinel says at once that it has no connection with a master whose process has ended. node-redis asks
-// when its own connection has ended. If it gets a master then, it tries that address for ever, and its commands wait.
+// TestSentinelBrokenConnection checks that a Sentinel immediately reports a primary as disconnected
+// when its process exits. node-redis queries the Sentinel when its own connection breaks. If it is
+// given that primary, it retries the address forever while its commands wait.
 func TestSentinelBrokenConnection(t *testing.T) {
 	t.Parallel()
 	ports, err := harness.FreePorts(2, 0)
@@ -26,7 +27,8 @@ func TestSentinelBrokenConnection(t *testing.T) {
 	flags := func(want string) func() error {
 		return func() error {
 			r, err := e2e.Ask(harness.Addr(ports[1]), "SENTINEL", "MASTER", "main")
-			if f := fieldsOf(r); err == nil && (f["flags"] != want || f["runid"] == "") { // without an ID it is only the file that names it
+			// Without a run ID, the Sentinel knows the primary only from its configuration.
+			if f := fieldsOf(r); err == nil && (f["flags"] != want || f["runid"] == "") {
 				err = fmt.Errorf("%v", f)
 			}
 			return err

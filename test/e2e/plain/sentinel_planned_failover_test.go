@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// TestPlannedFailoverWritesOnce: clients close their connections when a Sentinel names another master, and repeat there what they have no
-// answer to. Each value is there once.
+// TestPlannedFailoverWritesOnce checks that a planned failover duplicates no write. The clients
+// disconnect when a Sentinel announces a new primary, and resend their unanswered commands to it.
 func TestPlannedFailoverWritesOnce(t *testing.T) {
 	t.Parallel()
 	c := startAsSentinels(t)
@@ -58,7 +58,7 @@ func TestPlannedFailoverWritesOnce(t *testing.T) {
 		})
 	}
 	for range 3 {
-		time.Sleep(time.Second) // with writes, and until all nodes know that somebody listens
+		time.Sleep(time.Second) // Let writes run until all nodes know about the subscriber.
 		old := int(master.Load())
 		if r := e2e.Reply(t, c.Addr((old+1)%3), "SENTINEL", "FAILOVER", "mymaster"); string(r.Raw) != "+OK\r\n" {
 			t.Fatalf("FAILOVER: %q", r.Raw)

@@ -8,10 +8,10 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestSentinelRemove takes Sentinels and a replica away for good, as one does with Redis, down to a primary alone. It serves all
-// the time, and what comes back belongs to it again.
+// TestSentinelRemove permanently removes the Sentinels and the replica, using the same steps as for
+// Redis. The primary remains available, and processes that return rejoin it.
 func TestSentinelRemove(t *testing.T) {
-	e2e.LongOnly(t) // node.TestDismiss is the short one
+	e2e.LongOnly(t) // TestDismiss in package node is the short version.
 	t.Parallel()
 	e := startWithSentinels(t)
 	knows := func(sentinel string, replicas, others int) {
@@ -48,7 +48,7 @@ func TestSentinelRemove(t *testing.T) {
 	knows("5001", 1, 1)
 	complete(3)
 
-	// Of those that are gone only RESET knows that they don't come back.
+	// Only RESET declares that stopped processes will not return.
 	e2e.Must(t, e.sentinels[1].Kill())
 	e2e.Must(t, e.replica.Kill())
 	e2e.Eventually(t, "both count as down", func() error {
@@ -62,7 +62,7 @@ func TestSentinelRemove(t *testing.T) {
 		}
 		return err
 	})
-	e2e.Must(t, e.replica.Start()) // or two of the four that vote are away
+	e2e.Must(t, e.replica.Start()) // Otherwise two of four voters would be down.
 	complete(3)
 	says("5002", ":1\r\n", "SENTINEL", "RESET", "my*")
 	knows("5002", 1, 0)

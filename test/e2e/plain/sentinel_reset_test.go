@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestSentinelReset: RESET is answered when the replica that has just died is forgotten, and the next process may end at once.
+// TestSentinelReset checks that RESET replies only after a dead replica has been removed, so that
+// another process may fail immediately afterwards.
 func TestSentinelReset(t *testing.T) {
 	t.Parallel()
 	free, err := harness.FreePorts(3, 0)

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// startAsSentinels starts three plain nodes whose pages have ports.
+// startAsSentinels starts three nodes in plain mode with their HTTP ports enabled.
 func startAsSentinels(t *testing.T) *harness.Cluster {
 	t.Helper()
 	base, err := harness.PagesBase(3)
@@ -64,7 +64,8 @@ func event(t *testing.T, conn *wire.Conn, channel, about string) string {
 	}
 }
 
-// TestSentinelFailover: subscribers on any node hear of a new leader, of a node that dies, and of its return.
+// TestSentinelFailover checks that subscribers on any node receive events for a new leader, a
+// failed node and its return.
 func TestSentinelFailover(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -81,7 +82,7 @@ func TestSentinelFailover(t *testing.T) {
 	old := masterAt(t, c, 0)
 	ears := []*wire.Conn{listen(0), listen(1), listen(2)}
 
-	// On demand, asked of a node that doesn't lead. The old one stays a follower.
+	// Request a failover through a follower. The old leader remains a follower.
 	if r := e2e.Reply(t, c.Addr((old+1)%3), "SENTINEL", "FAILOVER", "mymaster"); string(r.Raw) != "+OK\r\n" {
 		t.Errorf("FAILOVER: %q", r.Raw)
 	}
@@ -106,7 +107,7 @@ func TestSentinelFailover(t *testing.T) {
 		}
 	}
 
-	// By death.
+	// Cause a failover by killing the leader.
 	e2e.Must(t, c.Kill(next))
 	witness := (next + 1) % 3
 	if text, want := event(t, ears[witness], "+odown", "master"), "master mymaster "+place(next)+" #quorum 2/2"; text != want {
@@ -135,7 +136,7 @@ func TestSentinelFailover(t *testing.T) {
 		t.Errorf("-sdown %s, want %s", text, replica)
 	}
 
-	// A node that the majority doesn't hear names nobody.
+	// A node that is cut off from the majority reports no primary.
 	for i := range 3 {
 		if i != witness {
 			e2e.Must(t, c.Kill(i))
@@ -156,7 +157,8 @@ func TestSentinelFailover(t *testing.T) {
 	}
 }
 
-// realSentinel starts a redis-server with two replicas and two Sentinels, and returns the address of one of these.
+// realSentinel starts a redis-server with two replicas and two Sentinels, and returns the address
+// of one Sentinel.
 func realSentinel(t *testing.T) string {
 	t.Helper()
 	program := e2e.Tool(t, "redis-server")
@@ -195,7 +197,7 @@ func realSentinel(t *testing.T) string {
 	return addr
 }
 
-// form describes a reply without what is particular to a server: values of fields, numbers and addresses.
+// form describes the structure of a reply, without field values, numbers and addresses.
 func form(r wire.Reply) string {
 	switch {
 	case r.Null, r.IsError(), r.Kind == '+':
@@ -221,7 +223,8 @@ func form(r wire.Reply) string {
 	return b.String()
 }
 
-// TestSentinelForms compares the forms of replies with those of a real Sentinel, in both protocols.
+// TestSentinelForms compares the structure of replies with those of Redis Sentinel, in RESP2 and
+// RESP3.
 func TestSentinelForms(t *testing.T) {
 	t.Parallel()
 	real := realSentinel(t)
@@ -253,7 +256,7 @@ func TestSentinelForms(t *testing.T) {
 				t.Errorf("%s in RESP%s:\n got %s\nwant %s", command, proto, form(got), form(want))
 			}
 		}
-		// They have another number of Sentinels.
+		// The two deployments have different numbers of Sentinels.
 		want, err := theirs.Do("SENTINEL", "SENTINELS", "mymaster")
 		e2e.Must(t, err)
 		got, err := ours.Do("SENTINEL", "SENTINELS", "mymaster")
@@ -264,7 +267,7 @@ func TestSentinelForms(t *testing.T) {
 	}
 }
 
-// TestSentinelNamed: with names in the configuration others are unknown.
+// TestSentinelNamed checks that if the configuration names masters, all other names are unknown.
 func TestSentinelNamed(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -285,8 +288,8 @@ func TestSentinelNamed(t *testing.T) {
 	}
 }
 
-// TestRealSentinelsAroundNodes: Sentinels that were left in place and watch the nodes change nothing, not even when
-// they are asked to fail over.
+// TestRealSentinelsAroundNodes checks that leftover Redis Sentinels that monitor the nodes change
+// nothing, even when asked to fail over.
 func TestRealSentinelsAroundNodes(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -317,7 +320,7 @@ func TestRealSentinelsAroundNodes(t *testing.T) {
 	if _, err := e2e.Ask(sentinel, "SENTINEL", "FAILOVER", "mymaster"); err == nil || !strings.Contains(err.Error(), "NOGOODSLAVE") {
 		t.Errorf("the Sentinel's failover: %v", err)
 	}
-	// What it would send if it knew of replicas.
+	// Send the commands that the Sentinel would send if it knew of replicas.
 	for i := range c.Len() {
 		conn, err := wire.Dial(context.Background(), c.Addr(i), e2e.ReplyTimeout)
 		e2e.Must(t, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// invalid is the message to a client about keys that it must not use any more.
+// invalid builds a client-side caching invalidation message.
 func invalid(keys ...string) string {
 	s := fmt.Sprintf(">2\r\n$10\r\ninvalidate\r\n*%d\r\n", len(keys))
 	for _, k := range keys {
@@ -22,7 +22,8 @@ func invalid(keys ...string) string {
 	return s
 }
 
-// TestPlainNodesTracking has clients of nodes that don't lead cache keys: each message comes where redis-server sends it.
+// TestPlainNodesTracking checks that clients of followers receive invalidations at the same points
+// as with redis-server.
 func TestPlainNodesTracking(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)
@@ -30,7 +31,7 @@ func TestPlainNodesTracking(t *testing.T) {
 	tracksAsOne(t, c, (leader+1)%c.Len(), (leader+2)%c.Len())
 }
 
-// TestReplicaTracking: so it is on servers that have become one while they ran.
+// TestReplicaTracking is like TestPlainNodesTracking, for servers that were joined at runtime.
 func TestReplicaTracking(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Args: []string{"--replica-read-only", "no"}})
@@ -41,7 +42,7 @@ func TestReplicaTracking(t *testing.T) {
 	tracksAsOne(t, c, 1, 2)
 }
 
-// tracksAsOne has clients of the node at cache keys; next is another one that doesn't lead.
+// tracksAsOne tests client tracking on the node with index at. next is another follower.
 func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 	t.Helper()
 	conn, other := e2e.DialNode(t, c, at), e2e.DialNode(t, c, at)
@@ -53,7 +54,8 @@ func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 	}
 	e2e.Do(t, conn, "HELLO", "3")
 
-	// One's own change comes behind its reply, and not at all with NOLOOP; a script's read counts.
+	// The invalidation for a client's own write follows the reply, and NOLOOP suppresses it. Keys
+	// that a script reads are tracked.
 	same(conn, "+OK\r\n", "CLIENT", "TRACKING", "ON")
 	same(conn, "+OK\r\n", "SET", "a", "1")
 	same(conn, "$1\r\n1\r\n", "GET", "a")
@@ -68,7 +70,7 @@ func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 	same(conn, ":2\r\n", "INCR", "a")
 	same(conn, "+PONG\r\n", "PING")
 
-	// A blocked command has its reply before what it has changed, as it would at the leader.
+	// The reply to a blocked command precedes its invalidations, as on the leader.
 	same(other, ":1\r\n", "RPUSH", "to", "x")
 	same(conn, "+OK\r\n", "CLIENT", "TRACKING", "OFF")
 	same(conn, "+OK\r\n", "CLIENT", "TRACKING", "ON")
@@ -85,7 +87,7 @@ func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 	e2e.ExpectReply(t, conn, "BLMOVE", "$1\r\ny\r\n")
 	e2e.ExpectReply(t, conn, "its change", invalid("to"))
 
-	// Prefixes, and a client of another node that is notified instead.
+	// Test prefixes, and redirection to a client of another node.
 	far := e2e.DialNode(t, c, next)
 	e2e.Do(t, far, "HELLO", "3")
 	id, _ := e2e.Do(t, far, "CLIENT", "ID").Int()
@@ -98,7 +100,7 @@ func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 		e2e.Do(t, other, "SET", "p:1", "y")
 		if r := e2e.Do(t, conn, "CLIENT", "TRACKINGINFO"); !strings.Contains(string(r.Raw), "broken_redirect") {
 			if strings.HasPrefix(string(r.Raw), ">") {
-				return nil // the message that says so
+				return nil // The push message reports the broken redirect.
 			}
 			return fmt.Errorf("%q", r.Raw)
 		}
@@ -106,8 +108,8 @@ func tracksAsOne(t *testing.T, c *harness.Cluster, at, next int) {
 	})
 }
 
-// TestPlainNodesSessions has one connection at each node in the middle of everything that a session can be in, and ends
-// or stops the node that leads.
+// TestPlainNodesSessions puts connections to each node into every session state, and then kills or
+// stops the leader.
 func TestPlainNodesSessions(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)
@@ -148,7 +150,8 @@ func TestPlainNodesSessions(t *testing.T) {
 		ran := int64(0)
 		for i, cl := range clients {
 			where := fmt.Sprintf("%s, node %d", end.name, i)
-			// What was sent to the leader, or waited there, when it went may have an unknown outcome.
+			// Commands that were in flight or blocked on the old leader may have an unknown
+			// outcome.
 			if r, err := cl.tx.Do("EXEC"); err != nil || !strings.HasPrefix(string(r.Raw), "*1\r\n:") && !e2e.Uncertain(r) {
 				t.Errorf("%s: EXEC: %q %v", where, r.Raw, err)
 			}
@@ -197,7 +200,8 @@ func TestPlainNodesSessions(t *testing.T) {
 	}
 }
 
-// TestPlainNodesFollowAndStop: what one command has changed about whom the servers follow, the next one at the same node knows.
+// TestPlainNodesFollowAndStop checks that a change of the replication source is visible to the next
+// command on the same node.
 func TestPlainNodesFollowAndStop(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)
@@ -214,8 +218,9 @@ func TestPlainNodesFollowAndStop(t *testing.T) {
 	}
 }
 
-// TestPlainNodesHandedOver: an element that somebody waited for, and gave to another one who waited, is found where it has ended by who
-// pushed it, also at a node that doesn't lead. Other writes make the entry behind the push take a moment.
+// TestPlainNodesHandedOver pushes an element that one blocked client passes on to another. The
+// pusher must find it at its final destination, even through a follower. Concurrent writes delay
+// the log entry that follows the push.
 func TestPlainNodesHandedOver(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartPlainNodes(t)

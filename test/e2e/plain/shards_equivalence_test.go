@@ -17,12 +17,14 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Clients of a server with several shards can't tell it from one with a single shard, nor that from redis-server. This test has the
-// same conversations with all three, while slots change their shard, and compares what they answer byte by byte.
+// Clients must not be able to distinguish several shards from one shard, or one shard from
+// redis-server. These tests run the same conversations on all three while slots migrate, and
+// compare the replies byte for byte.
 
-// conversations have a line for each step: who speaks, and what. "a: X ; Y" sends commands in one piece and reads the replies, "a&" doesn't
-// read yet, "a=" reads one reply or message. With "~" behind the name the order of an array's elements doesn't matter. A word with
-// spaces stands in "". Keys of one command have one tag.
+// conversations have one step per line, with a client and its commands. "a: X ; Y" sends a pipeline
+// and reads the replies, "a&" sends without reading, and "a=" reads one reply or message. A "~"
+// after the name ignores the order of array elements. Arguments with spaces are quoted. The keys of
+// one command share a hash tag.
 var conversations = map[string]string{
 	"all keys": `
 a: MSET {x}1 1 {x}2 2 ; SET y 3 ; SET z 4 ; SELECT 3 ; SET w 5 ; DBSIZE ; SELECT 0 ; DBSIZE
@@ -104,7 +106,7 @@ a: CLIENT TRACKING ON BCAST PREFIX c PREFIX d ; CLIENT TRACKING OFF`,
 // hidden are the parts of a reply that differ from server to server.
 var hidden = []string{"HELLO"}
 
-// forgetAll is what clients hear that cache keys when slots change their shard.
+// forgetAll is the invalidation that tracking clients receive when slots migrate.
 const forgetAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n"
 
 // speaker is one server in a conversation.
@@ -124,7 +126,7 @@ func (s *speaker) conn(t *testing.T, who byte) *wire.Conn {
 	return s.conns[who]
 }
 
-// line has one line of a conversation and returns the replies.
+// line runs one line of a conversation and returns the replies.
 func (s *speaker) line(t *testing.T, line string) (replies []string) {
 	t.Helper()
 	if line[1] == '?' {
@@ -159,7 +161,8 @@ func (s *speaker) line(t *testing.T, line string) (replies []string) {
 	return replies
 }
 
-// after reads what comes although replies were turned off: up to the reply of a last command.
+// after reads everything that arrives while replies are turned off, up to the reply to a final
+// command.
 func (s *speaker) after(t *testing.T, conn *wire.Conn, _ []string) (replies []string) {
 	t.Helper()
 	conn.Send("ECHO", "end")
@@ -202,7 +205,7 @@ func words(t *testing.T, command string) (all []string) {
 	return all
 }
 
-// TestShardsAlike has all conversations again and again, while the number of shards changes.
+// TestShardsAlike repeats all conversations while the number of shards changes.
 func TestShardsAlike(t *testing.T) {
 	t.Parallel()
 	e2e.Tool(t, "redis-server")
@@ -222,7 +225,8 @@ func TestShardsAlike(t *testing.T) {
 		for _, name := range names {
 			for try := 1; ; try++ {
 				differences, uncertain := compareConversation(t, conversations[name], sharded, plain, redis)
-				if len(differences) > 0 && uncertain && try < 10 { // a busy machine has elections: then that reply is right
+				// Such a reply is correct after an election, which can happen on a busy machine.
+				if len(differences) > 0 && uncertain && try < 10 {
 					continue
 				}
 				for _, d := range differences {
@@ -234,7 +238,7 @@ func TestShardsAlike(t *testing.T) {
 	}
 }
 
-// keepMoving has slots change their shard until stop is called, and in between the server has one again.
+// keepMoving sets random shard counts, including one, until stop is called.
 func keepMoving(t *testing.T, c *harness.Cluster) (stop func()) {
 	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -242,12 +246,13 @@ func keepMoving(t *testing.T, c *harness.Cluster) (stop func()) {
 	var wait sync.WaitGroup
 	changes := 0
 	wait.Go(func() {
-		for late := time.Now().Add(e2e.Timeout); ctx.Err() == nil || changes < 2 && time.Now().Before(late); { // the test may be over soon
+		// Make at least two changes, even if the test finishes quickly.
+		for late := time.Now().Add(e2e.Timeout); ctx.Err() == nil || changes < 2 && time.Now().Before(late); {
 			count := random.IntN(5) + 1
 			if r, err := e2e.Ask(c.Addr(random.IntN(c.Len())), "CLUSTER", "MIGRATION", "SHARDS", fmt.Sprint(count)); err == nil && !r.IsError() {
 				changes++
 			} else {
-				time.Sleep(10 * time.Millisecond) // slots move
+				time.Sleep(10 * time.Millisecond) // Slots are still migrating.
 			}
 		}
 	})
@@ -261,8 +266,9 @@ func keepMoving(t *testing.T, c *harness.Cluster) (stop func()) {
 	}
 }
 
-// compareConversation has one conversation with all three servers. Where a plain server differs from redis-server, its manual says so, and the
-// sharded one differs likewise. It returns the differences, and whether they may come from changes of leaders and shards.
+// compareConversation runs one conversation on all three servers. If one shard has a documented
+// difference from redis-server, several shards must differ in the same way. It returns the
+// differences, and whether leader or shard changes could explain them.
 func compareConversation(t *testing.T, text string, sharded, plain, redis *harness.Cluster) (differences []string, uncertain bool) {
 	t.Helper()
 	servers := []*speaker{{name: "sharded", addrs: sharded.Addrs()}, {name: "plain", addrs: plain.Addrs()}, {name: "redis-server", addrs: redis.Addrs()}}
@@ -281,7 +287,7 @@ func compareConversation(t *testing.T, text string, sharded, plain, redis *harne
 			replies[i] = s.line(t, line)
 		}
 		for i := range replies[0] {
-			// EXEC behind WATCH may be null, too, when slots have moved in between.
+			// EXEC after WATCH may also return null if slots have migrated in between.
 			uncertain = uncertain || strings.Contains(replies[0][i], "-UNCERTAIN") || replies[0][i] == "*-1\r\n" && strings.Contains(line, "EXEC")
 			if i >= len(replies[1]) || replies[0][i] != replies[1][i] {
 				differences = append(differences, fmt.Sprintf("%s\nreply %d: %.300q\nplain:   %.300q\nredis:   %.300q", line, i, replies[0][i], at(replies[1], i), at(replies[2], i)))

@@ -21,8 +21,9 @@ import (
 
 var shardsCurve = flag.String("e2e.shards-curve", "bin/shards.svg", "where TestShardsGrowUnderLoad draws how its transactions went in a long run, from the top of the repository")
 
-// TestShardsGrowUnderLoad: three nodes in plain mode divide their keys among four groups, and have them in one again, while redis-benchmark and
-// clients with transactions over any keys go on. Nobody sees an error, and no transaction is lost, done by half or done twice.
+// TestShardsGrowUnderLoad splits a three-node server into four shards and merges them again, under
+// load from redis-benchmark and cross-shard transactions. No client sees an error, and no
+// transaction is lost, partial or duplicated.
 func TestShardsGrowUnderLoad(t *testing.T) {
 	bench := e2e.Tool(t, "redis-benchmark")
 	if *e2e.LongRuns {
@@ -74,7 +75,7 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 	}{{0, "one group"}, {4, "four groups get their keys"}, {0, "four groups"}, {1, "one group gets all keys back"}, {0, "one group again"}} {
 		l.BeginStep(s.name)
 		if s.groups == 0 {
-			time.Sleep(calm) // what the clients see without a change, for comparison
+			time.Sleep(calm) // Record a baseline.
 			continue
 		}
 		e2e.Must(t, c.Divide(t.Context(), s.groups))
@@ -112,7 +113,7 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 	}
 }
 
-// transfers moves one from one key to another again and again, and notes how that goes.
+// transfers repeatedly moves one unit between random keys, and records the results in the chart.
 func transfers(ctx context.Context, addr string, keys int, l *e2e.Chart) {
 	conn, err := wire.Dial(ctx, addr, e2e.Timeout)
 	if err != nil {
@@ -135,6 +136,6 @@ func transfers(ctx context.Context, addr string, keys int, l *e2e.Chart) {
 			err = errors.Join(err, failed)
 		}
 		l.Add(began, err)
-		time.Sleep(time.Millisecond) // the servers need the processors
+		time.Sleep(time.Millisecond) // Leave CPU time for the servers.
 	}
 }

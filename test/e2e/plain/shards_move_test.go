@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// setKeys sets so many keys, of which each fourth is in another slot than the rest: a large one.
+// setKeys creates the given number of keys. Three quarters of them share one slot.
 func setKeys(t *testing.T, conn *wire.Conn, prefix string, keys int) {
 	t.Helper()
 	for i := range keys {
@@ -33,7 +33,8 @@ func setKeys(t *testing.T, conn *wire.Conn, prefix string, keys int) {
 	}
 }
 
-// TestShardsAllKeys has slots change their shard while clients look at all keys, and change all: nothing is missed, and nothing is left.
+// TestShardsAllKeys checks that commands that read or change all keys miss none while slots
+// migrate.
 func TestShardsAllKeys(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartLoopbackPlainNodes(t)
@@ -83,7 +84,8 @@ func TestShardsAllKeys(t *testing.T) {
 	}
 }
 
-// TestShardsUnreplied has slots change their shard under clients that want no replies: all that they say is done.
+// TestShardsUnreplied checks that all commands of clients with replies turned off are executed
+// while slots migrate.
 func TestShardsUnreplied(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartLoopbackPlainNodes(t)
@@ -118,7 +120,8 @@ func TestShardsUnreplied(t *testing.T) {
 	}
 }
 
-// TestShardsSwapKilled kills the node that exchanges databases: they are whole soon, whatever it had done.
+// TestShardsSwapKilled kills the node that is running SWAPDB. All shards must soon agree on the
+// databases, however far it got.
 func TestShardsSwapKilled(t *testing.T) {
 	t.Parallel()
 	c := e2e.StartLoopbackPlainNodes(t)
@@ -138,7 +141,8 @@ func TestShardsSwapKilled(t *testing.T) {
 				}
 			}
 		}()
-		time.Sleep(time.Duration(100+rand.IntN(50)) * time.Millisecond) // no condition: any moment will do
+		// Kill the node at an arbitrary time.
+		time.Sleep(time.Duration(100+rand.IntN(50)) * time.Millisecond)
 		e2e.Must(t, c.Kill(2))
 		<-done
 		e2e.Eventually(t, "all keys are in one database", func() error {
@@ -152,7 +156,7 @@ func TestShardsSwapKilled(t *testing.T) {
 	}
 }
 
-// TestShardsFollowed has redis-server follow a server whose shards change.
+// TestShardsFollowed replicates to redis-server from a server whose shards change.
 func TestShardsFollowed(t *testing.T) {
 	t.Parallel()
 	e2e.Tool(t, "redis-server")

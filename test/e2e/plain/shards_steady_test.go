@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// These conversations are about several shards at a time, and about what moving slots would change: clients that cache keys are told to forget
-// them all then, and EXEC behind WATCH may be null. So the shards stay as they are. "a?" reads the messages that have come for a client.
+// steadyConversations span several shards, and run without slot migration, which would invalidate
+// client caches and could abort EXEC after WATCH. "a?" reads a client's pending messages.
 var steadyConversations = map[string]string{
 	"held": `
 a: APPEND a1 hello ; APPEND a1 x ; SETRANGE a2 1 x ; INCRBYFLOAT a3 1 ; SADD a4 1 2 x ; SREM a4 x ; HSET a5 f v ; ZADD a6 1 m
@@ -53,7 +53,7 @@ b: MULTI ; SET t1 1 ; SET t2 2 ; SET t3 3 ; SET t4 4 ; EXEC
 a?`,
 }
 
-// TestShardsSteady has them with a server of four shards, one with a single shard and redis-server.
+// TestShardsSteady compares steadyConversations on four shards, one shard and redis-server.
 func TestShardsSteady(t *testing.T) {
 	t.Parallel()
 	e2e.Tool(t, "redis-server")
@@ -70,8 +70,8 @@ func TestShardsSteady(t *testing.T) {
 	}
 }
 
-// messages returns what has come for a client that speaks RESP3, in no particular order: which of two keys has changed first is known only to
-// who has changed both.
+// messages returns the pending messages of a RESP3 client, ignoring their order. Only the client
+// that changed two keys can know which changed first.
 func (s *speaker) messages(t *testing.T, who byte) []string {
 	t.Helper()
 	conn := s.conn(t, who)
@@ -89,7 +89,8 @@ func (s *speaker) messages(t *testing.T, who byte) []string {
 	}
 }
 
-// messageParts returns an invalidation for each key that it has, as it is chance how many come together. Other messages are whole.
+// messageParts splits an invalidation into one per key, because their batching varies. It returns
+// other messages unchanged.
 func messageParts(r wire.Reply) (all []string) {
 	if len(r.Elems) != 2 || string(r.Elems[0].Str) != "invalidate" || r.Elems[1].Null {
 		return []string{string(r.Raw)}

@@ -13,14 +13,15 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// counting is a client that increments counters in all slots, one after the other, until it is stopped.
+// counting is a client that increments counters in all slots, one after the other, until it is
+// stopped.
 type counting struct {
 	stop chan struct{}
 	done chan error
 	sent int
 }
 
-// countAt begins such a client. Every error ends it.
+// countAt starts a counting client, which stops at the first error.
 func countAt(t *testing.T, addr string) *counting {
 	t.Helper()
 	conn, err := wire.Dial(t.Context(), addr, e2e.Timeout)
@@ -58,21 +59,21 @@ func (c *counting) end(t *testing.T) int {
 	return c.sent
 }
 
-// counted returns the sum of the counters as a node has them.
+// counted returns the sum of the counters, read through one node.
 func counted(addr string) (sum int, err error) {
 	for i := range e2e.Counters {
 		r, err := e2e.AskWithRetry(addr, "GET", e2e.CounterKey(i))
 		if err != nil {
 			return 0, err
 		}
-		n, _ := strconv.Atoi(string(r.Str)) // none yet: 0
+		n, _ := strconv.Atoi(string(r.Str)) // A missing key counts as 0.
 		sum += n
 	}
 	return sum, nil
 }
 
-// TestPlainShards is the life of a server in plain mode that grows: alone, with several shards, with a second and a third node, and back
-// to one shard, while a client writes and hears no error. Then all nodes are killed.
+// TestPlainShards grows a standalone server to several shards and three nodes, and returns to one
+// shard, while a client writes without errors. It then kills all nodes.
 func TestPlainShards(t *testing.T) {
 	t.Parallel()
 	binary, err := harness.Binary()
@@ -121,11 +122,11 @@ func TestPlainShards(t *testing.T) {
 	}
 	operate("add", third)
 	complete()
-	e2e.Must(t, three.Stop(e2e.Timeout)) // killed as a leader it would leave an increment uncertain
+	e2e.Must(t, three.Stop(e2e.Timeout)) // Killing a leader would leave an increment uncertain.
 	e2e.Must(t, three.Start())
 	complete()
 
-	// A file of any node has all keys.
+	// The RDB file of any node contains all keys.
 	e2e.Save(t, second)
 	path := filepath.Join(text2(t, second, "CONFIG", "GET", "dir"), "dump.rdb")
 	if out, err := e2e.RunTool("", binary, "verify", "--from", path); err != nil || !strings.Contains(out, strconv.Itoa(e2e.Counters)) {

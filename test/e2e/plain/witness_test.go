@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// keysInMemory waits until a node has so many keys of the first shard in its memory.
+// keysInMemory waits until a node holds the given number of the first shard's keys in memory.
 func keysInMemory(t *testing.T, addr string, want int) {
 	t.Helper()
 	e2e.Eventually(t, fmt.Sprint(want, " keys in the memory of ", addr), func() error {
@@ -25,8 +25,9 @@ func keysInMemory(t *testing.T, addr string, want int) {
 	})
 }
 
-// TestServerAsWitness: a node gives up the data in its memory and serves its clients as before. What was acknowledged while only it and the primary were
-// there is on its disk, and it gets all back into memory while nobody else has it.
+// TestServerAsWitness checks that a node that becomes a witness drops its data from memory but
+// keeps serving clients. Writes acknowledged by only the witness and the primary are on its disk,
+// and it can reload them when no other node has them.
 func TestServerAsWitness(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: []string{"--notify-keyspace-events", "KA", "--quorate-snapshot-log-bytes", "1mb"}})
@@ -65,7 +66,7 @@ func TestServerAsWitness(t *testing.T) {
 		t.Errorf("its RDB file: %v\n%s", err, out)
 	}
 
-	const more = 300 // for a snapshot, and a log behind it
+	const more = 300 // enough for a snapshot and further log entries
 	c.Node(2).SetArgs("--quorate-witness", "yes")
 	e2e.Must(t, c.Terminate(2))
 	e2e.Must(t, c.Restart(2))
@@ -95,7 +96,8 @@ func TestServerAsWitness(t *testing.T) {
 	}
 }
 
-// TestSlowLeaderHandsOver: a primary whose disk takes long gives its place to a node whose disk doesn't.
+// TestSlowLeaderHandsOver checks that a primary with a slow disk hands over to a node with a fast
+// one.
 func TestSlowLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Binary: e2e.FaultBinary(t), Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Prompt})

@@ -14,8 +14,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestClientTLSSwitched: clients of a running server go over to TLS one after the other, on the port that they have, while nodes know each
-// other by certificates of another CA. Who has a client's certificate is no node by that.
+// TestClientTLSSwitched checks that the clients of a running server can switch to TLS one by one on
+// the same port, while the nodes use certificates of another CA. A client certificate does not
+// authenticate a node.
 func TestClientTLSSwitched(t *testing.T) {
 	t.Parallel()
 	inner, outer := e2e.NewCA(t, "inner"), e2e.NewCA(t, "outer")
@@ -27,7 +28,8 @@ func TestClientTLSSwitched(t *testing.T) {
 		return append(args, "--tls-cluster", "yes")
 	}
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
-	for i := range c.Len() { // with arguments of their own, so that one of them can have others
+	// Arguments are set per node, so that one node can get different ones later.
+	for i := range c.Len() {
 		e2e.Must(t, c.Terminate(i))
 		e2e.Must(t, c.Wipe(i))
 		c.Node(i).SetArgs(links(inner)...)

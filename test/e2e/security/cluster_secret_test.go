@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// logCount returns how often a node's log has a text.
+// logCount counts the occurrences of a text in a node's log.
 func logCount(t *testing.T, c *harness.Cluster, node int, text string) int {
 	t.Helper()
 	log, err := os.ReadFile(c.Node(node).LogPath())
@@ -24,7 +24,7 @@ func logCount(t *testing.T, c *harness.Cluster, node int, text string) int {
 	return strings.Count(string(log), text)
 }
 
-// awaitLog waits until all of some nodes have logged a text so many times.
+// awaitLog waits until each given node has logged a text the given number of times.
 func awaitLog(t *testing.T, c *harness.Cluster, text string, times int, nodes ...int) {
 	t.Helper()
 	for _, i := range nodes {
@@ -39,8 +39,8 @@ func awaitLog(t *testing.T, c *harness.Cluster, text string, times int, nodes ..
 
 const formerForgotten = "the previous one is no longer accepted"
 
-// TestSecretChanges begins without masterauth, sets it and changes it while clients write: by CONFIG SET on one node after
-// the other, then by restarts with another configuration. No write is lost, and no node keeps the former one.
+// TestSecretChanges sets and changes masterauth under load, first with CONFIG SET on each node and
+// then with restarts. No write is lost, and no node keeps the previous secret.
 func TestSecretChanges(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
@@ -67,7 +67,7 @@ func TestSecretChanges(t *testing.T) {
 		e2e.Must(t, c.WaitReady(ctx))
 		l.Wait(50)
 	}
-	for i := range c.Len() { // the last one had nobody left to wait for when it began
+	for i := range c.Len() { // The last node had no other node to wait for when it started.
 		e2e.Eventually(t, "only the present secret is kept", func() error {
 			text, err := os.ReadFile(filepath.Join(c.Node(i).Dir(), "quorate-data", "masterauth.json"))
 			if err != nil || strings.Contains(string(text), "third") || strings.Count(string(text), `",`) > 1 {
@@ -81,13 +81,14 @@ func TestSecretChanges(t *testing.T) {
 	e2e.AwaitEqualReplicas(t, c)
 }
 
-// TestForgottenSecret: a node without the cluster's masterauth, or with another one, gets nothing, and both logs say why.
+// TestForgottenSecret checks that a node with a missing or wrong masterauth gets no data, and that
+// both sides log the reason.
 func TestForgottenSecret(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
 	c := e2e.StartLoopbackCluster(t, "--masterauth", "right")
 	e2e.Must(t, c.Terminate(2))
-	e2e.Must(t, c.Wipe(2)) // starts anew, as a node that nobody knows
+	e2e.Must(t, c.Wipe(2)) // It restarts as an unknown node.
 	for secret, reason := range map[string]string{"": "authentication failed: masterauth is set on the accepting node but not on the connecting node", "wrong": "wrong secret: masterauth differs"} {
 		before := logCount(t, c, 2, "waiting to form or join a cluster")
 		c.Node(2).SetArgs("--masterauth", secret)
@@ -106,7 +107,7 @@ func TestForgottenSecret(t *testing.T) {
 	}
 }
 
-// greetPeer begins a handshake with a node's port for other nodes, and returns all that it answers.
+// greetPeer starts a handshake on a node's peer port and returns the whole response.
 func greetPeer(t *testing.T, addr string) string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -125,8 +126,8 @@ func greetPeer(t *testing.T, addr string) string {
 	return string(answer)
 }
 
-// TestSecureLinks turns TLS between nodes on and off again, on one node after the other, while clients write. Then a
-// node comes whose certificate is from the same CA and names no member.
+// TestSecureLinks enables and disables TLS between nodes, one node at a time under load. It then
+// starts a node whose certificate is from the same CA but names no member.
 func TestSecureLinks(t *testing.T) {
 	t.Parallel()
 	ca := e2e.NewCA(t, "CA")

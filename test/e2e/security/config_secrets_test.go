@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// TestConfigSecrets: who may only read the configuration doesn't learn passwords from it.
+// TestConfigSecrets checks that a user with read-only access to the configuration cannot read
+// passwords.
 func TestConfigSecrets(t *testing.T) {
 	t.Parallel()
 	addr, _ := e2e.StartNode(t, "--requirepass", "secret-1", "--masterauth", "secret-2", "--masteruser", "secret-3",

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
-// The exercises on users and rules of a course on Redis, typed as there. What redis-cli prints is
-// what it prints with redis-server 7.0.15, except that ACL LIST names single commands in the order of
-// their names, and ACL LOG has the fields of 7.2, too.
+// These are the ACL exercises of the Redis course, verbatim. The expected output is that of
+// redis-server 7.0.15, except that ACL LIST sorts commands by name and ACL LOG also has the fields
+// of 7.2.
 
-// courseStep is one run of redis-cli: a row of the course's exercises, what is typed, and what is printed.
+// courseStep is one run of redis-cli: the exercise, its input and its expected output.
 type courseStep struct{ row, typed, printed string }
 
 var (
@@ -23,8 +23,8 @@ var (
 	courseNumber = regexp.MustCompile(`(\) "(?:entry-id|timestamp-[a-z-]*)"\n *\d+\) )\(integer\) \d+`)
 )
 
-// TestCourseACL plays the exercises in their order on one plain node. Where the default user has
-// a password or is off, each run begins with AUTH.
+// TestCourseACL runs the exercises in order on one node in plain mode. If the default user has a
+// password or is disabled, each run begins with AUTH.
 func TestCourseACL(t *testing.T) {
 	t.Parallel()
 	cli := e2e.Tool(t, "redis-cli")
@@ -40,7 +40,8 @@ func TestCourseACL(t *testing.T) {
 			t.Errorf("%s: %s\nprinted:\n%s\nwant:\n%s", s.row, s.typed, got, want)
 		}
 	}
-	// Texts of help are our own. Which commands are dangerous is compared in test/docs; here, that the lists are there.
+	// Quorate has its own help texts, and test/docs compares the command categories. Check only
+	// that the lists exist.
 	for typed, some := range map[string][]string{"acl cat admin": {`"acl|setuser"`, `"config|set"`, `"shutdown"`},
 		"acl cat dangerous": {`"flushall"`, `"keys"`, `"debug"`}, "ACL HELP": {"ACL <subcommand>", "WHOAMI"}} {
 		out, err := e2e.RunTool("AUTH reader x\n"+typed+"\n", cli, "--no-raw", "-p", e2e.Port(c, 0))
@@ -53,7 +54,7 @@ func TestCourseACL(t *testing.T) {
 	}
 }
 
-// withoutBlanks drops empty lines and blanks at the end of lines.
+// withoutBlanks removes empty lines and trailing spaces.
 func withoutBlanks(text string) string {
 	var out []string
 	for _, line := range strings.Split(text, "\n") {

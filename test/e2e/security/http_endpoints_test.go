@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// page fetches a page with curl in one of the namespaces and returns status and text; "000" without an answer.
+// page fetches a URL with curl in a network namespace, and returns the status and body. The status
+// is "000" if there is no response.
 func page(ns, url string, args ...string) (status, text string) {
 	args = append([]string{"netns", "exec", ns, "curl", "-s", "-m", "20", "-w", "\n%{http_code}", url}, args...)
 	out, _ := e2e.RunTool("", "ip", args...) // the status is 000 after an error
@@ -20,7 +21,8 @@ func page(ns, url string, args ...string) (status, text string) {
 	return out[at+1:], out[:max(at, 0)]
 }
 
-// TestPagesFromOutside: who on another machine may read what, over all that changes it while the server runs.
+// TestPagesFromOutside checks which HTTP endpoints another machine can read, as the relevant
+// settings change at runtime.
 func TestPagesFromOutside(t *testing.T) {
 	t.Parallel()
 	e2e.Tool(t, "curl")
@@ -59,7 +61,7 @@ func TestPagesFromOutside(t *testing.T) {
 		return nil
 	})
 
-	// Without a password: the figures are for this machine, the status for everybody.
+	// Without a password, metrics are local and the status is public.
 	expect(server, inside+"/metrics", "200", "quorate_clients ")
 	expect(reader, outside+"/metrics", "403", "requirepass")
 	expect(reader, outside+"/health", "200", "ok\n")
@@ -74,7 +76,7 @@ func TestPagesFromOutside(t *testing.T) {
 	expect(reader, outside+"/health", "200", "ok\n")
 	say("GET /metrics", "-a", "secret", "acl", "log")
 
-	// The page follows the clients' addresses, and an agent on this machine still finds it.
+	// The endpoints follow the bind addresses, and remain reachable for a local agent.
 	say("OK", "-a", "secret", "config", "set", "bind", "127.0.0.1")
 	expect(reader, outside+"/health", "000", "")
 	expect(server, inside+"/metrics", "200", "quorate_clients ")
@@ -85,7 +87,7 @@ func TestPagesFromOutside(t *testing.T) {
 	say("OK", "-a", "secret", "-h", serverIP, "config", "set", "protected-mode", "no")
 	expect(reader, outside+"/metrics", "200", "quorate_clients ")
 
-	// A reader that says nothing doesn't hold up the end.
+	// A silent HTTP client does not delay shutdown.
 	hung := exec.Command("ip", "netns", "exec", reader, "curl", "-s", "telnet://"+serverIP+":26379")
 	in, err := hung.StdinPipe()
 	e2e.Must(t, err)
@@ -99,10 +101,11 @@ func TestPagesFromOutside(t *testing.T) {
 	})
 	e2e.Must(t, p.Stop(e2e.Timeout))
 	_ = in.Close()
-	_ = hung.Wait() // the server has hung up
+	_ = hung.Wait() // The server has closed the connection.
 }
 
-// TestPagesInFront: something else has the page's port on one address, and the page is on the others.
+// TestPagesInFront checks that the HTTP endpoints listen on the remaining addresses if their port
+// is in use on one.
 func TestPagesInFront(t *testing.T) {
 	ports, err := harness.FreePorts(1, 0)
 	e2e.Must(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// ldapSettings are a directory as the course on Redis Enterprise describes it, as pairs for CONFIG SET.
+// ldapSettings returns the CONFIG SET pairs for the directory of the Redis Enterprise course.
 func ldapSettings(d *slapdtest.Server) []string {
 	return []string{"quorate-ldap-servers", d.URL, "quorate-ldap-bind-dn", slapdtest.Service, "quorate-ldap-bind-password", slapdtest.ServicePassword,
 		"quorate-ldap-user-search", slapdtest.Users + " (uid=%u) subtree", "quorate-ldap-group-search", slapdtest.Groups + " (uniqueMember=%D)"}
@@ -32,7 +32,7 @@ func answered(t *testing.T, conn *wire.Conn, args ...string) string {
 	return string(r.Str)
 }
 
-// TestLDAP has users of a real directory log in to a plain server.
+// TestLDAP authenticates the users of a real LDAP directory to a server in plain mode.
 func TestLDAP(t *testing.T) {
 	t.Parallel()
 	d := slapdtest.Start(t)
@@ -82,7 +82,7 @@ func TestLDAP(t *testing.T) {
 			t.Errorf("quorate ldap test %s: %v\n%s", try.name, err, out)
 		}
 	}
-	// What a session may do follows the users who stand for its groups, and the mapping.
+	// A session's permissions follow changes to the group mapping and to the mapped ACL users.
 	e2e.Do(t, connected(t, addr), "ACL", "SETUSER", "readers", "~*")
 	if got := answered(t, reader, "GET", "k"); got != "v" {
 		t.Errorf("after ACL SETUSER: %s", got)
@@ -93,7 +93,7 @@ func TestLDAP(t *testing.T) {
 	if got := answered(t, conn, "SET", "k", "w"); !strings.HasPrefix(got, "NOPERM") {
 		t.Errorf("alice isn't an administrator any more: %s", got)
 	}
-	// Nobody who doesn't need the directory is stopped when it is gone, nor who was there a moment ago.
+	// A directory outage affects neither local users nor users who logged in recently.
 	d.Stop()
 	if _, answer := session(t, addr, "bob", "blue"); answer != "OK" {
 		t.Errorf("without the directory, bob: %s", answer)
@@ -113,7 +113,8 @@ func TestLDAP(t *testing.T) {
 	})
 }
 
-// TestLDAPInCluster: all nodes let the same users in, with a password for the service account that only the nodes know.
+// TestLDAPInCluster checks that all nodes accept the same users, and that only the nodes know the
+// service account's password.
 func TestLDAPInCluster(t *testing.T) {
 	t.Parallel()
 	d := slapdtest.Start(t)
@@ -134,7 +135,7 @@ func TestLDAPInCluster(t *testing.T) {
 		}
 	}
 	everywhere()
-	// Another masterauth has it sealed anew, also for a node that was away.
+	// Changing masterauth re-encrypts the password, also for a node that was offline.
 	e2e.Must(t, c.Terminate(2))
 	e2e.Must(t, expectOK(c.Addr(0), "CONFIG", "SET", "masterauth", "another one"))
 	e2e.Must(t, c.Restart(2))

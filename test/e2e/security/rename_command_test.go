@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestRenameCommand gives redis-server and this server the same lines rename-command and
-// compares what clients hear then.
+// TestRenameCommand gives redis-server and Quorate the same rename-command directives and compares
+// their replies.
 func TestRenameCommand(t *testing.T) {
 	t.Parallel()
 	names := []string{"--rename-command", "FLUSHALL", "", "--rename-command", "CONFIG", "cfg-x", "--rename-command", "SET", "put",
@@ -48,7 +48,7 @@ func TestRenameCommand(t *testing.T) {
 			t.Errorf("%s: %q, %v, not %q", step[0], r.Raw, err, step[1])
 		}
 	}
-	// Behind a restart the log has what was called by the new names.
+	// Writes that used the new names are replayed after a restart.
 	e2e.Must(t, ours.Kill(0))
 	e2e.Must(t, ours.Restart(0))
 	e2e.Must(t, ours.WaitReady(t.Context()))

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestRequirepassHolds: after OK to CONFIG SET requirepass the password is the one that counts,
-// whatever was done to the default user before.
+// TestRequirepassHolds checks that a successful CONFIG SET requirepass takes effect, regardless of
+// earlier changes to the default user.
 func TestRequirepassHolds(t *testing.T) {
 	t.Parallel()
 	for _, cluster := range []string{"no", "yes"} {
@@ -31,13 +31,13 @@ func TestRequirepassHolds(t *testing.T) {
 			}
 		}
 		do("+OK", "ACL", "SETUSER", "default", "nopass")
-		do("+OK", "CONFIG", "SET", "requirepass", "a") // as the directive says already
+		do("+OK", "CONFIG", "SET", "requirepass", "a") // the directive's current value
 		if r, err := e2e.Dial(t, addr, e2e.ReplyTimeout).Do("PING"); err != nil || !strings.HasPrefix(string(r.Raw), "-NOAUTH") {
 			t.Errorf("cluster-enabled %s: without a password: %q, %v", cluster, r.Raw, err)
 		}
 		accepts("a", "+OK")
 		do("+OK", "ACL", "SETUSER", "default", "resetpass", ">b")
-		// What fails changes nothing, not even for a moment.
+		// A failed CONFIG SET changes nothing, not even briefly.
 		do("-ERR CONFIG SET failed", "CONFIG", "SET", "requirepass", "c", "appendonly", "yes", "bind", "192.0.2.1")
 		accepts("b", "+OK")
 		accepts("c", "-WRONGPASS")
@@ -50,8 +50,8 @@ func TestRequirepassHolds(t *testing.T) {
 	}
 }
 
-// TestRequirepassOverruled: a password in the configuration that opens nothing, or isn't needed,
-// is reported at the start.
+// TestRequirepassOverruled checks that the server reports at startup if the configured password
+// does not work or is not needed.
 func TestRequirepassOverruled(t *testing.T) {
 	t.Parallel()
 	warned := func(p *harness.Process, texts ...string) error {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// secure is a server whose clients speak TLS, with a CA and certificates in dir.
+// secure is a server that uses TLS for clients, with its CA and certificates in dir.
 type secure struct {
 	*harness.Process
 	t    *testing.T
@@ -27,7 +27,8 @@ type secure struct {
 	ca   *certtest.CA
 }
 
-// startProgram starts a program with arguments in which {port}, {other} and {dir} are replaced, and waits until it answers.
+// startProgram starts a program with arguments in which {port}, {other} and {dir} are replaced, and
+// waits until it answers.
 func startProgram(t *testing.T, program, dir string, ca *certtest.CA, args ...string) *secure {
 	t.Helper()
 	ports, err := harness.FreePorts(2, 0)
@@ -64,7 +65,7 @@ func startSecure(t *testing.T, args ...string) *secure {
 	return startProgram(t, program, dir, ca, append([]string{"--quorate-metrics-port", "0"}, args...)...)
 }
 
-// cli runs redis-cli with the certificate of that name, "" for none.
+// cli runs redis-cli with the named certificate, or with none if the name is empty.
 func (s *secure) cli(name string, args ...string) string {
 	s.t.Helper()
 	all := []string{"-p", s.port, "--tls", "--cacert", filepath.Join(s.dir, "ca.crt")}
@@ -72,13 +73,14 @@ func (s *secure) cli(name string, args ...string) string {
 		all = append(all, "--cert", filepath.Join(s.dir, name+".crt"), "--key", filepath.Join(s.dir, name+".key"))
 	}
 	cmd := exec.Command("redis-cli", append(all, args...)...)
-	timer := time.AfterFunc(e2e.ReplyTimeout, func() { _ = cmd.Process.Kill() }) // fails if it has ended
+	// Kill fails if the process has already exited.
+	timer := time.AfterFunc(e2e.ReplyTimeout, func() { _ = cmd.Process.Kill() })
 	defer timer.Stop()
-	out, _ := cmd.CombinedOutput() // an error is in the text
+	out, _ := cmd.CombinedOutput() // The output includes any error.
 	return strings.TrimSpace(string(out))
 }
 
-// says compares the reply to a client with a certificate.
+// says checks the reply that a client with a certificate receives.
 func (s *secure) says(want string, args ...string) error {
 	if got := s.cli("client", args...); got != want {
 		return fmt.Errorf("%s: %q, want %q", strings.Join(args, " "), got, want)
@@ -98,7 +100,7 @@ func (s *secure) logs(want string) {
 	})
 }
 
-// serial returns the number of the certificate that the server shows.
+// serial returns the serial number of the server's certificate.
 func (s *secure) serial() (number string, err error) {
 	c, err := tls.Dial("tcp", "127.0.0.1:"+s.port, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
 		number = state.PeerCertificates[0].SerialNumber.String()
@@ -108,12 +110,13 @@ func (s *secure) serial() (number string, err error) {
 		return number, c.Close()
 	}
 	if number != "" {
-		return number, nil // the server wants a certificate, too
+		return number, nil // The server also requires a client certificate.
 	}
 	return "", err
 }
 
-// TestTLSExercise is the course's exercise: by command line, then by a file.
+// TestTLSExercise runs the course's TLS exercise with command-line options, and then with a
+// configuration file.
 func TestTLSExercise(t *testing.T) {
 	t.Parallel()
 	needCLI(t)
@@ -160,7 +163,7 @@ func needCLI(t *testing.T) {
 	}
 }
 
-// TestTLSConfigSet turns TLS on while the server runs, exchanges the ports, and replaces the certificate's file.
+// TestTLSConfigSet enables TLS at runtime, swaps the ports and replaces the certificate file.
 func TestTLSConfigSet(t *testing.T) {
 	t.Parallel()
 	needCLI(t)
@@ -198,7 +201,7 @@ func TestTLSConfigSet(t *testing.T) {
 	e2e.Must(t, s.says("v", "GET", "k"))
 }
 
-// TestTLSMigrate moves a key to redis-server and back, both with TLS, which tls-cluster asks for.
+// TestTLSMigrate migrates a key to redis-server and back. With tls-cluster, MIGRATE uses TLS.
 func TestTLSMigrate(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()
@@ -218,7 +221,8 @@ func TestTLSMigrate(t *testing.T) {
 	e2e.Must(t, here.says("v", "GET", "k"))
 }
 
-// TestGenCerts: the script's certificates do what it says, and it changes nothing that is good.
+// TestGenCerts checks that the certificates from gen-certs.sh work as documented, and that the
+// script keeps valid ones.
 func TestGenCerts(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

@@ -19,7 +19,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// call runs a tool with a variable of the environment and standard input, and returns all that it prints.
+// call runs a tool with an environment variable and standard input, and returns its combined
+// output.
 func call(env, stdin string, args ...string) (string, error) {
 	binary, err := harness.Binary()
 	if err != nil {
@@ -33,7 +34,7 @@ func call(env, stdin string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// works is call for what must succeed, print a text, and not show the password.
+// works is like call. The tool must succeed and print the given text, but not the password.
 func works(t *testing.T, want, env, stdin string, args ...string) {
 	t.Helper()
 	if out, err := call(env, stdin, args...); err != nil || !strings.Contains(out, want) || strings.Contains(out, toolPassword) {
@@ -43,7 +44,8 @@ func works(t *testing.T, want, env, stdin string, args ...string) {
 
 const toolPassword = "geh/eim:@wort"
 
-// TestToolsTLS takes data from a server with TLS to one without and back, in all ways to give a password.
+// TestToolsTLS copies data from a server with TLS to one without and back, using each way of
+// passing a password.
 func TestToolsTLS(t *testing.T) {
 	t.Parallel()
 	a, other := e2e.NewCA(t, "test CA"), e2e.NewCA(t, "other CA")
@@ -58,7 +60,7 @@ func TestToolsTLS(t *testing.T) {
 	e2e.Text(t, plain.Addr(0), "CONFIG", "SET", "requirepass", toolPassword)
 	secure := a.TLSProxy(t, "server", plain.Addr(0))
 
-	// redis-server with nothing but TLS, which wants a certificate.
+	// This redis-server accepts only TLS and requires a client certificate.
 	ports, err := harness.FreePorts(1, 0)
 	e2e.Must(t, err)
 	redis := harness.Addr(ports[0])
@@ -138,7 +140,8 @@ func TestToolsTLS(t *testing.T) {
 	}
 }
 
-// TestToolsHidePassword: while a tool runs, its command line doesn't show the password.
+// TestToolsHidePassword checks that the command line of a running tool does not reveal the
+// password.
 func TestToolsHidePassword(t *testing.T) {
 	if _, err := os.Stat("/proc/self/cmdline"); err != nil {
 		t.Skip(err)
@@ -152,7 +155,7 @@ func TestToolsHidePassword(t *testing.T) {
 		{"--from", "redis://x:" + toolPassword + "@" + l.Addr().String()}, {"-u", "redis://" + toolPassword + "@" + l.Addr().String()}} {
 		cmd := exec.Command(binary, append([]string{"backup", "--to", filepath.Join(t.TempDir(), "b")}, args...)...)
 		e2e.Must(t, cmd.Start())
-		c, err := l.Accept() // now it has read its arguments
+		c, err := l.Accept() // Once it connects, the tool has parsed its arguments.
 		e2e.Must(t, err)
 		shown, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", cmd.Process.Pid))
 		e2e.Must(t, errors.Join(err, cmd.Process.Kill(), c.Close()))
@@ -163,8 +166,8 @@ func TestToolsHidePassword(t *testing.T) {
 	}
 }
 
-// TestToolsTLSCluster restores into a cluster whose ports all have TLS, and which names no hosts where it
-// redirects: the tool stays with TLS and with the host that it was given.
+// TestToolsTLSCluster restores into a TLS-only cluster whose redirects omit the host. The tool must
+// keep using TLS and the host that it was given.
 func TestToolsTLSCluster(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

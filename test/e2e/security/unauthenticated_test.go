@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestStrangers has three machines form a cluster with the default configuration and a secret, and then one with TLS. A
-// fourth machine that lacks the secret, or a member's certificate, gets nothing from any of their ports.
+// TestStrangers forms a cluster on three machines, first with the default configuration and a
+// secret, and then with TLS. A fourth machine without the secret or a member's certificate gets no
+// data from any port.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewNetwork(t, 4)
@@ -35,7 +36,7 @@ func TestStrangers(t *testing.T) {
 		})
 		return p
 	}
-	// in runs a program on a machine, whatever becomes of it.
+	// in runs a program on a machine and ignores its exit status.
 	in := func(space, program string, args ...string) string {
 		out, _ := e2e.RunTool("", "ip", append([]string{"netns", "exec", space, program}, args...)...)
 		return out
@@ -81,9 +82,9 @@ func TestStrangers(t *testing.T) {
 		})
 		e2e.Must(t, uninvited.Kill())
 	}
-	formed() // there are still three
+	formed() // The cluster still has three nodes.
 
-	// Once more, with TLS for everybody.
+	// Repeat with TLS on all ports.
 	for _, p := range nodes {
 		e2e.Must(t, p.Kill())
 	}
@@ -91,7 +92,8 @@ func TestStrangers(t *testing.T) {
 	secure := func(a *e2e.CA, name string) []string {
 		return append(a.Directives(t, name), "--tls-cluster", "yes", "--port", "0", "--tls-port", "6379", "--requirepass", e2e.NetworkPassword)
 	}
-	member := secure(ca, "quorate") // made once: a node that is just starting would read what is being written for the next
+	// Issue the certificate once, or a starting node could read it while it is being rewritten.
+	member := secure(ca, "quorate")
 	for i := range m.Hosts {
 		node(m.Space(i), member...)
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// TestUsersWhileAway: a node that was away while a user was removed doesn't let him in when it comes back, not even for a moment.
+// TestUsersWhileAway checks that a node that was offline when a user was deleted never accepts that
+// user after it returns.
 func TestUsersWhileAway(t *testing.T) {
 	e2e.LongOnly(t)
 	t.Parallel()

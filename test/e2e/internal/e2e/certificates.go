@@ -13,12 +13,14 @@ import (
 	"github.com/quorate/quorate/certs/certtest"
 )
 
-// CA is a CA with a directory for what it issues: NAME.crt and NAME.key, and ca.crt.
+// CA is a certificate authority with a directory that holds ca.crt, and NAME.crt and NAME.key for
+// each certificate that it issues.
 type CA struct {
 	*certtest.CA
 	dir string
 }
 
+// NewCA creates a CA in a temporary directory.
 func NewCA(t *testing.T, name string) *CA {
 	t.Helper()
 	a := &CA{certtest.NewCA(name, certtest.Leaf{}), t.TempDir()}
@@ -26,9 +28,10 @@ func NewCA(t *testing.T, name string) *CA {
 	return a
 }
 
+// File returns the path of a file in the CA's directory.
 func (a *CA) File(name string) string { return filepath.Join(a.dir, name) }
 
-// Issue makes a certificate with a common name and no others, as people make them for Redis.
+// Issue creates a certificate with only a common name, as is usual for Redis.
 func (a *CA) Issue(t *testing.T, name string, until time.Time) {
 	t.Helper()
 	Must(t, a.IssueTo(a.dir, name, certtest.Leaf{From: until.Add(-48 * time.Hour), Until: until}))
@@ -41,7 +44,7 @@ func (a *CA) Directives(t *testing.T, name string) []string {
 	return []string{"--tls-cert-file", a.File(name + ".crt"), "--tls-key-file", a.File(name + ".key"), "--tls-ca-cert-file", a.File("ca.crt")}
 }
 
-// TLSProxy listens with TLS and passes on to a server without.
+// TLSProxy starts a TLS proxy for a server without TLS, and returns the proxy's address.
 func (a *CA) TLSProxy(t *testing.T, name, server string) string {
 	t.Helper()
 	cert, err := tls.LoadX509KeyPair(a.File(name+".crt"), a.File(name+".key"))
@@ -65,7 +68,7 @@ func (a *CA) TLSProxy(t *testing.T, name, server string) string {
 				}
 				defer behind.Close()
 				wg.Go(func() {
-					_, _ = io.Copy(behind, c) // until the tool hangs up
+					_, _ = io.Copy(behind, c) // The copy ends when the tool disconnects.
 					behind.Close()
 				})
 				_, _ = io.Copy(c, behind)
@@ -76,7 +79,8 @@ func (a *CA) TLSProxy(t *testing.T, name, server string) string {
 	return l.Addr().String()
 }
 
-// CourseCerts writes certificates as the scripts do that Redis's course has: with nsCertType and a common name only.
+// CourseCerts writes certificates like those from the scripts of the Redis course, which have
+// nsCertType and only a common name.
 func CourseCerts(t *testing.T) (dir string, ca *certtest.CA) {
 	t.Helper()
 	year := time.Now().AddDate(1, 0, 0)

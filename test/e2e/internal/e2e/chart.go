@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// tick is how long the commands are counted together.
+// tick is the resolution of a Chart.
 const tick = 100 * time.Millisecond
 
-// Chart is how commands went over time. Safe for concurrent use until end.
+// Chart records throughput and latency over time. It is safe for concurrent use until End.
 type Chart struct {
 	mu    sync.Mutex
 	start time.Time
@@ -20,13 +20,13 @@ type Chart struct {
 	ended bool
 }
 
-// TickCount is the commands that ended in one tick.
+// TickCount summarizes the commands that finished in one tick.
 type TickCount struct {
 	Succeeded, Failed int
 	slowest           time.Duration
 }
 
-// Step is a part of the time, and what happened in it.
+// Step is a named phase of a test, with the results of its commands.
 type Step struct {
 	Name     string
 	from, to time.Duration
@@ -34,6 +34,7 @@ type Step struct {
 	Errors []error
 }
 
+// Begin starts the chart's clock.
 func (c *Chart) Begin() { c.start = time.Now() }
 
 // BeginStep begins the next step.
@@ -47,6 +48,7 @@ func (c *Chart) BeginStep(name string) {
 	c.Steps = append(c.Steps, Step{Name: name, from: now, to: now})
 }
 
+// End ends the last step. Later calls of Add are ignored.
 func (c *Chart) End() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,7 +56,7 @@ func (c *Chart) End() {
 	c.Steps[len(c.Steps)-1].to = time.Since(c.start)
 }
 
-// Add counts a command that has just ended.
+// Add records a command that has just finished.
 func (c *Chart) Add(began time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +81,7 @@ func (c *Chart) Add(began time.Time, err error) {
 	}
 }
 
-// String is a table of the steps, with the errors of each.
+// String returns a table of the steps and their errors.
 func (c *Chart) String() string {
 	var b strings.Builder
 	for _, s := range c.Steps {
@@ -95,7 +97,7 @@ func (c *Chart) String() string {
 	return b.String()
 }
 
-// Measures of the picture, in its own units.
+// Dimensions of the chart, in SVG units.
 const (
 	pictureWidth = 1200
 	plotLeft     = 70
@@ -107,7 +109,8 @@ const (
 	legendLine   = 26
 )
 
-// SVG draws the curve: commands in each tick above, the slowest of each below on a logarithmic scale, and the steps as numbered bands.
+// SVG draws the chart. The upper plot shows the commands per tick, and the lower one the highest
+// latency on a logarithmic scale. Steps appear as numbered bands.
 func (c *Chart) SVG() string {
 	length := c.Steps[len(c.Steps)-1].to
 	x := func(at time.Duration) float64 { return plotLeft + plotWidth*at.Seconds()/length.Seconds() }
@@ -144,7 +147,7 @@ func (c *Chart) SVG() string {
 				fmt.Fprintf(&b, "<rect class=\"band\" x=\"%.1f\" y=\"%d\" width=\"%.1f\" height=\"%d\"/>\n", x(s.from), top, x(s.to)-x(s.from), plotHeight)
 			}
 		}
-		label = max(label+20, (x(s.from)+x(s.to))/2) // narrow bands leave room for each number
+		label = max(label+20, (x(s.from)+x(s.to))/2) // Keep the labels of narrow bands apart.
 		text(label, countTop-8, "middle", fmt.Sprint(i+1))
 		column, row := i%2, i/2
 		text(float64(plotLeft+column*plotWidth/2), float64(legendTop+row*legendLine), "start",

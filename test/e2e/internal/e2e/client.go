@@ -15,20 +15,20 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Outcome is what a client may conclude from the answer to a write.
+// Outcome is what a client can conclude from the reply to a write.
 type Outcome int
 
 const (
-	Refused Outcome = iota // not executed, for certain
-	Acked                  // executed, for certain
-	Unknown                // either
+	Refused Outcome = iota // certainly not executed
+	Acked                  // certainly executed
+	Unknown                // possibly executed
 )
 
-// notExecuted are the error codes that promise that nothing was executed.
+// notExecuted holds the error codes that guarantee that the command was not executed.
 var notExecuted = map[string]bool{"MOVED": true, "TRYAGAIN": true, "CLUSTERDOWN": true, "LOADING": true, "MISCONF": true, "OOM": true}
 
-// Classify sorts a reply to a write. An error reply that is in no class is a bug
-// of the server, which the caller must report.
+// Classify returns the outcome of a write. It returns an error for an unexpected error reply, which
+// is a server bug that the caller must report.
 func Classify(r wire.Reply) (Outcome, error) {
 	if !r.IsError() {
 		return Acked, nil
@@ -43,16 +43,15 @@ func Classify(r wire.Reply) (Outcome, error) {
 	return Unknown, fmt.Errorf("error reply of no known class: %s", r.Str)
 }
 
-// Client is a Redis Cluster client of the simplest kind: it sends a command
-// where the last MOVED pointed, never repeats a command whose outcome is
-// unknown, and goes to another node when one can't be reached. It has one
-// connection a node. Not safe for concurrent use.
+// Client is a minimal Redis Cluster client with one connection per node. It follows MOVED, tries
+// another node if one is unreachable, and never repeats a write whose outcome is unknown. It is not
+// safe for concurrent use.
 type Client struct {
 	addrs   []string
 	timeout time.Duration
 	rnd     *rand.Rand
 	conns   map[string]*wire.Conn
-	where   map[[2]int]string // who serves a run of slots, as last heard
+	where   map[[2]int]string // the last known primary of each slot range
 }
 
 // NewRand returns a random source and prints its seed.
@@ -62,18 +61,20 @@ func NewRand(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 1))
 }
 
+// NewClient returns a client for the given nodes. It connects on first use.
 func NewClient(addrs []string, timeout time.Duration, rnd *rand.Rand) *Client {
 	return &Client{addrs: addrs, timeout: timeout, rnd: rnd, conns: map[string]*wire.Conn{}, where: map[[2]int]string{}}
 }
 
+// Close closes all connections.
 func (c *Client) Close() {
 	for _, conn := range c.conns {
 		_ = conn.Close() // nothing is in flight
 	}
 }
 
-// Try sends a command once. refused with a nil reply kind means that no node
-// could be reached. A MOVED is noted and reported as refused.
+// Try sends a command once. It returns Refused and a zero reply if it cannot connect. A MOVED reply
+// updates the slot map and also counts as Refused.
 func (c *Client) Try(args ...string) (wire.Reply, Outcome, error) {
 	slot := hashslot.Of([]byte(args[1]))
 	addr := c.lookup(slot)
@@ -105,7 +106,7 @@ func (c *Client) Try(args ...string) (wire.Reply, Outcome, error) {
 	return r, out, err
 }
 
-// lookup returns who serves a slot, "" if that isn't known.
+// lookup returns the address of a slot's primary, or "" if it is unknown.
 func (c *Client) lookup(slot uint16) string {
 	for run, addr := range c.where {
 		if run[0] <= int(slot) && int(slot) <= run[1] {
@@ -115,14 +116,13 @@ func (c *Client) lookup(slot uint16) string {
 	return ""
 }
 
-// forget drops everything known about a node that can't be reached.
+// forget removes an unreachable node from the slot map.
 func (c *Client) forget(addr string) {
 	maps.DeleteFunc(c.where, func(_ [2]int, a string) bool { return a == addr })
 }
 
-// moved learns from a redirect, for the whole run that the slot is in: the
-// groups of these tests keep their slots. Where the run begins and ends is
-// asked of the node that sent the redirect, as the other may be stopped.
+// moved applies a redirect to the slot's whole range, because shards keep their slots in these
+// tests. It gets the range from the node that sent the redirect, since the target may be paused.
 func (c *Client) moved(slot uint16, from, addr string) {
 	for run := range c.where {
 		if run[0] <= int(slot) && int(slot) <= run[1] {
@@ -139,7 +139,7 @@ func (c *Client) moved(slot uint16, from, addr string) {
 	}
 }
 
-// Read repeats a command that only reads until it is answered, or gives up.
+// Read repeats a command until it succeeds or Timeout passes. The command must be safe to repeat.
 func (c *Client) Read(args ...string) (wire.Reply, error) {
 	var r wire.Reply
 	err := poll.Until(context.Background(), Timeout, func() (err error) {

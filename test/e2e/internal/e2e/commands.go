@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Ask sends one command to one node; an error reply is an error.
+// Ask sends one command on a new connection. An error reply is also returned as an error.
 func Ask(addr string, args ...string) (wire.Reply, error) {
 	return wire.Once(context.Background(), addr, ReplyTimeout, args...)
 }
 
-// Transient reports whether a reply says that nothing was executed because the group has
-// no leader here at the moment, or the node loads: on a busy machine a leader can lose
-// its place at any time, and gets it back (node.leadGroups).
+// Transient reports whether a command was refused because the node is loading or does not currently
+// lead the shard. On a busy machine, a node can lose its leadership at any time and regain it
+// later.
 func Transient(r wire.Reply) bool {
 	if !r.IsError() {
 		return false
@@ -32,14 +32,13 @@ func Transient(r wire.Reply) bool {
 	return false
 }
 
-// Uncertain reports whether a reply says that nobody knows what became of the command: its
-// leader lost its place in between.
+// Uncertain reports whether the outcome of a command is unknown because the leader changed.
 func Uncertain(r wire.Reply) bool {
 	return r.IsError() && strings.HasPrefix(string(r.Str), "UNCERTAIN ")
 }
 
-// mayRepeat reports whether a command is to be sent again after such a reply: it was not
-// executed, or twice is the same as once.
+// mayRepeat reports whether a failed command can be retried, because it was not executed or is
+// idempotent.
 func mayRepeat(r wire.Reply, args []string) bool {
 	switch args[0] {
 	case "SET", "MSET", "HSET", "SADD", "DEL", "FLUSHALL":
@@ -48,13 +47,13 @@ func mayRepeat(r wire.Reply, args []string) bool {
 	return Transient(r)
 }
 
-// Text is ask for a reply that must come and be a string. What passes is waited for.
+// Text is like Reply, and returns the reply as a string.
 func Text(t *testing.T, addr string, args ...string) string {
 	t.Helper()
 	return string(Reply(t, addr, args...).Str)
 }
 
-// Reply is ask for a reply that must come and be no error, but for one that passes.
+// Reply is like AskWithRetry, and fails the test on an error.
 func Reply(t *testing.T, addr string, args ...string) wire.Reply {
 	t.Helper()
 	r, err := AskWithRetry(addr, args...)
@@ -64,7 +63,7 @@ func Reply(t *testing.T, addr string, args ...string) wire.Reply {
 	return r
 }
 
-// AskWithRetry is ask, again and again as long as the reply passes.
+// AskWithRetry is like Ask, but retries transient errors until Timeout passes.
 func AskWithRetry(addr string, args ...string) (r wire.Reply, err error) {
 	poll.Holds(context.Background(), Timeout, func() bool {
 		r, err = Ask(addr, args...)
@@ -73,7 +72,7 @@ func AskWithRetry(addr string, args ...string) (r wire.Reply, err error) {
 	return r, err
 }
 
-// AskAs runs a command on a connection of its own after AUTH, if there is something to say to that.
+// AskAs is like Ask, but first sends AUTH with the arguments in auth, if there are any.
 func AskAs(t *testing.T, addr string, auth []string, command ...string) (wire.Reply, error) {
 	t.Helper()
 	c, err := wire.Dial(t.Context(), addr, ReplyTimeout)
@@ -91,7 +90,7 @@ func AskAs(t *testing.T, addr string, auth []string, command ...string) (wire.Re
 	return r, err
 }
 
-// AwaitText sends a command until its reply is no error.
+// AwaitText repeats a command after any error, and returns the first successful reply as a string.
 func AwaitText(t *testing.T, addr string, args ...string) (reply string) {
 	t.Helper()
 	Eventually(t, strings.Join(args, " "), func() error {
@@ -105,7 +104,7 @@ func AwaitText(t *testing.T, addr string, args ...string) (reply string) {
 	return reply
 }
 
-// OnCluster sends a command to the node that serves its key, and again while it can't be executed.
+// OnCluster repeats a command until it succeeds, and follows MOVED redirects.
 func OnCluster(t *testing.T, addr string, args ...string) (r wire.Reply) {
 	t.Helper()
 	Eventually(t, strings.Join(args, " "), func() (err error) {
@@ -122,7 +121,7 @@ func OnCluster(t *testing.T, addr string, args ...string) (r wire.Reply) {
 	return r
 }
 
-// Do is reply over a connection. Push messages before the reply are left out.
+// Do is like Reply on an existing connection. It discards push messages that precede the reply.
 func Do(t *testing.T, conn *wire.Conn, args ...string) wire.Reply {
 	t.Helper()
 	var r wire.Reply
@@ -140,7 +139,7 @@ func Do(t *testing.T, conn *wire.Conn, args ...string) wire.Reply {
 	return r
 }
 
-// Dial connects to a node for the time of the test.
+// Dial opens a connection that is closed when the test ends.
 func Dial(t *testing.T, addr string, timeout time.Duration) *wire.Conn {
 	t.Helper()
 	conn, err := wire.Dial(context.Background(), addr, timeout)
@@ -158,7 +157,7 @@ func DialNode(t *testing.T, c *harness.Cluster, node int) *wire.Conn {
 	return conn
 }
 
-// DialAll dials each node.
+// DialAll returns a new connection to each node.
 func DialAll(t *testing.T, c *harness.Cluster) []*wire.Conn {
 	t.Helper()
 	var conns []*wire.Conn
@@ -171,7 +170,8 @@ func DialAll(t *testing.T, c *harness.Cluster) []*wire.Conn {
 	return conns
 }
 
-// AwaitConn waits until a node answers a command of this connection without an error.
+// AwaitConn reconnects until the optional login command and the command in args both succeed, and
+// returns that connection.
 func AwaitConn(t *testing.T, addr string, login []string, args ...string) *wire.Conn {
 	t.Helper()
 	var conn *wire.Conn
@@ -200,7 +200,7 @@ func AwaitConn(t *testing.T, addr string, login []string, args ...string) *wire.
 	return conn
 }
 
-// ExpectReply reads the next message or reply and compares it.
+// ExpectReply reads the next reply or push message and compares its bytes with want.
 func ExpectReply(t *testing.T, conn *wire.Conn, what, want string) {
 	t.Helper()
 	if r, err := conn.Receive(); err != nil || string(r.Raw) != want {
@@ -208,8 +208,8 @@ func ExpectReply(t *testing.T, conn *wire.Conn, what, want string) {
 	}
 }
 
-// Pipelined sends n commands to a node, many at a time; those among which one fails are sent
-// again, for instance as the node had lost its leadership for a moment.
+// Pipelined sends n commands in batches. It repeats a whole batch if a command fails, for example
+// because the node briefly lost its leadership.
 func Pipelined(t *testing.T, addr string, n int, command func(i int) []string) {
 	t.Helper()
 	conn, err := wire.Dial(t.Context(), addr, Timeout)
@@ -234,7 +234,7 @@ func Pipelined(t *testing.T, addr string, n int, command func(i int) []string) {
 	}
 }
 
-// ReplicaOf has a server follow another one.
+// ReplicaOf makes the server at addr a replica of another server.
 func ReplicaOf(t *testing.T, addr, of string) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(of)

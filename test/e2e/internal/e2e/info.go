@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// InfoField returns a field of INFO's reply.
+// InfoField extracts a field from an INFO reply.
 func InfoField(info, name string) string {
 	_, rest, _ := strings.Cut(info, name+":")
 	value, _, _ := strings.Cut(rest, "\r\n")
@@ -44,7 +44,7 @@ func InfoNumber(t *testing.T, addr, section, name string) int64 {
 	return 0
 }
 
-// ReplicationFieldIs returns a check that a field of INFO replication is what is wanted.
+// ReplicationFieldIs returns a check that a field of INFO replication satisfies wanted.
 func ReplicationFieldIs(addr, name string, wanted func(string) bool) func() error {
 	return func() error {
 		got, err := InfoOf(addr, "replication", name)
@@ -55,7 +55,7 @@ func ReplicationFieldIs(addr, name string, wanted func(string) bool) func() erro
 	}
 }
 
-// CheckFeatureLevel reports whether a node is at a feature level.
+// CheckFeatureLevel returns an error unless the node is at the given feature level.
 func CheckFeatureLevel(addr string, want int) error {
 	r, err := Ask(addr, "INFO", "quorate")
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/test/seeds"
 )
 
-// Load is a number of writers that write keys of their own, each once, and
-// remember the replies. A write that was refused is repeated with
-// another value, so that one executed in spite of the refusal is seen.
+// Load is a set of concurrent writers that write each key once and record the replies. A refused
+// write is retried with a different value, so that Check detects a write that was executed despite
+// the refusal.
 type Load struct {
 	t       *testing.T
 	name    string
@@ -26,28 +26,27 @@ type Load struct {
 	stop    chan struct{}
 	stopped sync.Once
 	wg      sync.WaitGroup
-	Total   atomic.Int64 // acknowledged
+	Total   atomic.Int64 // acknowledged writes
 
 	Mu      sync.Mutex
 	written []write
 	acks    []ack
-	Unknown map[string]int // by the reply's text or "connection lost"
-	Refused map[string]int // by the reply's text or "not connected"
+	Unknown map[string]int // counts by reply text, or "connection lost"
+	Refused map[string]int // counts by reply text, or "not connected"
 	errs    []error
 }
 
-// write is a key and what may be there: want for certain if acked; want or
-// nothing if not.
+// write is the expected value of a key. Unless the write was acknowledged, the key may be missing.
 type write struct {
 	key, want string
 	acked     bool
 }
 
-// ack is one acknowledged write: when it was sent and when answered.
+// ack holds the times at which a write was sent and acknowledged.
 type ack struct{ sent, at time.Time }
 
-// StartLoad starts writers. key must return a different key for each pair; nil
-// spreads keys over all slots.
+// StartLoad starts the writers. key must return a different key for each pair of arguments. If it
+// is nil, the keys are spread over all slots.
 func StartLoad(t *testing.T, addrs []string, writers int, name string, key func(writer, n int) string) *Load {
 	t.Helper()
 	seed := seeds.New(t)
@@ -58,7 +57,7 @@ func StartLoad(t *testing.T, addrs []string, writers int, name string, key func(
 	}
 	for w := range writers {
 		l.wg.Add(1)
-		// Owned by load. Stops when l.stop closes; finish waits.
+		// Stops when l.stop closes. Finish waits for it.
 		go func() {
 			defer l.wg.Done()
 			l.write(w, rand.New(rand.NewPCG(seed, uint64(w))))
@@ -90,7 +89,7 @@ func (l *Load) write(writer int, rnd *rand.Rand) {
 	}
 }
 
-// one writes one key until it is acknowledged, unknown, or time to stop.
+// one retries the write of one key until it is no longer refused, or the load stops.
 func (l *Load) one(c *Client, key string) {
 	for attempt := 0; ; attempt++ {
 		value := fmt.Sprintf("%s/%d", key, attempt)
@@ -116,7 +115,7 @@ func (l *Load) one(c *Client, key string) {
 			l.Refused[Class(string(r.Str), "not connected")]++
 			if l.stopping() {
 				l.written = append(l.written, write{key, "", false})
-				out = Unknown // leave
+				out = Unknown // Leave the loop.
 			}
 		}
 		l.Mu.Unlock()
@@ -124,12 +123,12 @@ func (l *Load) one(c *Client, key string) {
 			return
 		}
 		if !strings.HasPrefix(string(r.Str), "MOVED") {
-			time.Sleep(5 * time.Millisecond) // nobody serves the slot
+			time.Sleep(5 * time.Millisecond) // The slot has no primary.
 		}
 	}
 }
 
-// Class shortens a reply for counting; none is the word for no reply.
+// Class returns the category under which an error reply is counted, or none if there was no reply.
 func Class(text, none string) string {
 	if text == "" {
 		return none
@@ -154,7 +153,7 @@ func (l *Load) Wait(n int64) {
 	})
 }
 
-// Finish stops the writers and compares the replies with what is there.
+// Finish stops the writers, reports unexpected replies and calls Check.
 func (l *Load) Finish() {
 	l.t.Helper()
 	l.end()
@@ -165,7 +164,7 @@ func (l *Load) Finish() {
 	l.Check()
 }
 
-// Check reads every key that was written, on several connections.
+// Check reads every written key and compares its value with the outcome of the write.
 func (l *Load) Check() {
 	l.t.Helper()
 	const readers = 16
@@ -201,12 +200,12 @@ func (l *Load) Check() {
 	}
 }
 
-// LongestGap returns the longest time without an acknowledgement between two moments.
+// LongestGap returns the longest period without an acknowledgement between from and to.
 func (l *Load) LongestGap(from, to time.Time) time.Duration {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	longest, last := time.Duration(0), from
-	for _, a := range l.acks { // in the order of the answers, nearly
+	for _, a := range l.acks { // roughly in the order of the replies
 		if a.at.After(from) && a.at.Before(to) {
 			longest, last = max(longest, a.at.Sub(last)), a.at
 		}
@@ -214,8 +213,8 @@ func (l *Load) LongestGap(from, to time.Time) time.Duration {
 	return max(longest, to.Sub(last))
 }
 
-// FirstAfter waits for the first acknowledgement of a write that was sent
-// after a moment, and returns how long after that moment it came.
+// FirstAfter waits until a write that was sent after from is acknowledged, and returns the time
+// between from and the first such acknowledgement.
 func (l *Load) FirstAfter(from time.Time) time.Duration {
 	l.t.Helper()
 	var took time.Duration
@@ -238,6 +237,8 @@ func (l *Load) FirstAfter(from time.Time) time.Duration {
 	return took
 }
 
+// Counters is the number of distinct keys that CounterKey returns.
 const Counters = 200
 
+// CounterKey returns the key of counter n, modulo Counters.
 func CounterKey(n int) string { return "counter:" + strconv.Itoa(n%Counters) }

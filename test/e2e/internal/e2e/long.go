@@ -5,9 +5,11 @@ import (
 	"testing"
 )
 
+// LongRuns enables the long tests, and the full size of the others.
 var LongRuns = flag.Bool("e2e.long", false, "run the tests that take long, too")
 
-// LongOnly leaves a test to make e2e: what it is about has a shorter one that always runs.
+// LongOnly skips the test unless -e2e.long is set. Use it if a shorter test covers the same
+// subject.
 func LongOnly(t *testing.T) {
 	t.Helper()
 	if !*LongRuns {
@@ -15,7 +17,7 @@ func LongOnly(t *testing.T) {
 	}
 }
 
-// Scaled returns the full size of something in a long run, else the small one.
+// Scaled returns full if -e2e.long is set, and short otherwise.
 func Scaled(full, short int) int {
 	if *LongRuns {
 		return full

@@ -12,23 +12,25 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
+// Credentials of the nodes that Prepare sets up.
 const (
 	NetworkPassword = "for-clients"
 	NetworkSecret   = "between-nodes"
 )
 
-// Network is some machines with what runs there: see package machines.
+// Network is a set of simulated machines and the nodes that run on them. See package machines.
 type Network struct {
 	*machines.Network
 	T     *testing.T
-	Hosts []string // where the machines are
+	Hosts []string // the IP address of each machine
 	Nodes []*harness.Process
 }
 
-// Addr returns the address for clients of a machine.
+// Addr returns the client address of machine i.
 func (m *Network) Addr(i int) string { return m.Hosts[i] + ":" + machines.Port }
 
-// NewNetwork makes machines with names, or skips the test where that isn't possible. They are removed with the test.
+// NewNetwork creates n machines with host names, and removes them when the test ends. It skips the
+// test if the system does not support them.
 func NewNetwork(t *testing.T, n int) *Network {
 	t.Helper()
 	if err := machines.Possible(); err != nil {
@@ -58,7 +60,7 @@ func (m *Network) ChangeAddress(i, last int) {
 	m.Hosts[i] = m.Host(i)
 }
 
-// UpdateNames has the names of all machines lead to where they are.
+// UpdateNames makes the host name of each machine resolve to its current address.
 func (m *Network) UpdateNames() {
 	m.T.Helper()
 	all := make([]int, m.Len())
@@ -68,7 +70,7 @@ func (m *Network) UpdateNames() {
 	Must(m.T, m.Name(all...))
 }
 
-// Process describes a program on a machine, without starting it. It ends with the test.
+// Process prepares a process on machine i without starting it. It is killed when the test ends.
 func (m *Network) Process(i int, dir, program string, args ...string) *harness.Process {
 	path, args := m.Command(i, program, args)
 	p := harness.NewProcess(machines.MachineName(i), dir, path, args...)
@@ -81,7 +83,7 @@ func (m *Network) Process(i int, dir, program string, args ...string) *harness.P
 	return p
 }
 
-// Prepare describes the nodes, without starting them.
+// Prepare sets up one cluster node per machine without starting them.
 func (m *Network) Prepare(args ...string) {
 	binary, err := harness.Binary()
 	Must(m.T, err)
@@ -94,7 +96,7 @@ func (m *Network) Prepare(args ...string) {
 	}
 }
 
-// Ask sends one command to a machine.
+// Ask authenticates and sends one command to machine i.
 func (m *Network) Ask(i int, args ...string) (wire.Reply, error) {
 	conn, err := wire.Dial(m.T.Context(), m.Addr(i), ReplyTimeout)
 	if err != nil {
@@ -111,7 +113,7 @@ func (m *Network) Ask(i int, args ...string) (wire.Reply, error) {
 	return r, err
 }
 
-// AskAny sends a command to the machines in turn until the one that serves the key has answered.
+// AskAny sends a command to each machine in turn, and returns the first successful reply.
 func (m *Network) AskAny(args ...string) (wire.Reply, error) {
 	var errs []error
 	for i := range m.Hosts {
@@ -124,7 +126,7 @@ func (m *Network) AskAny(args ...string) (wire.Reply, error) {
 	return wire.Reply{}, errors.Join(errs...)
 }
 
-// AwaitComplete waits until the cluster is complete, and all know the machines by these hosts.
+// AwaitComplete waits until the cluster is complete and every node lists the given hosts.
 func (m *Network) AwaitComplete(what string, hosts []string) {
 	m.T.Helper()
 	Eventually(m.T, what, func() error {

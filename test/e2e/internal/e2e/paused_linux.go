@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// CheckPaused returns nil when every thread of a process is stopped: SIGSTOP
-// returns to its sender before that.
+// CheckPaused returns nil if every thread of a process has stopped. Sending SIGSTOP does not wait
+// for that.
 func CheckPaused(pid int) error {
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil || len(tasks) == 0 {

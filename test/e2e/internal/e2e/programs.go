@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// Tool returns the path of a program that Redis brings along, or skips.
+// Tool returns the path of an installed program such as redis-cli, or skips the test.
 func Tool(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -22,7 +22,7 @@ func Tool(t *testing.T, name string) string {
 	return path
 }
 
-// RunTool runs a program to its end.
+// RunTool runs a program and returns its combined output.
 func RunTool(stdin, path string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*Timeout)
 	defer cancel()
@@ -32,8 +32,8 @@ func RunTool(stdin, path string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// RunQuorate runs one of the program's tools and returns what it prints to standard output;
-// an error has what it prints to standard error.
+// RunQuorate runs a subcommand of quorate and returns its standard output. The error includes its
+// standard error.
 func RunQuorate(args ...string) (string, error) {
 	binary, err := harness.Binary()
 	if err != nil {
@@ -50,7 +50,7 @@ func RunQuorate(args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// MustRun is quorate for what must succeed and print all of want.
+// MustRun is like RunQuorate. The command must succeed and print every string in want.
 func MustRun(t *testing.T, args []string, want ...string) string {
 	t.Helper()
 	out, err := RunQuorate(args...)
@@ -65,7 +65,7 @@ func MustRun(t *testing.T, args []string, want ...string) string {
 	return out
 }
 
-// MustFail is quorate for what must fail with a text.
+// MustFail is like RunQuorate. The command must fail with the given text.
 func MustFail(t *testing.T, want string, args ...string) {
 	t.Helper()
 	if out, err := RunQuorate(args...); err == nil || !strings.Contains(err.Error(), want) {
@@ -73,7 +73,7 @@ func MustFail(t *testing.T, want string, args ...string) {
 	}
 }
 
-// Output is output that a test reads while a program writes it.
+// Output is a buffer that a test can read while a program writes to it.
 type Output struct {
 	mu sync.Mutex
 	b  strings.Builder
@@ -91,6 +91,7 @@ func (w *Output) String() string {
 	return w.b.String()
 }
 
+// Has returns an error unless the output contains s.
 func (w *Output) Has(s string) error {
 	if got := w.String(); !strings.Contains(got, s) {
 		return fmt.Errorf("no %q in %q", s, got)

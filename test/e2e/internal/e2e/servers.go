@@ -12,14 +12,15 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// StartCluster starts a cluster of three with DEBUG allowed and the given
-// arguments besides.
+// StartCluster starts three nodes in cluster mode, with DEBUG enabled and the given extra
+// arguments.
 func StartCluster(t *testing.T, args ...string) *harness.Cluster {
 	t.Helper()
 	return harness.New(t, harness.Options{Args: append([]string{"--enable-debug-command", "yes"}, args...)})
 }
 
-// StartLoopbackCluster is startNodes on the loopback interface, for tests that need what is there.
+// StartLoopbackCluster is like StartCluster, but runs the nodes on the loopback interface instead
+// of separate machines.
 func StartLoopbackCluster(t *testing.T, args ...string) *harness.Cluster {
 	t.Helper()
 	return harness.New(t, harness.Options{Loopback: true, Args: append([]string{"--enable-debug-command", "yes"}, args...)})
@@ -32,19 +33,21 @@ func StartStandalone(t *testing.T, args ...string) *harness.Cluster {
 		Args: append([]string{"--enable-debug-command", "yes"}, args...)})
 }
 
-// StartPlainNodes starts three nodes that are one server in plain mode.
+// StartPlainNodes starts three nodes that form one server in plain mode.
 func StartPlainNodes(t *testing.T) *harness.Cluster {
 	t.Helper()
 	return harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Args: []string{"--enable-debug-command", "yes"}})
 }
 
-// StartLoopbackPlainNodes is startTogether on the loopback interface, where other servers of a test are.
+// StartLoopbackPlainNodes is like StartPlainNodes, but uses the loopback interface, so that the
+// nodes can reach other servers of the test.
 func StartLoopbackPlainNodes(t *testing.T) *harness.Cluster {
 	t.Helper()
 	return harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: []string{"--enable-debug-command", "yes"}})
 }
 
-// StartNode starts one node with nothing but these arguments.
+// StartNode starts one node on a free port, without the harness's usual settings. It does not wait
+// until the node is ready.
 func StartNode(t *testing.T, args ...string) (addr string, p *harness.Process) {
 	t.Helper()
 	addr, p = NewNode(t, args...)
@@ -52,7 +55,7 @@ func StartNode(t *testing.T, args ...string) (addr string, p *harness.Process) {
 	return addr, p
 }
 
-// NewNode is startOne without the start.
+// NewNode is like StartNode, but does not start the process.
 func NewNode(t *testing.T, args ...string) (addr string, p *harness.Process) {
 	t.Helper()
 	binary, err := harness.Quorate{}.Binary()
@@ -75,7 +78,7 @@ func NewNode(t *testing.T, args ...string) (addr string, p *harness.Process) {
 	return harness.Addr(ports[0]), p
 }
 
-// StartIn starts a server in a directory; the test ends it.
+// StartIn starts a server in dir with exactly the given arguments. It is killed when the test ends.
 func StartIn(t *testing.T, dir string, args []string) *harness.Process {
 	t.Helper()
 	binary, err := harness.Quorate{}.Binary()
@@ -114,7 +117,7 @@ func StartRedis(t *testing.T, args ...string) string {
 	return addr
 }
 
-// FaultBinary returns the server with the points at which it can be ended.
+// FaultBinary returns the path of a server that is built with fault points.
 func FaultBinary(t *testing.T) string {
 	t.Helper()
 	path, err := harness.Hooked()
@@ -122,7 +125,7 @@ func FaultBinary(t *testing.T) string {
 	return path
 }
 
-// ReleasedBinary returns the program of the first release, or skips the test.
+// ReleasedBinary returns the path of the first release's binary, or skips the test.
 func ReleasedBinary(t *testing.T) string {
 	t.Helper()
 	path, err := harness.Released()
@@ -133,12 +136,13 @@ func ReleasedBinary(t *testing.T) string {
 	return path
 }
 
+// Port returns the client port of a node.
 func Port(c *harness.Cluster, node int) string {
 	_, p, _ := strings.Cut(c.Addr(node), ":")
 	return p
 }
 
-// SocketDir returns a directory with a short path, as those of sockets must be.
+// SocketDir returns a temporary directory whose path is short enough for Unix sockets.
 func SocketDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "socket")
@@ -153,18 +157,20 @@ func SendSignal(t *testing.T, c *harness.Cluster, node int, sig syscall.Signal) 
 	Must(t, c.Node(node).Signal(sig))
 }
 
-// Pause stops nodes with SIGSTOP and sees to it that they go on at the end.
+// Pause stops nodes with SIGSTOP. They are resumed when the test ends, at the latest.
 func Pause(t *testing.T, c *harness.Cluster, nodes ...int) {
 	t.Helper()
 	for _, n := range nodes {
 		SendSignal(t, c, n, syscall.SIGSTOP)
-		t.Cleanup(func() { _ = c.Node(n).Signal(syscall.SIGCONT) }) // a stopped process can't leave
+		// A stopped process cannot shut down.
+		t.Cleanup(func() { _ = c.Node(n).Signal(syscall.SIGCONT) })
 	}
 	for _, n := range nodes {
 		Eventually(t, "a node is paused", func() error { return CheckPaused(c.Node(n).Pid()) })
 	}
 }
 
+// Resume continues nodes that Pause has stopped.
 func Resume(t *testing.T, c *harness.Cluster, nodes ...int) {
 	t.Helper()
 	for _, n := range nodes {

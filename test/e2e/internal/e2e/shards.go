@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Leaders returns, as a node has it, who serves each run of slots.
+// Leaders returns the primary of each slot range, according to the node at addr.
 func Leaders(addr string) (map[[2]int]string, error) {
 	r, err := Ask(addr, "CLUSTER", "SLOTS")
 	if err != nil {
@@ -35,20 +35,19 @@ func Leaders(addr string) (map[[2]int]string, error) {
 	return out, nil
 }
 
-// Shard is a node's own run of slots: those of the group that it leads when all
-// is well.
+// Shard is a slot range and the node that is its primary in a healthy cluster.
 type Shard struct {
 	Node        int // index in the cluster
 	First, Last int
 }
 
-// Holds reports whether a key belongs to the run of slots.
+// Holds reports whether a key belongs to the shard.
 func (h Shard) Holds(key string) bool {
 	s := int(hashslot.Of([]byte(key)))
 	return h.First <= s && s <= h.Last
 }
 
-// Key returns the n-th key with a prefix whose slot is one of the run.
+// Key returns the n-th key that has the given prefix and belongs to the shard.
 func (h Shard) Key(prefix string, n int) string {
 	for salt := 0; ; salt++ {
 		if k := fmt.Sprintf("%s:%d:%d", prefix, n, salt); h.Holds(k) {
@@ -57,7 +56,7 @@ func (h Shard) Key(prefix string, n int) string {
 	}
 }
 
-// Shards waits until each node leads the group that it is to lead, and returns them, by node.
+// Shards waits until each node leads its preferred shard, and returns the shards indexed by node.
 func Shards(t *testing.T, c *harness.Cluster) []Shard {
 	t.Helper()
 	out := make([]Shard, c.Len())
@@ -94,11 +93,12 @@ func Shards(t *testing.T, c *harness.Cluster) []Shard {
 	return out
 }
 
-// checkPreferredLeaders returns an error while a group is about to go to the node that is to lead it: two may have each other's.
+// checkPreferredLeaders returns an error if a shard is not led by its preferred node. Counting
+// leaders is not enough, because two nodes may lead each other's shards.
 func checkPreferredLeaders(addr string) error {
 	r, err := wire.Once(context.Background(), addr, ReplyTimeout, "CLUSTER", "STATE")
 	if err != nil || r.IsError() {
-		return err // an early release doesn't report it
+		return err // Early releases lack this command.
 	}
 	var state struct {
 		Groups []struct {
@@ -117,7 +117,7 @@ func checkPreferredLeaders(addr string) error {
 	return nil
 }
 
-// LeaderOf returns the plain node that leads.
+// LeaderOf waits until a server in plain mode has a primary, and returns its index.
 func LeaderOf(t *testing.T, c *harness.Cluster) (leader int) {
 	t.Helper()
 	Eventually(t, "a node leads", func() error {
@@ -132,7 +132,7 @@ func LeaderOf(t *testing.T, c *harness.Cluster) (leader int) {
 	return leader
 }
 
-// Members returns the addresses of a server's nodes with what they are: CLUSTER STATE.
+// Members returns the nodes in CLUSTER STATE, keyed by address.
 func Members(addr string) (map[string]node.NodeState, error) {
 	r, err := Ask(addr, "CLUSTER", "STATE")
 	if err != nil {
@@ -149,7 +149,7 @@ func Members(addr string) (map[string]node.NodeState, error) {
 	return all, nil
 }
 
-// GroupInfo returns the figures of a node's groups from INFO quorate, by group.
+// GroupInfo returns the fields of each Raft group in INFO quorate, keyed by group name.
 func GroupInfo(addr string) (map[string]map[string]string, error) {
 	r, err := Ask(addr, "INFO", "quorate")
 	if err != nil {
@@ -219,7 +219,7 @@ func AwaitEqualReplicas(t *testing.T, c *harness.Cluster) {
 	})
 }
 
-// Digest returns DEBUG DIGEST, for which a large state may take long.
+// Digest returns the result of DEBUG DIGEST. Its timeout allows for large data sets.
 func Digest(t *testing.T, addr string) string {
 	t.Helper()
 	r, err := wire.Once(context.Background(), addr, 5*time.Minute, "DEBUG", "DIGEST")
@@ -227,8 +227,8 @@ func Digest(t *testing.T, addr string) string {
 	return string(r.Str)
 }
 
-// AwaitDigest waits until all these nodes have the data of this digest: DEBUG DIGEST is about what a node has itself, and a follower is behind
-// the leader, a restarted one for as long as it catches up.
+// AwaitDigest waits until every given node has the wanted digest. DEBUG DIGEST covers a node's
+// local data, which lags on a follower, especially after a restart.
 func AwaitDigest(t *testing.T, want string, addrs ...string) {
 	t.Helper()
 	for _, a := range addrs {

@@ -10,19 +10,20 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// SnapshotFiles returns the RDB files below a node's directory.
+// SnapshotFiles returns the paths of a node's Raft snapshots.
 func SnapshotFiles(t *testing.T, c *harness.Cluster, node int) []string {
 	t.Helper()
-	// group-N is a directory of ours, snapshots/ID/state.bin the library's.
+	// Quorate chooses the name group-N, and hashicorp/raft the rest of the path.
 	found, err := filepath.Glob(filepath.Join(c.Node(node).Dir(), "quorate-data", "group-*", "snapshots", "*", "state.bin"))
 	Must(t, err)
 	return found
 }
 
-// Compact has the Raft log of an idle node replaced by a snapshot.
+// Compact replaces the Raft log of an idle node with a snapshot.
 func Compact(t *testing.T, addr string) {
 	t.Helper()
-	Eventually(t, "a rewrite begins", func() error { // the first after a start may be under way
+	// The first rewrite after a start may still be running.
+	Eventually(t, "a rewrite begins", func() error {
 		return ErrorOf(AskWithRetry(addr, "BGREWRITEAOF"))
 	})
 	Eventually(t, "a snapshot of everything", func() error {
@@ -34,7 +35,7 @@ func Compact(t *testing.T, addr string) {
 	})
 }
 
-// Save has a node of a cluster take snapshots, however long that takes.
+// Save repeats SAVE until it succeeds, with a long timeout for the reply.
 func Save(t *testing.T, addr string) {
 	t.Helper()
 	Eventually(t, "SAVE", func() error {

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Transfers move amounts between two keys of one slot, by transactions, and count up a
-// third key beside, until they are stopped.
+// Transfers is a workload for consistency checks. In each shard, transactions move an amount
+// between two keys of one slot and increment a third key.
 type Transfers struct {
 	pairs   []accountPair
 	stopped atomic.Bool
@@ -23,13 +23,14 @@ type Transfers struct {
 
 type accountPair struct {
 	from, to, count string
-	acked           atomic.Int64 // value of count that was acknowledged
+	acked           atomic.Int64 // the last acknowledged value of count
 }
 
-func StartTransfers(t *testing.T, c *harness.Cluster, homes []Shard) *Transfers {
+// StartTransfers starts one client per shard. They run until Stop is called or the test ends.
+func StartTransfers(t *testing.T, c *harness.Cluster, shards []Shard) *Transfers {
 	t.Helper()
-	m := &Transfers{pairs: make([]accountPair, len(homes))}
-	for i, h := range homes {
+	m := &Transfers{pairs: make([]accountPair, len(shards))}
+	for i, h := range shards {
 		tag := "{" + h.Key("pair", i) + "}"
 		for n := 0; !h.Holds(tag + "from"); n++ {
 			tag = "{" + h.Key("pair", n) + "}"
@@ -37,10 +38,11 @@ func StartTransfers(t *testing.T, c *harness.Cluster, homes []Shard) *Transfers 
 		p := &m.pairs[i]
 		p.from, p.to, p.count = tag+"from", tag+"to", tag+"count"
 		addr := c.Addr(h.Node)
-		// Ends when the movers are stopped.
+		// Ends when Stop is called.
 		m.wg.Go(func() {
 			for !m.stopped.Load() {
-				if err := p.move(addr, &m.stopped); err != nil { // its group may have another leader for a while
+				// The shard may have another leader for a while.
+				if err := p.move(addr, &m.stopped); err != nil {
 					time.Sleep(20 * time.Millisecond)
 				}
 			}
@@ -50,7 +52,7 @@ func StartTransfers(t *testing.T, c *harness.Cluster, homes []Shard) *Transfers 
 	return m
 }
 
-// move moves over one connection until that fails.
+// move runs transfers on one connection until it fails or stopped is set.
 func (p *accountPair) move(addr string, stopped *atomic.Bool) error {
 	conn, err := wire.Dial(context.Background(), addr, ReplyTimeout)
 	if err != nil {
@@ -81,12 +83,13 @@ func (p *accountPair) move(addr string, stopped *atomic.Bool) error {
 	return nil
 }
 
+// Stop stops the clients and waits for them.
 func (m *Transfers) Stop() {
 	m.stopped.Store(true)
 	m.wg.Wait()
 }
 
-// Acked returns what was acknowledged by now.
+// Acked returns the number of acknowledged transfers in each shard.
 func (m *Transfers) Acked() (all []int64) {
 	for i := range m.pairs {
 		all = append(all, m.pairs[i].acked.Load())
@@ -94,8 +97,8 @@ func (m *Transfers) Acked() (all []int64) {
 	return all
 }
 
-// CheckRestored looks at what was restored from a backup to one server: of every pair
-// the sum, that the count fits it, and that what was acknowledged before is there.
+// CheckRestored verifies a copy of the data on one server. Each pair must sum to zero, match its
+// counter, and include the transfers in before, which is an earlier result of Acked.
 func (m *Transfers) CheckRestored(t *testing.T, addr string, before []int64) {
 	t.Helper()
 	for i := range m.pairs {

@@ -10,14 +10,15 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-// Timeout bounds every wait for something that must happen. It is generous:
-// the machine may be busy with other tests.
+// Timeout limits each wait for an expected event. It is generous because other tests may keep the
+// machine busy.
 const Timeout = 40 * time.Second
 
-// ReplyTimeout bounds one reply.
+// ReplyTimeout limits the wait for one reply.
 const ReplyTimeout = 10 * time.Second
 
-// Eventually repeats check until it returns nil.
+// Eventually repeats check until it returns nil, and fails the test after Timeout. The interval is
+// fixed because some checks measure time or watch for a short-lived state.
 func Eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	if err := poll.Every(context.Background(), 20*time.Millisecond, Timeout, check); err != nil {
@@ -25,7 +26,7 @@ func Eventually(t *testing.T, what string, check func() error) {
 	}
 }
 
-// Must ends the test at an error.
+// Must fails the test if err is not nil.
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -33,10 +34,13 @@ func Must(t *testing.T, err error) {
 	}
 }
 
+// ErrNotYet is the result of a check that has no more specific reason to give.
 var ErrNotYet = errors.New("not yet")
 
+// ErrorOf discards the first result of a call and returns its error.
 func ErrorOf[T any](_ T, err error) error { return err }
 
+// Contains returns a predicate that reports whether a string contains want.
 func Contains(want string) func(string) bool {
 	return func(s string) bool { return strings.Contains(s, want) }
 }
