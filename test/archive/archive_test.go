@@ -1,4 +1,3 @@
-// Package archive tests the archive of servers as a whole: what they write into it while they die.
 package archive
 
 import (

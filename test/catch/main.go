@@ -1,5 +1,6 @@
-// Command catch measures how many planted bugs the tests find: package planted has the bugs, bugs.go the tests that ought to find
-// each. First these tests run without a bug, and must pass; then once for each bug.
+// Command catch checks that the tests detect planted bugs. Package planted defines the bugs, and
+// bugs.go lists the tests that should detect each. Those tests first run without a bug and must
+// pass. They then run once with each bug enabled.
 //
 //	go run ./test/catch [-only TEXT] [-jobs 2] [-logs DIR] [-dir DIR] [-control=false]
 package main

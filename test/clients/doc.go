@@ -1,14 +1,14 @@
-// Package clients follows a failover with the cluster clients that people use:
-// go-redis, ioredis and redis-py. Each connects with one address, discovers the
-// rest, writes and reads a thousand keys, keeps writing while a node is killed,
-// and at the end reads every acknowledged write back.
+// Package clients tests a failover with the common cluster clients go-redis, ioredis and redis-py.
+// Each client connects to one address, discovers the other nodes, and writes and reads a thousand
+// keys. It keeps writing while a node is killed, and finally reads back every acknowledged write.
 //
 //	go test ./test/clients                                       (starts bin/quorate)
 //	QUORATE_CLUSTER=127.0.0.1:7001,... go test ./test/clients     (a running cluster; no node is killed)
 //	QUORATE_CLIENTS_SERVER=redis go test ./test/clients           (a control: six nodes of redis-server)
 //
-// The scripts for Node.js and Python learn from a file that a node has been
-// killed, and leave a file of their own when writes go on: see protocol.go.
+// The Node.js and Python scripts coordinate with the test through files, which signal that a node
+// was killed and that writes have resumed. See protocol.go.
 //
-// TestLaterCommands sends the libraries' newer commands, and ONCE. TestQueues has queues, locks and rate limiters work while shards come and go.
+// TestLaterCommands covers the libraries' newer commands and ONCE. TestQueues runs queues, locks
+// and rate limiters while shards are added and removed.
 package clients

@@ -1,16 +1,3 @@
-// Package compat compares a server with redis-server, command by command and
-// byte by byte: a seeded generator makes commands, both servers run them, and
-// the first reply that differs is reported with the shortest sequence of
-// commands that still shows it.
-//
-//	go test ./test/compat                                   (a short run of everything)
-//	go test ./test/compat -run TestCompat -timeout 1h -args -addr 127.0.0.1:6379 -n 100000 -seed 7
-//
-// The server under test is used in plain mode, and emptied: its keys, scripts and functions.
-//
-// A run is cut into chunks; each begins with no keys, scripts and functions and
-// with the same settings, and ends with a comparison of the whole key space, so
-// that a difference can be replayed from an empty server.
 package compat
 
 import (

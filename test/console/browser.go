@@ -1,12 +1,3 @@
-// Package console uses the console as people do, with a browser: first the exercises of the course "Running Redis at Scale", then what happens when
-// machines die, sessions end, and several people change the same thing.
-//
-//   - browser.go: a browser that presses what has a name, and waits for sentences
-//   - cluster.go: the machines
-//   - console_test.go: what people do; buttons_test.go: every button, once
-//   - writes_test.go: stale pages, and the password of a database
-//   - numbers_test.go: metrics under a known load; data_test.go: the Data tab
-//   - operations_test.go: search, settings, exports and an outage
 package console
 
 import (

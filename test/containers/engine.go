@@ -1,4 +1,3 @@
-// Package containers runs the container image and the compose files as people do, with the engine of this machine.
 package containers
 
 import (

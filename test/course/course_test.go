@@ -1,5 +1,3 @@
-// Package course types what the course "Running Redis at Scale" has its students type about Redis Enterprise. Each script is an exercise, and
-// begins with the number of its unit.
 package course
 
 import (

@@ -1,15 +1,3 @@
-// Package databases tests the manager as its users would, while machines die: databases are made, changed, moved and deleted at random, and
-// programs write into each of them. At the end no acknowledged write is missing, and everything is as it is wanted.
-//
-//   - machines.go: managers that are started and killed
-//   - api.go: requests to them
-//   - writers.go: programs that write, and remember what was acknowledged
-//   - databases_test.go: what happens, by a seed
-//   - alerts_test.go: who looks after a cluster hears what is wrong, and finds what has happened
-//   - answers_test.go: what requests get that can't be met, or have an effect that people may not expect
-//   - authority_test.go: the certificate authority is replaced
-//   - recover_test.go: most machines are lost, or seem to be
-//   - regions_test.go: a database is in two clusters, and one of them is lost; crdbs_test.go: crdb-cli and /v1/crdbs make such databases
 package databases
 
 import (

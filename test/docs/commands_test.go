@@ -1,4 +1,3 @@
-// Package docs keeps the generated documents up to date.
 package docs
 
 import (

@@ -1,4 +1,3 @@
-// Package faulty builds a server whose clock and syncs do what a file says, for tests of what happens then.
 package faulty
 
 import (

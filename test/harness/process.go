@@ -1,6 +1,3 @@
-// Package harness starts real server processes for tests and benchmarks:
-// Quorate clusters, and the servers they are compared with. Every process has
-// its own directory, log file and free port, and dies with the test.
 package harness
 
 import (

@@ -1,20 +1,34 @@
-// Command jepsen runs the server, several nodes of it, puts faults on them while clients work, and judges the clients'
-// histories:
+// Command jepsen runs several nodes under load, injects faults, and checks the clients' histories:
 //
 //	make jepsen JEPSEN_ARGS='-workload append -nodes 5 -mode cluster -faults kill,half,slots'
-//	make jepsen JEPSEN_ARGS='-mode plain -shards 3 -faults moving,kill,half'    # transactions over several shards, whose slots move all the time
-//	make jepsen JEPSEN_ARGS='-regions 3'                                # a home and two copies: see regions.go; with -active all write: see active.go
-//	make jepsen JEPSEN_ARGS='-regions 2 -workload own-writes,renewals'   # see workload_regions.go
-//	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'                # six clusters at the same time, and the tables of all runs
-//	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json     # a plan again
-//	go run ./test/jepsen -check /tmp/quorate-jepsen/7-bank              # its history again, without servers
 //
-// What clients do is in workload*.go, what counts as a violation in check*.go, elle.go, leaders.go and agree.go. Clocks and syncs go wrong in
-// a program of their own (../faulty/server.go), whose first build takes minutes.
+// To test cross-shard transactions during continuous slot migration:
 //
-// A run that finds something prints VIOLATED, and leaves plan, history, logs, the nodes' files and picture.svg. Each run follows a plan that is
-// drawn from a seed. The printed seed and the flags give the same plan again, but no two runs go alike: what is rare may need several. Runs with
-// too little traffic don't count, and the program fails at the end.
+//	make jepsen JEPSEN_ARGS='-mode plain -shards 3 -faults moving,kill,half'
+//
+// To test a primary region with secondary regions (regions.go and workload_regions.go), or with
+// -active to let all regions write (active.go):
+//
+//	make jepsen JEPSEN_ARGS='-regions 3'
+//	make jepsen JEPSEN_ARGS='-regions 2 -workload own-writes,renewals'
+//
+// To run six clusters concurrently and summarize all runs:
+//
+//	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'
+//
+// To repeat a plan, or to check its recorded history without servers:
+//
+//	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json
+//	go run ./test/jepsen -check /tmp/quorate-jepsen/7-bank
+//
+// The workloads are in workload*.go, and the checkers in check*.go, elle.go, leaders.go and
+// agree.go. Clock and sync faults use a special server from test/faulty, whose first build takes
+// minutes.
+//
+// A run that finds a violation prints VIOLATED and keeps its plan, history, logs, data directories
+// and picture.svg. The printed seed and the flags reproduce the plan but not the timing, so a rare
+// failure may need several runs. A run with too little traffic is invalid, and makes the command
+// fail at the end.
 package main
 
 import (

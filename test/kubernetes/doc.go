@@ -1,2 +1,3 @@
-// Package kubernetes tests the Helm chart on a real Kubernetes, which it starts on this machine: "make kubernetes".
+// Package kubernetes tests the Helm chart on a Kubernetes cluster that it starts on the local
+// machine. Run it with "make kubernetes".
 package kubernetes

@@ -1,10 +1,3 @@
-// Package lending searches a model of how groups lend keys to each other (fsm/lending.go, node/lending) to the end: every order of events, with
-// coordinators that die at any step and messages that are late, lost or repeated. It finds in seconds what random tests find once in a month.
-//
-// A group is a log: one step here is one committed entry. Every command returns what it read and appends its own number to
-// its keys, so a lost, doubled or half effect can't hide. At the end of each run of events the answers, their order in real
-// time and the data must fit one serial order, nothing may be lent, and home may owe nothing.
-// Each case is searched with all rules, and then without the one rule that it is about: then it must fail.
 package lending
 
 import (

@@ -1,6 +1,3 @@
-// Package machines makes machines for tests: Linux network namespaces with an address each, joined by a bridge at which the test is
-// too. So every server can have Redis's port and listen on its default addresses, as on machines of its own. Links can be broken, and
-// addresses and names change.
 package machines
 
 import (

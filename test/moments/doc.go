@@ -1,2 +1,3 @@
-// Package moments tests that the data of a server come back from its archive as they were at any moment, whatever was under way.
+// Package moments tests point-in-time recovery. The log archive must reproduce a server's data at
+// any restore point, whatever operations were in progress at that time.
 package moments

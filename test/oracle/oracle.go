@@ -1,4 +1,3 @@
-// Package oracle starts a redis-server for tests of packages that compare themselves with it. Those of whole servers use test/harness.
 package oracle
 
 import (

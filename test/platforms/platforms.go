@@ -1,7 +1,3 @@
-// Package platforms checks that the program's source fits other platforms.
-//
-// To compile it for one takes minutes of processor time, most of it for the standard library. What differs between platforms are the
-// files that are chosen and the sizes of types, and both show when the types are checked. "make cross" compiles.
 package platforms
 
 import (

@@ -1,4 +1,3 @@
-// Package ports hands out free ports of the loopback interface, and free networks, so that tests that run at the same time don't take each other's.
 package ports
 
 import (

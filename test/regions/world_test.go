@@ -1,5 +1,3 @@
-// Package regions tests databases in several regions with real processes. All that goes from one region to another passes a gate in front of that one, which
-// tests close or slow down.
 package regions
 
 import (

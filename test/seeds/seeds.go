@@ -1,5 +1,3 @@
-// Package seeds has tests that draw what they do draw the same in every run, so that a failure means that something has changed. Longer runs
-// ask for others: QUORATE_SEED=new draws one for each test, QUORATE_SEED=NUMBER repeats one that was printed.
 package seeds
 
 import (

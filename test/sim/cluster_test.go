@@ -1,5 +1,3 @@
-// Package sim runs a whole cluster in a testing/synctest bubble: virtual time, a
-// network in memory, files in memory. Minutes of faults take seconds.
 package sim
 
 import (

@@ -1,5 +1,6 @@
-// Command soak has three nodes work for a long time and looks whether they need ever more of anything: memory, goroutines, descriptors,
-// disk. With -overload it looks instead what ten thousand connections do that ask for more than there is.
+// Command soak runs three nodes under load for a long time, and checks for leaks of memory,
+// goroutines, file descriptors and disk space. With -overload, it instead tests how the nodes cope
+// with thousands of connections whose requests exceed their capacity.
 package main
 
 import (

@@ -1,6 +1,6 @@
-// Logstores compares log stores for hashicorp/raft: this repository's shared log,
-// raft-boltdb and raft-wal, side by side and interleaved, each append synced. It is a
-// module of its own so that what it compares with is no dependency of the server.
+// Logstores compares log stores for hashicorp/raft: Quorate's shared log, raft-boltdb and raft-wal.
+// The runs are interleaved, and every append is synced. It is a separate module so that the stores
+// that it compares do not become dependencies of the server.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Retry counts to 1000 exactly, also when a node is killed meanwhile: docs/clients.md, "Safe retries".
-// In other libraries ONCE is
+// Retry increments a counter exactly 1000 times, even if a node is killed meanwhile. It is the
+// example for "Safe retries" in docs/clients.md. Other libraries send ONCE as follows:
 //
 //	redis-py    db.execute_command("ONCE", id, "INCR", "total")
 //	node-redis  db.sendCommand(["ONCE", id, "INCR", "total"]); in a cluster db.sendCommand("total", false, [...])

@@ -1,13 +1,3 @@
-// A model of a database in several regions, searched to the end: every order of events, with pieces that are late, lost or
-// repeated, merges, clocks that are wrong, a region that is lost, and one that is restored from a backup.
-//
-// protocol_test.go is what regions do, tokens_test.go how clients follow their writes, check_test.go what must come of it, search_test.go the
-// search, cases_test.go what is searched. The unit is a hash slot: which group of a region serves it matters only for tokens and transactions.
-// One step is one committed entry of a region. A slot has one key with three cells: f, a string or a counter; g, an element of a collection;
-// and the time to live. groups_test.go is a model of its own, for the consumer groups of streams.
-//
-// To change the protocol change it here, and have a rule for each thing that it needs: rule("...") is true, but in the one
-// search of a case that leaves this rule out and must fail.
 package model
 
 import "cmp"

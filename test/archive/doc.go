@@ -1,0 +1,3 @@
+// Package archive tests the log archive with real servers. It checks what they write to the archive
+// while nodes fail.
+package archive

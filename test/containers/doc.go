@@ -1,0 +1,3 @@
+// Package containers tests the container image and the Compose files with the local container
+// engine.
+package containers
