@@ -109,6 +109,9 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 			case t.status == failed && !t.topLevel():
 				parent := get(t.pkg, top)
 				parent.output = append(parent.output, t.output...)
+			case t.status == failed:
+				// An interrupted run has no summary, so name the test now.
+				fmt.Fprintln(out, "failed:", t)
 			}
 		}
 	}
