@@ -1,18 +1,7 @@
-// Package databases tests the manager as its users would, while machines die: databases are made, changed, moved and deleted at random, and
-// programs write into each of them. At the end no acknowledged write is missing, and everything is as it is wanted.
-//
-//   - machines.go: managers that are started and killed
-//   - api.go: requests to them
-//   - writers.go: programs that write, and remember what was acknowledged
-//   - databases_test.go: what happens, by a seed
-//   - alerts_test.go: who looks after a cluster hears what is wrong, and finds what has happened
-//   - answers_test.go: what requests get that can't be met, or have an effect that people may not expect
-//   - authority_test.go: the certificate authority is replaced
-//   - recover_test.go: most machines are lost, or seem to be
-//   - regions_test.go: a database is in two clusters, and one of them is lost; crdbs_test.go: crdb-cli and /v1/crdbs make such databases
 package databases
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -22,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // promised is how much memory each machine has for databases.
@@ -91,9 +82,7 @@ func (m *machine) off() error {
 	for _, pid := range m.servers() {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
-	for began := time.Now(); len(m.servers()) > 0 && time.Since(began) < 10*time.Second; {
-		time.Sleep(10 * time.Millisecond)
-	}
+	poll.Holds(context.Background(), 10*time.Second, func() bool { return len(m.servers()) == 0 })
 	return err
 }
 
