@@ -151,7 +151,8 @@ const (
 	AlwaysTouches
 )
 
-// CopyNeeds is for commands that make a value of others: no more than all of these together.
+// CopyNeeds is the Needs function of commands that build a value from other values. It returns
+// the total size of the command's keys as an upper bound.
 func CopyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 	var buf [16]int
 	keys, _ := cmd.AppendKeys(buf[:0], c.Args)
@@ -163,7 +164,7 @@ func CopyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 	return bytes
 }
 
-// CountedKeys finds keys behind their number, which is the first argument.
+// CountedKeys returns the key specification of a command that begins with "numkeys key...".
 func CountedKeys(f command.KeyFlags) []command.KeySpec {
 	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
 }

@@ -25,6 +25,8 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 		length = e.Set().Len()
 	case keyspace.KindZSet:
 		length = e.ZSet().Len()
+	default:
+		return false // The caller replies with WRONGTYPE.
 	}
 	first, end := q.span(length)
 	if length < largeSortElements || q.unsorted && end-first < largeSortElements {
@@ -84,6 +86,7 @@ func (s *sortBuffer) gather(f *keyspace.Frozen, from int) (next int) {
 			s.add(member)
 		}
 		return to
+	default: // replyLarge accepts no other kind.
 	}
 	return from + 1
 }

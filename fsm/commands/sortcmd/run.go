@@ -216,6 +216,7 @@ func (c sorter) sorted(q *sortQuery, e *keyspace.Entry) (*sortBuffer, bool) {
 		s.load(q, length, &first, &end, func(from, to int) {
 			e.ZSet().Range(from, to, false, func(member []byte, _ float64) bool { return s.add(member) })
 		})
+	default: // Other kinds were refused above.
 	}
 	return s, c.order(q, s, first, end)
 }
