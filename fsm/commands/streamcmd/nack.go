@@ -57,6 +57,7 @@ func xnack(c *call.WriteCall) {
 		cl.g.CreateConsumer(nil, c.Now()) // unless it exists
 		p := cl.g.Assign(id, cl.g.ModifyConsumer(nil))
 		p.Time, p.Count = 0, count
+		cl.g.Backdate(p.Time)
 		propagateClaim(c, c.Args[1], cl.g, "", id, p)
 		released++
 	}
