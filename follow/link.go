@@ -195,6 +195,7 @@ func (l *link) psync(at fsm.Following) (next fsm.Following, full bool, err error
 	}
 	words := strings.Fields(text)
 	switch {
+	case len(words) == 0:
 	case words[0] == "+CONTINUE" && id != "?":
 		if len(words) > 1 {
 			at.ID = words[1]

@@ -59,3 +59,21 @@ func TestSaysVersion(t *testing.T) {
 		t.Errorf("it says %q", all)
 	}
 }
+
+// TestMalformedPsyncReplies checks that a source's invalid reply is an error, not a panic.
+func TestMalformedPsyncReplies(t *testing.T) {
+	for _, reply := range []string{" ", "\t ", "+", "-", "+CONTINUE", "+FULLRESYNC", "+FULLRESYNC a b"} {
+		near, far := net.Pipe()
+		go func() { // Exits when the link is closed.
+			defer far.Close()
+			if _, err := aof.NewReader(bufio.NewReader(far)).Next(); err == nil {
+				_, _ = far.Write([]byte(reply + "\r\n"))
+			}
+		}()
+		l := newLink(near, 10*time.Second)
+		if _, _, err := l.psync(fsm.Following{}); err == nil || !strings.Contains(err.Error(), "PSYNC") {
+			t.Errorf("reply %q: got %v, want an error about PSYNC", reply, err)
+		}
+		l.close()
+	}
+}
