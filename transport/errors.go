@@ -40,8 +40,11 @@ const (
 // by themselves; UNCERTAIN is a code that no client library retries.
 // redirect is asked when the group is led elsewhere.
 func replyFor(err error, cluster bool, redirect func() string) string {
+	const uncertain = "UNCERTAIN the outcome of the command is unknown: it may or may not be executed"
 	var level *rules.NeededError
 	switch {
+	case errors.Is(err, store.ErrUncertain): // First, because it may be joined with a later refusal.
+		return uncertain
 	case errors.As(err, &level):
 		return "ERR " + err.Error()
 	case errors.Is(err, store.ErrNotLeader):
@@ -74,9 +77,7 @@ func replyFor(err error, cluster bool, redirect func() string) string {
 		}
 		return "TRYAGAIN The node is shutting down, nothing was executed"
 	default:
-		// store.ErrUncertain, and whatever this function doesn't know: the only
-		// answer that is never wrong.
-		return "UNCERTAIN the outcome of the command is unknown: it may or may not be executed"
+		return uncertain // The only reply that is never wrong.
 	}
 }
 

@@ -29,6 +29,9 @@ func TestReplyForErrors(t *testing.T) {
 		{store.ErrTooLarge, "ERR ", "ERR "},
 		{store.ErrClosed, "TRYAGAIN ", "CLUSTERDOWN "},
 		{store.ErrUncertain, "UNCERTAIN the outcome of the command is unknown: it may or may not be executed", "UNCERTAIN "},
+		// The last attempt was refused, but an earlier one may have succeeded.
+		{errors.Join(store.ErrUncertain, store.ErrNotLeader), "UNCERTAIN ", "UNCERTAIN "},
+		{errors.Join(store.ErrClosed, store.ErrUncertain), "UNCERTAIN ", "UNCERTAIN "},
 		{errors.New("something new"), "UNCERTAIN ", "UNCERTAIN "},
 	} {
 		for _, wrapped := range []error{c.err, fmt.Errorf("propose: %w", c.err)} {
