@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/manager/adopt"
 	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/control"
 	"github.com/quorate/quorate/manager/state"
@@ -199,7 +200,8 @@ func reportedArchive(info map[string]string, now time.Time) (status, problem str
 	return ArchivePending, "the servers have not finished writing and checking its first files", to
 }
 
-// confirmSettings withdraws a good status that the servers report for an earlier location or key.
+// confirmSettings withdraws a good status that the servers reported for an earlier location or key.
+// That report may predate the settings, so each server is asked for its status again after them.
 func confirmSettings(ctx context.Context, servers Servers, s *state.State, d *state.Database, a *Archive) {
 	if a.Status != ArchiveOK && a.Status != ArchiveUnchecked {
 		return
@@ -207,13 +209,24 @@ func confirmSettings(ctx context.Context, servers Servers, s *state.State, d *st
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	o := plan.Of(s, d.ID)
+	var infos []map[string]string
 	for _, member := range servers.Reachable(d) {
-		has, err := servers.Command(ctx, s, d, member, []any{"CONFIG", "GET", archiveDirective}, []any{"CONFIG", "GET", archiveDirective + "-recipient"})
-		if err == nil && len(has) == 2 && strings.Contains(has[0], o.ArchiveFile(d)) && ageKey.FindString(has[1]) == o.Recipient {
-			return
+		has, err := servers.Command(ctx, s, d, member, []any{"CONFIG", "GET", archiveDirective},
+			[]any{"CONFIG", "GET", archiveDirective + "-recipient"}, []any{"INFO"})
+		if err != nil || len(has) != 3 {
+			continue
 		}
+		if !strings.Contains(has[0], o.ArchiveFile(d)) || ageKey.FindString(has[1]) != o.Recipient {
+			infos = nil
+			break
+		}
+		infos = append(infos, adopt.ParseInfo(has[2]))
 	}
-	a.Status, a.Problem, a.To = ArchivePending, "the servers have not confirmed the current backup_location and backup_recipient", a.From
+	if len(infos) == 0 {
+		a.Status, a.Problem, a.To = ArchivePending, "the servers have not confirmed the current backup_location and backup_recipient", a.From
+	} else if now := archiveOf(o, d, infos, time.Now()); now.Problem != "" {
+		*a = *now
+	}
 }
 
 var ageKey = regexp.MustCompile(`age1[0-9a-z]+`)

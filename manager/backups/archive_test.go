@@ -109,3 +109,52 @@ func TestArchiveOf(t *testing.T) {
 		t.Error("there is one though it is switched off")
 	}
 }
+
+// archivingServers replies to confirmSettings with each member's recipient and archive status.
+type archivingServers struct {
+	servers
+	file    string
+	members map[int][2]string // By machine. A missing member does not respond.
+}
+
+func (s *archivingServers) Command(_ context.Context, _ *state.State, _ *state.Database, at *state.Member, commands ...[]any) ([]string, error) {
+	m, up := s.members[at.Machine]
+	if !up {
+		return nil, errors.New("no response")
+	}
+	info := "quorate_archive_enabled:1\r\nquorate_archive_restorable_until:9000\r\nquorate_archive_last_write_status:" + m[1]
+	return []string{s.file, m[0], info}[:len(commands)], nil
+}
+
+// TestStatusAfterKeyChange checks that a status from before a change of the recipient does not
+// count for the new one.
+func TestStatusAfterKeyChange(t *testing.T) {
+	c := saved(t, 1)
+	c.Set(t, func(s *state.State) {
+		o := plan.Of(s, 1)
+		o.Continuous, o.Recipient = true, "age1new"
+		if err := o.Store(s, 1); err != nil {
+			t.Fatal(err)
+		}
+	})
+	s := c.State()
+	d := *s.Databases[1]
+	d.Members = []*state.Member{{Machine: 1}, {Machine: 2}}
+	for _, test := range []struct {
+		members map[int][2]string
+		want    string
+	}{
+		{map[int][2]string{1: {"age1new", "ok"}, 2: {"age1new", "ok"}}, ArchiveOK},
+		{map[int][2]string{2: {"age1new", "ok"}}, ArchiveOK},
+		{map[int][2]string{1: {"age1new", "pending"}}, ArchivePending},
+		{map[int][2]string{1: {"age1new", "ok"}, 2: {"age1new", "pending"}}, ArchivePending},
+		{map[int][2]string{1: {"age1new", "ok"}, 2: {"age1old", "ok"}}, ArchivePending},
+		{nil, ArchivePending},
+	} {
+		a := &Archive{Status: ArchiveOK}
+		confirmSettings(t.Context(), &archivingServers{file: plan.Of(s, 1).ArchiveFile(&d), members: test.members}, s, &d, a)
+		if a.Status != test.want {
+			t.Errorf("%v: status %s, want %s", test.members, a.Status, test.want)
+		}
+	}
+}
