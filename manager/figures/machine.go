@@ -57,6 +57,12 @@ func (m *meter) sample(s *state.State, id int, shards []row) row {
 	return r
 }
 
+// DiskSize returns the size in bytes of the file system that contains dir, or 0 if it is unknown.
+func DiskSize(dir string) int64 {
+	size, _, _ := disk(dir)
+	return int64(size)
+}
+
 // disk returns how many bytes the disk of a directory has, and how many are free, for root and for others.
 func disk(dir string) (size, free, available float64) {
 	var st unix.Statfs_t

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"runtime"
 
+	"github.com/quorate/quorate/manager/figures"
 	"github.com/quorate/quorate/manager/host"
 )
 
@@ -25,6 +26,7 @@ type Address struct {
 // About describes this machine.
 func (m *Manager) About() About {
 	a := About{Version: m.opt.Version, System: runtime.GOOS, SystemVersion: host.OwnPlatform().Version, Dir: m.opt.Dir, Memory: m.memory(), Up: int64(m.host.Up().Seconds()), Addresses: []Address{}}
+	a.Disk = figures.DiskSize(a.Dir)
 	for _, ip := range addresses() {
 		if ip.IsLoopback() || ip.IsLinkLocalUnicast() {
 			continue

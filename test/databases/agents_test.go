@@ -93,12 +93,13 @@ func TestAgents(t *testing.T) {
 	var boot struct {
 		Local struct {
 			Version string `json:"software_version"`
+			Disk    int64  `json:"persistent_storage_size"`
 		} `json:"local_node_info"`
 	}
 	get("/v1/bootstrap", &boot)
 	get("/v1/logs"+since+"&order=desc&limit=100", &events)
-	if boot.Local.Version == "" {
-		t.Error("the version is missing")
+	if boot.Local.Version == "" || boot.Local.Disk <= 0 {
+		t.Errorf("the version or the disk size is missing: %+v", boot.Local)
 	}
 	has := func(where string, one measured, names string) {
 		t.Helper()
