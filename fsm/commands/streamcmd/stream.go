@@ -142,7 +142,7 @@ var streamCommands = []*call.Command{
 		Group: "stream", Since: "6.2.0", Complexity: "O(log N) for each entry looked at where N is the number of pending entries",
 		Syntax:  "key group consumer min-idle-time start [COUNT count] [JUSTID]",
 		Summary: "Transfers pending entries that have been idle for a given time to another consumer.",
-		Differs: "A `COUNT` of 2^43 or more fails with \"Insufficient memory\", regardless of " +
+		Differs: "A `COUNT` above 2^43 fails with \"Insufficient memory\", regardless of " +
 			"the machine's memory.",
 		Tips: []string{"nondeterministic_output"},
 	}},
