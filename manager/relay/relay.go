@@ -7,6 +7,7 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,7 +60,7 @@ type relay struct {
 
 // Run passes connections on as the file says, which may change, until ctx ends.
 func Run(ctx context.Context, path string, log hclog.Logger) error {
-	c, changed, err := read(path)
+	c, text, err := read(path, nil)
 	if err != nil {
 		return err
 	}
@@ -74,38 +75,35 @@ func Run(ctx context.Context, path string, log hclog.Logger) error {
 			r.listen(&Config{})
 			return nil
 		}
-		at, err := os.Stat(path)
-		if err == nil {
-			there = time.Now()
-		} else if time.Since(there) > goneAfter {
-			return fmt.Errorf("the manager's directory is missing: %w", err)
+		if _, err := os.Stat(path); err != nil {
+			if time.Since(there) > goneAfter {
+				return fmt.Errorf("the manager's directory is missing: %w", err)
+			}
+			continue
 		}
-		if err != nil || at.ModTime().Equal(changed) && len(r.open) == len(c.Ports) {
-			continue // a manager replaces the file in one step, so it is there in a moment
-		}
-		if next, then, err := read(path); err != nil {
+		there = time.Now()
+		next, nextText, err := read(path, text)
+		if next != nil {
+			c = next
+		} else if err != nil && !bytes.Equal(nextText, text) {
 			log.Error("cannot read the configuration; keeping the current one", "reason", err)
-			changed = at.ModTime()
-		} else {
-			c, changed = next, then
 		}
+		text = nextText
 	}
 }
 
-func read(path string) (*Config, time.Time, error) {
-	at, err := os.Stat(path)
-	if err != nil {
-		return nil, time.Time{}, err
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, time.Time{}, err
+// read returns the configuration and its text. The configuration is nil if the text equals known.
+// Comparing modification times instead would miss a second change within one tick of the clock.
+func read(path string, known []byte) (*Config, []byte, error) {
+	text, err := os.ReadFile(path)
+	if err != nil || known != nil && bytes.Equal(text, known) {
+		return nil, text, err
 	}
 	c := &Config{}
-	if err := json.Unmarshal(b, c); err != nil {
-		return nil, time.Time{}, fmt.Errorf("read %s: %w", path, err)
+	if err := json.Unmarshal(text, c); err != nil {
+		return nil, text, fmt.Errorf("read %s: %w", path, err)
 	}
-	return c, at.ModTime(), nil
+	return c, text, nil
 }
 
 // listen opens and closes ports. Connections that are there go on.

@@ -3,8 +3,10 @@ package relay
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -55,7 +57,10 @@ func TestRelay(t *testing.T) {
 		t.Helper()
 		b, err := json.Marshal(&Config{Address: "127.0.0.1", PIDFile: filepath.Join(dir, "pid"), Ports: ports})
 		if err == nil {
-			err = state.WriteFile(path, b)
+			err = state.WriteFile(path+".new", b)
+		}
+		if err == nil { // Two quick changes can have the same modification time.
+			err = errors.Join(os.Chtimes(path+".new", time.Unix(1, 0), time.Unix(1, 0)), os.Rename(path+".new", path))
 		}
 		if err != nil {
 			t.Fatal(err)
