@@ -45,7 +45,7 @@ func TestRun(t *testing.T) {
 		{"-run=Flaky -retry=other", "0 flaky, 1 failed", false},
 		{"-run=Flaky -retry=sample", "fault to fix):\n  sample TestFlaky", true},
 		{"-run=Bad -retry=sample", "wrong reply", false},
-		{"-run=Bad", "failed: sample TestBad\n", false},
+		{"-run=Bad", "fail  sample TestBad\n", false},
 		{"-run=Panics -retry=sample", "0 flaky", false},
 		{"-run=Flaky|Exits -retry=sample", "TestExits did not finish", false},
 		{"-run=Good ./missing", "1 failed", false},

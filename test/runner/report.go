@@ -112,9 +112,6 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 			case t.status == failed:
 				parent := get(t.pkg, top)
 				parent.output = append(parent.output, t.output...)
-			case t.status == failed:
-				// An interrupted run has no summary, so name the test now.
-				fmt.Fprintln(out, "failed:", t)
 			}
 		}
 	}
