@@ -73,13 +73,20 @@ func TestEffectsAreKnown(t *testing.T) {
 			}
 			to.apply(0) // that it is now
 			if got, want := contents(t, to.leader, now), contents(t, from.leader, now); got != want {
-				t.Fatalf("after the effects of %s:\n%s\nwant\n%s", line, got, want)
+				t.Fatalf("the effects of %s give\n%s\nwant\n%s\nCheck that its handler calls Changed for each key.",
+					line, linesOnlyIn(got, want), linesOnlyIn(want, got))
 			}
 		}
 	}
 	if names := missing(); len(names) > 0 {
 		t.Errorf("without effects: %q", names)
 	}
+}
+
+// linesOnlyIn returns the lines of a that b lacks.
+func linesOnlyIn(a, b string) string {
+	others := strings.Split(b, "\n")
+	return strings.Join(slices.DeleteFunc(strings.Split(a, "\n"), func(l string) bool { return slices.Contains(others, l) }), "\n")
 }
 
 // contents returns all keys of a machine with their values and expiries, as clients see them.

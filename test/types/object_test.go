@@ -158,10 +158,10 @@ func checkHeap(t *testing.T, v *value) {
 	})
 	runtime.KeepAlive(items)
 	if usage < heap/2 || usage > heap*2 {
-		t.Errorf("MemUsage is %d, but the value takes %d bytes of the heap", usage, heap)
+		t.Errorf("MemUsage is %d, but the value takes %d bytes of the heap: they may differ by a factor of 2", usage, heap)
 	}
 	if clone := measure(original.Clone); v.large && clone > heap/4 {
-		t.Errorf("Clone copies %d of the value's %d bytes", clone, heap)
+		t.Errorf("Clone copies %d of the value's %d bytes: the limit is a quarter", clone, heap)
 	}
 }
 

@@ -159,6 +159,7 @@ type database interface {
 type state struct {
 	typeName string
 	replies  uint32 // A checksum of the replies to the read commands.
+	start    string // The beginning of these replies, for messages.
 	digest   string // As from DEBUG DIGEST-VALUE. It covers the encoding, and whether the key expires.
 }
 
@@ -169,6 +170,9 @@ func (v *value) stateAt(t *testing.T, db database, key string) state {
 	add = func(r wire.Reply) {
 		sum.Write([]byte{r.Kind, byte(len(r.Elems))})
 		sum.Write(r.Str)
+		if len(s.start) < 200 && len(r.Elems) == 0 {
+			s.start += fmt.Sprintf("%.40q ", r.Str)
+		}
 		for _, e := range r.Elems {
 			add(e)
 		}
@@ -186,6 +190,9 @@ func (v *value) stateAt(t *testing.T, db database, key string) state {
 func (v *value) want(t *testing.T, db database, key string, want state, what string) {
 	t.Helper()
 	if got := v.stateAt(t, db, key); got != want {
+		if got.digest == want.digest {
+			what += " (the encodings are equal, so check whether the encoding omits a field)"
+		}
 		t.Fatalf("%s:\n got %+v\nwant %+v", what, got, want)
 	}
 }
