@@ -36,10 +36,11 @@
 //   - Keys and strings are stored in slabs that are freed explicitly. Code that keeps their bytes
 //     after a command must copy them, or use the hook Keyspace.BeforeWrite.
 //   - An open snapshot shares values with the live state. Code that changes an entry or its value must
-//     announce that with Keyspace.Modify, Overwrite or Written.
+//     call Keyspace.Modify, Overwrite or Written, as the lookups of package call do.
 //   - A replica cannot refuse a committed command, so a command that allocates far more than the size
 //     of its arguments declares that in advance (allocation.go).
 //   - A shard checks that it serves a slot when it applies a command, not only when the command is
 //     routed (sealed.go).
-//   - The RDB decoder is lenient only with data from other servers.
+//   - Snapshots are decoded strictly. rdb.Decoder.Lenient, which accepts the formats of newer Redis
+//     and Valkey versions, is only for data from other servers.
 package fsm

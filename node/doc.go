@@ -23,12 +23,28 @@
 // A part gets the core, and small interfaces to the other parts that it calls. newNode creates the
 // parts in an order in which each depends only on earlier ones. Passing the Node to every part
 // would need less wiring, but any part could then call any other, and none could be understood or
-// tested alone. Settings and storage are separate packages because they share no state with the
-// other subjects, and in core every part could reach them.
+// tested alone. Settings and storage are kept out of core, so that only the parts that need them
+// can reach them.
 //
 // This package exports the parts as aliases, because wrapper types would have to repeat every
 // method. The aliases also expose the methods with which the parts are wired together, such as
 // RegisterServices and the steps of the reconcile loop. Importers must not call those.
+//
+// # Invariants
+//
+//   - When a replica moves, the new one first receives the data and then a vote, and only then is
+//     the old one removed. A group changes one member at a time.
+//   - A replica discards its data only while a majority of the voters is healthy without it.
+//   - A replica is created only from a slot map that the control leader has confirmed as the
+//     newest. A process's first shard leader serves only after it has received that map.
+//   - A published slots.Map never changes.
+//   - Recovering a group that has lost its majority retires all of its earlier replicas. Nodes that
+//     a recovered cluster has superseded serve no clients.
+//   - A new node that replaces a missing one joins the cluster before it serves. A node that has
+//     asked to join counts as a member until it knows the answer.
+//   - Only a shard's leader computes the shard's memory limit, and its decisions are in the log.
+//   - The manifest of the append-only files names one base for each shard, and all later changes.
+//     An RDB file of several shards contains each slot once.
 //
 // # Concurrency
 //

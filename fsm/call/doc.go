@@ -27,10 +27,17 @@
 // A handler may change a value in place only after a lookup marked "May change". A snapshot that is
 // being written shares values with the keyspace, and these lookups preserve the old value for it.
 //
+// # Changing keys
+//
+// [WriteCall.Put] stores a value and removes the key's expiry. [WriteCall.PutString] stores a string
+// and can keep the expiry, and [WriteCall.Remove] deletes a key. After each change, call
+// [WriteCall.Changed] with the class and name of the keyspace event, such as '$' and "set". Without
+// that call, WATCH, client tracking, external replicas and other regions miss the change.
+//
 // # The machine's side
 //
-// Handlers cannot see the state machine. It provides an [Env] for each call, and implements [Host]
-// for events, propagation, blocking and everything else beyond the keyspace.
+// Handlers cannot see the state machine. For each call, it fills in an [Env] with the keyspace, the
+// time and a [Host], which provides events, propagation, blocking and everything else.
 //
 // ReadCall and WriteCall could be interfaces instead, which would make Env unnecessary. They are
 // structs so that looking up a key and writing a reply remain direct calls that the compiler can

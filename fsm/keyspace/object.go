@@ -18,10 +18,11 @@ import (
 type Object interface {
 	// Type returns the object's registered type.
 	Type() *ObjectType
-	// MemUsage estimates the object's size in bytes, in constant time.
+	// MemUsage estimates the object's size in bytes, in constant time, to within a factor of two.
 	MemUsage() int
 	// Clone returns a copy. A later write to either object must not affect the other. Snapshots and
-	// rollback clone objects while clients wait, so large objects should share their storage.
+	// rollback clone objects while clients wait, so the clone of a large object must share at least
+	// three quarters of its storage.
 	Clone() Object
 	// Encode yields the content as RDB module items, in chunks of about size bytes. A chunk may end
 	// inside an item, and is valid until the next one. See rdb.AppendUnsignedItem and its siblings.

@@ -30,6 +30,7 @@ var bitCommands = []*call.Command{
 		Group: "bitmap", Since: "2.6.0", Complexity: "O(N) where N is the length of the range",
 		Syntax:  "key [start [end [BYTE | BIT]]]",
 		Summary: "Counts the bits that are set in the string at a key, or in a range of it.",
+		Differs: "`end` is optional, as in Valkey. Redis 7.0 requires it after `start`.",
 	}},
 	{Read: bitpos, Spec: command.Spec{
 		Name: "BITPOS", Arity: -3, Flags: command.ReadOnly, ACL: command.Bitmap,
