@@ -92,7 +92,7 @@ var bugs = []entry{
 	{planted.TermGoesBack, []tests{{"store", "TestVoteAfterCrash"}}},
 	{planted.TransferNeverEnds, []tests{{"store", "TestServesAfterLostTransfer"}}},
 	{planted.WipedReplicaVotes, []tests{{"node", "TestLostFiles"}}},
-	{planted.RemovedReplicaReturns, []tests{{"node", "TestForget|TestGivenUpStaysAway"}, {"node/internal/core", "TestForget"}}},
+	{planted.RemovedReplicaReturns, []tests{{"node", "TestGivenUpStaysAway"}, {"node/internal/core", "TestForget"}}},
 	{planted.AnyCandidateKnown, []tests{{"store", "TestVoteForStranger"}}},
 	{planted.PromotedTooEarly, []tests{sim("TestOldDiskPutBack")}},
 	{planted.OldVoterLeavesFirst, []tests{sim("TestOldDiskPutBack")}},
