@@ -139,7 +139,8 @@ func TestHeirWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	us.await("REGIONS PROMOTE", "us is the primary region. eu was removed")
-	us.client(0).must("SET lock second NX", "nil", "STRLEN large", "9000001")
+	us.await("SET lock second NX", "") // It gets TRYAGAIN if fetching takes over five seconds.
+	us.client(0).must("GET lock", "first", "STRLEN large", "9000001")
 	asia.client(0).must("DEL lock", "1")
 	equal(us, asia)
 }

@@ -235,12 +235,13 @@ func until(t *testing.T, what string, done func() error) {
 	poll.NoError(t, patience, what, done)
 }
 
-// await sends a command until its reply begins with something.
+// await sends a command until its reply begins with want. An empty want accepts any reply that is
+// not an error.
 func (r *region) await(line, want string) {
 	r.t.Helper()
 	until(r.t, line+" at "+r.name, func() error {
 		reply, err := r.ask(line)
-		if got := text(reply); !strings.HasPrefix(got, want) || err != nil && !reply.IsError() {
+		if got := text(reply); !strings.HasPrefix(got, want) || err != nil && !reply.IsError() || want == "" && reply.IsError() {
 			return errors.Join(err, fmt.Errorf("%.300s, and not %s", got, want))
 		}
 		return nil

@@ -166,7 +166,7 @@ func TestSaveKilled(t *testing.T) {
 	}
 	e2e.Must(t, c.Restart(0))
 	e2e.Must(t, c.WaitReady(t.Context()))
-	e2e.Text(t, c.Addr(0), "SAVE")
+	e2e.Must(t, e2e.ErrorOf(wire.Once(t.Context(), c.Addr(0), e2e.Timeout, "SAVE")))
 	if left := temps(); len(left) > 0 {
 		t.Errorf("%q is left", left)
 	}
