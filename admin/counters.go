@@ -28,9 +28,29 @@ type Counters struct {
 // counter are the figures of one command.
 type counter struct {
 	name                            string
+	class                           commandClass
 	calls, micros, failed, rejected atomic.Int64
 	latency                         atomic.Pointer[latencyClasses] // nil before the first tracked call
 	page                            *metrics.Command
+}
+
+// commandClass determines how a command enters the statistics.
+type commandClass uint8
+
+const (
+	clientWork commandClass = iota
+	// clientWait is a request that waits on purpose. As for BLPOP, the wait is not latency.
+	clientWait
+	// replicationTraffic comes from a replica or another region, and may be a long poll. It has no
+	// latency, and INFO totals does not count it as a request.
+	replicationTraffic
+)
+
+// commandClasses lists the commands that are not clientWork.
+var commandClasses = map[string]commandClass{
+	"wait": clientWait, "waitaof": clientWait, "regions|await": clientWait, "regions|confirm": clientWait,
+	"regions|link": replicationTraffic, "regions|call": replicationTraffic,
+	"replconf": replicationTraffic, "sync": replicationTraffic, "psync": replicationTraffic,
 }
 
 // NewCounters returns counters at zero that also feed m. They keep latencies while
@@ -50,7 +70,7 @@ func (c *Counters) of(spec *command.Spec) *counter {
 	v, ok := c.byName.Load(spec)
 	if !ok {
 		name := spec.FullName()
-		v, _ = c.byName.LoadOrStore(spec, &counter{name: name, page: c.m.Command(name)})
+		v, _ = c.byName.LoadOrStore(spec, &counter{name: name, class: commandClasses[name], page: c.m.Command(name)})
 	}
 	return v.(*counter)
 }
@@ -68,6 +88,9 @@ func (c *Counters) Failure(spec *command.Spec, ran bool) {
 // Observe notes n commands that were answered together after d.
 func (c *Counters) Observe(spec *command.Spec, n int, d time.Duration, failed bool) {
 	k := c.of(spec)
+	if k.class != clientWork {
+		d = 0
+	}
 	k.calls.Add(int64(n))
 	k.micros.Add(int64(n) * d.Microseconds())
 	if d > 0 { // the commands that a script calls have no latency of their own

@@ -86,6 +86,8 @@ func (c *Counters) kinds() (all [3]CommandFigures) {
 	c.byName.Range(func(spec, v any) bool {
 		kind, k := 2, v.(*counter)
 		switch flags := spec.(*command.Spec).Flags; {
+		case k.class == replicationTraffic:
+			return true
 		case flags.Has(command.Write):
 			kind = 1
 		case flags.Has(command.ReadOnly):

@@ -24,7 +24,8 @@ func (o slowObserver) Slow(c transport.SlowCommand) {
 	if t := s.SlowlogLogSlowerThan; t >= 0 && c.Took.Microseconds() >= t && !c.Operator && !c.Spec.Flags.Has(command.SkipSlowlog) {
 		o.a.slow.add(c, c.Took.Microseconds(), s.SlowlogMaxLen)
 	}
-	if t := s.LatencyMonitorThreshold; t > 0 && c.Took.Milliseconds() >= t && !c.Spec.Flags.Has(command.Blocking) {
+	if t := s.LatencyMonitorThreshold; t > 0 && c.Took.Milliseconds() >= t && !c.Spec.Flags.Has(command.Blocking) &&
+		commandClasses[c.Spec.FullName()] == clientWork {
 		event := "command"
 		if c.Spec.Flags.Has(command.Fast) {
 			event = "fast-command"

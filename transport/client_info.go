@@ -64,6 +64,9 @@ func (s *Session) flags() string {
 	if s.following.Load() {
 		f += "S"
 	}
+	if s.regionLink.Load() {
+		f += "L"
+	}
 	if s.monitoring {
 		f += "O"
 	}

@@ -47,11 +47,16 @@ func (r *registry) find(id int64) *Session {
 	return r.byID[id]
 }
 
-// users returns how many sessions aren't the operator's.
-func (r *registry) users() int {
+// users returns how many sessions are neither the operator's nor links of other regions.
+func (r *registry) users() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.byID) - r.operators
+	for _, s := range r.byID {
+		if !s.auth.operator && !s.regionLink.Load() {
+			n++
+		}
+	}
+	return n
 }
 
 func (r *registry) clientsLocked() int { return len(r.byID) - min(r.operators, operatorsFree) }

@@ -12,12 +12,15 @@ import (
 func (s *Session) Guest() io.Closer { return s.guest }
 
 // SetGuest attaches guest to the session, which closes it when it ends. A previous guest is closed
-// now. If proven is true, the client need not log in.
+// now. If proven is true, the client need not log in, and no longer counts as a connected client.
 func (s *Session) SetGuest(guest io.Closer, proven bool) {
 	if s.guest != nil && s.guest != guest {
 		_ = s.guest.Close() // no caller could act on the error
 	}
 	s.guest, s.auth.authenticated = guest, s.auth.authenticated || proven
+	if proven {
+		s.regionLink.Store(true)
+	}
 }
 
 // Secured returns the session's TLS state, or nil if it does not use TLS.

@@ -83,17 +83,18 @@ type Session struct {
 	sum       sums
 
 	// Shared with other goroutines.
-	quiet     atomic.Bool              // the janitor found it idle, and no input came since
-	killed    atomic.Bool              // close as soon as possible
-	retired   atomic.Bool              // close after the running command; see Retire
-	gone      atomic.Bool              // the client accepts no replies; its writes still run
-	following atomic.Bool              // it receives the replication stream
-	sentUnit  atomic.Int64             // when the last batch was sent, in Unix ns
-	writing   atomic.Int64             // when the current write began, in Unix ns, or 0
-	pending   atomic.Int64             // bytes that the current write has yet to send
-	txBytes   atomic.Int64             // copy of tx.bytes
-	blocked   atomic.Pointer[blockage] // what the session is waiting for
-	subs      subscriptions
+	quiet      atomic.Bool              // the janitor found it idle, and no input came since
+	killed     atomic.Bool              // close as soon as possible
+	retired    atomic.Bool              // close after the running command; see Retire
+	gone       atomic.Bool              // the client accepts no replies; its writes still run
+	following  atomic.Bool              // it receives the replication stream
+	regionLink atomic.Bool              // it has authenticated as a guest
+	sentUnit   atomic.Int64             // when the last batch was sent, in Unix ns
+	writing    atomic.Int64             // when the current write began, in Unix ns, or 0
+	pending    atomic.Int64             // bytes that the current write has yet to send
+	txBytes    atomic.Int64             // copy of tx.bytes
+	blocked    atomic.Pointer[blockage] // what the session is waiting for
+	subs       subscriptions
 
 	mu      sync.Mutex
 	info    info    // guarded by mu

@@ -8,7 +8,7 @@ import (
 
 // Stats are the counters of INFO's clients, stats and errorstats sections.
 type Stats struct {
-	Connected        int   // without the operator's
+	Connected        int   // without the operator's and the links of other regions
 	Paused           int64 // waiting because of CLIENT PAUSE
 	Blocked          int64 // wait in a blocking command
 	Timed            int64 // those of them that don't wait for ever

@@ -91,7 +91,8 @@ func (w *world) byCRDBCLI(t *testing.T, eu, us *machine) {
 		return fmt.Sprintf(" --instance fqdn=%s,url=https://%s:9443,username=%s,password=%s", name, m.address, user, password)
 	}
 	inEU, inUS := fmt.Sprintf(" --instance fqdn=%s,username=%s,password=%s", eu.address, user, password), instance("us.local", us, password)
-	const create = "crdb create --name database1 --memory-size 100MB --port 12001 --password for-clients"
+	const create = "crdb create --name database1 --memory-size 100MB --port 12001 --password for-clients" +
+		` --default-db-config {"shard_key_regex":[{"regex":"(?<tag>...)custom"}]}`
 	w.crdbCLI(eu, create+inEU+instance("us.local", us, "not-the-password"), "Error: us.local: wrong user name or password")
 	said := w.crdbCLI(eu, create+inEU+inUS, taskFinished)
 	guid := regexp.MustCompile(`CRDB GUID Assigned: crdb:(\S+)`).FindStringSubmatch(said)[1]
@@ -101,6 +102,12 @@ func (w *world) byCRDBCLI(t *testing.T, eu, us *machine) {
 	one, other := w.clientOf(eu, "database1", "for-clients"), w.clientOf(us, "database1", "for-clients")
 	w.must(errors.Join(one.Incr(w.ctx, "n").Err(), other.Incr(w.ctx, "n").Err()))
 	w.counts(2, one, other)
+	w.awaitIdle(eu, "database1", 1)
+	if list := one.ClientList(w.ctx).Val(); !strings.Contains(list, " flags=L ") {
+		t.Errorf("no connection is marked as a region link:\n%s", list)
+	}
+	const threshold = "slowlog-log-slower-than"
+	w.must(one.ConfigSet(w.ctx, threshold, "1234").Err())
 
 	w.crdbCLI(us, "crdb update --memory-size 120MB"+of, taskFinished)
 	w.crdbCLI(eu, "crdb get"+of, "memory_size: 125829120")
@@ -110,6 +117,12 @@ func (w *world) byCRDBCLI(t *testing.T, eu, us *machine) {
 	}
 	var whole json.RawMessage
 	w.must(w.api.ask(w.ctx, eu.address, http.MethodGet, fmt.Sprint("/v1/bdbs/", d.UID), nil, &whole))
+	if !strings.Contains(string(whole), "...)custom") {
+		t.Errorf("the instance lacks the custom hashing policy: %s", whole)
+	}
+	if got := other.ConfigGet(w.ctx, threshold).Val()[threshold]; got != "10000" {
+		t.Errorf("after CONFIG SET in the other instance, %s is %q", threshold, got)
+	}
 	w.must(w.api.ask(w.ctx, eu.address, http.MethodPut, fmt.Sprint("/v1/bdbs/", d.UID, "?dry_run"), whole, nil))
 	if said := w.crdbCLI(us, "crdb health-report"+of, `"active_config_version": 2`); strings.Count(said, `"status": "up"`) != 2 {
 		t.Error("not both links are up")

@@ -156,6 +156,8 @@ func TestRegions(t *testing.T) {
 	open := redis.NewClient(&redis.Options{Addr: net.JoinHostPort(eu.address, "12500")})
 	defer open.Close()
 	w.must(open.Incr(w.ctx, "n").Err())
+	w.awaitIdle(us, "guarded", 0)
+	w.awaitIdle(eu, "guarded", 1)
 	shows(us, "", "delete guarded --yes", "also has these regions: eu. eu is now the primary region. No data was lost.")
 	w.must(open.Incr(w.ctx, "n").Err())
 	shows(eu, "", "delete guarded --yes", "is deleted")
