@@ -54,6 +54,11 @@ func (q *Requests) findShards(now *survey.Survey, who *access.Principal, ids []i
 
 // FailOver has another copy lead in the place of shards of one database, and returns that.
 func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []int, try bool) (*state.Database, error) {
+	return q.FailOverTo(ctx, who, ids, 0, try)
+}
+
+// FailOverTo is FailOver to the replica on a given machine, or to any replica if target is 0.
+func (q *Requests) FailOverTo(ctx context.Context, who *access.Principal, ids []int, target int, try bool) (*state.Database, error) {
 	now := q.Surveyor.SurveyNow(ctx)
 	all, err := q.findShards(now, who, ids)
 	if err != nil {
@@ -77,6 +82,12 @@ func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []in
 				others = append(others, member.Machine)
 			}
 		}
+		if target != 0 {
+			if !slices.Contains(others, target) {
+				return state.Invalid("failover_not_possible", "cannot fail over %s to node %d, which has no replica that can take over: choose another machine", d.Wanted.Name, target)
+			}
+			others = []int{target}
+		}
 		if len(others) == 0 {
 			return state.Invalid("failover_not_possible", "database %d (%s) has no other replica on a machine that is up", d.ID, d.Wanted.Name)
 		}
@@ -99,6 +110,21 @@ func movesAlone(s *state.State, all []replica) *state.Problem {
 
 // Migrate has shards go to a machine, or with 0 to any that has room, and returns their databases. With roles those that lead do so there, too.
 func (q *Requests) Migrate(ctx context.Context, who *access.Principal, ids []int, target int, roles, try bool) ([]*state.Database, error) {
+	return q.MigrateWith(ctx, who, ids, Migration{Target: target, PreserveRoles: roles, DryRun: try})
+}
+
+// Migration holds the options of MigrateWith.
+type Migration struct {
+	Target        int // 0 means any machine with enough memory
+	PreserveRoles bool
+	// RequireMove rejects a target that already has a replica, instead of failing over to it.
+	RequireMove bool
+	DryRun      bool
+}
+
+// MigrateWith is Migrate with all options.
+func (q *Requests) MigrateWith(ctx context.Context, who *access.Principal, ids []int, o Migration) ([]*state.Database, error) {
+	target := o.Target
 	now := q.Surveyor.SurveyNow(ctx)
 	all, err := q.findShards(now, who, ids)
 	if err != nil {
@@ -123,8 +149,11 @@ func (q *Requests) Migrate(ctx context.Context, who *access.Principal, ids []int
 			if err != nil {
 				return nil, err
 			}
+			if there := d.MemberOn(target); o.RequireMove && there != nil && !there.Witness {
+				return nil, state.Invalid("migrate_not_possible", "%s already has a replica on node %d: choose another machine", d.Wanted.Name, target)
+			}
 			own := slices.DeleteFunc(slices.Clone(all), func(one replica) bool { return one.Database != id })
-			changed, problem := q.moveMember(s, d, now, own, target, roles)
+			changed, problem := q.moveMember(s, d, now, own, target, o.PreserveRoles)
 			if problem != nil {
 				return nil, problem
 			}
@@ -135,7 +164,7 @@ func (q *Requests) Migrate(ctx context.Context, who *access.Principal, ids []int
 			d.Action, d.Status, d.Changed, d.Reason = action, state.Changing, time.Now().UTC().Truncate(time.Second), ""
 			happened = append(happened, system.Event{Type: events.MigrationRequested, Database: id, Machine: target, Text: d.Wanted.Name})
 		}
-		if try {
+		if o.DryRun {
 			return nil, nil
 		}
 		return happened, nil

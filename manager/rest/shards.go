@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/manager/access"
+	"github.com/quorate/quorate/manager/requests"
 	"github.com/quorate/quorate/manager/route"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -19,6 +20,7 @@ func (a *api) moving() {
 				Target json.Number   `json:"target_node_uid"`
 				Try    bool          `json:"dry_run"`
 				Roles  bool          `json:"preserve_roles"`
+				Move   bool          `json:"require_move"`
 				// Every machine answers clients, so no endpoint has to follow the shard; and several databases move at the same time.
 				Rebind bool `json:"force_rebind"`
 				Most   int  `json:"max_concurrent_bdb_migrations"`
@@ -47,7 +49,7 @@ func (a *api) moving() {
 			try := in.Try || r.try()
 			switch r.PathValue("action") {
 			case "failover":
-				d, err := a.m.FailOver(r.Context(), r.who, ids, try)
+				d, err := a.m.FailOverTo(r.Context(), r.who, ids, target[0], try)
 				if err != nil {
 					return nil, err
 				}
@@ -56,7 +58,7 @@ func (a *api) moving() {
 				if in.Zones {
 					return nil, state.Invalid("invalid_param", "override_rack_policy supports only the value false: to let replicas share a zone, set the database's rack_aware to false")
 				}
-				all, err := a.m.Migrate(r.Context(), r.who, ids, target[0], in.Roles, try)
+				all, err := a.m.MigrateWith(r.Context(), r.who, ids, requests.Migration{Target: target[0], PreserveRoles: in.Roles, RequireMove: in.Move, DryRun: try})
 				if err != nil {
 					return nil, err
 				}

@@ -158,8 +158,31 @@ func (b *browser) failOver(all []*machine) {
 	b.press("Fail over")
 	awaitPrimary(old)
 	b.answers(all[0], "/v1/bdbs/1?fields=status", `"status":"active"`)
+	b.staleChoice(all[0], old)
 	b.press("Databases")
 	b.says("Create database")
+}
+
+// staleChoice selects a failover to a replica, which then becomes the witness.
+func (b *browser) staleChoice(m *machine, replica string) {
+	b.t.Helper()
+	b.fill("Action", "Fail over to re"+replica)
+	// post sends a request about the primary or the other replica, and checks its outcome.
+	post := func(action, role, fields, want string) {
+		b.until("the last outcome is cleared", "delete quorate.posted && delete quorate.outcome")
+		b.until(action+" is "+want, fmt.Sprintf(`(quorate.posted ??= import('/api.js').then(async ({ask, get}) => {
+			const db = await get('/v1/bdbs/1'), shards = await get('/v1/bdbs/1/shards')
+			quorate.outcome = await ask('POST', '/v1/shards/actions/%s', {shard_uids: [shards.find(s => s.role === %q).uid], %s})
+				.then(() => 'accepted', error => error.code)
+		}), quorate.outcome === %q)`, action, role, fields, want))
+	}
+	post("failover", "master", "target_node_uid: db.witness_node", "failover_not_possible")
+	post("migrate", "master", "require_move: true, target_node_uid: "+replica, "migrate_not_possible")
+	post("migrate", "slave", "require_move: true, target_node_uid: db.witness_node", "accepted")
+	b.answers(m, "/v1/bdbs/1?fields=status,witness_node", `"status":"active","witness_node":`+replica)
+	b.says("is no longer possible")
+	b.until("no other action is selected", "quorate.value('Action') === '' && !document.querySelector('option[value=\"lead "+replica+"\"]')")
+	b.clean("406", "409", "create_cluster")
 }
 
 // grow has a database use all machines while clients go on (exercise E25).
