@@ -127,7 +127,9 @@ func (s *scrape) endpoint(d *state.Database, member *state.Member) {
 	s.counter("endpoint_client_connections", came, of)
 	s.counter("endpoint_client_disconnections", max(0, came-value(info["connected_clients"])), of)
 	s.counter("endpoint_client_establishment_failures", value(info["rejected_connections"]), of)
-	s.counter("endpoint_failed_user_password_authentication", value(info["acl_access_denied_auth"]), of)
+	if denied, known := info["acl_access_denied_auth"]; known { // a partial report must not look like a reset
+		s.counter("endpoint_failed_user_password_authentication", value(denied), of)
+	}
 	s.counter("endpoint_ingress", value(info["total_net_input_bytes"]), of)
 	s.counter("endpoint_egress", value(info["total_net_output_bytes"]), of)
 }

@@ -50,7 +50,8 @@ type Report struct {
 // Figures are how a member is.
 type Figures struct {
 	Info map[string]string `json:"info"`
-	// Shards is how the whole database is, if this is its primary, or that is still an adopted server's node.
+	// Shards is how the whole database is, if this is its primary, a shard has no primary, or the
+	// primary is still an adopted server's node.
 	Shards *shards.Layout `json:"shards,omitempty"`
 }
 
@@ -119,12 +120,17 @@ func measure(ctx context.Context, c *redis.Client, all bool) (*Figures, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	f := &Figures{Info: map[string]string{}}
+	layout, layoutErr := shards.Ask(ctx, c)
 	if all { // INFO takes seconds while a server gets much data
-		var err error
-		f.Shards, err = shards.Ask(ctx, c)
-		return f, err
+		f.Shards = layout
+		return f, layoutErr
 	}
-	text, err := c.Info(ctx, "everything", "totals").Result() // an earlier release doesn't know the last one, and leaves it out
+	sections := []string{"everything", "totals"} // earlier releases ignore totals
+	leaderless := layoutErr == nil && layout.Mode == "plain" && layout.Count() > 0 && !layout.Led()
+	if leaderless { // other sections would wait for a primary until the timeout
+		sections = []string{"totals"}
+	}
+	text, err := c.Info(ctx, sections...).Result()
 	if err != nil {
 		return nil, err
 	}
@@ -133,10 +139,9 @@ func measure(ctx context.Context, c *redis.Client, all bool) (*Figures, error) {
 			f.Info[name] = v
 		}
 	}
-	if f.Info["role"] == "master" { // in cluster mode that are all of them, and each knows all
-		if f.Shards, err = shards.Ask(ctx, c); err != nil {
-			return nil, err
-		}
+	if leaderless || f.Info["role"] == "master" { // in cluster mode that are all of them, and each knows all
+		f.Shards = layout
+		return f, layoutErr
 	}
 	return f, nil
 }

@@ -123,10 +123,9 @@ func (o *Surveyor) ask(ctx context.Context) *Survey {
 func (now *Survey) add(s *state.State, d *state.Database) {
 	var all *shards.Layout
 	for _, member := range d.Members {
-		if r := now.Machines[member.Machine]; r != nil {
-			if f := r.Members[state.ServerName(d.ID, member)]; f != nil && f.Shards != nil {
-				all = f.Shards
-			}
+		// A member that is cut off from the majority knows less than the others.
+		if f := now.figuresOf(d, member); f != nil && f.Shards != nil && (all == nil || !all.Led() || f.Shards.Led()) {
+			all = f.Shards
 		}
 	}
 	if all == nil { // nobody leads: what should be there
@@ -149,11 +148,22 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 			if g.ID == 0 || len(ranges) == 0 || member == nil {
 				continue
 			}
+			if g.Leader == "" && now.figuresOf(d, member) != nil { // only a primary tracks the replicas
+				one.Up = true
+			}
 			now.enter(member, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
 				Leads: one.Node == g.Leader, Up: one.Up, Behind: one.Behind, Keys: g.Keys, Bytes: g.Bytes})
 			now.Syncing[member.Machine] = now.Syncing[member.Machine] || member.Joined && !one.Up || one.Behind > shards.BehindByWrites
 		}
 	}
+}
+
+// figuresOf returns what a member's server has reported, or nil if it did not respond.
+func (now *Survey) figuresOf(d *state.Database, member *state.Member) *host.Figures {
+	if r := now.Machines[member.Machine]; r != nil {
+		return r.Members[state.ServerName(d.ID, member)]
+	}
+	return nil
 }
 
 func (now *Survey) enter(of *state.Member, one Shard) {
@@ -188,10 +198,7 @@ func (now *Survey) Progress(d *state.Database) int {
 	done, all := 0, 1 // the last step is never done before the status says so
 	for _, member := range d.Members {
 		all++
-		var f *host.Figures
-		if r := now.Machines[member.Machine]; r != nil {
-			f = r.Members[state.ServerName(d.ID, member)]
-		}
+		f := now.figuresOf(d, member)
 		if member.Joined && !member.Leaving {
 			done++
 		}
