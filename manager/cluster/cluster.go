@@ -68,6 +68,7 @@ type Cluster struct {
 	view   atomic.Pointer[state.State] // the same with present addresses
 	read   atomic.Int64                // Unix time in ms when it was last known to be the newest
 	newest freshness
+	recent atomic.Pointer[[]system.Event] // see CacheEvents
 
 	removed atomic.Bool // this machine isn't in the cluster any more
 

@@ -18,6 +18,8 @@ type Cluster interface {
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 	// Events returns what has happened, the newest first: at most so many, between two times.
 	Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error)
+	// LastKnownEvents returns the newest events that this manager has read. It needs no majority.
+	LastKnownEvents() []system.Event
 	// ServerLog returns the end of what a member's server has written, so many bytes at the most.
 	ServerLog(ctx context.Context, d *state.Database, at *state.Member, most int) (string, error)
 	// SlowCommands returns the newest slow commands of a member, and ForgetSlow has it forget them.

@@ -65,13 +65,9 @@ func (a answers) events(r *route.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted := p.offset + p.limit
-	if !r.Who.SeesAll() {
-		wanted = 1_000_000 // others' databases don't count
-	}
-	found, err := a.Events(r.Context(), wanted, p.since, p.until)
+	found, err := a.read(r, p)
 	if err != nil {
-		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("cannot read the log: %v", err), Busy: true}
+		return nil, err
 	}
 	all, skip := []any{}, p.offset
 	for i := range found {
@@ -89,6 +85,23 @@ func (a answers) events(r *route.Request) (any, error) {
 		}
 	}
 	return all, nil
+}
+
+// read returns the events from which a page is taken, newest first.
+func (a answers) read(r *route.Request, p *page) ([]system.Event, error) {
+	if cached, _ := strconv.ParseBool(r.URL.Query().Get("last_known")); cached {
+		outside := func(e system.Event) bool { return e.Time.Before(p.since) || e.Time.After(p.until) }
+		return slices.DeleteFunc(slices.Clone(a.LastKnownEvents()), outside), nil
+	}
+	wanted := p.offset + p.limit
+	if !r.Who.SeesAll() {
+		wanted = 1_000_000 // others' databases don't count
+	}
+	found, err := a.Events(r.Context(), wanted, p.since, p.until)
+	if err != nil {
+		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("cannot read the log, which needs a majority of the machines: restart those that are down (%v)", err), Busy: true}
+	}
+	return found, nil
 }
 
 // visible reports whether a caller may read an event. Callers who are limited to some databases do

@@ -47,9 +47,36 @@ func (a answers) slow(r *route.Request) (any, error) {
 		found[i], err = a.SlowCommands(ctx, d, at, mostSlow)
 		return err
 	})
+	for i, at := range asked {
+		found[i] = mergeForwarded(found[i], r.State.HostOf(d, at), found)
+	}
 	all := slices.DeleteFunc(slices.Concat(found...), func(c Slow) bool { return !c.has(search) })
 	slices.SortStableFunc(all, func(a, b Slow) int { return b.Time.Compare(a.Time) })
 	return map[string]any{"commands": append([]Slow{}, all[:min(limit, len(all))]...), "total": len(all), "unanswered": failed}, nil
+}
+
+// mergeForwarded returns the log of the server at address without the commands that it forwarded.
+// At a threshold of 0, that server logs them with their client but no duration, and the executing
+// server logs them with address as the client. The latter entries, in all, get the real client.
+func mergeForwarded(own []Slow, address string, all [][]Slow) []Slow {
+	const maxSkew = 2 * time.Second // SLOWLOG has whole seconds, from two clocks
+	own = slices.Clone(own)
+	for _, log := range all {
+		for i := range log {
+			executed := &log[i]
+			if executed.Client != address {
+				continue
+			}
+			at := slices.IndexFunc(own, func(c Slow) bool {
+				return c.Duration == 0 && c.Time.Sub(executed.Time).Abs() <= maxSkew && slices.Equal(c.Command, executed.Command)
+			})
+			if at >= 0 {
+				executed.Client, executed.Name = own[at].Client, own[at].Name
+				own = slices.Delete(own, at, at+1)
+			}
+		}
+	}
+	return own
 }
 
 // has reports whether a command or its client has a text, in lower case.

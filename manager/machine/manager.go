@@ -143,6 +143,7 @@ func (m *Manager) begin(own *identity, s *state.State, addresses *cluster.Addres
 		return err
 	}
 	m.spawn(func() { c.Follow(m.ctx) })
+	m.spawn(func() { c.CacheEvents(m.ctx) })
 	m.spawn(func() { l.Run(m.ctx) })
 	m.spawn(func() { outage.Run(m.ctx) })
 	m.spawn(m.monitor.watch)

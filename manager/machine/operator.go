@@ -137,6 +137,9 @@ func (o Operator) Events(ctx context.Context, most int, since, until time.Time) 
 	return o.core.Events(ctx, most, since, until)
 }
 
+// LastKnownEvents returns the newest events that this manager has read. It needs no majority.
+func (o Operator) LastKnownEvents() []system.Event { return o.core.cluster.Load().LastKnownEvents() }
+
 // ServerLog returns the end of a member's server log.
 func (o Operator) ServerLog(ctx context.Context, d *state.Database, at *state.Member, most int) (text string, err error) {
 	if at.Machine == o.core.Machine() {
