@@ -49,6 +49,8 @@ type outageRecord struct {
 	// Fields are the alerts and messages that were written, by their names in State.Others.
 	Fields map[string]json.RawMessage `json:"fields"`
 	Events []system.Event             `json:"events"`
+	// Unreachable maps machines whose failure is not in the log to the time of that failure.
+	Unreachable map[int]time.Time `json:"unreachable,omitempty"`
 }
 
 // openJournal loads the journal that an earlier process left in file, if there is one.
@@ -180,7 +182,7 @@ func (j *journal) merge(ctx context.Context) error {
 	if r.Began.IsZero() {
 		return nil
 	}
-	if len(r.Fields) > 0 {
+	if len(r.Fields) > 0 || len(r.Events) > 0 {
 		edit := func(s *state.State) ([]system.Event, error) { return r.mergeInto(s, j.member.Machine(), time.Now()) }
 		if _, err := j.member.Change(ctx, "", edit); err != nil {
 			return fmt.Errorf("merge the outage journal: %w", err)

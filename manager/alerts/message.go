@@ -21,6 +21,8 @@ type Line struct {
 	Level    health.Level `json:"severity"`
 	Text     string       `json:"text"`
 	Action   string       `json:"action,omitempty"`
+	// Recovering is set in the list of active alerts if the cause has ended.
+	Recovering bool `json:"recovering,omitempty"`
 }
 
 func (a *Alert) line() Line {

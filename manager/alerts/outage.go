@@ -101,6 +101,9 @@ func (o *Outage) step(ctx context.Context) error {
 	m, probed := o.journal.member, time.Now()
 	if age := probed.Sub(m.AsOf()); age >= 0 && age < staleAfter && o.watcher == nil || m.Refresh(ctx) == nil {
 		o.watcher = nil
+		if o.journal.awaitsMachines() {
+			o.journal.trackMachines(o.inspect(ctx, o.journal.state()), false)
+		}
 		return o.journal.merge(ctx)
 	}
 	if ctx.Err() != nil {
@@ -131,6 +134,7 @@ func (o *Outage) step(ctx context.Context) error {
 // raise updates the alerts in the journal of an outage that started at began.
 func (o *Outage) raise(ctx context.Context, began time.Time) error {
 	c := o.inspect(ctx, o.journal.state())
+	o.journal.trackMachines(c, true)
 	if o.watcher == nil { // began may precede a restart of this manager
 		o.watcher = &Watcher{Cluster: o.journal, looked: c.Now, gone: map[string]time.Time{},
 			holds: map[string]time.Time{fieldOf(events.QuorumLost, 0): began}}

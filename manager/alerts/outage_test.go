@@ -241,3 +241,46 @@ func TestOutageBadDisk(t *testing.T) {
 		v.wantMails("bad disk", majorityLost)
 	})
 }
+
+// TestOutageLogsReturnedMachine checks the machine whose return restores the majority. No leader
+// ever sees it down. The leader logs the machine that stays down.
+func TestOutageLogsReturnedMachine(t *testing.T) {
+	withSurvivor(t, func(_ *testing.T, v *survivor) {
+		v.set(true, 2, 3)
+		v.run(20 * time.Second)
+		v.restart()
+		v.set(false, 3)
+		v.run(time.Minute)
+		v.wantLogged(events.MachineFailed, 1)
+		v.wantLogged(events.MachineReturned, 1)
+	})
+}
+
+// TestRecovering checks which active alerts are marked while the machines return one by one.
+func TestRecovering(t *testing.T) {
+	withSurvivor(t, func(t *testing.T, v *survivor) {
+		check := func(want string) {
+			t.Helper()
+			s := v.outage.View(v.State())
+			lines := list(s)["alerts"].([]Line)
+			markRecovering(lines, v.health(s), true)
+			var got []string
+			for _, l := range lines {
+				if l.Recovering && l.Action == "" {
+					got = append(got, l.Name)
+				}
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("with %v down, %q are recovering, want %q", v.down, got, want)
+			}
+		}
+		v.set(true, 2, 3)
+		v.run(2 * time.Minute)
+		check("")
+		v.set(false, 3)
+		v.run(10 * time.Second)
+		check("bdb_not_served cluster_multiple_nodes_down node_failed")
+		v.set(false)
+		check("bdb_not_served cluster_multiple_nodes_down node_failed node_failed")
+	})
+}

@@ -1,8 +1,10 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +30,7 @@ func Routes(c Cluster, from Source) []*route.Route {
 		{Pattern: "GET /v1/bdbs/alerts/{uid}", Right: access.ViewAlerts, Run: a.of(health.OfDatabase)},
 		{Pattern: "GET /v1/bdbs/alerts/{uid}/{alert}", Right: access.ViewAlerts, Run: a.of(health.OfDatabase)},
 		{Pattern: "POST /v1/bdbs/alerts/{uid}", Right: access.UpdateAlerts, Tries: true, Run: a.set},
-		{Pattern: "GET /v4/cluster/alerts", Right: access.ViewAlerts, Run: func(r *route.Request) (any, error) { return list(r.State), nil }},
+		{Pattern: "GET /v4/cluster/alerts", Right: access.ViewAlerts, Run: a.active},
 		{Pattern: "POST /v1/cluster/alerts/test", Right: access.UpdateCluster, Run: func(r *route.Request) (any, error) { return test(r) }},
 	}
 }
@@ -176,6 +178,34 @@ func (a *answers) set(r *route.Request) (any, error) {
 		return nil, err
 	}
 	return described(s, health.OfDatabase, d.ID, Stored(s), Of(s)), nil
+}
+
+// active answers GET /v4/cluster/alerts.
+func (a *answers) active(r *route.Request) (any, error) {
+	all := list(r.State)
+	if lines := all["alerts"].([]Line); slices.ContainsFunc(lines, canRecover) {
+		markRecovering(lines, Known(r.Context(), a.from, r.State, a.from.Survey(r.Context())), r.Who.SeesAll())
+	}
+	return all, nil
+}
+
+// canRecover reports whether an alert stays active for a while after its cause has ended.
+func canRecover(l Line) bool {
+	t := health.AlertNamed(l.Name)
+	return t != nil && !t.Once
+}
+
+// markRecovering marks the alerts whose cause has ended, and removes their advice. A cause that
+// cannot be observed, because metrics are missing or c lacks some databases, has not ended.
+func markRecovering(lines []Line, c *health.Cluster, allDatabases bool) {
+	held := raised(c)
+	measured := !slices.ContainsFunc(c.Machines, func(m health.Machine) bool { return m.Away > 0 || m.Now == nil })
+	for i, l := range lines {
+		observable := slices.Contains(outageAlerts, l.Name) || measured && (allDatabases || l.Database != 0)
+		if canRecover(l) && observable && held[fieldOf(l.Name, cmp.Or(l.Database, l.Machine))] == nil {
+			lines[i].Recovering, lines[i].Action = true, ""
+		}
+	}
 }
 
 // list returns all alerts that hold and that somebody may know of, the worst first, and how people are told.

@@ -13,13 +13,14 @@ import (
 // Alerts are what is wrong with a cluster, and who hears of it: GET /v4/cluster/alerts.
 type Alerts struct {
 	Held []struct {
-		Name     string `json:"alert"`
-		Database int    `json:"bdb_uid"`
-		Machine  int    `json:"node_uid"`
-		Since    string `json:"time"`
-		Level    string `json:"severity"`
-		Text     string `json:"text"`
-		Action   string `json:"action"`
+		Name       string `json:"alert"`
+		Database   int    `json:"bdb_uid"`
+		Machine    int    `json:"node_uid"`
+		Since      string `json:"time"`
+		Level      string `json:"severity"`
+		Text       string `json:"text"`
+		Action     string `json:"action"`
+		Recovering bool   `json:"recovering,omitempty"`
 	} `json:"alerts"`
 	Ways     []string `json:"ways"`
 	Problems []string `json:"problems"`
@@ -38,6 +39,9 @@ func (c *Client) Alerts(ctx context.Context) (*Alerts, error) {
 func (a *Alerts) Table() *Table {
 	t := &Table{Columns: []string{"SINCE", "SEVERITY", "ALERT", "DESCRIPTION"}}
 	for _, one := range a.Held {
+		if one.Recovering {
+			one.Text = "The cause has ended. The alert was: " + one.Text
+		}
 		t.Rows = append(t.Rows, []string{one.Since, strings.ToUpper(one.Level), one.Name, strings.TrimSpace(one.Text + " " + one.Action)})
 	}
 	return t
