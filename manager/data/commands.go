@@ -45,11 +45,12 @@ type commandsResponse struct {
 
 // command is a parsed command line.
 type command struct {
-	name    string // as in the catalog
-	args    []string
-	changes bool     // it may change something, and is audited
-	keys    []string // if it is audited
-	outcome string   // "ok", "error" or "unknown"; empty if it was not executed
+	name     string // as in the catalog
+	args     []string
+	changes  bool     // it may change something, and is audited
+	rejected bool     // it could not be queued in a transaction
+	keys     []string // if it is audited
+	outcome  string   // "ok", "error" or "unknown"; empty if it was not executed
 }
 
 var errChanged = &state.Problem{Code: "value_changed", Text: "the key was changed or deleted in the meantime, so nothing was saved: reload it", Busy: true}
@@ -139,6 +140,9 @@ func (c *client) run(in *commandsRequest, all []*command, out *commandsResponse)
 		switch {
 		case !errors.Is(err, errNoTransactions):
 			out.Replies = append(out.Replies, r)
+			if i := slices.IndexFunc(all, func(one *command) bool { return one.rejected }); i >= 0 {
+				out.Notice = fmt.Sprintf("Command %d, %s, was rejected. The transaction was discarded, and nothing was executed.", i+1, all[i].name)
+			}
 			return err
 		case in.Transaction:
 			return err

@@ -24,7 +24,7 @@ func transact(open *conn, expect *expectation, all []*command) (reply, error) {
 	}
 	for _, one := range all {
 		r, err := open.do(one.args...)
-		if r.kind == typeError {
+		if one.rejected = r.kind == typeError; one.rejected {
 			one.outcome = "error"
 			_, err = open.do("DISCARD")
 		}

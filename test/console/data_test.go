@@ -91,6 +91,7 @@ func (b *browser) data(all []*machine) {
 		b.confirm("Disconnect")
 		b.until("the client is gone", "quorate.says('Refresh') && !quorate.says('worker')")
 	}
+	b.textAndDeletedKeys(b.connect(all[1], len(topologies)))
 	b.promptKeys()
 	log, err := os.ReadFile(filepath.Join(all[0].Dir(), "audit.log"))
 	if text := string(log); err != nil || !strings.Contains(text, `"command":"SET","keys":["audited"],"outcome":"ok"`) || strings.Contains(text, "secret") {
@@ -142,6 +143,42 @@ func (b *browser) values(c redis.UniversalClient) {
 	b.says("6 keys.", "The key does not exist.")
 }
 
+// textAndDeletedKeys checks text that could be mistaken for binary data, and that adding an element
+// does not recreate a deleted key.
+func (b *browser) textAndDeletedKeys(c redis.UniversalClient) {
+	b.replies(c, "OK", "SET", "euros", strings.Repeat("€", 70000), "EX", 8999)
+	b.replies(c, "OK", "SET", "lines", "a\r\nb")
+	b.press("Keys")
+	b.until("the TTL is precise", `/2\sh 2\d\smin/.test(quorate.text('.tree').join())`)
+	b.press("euros", "Text", "Next page")
+	b.says("Bytes 65,535 to")
+	b.press("Text", "lines")
+	b.edit("Edit value", "Save value", "Value", "c\nd")
+	b.replies(c, "c\r\nd", "GET", "lines")
+	for _, one := range []struct {
+		button, field string
+		create        []any
+	}{
+		{"Add field", "Field", []any{"HSET", "a hash", "f", "v"}},
+		{"Add member", "Member", []any{"SADD", "a set", "m"}},
+		{"Add member", "Score", []any{"ZADD", "a zset", 1, "m"}},
+		{"Add element", "Element", []any{"RPUSH", "a list", "e"}},
+		{"Add message", "Field", []any{"XADD", "a stream", "1-1", "f", "v"}},
+	} {
+		key := fmt.Sprint(one.create[1])
+		b.replies(c, "1", one.create...)
+		b.press("Scan", key)
+		b.edit(one.button, one.button, one.field, "2")
+		b.press(one.button)
+		b.replies(c, "1", "DEL", key)
+		b.fill(one.field, "3")
+		b.confirm(one.button)
+		b.says("deleted in the meantime")
+		b.replies(c, "none", "TYPE", key)
+		b.press("Cancel")
+	}
+}
+
 // promptKeys checks completion, hints, history and the bounds of the prompt.
 func (b *browser) promptKeys() {
 	b.press("Command prompt")
@@ -153,6 +190,13 @@ func (b *browser) promptKeys() {
 	b.until("the last command is recalled", "quorate.value('Command') === 'flushall'")
 	b.run("BLPOP nothing 0", "The timeout was limited")
 	b.run("SUBSCRIBE news", "Stopped listening")
+	for _, invalid := range []string{"get", "nonsense"} {
+		b.run("MULTI", "OK")
+		b.run("set x 1", "QUEUED")
+		b.run(invalid, "QUEUED")
+		b.run("EXEC", "nothing was executed")
+	}
+	b.run("hello 3", "always uses RESP2")
 	b.run("help get", "GET key")
 	b.run("secret", "Unknown command")
 	b.run("CONFIG SET maxmemory 1", "NOPERM")
@@ -179,7 +223,7 @@ func (b *browser) dataRights(all []*machine) {
 
 	b.ask(m, http.MethodPut, "/v1/bdbs/1", `{"roles_permissions":[{"role_uid":`+b.role(m, "DB Viewer")+`,"redis_acl_uid":4}]}`)
 	b.press("Change user", "Overview", "Data", "public:1")
-	b.says("Connected as ann", "visible", "Not shown: 1 key outside your ACL")
+	b.says("Connected as ann", "visible", "1 more key is hidden. The browser hides keys that your ACL")
 	if log := b.tool(m, "", "manager", "database", "acl-log", "1"); strings.Contains(log, "private:1") || !strings.Contains(log, "app") {
 		b.t.Errorf("after browsing, the ACL log must list the failed login and no denied key:\n%s", log)
 	}

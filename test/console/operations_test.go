@@ -102,6 +102,12 @@ func (b *browser) exports(all []*machine) {
 	b.replies(c, "OK", "CONFIG", "SET", "slowlog-log-slower-than", "0")
 	b.replies(c, "OK", "CLIENT", "SETNAME", "=1+1")
 	b.replies(c, "x", "ECHO", "x\";=2+2\n@SUM(1)")
+	for i, m := range all { // two of them forward the command
+		c := b.connect(m, 1)
+		b.replies(c, "OK", "CONFIG", "SET", "slowlog-log-slower-than", "0")
+		b.replies(c, "OK", "SET", "logged-once", i)
+	}
+	b.answers(all[0], "/v1/bdbs/1/slowlog?search=logged-once", `"total":3`)
 	b.until("downloads are captured", "!!(URL.createObjectURL = blob => (blob.text().then(t => { quorate.file = t }), ''))")
 	b.until("nothing is saved", `(click => !!(HTMLAnchorElement.prototype.click = function () { this.download || click.call(this) }))(HTMLElement.prototype.click)`)
 	for _, page := range [][]string{{"=1+1", "Databases", "relayed", "Slow log"}, {"cluster_created", "Log"}, {"witness", "Cluster", "Usage report"}} {
@@ -139,4 +145,24 @@ func (b *browser) outage(all []*machine) {
 	b.until("each event has seconds, a type, a source and a machine", `quorate.says('Originator') && [...document.querySelectorAll('tbody tr')].every(row =>
 		/:\d\d:\d\d\|(Alert|Notification|Configuration)\|[^|]+\|re\d\|/.test([...row.cells].map(c => c.textContent).join('|')))`)
 	b.clean()
+	b.majorityLost(all, (i+1)%3)
+}
+
+// majorityLost leaves only the machine that serves the console.
+func (b *browser) majorityLost(all []*machine, survivor int) {
+	all[(survivor+1)%3].off()
+	down := []string{"re2 and re3", "re1 and re3", "re1 and re2"}[survivor]
+	b.press("Databases")
+	b.says(down + " are down: 4 databases are unavailable.")
+	b.until("the advice covers all databases", "quorate.text('.say p')[0].includes("+quoted("Restart "+down+".")+")")
+	for name, shards := range map[string]int{"witness": 1, "sharded": 4, "cluster": 3} {
+		b.press("Databases", name)
+		b.until("only the failed replicas of "+name+" are unreachable", fmt.Sprintf(
+			"document.querySelectorAll('td .part').length === %d && document.querySelectorAll('td .part.gone').length === %d", 3*shards, 2*shards))
+	}
+	b.press("Data")
+	b.says("The database is unavailable because " + down + " are down")
+	b.press("Log")
+	b.says("last known events", "Originator", "sharded")
+	b.clean("409", "503")
 }

@@ -27,14 +27,14 @@ export const clock = time => format(time, {hour: '2-digit', minute: '2-digit'})
 export const second = time => format(time, {hour: '2-digit', minute: '2-digit', second: '2-digit'})
 export const day = time => format(time, {weekday: 'long', day: 'numeric', month: 'long'})
 export const date = time => format(time, {day: 'numeric', month: 'short'})
-export const offset = time => zone.utc ? 'UTC' : format(time, {hour: 'numeric', timeZoneName: 'shortOffset'}).replace(/^\S+\s+/, '')
+export const offset = time => zone.utc ? 'UTC' : format(time, {hour: 'numeric', timeZoneName: 'shortOffset'}).replace(/^\S+\s+/, '').replace('GMT', 'UTC').replace(/\+0$/, '')
 
+/** span formats a duration with its two largest units, rounded down: 37 s, 2 h 29 min. */
 export function span(ms) {
-	const minutes = Math.round(ms / 60000)
-	if (minutes < 1) return Math.round(ms / 1000) + '\u00a0s'
-	if (minutes < 90) return minutes + '\u00a0min'
-	if (minutes < 48 * 60) return Math.round(minutes / 60) + '\u00a0h'
-	return Math.round(minutes / 1440) + ' days'
+	const s = Math.max(0, Math.round(ms / 1000)), days = Math.floor(s / 86400)
+	const parts = [[days, days === 1 ? 'day' : 'days'], [Math.floor(s / 3600) % 24, 'h'], [Math.floor(s / 60) % 60, 'min'], [s % 60, 's']]
+	const first = parts.findIndex(([n]) => n)
+	return first < 0 ? '0\u00a0s' : parts.slice(first, first + 2).filter(([n]) => n).map(part => part.join('\u00a0')).join(' ')
 }
 
 // list joins names: a, b and 3 more.

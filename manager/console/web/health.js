@@ -2,7 +2,7 @@
 
 import {databaseBy, databases, findings, machines} from './data.js'
 import {h, named} from './dom.js'
-import {clock, date, percent} from './format.js'
+import {clock, date, list, percent} from './format.js'
 
 const levels = {error: 'down', warning: 'warn', info: 'note'}
 const words = {
@@ -11,7 +11,7 @@ const words = {
 	several_releases: 'Mixed versions', open_to_all: 'No password', alerts_undelivered: 'Alert not delivered', no_memory_limit: 'No memory limit', changing: 'In progress',
 	node_memory: 'Low memory', node_persistent_storage: 'Low disk space', node_ephemeral_storage: 'Low disk space', node_insufficient_disk_aofrw: 'Low disk space', node_cpu_utilization: 'High CPU usage',
 	node_net_throughput: 'High traffic', node_aof_slow_disk_io: 'Slow disk', cluster_ram_overcommit: 'Overcommitted', cluster_certs_about_to_expire: 'CA expiry', cluster_inconsistent_rl_sw: 'Mixed versions',
-	cluster_multiple_nodes_down: 'Machines down', cluster_even_node_count: 'Even machine count', cluster_too_few_nodes_for_replication: 'Too few machines',
+	cluster_quorum_lost: 'Majority lost', cluster_multiple_nodes_down: 'Machines down', cluster_even_node_count: 'Even machine count', cluster_too_few_nodes_for_replication: 'Too few machines',
 	cluster_node_joined: 'Machine joined', cluster_node_remove_completed: 'Machine removed', bdb_proxy_cert_expiring_soon: 'Certificate expiry',
 	bdb_size: 'Nearly full', bdb_high_throughput: 'High throughput', bdb_low_throughput: 'Low throughput', bdb_high_latency: 'High latency', bdb_long_running_action: 'Long action',
 	bdb_backup_delayed: 'Backup delayed', bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed',
@@ -30,10 +30,16 @@ export function trouble(db) {
 	if (db.status !== 'active') return {level: 'busy', text: under[db.status] ?? db.status}
 	const parts = [...db.copies.values()]
 	if (parts.includes('filling')) return {level: 'busy', text: 'Syncing'}
-	if (parts.includes('gone')) return {level: 'warn', text: 'Replica down'}
+	if (parts.includes('gone')) return {level: 'warn', text: db.parts.some(s => s.status !== 'active') ? 'Replica down' : 'Witness down'}
 	if (db.open_to_all && !db.mutual) return {level: 'note', text: 'No password'}
 	return null
 }
+
+/** failedMachines returns the names of the machines that are down and host one of the databases. */
+export const failedMachines = all => machines.filter(m => !m.serving && all.some(db => db?.copies.has(m.uid))).map(m => m.name)
+
+/** areDown returns a clause such as "re1 and re2 are down". @param {string[]} names */
+export const areDown = names => `${list(names, 5)} ${names.length > 1 ? 'are' : 'is'} down`
 
 /** state is a finding's mark and word. */
 export function state(f) {

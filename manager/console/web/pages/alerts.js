@@ -1,7 +1,7 @@
 // Alerts: those that are active, their thresholds, and how they are delivered.
 
 import {ask, get} from '../api.js'
-import {databases, findings, listen, machines, may} from '../data.js'
+import {databases, listen, machines, may} from '../data.js'
 import {act, field, form, h, named, renew, replace, select, sentence, table, tabs} from '../dom.js'
 import {date, second} from '../format.js'
 import {said, state, todo} from '../health.js'
@@ -27,14 +27,11 @@ export default async function ([part = '']) {
 	return {title, body: [h('h1', 'Alerts'), tabs(Object.entries(parts).map(([key, [text]]) => [text, '#/alerts' + (key && '/' + key), key === part]), 'Alerts'), await show()]}
 }
 
-// An alert stays active for a while after its cause has ended.
-const recovering = a => a.alert === 'node_failed' ? machines.some(m => m.uid === +a.node_uid && m.up)
-	: a.alert === 'bdb_not_served' && databases.some(db => db.uid === a.bdb_uid) && !findings.some(f => f.type === 'not_served' && f.bdb_uid === a.bdb_uid)
 const isNotice = a => ['cluster_node_joined', 'cluster_node_remove_completed'].includes(a.alert)
 
 function row(a) {
 	const finding = {...a, type: a.alert, level: a.severity}, time = Date.parse(a.time), when = h('span.still', `${date(time)}, ${second(time)}`), text = said(a.text, a.bdb_uid)
-	return recovering(a) ? [h('span.state.note', 'Recovering'), when, h('span', 'No longer the case: ', text)] : [state(finding), when, h('span', text, todo(finding))]
+	return a.recovering ? [h('span.state.note', 'Recovering'), when, h('span', 'The cause has ended, and the alert will clear automatically.', h('p.help', 'Original message: ', text))] : [state(finding), when, h('span', text, todo(finding))]
 }
 
 async function active() {

@@ -2,9 +2,9 @@
 
 import {databaseBy, databases, findings, listen, machines, may, silentSince, summary} from '../data.js'
 import {h, named, renew, replace} from '../dom.js'
-import {bytes, count, millis, percent, plural} from '../format.js'
+import {bytes, count, list, millis, percent, plural} from '../format.js'
 import {graph, spark} from '../graph.js'
-import {roles, said, state, todo, trouble} from '../health.js'
+import {failedMachines, roles, said, state, todo, trouble} from '../health.js'
 import {recent, series} from '../stats.js'
 
 const rank = {down: 0, warn: 1, busy: 2}
@@ -28,7 +28,7 @@ function say(el, machine) {
 	if (silentSince) return void renew(el, h('h1', `${location.host} is not responding: the cluster’s status is unknown.`), h('p', 'Everything below is out of date.'))
 	if (!machine) {
 		const [first] = findings, alone = first && first.level !== 'info'
-		renew(el, h('h1', said(summary)), h('p', alone ? [others(), todo(first)] : single()))
+		renew(el, h('h1', said(summary)), h('p', alone ? [others(), advice(first)] : single()))
 		return
 	}
 	const {name, stops, pauses} = machines.find(m => m.uid === machine) ?? {name: 'it', stops: [], pauses: []}, stop = stops.map(databaseBy).filter(Boolean)
@@ -37,6 +37,12 @@ function say(el, machine) {
 		h('p',
 			stop.length > 0 && [stop.slice(0, 4).map((db, i) => [i > 0 && ', ', link(db)]), stop.length > 4 && ` and ${stop.length - 4} more`, '. '],
 			pauses.length > 0 && `${plural(pauses.length, 'database')} would pause briefly during a failover.`))
+}
+
+// advice covers all unavailable databases, as the headline does.
+function advice(first) {
+	const down = findings.filter(f => f.type === 'not_served'), failed = failedMachines(down.map(f => databaseBy(f.bdb_uid)))
+	return down.includes(first) && failed.length && down.some(f => f.action !== first.action) ? ` Restart ${list(failed, 5)}.` : todo(first)
 }
 
 const others = () => {

@@ -2,10 +2,10 @@
 
 import {ask, get} from '../api.js'
 import {downloadCSV} from '../csv.js'
-import {actions, databaseBy, listen, machineName, me} from '../data.js'
+import {actions, databaseBy, listen, machineName, machines, me} from '../data.js'
 import {act, choice, h, named, renew, replace, sentence, table, tabs} from '../dom.js'
 import {count, date, offset, second, span, zone} from '../format.js'
-import {plain, said, textOf} from '../health.js'
+import {areDown, plain, said, textOf} from '../health.js'
 import {confirm} from '../writes.js'
 
 const parts = {'': ['Events', events], actions: ['Actions', under]}
@@ -22,13 +22,19 @@ const withNames = text => text.replace(/\b(?:machine|node) (\d+)/gi, (_, uid) =>
 const cellsOf = e => [e.time, e.category, e.severity, e.type, sourceOf(e), e.machine, originatorOf(e), e.originator_address, withNames(textOf(e))]
 
 function events() {
-	let category = '', loaded = [], limit = firstPage
+	let category = '', loaded = [], limit = firstPage, cached = false
+	const notice = h('div', {role: 'status'})
 	const found = h('div.events', h('p.quiet', 'Loading…')), filter = h('input', {type: 'search', placeholder: 'Filter', 'aria-label': 'Filter the log', oninput: draw}), more = h('p.foot')
 	const matches = e => (!category || e.category === category) && [cellsOf(e), plain(textOf(e))].join(' ').toLowerCase().includes(filter.value.toLowerCase())
 
 	async function load() {
-		loaded = await get(`/v1/logs?order=desc&limit=${limit}`)
-		replace(more, loaded.length >= limit && limit < largestPage && act('Load earlier events', async () => { limit = Math.min(limit * 5, largestPage); await load() }))
+		const path = `/v1/logs?order=desc&limit=${limit}`, down = machines.filter(m => !m.serving).map(m => m.name)
+		const current = 2 * down.length <= machines.length && await get(path).catch(error => { if (error.code !== 'no_quorum') throw error })
+		loaded = current || await get(path + '&last_known=true')
+		cached = !current
+		renew(notice, cached && h('p', h('span.state.warn', 'Log unavailable'), ' The log needs a majority of the machines', down.length > 0 && `, but ${areDown(down)}`,
+			loaded.length ? '. These are the last known events. ' : '. ', h('a', {href: '#/alerts'}, 'Alerts'), ' shows the current problems.'))
+		replace(more, !cached && loaded.length >= limit && limit < largestPage && act('Load earlier events', async () => { limit = Math.min(limit * 5, largestPage); await load() }))
 		draw()
 	}
 
@@ -42,7 +48,7 @@ function events() {
 		const until = loaded.length >= limit ? '&etime=' + loaded[0].time.replace('Z', '.999Z') : ''
 		try {
 			for (let skip = 0; ; skip += largestPage) {
-				const page = await get(`/v1/logs?order=desc&limit=${largestPage}&offset=${skip}${until}`)
+				const page = cached ? loaded : await get(`/v1/logs?order=desc&limit=${largestPage}&offset=${skip}${until}`)
 				rows.push(...page.filter(matches).map(cellsOf))
 				if (page.length < largestPage) return downloadCSV('events.csv', rows)
 				button.textContent = `${count(skip + largestPage)} events read…`
@@ -56,7 +62,7 @@ function events() {
 	listen(found, () => { if (limit === firstPage) load().catch(() => {}) })
 	return [h('div.head', choice('Type', ['', 'Alert', 'Notification', 'Configuration'].map(name => [name, name || 'All']), category, name => { category = name; draw() }),
 		h('div.tools', filter, act('Export CSV', exportAll))),
-	h('p.small.quiet', zone.utc ? 'Times are in UTC.' : `Times are in ${zone.name}, ${offset(Date.now())}.`), found, more]
+	h('p.small.quiet', zone.name.endsWith('UTC') ? 'Times are in UTC.' : `Times are in the ${zone.name} time zone (${offset(Date.now())}).`), notice, found, more]
 }
 
 const levels = {WARNING: 'warn', ERROR: 'down', CRITICAL: 'down'}

@@ -20,11 +20,11 @@ export function connections(session) {
 	const list = h('div'), status = h('p', {role: 'status'}, 'Loading…'), wrong = h('div')
 	const filter = h('input', {type: 'search', placeholder: 'Address, name or user', 'aria-label': 'Filter clients', oninput: draw})
 	const run = async (machine, ...args) => (await session.post('commands', {node_uid: machine, commands: [line(...args)]})).replies[0]
-	let all = [], problems = []
+	let all = [], links = 0, problems = []
 
 	async function load() {
 		problems = []
-		all = (await Promise.all(session.machines().map(async machine => {
+		const listed = (await Promise.all(session.machines().map(async machine => {
 			try {
 				const {replies: [reply, own]} = await session.post('commands', {node_uid: machine, commands: ['CLIENT LIST', 'CLIENT INFO']})
 				if (reply.omitted) problems.push('There are too many clients to list them all.')
@@ -34,6 +34,8 @@ export function connections(session) {
 				return []
 			}
 		}))).flat()
+		all = listed.filter(c => !c.flags.includes('L'))
+		links = listed.length - all.length
 		draw()
 	}
 
@@ -47,7 +49,8 @@ export function connections(session) {
 		const word = filter.value.trim().toLowerCase(), found = all.filter(c => [c.addr, c.name, c.user].join(' ').toLowerCase().includes(word))
 		const unknown = problems.length > 0 && !all.length
 		replace(wrong, problems.map(text => h('p.refused', text)))
-		replace(status, !unknown && plural(all.length, 'client') + '.', found.length > maxRows && ` The first ${count(maxRows)} are shown: use the filter.`)
+		replace(status, !unknown && plural(all.length, 'client') + '.', links > 0 && ` Other regions also have ${plural(links, 'replication link')} open.`,
+			found.length > maxRows && ` The first ${count(maxRows)} are shown: use the filter.`)
 		replace(list, !unknown && table(['Address', 'Name', 'User', 'Library', 'Connected to', '#Age', '#Idle', 'Last command', ''], found.slice(0, maxRows).map(c => [
 			literal(c.addr), c.name && literal(c.name), literal(c.user), c['lib-name'] && literal(c['lib-name']), literal(c.laddr),
 			span(c.age * 1000), span(c.idle * 1000), c.cmd, disconnect(c)]), word ? 'No client matches.' : 'No client is connected.'))

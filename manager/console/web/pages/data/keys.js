@@ -56,7 +56,7 @@ export function keys(session) {
 		const complete = scan.cursor === '0', full = scan.found.size >= maxKeys
 		replace(status, plural(scan.found.size, 'key'), complete ? '. The scan is complete.' : scan.running ? ` so far. Scanning for ${count((Date.now() - scan.running) / 1000)} s…`
 			: full ? ' so far. Use a narrower pattern to see others.' : ' so far. The scan is not complete.',
-		scan.hidden > 0 && ` Not shown: ${plural(scan.hidden, 'key')} outside your ACL or with a name over 64 KB.`)
+		scan.hidden > 0 && ` ${plural(scan.hidden, 'more key is', 'more keys are')} hidden. The browser hides keys that your ACL does not allow, and key names longer than 64 KB.`)
 		more.hidden = complete || full
 		more.textContent = scan.running ? 'Stop' : 'Scan more'
 		if (changed) replace(tree, folder([...scan.found.values()], 0, view))

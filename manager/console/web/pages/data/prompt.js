@@ -33,6 +33,13 @@ const help = name => name ? `${name} ${commands[name].syntax}\n${commands[name].
 // These commands reply with text of several lines.
 const verbatim = /^(INFO|LOLWUT|CLIENT (LIST|INFO)|CLUSTER (INFO|NODES)|\w+ (DOCTOR|GRAPH))$/
 
+// The manager returns these errors before it sends any command.
+const rejections = ['unknown_command', 'command_not_supported', 'invalid_param']
+
+// refuseLogin answers AUTH and HELLO, which may contain a password and are never sent.
+const refuseLogin = words => words.includes('AUTH') ? '(error) To log in as another user, select Change user.'
+	: '(error) HELLO is not available here, because the prompt always uses RESP2. For RESP3, use redis-cli -3.'
+
 /** prompt returns the tool. @param {import('./session.js').Session} session */
 export function prompt(session) {
 	const output = h('div.terminal', {role: 'log', tabindex: 0, dir: 'ltr', 'aria-label': 'Output'}), hint = h('p.help.hint', {id: 'hint'})
@@ -70,6 +77,7 @@ export function prompt(session) {
 			const text = reply => reply.type === 'string' && verbatim.test(name) && plainText(reply.value.replaceAll('\\r\\n', '\\n')) || format(reply)
 			return [...replies.map(text), ...notice ? [`(${notice})`] : []].join('\n')
 		} catch (error) {
+			if (body.transaction && rejections.includes(error.code)) return `(error) ${sentence(error)}\n(The transaction was discarded, and nothing was executed.)`
 			if (error.code !== 'confirmation_required') throw error
 			await confirm('Run ' + /^[A-Z ]+/.exec(error.message)[0].trim(), ['In ', named(session.db.name), ', ', sentence(error)])
 			return send(Object.assign(body, {confirmed: true}), name)
@@ -125,7 +133,7 @@ export function prompt(session) {
 		output.append(h('div', h('pre.wrapped.typed', queue ? '(TX)> ' : '> ', secret ? wordsOf(text)[0] + ' …' : text), result))
 		if (output.children.length > maxEntries) output.firstChild.remove()
 		output.scrollTop = output.scrollHeight
-		previous = previous.then(() => secret ? '(error) To log in as another user, select Change user.' : run(text)).catch(error => sentence(error) ? '(error) ' + sentence(error) : '(canceled)')
+		previous = previous.then(() => secret ? refuseLogin(wordsOf(text)) : run(text)).catch(error => sentence(error) ? '(error) ' + sentence(error) : '(canceled)')
 		const reply = await previous
 		result.textContent = reply.slice(0, maxOutput) + (reply.length > maxOutput ? '\n(The rest of the reply is not shown.)' : '')
 		result.classList.toggle('failed', reply.startsWith('(error)'))

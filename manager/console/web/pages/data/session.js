@@ -2,6 +2,7 @@
 
 import {ask} from '../../api.js'
 import {databaseBy} from '../../data.js'
+import {areDown, failedMachines} from '../../health.js'
 import {line} from './text.js'
 
 /** @typedef {{type: string, value: (string|Reply[]|null), omitted?: number}} Reply */
@@ -9,9 +10,13 @@ import {line} from './text.js'
 
 /** valueOf returns the value of a reply, and throws if it is an error. @param {Reply} reply */
 export function valueOf(reply) {
-	if (reply.type === 'error') throw new Error(reply.value)
-	return reply.value
+	if (reply.type !== 'error') return reply.value
+	throw new Error(/^(TRYAGAIN The leader|CLUSTERDOWN)/.test(reply.value)
+		? 'the database is unavailable because a shard has no primary: restart any machines that are down, and try again' : reply.value)
 }
+
+/** deleted returns the error for an addition to a key that no longer exists. */
+export const deleted = () => new Error('the key was deleted in the meantime, so nothing was saved')
 
 /** Session sends requests to the data routes of a database. */
 export class Session {
@@ -29,7 +34,11 @@ export class Session {
 
 	/** @param {'commands'|'keys'|'sample'} route @param {object} body */
 	post(route, body) {
-		return ask('POST', `/v1/bdbs/${this.uid}/data/${route}`, {credentials: this.credentials, db: this.number, ...body})
+		return ask('POST', `/v1/bdbs/${this.uid}/data/${route}`, {credentials: this.credentials, db: this.number, ...body}).catch(error => {
+			const failed = error.code === 'db_unavailable' && !this.db?.available ? failedMachines([this.db]) : []
+			if (failed.length) error.message = `the database is unavailable because ${areDown(failed)}`
+			throw error
+		})
 	}
 
 	/** read runs one command and returns its complete reply. @param {...(string|number)} args escaped text */
@@ -40,13 +49,14 @@ export class Session {
 	}
 
 	/**
-	 * edit runs commands if a read still returns the expected value. Several commands are a transaction.
+	 * edit runs commands if a read still returns the expected value, and returns their results.
+	 * Several commands are a transaction.
 	 * @param {Array<Array<string|number>>} commands @param {Array<string|number>} check @param {?string} value
 	 */
 	async edit(commands, check, value) {
 		const {replies: [all]} = await this.post('commands', {commands: commands.map(args => line(...args)),
 			transaction: commands.length > 1, expect: {command: line(...check), value}})
-		valueOf(all).forEach(valueOf)
+		return valueOf(all).map(valueOf)
 	}
 
 	/**

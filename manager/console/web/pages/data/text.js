@@ -22,10 +22,17 @@ export function bytesOf(text) {
 }
 
 /**
- * plainText returns the text without escapes, or null if it has bytes that a text field would hide
- * or change. @param {string} text
+ * plainText returns the text without escapes, or null if it has bytes that would be invisible.
+ * Lines may end with LF or CRLF. @param {string} text
  */
-export const plainText = text => /\\[xr]/.test(text.replaceAll('\\\\', '')) ? null : new TextDecoder().decode(bytesOf(text))
+export const plainText = text => /\\x|\\r(?!\\n)/.test(text.replaceAll('\\\\', '_')) ? null : new TextDecoder().decode(bytesOf(text))
+
+/** wholeCharacters removes a split character or CRLF from the end of a page of text. @param {string} text */
+export function wholeCharacters(text) {
+	if (plainText(text) !== null) return text
+	const end = text.replaceAll('\\\\', '__').search(/(\\x[c-f].(\\x[89ab].){0,2}|\\r)$/)
+	return end > 0 && plainText(text.slice(0, end)) !== null ? text.slice(0, end) : text
+}
 
 /** hexDump formats bytes with their offsets. @param {string} text @param {number} offset */
 export function hexDump(text, offset) {

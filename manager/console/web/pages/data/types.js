@@ -1,5 +1,7 @@
 // How each data type is read page by page, and how its elements are changed.
 
+import {deleted} from './session.js'
+
 /**
  * @typedef {object} Type
  * @property {string} label
@@ -26,6 +28,9 @@ const scanned = (command, toRows) => async (s, key, cursor = '0') => {
 // limited takes one row more than a page has, which shows whether another page follows.
 const limited = (rows, next) => ({rows: rows.slice(0, pageSize), next: rows.length > pageSize ? next : null})
 
+// addTo runs a command only if its key still exists, because it would otherwise create the key.
+const addTo = async (s, type, ...command) => (await s.edit([command], ['TYPE', command[1]], type))[0]
+
 /** @type {Record<string, Type>} */
 export const types = {
 	string: {label: 'String', length: 'STRLEN', unit: 'byte'},
@@ -34,7 +39,7 @@ export const types = {
 		set: (s, key, [name, was], value) => s.edit([['HSETEX', key, 'KEEPTTL', 'FIELDS', 1, name, value]], ['HGET', key, name], was),
 		remove: (s, key, [name]) => s.read('HDEL', key, name),
 		async add(s, key, [name, value]) {
-			if (await s.read('HSETNX', key, name, value) === '0') throw new Error('the field already exists')
+			if (await addTo(s, 'hash', 'HSETNX', key, name, value) === '0') throw new Error('the field already exists')
 		},
 	},
 	list: {
@@ -47,14 +52,16 @@ export const types = {
 			return await s.read(...first) === index ? s.edit([['LREM', key, 1, was]], first, index)
 				: s.edit([['LSET', key, index, unique], ['LREM', key, 1, unique]], ['LINDEX', key, index], was)
 		},
-		add: (s, key, [element]) => s.read('RPUSH', key, element),
+		async add(s, key, [element]) {
+			if (await s.read('RPUSHX', key, element) === '0') throw deleted()
+		},
 	},
 	set: {
 		label: 'Set', length: 'SCARD', unit: 'member', columns: ['Member'], page: scanned('SSCAN', items => items.map(item => [item])),
 		// Adding first keeps a set with one member, and its TTL. Adding again covers an unchanged value.
 		set: (s, key, [was], value) => s.edit([['SADD', key, value], ['SREM', key, was], ['SADD', key, value]], ['SISMEMBER', key, was], '1'),
 		remove: (s, key, [member]) => s.read('SREM', key, member),
-		add: (s, key, [member]) => s.read('SADD', key, member),
+		add: (s, key, [member]) => addTo(s, 'set', 'SADD', key, member),
 	},
 	zset: {
 		label: 'Sorted set', length: 'ZCARD', unit: 'member', columns: ['Member', 'Score'],
@@ -62,7 +69,7 @@ export const types = {
 		set: (s, key, [member, was], score) => s.edit([['ZADD', key, 'XX', score.trim(), member]], ['ZSCORE', key, member], was),
 		remove: (s, key, [member]) => s.read('ZREM', key, member),
 		async add(s, key, [member, score]) {
-			if (await s.read('ZADD', key, 'NX', score.trim(), member) === '0') throw new Error('the member already exists')
+			if (await addTo(s, 'zset', 'ZADD', key, 'NX', score.trim(), member) === '0') throw new Error('the member already exists')
 		},
 	},
 	stream: {
@@ -75,6 +82,8 @@ export const types = {
 			return limited(rows, rows.at(-1)?.[0].value)
 		},
 		remove: (s, key, [id]) => s.read('XDEL', key, id),
-		add: (s, key, [name, value]) => s.read('XADD', key, '*', name, value),
+		async add(s, key, [name, value]) {
+			if (await s.read('XADD', key, 'NOMKSTREAM', '*', name, value) === null) throw deleted()
+		},
 	},
 }

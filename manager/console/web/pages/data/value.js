@@ -4,7 +4,7 @@ import {act, choice, field, h, replace, sentence, table} from '../../dom.js'
 import {bytes, count, plural} from '../../format.js'
 import {confirmAction} from '../../writes.js'
 import {valueOf} from './session.js'
-import {escape, hexDump, line, literal, plainText, ttlText} from './text.js'
+import {bytesOf, escape, hexDump, line, literal, plainText, ttlText, wholeCharacters} from './text.js'
 import {types} from './types.js'
 
 /** @typedef {import('./session.js').Session} Session @typedef {import('./session.js').KeyInfo} KeyInfo */
@@ -77,22 +77,26 @@ function keyActions(view, info, type) {
 	]
 }
 
-// editor is a field for escaped text. It shows escapes only if the value is not plain text.
+// editor is a field for escaped text. It shows escapes only if the value is not plain text. A text
+// area turns CRLF into LF, which can be undone only if all lines end alike.
 function editor(label, text) {
-	const plain = plainText(text), input = h('textarea.mono', {rows: text.length > 80 ? 10 : 2, spellcheck: 'false', value: plain ?? text})
-	return Object.assign(field(label, input, plain === null ? 'This value is binary. Write a byte as \\xNN, and a backslash as \\\\.' : ''),
-		{read: () => plain === null ? input.value : escape(input.value)})
+	const decoded = plainText(text), crlf = decoded?.includes('\r'), plain = crlf && /(?<!\r)\n/.test(decoded) ? null : decoded
+	const help = decoded === null ? 'This value has bytes that are not printable.' : 'This text has mixed line endings.'
+	const input = h('textarea.mono', {rows: text.length > 80 ? 10 : 2, spellcheck: 'false', value: plain ?? text})
+	return Object.assign(field(label, input, plain === null ? help + ' Write a byte as \\xNN, and a backslash as \\\\.' : crlf ? 'Lines are saved with CRLF endings.' : ''),
+		{read: () => plain === null ? input.value : escape(input.value).replaceAll('\n', crlf ? '\\r\\n' : '\n')})
 }
 
 async function string(view, length, at = 0) {
-	const {session, key, change} = view, text = await session.read('GETRANGE', key, at, at + stringPage - 1)
+	const {session, key, change} = view, page = await session.read('GETRANGE', key, at, at + stringPage - 1)
+	const more = at + stringPage < length, text = more ? wholeCharacters(page) : page, end = at + bytesOf(text).length
 	const formats = {Text: () => plainText(text), Escaped: () => text, Hex: () => hexDump(text, at)}, pre = h('pre.wrapped', {tabindex: 0, dir: 'ltr'})
 	if (plainText(text) === null) delete formats.Text
 	const first = view.format in formats ? view.format : Object.keys(formats)[0]
 	pre.textContent = formats[first]()
-	return {next: at + stringPage < length ? at + stringPage : null, shown: [
+	return {next: more ? end : null, shown: [
 		h('div.head', choice('Format', Object.keys(formats).map(name => [name, name]), first, name => { pre.textContent = formats[view.format = name]() }),
-			length > stringPage || at > 0 ? h('span.help', `Bytes ${count(at)} to ${count(Math.min(at + stringPage, length) - 1)}. To change a value over 64 KB, use the command prompt.`)
+			length > stringPage || at > 0 ? h('span.help', `Bytes ${count(at)} to ${count(end - 1)}. To change a value over 64 KB, use the command prompt.`)
 				: change('Edit value', 'Save value', () => [['This replaces the value of ', literal(key), ', and keeps its TTL.'], editor('Value', text)],
 					value => session.edit([['SET', key, value, 'KEEPTTL']], ['GET', key], text))),
 		pre]}
