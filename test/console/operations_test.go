@@ -160,7 +160,7 @@ func (b *browser) majorityLost(all []*machine, survivor int) {
 		b.until("only the failed replicas of "+name+" are unreachable", fmt.Sprintf(
 			"document.querySelectorAll('td .part').length === %d && document.querySelectorAll('td .part.gone').length === %d", 3*shards, 2*shards))
 	}
-	b.press("Data")
+	b.press("Databases", "witness", "Data")
 	b.says("The database is unavailable because " + down + " are down")
 	b.press("Log")
 	b.says("last known events", "Originator", "sharded")
