@@ -20,6 +20,7 @@ type call struct {
 
 	id      uint64
 	size    int // of the request
+	sent    time.Time
 	pending bool
 	spent   bool        // the timer fired: not to be reused
 	timer   *time.Timer // runs while pending
@@ -52,7 +53,8 @@ func (m *Mux) release(c *call) {
 
 // request is what is to be sent: a Raft RPC or a service call.
 type request struct {
-	kind byte
+	kind    byte
+	ordered bool // It must not overtake bulk frames.
 
 	group  uint32 // kindGroup
 	rpc    byte

@@ -150,8 +150,7 @@ func (g *GroupTransport) SetVoteGuard(refuses func(candidate string) bool) {
 // reads the connection: it must not block.
 func (g *GroupTransport) SetBallots(f func(request any)) { g.ballot.Store(&f) }
 
-// AppendEntriesPipeline always refuses: batches do the work of a pipeline, and
-// the library's can deadlock.
+// AppendEntriesPipeline always refuses. Package store builds its pipeline on StartAppend.
 func (g *GroupTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -193,6 +192,35 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 		last := part.Entries[n-1]
 		part.PrevLogEntry, part.PrevLogTerm = last.Index, last.Term
 		n = g.batch(rest)
+	}
+}
+
+// StartAppend sends the request after those of earlier calls, and returns a function that waits for
+// the answer. That function may be called at most once. StartAppend returns nil, and sends nothing,
+// if there is no usable connection or the entries need several messages or a separate connection.
+func (g *GroupTransport) StartAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (wait func() error) {
+	unsign(&args.RPCHeader)
+	if len(args.Entries) == 0 && g.knows(id, target, args, resp) {
+		return func() error { return nil }
+	}
+	q := request{kind: kindGroup, ordered: true, group: g.numberOf(id), rpc: rpcAppendEntries, append: args}
+	c, size := g.connection(id, target), q.bytes()
+	if c == nil || c.node != slots.NodeOf(string(id)) || size > g.m.opts.MaxBatch || size >= largeRequest {
+		return nil
+	}
+	k := g.m.newCall(g.m.opts.AppendTimeout + time.Duration(size)*perByte)
+	k.group, k.resp = g, resp
+	if c.send(k, &q) != nil {
+		g.m.release(k)
+		return nil
+	}
+	return func() error {
+		_, err := g.m.wait(k, nil)
+		if err != nil {
+			c = nil
+		}
+		g.remember(id, c, args, resp)
+		return err
 	}
 }
 

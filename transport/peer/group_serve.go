@@ -10,8 +10,8 @@ import (
 )
 
 // maxSlots is how many requests of one group wait for Raft at a time, and
-// maxWaiting how many bytes they may have: the other nodes have one or two
-// outstanding each, more only after giving up on earlier ones.
+// maxWaiting how many bytes they may have: a leader's pipeline has fewer
+// outstanding, unless it has given up on earlier ones.
 const (
 	maxSlots   = 64
 	maxWaiting = 128 << 20

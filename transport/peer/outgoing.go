@@ -27,6 +27,7 @@ type outgoing struct {
 	inflight int    // bytes of requests without an answer
 	sent     string // our cluster id, as the other end knows it
 	theirs   string // the other end's, as last received
+	trips    roundTrips
 	received uint64 // frames, watched by the monitor
 	seenRecv uint64 // received and bulkBeats at the last tick
 	seenBeat uint64
@@ -90,8 +91,11 @@ func (c *outgoing) send(k *call, q *request) error {
 	if err := c.overflowLocked(size); err != nil {
 		return notDelivered(err)
 	}
+	if q.ordered && bulk.size == 0 && len(c.bulk) > 0 {
+		bulk = q.bulk()
+	}
 	c.last++
-	k.id = c.last
+	k.id, k.sent = c.last, time.Now()
 	k.pending = true
 	k.conn.Store(c)
 	c.pending[k.id] = k
@@ -201,6 +205,7 @@ func (c *outgoing) answer(f frame) error {
 		return nil // given up already, or the answer to a ping
 	}
 	c.takeLocked(k)
+	c.trips.add(k.sent, time.Now())
 	c.mu.Unlock()
 
 	var err, broken error

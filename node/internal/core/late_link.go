@@ -114,6 +114,22 @@ func (l *LateLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raf
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+// RoundTrip delegates to peer.GroupTransport.
+func (l *LateLink) RoundTrip(id raft.ServerID, addr raft.ServerAddress) (time.Duration, bool) {
+	if to := l.to.Load(); to != nil {
+		return to.RoundTrip(id, addr)
+	}
+	return 0, false
+}
+
+// StartAppend delegates to peer.GroupTransport.
+func (l *LateLink) StartAppend(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) func() error {
+	if to := l.to.Load(); to != nil {
+		return to.StartAppend(id, addr, args, resp)
+	}
+	return nil
+}
+
 // through calls ask with the bound link, or fails if there is none.
 func (l *LateLink) through(ask func(*link) error) error {
 	if to := l.to.Load(); to != nil {
