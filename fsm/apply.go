@@ -25,9 +25,10 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)
 	}
-	if h.Applied != 0 && h.Applied == m.index && h.Chain != m.chain && !m.skip[Poison{Origin: h.Origin}] {
-		return &DivergedError{Index: index, Origin: h.Origin, After: h.Applied, There: h.Chain, Here: m.chain}
+	if chain, known := m.ChainAfter(h.Applied); known && h.Chain != chain && !m.skip[Poison{Origin: h.Origin}] {
+		return &DivergedError{Index: index, Origin: h.Origin, After: h.Applied, There: h.Chain, Here: chain}
 	}
+	m.rememberChain()
 	last := m.index
 	m.now = max(m.now, h.Time)
 	if planted.On(planted.TimeGoesBack) {

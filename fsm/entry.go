@@ -41,7 +41,7 @@ type Header struct {
 
 	// Applied is the last entry that the proposer had applied when it made this
 	// one, and Chain its rolling digest then. A replica that has applied the
-	// same entry compares: a difference is found one entry after it arose.
+	// same entry compares: a difference is found a few entries after it arose.
 	// 0: not said.
 	Applied uint64
 	Chain   uint64

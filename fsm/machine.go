@@ -40,6 +40,8 @@ type Machine struct {
 	skip    map[Poison]bool // Commands that are skipped because they panicked.
 	scratch *scratch        // Set if the machine holds only copies of other shards' values.
 
+	recent recentChains
+
 	feed    *feed   // Collects effects, or is nil if nothing consumes them.
 	foreign *Replay // Set while another server's append-only file is replayed.
 

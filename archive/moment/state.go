@@ -153,7 +153,8 @@ func (r *replay) restore(ctx context.Context, from *file, o fsm.Options) error {
 func (r *replay) apply(rec archive.Record) error {
 	if !r.fits {
 		h, _, err := fsm.ParseHeader(rec.Data)
-		r.fits = err == nil && h.Applied != 0 && h.Applied == r.machine.Index() && h.Chain == r.machine.Chain()
+		chain, known := r.machine.ChainAfter(h.Applied)
+		r.fits = err == nil && known && h.Chain == chain
 	}
 	err := r.machine.Apply(rec.Index, rec.Data, nil)
 	var panicked *fsm.PanicError
