@@ -25,6 +25,8 @@ type Waiters struct {
 	timed atomic.Int32 // those with Wait.Due
 	due   atomic.Bool  // something may have come for a waiter and is not delivered yet
 
+	arrivals atomic.Uint64 // see Arrivals
+
 	mu      sync.Mutex
 	keys    map[watchedKey]*list.List // of *Waiter, first come first
 	ready   []watchedKey              // keys that changed, in that order
@@ -214,6 +216,9 @@ func (s *Waiters) Left() bool {
 // Len returns the number of waiters.
 func (s *Waiters) Len() int { return int(s.n.Load()) }
 
+// Arrivals returns how many waiters have ever been registered.
+func (s *Waiters) Arrivals() uint64 { return s.arrivals.Load() }
+
 // Expects reports whether somebody waits for a key of a database.
 func (s *Waiters) Expects(db int, key []byte) bool {
 	if s.n.Load() == 0 {
@@ -282,6 +287,7 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	w.wait.Keys, w.wait.Args = nil, nil
 	w.state = stateWaiting
 	s.n.Add(1)
+	s.arrivals.Add(1)
 	if w.wait.Due != nil {
 		s.timed.Add(1)
 	}

@@ -57,6 +57,7 @@ func (s *Waiters) lineUp(w *Watch) {
 		s.mark(k) // The key may already have elements. Earlier waiters get them first.
 	}
 	s.n.Add(1)
+	s.arrivals.Add(1)
 	s.update()
 }
 

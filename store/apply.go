@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,8 +34,9 @@ func (g *Group) applyEntry(l *raft.Log) any {
 		return nil // unusable, or the snapshot already includes the entry
 	}
 	var units []*fsm.Unit
-	b := g.pending
-	if b != nil && b.isEntry(l.Data) {
+	var b *proposal
+	if i := slices.IndexFunc(g.pending, func(b *proposal) bool { return b.isEntry(l.Data) }); i >= 0 {
+		b = g.pending[i]
 		units = b.units
 	}
 	g.Startup.beforeApply(l.Index)

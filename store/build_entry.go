@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// proposal is the entry in flight, with the requests that wait for it.
+// proposal is an entry in flight, with the requests that wait for it.
 type proposal struct {
 	requests []*request
 	units    []*fsm.Unit
@@ -66,6 +66,18 @@ type draft struct {
 	ordered bool   // the feature level allows skipping the rest of a batch; see fsm.Order
 }
 
+// newDraft starts an entry for reqs. dst is an empty buffer, or nil.
+func newDraft(b *proposal, dst []byte, s *preface, reqs []*request) draft {
+	if dst == nil {
+		dst = scratch.Bytes(128 + int(requestBytes(reqs)))
+	}
+	d := draft{proposal: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
+		ordered: s.head.Rules.Has(rules.OrderedUnits)}
+	b.head = append([]byte(nil), d.text...)
+	d.addOwn(s.databases)
+	return d
+}
+
 func (d *draft) add(u *fsm.Unit) {
 	if u.Held != 0 && d.holds {
 		d.text = fsm.AppendHeld(d.text, u.Held)
@@ -100,19 +112,13 @@ func (d *draft) addOwn(steps []fsm.Op) {
 func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*request) {
 	g.seq++
 	b := &proposal{}
-	s := g.preface(reqs)
+	s := g.preface(reqs, true)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
 	g.Blocked.claim(b, b.now)
 	if len(reqs) == 0 && len(b.served) == 0 {
 		return nil, dst, nil
 	}
-	if dst == nil {
-		dst = scratch.Bytes(128 + int(requestBytes(reqs)))
-	}
-	d := draft{proposal: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
-		ordered: s.head.Rules.Has(rules.OrderedUnits)}
-	b.head = append([]byte(nil), d.text...)
-	d.addOwn(s.databases)
+	d := newDraft(b, dst, &s, reqs)
 	for _, u := range b.served {
 		d.add(u)
 	}
@@ -139,8 +145,8 @@ type preface struct {
 	paid      []fsm.Op // see Participant.payments
 }
 
-// preface reads the current state, which no other entry can change before this one.
-func (g *Group) preface(reqs []*request) (s preface) {
+// preface reads the current state. exact means that no other entry can change it before this one.
+func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	now, level := g.now(), g.opt.Level()
 	g.mu.RLock()
 	now = max(now, g.machine.Now())
@@ -150,7 +156,11 @@ func (g *Group) preface(reqs []*request) (s preface) {
 			w.Break()
 		}
 	}
-	s.limits, s.alone = g.Eviction.makeRoom(reqs, now)
+	if exact {
+		s.limits, s.alone = g.Eviction.makeRoom(reqs, now)
+	} else {
+		g.Eviction.rounds = 0
+	}
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
 	if headroom.Low(copies * requestBytes(reqs)) {
 		s.limits = append(s.limits, fsm.DenyMemory())

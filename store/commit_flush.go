@@ -52,7 +52,7 @@ func (g *Group) FlushCommit(known uint64, ended, stop, news <-chan struct{}) (Ma
 func (g *Group) writing() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return g.pending != nil && !g.pending.applied
+	return len(g.pending) > 0 && !g.pending[len(g.pending)-1].applied
 }
 
 // applied returns the index of the last entry of the state machine.

@@ -1,8 +1,6 @@
 package store
 
 import (
-	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,29 +23,17 @@ import (
 // answered, no later leader could have been elected, let alone have
 // acknowledged a write; and writes of term T are acknowledged only after they
 // were applied here. No clock is trusted and no disk touched. Reads that wait
-// share a round; the next round starts after they arrived.
+// share a round; the next round starts after they arrived (rounds.go).
 //
 // raft.VerifyLeader is not enough: it counts acknowledgements of heartbeats
 // sent before the read arrived. A lease would trust clocks, and a barrier for each
 // read would cost a sync.
 
-// confirmations collects reads for the next round.
+// confirmations are the rounds that confirm a leader's reads.
 type confirmations struct {
-	mu      sync.Mutex
-	waiting *round
-	wake    chan struct{}
-	lone    atomic.Bool  // the last round had nobody to ask
-	count   atomic.Int64 // reads that were in a round
+	rounds[struct{}]
+	lone atomic.Bool // the last round had nobody to ask
 }
-
-// round is one question round and what came of it.
-type round struct {
-	done chan struct{}
-	err  error // read after done is closed
-	n    int   // reads waiting for it
-}
-
-func (c *confirmations) init() { c.wake = make(chan struct{}, 1) }
 
 // Confirm returns nil if the replica's state, as it is after the call, is as
 // new as every write acknowledged before the call. ErrNotLeader and
@@ -59,77 +45,8 @@ func (r *Replica) Confirm() error {
 	if r.reads.lone.Load() && r.alone() || planted.On(planted.ReadWithoutRound) {
 		return nil
 	}
-	r.reads.mu.Lock()
-	select {
-	case <-r.stop: // the last round may be over
-		r.reads.mu.Unlock()
-		return ErrNotLeader
-	default:
-	}
-	w := r.reads.waiting
-	if w == nil {
-		w = &round{done: make(chan struct{})}
-		r.reads.waiting = w
-		select {
-		case r.reads.wake <- struct{}{}:
-		default:
-		}
-	}
-	w.n++
-	r.reads.mu.Unlock()
-	<-w.done
-	return w.err
-}
-
-// wait has a round begin soon, for nobody yet.
-func (c *confirmations) wait() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.waiting == nil {
-		c.waiting = &round{done: make(chan struct{})}
-	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
-
-// confirmLoop runs rounds, one at a time.
-func (r *Replica) confirmLoop() {
-	defer r.wg.Done()
-	for {
-		select {
-		case <-r.reads.wake:
-		case <-r.stop:
-		}
-		// Let the sessions that are ready to run come first: their reads share
-		// the round instead of waiting for the next.
-		runtime.Gosched()
-		r.reads.mu.Lock()
-		w := r.reads.waiting
-		r.reads.waiting = nil
-		r.reads.mu.Unlock()
-		if w != nil {
-			r.reads.count.Add(int64(w.n))
-			w.err = r.ask()
-			close(w.done)
-		}
-		select {
-		case <-r.stop:
-			// Those that came during the last round must not wait for ever;
-			// later ones find that nothing is served.
-			r.serving.Store(0)
-			r.reads.mu.Lock()
-			if w := r.reads.waiting; w != nil {
-				r.reads.waiting = nil
-				w.err = ErrNotLeader
-				close(w.done)
-			}
-			r.reads.mu.Unlock()
-			return
-		default:
-		}
-	}
+	_, err := r.reads.share(r.distance, func() (struct{}, error) { return struct{}{}, r.ask() })
+	return err
 }
 
 // hedge is how long the first peer asked has before the others are asked too.

@@ -35,7 +35,7 @@
 //
 //   - An entry has no visible effect until it is in the leader's own log: it causes no reply, no
 //     read sees it, and no follower learns of its commit (overlap.go).
-//   - A shard has one entry in flight (propose.go).
+//   - An entry that depends on the exact state is alone in flight (independent.go).
 //   - Clients never see a state that is being loaded.
 //   - The entries that a replica finds in its log at startup are synced before they count.
 //   - A log segment has its name only while it is complete, and the oldest loses its name first.

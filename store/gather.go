@@ -15,7 +15,7 @@ import "time"
 //
 // Where an entry would be large it is made of half of the clients: while one is on its way to the disks, the
 // others are answered and send their next commands. What an entry costs whatever is in it is little beside so many.
-// Two entries in flight are no faster, and the second would be built without the state on which it will run. Neither brought it a gain
+// On a local network, two entries in flight are no faster. Neither brought it a gain
 // not to wait for the clients of the last entry, nor to answer the first clients of an entry while commands of the others are applied.
 type gatherer struct {
 	last    int           // units of the last entry
@@ -84,3 +84,7 @@ func (e *gatherer) got(n, waiting int) {
 	}
 	e.last = n
 }
+
+// skip prevents a wait before the next entry, because the proposer has already waited for so long
+// while other entries were in flight.
+func (e *gatherer) skip(waited time.Duration) { e.took, e.rest = waited, 1 }

@@ -142,8 +142,9 @@ type Group struct {
 	latency latencyMonitor
 	origin  uint64 // see Origin
 
-	pending *proposal // the entry in flight, until it is applied or abandoned; guarded by mu
-	seq     uint64    // number of the last entry that was built; owned by proposeLoop
+	pending []*proposal // the entries in flight whose clients wait, oldest first; guarded by mu
+	left    int         // the number of other entries in flight (stuck.go); guarded by mu
+	seq     uint64      // number of the last entry that was built; owned by proposeLoop
 
 	// Used only while the group is being opened.
 	begun      *fsm.Machine // a state that makes restoring the newest snapshot unnecessary
@@ -163,7 +164,9 @@ type Group struct {
 	Comparison Comparison
 	Participant
 	expiry       expiry
+	marks        rounds[Mark] // see FetchMark
 	queue        queue
+	flight       flight
 	gate         gate // holds back commands for slots that are being migrated
 	applyWaiters applyWaiters
 	sizeEstimate sizeEstimate
@@ -206,7 +209,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 			return nil, err
 		}
 	}
-	o.Replica.FSM = groupFSM{g}
+	o.Replica.FSM, o.Replica.pipelines = groupFSM{g}, true
 	o.Replica.OnLeader = g.onLeader
 	o.Replica.OnFollower = g.onFollower
 	// NewRaft restores the newest snapshot through g before it returns.

@@ -156,7 +156,7 @@ func (r *Replica) leased() bool {
 	}
 	l.mu.Unlock()
 	if renew {
-		r.reads.wait()
+		go func() { _ = r.Confirm() }() // Ends with the round. After an error, the lease expires.
 	}
 	return left > 0 && r.stillLeads(term) == nil
 }

@@ -89,11 +89,12 @@ const caughtUpEntries = 16
 // caughtUp returns nil if the replica on another node is in this term and has
 // (nearly) all of the log.
 func (r *Replica) caughtUp(ctx context.Context, id, addr string) error {
+	last := r.raft.LastIndex() // First, because many entries may be proposed during the round trip.
 	st, err := statusOf(ctx, r.trans, raft.ServerID(id), raft.ServerAddress(addr), 2*r.opt.Timeout)
 	if err != nil {
 		return fmt.Errorf("%w: ask node %s for its log: %w", ErrNobodyThere, id, err)
 	}
-	if last := r.raft.LastIndex(); (st.Term != r.raft.CurrentTerm() || st.LastIndex+caughtUpEntries < last) && !planted.On(planted.PromotedTooEarly) {
+	if (st.Term != r.raft.CurrentTerm() || st.LastIndex+caughtUpEntries < last) && !planted.On(planted.PromotedTooEarly) {
 		return fmt.Errorf("node %s has entry %d of %d (term %d, ours is %d)", id, st.LastIndex, last, st.Term, r.raft.CurrentTerm())
 	}
 	return nil

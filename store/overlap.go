@@ -244,9 +244,14 @@ type overlapTransport struct {
 	log *overlapLog
 }
 
-// AppendEntries implements raft.Transport. No more is committed at the follower than was compared: the
-// library would take its own entries behind that for the leader's.
+// AppendEntries implements raft.Transport.
 func (t overlapTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	args.LeaderCommitIndex = min(t.log.committed(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries)))
+	t.limitCommit(args)
 	return t.Transport.AppendEntries(id, target, args, resp)
+}
+
+// limitCommit lowers a request's commit index to what the follower may learn. That is never beyond
+// the entries that the request compares: the follower would take its own for the leader's.
+func (t overlapTransport) limitCommit(args *raft.AppendEntriesRequest) {
+	args.LeaderCommitIndex = min(t.log.committed(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries)))
 }

@@ -30,6 +30,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	state, waiters := &g.shardState, machine.Waiting.Waiters()
 	pace := func(w io.Writer) io.Writer { return Pace(w, g) }
 
+	g.flight.landed = wakeChannel()
 	g.gate.turn = make(chan struct{}, 1)
 	g.gate.needed.Store(o.Machine.Cluster || o.Machine.Shard)
 	g.queue.init(o.QueueBytes, func() bool { return g.Blocked.urgent() || g.Participant.look.Load() })
@@ -69,3 +70,11 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 
 // wakeChannel returns a channel that keeps one signal until its receiver is ready.
 func wakeChannel() chan struct{} { return make(chan struct{}, 1) }
+
+// signal sends on a wakeChannel without blocking.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -27,12 +27,7 @@ func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddre
 	}
 	for {
 		err := t.Transport.AppendEntries(id, addr, args, resp)
-		if t.r.Serving() != 0 {
-			t.r.timers.calm.tried(t.r.timers, id, err, resp.LastLog < t.r.raft.LastIndex())
-		}
-		if err == nil && resp.Term <= args.Term && (args.PrevLogEntry == 0 || len(args.Entries) > 0) { // else the transport may know the answer
-			t.r.contacts.add(id)
-		}
+		t.r.noteAnswer(id, args, resp, err)
 		if err != nil && len(args.Entries) > 0 && planted.On(planted.SilenceCountsAsStored) {
 			resp.Term, resp.Success, err = args.Term, true, nil
 		}
@@ -42,6 +37,17 @@ func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddre
 		if err == nil && !refused || args.PrevLogEntry == 0 || !t.again(id, args.Term) {
 			return err
 		}
+	}
+}
+
+// noteAnswer informs failure detection of the outcome of a request to a follower.
+func (r *Replica) noteAnswer(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, err error) {
+	if r.Serving() != 0 {
+		r.timers.calm.tried(r.timers, id, err, resp.LastLog < r.raft.LastIndex())
+	}
+	// The transport may answer other requests from its cache.
+	if err == nil && resp.Term <= args.Term && (args.PrevLogEntry == 0 || len(args.Entries) > 0) {
+		r.contacts.add(id)
 	}
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -8,13 +9,13 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// This file implements group commit. One entry is in flight at a time, and the batches that arrive
-// meanwhile form the next one. On three nodes an entry costs about a millisecond of CPU time
-// regardless of its content, so fewer, larger entries are faster. Two entries in flight were slower
-// than one in every measurement.
+// This file implements group commit. On a local network, one entry is in flight at a time, and the
+// batches that arrive meanwhile form the next one. An entry costs processor time on every replica
+// regardless of its content, so fewer, larger entries are faster there. The proposer then also sees
+// exactly the state on which its entry will run, which lets it decide WATCH.
 //
-// It also means that the proposer sees exactly the state on which its entry will run, which lets it
-// decide WATCH.
+// If the other replicas are distant, entries that do not need that state overlap: see
+// independent.go.
 
 // request is a batch that waits for its entry.
 type request struct {
@@ -23,6 +24,7 @@ type request struct {
 	from  int        // operations before this index were in earlier entries
 	rest  *fsm.Unit  // the remaining operations, in the batch's last entry
 	done  chan error // capacity 1
+	alone bool       // its entry must not overlap others
 
 	number   uint64         // order of arrival while some keys are locked, or 0
 	position *queuePosition // nil for an ordinary request
@@ -55,7 +57,6 @@ func (g *Group) propose(u *fsm.Unit) error {
 // proposeLoop builds and commits entries until the queue is closed.
 func (g *Group) proposeLoop() {
 	gather := &gatherer{}
-	var entry []byte
 	for {
 		gather.look(g.reads.count.Load())
 		reqs, waiting := g.queue.take(g.opt.MaxEntryBytes, gather.want, gather.patience(g.opt.Gather))
@@ -64,35 +65,54 @@ func (g *Group) proposeLoop() {
 			return
 		}
 		gather.got(len(reqs), waiting)
-		reqs = g.Snapshots.dropTooLate(reqs)
-		for reqs = g.Participant.admit(reqs); len(reqs) > 0 || g.Blocked.urgent(); reqs = g.Participant.admit(reqs) {
-			if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
-				break
-			}
-			var b *proposal
-			b, entry, reqs = g.buildEntry(entry, reqs)
-			if b == nil {
-				entry = entry[:0]
-				continue
-			}
-			var err error
-			gather.bytes, b.behind = len(entry), reqs
-			if planted.On(planted.TwoInFlight) {
-				go g.commit(b, entry) // the entry's clients wait for it
+		g.proposeAll(g.Snapshots.dropTooLate(reqs), gather)
+	}
+}
+
+// proposeAll proposes entries for reqs, and for the waiters that can be served. It returns when the
+// next requests may be taken from the queue.
+func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
+	var entry []byte
+	for reqs = g.Participant.admit(reqs); len(reqs) > 0 || g.Blocked.urgent(); reqs = g.Participant.admit(reqs) {
+		if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
+			return
+		}
+		if growth, ok := g.independent(reqs); ok || g.flight.entries.Load() > 0 {
+			start := time.Now()
+			if ok {
+				g.launch(reqs, growth)
+				g.flight.awaitTurn(g.distance())
 			} else {
-				gather.took, err = g.commit(b, entry)
+				g.queue.putBack(reqs) // Requests that arrive meanwhile then share their entry.
+				g.flight.drain()
 			}
-			// The library and its caches keep the entry's bytes.
-			entry = nil
-			if err == errLeft {
-				break // the requests after it were answered too
-			}
-			if err == nil && b.cut != nil {
-				reqs = b.continueCut(reqs)
-			}
-			if err != nil && len(b.served) > 0 {
-				time.Sleep(retryServe)
-			}
+			gather.skip(time.Since(start))
+			g.queue.awaitReturning()
+			return
+		}
+		var b *proposal
+		b, entry, reqs = g.buildEntry(entry, reqs)
+		if b == nil {
+			entry = entry[:0]
+			continue
+		}
+		var err error
+		gather.bytes, b.behind = len(entry), reqs
+		if planted.On(planted.TwoInFlight) {
+			go g.commit(b, entry) // the entry's clients wait for it
+		} else {
+			gather.took, err = g.commit(b, entry)
+		}
+		// The library and its caches keep the entry's bytes.
+		entry = nil
+		if err == errLeft {
+			return // the requests after it were answered too
+		}
+		if err == nil && b.cut != nil {
+			reqs = b.continueCut(reqs)
+		}
+		if err != nil && len(b.served) > 0 {
+			time.Sleep(retryServe)
 		}
 	}
 }
@@ -114,31 +134,42 @@ func (b *proposal) continueCut(reqs []*request) []*request {
 // commit proposes an entry and answers its batches. It returns how long that took,
 // and the error that the batches got.
 func (g *Group) commit(b *proposal, entry []byte) (time.Duration, error) {
-	start := time.Now()
-	b.began, b.bytes = start, len(entry)
-	g.mu.Lock()
-	g.pending = b
-	g.mu.Unlock()
-	err := g.apply(entry)
-	g.mu.Lock()
-	if b.left {
-		g.mu.Unlock()
-		g.sizeEstimate.stuck.Store(false)
-		return time.Since(start), errLeft
+	g.register(b, entry)
+	took, err := g.settle(b, g.apply(entry))
+	if err != errLeft {
+		g.answer(b, err)
 	}
-	g.pending = nil
+	return took, err
+}
+
+// register makes the apply loop write an entry's replies to its clients.
+func (g *Group) register(b *proposal, entry []byte) {
+	b.began, b.bytes = time.Now(), len(entry)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pending = append(g.pending, b)
+}
+
+// settle undoes register after the library has answered with err. It returns how long the entry
+// took, and the error for its batches.
+func (g *Group) settle(b *proposal, err error) (time.Duration, error) {
+	g.mu.Lock()
+	g.pending = slices.DeleteFunc(g.pending, func(other *proposal) bool { return other == b })
 	switch {
+	case b.left:
+		g.left--
+		g.sizeEstimate.stuck.Store(g.left > 0)
+		err = errLeft
 	case b.applied:
 		err = nil // it was applied, so it is committed despite any error from the library
 	case err == nil:
 		err = ErrUncertain // committed, but the machine was replaced or is unusable
 	}
 	g.mu.Unlock()
-	took := time.Since(start)
+	took := time.Since(b.began)
 	if err == nil && g.opt.Observer != nil {
-		g.opt.Observer.Entry(len(b.units), len(entry), took)
+		g.opt.Observer.Entry(len(b.units), b.bytes, took)
 	}
-	g.answer(b, err)
 	return took, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/ticks"
 )
 
 // queue holds the batches that wait for their entry.
@@ -21,6 +22,9 @@ type queue struct {
 	wake     chan struct{}
 	timer    *time.Timer
 	requests sync.Pool // of *request; per queue, because a channel belongs to one simulation
+
+	returning int       // clients that were just answered and have not sent a request since
+	returnBy  time.Time // when they are no longer expected
 }
 
 func (q *queue) init(maxBytes int64, urgent func() bool) {
@@ -34,7 +38,7 @@ func (q *queue) init(maxBytes int64, urgent func() bool) {
 func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
 	mark := len(u.Reply.Buf)
 	r := q.requests.Get().(*request)
-	r.unit, r.bytes, r.from, r.number, r.position = u, size, 0, 0, at
+	r.unit, r.bytes, r.from, r.number, r.position, r.alone = u, size, 0, 0, at, false
 	if err := q.push(r); err != nil {
 		r.unit, r.position = nil, nil
 		q.requests.Put(r)
@@ -64,18 +68,63 @@ func (q *queue) push(r *request) error {
 	}
 	q.waiting = append(q.waiting, r)
 	q.bytes += r.bytes
-	if n := len(q.waiting); n == 1 || n == q.want || q.bytes >= wakeBytes {
+	if n := len(q.waiting); n == 1 || n == q.want || q.returning == 1 || q.bytes >= wakeBytes {
 		q.signal()
 	}
+	q.returning = max(q.returning-1, 0)
 	return nil
 }
 
-func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
+// expect announces that clients are being answered, and may send their next requests soon.
+func (q *queue) expect(clients int, within time.Duration) {
+	now := time.Now()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if now.After(q.returnBy) {
+		q.returning = 0
+	}
+	q.returning, q.returnBy = q.returning+clients, now.Add(within)
+}
+
+// awaitReturning waits for a request, and then briefly for those that expect has announced.
+// Otherwise the first of them would get an entry to itself, and delay all the others.
+func (q *queue) awaitReturning() {
+	var deadline <-chan time.Time
+	for {
+		q.mu.Lock()
+		some, left := len(q.waiting) > 0, time.Until(q.returnBy)
+		ready := q.closed || q.urgent() || some && (q.returning == 0 || left <= 0 || q.bytes >= wakeBytes)
+		q.mu.Unlock()
+		if ready {
+			return
+		}
+		if some && deadline == nil {
+			deadline = ticks.PreciseTimer(left).C
+		}
+		select {
+		case <-q.wake:
+		case <-deadline:
+			return
+		}
 	}
 }
+
+// putBack returns requests that were not executed to the front of the queue.
+func (q *queue) putBack(reqs []*request) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		for _, r := range reqs {
+			r.answer(ErrClosed)
+		}
+		return
+	}
+	q.waiting = slices.Concat(reqs, q.waiting)
+	q.bytes += requestBytes(reqs)
+	q.signal()
+}
+
+func (q *queue) signal() { signal(q.wake) }
 
 // take waits for requests and returns up to maxBytes of them, oldest first. The result is empty
 // only if an entry is urgent, and nil if the queue is closed. take calls want once with the current

@@ -31,10 +31,16 @@ type raftLog struct {
 var peerNotices = map[string]string{
 	"failed to heartbeat to":                  "peer",
 	"failed to appendEntries to":              "peer",
-	"failed to pipeline appendEntries":        "peer",
 	"failed to start pipeline replication to": "peer",
 	"failed to make requestVote RPC":          "target",
 	"failed to contact":                       "server-id",
+}
+
+// pipelineNotices report switches between a pipeline and single requests, which are routine.
+var pipelineNotices = map[string]bool{
+	"pipelining replication":           true,
+	"aborting pipeline replication":    true,
+	"failed to pipeline appendEntries": true,
 }
 
 // electionNotices return with each attempt to win an election, two a second
@@ -68,7 +74,7 @@ func (l *raftLog) filter(level hclog.Level, msg string, args []any) {
 		} else {
 			level = hclog.Debug
 		}
-	} else if (electionNotices[msg] || noRoom(args)) && l.repeats(msg) {
+	} else if pipelineNotices[msg] || (electionNotices[msg] || noRoom(args)) && l.repeats(msg) {
 		level = hclog.Debug
 	}
 	l.Logger.Log(level, msg, args...)

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A follower answers a read that must be new from its own memory. It asks the leader for its mark, which the leader gives
-// after a round like that of its own reads (confirm.go), and waits until it has applied as much.
+// A follower answers a read that must be new from its own memory. It asks the leader for its mark, which
+// needs the same proof as the leader's own reads (follower_confirm.go), and waits until it has applied as much.
 //
 // A follower hears that entries are committed with the leader's next message, which may be a while in coming. The mark says
 // it too: the replica's own Raft gets it as a message of the leader would be, with the entry before it, so that an entry of a
@@ -30,9 +30,12 @@ type Mark struct {
 
 // Mark returns how far a replica must have applied the log to have all that was acknowledged before this call. Only a
 // leader can say.
-func (g *Group) Mark() (m Mark, err error) {
+func (g *Group) Mark() (m Mark, err error) { return g.MarkFor(0) }
+
+// MarkFor is like Mark for a follower that is in FetchMark. The result is valid only there.
+func (g *Group) MarkFor(view View) (m Mark, err error) {
 	m.Term = g.Serving()
-	if err := g.Confirm(); err != nil && !planted.On(planted.MarkWithoutProof) {
+	if err := g.confirmFor(view); err != nil && !planted.On(planted.MarkWithoutProof) {
 		return m, err
 	}
 	for handed := 0; ; handed++ {

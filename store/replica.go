@@ -84,6 +84,8 @@ type ReplicaOptions struct {
 	OnFollower func()
 	// OnLeaderKnown is called when another leader is known than before, or none. It must not block. nil: nobody wants to know.
 	OnLeaderKnown func()
+
+	pipelines bool // The group may have several entries in flight; see append_pipeline.go.
 }
 
 // Replica is one member of a Raft group on this node, whatever its state
@@ -109,6 +111,7 @@ type Replica struct {
 	gap     atomic.Bool // an entry was kept from the state machine
 
 	reads    confirmations
+	far      cachedDistance
 	contacts contacts
 	lease    lease
 	stop     chan struct{}
@@ -140,7 +143,6 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	}
 	r := &Replica{group: o.Group, id: raft.ServerID(o.NodeID), files: o.Files, trans: o.Transport,
 		log: o.Logger, opt: o, notify: make(chan bool, 16), stop: make(chan struct{})}
-	r.reads.init()
 	if r.opt.Clock == nil {
 		opened := time.Now()
 		r.opt.Clock = func() time.Duration { return time.Since(opened) }
@@ -156,6 +158,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	c.LocalID = r.id
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = o.Timeout, o.Timeout, o.Timeout
 	c.CommitTimeout = min(50*time.Millisecond, o.Timeout/4)
+	c.MaxAppendEntries = entriesPerRequest
 	c.NotifyCh = r.notify
 	quiet := newRaftLog(o.Logger.Named("raft"), r.commits.address)
 	c.Logger = quiet
@@ -175,7 +178,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	var err error
 	out := overlapTransport{retryingTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}, r.logs}
 	r.votes = out
-	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, r.logs, boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots, out)
+	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, r.logs, boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots, pipeliningTransport{out, r})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
@@ -192,9 +195,8 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 		t.SetBallots(Ballots(r.raft))
 	}
 	// All owned by Replica. They stop when r.stop closes; Close waits.
-	r.wg.Add(2)
+	r.wg.Add(1)
 	go r.watchLeadership()
-	go r.confirmLoop()
 	if ok {
 		r.wg.Add(1)
 		go r.campaignAfterRestart(own)
@@ -284,16 +286,22 @@ type Figures struct {
 
 // Apply proposes an entry and waits until it was applied here, or an error: one
 // of this package's. After anything but ErrUncertain nothing was executed.
-func (r *Replica) Apply(entry []byte) (any, error) {
+func (r *Replica) Apply(entry []byte) (any, error) { return r.startApply(entry)() }
+
+// startApply is like Apply, but returns once the entry's position among others is fixed. The caller
+// must call wait exactly once.
+func (r *Replica) startApply(entry []byte) (wait func() (any, error)) {
 	if !r.asking.begin() {
-		return nil, ErrClosed
+		return func() (any, error) { return nil, ErrClosed }
 	}
-	defer r.asking.end()
 	f := r.raft.Apply(entry, 2*time.Second)
-	if err := f.Error(); err != nil {
-		return nil, r.applyError(err)
+	return func() (any, error) {
+		defer r.asking.end()
+		if err := f.Error(); err != nil {
+			return nil, r.applyError(err)
+		}
+		return f.Response(), nil
 	}
-	return f.Response(), nil
 }
 
 // ApplyWithin is Apply for a caller that can wait only until ctx ends. Then it gets ErrUncertain.

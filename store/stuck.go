@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -24,26 +25,34 @@ func (g *Group) Limit(s Shortage) {
 	}
 }
 
-// leaveStuck answers the clients of an entry that has been in flight for so long, and refuses those that wait behind it.
+// leaveStuck answers the clients of all unapplied entries if the oldest has been in flight for so
+// long, and refuses the requests that wait behind them.
 func (g *Group) leaveStuck(after time.Duration) {
+	var stuck []*proposal
 	g.mu.Lock()
-	b := g.pending
-	if b == nil || b.applied || time.Since(b.began) < after {
-		g.mu.Unlock()
-		if g.sizeEstimate.stuck.Load() {
-			g.queue.refuse(ErrNoSpace)
-		}
-		return
+	oldest := slices.IndexFunc(g.pending, func(b *proposal) bool { return !b.applied })
+	if oldest >= 0 && time.Since(g.pending[oldest].began) >= after {
+		// From here on, nothing is written to their clients' buffers.
+		g.pending = slices.DeleteFunc(g.pending, func(b *proposal) bool {
+			if b.left = !b.applied; b.left {
+				stuck = append(stuck, b)
+			}
+			return b.left
+		})
+		g.left += len(stuck)
+		g.sizeEstimate.stuck.Store(true)
 	}
-	g.pending, b.left = nil, true // nothing is written to its clients' buffers any more
-	g.sizeEstimate.stuck.Store(true)
 	g.mu.Unlock()
-	g.log.Warn("too few nodes have disk space for an entry: its clients are told that the outcome is unknown, and writes are refused", "bytes", b.bytes)
-	g.answer(b, ErrUncertain)
-	for _, q := range b.behind {
-		q.answer(ErrNoSpace)
+	for _, b := range stuck {
+		g.log.Warn("too few nodes have disk space for an entry: its clients are told that the outcome is unknown, and writes are refused", "bytes", b.bytes)
+		g.answer(b, ErrUncertain)
+		for _, q := range b.behind {
+			q.answer(ErrNoSpace)
+		}
 	}
-	g.queue.refuse(ErrNoSpace)
+	if g.sizeEstimate.stuck.Load() {
+		g.queue.refuse(ErrNoSpace)
+	}
 }
 
 // refuse answers all that wait.

@@ -41,7 +41,7 @@ func TestStuckEntry(t *testing.T) {
 	pending := func() bool {
 		g.mu.RLock()
 		defer g.mu.RUnlock()
-		return g.pending != nil
+		return len(g.pending) > 0
 	}
 
 	log.Lock()

@@ -130,7 +130,7 @@ type MemberState struct {
 	Node   string `json:"node"` // The node ID.
 	Voter  bool   `json:"voter"`
 	Up     bool   `json:"up"`     // Whether it responds to the leader.
-	Behind uint64 `json:"behind"` // Log entries not yet applied, or 0 if it is down.
+	Behind uint64 `json:"behind"` // Committed entries not yet applied, or 0 if it is down.
 }
 
 // MoveState is a slot migration in State.
@@ -474,7 +474,8 @@ func (st *Status) ledGroups() []groupStats {
 
 // memberStates queries the progress of a group's members.
 func memberStates(r *store.Replica) []MemberState {
-	last := r.Status().LastIndex
+	// Entries that are still in flight do not count, or distant replicas would always seem behind.
+	last := r.Status().Applied
 	answers := r.Statuses()
 	members := []MemberState{}
 	for _, s := range r.Members() {

@@ -61,8 +61,8 @@ func (rd *Reads) RegisterServices() {
 }
 
 // Followers serve linearizable reads by asking the leader for its read index, called a mark (see
-// store/readindex.go). All waiting reads of a shard share one request, and only one request is in
-// flight at a time.
+// store/readindex.go). The request consists of the shard's number and, from
+// rules.FollowerConfirms on, a store.View.
 
 const markSize = 32
 
@@ -78,63 +78,6 @@ func appendMark(b []byte, m store.Mark) []byte {
 func readMark(b []byte) store.Mark {
 	return store.Mark{Index: binary.BigEndian.Uint64(b), Entry: binary.BigEndian.Uint64(b[8:]), Term: binary.BigEndian.Uint64(b[16:]),
 		Time: int64(binary.BigEndian.Uint64(b[24:]))}
-}
-
-// marks batches reads for the next read index request.
-type marks struct {
-	mu      sync.Mutex
-	asking  bool
-	waiting *question
-}
-
-// question is one read index request and its result.
-type question struct {
-	done chan struct{}
-	mark store.Mark
-	err  error
-}
-
-// get returns the result of a request that is sent after the call began.
-func (m *marks) get(ask func() (store.Mark, error)) (store.Mark, error) {
-	m.mu.Lock()
-	q := m.waiting
-	if q == nil {
-		q = &question{done: make(chan struct{})}
-		m.waiting = q
-	}
-	first := !m.asking
-	m.asking = true
-	m.mu.Unlock()
-	if first {
-		m.next(ask)
-	}
-	<-q.done
-	return q.mark, q.err
-}
-
-// next sends a request for the reads that are waiting. A new goroutine handles those that arrive in
-// the meantime.
-func (m *marks) next(ask func() (store.Mark, error)) {
-	m.mu.Lock()
-	q := m.waiting
-	m.waiting = nil
-	if q == nil {
-		m.asking = false
-		m.mu.Unlock()
-		return
-	}
-	m.mu.Unlock()
-	q.mark, q.err = ask()
-	close(q.done)
-	m.mu.Lock()
-	idle := m.waiting == nil
-	if idle {
-		m.asking = false
-	}
-	m.mu.Unlock()
-	if !idle {
-		go m.next(ask) // Exits when no read is waiting.
-	}
 }
 
 // LeaseDuration returns how long a leader may serve reads without contacting a majority. It is zero
@@ -153,7 +96,6 @@ type FollowerReads struct {
 	n       *core.Core
 	leaders *core.Leaders
 	group   uint32
-	marks   marks
 }
 
 // FollowerReplica returns the linearizable reader for a slot, or nil if there is no local replica.
@@ -191,7 +133,7 @@ func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	if g = f.n.Groups()[f.group]; g == nil {
 		return nil, 0, store.ErrNoQuorum
 	}
-	mark, err := f.marks.get(f.ask)
+	mark, err := g.FetchMark(f.ask)
 	if err != nil {
 		// The request had no side effects, so the outcome is certain.
 		return nil, 0, store.ErrNoQuorum
@@ -239,10 +181,14 @@ func (rd *Reads) catchUp(g *store.Group) {
 }
 
 // ask requests the leader's read index.
-func (f *FollowerReads) ask() (m store.Mark, err error) {
+func (f *FollowerReads) ask(view store.View) (m store.Mark, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), core.RedirectWait)
 	defer cancel()
-	b, err := f.leaders.SendToLeader(ctx, f.group, core.SvcMark, binary.BigEndian.AppendUint32(nil, f.group))
+	req := binary.BigEndian.AppendUint32(make([]byte, 0, 12), f.group)
+	if f.n.Level().Has(rules.FollowerConfirms) {
+		req = binary.BigEndian.AppendUint64(req, uint64(view))
+	}
+	b, err := f.leaders.SendToLeader(ctx, f.group, core.SvcMark, req)
 	if err != nil {
 		return m, err
 	}
@@ -254,14 +200,17 @@ func (f *FollowerReads) ask() (m store.Mark, err error) {
 
 // serveMark implements core.SvcMark.
 func (rd *Reads) serveMark(_ context.Context, _ string, req []byte) ([]byte, error) {
-	if len(req) != 4 {
+	var view store.View
+	if len(req) == 12 {
+		view = store.View(binary.BigEndian.Uint64(req[4:]))
+	} else if len(req) != 4 {
 		return nil, errors.New("malformed read index request")
 	}
 	g, err := rd.leaders.LedGroup(binary.BigEndian.Uint32(req))
 	if err != nil {
 		return nil, err
 	}
-	m, err := g.Mark()
+	m, err := g.MarkFor(view)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,115 @@
+package store
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/ticks"
+)
+
+// This file paces independent entries (see independent.go). The time that an entry takes beyond the
+// network round trip is spent on disks and processors, which handle one entry after another. The
+// interval between entries follows that time. If entries start to queue anywhere, the interval
+// grows, and they become fewer and larger. With a fixed number in flight instead, the first clients
+// of a burst would use them all up, and the others would wait for a whole round trip.
+
+const (
+	// maxInFlight limits the entries in flight, and likewise the confirmation rounds.
+	maxInFlight = 32
+	// maxBytesInFlight is the size from which the next entry waits. With one more entry, they all
+	// fit into the log cache.
+	maxBytesInFlight = 3 << 20
+)
+
+// flight tracks the independent entries that are proposed but not yet answered.
+type flight struct {
+	entries, bytes atomic.Int64
+	growth         atomic.Int64  // See Group.independent.
+	took           movingAverage // The time from proposal to answer.
+	landed         chan struct{} // Signaled when an entry has been answered.
+
+	// The proposer owns these.
+	last     time.Time // When the last entry was proposed.
+	arrivals uint64    // The fsm.Waiters.Arrivals against which all entries have been checked.
+}
+
+// movingAverage is an exponential moving average. Concurrent updates may lose a sample.
+type movingAverage struct{ ns atomic.Int64 }
+
+// add records a sample. It limits outliers, so that one stall does not slow down later entries.
+func (a *movingAverage) add(sample time.Duration) {
+	if old := a.get(); old > 0 {
+		sample = old + (min(sample, old+old/2)-old)/4
+	}
+	a.ns.Store(int64(sample))
+}
+
+func (a *movingAverage) get() time.Duration { return time.Duration(a.ns.Load()) }
+
+// awaitTurn waits until the next entry may be proposed.
+func (f *flight) awaitTurn(roundTrip time.Duration) {
+	for f.entries.Load() >= maxInFlight || f.bytes.Load() >= maxBytesInFlight {
+		<-f.landed
+	}
+	took := f.took.get()
+	wait := max(took-roundTrip, took/maxInFlight) - time.Since(f.last)
+	if wait <= 0 {
+		return
+	}
+	timer := ticks.PreciseTimer(wait)
+	defer timer.Stop()
+	for f.entries.Load() > 0 {
+		select {
+		case <-f.landed:
+		case <-timer.C:
+			return
+		}
+	}
+}
+
+// drain waits until all independent entries have been answered.
+func (f *flight) drain() {
+	for f.entries.Load() > 0 {
+		<-f.landed
+	}
+}
+
+// launch proposes an independent entry, and returns without waiting for its commit.
+func (g *Group) launch(reqs []*request, growth int64) {
+	b, entry := g.buildIndependent(reqs)
+	f := &g.flight
+	f.entries.Add(1)
+	f.bytes.Add(int64(len(entry)))
+	f.growth.Add(growth)
+	g.register(b, entry)
+	f.last = b.began
+	wait := g.startApply(entry)
+	g.wg.Go(func() { // Ends when the library answers, which Replica.Close waits for.
+		_, err := wait()
+		if err == ErrNotLeader && planted.On(planted.EntryResubmitted) {
+			err = g.apply(entry)
+		}
+		took, err := g.settle(b, err)
+		switch {
+		case err == errLeft:
+		case err == ErrNotLeader && g.Leading():
+			// A leadership transfer is in progress, and may fail. Resubmitting the entry could put
+			// it after later ones, so its requests get a new one, which Group.apply retries.
+			for _, q := range reqs {
+				q.alone = true
+			}
+			g.queue.putBack(reqs)
+		default:
+			if err == nil {
+				f.took.add(took)
+				g.queue.expect(len(reqs), min(f.took.get()-g.distance(), g.opt.Gather))
+			}
+			g.answer(b, err)
+		}
+		f.growth.Add(-growth)
+		f.bytes.Add(-int64(b.bytes))
+		f.entries.Add(-1)
+		signal(f.landed)
+	})
+}
