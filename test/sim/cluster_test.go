@@ -57,6 +57,13 @@ func newCluster(t testing.TB, n int, seed uint64, tune func(i int, o *node.Optio
 	for i := range n {
 		addrs = append(addrs, node.Address{Host: fmt.Sprint("n", i), Port: 7000, PeerPort: 17000})
 	}
+	for _, a := range addrs {
+		for _, b := range addrs {
+			if a != b {
+				c.net.SetDelay(a.Host, b.Host, *delayFlag, 0)
+			}
+		}
+	}
 	for i := range n {
 		m := &member{name: addrs[i].Host, disk: map[uint32]*store.Files{}}
 		m.opt = node.Options{Dir: filepath.Join(t.TempDir(), m.name), Self: addrs[i], Cluster: true, InitialNodes: addrs,

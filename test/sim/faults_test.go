@@ -14,9 +14,10 @@ import (
 )
 
 var (
-	seedFlag = flag.Uint64("sim.seed", 0, "seed of the fault plan; 0 takes the one that test/seeds gives")
-	runsFlag = flag.Int("sim.runs", 2, "number of fault runs")
-	timeFlag = flag.Duration("sim.time", time.Minute, "virtual time of a fault run")
+	seedFlag  = flag.Uint64("sim.seed", 0, "seed of the fault plan; 0 takes the one that test/seeds gives")
+	runsFlag  = flag.Int("sim.runs", 2, "number of fault runs")
+	timeFlag  = flag.Duration("sim.time", time.Minute, "virtual time of a fault run")
+	delayFlag = flag.Duration("sim.delay", 0, "one-way delay between all nodes")
 )
 
 // TestFaults runs registers under random partitions, delays, crashes and
@@ -157,7 +158,7 @@ func (c *cluster) fault() (undo func()) {
 	case 3:
 		c.t.Logf("%s to %s is slow", a, b)
 		c.net.SetDelay(a, b, 80*time.Millisecond, 150*time.Millisecond)
-		return func() { c.net.SetDelay(a, b, 0, 0) }
+		return func() { c.net.SetDelay(a, b, *delayFlag, 0) }
 	case 4:
 		c.t.Logf("%s crashes", a)
 		c.crash(i)
