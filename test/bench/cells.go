@@ -15,6 +15,7 @@ const (
 	mixedReadPct = 90
 
 	maxClients, maxPipeline = 10_000, 10_000
+	maxBytesInFlight        = 1 << 30 // of a cell that names a value size
 )
 
 // cell is one kind of load: so many clients, each sending batches of so many
@@ -23,23 +24,38 @@ type cell struct {
 	kind     string // "set", "get" or "mixed"
 	clients  int
 	pipeline int
+	size     int // of each value, in bytes
 }
 
 func parseCell(name string) (cell, error) {
 	kind, shape, ok := strings.Cut(strings.ToLower(strings.TrimSpace(name)), ":")
+	shape, sizeText, sized := strings.Cut(shape, ":")
 	c, p, ok2 := strings.Cut(shape, "x")
 	clients, err := strconv.Atoi(c)
 	pipeline, err2 := strconv.Atoi(p)
 	known := kind == "set" || kind == "get" || kind == "mixed"
 	if !ok || !ok2 || err != nil || err2 != nil || !known ||
 		clients < 1 || clients > maxClients || pipeline < 1 || pipeline > maxPipeline {
-		return cell{}, fmt.Errorf("cell %q: want KIND:CLIENTSxPIPELINE such as set:50x1", name)
+		return cell{}, fmt.Errorf("cell %q: want KIND:CLIENTSxPIPELINE[:SIZE] such as set:50x1 or get:50x1:64kb", name)
 	}
-	return cell{kind, clients, pipeline}, nil
+	size := valueBytes
+	if sized {
+		if size, err = parseSize(sizeText); err != nil {
+			return cell{}, fmt.Errorf("cell %q: %w", name, err)
+		}
+		if clients*pipeline > maxBytesInFlight/size {
+			return cell{}, fmt.Errorf("cell %q has over 1 GB in flight: use fewer clients or a shorter pipeline", name)
+		}
+	}
+	return cell{kind, clients, pipeline, size}, nil
 }
 
 func (c cell) String() string {
-	return fmt.Sprintf("%s %dx%d", strings.ToUpper(c.kind), c.clients, c.pipeline)
+	name := fmt.Sprintf("%s %dx%d", strings.ToUpper(c.kind), c.clients, c.pipeline)
+	if c.size != valueBytes {
+		name += " " + formatSize(c.size)
+	}
+	return name
 }
 
 // readPct is how many of a hundred commands are reads.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -49,11 +50,13 @@ func runCell(ctx context.Context, t target, c cell, warmup, window time.Duration
 			err = errors.Join(err, w.client.Close())
 		}
 	}()
+	data := newDataset(c.size)
 	for i := range c.clients {
 		cl, err := t.Dial(ctx, i)
 		if err != nil {
 			return s, err
 		}
+		cl.Use(data)
 		workers = append(workers, &worker{client: cl, rand: rand.New(rand.NewPCG(rand.Uint64(), uint64(i)))})
 		if cl.Keys() == 0 {
 			return s, fmt.Errorf("client %d has no keys", i)
@@ -124,9 +127,33 @@ func (w *worker) run(c cell, phase *atomic.Int32) {
 	}
 }
 
-// fill writes every key of the first poolKeys once, over several connections.
-func fill(ctx context.Context, t target, total int) error {
-	const clients, batchLen = 48, 64
+// fillAll writes the dataset of every cell that the target supports.
+func fillAll(ctx context.Context, t target, cells []cell, progress io.Writer) error {
+	filled := map[int]bool{}
+	for _, c := range cells {
+		if filled[c.size] || !supports(t, c) {
+			continue
+		}
+		filled[c.size] = true
+		d := newDataset(c.size)
+		fmt.Fprintf(progress, "filling %s with %d values of %s\n", t.Name(), d.keys, formatSize(c.size))
+		err := fill(ctx, t, d)
+		for again := 0; err != nil && again < 2 && ctx.Err() == nil; again++ {
+			// A new cluster may still be moving shards to their preferred primaries.
+			fmt.Fprintf(progress, "filling %s again: %v\n", t.Name(), err)
+			err = fill(ctx, t, d)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill writes every key of a dataset once, over several connections.
+func fill(ctx context.Context, t target, d *dataset) error {
+	const clients = 48
+	batchLen := min(64, max(1, 64<<10/len(d.value)))
 	var written atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, clients)
@@ -136,6 +163,7 @@ func fill(ctx context.Context, t target, total int) error {
 			errs[i] = err
 			break
 		}
+		cl.Use(d)
 		// Owned by this call. Stops when its part of the keys is written, on an
 		// error, or when ctx ends.
 		wg.Go(func() {
@@ -161,8 +189,8 @@ func fill(ctx context.Context, t target, total int) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if n := written.Load(); n != int64(total) {
-		return fmt.Errorf("wrote %d keys, want %d", n, total)
+	if n := written.Load(); n != int64(d.keys) {
+		return fmt.Errorf("wrote %d keys, want %d", n, d.keys)
 	}
 	return nil
 }

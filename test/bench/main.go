@@ -169,11 +169,12 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 func parseFlags(args []string, usage io.Writer) (options, error) {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.SetOutput(usage)
-	cells := fs.String("cells", defaultCells, "comma-separated cells: KIND:CLIENTSxPIPELINE, kind set, get or mixed")
+	cells := fs.String("cells", defaultCells, "comma-separated cells: KIND:CLIENTSxPIPELINE[:SIZE]; KIND is set, get or mixed, and SIZE is the value size, such as 64kb (100 bytes if omitted)")
 	targets := fs.String("targets", defaultTargets, "comma-separated targets; also quorate-one (one group, as redis-repl has one primary), etcd-leader (all clients on the leader), "+
 		"quorate-lease (quorate-one whose leader answers reads alone for a second at a time), quorate-replicas (quorate-one whose clients read at all three nodes, and see every acknowledged write), "+
 		"quorate-node (one in plain mode), quorate-plain and quorate-forwarded (three in plain mode, with all clients at the one that leads or at another), quorate-node-tls, redis-aof-tls, redis-mem-tls (clients speak TLS), "+
 		"quorate-relayed (quorate-plain behind the manager's relay), valkey-repl and redis8-repl (redis-repl with valkey-server and redis8-server of test/oracle/peers.sh), "+
+		"valkey-aof and redis8-aof (one such server with appendfsync always), "+
 		"quorate-shards-1, -2 and -4 (three in plain mode with so many groups, and clients at all of them), "+
 		"quorate-shards-4-strict (quorate-shards-4 with quorate-pipeline-order strict), "+
 		"and each of the server's own with -other behind it (the program in QUORATE_OTHER_BIN, to compare two builds; quorate-other is quorate-one with more arguments in QUORATE_OTHER_ARGS, too)")
@@ -281,14 +282,7 @@ func measure(ctx context.Context, o options, progress io.Writer) (results []*res
 		return nil, err
 	}
 	for _, t := range running {
-		fmt.Fprintf(progress, "filling %s\n", t.Name())
-		err := fill(ctx, t, poolKeys)
-		for again := 0; err != nil && again < 2 && ctx.Err() == nil; again++ {
-			// A new cluster may move a group to the node that ought to lead it.
-			fmt.Fprintf(progress, "filling %s again: %v\n", t.Name(), err)
-			err = fill(ctx, t, poolKeys)
-		}
-		if err != nil {
+		if err := fillAll(ctx, t, o.cells, progress); err != nil {
 			return nil, fmt.Errorf("fill %s: %w", t.Name(), err)
 		}
 	}

@@ -15,12 +15,17 @@ func subjectOf(results []*result) string {
 			return same
 		}
 	}
-	for _, name := range []string{"quorate", "quorate-one", "quorate-relayed"} {
+	for _, name := range []string{"quorate", "quorate-one", "quorate-relayed", "quorate-forwarded"} {
 		if slices.ContainsFunc(results, func(r *result) bool { return r.Target == name }) {
 			return name
 		}
 	}
-	return "quorate-forwarded"
+	for _, r := range results {
+		if strings.HasPrefix(r.Target, "quorate") {
+			return r.Target
+		}
+	}
+	return "quorate"
 }
 
 // result is one cell on one target: all rounds and their medians.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"runtime"
 	"slices"
@@ -14,31 +13,49 @@ import (
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
-// keyPool is a set of keys, each already encoded as a bulk string, one behind the other: the load
-// generator shares the processors with the servers. Read-only once made; shared by the clients of one node.
+// keyPool holds the keys of a dataset that belong to one node. They are encoded in advance, because
+// the load generator shares the processors with the servers. The node's clients share the pool.
 type keyPool struct {
-	bulks []byte
-	size  int // of each
+	bulks  []byte // consecutive bulk strings
+	size   int    // of each
+	data   *dataset
+	mine   func(key string) bool
+	others map[int]*keyPool // by value size
 }
 
 func (p *keyPool) len() int          { return len(p.bulks) / p.size }
 func (p *keyPool) bulk(i int) []byte { return p.bulks[i*p.size : (i+1)*p.size] }
 
+// key returns key i without its encoding.
+func (p *keyPool) key(i int) []byte { return p.bulk(i)[len("$16\r\n") : p.size-2] }
+
 // keyName is the name of key i of the key space: 16 bytes, as redis-benchmark's.
 func keyName(i int) string { return fmt.Sprintf("key:%012d", i) }
 
-// poolKeys is how many keys of the whole key space the pools are made of;
-// -memory raises it.
+// poolKeys is the largest number of keys in a dataset. Tests lower it.
 var poolKeys = keyspace
 
-func newKeyPool(mine func(key string) bool) *keyPool {
-	p := &keyPool{size: len(appendBulk(nil, keyName(0)))}
-	for i := range poolKeys {
-		if k := keyName(i); mine(k) {
+// newKeyPool returns a pool for the default value size.
+func newKeyPool(mine func(key string) bool) *keyPool { return selectKeys(newDataset(valueBytes), mine) }
+
+func selectKeys(d *dataset, mine func(key string) bool) *keyPool {
+	p := &keyPool{size: len(appendBulk(nil, d.key(0))), data: d, mine: mine}
+	p.others = map[int]*keyPool{len(d.value): p}
+	for i := range d.keys {
+		if k := d.key(i); mine(k) {
 			p.bulks = appendBulk(p.bulks, k)
 		}
 	}
 	return p
+}
+
+// forDataset returns the same node's pool for d. It is not safe for concurrent use.
+func (p *keyPool) forDataset(d *dataset) *keyPool {
+	size := len(d.value)
+	if p.others[size] == nil {
+		p.others[size] = selectKeys(d, p.mine)
+	}
+	return p.others[size]
 }
 
 func appendBulk(dst []byte, s string) []byte {
@@ -49,21 +66,10 @@ func appendBulk(dst []byte, s string) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// value is what every write stores: printable noise that does not compress.
-var value = func() string {
-	r := rand.New(rand.NewPCG(1, 2))
-	b := make([]byte, valueBytes)
-	for i := range b {
-		b[i] = byte(33 + r.IntN(94))
-	}
-	return string(b)
-}()
-
 var (
 	setHead  = []byte("*3\r\n$3\r\nSET\r\n")
 	getHead  = []byte("*2\r\n$3\r\nGET\r\n")
 	waitLine = []byte("*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n")
-	valBulk  = appendBulk(nil, value)
 )
 
 // respClient is a connection that keeps nothing of a reply but its kind.
@@ -99,6 +105,12 @@ func (c *respClient) Keys() int       { return c.pool.len() }
 func (c *respClient) Failure() string { return c.failure }
 func (c *respClient) Close() error    { return c.conn.Close() }
 
+func (c *respClient) Use(d *dataset) {
+	c.pool, c.setsLen = c.pool.forDataset(d), 0
+	// A small buffer would cost many system calls for each large reply.
+	c.br = bufio.NewReaderSize(c.conn, min(max(len(d.bulk), 16<<10), 256<<10))
+}
+
 func (c *respClient) Do(batch []op) (failed int, err error) {
 	replies := len(batch)
 	writes := slices.ContainsFunc(batch, func(o op) bool { return o.write })
@@ -130,7 +142,7 @@ func (c *respClient) encode(batch []op, writes bool) []byte {
 	c.out = c.out[:0]
 	for _, o := range batch {
 		if o.write {
-			c.out = append(append(append(c.out, setHead...), c.pool.bulk(o.key)...), valBulk...)
+			c.out = append(append(append(c.out, setHead...), c.pool.bulk(o.key)...), c.pool.data.bulk...)
 		} else {
 			c.out = append(append(c.out, getHead...), c.pool.bulk(o.key)...)
 		}
@@ -146,13 +158,13 @@ func (c *respClient) encodeSets(batch []op) []byte {
 	if c.setsLen != len(batch) {
 		c.sets, c.setsLen = c.sets[:0], len(batch)
 		for range batch {
-			c.sets = append(append(append(c.sets, setHead...), c.pool.bulk(0)...), valBulk...)
+			c.sets = append(append(append(c.sets, setHead...), c.pool.bulk(0)...), c.pool.data.bulk...)
 		}
 		if c.wait {
 			c.sets = append(c.sets, waitLine...)
 		}
 	}
-	at, line := len(setHead), len(setHead)+c.pool.size+len(valBulk)
+	at, line := len(setHead), len(setHead)+c.pool.size+len(c.pool.data.bulk)
 	for _, o := range batch {
 		copy(c.sets[at:], c.pool.bulk(o.key))
 		at += line

@@ -23,6 +23,8 @@ type target interface {
 	Dial(ctx context.Context, i int) (client, error)
 	// MaxPipeline is the largest useful batch.
 	MaxPipeline() int
+	// MaxValueBytes is the size of the largest value that its clients can write.
+	MaxValueBytes() int
 }
 
 // op is one command: a write or a read of the key at an index of the client's pool.
@@ -33,6 +35,8 @@ type op struct {
 
 // client is one connection. Not safe for concurrent use.
 type client interface {
+	// Use selects the keys and the value for subsequent batches.
+	Use(d *dataset)
 	// Keys is the size of this client's pool of keys.
 	Keys() int
 	// Do sends the batch and waits for all its replies. failed counts the
@@ -44,7 +48,9 @@ type client interface {
 	Close() error
 }
 
-func supports(t target, c cell) bool { return c.pipeline <= t.MaxPipeline() }
+func supports(t target, c cell) bool {
+	return c.pipeline <= t.MaxPipeline() && c.size <= t.MaxValueBytes()
+}
 
 // isMissing reports whether a target could not start because its program is
 // not on this machine.
@@ -100,8 +106,9 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 	case "redis-repl", "redis8-repl", "valkey-repl":
 		c.options.Kind, c.options.Args = redisReplicated{harness.Redis{Program: strings.TrimSuffix(name, "repl") + "server"}}, always
 		return &redisTarget{clustered: c, wait: true}, nil
-	case "redis-aof":
-		c.options.Kind, c.options.Args, c.options.Nodes = harness.Redis{}, always, 1
+	case "redis-aof", "redis8-aof", "valkey-aof":
+		c.options.Kind = harness.Redis{Program: strings.TrimSuffix(name, "aof") + "server"}
+		c.options.Args, c.options.Nodes = always, 1
 		return &redisTarget{clustered: c}, nil
 	case "redis-mem":
 		c.options.Kind, c.options.Nodes = harness.Redis{}, 1
@@ -122,7 +129,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		c.options.Kind = etcdKind{}
 		return &etcdTarget{clustered: c, leaderOnly: name == "etcd-leader"}, nil
 	}
-	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
+	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
 }
 
 // clustered is what all targets share: a harness cluster.
@@ -134,6 +141,8 @@ type clustered struct {
 }
 
 func (c *clustered) Name() string { return c.name }
+
+func (c *clustered) MaxValueBytes() int { return maxValueBytes }
 
 func (c *clustered) Start(ctx context.Context) error {
 	if err := c.profile.prepare(&c.options); err != nil {

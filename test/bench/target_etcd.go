@@ -18,8 +18,7 @@ import (
 type etcdTarget struct {
 	clustered
 	leaderOnly bool
-	leader     string
-	keys       []string
+	pool       *keyPool
 }
 
 func (t *etcdTarget) Shards() int { return 1 }
@@ -27,11 +26,12 @@ func (t *etcdTarget) Shards() int { return 1 }
 // MaxPipeline is 1: the etcd API has no pipelines.
 func (t *etcdTarget) MaxPipeline() int { return 1 }
 
+// MaxValueBytes is small because grpcConn sends each request in one frame.
+func (t *etcdTarget) MaxValueBytes() int { return 15 << 10 }
+
 func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
-	if t.keys == nil {
-		for i := range poolKeys {
-			t.keys = append(t.keys, keyName(i))
-		}
+	if t.pool == nil {
+		t.pool = newKeyPool(func(string) bool { return true })
 	}
 	addr := t.cluster.Addr(i % t.cluster.Len())
 	if t.leaderOnly {
@@ -44,7 +44,7 @@ func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &etcdClient{grpc: g, keys: t.keys}, nil
+	return &etcdClient{grpc: g, pool: t.pool}, nil
 }
 
 // findLeader asks each member for its status: the leader's id is its own.
@@ -116,22 +116,23 @@ func (etcdKind) Ready(ctx context.Context, addr string) error {
 // serializable = 7 is set; RangeResponse kvs = 2.
 type etcdClient struct {
 	grpc    *grpcConn
-	keys    []string
+	pool    *keyPool
 	message []byte
 	failure string
 }
 
-func (c *etcdClient) Keys() int       { return len(c.keys) }
+func (c *etcdClient) Keys() int       { return c.pool.len() }
+func (c *etcdClient) Use(d *dataset)  { c.pool = c.pool.forDataset(d) }
 func (c *etcdClient) Failure() string { return c.failure }
 func (c *etcdClient) Close() error    { return c.grpc.Close() }
 
 func (c *etcdClient) Do(batch []op) (failed int, err error) {
 	for _, o := range batch {
-		c.message = appendProtoBytes(c.message[:0], 1, c.keys[o.key])
+		c.message = appendProtoBytes(c.message[:0], 1, string(c.pool.key(o.key)))
 		method := methodRange
 		if o.write {
 			method = methodPut
-			c.message = appendProtoBytes(c.message, 2, value)
+			c.message = appendProtoBytes(c.message, 2, c.pool.data.value)
 		}
 		reply, err := c.grpc.call(method, c.message)
 		missing := false

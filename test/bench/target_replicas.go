@@ -44,6 +44,12 @@ type splitClient struct {
 	leader client
 }
 
+// Use implements client.
+func (c *splitClient) Use(d *dataset) {
+	c.client.Use(d)
+	c.leader.Use(d)
+}
+
 // Do implements client.
 func (c *splitClient) Do(batch []op) (failed int, err error) {
 	if slices.ContainsFunc(batch, func(o op) bool { return o.write }) {
