@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"slices"
 	"syscall"
 
@@ -67,9 +68,20 @@ func leave(prepare func() (env []string, err error)) error {
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
 	}
+	// If a signal ended this process, the kernel would kill the child before it could clean up.
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer close(signals)
+	defer signal.Stop(signals)
 	if cmd.Start() != nil {
 		return errNotAllowed
 	}
+	// Ends when this function returns or the process exits.
+	go func() {
+		for s := range signals {
+			_ = cmd.Process.Signal(s) // fails only if the child has exited
+		}
+	}()
 	if err := cmd.Wait(); cmd.ProcessState == nil {
 		return err
 	}
