@@ -30,6 +30,9 @@ type Options struct {
 	// made, and listen at Redis's port on their default addresses.
 	Loopback bool
 	Ready    time.Duration
+	// Delay is the one-way delay of packets between nodes. If it is not zero, each node gets its
+	// own machine, regardless of Loopback and PortBase.
+	Delay time.Duration
 }
 
 // Kind says how to start a node and how to make a cluster of started nodes.
@@ -63,7 +66,8 @@ type Cluster struct {
 	machines *machines.Network // nil on the loopback interface
 }
 
-// Start starts a cluster on the loopback interface and waits until it serves. The caller must call Stop.
+// Start starts a cluster and waits until it serves. The nodes share the loopback interface unless
+// o.Delay is set. The caller must call Stop.
 func Start(ctx context.Context, o Options) (*Cluster, error) {
 	o.Loopback = true
 	return start(ctx, o)
@@ -128,6 +132,9 @@ func promptFor(k Kind) []string {
 
 // place decides where the nodes are.
 func (c *Cluster) place(o Options) error {
+	if o.Delay != 0 {
+		return c.placeDelayed(o)
+	}
 	if o.Nodes > 1 && !o.Loopback && o.PortBase == 0 && machines.Possible() == nil {
 		w, err := machines.New(o.Nodes)
 		if err == nil {

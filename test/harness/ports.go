@@ -36,6 +36,12 @@ func split(addr string) (host string, port int) {
 	return host, port
 }
 
+// Host returns the host of a node's address.
+func Host(addr string) string {
+	host, _ := split(addr)
+	return host
+}
+
 // Port returns the port of an address of a cluster.
 func Port(addr string) int {
 	_, port := split(addr)

@@ -44,7 +44,20 @@ func (w *Network) filter(to int) error {
 // Slow limits what a machine sends to 1 Mbit/s, so that its messages wait for each other. It needs the program tc.
 func (w *Network) Slow(i int) error {
 	w.slow[i] = true
-	return run("", "tc", "-n", w.Space(i), "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", "1mbit", "burst", "4kb", "latency", "500ms")
+	return w.qdisc(i, "replace", "tbf", "rate", "1mbit", "burst", "4kb", "latency", "500ms")
+}
+
+// qdisc changes the queueing discipline of each interface through which packets leave a machine.
+func (w *Network) qdisc(i int, verb string, args ...string) (err error) {
+	devices := []string{"eth0"}
+	if w.delayed() {
+		devices = append(devices, delayDevice)
+	}
+	for _, device := range devices {
+		command := []string{"-n", w.Space(i), "qdisc", verb, "dev", device, "root"}
+		err = errors.Join(err, run("", "tc", append(command, args...)...))
+	}
+	return err
 }
 
 // Heal ends what Lose, Cut and Slow have begun.
@@ -53,7 +66,7 @@ func (w *Network) Heal() error {
 	for i := range w.hosts {
 		if w.slow[i] {
 			w.slow[i] = false
-			errs = append(errs, run("", "tc", "-n", w.Space(i), "qdisc", "del", "dev", "eth0", "root"))
+			errs = append(errs, w.qdisc(i, "del"))
 		}
 		if slices.Max(w.loss[i]) > 0 {
 			clear(w.loss[i])

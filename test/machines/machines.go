@@ -27,6 +27,8 @@ type Network struct {
 	hosts  []string
 	loss   [][]int // percent of the packets, by the machine that receives and the one that sends
 	slow   []bool
+
+	stopRelay func() error // nil without a delay
 }
 
 // New makes a network of n machines. It needs root, or Private, and the program ip.
@@ -98,6 +100,9 @@ func (w *Network) Command(i int, program string, args []string) (string, []strin
 
 // Move gives a machine another address, of which last is the last number.
 func (w *Network) Move(i, last int) error {
+	if w.delayed() {
+		return errors.New("cannot change an address in a network with a delay")
+	}
 	to := fmt.Sprint(w.subnet, ".", last)
 	err := ip(w.Space(i), "addr del "+w.hosts[i]+"/24 dev eth0", "addr add "+to+"/24 dev eth0")
 	w.hosts[i] = to
@@ -119,6 +124,10 @@ func (w *Network) Name(machines ...int) error {
 // Close removes what is there, also after half a start.
 func (w *Network) Close() error {
 	var errs []error
+	if w.delayed() {
+		errs = append(errs, w.stopRelay())
+		w.stopRelay = nil
+	}
 	for i := range w.hosts {
 		if _, err := os.Stat(filepath.Join(spacesDir, w.Space(i))); err == nil { // its links go with it
 			errs = append(errs, ip("", "netns del "+w.Space(i)))
