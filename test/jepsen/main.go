@@ -16,6 +16,10 @@
 //
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'
 //
+// To delay all packets between nodes by 2 ms each way, in addition to the faults:
+//
+//	make jepsen JEPSEN_ARGS='-delay 2ms'
+//
 // To repeat a plan, or to check its recorded history without servers:
 //
 //	go run ./test/jepsen -plan /tmp/quorate-jepsen/7-bank/plan.json
@@ -70,6 +74,7 @@ func command() error {
 		kinds    = flag.String("faults", "all", "kinds of faults, or none; of "+strings.Join(faultNames(allAllowed), ","))
 		clients  = flag.Int("clients", 8, "number of clients")
 		pause    = flag.Duration("pause", usualPause, "the longest that a client waits between two operations")
+		delay    = flag.Duration("delay", 0, "one-way delay between all nodes, such as 1ms; clients are not delayed")
 		stale    = flag.Bool("stale", false, "clients say READONLY and get old data in cluster mode: a run must find that")
 		planFile = flag.String("plan", "", "run this plan again")
 		check    = flag.String("check", "", "judge the history in this directory of a run again, without running anything")
@@ -89,6 +94,12 @@ func command() error {
 	if *pause < 0 {
 		return errors.New("-pause can't be negative")
 	}
+	if *delay < 0 || *delay > machines.MaxDelay {
+		return fmt.Errorf("invalid -delay %v: use a duration between 0 and %v", *delay, machines.MaxDelay)
+	}
+	if *delay != 0 && *planFile != "" {
+		return errors.New("-delay cannot be combined with -plan, which uses the delay stored in the plan")
+	}
 	if *clusters > 1 {
 		return clustered(*clusters, *dir, *results)
 	}
@@ -100,7 +111,13 @@ func command() error {
 		if err != nil {
 			return err
 		}
+		if err := checkDelay(plan.Delay); err != nil {
+			return err
+		}
 		return one(plan, *dir, *results, *keep)
+	}
+	if err := checkDelay(*delay); err != nil {
+		return err
 	}
 	if *seed == 0 {
 		*seed = uint64(rand.Uint32())
@@ -114,7 +131,7 @@ func command() error {
 	}
 	found := 0
 	for i, began := 0, time.Now(); i == 0 || time.Since(began) < *total; i++ {
-		p := Plan{Seed: *seed + uint64(i), Nodes: *nodes, Clients: *clients, Pause: *pause, Time: *each, Stale: *stale}
+		p := Plan{Seed: *seed + uint64(i), Nodes: *nodes, Clients: *clients, Pause: *pause, Delay: *delay, Time: *each, Stale: *stale}
 		// What isn't given follows from the seed alone, so that one seed names one run.
 		p.Workload = list[p.Seed%uint64(len(list))]
 		turn := p.Seed / uint64(len(list))
@@ -179,6 +196,14 @@ func command() error {
 		return fmt.Errorf("%w, %d times", errInvalid, invalid)
 	}
 	return nil
+}
+
+// checkDelay fails if this system cannot provide the delay. A run would report that as a violation.
+func checkDelay(delay time.Duration) error {
+	if delay == 0 {
+		return nil
+	}
+	return machines.DelayPossible()
 }
 
 // choose returns the kinds of faults that a flag names.

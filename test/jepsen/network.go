@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
@@ -21,13 +22,18 @@ type Network interface {
 	Lose(from, to, percent int) error
 	// Slow limits what a node sends so much that its messages wait for each other.
 	Slow(node int) error
-	// Heal ends what Lose and Slow have begun.
+	// Heal ends what Lose and Slow have begun. The plan's delay remains.
 	Heal() error
+	// RoundTrip measures the round trip between two nodes.
+	RoundTrip(a, b int) (time.Duration, error)
 	Close() error
 }
 
 // newNetwork makes machines where that is possible: see package machines.
-func newNetwork(n int) (Network, error) {
+func newNetwork(n int, delay time.Duration) (Network, error) {
+	if delay != 0 {
+		return machines.NewDelayed(n, delay)
+	}
 	if canHarmLinks() {
 		return machines.New(n)
 	}
@@ -49,8 +55,9 @@ func (l loopback) Command(i int, binary string, args []string) (string, []string
 	_, port, _ := net.SplitHostPort(l.addrs[i]) // made by newNetwork
 	return binary, append(slices.Clone(args), "--port", port, "--quorate-metrics-port", "0")
 }
-func (l loopback) Name(...int) error        { return errNoLinks }
-func (l loopback) Lose(int, int, int) error { return errNoLinks }
-func (l loopback) Slow(int) error           { return errNoLinks }
-func (l loopback) Heal() error              { return nil }
-func (l loopback) Close() error             { return nil }
+func (l loopback) Name(...int) error                         { return errNoLinks }
+func (l loopback) Lose(int, int, int) error                  { return errNoLinks }
+func (l loopback) Slow(int) error                            { return errNoLinks }
+func (l loopback) RoundTrip(int, int) (time.Duration, error) { return 0, errNoLinks }
+func (l loopback) Heal() error                               { return nil }
+func (l loopback) Close() error                              { return nil }

@@ -27,6 +27,7 @@ type Plan struct {
 	Made     string        `json:"made,omitempty"`     // how the nodes became one: see made.go
 	Clients  int           `json:"clients"`
 	Pause    time.Duration `json:"pause,omitempty"` // the longest of a client between two operations; 0 is usualPause
+	Delay    time.Duration `json:"delay,omitempty"` // one way, between any two nodes
 	Stale    bool          `json:"stale,omitempty"` // clients say READONLY: the run must find an anomaly
 	Time     time.Duration `json:"time"`            // of the clients' work
 	Faults   []Fault       `json:"faults"`
@@ -151,11 +152,14 @@ func (p *Plan) mode() string {
 }
 
 func (p *Plan) String() string {
-	moving := ""
-	if p.Moving {
-		moving = ", and slots that move all the time"
+	extras := ""
+	if p.Delay != 0 {
+		extras = fmt.Sprintf(", %v delay", p.Delay)
 	}
-	return fmt.Sprintf("seed %d, %s, %d nodes, %s, made by %s, %v, %d faults%s", p.Seed, p.Workload, p.Nodes, p.mode(), p.Made, p.Time, len(p.Faults), moving)
+	if p.Moving {
+		extras += ", and slots that move all the time"
+	}
+	return fmt.Sprintf("seed %d, %s, %d nodes, %s, made by %s, %v, %d faults%s", p.Seed, p.Workload, p.Nodes, p.mode(), p.Made, p.Time, len(p.Faults), extras)
 }
 
 func readPlan(path string) (p Plan, err error) {

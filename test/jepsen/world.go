@@ -39,10 +39,14 @@ func (p part) Lose(from, to, percent int) error {
 
 func (p part) Slow(i int) error { return p.Network.Slow(p.first + i) }
 
+func (p part) RoundTrip(a, b int) (time.Duration, error) {
+	return p.Network.RoundTrip(p.first+a, p.first+b)
+}
+
 // startWorld starts the servers of a plan with their files in dir.
 func startWorld(dir, binary string, plan *Plan) (*World, error) {
 	regions := max(plan.Regions, 1)
-	network, err := newNetwork(regions * plan.machines())
+	network, err := newNetwork(regions*plan.machines(), plan.Delay)
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +101,13 @@ func (w *World) form(plan *Plan) error {
 	}
 	if err != nil {
 		return err
+	}
+	if plan.Delay > 0 && len(w.net.Addrs()) > 1 {
+		roundTrip, err := w.net.RoundTrip(0, 1)
+		if err != nil {
+			return err
+		}
+		w.note("measured round trip between nodes: %v", roundTrip.Round(time.Microsecond))
 	}
 	w.history = NewHistory()
 	for _, n := range w.regions {
