@@ -7,8 +7,10 @@ import (
 )
 
 const (
-	defaultCells   = "set:1x1,set:50x1,set:200x1,set:50x16,set:50x64,get:1x1,get:50x1,get:50x16,get:50x64,mixed:50x1"
+	defaultCells   = "set:1x1,set:50x1,set:200x1,set:50x16,set:50x64,get:1x1,get:50x1,get:50x16,get:50x64,mixed:1x1,mixed:50x1"
 	defaultTargets = "quorate,redis-repl,redis-aof,redis-mem,etcd"
+	// defaultReplicatedTargets is the default with -delay or -plot.
+	defaultReplicatedTargets = "quorate-one,redis-repl,valkey-repl,etcd-leader"
 
 	keyspace     = 100_000 // distinct keys, all present before the first GET
 	valueBytes   = 100
@@ -58,6 +60,9 @@ func (c cell) String() string {
 	return name
 }
 
+// baseline returns the cell of the same kind and value size with one client and no pipeline.
+func (c cell) baseline() cell { return cell{c.kind, 1, 1, c.size} }
+
 // readPct is how many of a hundred commands are reads.
 func (c cell) readPct() uint64 {
 	switch c.kind {
@@ -70,7 +75,7 @@ func (c cell) readPct() uint64 {
 }
 
 // goals are the ratios (throughput of quorate divided by the peer's) that the
-// project has set itself for three nodes on two cores.
+// project has set itself for three nodes on two cores, with small values and no delay.
 var goals = map[string]map[string]float64{
 	"SET 1x1":    {"redis-repl": 0.5, "etcd": 0.9},
 	"SET 50x1":   {"redis-repl": 2.5, "valkey-repl": 2.5, "redis8-repl": 2.5, "etcd": 3.5},

@@ -67,6 +67,11 @@ func dialGRPC(ctx context.Context, addr string) (*grpcConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newGRPCConn(conn, addr)
+}
+
+// newGRPCConn starts HTTP/2 on conn. It closes conn if that fails.
+func newGRPCConn(conn net.Conn, addr string) (*grpcConn, error) {
 	c := &grpcConn{conn: conn, br: bufio.NewReaderSize(conn, 16<<10), stream: 1, sendLeft: defaultWindow}
 	for m, path := range methodPaths {
 		h := []byte{0x83, 0x86} // :method POST, :scheme http

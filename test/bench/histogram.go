@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// histogram counts durations in buckets that are at most 1/32 wide, relative to
+// histogram counts durations in buckets that are at most 1/128 wide, relative to
 // their value. The zero value is empty. Not safe for concurrent use.
 type histogram struct {
-	counts [64 * subBuckets]uint64
+	counts [64 * subBuckets]uint32
 	total  uint64
 }
 
 const (
-	subBits    = 5
+	subBits    = 7
 	subBuckets = 1 << subBits
 )
 
@@ -38,14 +38,14 @@ func (h *histogram) quantile(q float64) time.Duration {
 	rank := max(uint64(q*float64(h.total)+0.5), 1)
 	var seen uint64
 	for i, n := range h.counts {
-		if seen += n; seen >= rank {
+		if seen += uint64(n); seen >= rank {
 			return time.Duration(bucketMiddle(i))
 		}
 	}
 	return 0 // not reached: seen ends at total
 }
 
-// bucketOf: values below 32 have a bucket each; above, the five bits after the
+// bucketOf: values below 128 have a bucket each; above, the seven bits after the
 // leading one choose among the buckets of that power of two.
 func bucketOf(v uint64) int {
 	if v < subBuckets {

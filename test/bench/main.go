@@ -1,6 +1,8 @@
 // Bench measures Quorate and its peers side by side, interleaved, in one go:
 //
 //	go run ./test/bench [-cells ...] [-targets ...] [-seconds N] [-rounds N] [-json]
+//	go run ./test/bench [-cells ...] [-targets ...] [-delay DURATION] [-plot FILE.svg]
+//	go run ./test/bench -plot FILE.svg -plot-from FILE.json
 //	go run ./test/bench -memory
 //	go run ./test/bench -families
 //	go run ./test/bench [-families] -profile FILE
@@ -46,6 +48,9 @@ import (
 type options struct {
 	cells       []cell
 	targets     []target
+	delay       time.Duration // one way, between nodes
+	plot        string
+	plotFrom    string
 	warmup      time.Duration
 	window      time.Duration
 	rounds      int
@@ -82,7 +87,6 @@ type options struct {
 }
 
 func main() {
-	// A second signal ends the process at once; the kernel takes the children.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil {
@@ -98,6 +102,14 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	o, err := parseFlags(args, progress)
 	if err != nil {
 		return err
+	}
+	if o.plotFrom != "" {
+		return replot(o.plotFrom, o.plot)
+	}
+	if o.delay > 0 {
+		if err := isolate(o.targets); err != nil {
+			return err
+		}
 	}
 	defer func() { err = errors.Join(err, o.profile.close()) }()
 	f, err := gatherFacts(o.dir)
@@ -156,12 +168,17 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 		return runMemory(ctx, o, f, out, progress)
 	}
 	results, err := measure(ctx, o, progress)
-	switch {
-	case results == nil:
-	case o.json:
-		err = errors.Join(err, printJSON(out, map[string]any{"facts": f, "results": results}))
-	default:
+	if results == nil {
+		return err
+	}
+	r := report{Facts: f, DelayMs: micros(o.delay) / 1e3, Results: results}
+	if o.json {
+		err = errors.Join(err, printJSON(out, r))
+	} else {
 		printTables(out, o, results)
+	}
+	if o.plot != "" {
+		err = errors.Join(err, writePlot(o.plot, r))
 	}
 	return err
 }
@@ -178,6 +195,9 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		"quorate-shards-1, -2 and -4 (three in plain mode with so many groups, and clients at all of them), "+
 		"quorate-shards-4-strict (quorate-shards-4 with quorate-pipeline-order strict), "+
 		"and each of the server's own with -other behind it (the program in QUORATE_OTHER_BIN, to compare two builds; quorate-other is quorate-one with more arguments in QUORATE_OTHER_ARGS, too)")
+	delay := fs.Duration("delay", 0, "one-way delay between the nodes of each target, such as 1ms; changes the default targets to "+defaultReplicatedTargets)
+	plot := fs.String("plot", "", "write an SVG plot of median latency against throughput to this `file`; changes the default targets as -delay does, and the default cells to set and mixed with 1 to 200 clients")
+	plotFrom := fs.String("plot-from", "", "with -plot: measure nothing, and draw this `file` of -json output")
 	seconds := fs.Float64("seconds", 3, "measured time per cell, target and round")
 	rounds := fs.Int("rounds", 3, "rounds; medians are reported")
 	settle := fs.Int("settle", 0, "rounds before them that don't count: servers that have just started take memory and room on the disk from the system")
@@ -215,6 +235,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		return options{}, err
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
+		delay: *delay, plot: *plot, plotFrom: *plotFrom,
 		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
@@ -240,6 +261,17 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	if o.window <= 0 || o.rounds < 1 || o.memoryKeys < 1 || o.backupBytes < 1000 || o.stallKeys < 1 || o.stallRate < 1 || o.moveKeys < 1 || o.moveSize < 1 {
 		return o, errors.New("-seconds, -rounds, -memory-keys, -stall-keys, -stall-rate, -move-keys and -move-size must be positive, and -backup-bytes 1000 at least")
 	}
+	if err := o.checkPlotFlags(fs); err != nil {
+		return o, err
+	}
+	given := map[string]bool{}
+	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	if !given["cells"] && o.plot != "" {
+		*cells = defaultPlotCells
+	}
+	if !given["targets"] && (o.plot != "" || o.delay != 0) {
+		*targets = defaultReplicatedTargets
+	}
 	o.profile = newProfiler(*profile)
 	for name := range strings.SplitSeq(*cells, ",") {
 		c, err := parseCell(name)
@@ -258,6 +290,9 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 			return o, err
 		}
 		o.targets = append(o.targets, t)
+	}
+	if err := o.applyDelay(fs); err != nil {
+		return o, errors.Join(err, stopAll(o.targets)) // TLS targets have already created files
 	}
 	return o, nil
 }
@@ -281,6 +316,12 @@ func measure(ctx context.Context, o options, progress io.Writer) (results []*res
 	if err != nil {
 		return nil, err
 	}
+	roundTrips := map[target]time.Duration{}
+	for _, t := range running {
+		if roundTrips[t], err = t.RoundTrip(); err != nil {
+			return nil, fmt.Errorf("%s: %w", t.Name(), err)
+		}
+	}
 	for _, t := range running {
 		if err := fillAll(ctx, t, o.cells, progress); err != nil {
 			return nil, fmt.Errorf("fill %s: %w", t.Name(), err)
@@ -289,7 +330,7 @@ func measure(ctx context.Context, o options, progress io.Writer) (results []*res
 	byName := map[string]*result{}
 	for _, c := range o.cells {
 		for _, t := range running {
-			r := &result{Cell: c.String(), Target: t.Name()}
+			r := &result{Cell: c.String(), Target: t.Name(), RoundTripMs: micros(roundTrips[t]) / 1e3}
 			byName[r.Cell+" "+r.Target] = r
 			results = append(results, r)
 		}
@@ -316,6 +357,14 @@ func measure(ctx context.Context, o options, progress io.Writer) (results []*res
 	}
 	for _, r := range results {
 		r.summarise()
+	}
+	for _, c := range o.cells {
+		for _, t := range running {
+			r, base := byName[c.String()+" "+t.Name()], byName[c.baseline().String()+" "+t.Name()]
+			if base != nil && base.Median.P50Ms > 0 {
+				r.P50Ratio = r.Median.P50Ms / base.Median.P50Ms
+			}
+		}
 	}
 	return results, nil
 }

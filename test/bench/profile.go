@@ -43,9 +43,15 @@ func newProfiler(file string) *profiler {
 	return p
 }
 
+// isQuorate reports whether the options start Quorate. The peers cannot be profiled.
+func isQuorate(o harness.Options) bool {
+	_, ours := o.Kind.(harness.Quorate)
+	return ours || o.Kind == nil
+}
+
 // prepare has the nodes that these options start show profiles.
 func (p *profiler) prepare(o *harness.Options) error {
-	if _, ours := o.Kind.(harness.Quorate); p == nil || !ours && o.Kind != nil {
+	if p == nil || !isQuorate(*o) {
 		return nil
 	}
 	nodes := o.Nodes

@@ -28,12 +28,24 @@ func subjectOf(results []*result) string {
 	return "quorate"
 }
 
+// report is the output of -json.
+type report struct {
+	Facts   facts     `json:"facts"`
+	DelayMs float64   `json:"delay_ms,omitempty"` // one way
+	Results []*result `json:"results"`
+}
+
 // result is one cell on one target: all rounds and their medians.
 type result struct {
 	Cell   string   `json:"cell"`
 	Target string   `json:"target"`
 	Rounds []sample `json:"rounds"` // empty: the target cannot run the cell
 	Median sample   `json:"median"`
+	// P50Ratio is the median latency divided by that of the target's baseline cell, or zero if
+	// that cell was not measured.
+	P50Ratio float64 `json:"p50_ratio_to_one_client,omitempty"`
+	// RoundTripMs is the measured round trip between the target's idle nodes, with -delay.
+	RoundTripMs float64 `json:"round_trip_ms,omitempty"`
 }
 
 // summarise sets Median: each figure's own median, and all failures.
@@ -76,6 +88,9 @@ func median(all []float64) float64 {
 // peer of the line: throughput (more is better), processor time (less is
 // better), and the project's goal for the throughput ratio if there is one.
 func printTables(out io.Writer, o options, results []*result) {
+	if o.delay > 0 {
+		printRoundTrips(out, o.delay, results)
+	}
 	fmt.Fprintf(out, "%d round(s) of %v after %v of warm-up; medians; latency per batch; failed: sum of all rounds\n\n",
 		o.rounds, o.window, o.warmup)
 	subject := subjectOf(results)
@@ -92,17 +107,23 @@ func printTables(out io.Writer, o options, results []*result) {
 			}
 		}
 		w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-		fmt.Fprintf(w, "%s\tops/s\tp50 ms\tp99 ms\tcpu s/M\tclient cores\tfailed\t%s/peer\tcpu ratio\tgoal\t\n", c, subject)
+		fmt.Fprintf(w, "%s\tops/s\tp50 ms\tp50/1x1\tp99 ms\tcpu s/M\tclient cores\tfailed\t%s/peer\tcpu ratio\tgoal\t\n", c, subject)
 		for _, r := range lines {
-			m := r.Median
-			fmt.Fprintf(w, "%s\t%.0f\t%.3f\t%.3f\t%.2f\t%.2f\t%d\t", r.Target, m.OpsPerSecond, m.P50Ms, m.P99Ms,
+			m, relative := r.Median, "-"
+			if r.P50Ratio > 0 {
+				relative = fmt.Sprintf("%.2f", r.P50Ratio)
+			}
+			fmt.Fprintf(w, "%s\t%.0f\t%.3f\t%s\t%.3f\t%.2f\t%.2f\t%d\t", r.Target, m.OpsPerSecond, m.P50Ms, relative, m.P99Ms,
 				m.CPUPerMillion, m.ClientCPU, m.Failed)
 			if own == nil || r.Target == subject {
 				fmt.Fprint(w, "\t\t\t\n")
 				continue
 			}
-			ratio := own.OpsPerSecond / m.OpsPerSecond
-			fmt.Fprintf(w, "%.2f\t%.2f\t%s\t\n", ratio, own.CPUPerMillion/m.CPUPerMillion, goalText(r.Cell, r.Target, ratio))
+			ratio, goal := own.OpsPerSecond/m.OpsPerSecond, ""
+			if o.delay == 0 {
+				goal = goalText(r.Cell, r.Target, ratio)
+			}
+			fmt.Fprintf(w, "%.2f\t%.2f\t%s\t\n", ratio, own.CPUPerMillion/m.CPUPerMillion, goal)
 		}
 		w.Flush()
 		for _, r := range lines {

@@ -84,14 +84,13 @@ type respClient struct {
 	failure string
 }
 
-func dialRESP(ctx context.Context, addr string, pool *keyPool, wait bool) (client, error) {
-	return dialVia(ctx, addr, pool, wait, func(c net.Conn) (net.Conn, error) { return c, nil })
+func (c *clustered) dialRESP(ctx context.Context, addr string, pool *keyPool, wait bool) (client, error) {
+	return c.dialVia(ctx, addr, pool, wait, func(c net.Conn) (net.Conn, error) { return c, nil })
 }
 
 // dialVia is dialRESP with something above the socket.
-func dialVia(ctx context.Context, addr string, pool *keyPool, wait bool, above func(net.Conn) (net.Conn, error)) (client, error) {
-	d := net.Dialer{Timeout: dialTimeout}
-	conn, err := d.DialContext(ctx, "tcp", addr)
+func (c *clustered) dialVia(ctx context.Context, addr string, pool *keyPool, wait bool, above func(net.Conn) (net.Conn, error)) (client, error) {
+	conn, err := c.cluster.DialLocal(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

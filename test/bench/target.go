@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/test/harness"
 )
@@ -16,6 +17,10 @@ type target interface {
 	Name() string
 	Start(ctx context.Context) error // returns when it serves
 	Stop() error
+	// SetDelay sets the one-way delay between the nodes. Call it before Start.
+	SetDelay(oneWay time.Duration) error
+	// RoundTrip measures the round trip between two nodes. It returns zero without a delay.
+	RoundTrip() (time.Duration, error)
 	Pids() []int // of all its server processes
 	// Shards is the number of nodes that own keys of their own.
 	Shards() int
@@ -144,6 +149,16 @@ func (c *clustered) Name() string { return c.name }
 
 func (c *clustered) MaxValueBytes() int { return maxValueBytes }
 
+func (c *clustered) SetDelay(oneWay time.Duration) error {
+	if c.options.Nodes == 1 {
+		return errors.New("it has only one node")
+	}
+	c.options.Delay = oneWay
+	return nil
+}
+
+func (c *clustered) RoundTrip() (time.Duration, error) { return c.cluster.RoundTrip() }
+
 func (c *clustered) Start(ctx context.Context) error {
 	if err := c.profile.prepare(&c.options); err != nil {
 		return err
@@ -151,7 +166,9 @@ func (c *clustered) Start(ctx context.Context) error {
 	cluster, err := harness.Start(ctx, c.options)
 	if err == nil {
 		c.cluster = cluster
-		c.profile.watch(cluster)
+		if isQuorate(c.options) {
+			c.profile.watch(cluster)
+		}
 	}
 	return err
 }

@@ -40,7 +40,11 @@ func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
 			return nil, err
 		}
 	}
-	g, err := dialGRPC(ctx, addr)
+	conn, err := t.cluster.DialLocal(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	g, err := newGRPCConn(conn, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +80,10 @@ func (etcdKind) Binary() (string, error) { return exec.LookPath("etcd") }
 
 func (etcdKind) Args(addrs []string, i int, dir string) []string {
 	name := func(i int) string { return "n" + strconv.Itoa(i) }
-	peer := func(i int) string { return "http://" + harness.Addr(harness.Port(addrs[i])+harness.PeerPortOffset) }
+	peer := func(i int) string {
+		port := harness.Port(addrs[i]) + harness.PeerPortOffset
+		return "http://" + net.JoinHostPort(harness.Host(addrs[i]), strconv.Itoa(port))
+	}
 	var initial []string
 	for k := range addrs {
 		initial = append(initial, name(k)+"="+peer(k))

@@ -26,7 +26,7 @@ func (t *plainTarget) Dial(ctx context.Context, _ int) (client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return dialRESP(ctx, at, t.keys(), false)
+	return t.dialRESP(ctx, at, t.keys(), false)
 }
 
 func (t *plainTarget) keys() *keyPool {

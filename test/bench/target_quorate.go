@@ -30,7 +30,7 @@ func (t *quorateTarget) Dial(ctx context.Context, i int) (client, error) {
 		return nil, err
 	}
 	k := i % len(t.addrs)
-	return dialRESP(ctx, t.addrs[k], t.pools[k], false)
+	return t.dialRESP(ctx, t.addrs[k], t.pools[k], false)
 }
 
 // settleTime is how long to wait for every node to lead a group: a node that

@@ -27,7 +27,7 @@ func (t *redisTarget) Dial(ctx context.Context, _ int) (client, error) {
 	if t.pool == nil {
 		t.pool = newKeyPool(func(string) bool { return true })
 	}
-	return dialRESP(ctx, t.cluster.Addr(0), t.pool, t.wait)
+	return t.dialRESP(ctx, t.cluster.Addr(0), t.pool, t.wait)
 }
 
 // redisReplicated is a primary, node 0, with all other nodes as its replicas.
@@ -37,7 +37,7 @@ func (k redisReplicated) Args(addrs []string, i int, dir string) []string {
 	// Without the delay a primary waits five seconds for more replicas to sync.
 	args := append(k.Redis.Args(addrs, i, dir), "--repl-diskless-sync-delay", "0")
 	if i > 0 {
-		args = append(args, "--replicaof", "127.0.0.1", strconv.Itoa(harness.Port(addrs[0])))
+		args = append(args, "--replicaof", harness.Host(addrs[0]), strconv.Itoa(harness.Port(addrs[0])))
 	}
 	return args
 }

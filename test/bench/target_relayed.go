@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/test/harness"
@@ -18,6 +19,11 @@ type relayedTarget struct {
 	plainTarget
 	relay *harness.Process
 	addr  string
+}
+
+// SetDelay implements target.
+func (t *relayedTarget) SetDelay(time.Duration) error {
+	return errors.New("the manager's relay has no machine of its own")
 }
 
 // Start implements target.
@@ -70,5 +76,5 @@ func (t *relayedTarget) Pids() []int { return append(t.plainTarget.Pids(), t.rel
 
 // Dial implements target.
 func (t *relayedTarget) Dial(ctx context.Context, _ int) (client, error) {
-	return dialRESP(ctx, t.addr, t.keys(), false)
+	return t.dialRESP(ctx, t.addr, t.keys(), false)
 }

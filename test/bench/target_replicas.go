@@ -22,7 +22,7 @@ func (t *replicasTarget) Dial(ctx context.Context, i int) (client, error) {
 	if at == t.addrs[0] {
 		return leader, nil
 	}
-	replica, err := dialVia(ctx, at, t.pools[0], false, func(c net.Conn) (net.Conn, error) {
+	replica, err := t.dialVia(ctx, at, t.pools[0], false, func(c net.Conn) (net.Conn, error) {
 		reply := make([]byte, len("+OK\r\n"))
 		if _, err := c.Write([]byte("READONLY\r\n")); err != nil {
 			return nil, err

@@ -32,5 +32,5 @@ func (t *shardsTarget) Dial(ctx context.Context, i int) (client, error) {
 	if t.pool == nil {
 		t.pool = newKeyPool(func(string) bool { return true })
 	}
-	return dialRESP(ctx, t.cluster.Addr(i%t.cluster.Len()), t.pool, false)
+	return t.dialRESP(ctx, t.cluster.Addr(i%t.cluster.Len()), t.pool, false)
 }

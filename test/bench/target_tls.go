@@ -52,7 +52,7 @@ func (t *tlsTarget) Dial(ctx context.Context, _ int) (client, error) {
 	if t.pool == nil {
 		t.pool = newKeyPool(func(string) bool { return true })
 	}
-	return dialVia(ctx, t.addr, t.pool, false, func(c net.Conn) (net.Conn, error) {
+	return t.dialVia(ctx, t.addr, t.pool, false, func(c net.Conn) (net.Conn, error) {
 		secure := tls.Client(c, t.client)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			return nil, errors.Join(fmt.Errorf("handshake with %s: %w", t.addr, err), c.Close())
