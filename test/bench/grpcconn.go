@@ -33,11 +33,13 @@ const (
 	methodPut = iota
 	methodRange
 	methodStatus
+	methodTxn
 	methodCount
 )
 
 var methodPaths = [methodCount]string{
 	"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
+	"/etcdserverpb.KV/Txn",
 }
 
 const (

@@ -26,8 +26,10 @@ func (t *etcdTarget) Shards() int { return 1 }
 // MaxPipeline is 1: the etcd API has no pipelines.
 func (t *etcdTarget) MaxPipeline() int { return 1 }
 
-// MaxValueBytes is small because grpcConn sends each request in one frame.
-func (t *etcdTarget) MaxValueBytes() int { return 15 << 10 }
+// etcdMaxBytes limits values and transactions, because grpcConn sends each request in one frame.
+const etcdMaxBytes = 15 << 10
+
+func (t *etcdTarget) MaxValueBytes() int { return etcdMaxBytes }
 
 func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
 	if t.pool == nil {
@@ -118,9 +120,10 @@ func (etcdKind) Ready(ctx context.Context, addr string) error {
 	return err
 }
 
-// etcdClient encodes the two requests by hand. Source: etcd's rpc.proto:
+// etcdClient encodes its requests by hand. Source: etcd's rpc.proto:
 // PutRequest key = 1, value = 2; RangeRequest key = 1, linearizable unless
-// serializable = 7 is set; RangeResponse kvs = 2.
+// serializable = 7 is set; RangeResponse kvs = 2; TxnRequest success = 2;
+// RequestOp request_put = 2.
 type etcdClient struct {
 	grpc    *grpcConn
 	pool    *keyPool
@@ -134,6 +137,10 @@ func (c *etcdClient) Failure() string { return c.failure }
 func (c *etcdClient) Close() error    { return c.grpc.Close() }
 
 func (c *etcdClient) Do(batch []op) (failed int, err error) {
+	if len(batch) > 1 && c.encodeTxn(batch) {
+		_, err := c.grpc.call(methodTxn, c.message)
+		return 0, err
+	}
 	for _, o := range batch {
 		c.message = appendProtoBytes(c.message[:0], 1, string(c.pool.key(o.key)))
 		method := methodRange
@@ -159,6 +166,20 @@ func (c *etcdClient) Do(batch []op) (failed int, err error) {
 		}
 	}
 	return failed, nil
+}
+
+// encodeTxn encodes a batch as one transaction, and reports whether the batch has only writes and
+// fits in a request. This speeds up fill. Measured batches have only one command.
+func (c *etcdClient) encodeTxn(batch []op) bool {
+	c.message = c.message[:0]
+	for _, o := range batch {
+		put := appendProtoBytes(appendProtoBytes(nil, 1, string(c.pool.key(o.key))), 2, c.pool.data.value)
+		c.message = appendProtoBytes(c.message, 2, string(appendProtoBytes(nil, 2, string(put))))
+		if !o.write || len(c.message) > etcdMaxBytes {
+			return false
+		}
+	}
+	return true
 }
 
 func (c *etcdClient) fail(text string) {
