@@ -189,6 +189,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	cells := fs.String("cells", defaultCells, "comma-separated cells: KIND:CLIENTSxPIPELINE[:SIZE]; KIND is set, get or mixed, and SIZE is the value size, such as 64kb (100 bytes if omitted)")
 	targets := fs.String("targets", defaultTargets, "comma-separated targets; also quorate-one (one group, as redis-repl has one primary), etcd-leader (all clients on the leader), "+
 		"quorate-lease (quorate-one whose leader answers reads alone for a second at a time), quorate-replicas (quorate-one whose clients read at all three nodes, and see every acknowledged write), "+
+		"quorate-follower (quorate-replicas with all reads at the followers), "+
 		"quorate-node (one in plain mode), quorate-plain and quorate-forwarded (three in plain mode, with all clients at the one that leads or at another), quorate-node-tls, redis-aof-tls, redis-mem-tls (clients speak TLS), "+
 		"quorate-relayed (quorate-plain behind the manager's relay), valkey-repl and redis8-repl (redis-repl with valkey-server and redis8-server of test/oracle/peers.sh), "+
 		"valkey-aof and redis8-aof (one such server with appendfsync always), "+

@@ -77,7 +77,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 	}
 	always := []string{"--appendonly", "yes", "--appendfsync", "always"}
 	switch name {
-	case "quorate", "quorate-one", "quorate-lease", "quorate-replicas":
+	case "quorate", "quorate-one", "quorate-lease", "quorate-replicas", "quorate-follower":
 		c.options.Args = []string{"--appendfsync", "always", "--save", ""} // as redis-server is started
 		t := &quorateTarget{clustered: c}
 		if name != "quorate" {
@@ -87,9 +87,9 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		switch name {
 		case "quorate-lease":
 			t.options.Args = append(t.options.Args, "--quorate-read-lease", "1000")
-		case "quorate-replicas":
+		case "quorate-replicas", "quorate-follower":
 			t.options.Args = append(t.options.Args, "--quorate-replica-reads", "linearizable")
-			return &replicasTarget{*t}, nil
+			return &replicasTarget{quorateTarget: *t, followersOnly: name == "quorate-follower"}, nil
 		}
 		if c.options.Binary != "" {
 			t.options.Args = append(t.options.Args, strings.Fields(os.Getenv("QUORATE_OTHER_ARGS"))...)
@@ -134,7 +134,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		c.options.Kind = etcdKind{}
 		return &etcdTarget{clustered: c, leaderOnly: name == "etcd-leader"}, nil
 	}
-	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
+	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-follower,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
 }
 
 // clustered is what all targets share: a harness cluster.

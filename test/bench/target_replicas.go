@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,10 @@ import (
 
 // replicasTarget is a cluster with one group whose clients read from the replica of one node each, spread over all nodes, and see
 // every acknowledged write. Writes go to the leader.
-type replicasTarget struct{ quorateTarget }
+type replicasTarget struct {
+	quorateTarget
+	followersOnly bool // no client reads at the leader
+}
 
 // Dial implements target.
 func (t *replicasTarget) Dial(ctx context.Context, i int) (client, error) {
@@ -18,7 +22,11 @@ func (t *replicasTarget) Dial(ctx context.Context, i int) (client, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := t.cluster.Addr(i % t.cluster.Len())
+	addrs := t.cluster.Addrs()
+	if t.followersOnly {
+		addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == t.addrs[0] })
+	}
+	at := addrs[i%len(addrs)]
 	if at == t.addrs[0] {
 		return leader, nil
 	}
@@ -57,6 +65,9 @@ func (c *splitClient) Do(batch []op) (failed int, err error) {
 	}
 	return c.client.Do(batch)
 }
+
+// Failure implements client.
+func (c *splitClient) Failure() string { return cmp.Or(c.client.Failure(), c.leader.Failure()) }
 
 // Close implements client.
 func (c *splitClient) Close() error { return errors.Join(c.client.Close(), c.leader.Close()) }
