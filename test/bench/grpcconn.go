@@ -33,11 +33,13 @@ const (
 	methodPut = iota
 	methodRange
 	methodStatus
+	methodTxn
 	methodCount
 )
 
 var methodPaths = [methodCount]string{
 	"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
+	"/etcdserverpb.KV/Txn",
 }
 
 const (
@@ -67,6 +69,11 @@ func dialGRPC(ctx context.Context, addr string) (*grpcConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newGRPCConn(conn, addr)
+}
+
+// newGRPCConn starts HTTP/2 on conn. It closes conn if that fails.
+func newGRPCConn(conn net.Conn, addr string) (*grpcConn, error) {
 	c := &grpcConn{conn: conn, br: bufio.NewReaderSize(conn, 16<<10), stream: 1, sendLeft: defaultWindow}
 	for m, path := range methodPaths {
 		h := []byte{0x83, 0x86} // :method POST, :scheme http

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/test/harness"
 )
@@ -16,6 +17,10 @@ type target interface {
 	Name() string
 	Start(ctx context.Context) error // returns when it serves
 	Stop() error
+	// SetDelay sets the one-way delay between the nodes. Call it before Start.
+	SetDelay(oneWay time.Duration) error
+	// RoundTrip measures the round trip between two nodes. It returns zero without a delay.
+	RoundTrip() (time.Duration, error)
 	Pids() []int // of all its server processes
 	// Shards is the number of nodes that own keys of their own.
 	Shards() int
@@ -23,6 +28,8 @@ type target interface {
 	Dial(ctx context.Context, i int) (client, error)
 	// MaxPipeline is the largest useful batch.
 	MaxPipeline() int
+	// MaxValueBytes is the size of the largest value that its clients can write.
+	MaxValueBytes() int
 }
 
 // op is one command: a write or a read of the key at an index of the client's pool.
@@ -33,6 +40,8 @@ type op struct {
 
 // client is one connection. Not safe for concurrent use.
 type client interface {
+	// Use selects the keys and the value for subsequent batches.
+	Use(d *dataset)
 	// Keys is the size of this client's pool of keys.
 	Keys() int
 	// Do sends the batch and waits for all its replies. failed counts the
@@ -44,7 +53,9 @@ type client interface {
 	Close() error
 }
 
-func supports(t target, c cell) bool { return c.pipeline <= t.MaxPipeline() }
+func supports(t target, c cell) bool {
+	return c.pipeline <= t.MaxPipeline() && c.size <= t.MaxValueBytes()
+}
 
 // isMissing reports whether a target could not start because its program is
 // not on this machine.
@@ -66,7 +77,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 	}
 	always := []string{"--appendonly", "yes", "--appendfsync", "always"}
 	switch name {
-	case "quorate", "quorate-one", "quorate-lease", "quorate-replicas":
+	case "quorate", "quorate-one", "quorate-lease", "quorate-replicas", "quorate-follower":
 		c.options.Args = []string{"--appendfsync", "always", "--save", ""} // as redis-server is started
 		t := &quorateTarget{clustered: c}
 		if name != "quorate" {
@@ -76,9 +87,9 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		switch name {
 		case "quorate-lease":
 			t.options.Args = append(t.options.Args, "--quorate-read-lease", "1000")
-		case "quorate-replicas":
+		case "quorate-replicas", "quorate-follower":
 			t.options.Args = append(t.options.Args, "--quorate-replica-reads", "linearizable")
-			return &replicasTarget{*t}, nil
+			return &replicasTarget{quorateTarget: *t, followersOnly: name == "quorate-follower"}, nil
 		}
 		if c.options.Binary != "" {
 			t.options.Args = append(t.options.Args, strings.Fields(os.Getenv("QUORATE_OTHER_ARGS"))...)
@@ -100,8 +111,9 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 	case "redis-repl", "redis8-repl", "valkey-repl":
 		c.options.Kind, c.options.Args = redisReplicated{harness.Redis{Program: strings.TrimSuffix(name, "repl") + "server"}}, always
 		return &redisTarget{clustered: c, wait: true}, nil
-	case "redis-aof":
-		c.options.Kind, c.options.Args, c.options.Nodes = harness.Redis{}, always, 1
+	case "redis-aof", "redis8-aof", "valkey-aof":
+		c.options.Kind = harness.Redis{Program: strings.TrimSuffix(name, "aof") + "server"}
+		c.options.Args, c.options.Nodes = always, 1
 		return &redisTarget{clustered: c}, nil
 	case "redis-mem":
 		c.options.Kind, c.options.Nodes = harness.Redis{}, 1
@@ -122,7 +134,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		c.options.Kind = etcdKind{}
 		return &etcdTarget{clustered: c, leaderOnly: name == "etcd-leader"}, nil
 	}
-	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
+	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-follower,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
 }
 
 // clustered is what all targets share: a harness cluster.
@@ -135,6 +147,18 @@ type clustered struct {
 
 func (c *clustered) Name() string { return c.name }
 
+func (c *clustered) MaxValueBytes() int { return maxValueBytes }
+
+func (c *clustered) SetDelay(oneWay time.Duration) error {
+	if c.options.Nodes == 1 {
+		return errors.New("it has only one node")
+	}
+	c.options.Delay = oneWay
+	return nil
+}
+
+func (c *clustered) RoundTrip() (time.Duration, error) { return c.cluster.RoundTrip() }
+
 func (c *clustered) Start(ctx context.Context) error {
 	if err := c.profile.prepare(&c.options); err != nil {
 		return err
@@ -142,7 +166,9 @@ func (c *clustered) Start(ctx context.Context) error {
 	cluster, err := harness.Start(ctx, c.options)
 	if err == nil {
 		c.cluster = cluster
-		c.profile.watch(cluster)
+		if isQuorate(c.options) {
+			c.profile.watch(cluster)
+		}
 	}
 	return err
 }

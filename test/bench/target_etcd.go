@@ -18,8 +18,7 @@ import (
 type etcdTarget struct {
 	clustered
 	leaderOnly bool
-	leader     string
-	keys       []string
+	pool       *keyPool
 }
 
 func (t *etcdTarget) Shards() int { return 1 }
@@ -27,11 +26,14 @@ func (t *etcdTarget) Shards() int { return 1 }
 // MaxPipeline is 1: the etcd API has no pipelines.
 func (t *etcdTarget) MaxPipeline() int { return 1 }
 
+// etcdMaxBytes limits values and transactions, because grpcConn sends each request in one frame.
+const etcdMaxBytes = 15 << 10
+
+func (t *etcdTarget) MaxValueBytes() int { return etcdMaxBytes }
+
 func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
-	if t.keys == nil {
-		for i := range poolKeys {
-			t.keys = append(t.keys, keyName(i))
-		}
+	if t.pool == nil {
+		t.pool = newKeyPool(func(string) bool { return true })
 	}
 	addr := t.cluster.Addr(i % t.cluster.Len())
 	if t.leaderOnly {
@@ -40,11 +42,15 @@ func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
 			return nil, err
 		}
 	}
-	g, err := dialGRPC(ctx, addr)
+	conn, err := t.cluster.DialLocal(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return &etcdClient{grpc: g, keys: t.keys}, nil
+	g, err := newGRPCConn(conn, addr)
+	if err != nil {
+		return nil, err
+	}
+	return &etcdClient{grpc: g, pool: t.pool}, nil
 }
 
 // findLeader asks each member for its status: the leader's id is its own.
@@ -76,7 +82,10 @@ func (etcdKind) Binary() (string, error) { return exec.LookPath("etcd") }
 
 func (etcdKind) Args(addrs []string, i int, dir string) []string {
 	name := func(i int) string { return "n" + strconv.Itoa(i) }
-	peer := func(i int) string { return "http://" + harness.Addr(harness.Port(addrs[i])+harness.PeerPortOffset) }
+	peer := func(i int) string {
+		port := harness.Port(addrs[i]) + harness.PeerPortOffset
+		return "http://" + net.JoinHostPort(harness.Host(addrs[i]), strconv.Itoa(port))
+	}
 	var initial []string
 	for k := range addrs {
 		initial = append(initial, name(k)+"="+peer(k))
@@ -111,27 +120,33 @@ func (etcdKind) Ready(ctx context.Context, addr string) error {
 	return err
 }
 
-// etcdClient encodes the two requests by hand. Source: etcd's rpc.proto:
+// etcdClient encodes its requests by hand. Source: etcd's rpc.proto:
 // PutRequest key = 1, value = 2; RangeRequest key = 1, linearizable unless
-// serializable = 7 is set; RangeResponse kvs = 2.
+// serializable = 7 is set; RangeResponse kvs = 2; TxnRequest success = 2;
+// RequestOp request_put = 2.
 type etcdClient struct {
 	grpc    *grpcConn
-	keys    []string
+	pool    *keyPool
 	message []byte
 	failure string
 }
 
-func (c *etcdClient) Keys() int       { return len(c.keys) }
+func (c *etcdClient) Keys() int       { return c.pool.len() }
+func (c *etcdClient) Use(d *dataset)  { c.pool = c.pool.forDataset(d) }
 func (c *etcdClient) Failure() string { return c.failure }
 func (c *etcdClient) Close() error    { return c.grpc.Close() }
 
 func (c *etcdClient) Do(batch []op) (failed int, err error) {
+	if len(batch) > 1 && c.encodeTxn(batch) {
+		_, err := c.grpc.call(methodTxn, c.message)
+		return 0, err
+	}
 	for _, o := range batch {
-		c.message = appendProtoBytes(c.message[:0], 1, c.keys[o.key])
+		c.message = appendProtoBytes(c.message[:0], 1, string(c.pool.key(o.key)))
 		method := methodRange
 		if o.write {
 			method = methodPut
-			c.message = appendProtoBytes(c.message, 2, value)
+			c.message = appendProtoBytes(c.message, 2, c.pool.data.value)
 		}
 		reply, err := c.grpc.call(method, c.message)
 		missing := false
@@ -151,6 +166,20 @@ func (c *etcdClient) Do(batch []op) (failed int, err error) {
 		}
 	}
 	return failed, nil
+}
+
+// encodeTxn encodes a batch as one transaction, and reports whether the batch has only writes and
+// fits in a request. This speeds up fill. Measured batches have only one command.
+func (c *etcdClient) encodeTxn(batch []op) bool {
+	c.message = c.message[:0]
+	for _, o := range batch {
+		put := appendProtoBytes(appendProtoBytes(nil, 1, string(c.pool.key(o.key))), 2, c.pool.data.value)
+		c.message = appendProtoBytes(c.message, 2, string(appendProtoBytes(nil, 2, string(put))))
+		if !o.write || len(c.message) > etcdMaxBytes {
+			return false
+		}
+	}
+	return true
 }
 
 func (c *etcdClient) fail(text string) {
