@@ -138,7 +138,7 @@ func (p *appendPipeline) collect() {
 		}
 		p.requests.Add(-1)
 		p.bytes.Add(-int64(bytesOf(f.args.Entries)))
-		signal(p.progress)
+		wakeUp(p.progress)
 	}
 }
 

@@ -110,6 +110,6 @@ func (g *Group) launch(reqs []*request, growth int64) {
 		f.growth.Add(-growth)
 		f.bytes.Add(-int64(b.bytes))
 		f.entries.Add(-1)
-		signal(f.landed)
+		wakeUp(f.landed)
 	})
 }

@@ -71,8 +71,8 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 // wakeChannel returns a channel that keeps one signal until its receiver is ready.
 func wakeChannel() chan struct{} { return make(chan struct{}, 1) }
 
-// signal sends on a wakeChannel without blocking.
-func signal(c chan<- struct{}) {
+// wakeUp sends on a wakeChannel without blocking.
+func wakeUp(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -124,7 +124,7 @@ func (q *queue) putBack(reqs []*request) {
 	q.signal()
 }
 
-func (q *queue) signal() { signal(q.wake) }
+func (q *queue) signal() { wakeUp(q.wake) }
 
 // take waits for requests and returns up to maxBytes of them, oldest first. The result is empty
 // only if an entry is urgent, and nil if the queue is closed. take calls want once with the current

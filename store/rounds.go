@@ -72,7 +72,7 @@ func (s *rounds[T]) share(distance func() time.Duration, ask func() (T, error)) 
 	if s.next == r {
 		s.next = nil
 	} else if s.next != nil {
-		signal(s.next.ended)
+		wakeUp(s.next.ended)
 	}
 	s.mu.Unlock()
 	close(r.done)

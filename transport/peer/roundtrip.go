@@ -35,6 +35,10 @@ func (g *GroupTransport) RoundTrip(id raft.ServerID, target raft.ServerAddress) 
 	if c == nil {
 		return 0, false
 	}
+	return c.roundTrip()
+}
+
+func (c *outgoing) roundTrip() (time.Duration, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return min(c.trips.previous, c.trips.current), !c.trips.since.IsZero()
