@@ -30,6 +30,10 @@ type Across struct {
 	// As in Unit, and no part of what is logged.
 	Client int64
 	Held   uint64
+
+	// WaitersBefore is not logged either. It is zero unless the transaction contains a Pipeline, which
+	// then yields to the clients that blocked before this index in the receiving shard's log.
+	WaitersBefore uint64
 }
 
 // NeededKey is a key that a transaction needs.
@@ -60,6 +64,8 @@ type Loan struct {
 	Group  uint32
 	Number uint64 // index of the entry that has lent them
 	Keys   []HeldKey
+
+	Awaited []KeyHash // those of Keys on which clients are blocked; see Across.WaitersBefore
 }
 
 // Borrowed is what a transaction over several groups has with it when it runs at its home: see Op.
@@ -70,16 +76,21 @@ type Borrowed struct {
 	// Now says that home refuses it if it would have to wait for keys there: it has those of other groups out of turn, and others might wait for it.
 	Now bool
 
+	// Awaited lists the keys of all shards whose change stops a Pipeline.
+	Awaited []KeyHash
+
 	// Outcome says what became of it, once its unit is answered. There are replies only with TxRan.
 	Outcome Outcome
 
-	slots []uint16 // of home, in which it has keys: its entry names them
+	slots     []uint16 // of home, in which it has keys: its entry names them
+	loanSlots *SlotSet // caches lentSlots
 
 	// In a unit of several clients (Together): how many steps follow the first one, whose loans are theirs, and who has each.
 	joiners int
 	first   *Borrowed // nil: this is that one
 	to      *resp.Writer
 	client  int64
+	follows bool // it continues the Pipeline of the previous step
 }
 
 // Outcome is what became of a transaction at its home. A refused one has changed nothing, and will never run.
@@ -92,7 +103,7 @@ const (
 	TxOver             // it has run before, was refused before, or its time is over
 	TxUnserved         // home doesn't serve one of its keys any more
 	TxChanged          // a key of home that it watches has changed
-	TxAgain            // one in front of it, in a unit of several clients, wants more keys: it has changed nothing, and may run
+	TxAgain            // an earlier step of its unit lacks keys or has stopped its Pipeline; it may be retried
 )
 
 // Debt is the new values of keys that a home has for a lender.

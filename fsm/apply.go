@@ -63,10 +63,14 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 			if n == warm {
 				warm += m.warmUnits(units[n:])
 			}
-			u.Index = index
+			u.Index, u.Deferred = index, 0
 			m.client, m.flushed = u.Client, u.Flushed
 			took := m.startStopwatch()
 			for i := range u.Ops {
+				if m.interrupted() {
+					u.Deferred = len(u.Ops) - i
+					break
+				}
 				if i > 0 && i%warmSteps == 0 {
 					m.warmOps(u.Ops[i:])
 				}
@@ -99,6 +103,9 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		}
 		m.warmText(ops)
 		for i := range ops {
+			if m.interrupted() && !planted.On(planted.ReplicaRunsDeferred) {
+				break
+			}
 			o := &ops[i]
 			if o.tx == nil {
 				m.runOp(&o.op, nobody, nil, seed, last)

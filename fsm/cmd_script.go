@@ -89,8 +89,12 @@ func eval(c *frame) {
 func evalsha(c *frame) {
 	if s, nkeys, ok := c.cachedScript(); ok {
 		c.runScript(s, nkeys)
-	} else if m := c.m; !m.inTx && m.owned != nil && !m.owned.All() && m.Scripting.scripts.find(c.Args[1]) == nil {
-		c.m.ordering.stop(StopOnRetry) // another shard may have the script
+	} else if m := c.m; m.owned != nil && !m.owned.All() && m.Scripting.scripts.find(c.Args[1]) == nil {
+		// Another shard may have the script.
+		m.KeyLoans.step.stopPipeline()
+		if !m.inTx {
+			m.ordering.stop(StopOnRetry)
+		}
 	}
 }
 

@@ -119,7 +119,7 @@ func (c *frame) flush(db int) {
 		}
 		c.m.Transfer.deleteIn(db, &others, math.MaxInt)
 	}
-	c.m.Waiting.waiters.touchDB(db, c.m.ks.DB(db))
+	c.m.Waiting.touchDB(db, c.m.ks.DB(db))
 }
 
 // swapdb implements SWAPDB index1 index2.
@@ -167,8 +167,8 @@ func (c *frame) swap(a, b int) {
 		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.Time)
 		c.m.Transfer.callOff() // copies would be those of the other database
 		c.m.ks.Swap(a, b)
-		c.m.Waiting.waiters.touchDB(a, dbB)
-		c.m.Waiting.waiters.touchDB(b, dbA)
+		c.m.Waiting.touchDB(a, dbB)
+		c.m.Waiting.touchDB(b, dbA)
 		c.m.notifyReplaced()
 	}
 }

@@ -53,7 +53,7 @@ func (h callHost) Changed(db int, key []byte, change call.Change) {
 		m.modified(db, key)
 		return
 	case call.WakingChange:
-		m.Waiting.waiters.touch(db, key)
+		m.Waiting.touch(db, key)
 		fallthrough
 	case call.QuietChange:
 		m.mix(key)

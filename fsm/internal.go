@@ -39,6 +39,8 @@ var internalCommands = []*Command{
 	clockCommand,
 	cacheCommand,
 	orderedCommand,
+	awaitedCommand,
+	followsCommand,
 	pinCommand,
 	answerCommand,
 	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},

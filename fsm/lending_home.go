@@ -114,6 +114,8 @@ type borrowing struct {
 	joiners int // so many steps of the entry are yet to have the keys: see Together
 	effects int // how many the entry had for other regions before it
 
+	pipeline pipelineState
+
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
 	noting bool         // what changes of home's own keys
@@ -141,6 +143,7 @@ func (b *borrowing) note(db int, key []byte) bool {
 	k := b.keys[watchedKey{db, string(key)}]
 	if k != nil {
 		k.changed = true
+		b.pipeline.awaited.touch(db, key)
 	} else if b.noting {
 		b.noted = append(b.noted, watchedKey{db, string(key)})
 	}
@@ -155,6 +158,7 @@ func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
 	}
 	from := len(reply.Buf)
 	commands := func() {
+		l.step.pipeline.awaited.add(b.Awaited)
 		if op.Tx != nil {
 			l.m.runTx(op.Tx, -1, reply, seed)
 		} else {
@@ -162,7 +166,7 @@ func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
 		}
 	}
 	if b.first != nil {
-		b.Outcome = l.join(b.Tx.ID, b.slots, commands)
+		b.Outcome = l.join(b.Tx.ID, b.slots, b.follows, commands)
 	} else {
 		b.Outcome = l.run(&b.Tx, b.Loans, b.joiners, b.slots, op.Watch == nil || op.decided == last, commands)
 	}

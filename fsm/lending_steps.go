@@ -26,6 +26,7 @@ import (
 //	#loan <group> <number>              RESTORE has each key that was lent, DEL one that doesn't exist
 //	#home <slot> ...                    in which home has keys of its own
 //	#together <number>                  so many transactions of other clients come next, which have the same keys
+//	#awaited <hash> ..., #follows       see lending_pipeline.go
 //	#run                                the commands follow
 //
 // which these begin with, if there are any:
@@ -232,6 +233,12 @@ func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]by
 	if b.joiners > 0 {
 		add(lendingOp(togetherCommand, strconv.Itoa(b.joiners)))
 	}
+	for _, line := range Awaited(b.Awaited) {
+		add(line)
+	}
+	if b.follows {
+		add(lendingOp(followsCommand))
+	}
 	add(lendingOp(runCommand))
 	if op.Tx == nil {
 		dst, db = appendOp(dst, op, db, now)
@@ -248,13 +255,7 @@ func (o *Op) OwnSlots() []uint16 {
 	if o.Borrowed.slots != nil {
 		return o.Borrowed.slots
 	}
-	slots, seen := []uint16{}, SlotSet{}
-	for _, loan := range o.Borrowed.lent() {
-		for _, k := range loan.Keys {
-			s := hashslot.Of(k.Key)
-			seen.Add(s, s)
-		}
-	}
+	slots, seen := []uint16{}, *o.Borrowed.lentSlots()
 	o.Uses(func(_ int, key []byte, _ Use) {
 		if s := hashslot.Of(key); !seen.Has(s) {
 			seen.Add(s, s)
@@ -307,7 +308,8 @@ func (l *KeyLoans) runLogged(tx []Op, unchanged bool, reply *resp.Writer, seed *
 	}
 	var loans []Loan
 	var slots []uint16
-	at, joiners := 1, 0
+	var awaited []KeyHash
+	at, joiners, follows := 1, 0, false
 	for ; at < len(tx) && tx[at].Cmd != runCommand; at++ {
 		switch op := &tx[at]; {
 		case op.Cmd == loanCommand:
@@ -316,6 +318,10 @@ func (l *KeyLoans) runLogged(tx []Op, unchanged bool, reply *resp.Writer, seed *
 			loans = append(loans, Loan{Group: uint32(group), Number: number})
 		case op.Cmd == togetherCommand:
 			joiners, _ = strconv.Atoi(string(op.Args[1]))
+		case op.Cmd == awaitedCommand:
+			awaited = append(awaited, parseHashes(op.Args[1:])...)
+		case op.Cmd == followsCommand:
+			follows = true
 		case op.Cmd == homeCommand:
 			for _, a := range op.Args[1:] {
 				s, _ := strconv.ParseUint(string(a), 10, 14)
@@ -326,10 +332,13 @@ func (l *KeyLoans) runLogged(tx []Op, unchanged bool, reply *resp.Writer, seed *
 			lo.Keys = append(lo.Keys, heldBy(op))
 		}
 	}
-	commands := func() { l.m.runTx(tx[min(at+1, len(tx)):], -1, reply, seed) }
+	commands := func() {
+		l.step.pipeline.awaited.add(awaited)
+		l.m.runTx(tx[min(at+1, len(tx)):], -1, reply, seed)
+	}
 	if tx[0].Cmd == joinCommand {
 		id, _ := unescapeAs(string(tx[0].Args[1]))
-		l.join(id, slots, commands)
+		l.join(id, slots, follows, commands)
 		return
 	}
 	l.run(&t, loans, joiners, slots, unchanged, commands)

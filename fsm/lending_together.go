@@ -2,9 +2,11 @@ package fsm
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // Transactions of several clients that want the same keys of other groups go together: one loan has the keys of all, and one entry at home runs
@@ -22,7 +24,7 @@ func Together(units []*Unit, b Borrowed) *Unit {
 	u := &Unit{Ops: make([]Op, len(units)), Reply: &resp.Writer{Proto: 2}, Flushed: units[0].Flushed}
 	for i, of := range units {
 		u.Ops[i] = of.Ops[0]
-		u.Ops[i].Borrowed = &Borrowed{Tx: b.Tx, first: &b, to: of.Reply, client: of.Client}
+		u.Ops[i].Borrowed = &Borrowed{Tx: b.Tx, first: &b, to: of.Reply, client: of.Client, follows: of.follows}
 	}
 	b.first, b.joiners, b.to, b.client = nil, len(units)-1, units[0].Reply, units[0].Client
 	u.Ops[0].Borrowed = &b
@@ -47,7 +49,7 @@ func (u *Unit) ofSeveral() bool {
 }
 
 // join runs a transaction with the keys that the step before it has borrowed. slots are those of home's own keys.
-func (l *KeyLoans) join(id string, slots []uint16, commands func()) Outcome {
+func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()) Outcome {
 	b := l.step
 	if b == nil || b.tx.ID != id || b.joiners == 0 {
 		return TxOver // the first one was refused
@@ -56,8 +58,14 @@ func (l *KeyLoans) join(id string, slots []uint16, commands func()) Outcome {
 	outcome, s := TxUnserved, l.m.savepoint
 	if s != nil {
 		s.wanted = wantedKeys{} // of the one in front
+		s.held = attempt{}      // The rollback is certain, and too many reports would be made early.
 	}
-	if l.servesAll(slots) {
+	switch {
+	case !b.pipeline.continues(follows, s != nil):
+		outcome = TxAgain
+	case !l.servesAll(slots):
+		b.stopPipeline()
+	default:
 		commands()
 		if outcome = TxRan; s != nil && !s.wanted.any() {
 			outcome = TxAgain
@@ -74,6 +82,7 @@ func (l *KeyLoans) joined() bool { return l.step != nil && l.step.joiners > 0 }
 
 // Between nodes a unit of several clients has, behind what it has borrowed, u8 1 if home doesn't wait, and for each step u8 protocol and uvarint client. Its
 // replies are, for each step, u8 outcome, uvarint error replies, bytes of the replies.
+// If a step's protocol has followsBit, the output of appendPipeline comes after the last client.
 
 func (u *Unit) appendClients(dst []byte) []byte {
 	dst = append(dst, bitIf(u.Borrowed().Now, 1))
@@ -83,7 +92,10 @@ func (u *Unit) appendClients(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(u.Ops)))
 	for i := range u.Ops {
 		b := u.Ops[i].Borrowed
-		dst = binary.AppendUvarint(append(dst, byte(b.to.Proto)), uint64(b.client))
+		dst = binary.AppendUvarint(append(dst, byte(b.to.Proto)|bitIf(b.follows, followsBit)), uint64(b.client))
+	}
+	if slices.ContainsFunc(u.Ops, func(op Op) bool { return op.Borrowed.follows }) {
+		dst = u.Borrowed().appendPipeline(dst)
 	}
 	return dst
 }
@@ -93,18 +105,22 @@ func (r *forwardReader) clients(first *Borrowed) (steps []*Borrowed) {
 	first.Now = r.Byte() == 1
 	for range r.Count() {
 		proto, client := int(r.Byte()), int64(r.Number())
-		if proto != 2 && proto != 3 {
+		follows := proto&followsBit != 0
+		if proto &^= followsBit; proto != 2 && proto != 3 {
 			r.Fail()
 		}
 		b := first
 		if len(steps) > 0 {
-			b = &Borrowed{Tx: first.Tx, first: first}
+			b = &Borrowed{Tx: first.Tx, first: first, follows: follows}
 		}
 		b.to, b.client = &resp.Writer{Proto: proto}, client
 		steps = append(steps, b)
 	}
 	if len(steps) == 0 { // of one
 		return []*Borrowed{first}
+	}
+	if slices.ContainsFunc(steps, func(b *Borrowed) bool { return b.follows }) {
+		r.pipeline(first)
 	}
 	first.joiners = len(steps) - 1
 	return steps
@@ -148,10 +164,19 @@ func (l *KeyLoans) servesAll(slots []uint16) bool {
 	return true
 }
 
-// lent returns the loans that the transaction has.
-func (b *Borrowed) lent() []Loan {
+// lentSlots returns the slots of the keys that participants have transferred.
+func (b *Borrowed) lentSlots() *SlotSet {
 	if b.first != nil {
-		return b.first.Loans
+		return b.first.lentSlots()
 	}
-	return b.Loans
+	if b.loanSlots == nil {
+		b.loanSlots = &SlotSet{}
+		for _, loan := range b.Loans {
+			for _, k := range loan.Keys {
+				s := hashslot.Of(k.Key)
+				b.loanSlots.Add(s, s)
+			}
+		}
+	}
+	return b.loanSlots
 }

@@ -78,6 +78,7 @@ type entryState struct {
 	writeRefusal   WriteRefusal  // Why writes are refused.
 	entryNames     command.Names // The primary's renamed commands.
 	budget         scriptBudget  // The steps and memory that a script may use.
+	awaited        awaitedKeys   // The keys on which clients are blocked.
 	letScripts     bool          // Scripts may call commands that are flagged noscript.
 	undeclaredKeys bool          // Scripts in a cluster may use undeclared keys of other shards.
 	allShardsHeld  bool          // All shards are paused, so scripts may flush.
@@ -312,7 +313,7 @@ func (m *Machine) modified(db int, key []byte) {
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
 		return
 	}
-	m.Waiting.waiters.touch(db, key)
+	m.Waiting.touch(db, key)
 	if m.Transfer.outgoing != nil {
 		m.Transfer.outgoing.changed(db, key)
 	}

@@ -40,6 +40,10 @@ type Unit struct {
 	Order   Order
 	Stopped bool
 
+	// Deferred is the number of operations at the end that Apply did not run, because blocked
+	// clients come first. They have no replies. See Awaited.
+	Deferred int
+
 	// Window limits how many operations are sent at once after some were skipped. Zero means no
 	// limit. It belongs to package forward, and persists when a session reuses the Unit.
 	Window int
@@ -82,6 +86,8 @@ type Unit struct {
 	call  *frame    // The frame of Machine.Read, kept for reuse.
 	held  attempt   // The events that Machine.Read holds back.
 	loads []Op      // See Loads.
+
+	follows bool // It is part of a Pipeline, and not the first.
 }
 
 // waiterOf returns the waiter of operation i, or nil.
@@ -267,6 +273,9 @@ func checkLevels(ops []Op, at rules.Level) error {
 		}
 		if op.Borrowed != nil && op.Borrowed.to != nil && !at.Has(rules.LendsAtOnce) {
 			return &rules.NeededError{What: "transactions over several groups that go together", Level: rules.LendsAtOnce, Now: at}
+		}
+		if op.Borrowed != nil && op.Borrowed.follows && !at.Has(rules.ScriptBatches) {
+			return &rules.NeededError{What: "a batch of cross-shard scripts", Level: rules.ScriptBatches, Now: at}
 		}
 		if op.Cmd != nil && op.Cmd.LaterThan(at) {
 			if err := op.Cmd.CheckLevel(op.Cmd.Name, op.Args, at); err != nil {

@@ -68,7 +68,8 @@ type Waiter struct {
 	wait  Wait
 	args  [][]byte
 	keys  []watchedKey
-	at    int64 // when it came, Unix ms
+	at    int64  // when it came, Unix ms
+	after uint64 // index of the last applied entry at that time; 0 for a Place
 	elems []*list.Element
 	reply resp.Writer
 
@@ -256,6 +257,7 @@ func (s *Waiters) all() []*Waiter {
 func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	w.cmd, w.db, w.wait, w.set, w.at = cmd, c.DB, *wait, s, c.Time
 	w.slot, w.slots = int(hashslot.Of(wait.Keys[0])), slices.Clone(c.across)
+	w.after = c.m.index
 	w.reply = resp.Writer{Proto: c.Proto, TLS: c.TLS}
 	args := wait.Args
 	if args == nil {

@@ -125,6 +125,17 @@ const (
 	UncertainSettingsRefused Bug = "a change of settings with an unknown outcome is answered as not made"
 )
 
+// Batches of scripts.
+const (
+	ScriptPassesWaiter  Bug = "a batch continues after a script has changed a key on which a client is blocked"
+	ReplicaRunsDeferred Bug = "a follower runs the operations that the primary defers to the next entry"
+	DeferredRunsTwice   Bug = "an interrupted batch starts again from its beginning"
+	InternalDeferred    Bug = "an internal operation is logged in a part of an entry that may not run"
+	PipelineOvertakes   Bug = "a cross-shard script runs although an earlier one of its pipeline has not"
+	RemoteWaiterIgnored Bug = "a batch of cross-shard scripts ignores the clients that are blocked at participants"
+	UncertainBatchAgain Bug = "a batch of cross-shard scripts is sent again although it may have run"
+)
+
 // Regions. The numbers are those of the rules in test/regions/model.
 const (
 	PieceOutOfOrder     Bug = "a region takes a piece without the one before"                           // 1

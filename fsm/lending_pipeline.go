@@ -1,0 +1,94 @@
+package fsm
+
+import (
+	"encoding/binary"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+)
+
+// One client's pipelined cross-shard scripts share their key locks and their entry, like the
+// transactions of several clients (lending_together.go). Two lines before #run keep their order:
+//
+//	#follows               this script runs only if the previous step has run
+//	#awaited <hash> ...    nor does it run after that step has changed one of these keys
+//
+// The first step lists the awaited keys for all. node/forward/scripts_batch.go explains the design.
+
+var followsCommand = &Command{Write: replyOK, Level: rules.ScriptBatches, Spec: command.Spec{Name: "#FOLLOWS", Arity: 1}}
+
+// Pipeline is a sequence of one client's cross-shard scripts. It runs in rounds, each of which
+// executes a possibly empty prefix of the remaining scripts.
+type Pipeline struct {
+	// Units are the scripts of the current round, one each. Those after the executed prefix get no
+	// reply, or one for which RunsAgain is true.
+	Units []*Unit
+
+	// Reached maps a shard to the index of the pipeline's first entry in its log. A client that blocks
+	// later is concurrent with the whole pipeline, and may be ordered after it. Otherwise a consumer
+	// that keeps blocking again would limit each round to one script.
+	Reached map[uint32]uint64
+}
+
+// Begin starts a round with copies of ops, which are operations of the batch u.
+func (p *Pipeline) Begin(u *Unit, ops []Op) {
+	p.Units = make([]*Unit, len(ops))
+	for i := range ops {
+		p.Units[i] = &Unit{Ops: []Op{ops[i]}, Reply: &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS},
+			Client: u.Client, Abandoned: u.Abandoned, Flushed: u.Flushed, follows: i > 0}
+	}
+}
+
+// Reach records that the pipeline has an entry at index in a shard's log.
+func (p *Pipeline) Reach(shard uint32, index uint64) {
+	if p.Reached == nil {
+		p.Reached = map[uint32]uint64{}
+	}
+	if p.Reached[shard] == 0 {
+		p.Reached[shard] = index
+	}
+}
+
+// pipelineState tracks the Pipeline that is running within a cross-shard transaction.
+type pipelineState struct {
+	awaited awaitedKeys
+	stopped bool // One of its scripts could not run.
+}
+
+// continues reports whether the next step may run. tentative means that the previous one will be
+// rolled back, so that it unblocks nobody.
+func (p *pipelineState) continues(follows, tentative bool) bool {
+	if !follows {
+		p.stopped, p.awaited.changed = false, false
+	}
+	return !p.stopped && (tentative || !p.awaited.changed)
+}
+
+// stopPipeline skips the scripts that follow the current step. b may be nil.
+func (b *borrowing) stopPipeline() {
+	if b != nil && !planted.On(planted.PipelineOvertakes) {
+		b.pipeline.stopped = true
+	}
+}
+
+// followsBit stands for #follows in a forwarded batch.
+const followsBit = 0x80
+
+// appendPipeline appends WaitersBefore, the number of awaited keys and their hashes, as uvarints.
+func (b *Borrowed) appendPipeline(dst []byte) []byte {
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, b.Tx.WaitersBefore), uint64(len(b.Awaited)))
+	for _, h := range b.Awaited {
+		dst = binary.AppendUvarint(dst, uint64(h))
+	}
+	return dst
+}
+
+// pipeline reads the output of appendPipeline.
+func (r *forwardReader) pipeline(b *Borrowed) {
+	b.Tx.WaitersBefore = r.Number()
+	for range r.Count() {
+		b.Awaited = append(b.Awaited, KeyHash(r.Number()))
+	}
+}
