@@ -17,6 +17,7 @@ type Blocked struct {
 	waiters      *fsm.Waiters // survives a replacement of the machine
 	wakeProposer func()
 	sweepExpired func() // requests the deletion of expired keys that clients are blocked on
+	backoff      int    // how often maxGuardedBytes is halved; only the proposer uses it
 }
 
 // A confirmer proves that this replica is the primary. Replica documents the methods.
@@ -29,7 +30,8 @@ type confirmer interface {
 // served come first in the next entry, before any other command can see their data. If the waiters
 // that a push will serve are known, their commands follow it in the same entry (see claimAhead).
 // After any other operation that may unblock a waiter, the entry ends. Writes to keys with waiters
-// are therefore batched less well. Without waiters, the cost is one comparison.
+// are therefore batched less well. Without waiters, the cost is one comparison. For scripts, see
+// blocked_scripts.go.
 //
 // Once a waiter's command is in an entry, neither its timeout nor a disconnection withdraws it.
 // That is equivalent to a connection that breaks after the command has run. When leadership ends,
@@ -130,8 +132,11 @@ func (bl *Blocked) claim(b *proposal, now int64) {
 	bl.sweepExpired()
 }
 
-// deliver gives the waiters of an entry its outcome.
+// deliver gives the waiters of an entry its outcome, and removes the requests that it has deferred.
 func (bl *Blocked) deliver(b *proposal, err error) {
+	if err == nil && b.guard.active {
+		bl.deferRest(b)
+	}
 	// Wait again only if the entry certainly had no effect. Otherwise it may have popped an
 	// element.
 	again := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrOverloaded) || errors.Is(err, ErrNoSpace) || planted.On(planted.UncertainPopAgain)
@@ -141,7 +146,7 @@ func (bl *Blocked) deliver(b *proposal, err error) {
 }
 
 // brings reports whether an operation may unblock a waiter, including one that will block earlier
-// in the same entry.
+// in the same entry. Guarded scripts do not count, because they stop the entry themselves.
 func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 	if !op.Writes() {
 		return false
@@ -164,7 +169,7 @@ func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 		return true
 	}
 	if op.Cmd.Categories()&command.Scripting != 0 {
-		return true
+		return !b.guard.active
 	}
 	if takesOnly(op.Cmd) {
 		return false
@@ -196,6 +201,9 @@ func takesOnly(cmd *fsm.Command) bool {
 // run ends with the first operation that may unblock a waiter. cut also returns the waiters that
 // this operation serves, or closes the entry if they are unknown.
 func (bl *Blocked) cut(b *proposal, u *fsm.Unit, from int) (n int, served []*fsm.Unit) {
+	if b.guard.active {
+		return bl.cutGuarded(b, u, from), nil
+	}
 	n = len(u.Ops)
 	if b.waits == nil && bl.waiters.Len() == 0 {
 		if u.Waiter != nil {
@@ -244,6 +252,7 @@ func (b *proposal) willWait(u *fsm.Unit) {
 		b.waits = map[string]struct{}{}
 	}
 	op := &u.Ops[len(u.Ops)-1]
+	b.waitHashes = op.AppendKeyHashes(b.waitHashes)
 	keys, _ := op.Cmd.AppendKeys(nil, op.Args)
 	for _, i := range keys {
 		b.waits[string(op.Args[i])] = struct{}{}

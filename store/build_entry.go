@@ -29,6 +29,11 @@ type proposal struct {
 	upTo    int                 // index of the first operation of cut that is left out
 	cutPart *fsm.Unit           // the last part of cut in the entry
 
+	// For scripts while clients are blocked; see blocked_scripts.go.
+	guard      guard
+	level      rules.Level
+	waitHashes []fsm.KeyHash // of waits
+
 	// For entries that wait for disk space on other nodes; see stuck.go.
 	began  time.Time
 	bytes  int
@@ -102,6 +107,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 	b := &proposal{}
 	s := g.preface(reqs)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
+	b.level = s.head.Rules
 	g.Blocked.claim(b, b.now)
 	if len(reqs) == 0 && len(b.served) == 0 {
 		return nil, dst, nil
@@ -186,7 +192,7 @@ func (g *Group) expiresWith(reqs []*request) int {
 // there is nothing to propose because the first request was aborted.
 func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool) {
 	for i, q := range reqs {
-		if d.closed {
+		if d.closed || !g.Blocked.prepare(d, reqs[i:]) {
 			return reqs[i:], true
 		}
 		if w, ok := q.unit.Watched(); ok && q.from == 0 {
@@ -220,6 +226,7 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 		}
 		d.served = append(d.served, served...)
 		d.addOrdered(u, q.unit)
+		d.guard.note(q, u)
 		for _, u := range served {
 			d.add(u)
 		}

@@ -132,7 +132,11 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		return lent, large, ErrWatched
 	}
 	ok := false
-	l.state.View(func(m *fsm.Machine) { lent, ok = m.KeyLoans.Loan(tx.ID, keys) })
+	l.state.View(func(m *fsm.Machine) {
+		if lent, ok = m.KeyLoans.Loan(tx.ID, keys); tx.WaitersBefore != 0 {
+			lent.Awaited = m.Waiting.Waiters().AwaitedAmong(keys, tx.WaitersBefore)
+		}
+	})
 	lent.Group = l.shard
 	size := 0
 	for i := range lent.Keys {

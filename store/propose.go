@@ -100,7 +100,7 @@ func (g *Group) proposeLoop() {
 // continueCut returns the requests for the next entry, after the entry of b has run only the first
 // operations of its last request.
 func (b *proposal) continueCut(reqs []*request) []*request {
-	q := b.cut
+	q, reqs := b.cut, append(b.guard.deferred, reqs...)
 	if !b.cutPart.Stopped {
 		q.from = b.upTo
 		return append([]*request{q}, reqs...)
