@@ -52,6 +52,7 @@ type Options struct {
 	OnServer  func([]byte) ([]byte, error)   // answers what another node's server asks about clients; may be nil
 	OnUnit    func(u *fsm.Unit, from string) // is called with each unit that has run here for another node, and that node's address; may be nil
 	Refusal   func(error) string             // returns the reply to a command for which its group has returned an error
+	Pipeline  func(*fsm.Pipeline) error      // runs several such scripts of one client; may be nil
 	Across    Across                         // runs what has keys in several groups
 	Machine   fsm.Options                    // of the node's groups, for dry runs of scripts
 	Strict    func() bool                    // reports whether pipelines keep their order between keys, too; may be nil

@@ -53,10 +53,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
 			return s.whileHeld(one, w)
 		case w != nil:
-			if !s.fw.opt.Cluster { // there a call with keys of one group doesn't come by here first
-				s.patterns.learn(op, w.Keys)
-			}
-			needsAlso(op, w.Keys)
+			s.learnKeys(op, w.Keys)
 			if err := (&allGroups{s: s, u: one}).discover(op, *op, budgetAt(turn)); err != nil {
 				return errorReply(err.Error()), nil
 			}
@@ -86,6 +83,14 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		}
 		reply = one.Reply.Buf
 	}
+}
+
+// learnKeys adds the keys that a script has requested to op, and remembers them for later calls.
+func (s *Shards) learnKeys(op *fsm.Op, keys []fsm.NeededKey) {
+	if !s.fw.opt.Cluster { // There, a call whose declared keys are in one shard bypasses Shards.
+		s.patterns.learn(op, keys)
+	}
+	needsAlso(op, keys)
 }
 
 // freeTurns is how often a step runs beside others whose scripts want other keys each time. Behind that these wait for it.

@@ -13,7 +13,8 @@ import (
 // A connection's commands on one key take effect in the order in which they were sent. To keep that
 // order, a pipeline is cut into segments, and a segment starts when the one before it is complete:
 //
-//   - A step with keys in several shards, or about all keys, is a segment of its own.
+//   - A step with keys in several shards, or about all keys, is a segment of its own. The
+//     exception is consecutive cross-shard scripts (scripts_batch.go).
 //   - Commands that name all their keys may share a segment across shards. The shards run their
 //     parts in parallel, because most of a command's time is spent waiting for the commit.
 //   - A script may use any key, so it shares a segment only with steps of its own shard. If it must
@@ -34,6 +35,13 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err 
 	if m.Sharded() {
 		var buf [16]uint32
 		places := s.segment(m, u, buf[:0])
+		if places[0] == several {
+			if n := s.batchLength(m, u, 0); n > 1 {
+				u.Order = order
+				u.Window = widened(u.Window)
+				return s.runBatch(u, 0, n)
+			}
+		}
 		if length = len(places); length < len(ops) {
 			u.Ops, u.Waiter = ops[:length:length], nil
 		}
@@ -41,9 +49,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err 
 	} else {
 		err = do(s.fw.first, u)
 	}
-	if u.Window *= 2; u.Window > largestWindow {
-		u.Window = 0
-	}
+	u.Window = widened(u.Window)
 	if err == nil && u.Reply.Errors > failed && u.Missing == 0 {
 		s.follow(m, u, mark, do)
 	}
@@ -59,6 +65,14 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err 
 // largestWindow is the size above which Unit.Window no longer limits a segment. Skipped steps are
 // logged again, so without a window a pipeline of n scripts that all run twice would log n² of them.
 const largestWindow = 1024
+
+// widened returns the window for the segment after one that was not cut short.
+func widened(window int) int {
+	if 2*window > largestWindow {
+		return 0
+	}
+	return 2 * window
+}
 
 // segment appends to places the groups of the steps in the unit's first segment.
 func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
@@ -113,6 +127,9 @@ func (s *Shards) follow(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fs
 			continue
 		}
 		u.Reply.Errors--
+		if s.retryAsBatch(m, u, i, replies[i:]) {
+			return
+		}
 		if fsm.HasStrayed(reply) {
 			s.again(m, u, i, do)
 		} else {

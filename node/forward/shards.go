@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -345,11 +346,13 @@ func positionOf(group uint32, index uint64) uint64 {
 	return uint64(group)<<positionBits | index
 }
 
+// splitPosition is the inverse of positionOf.
+func splitPosition(position uint64) (group uint32, index uint64) {
+	return cmp.Or(uint32(position>>positionBits), First), position & (1<<positionBits - 1)
+}
+
 // Acked implements transport.Group.
-func (s *Shards) Acked(index uint64) int {
-	group := uint32(index >> positionBits)
-	if group == 0 {
-		group = First
-	}
-	return s.fw.Of(group).Acked(index & (1<<positionBits - 1))
+func (s *Shards) Acked(position uint64) int {
+	group, index := splitPosition(position)
+	return s.fw.Of(group).Acked(index)
 }

@@ -130,6 +130,7 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 // borrow has a group lend the keys that a transaction needs of it, once nobody else has them. After an error that leaves that open they may be lent
 // all the same.
 func (l *Coordinator) borrow(tx fsm.Across, p *part, on terms) (how lent) {
+	tx.WaitersBefore = p.waitersBefore
 	if g := l.n.Led(p.group); g != nil {
 		watch, err := l.watchHeld(l.n.ID(), p.watch)
 		if err != nil {
@@ -205,6 +206,9 @@ func (l *Coordinator) borrowFrom(to *slots.Node, tx fsm.Across, p *part, on term
 	req = appendKeys(req, p.keys)
 	if l.n.Map().Level.Has(rules.LendsToClients) {
 		req = appendNumber(appendNumber(req, uint64(tx.Client)), tx.Held)
+	}
+	if tx.WaitersBefore != 0 {
+		req = appendNumber(req, tx.WaitersBefore)
 	}
 	r, err := l.call(to, svcLend, req)
 	if err != nil {
@@ -304,6 +308,9 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 	keys := r.keys()
 	if len(r.Rest) > 0 { // rules.LendsToClients
 		tx.Client, tx.Held = int64(r.Number()), r.Number()
+	}
+	if len(r.Rest) > 0 { // rules.ScriptBatches
+		tx.WaitersBefore = r.Number()
 	}
 	if err := r.end(); err != nil {
 		return nil, err

@@ -15,6 +15,8 @@
 // changed. A blocking command waits at its client's node, so that two shards cannot both pop an
 // element for it.
 //
+// One client's pipelined scripts also share their locks and entry ([Coordinator.DoPipeline]).
+//
 // Each node has one [Coordinator] for its whole life, and sessions call [Coordinator.Do]. The node
 // calls [Coordinator.Offer] before it accepts requests from other nodes, [Coordinator.Recover] when
 // a shard that it leads has locks or pending write-backs, and [Coordinator.Lost] when a connection

@@ -82,3 +82,10 @@ func (v *largeValues) homeOf(parts []part) home {
 	}
 	return h
 }
+
+// any reports whether a large value is known.
+func (v *largeValues) any() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.of) > 0
+}

@@ -20,6 +20,8 @@ type part struct {
 	keys  []fsm.NeededKey
 	watch *WatchedPart // nil: none of the group's keys is watched
 
+	waitersBefore uint64 // see fsm.Across
+
 	asked []fsm.Op // commands that the group answers by itself: see answers.go
 	proto int      // the version of RESP for that
 }
@@ -28,6 +30,8 @@ type part struct {
 type step struct {
 	*fsm.Unit
 	own division // of the keys that it names
+
+	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
 	alone  bool // it doesn't go with others: one of them was refused, and nobody knows which
 	inTurn bool // it asks one group after the other
@@ -82,6 +86,9 @@ func (l *Coordinator) named(s *step) ([]part, error) {
 
 // partsOf returns the parts of a step, watched keys included: of these something may have changed at any time.
 func (l *Coordinator) partsOf(s *step) ([]part, error) {
+	if s.pipelined() {
+		return divide(l.n.Map(), keysOfAll(s.units()))
+	}
 	op := &s.Ops[0]
 	if op.Watch == nil {
 		return l.named(s)

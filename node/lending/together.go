@@ -84,7 +84,9 @@ func (l *Coordinator) newMember(s *step, parts []part, by *slots.Map) *member {
 	for i := range s.Ops[0].Tx {
 		m.bytes += bytesOf(s.Ops[0].Tx[i].Args)
 	}
-	m.bytes += bytesOf(s.Ops[0].Args)
+	for _, u := range s.units() {
+		m.bytes += bytesOf(u.Ops[0].Args)
+	}
 	return m
 }
 
@@ -284,10 +286,15 @@ func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 	if len(members) == 1 {
 		return l.partsOf(members[0].s)
 	}
+	return divide(l.n.Map(), keysOfAll(unitsOf(members)))
+}
+
+// keysOfAll returns the keys that several transactions need, each once.
+func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	places, all, scripts := map[string]int{}, []fsm.NeededKey(nil), false
-	for _, m := range members {
-		scripts = scripts || m.s.RunsScript()
-		for _, k := range m.s.Ops[0].NeededKeys(fsm.MostDatabases) {
+	for _, u := range units {
+		scripts = scripts || u.RunsScript()
+		for _, k := range u.Ops[0].NeededKeys(fsm.MostDatabases) {
 			name := nameOf(&k)
 			if i, there := places[name]; there {
 				of := &all[i]
@@ -301,14 +308,14 @@ func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 	for i := range all {
 		all[i].NoValue = all[i].NoValue && !scripts // which may look at keys that others name
 	}
-	return divide(l.n.Map(), all)
+	return all
 }
 
 // unitsOf returns the transactions as one unit each.
 func unitsOf(members []*member) []*fsm.Unit {
-	units := make([]*fsm.Unit, len(members))
-	for i, m := range members {
-		units[i] = m.s.Unit
+	units := make([]*fsm.Unit, 0, len(members))
+	for _, m := range members {
+		units = append(units, m.s.units()...)
 	}
 	return units
 }

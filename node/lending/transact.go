@@ -70,6 +70,7 @@ func newID() string { return fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint6
 // attempt runs a unit's step once, and returns how long it has waited for others that have its keys.
 func (l *Coordinator) attempt(s *step) (waited time.Duration, err error) {
 	by := l.n.Map()
+	l.trim(s)
 	parts, err := l.partsOf(s)
 	if err != nil {
 		return 0, err
@@ -119,7 +120,7 @@ func (l *Coordinator) lead(b *batch) {
 		case err != nil:
 			m.err = err
 		}
-		if len(members) > 1 && (errors.Is(m.err, store.ErrTooLarge) || errors.As(m.err, new(*rules.NeededError))) {
+		if (len(members) > 1 || m.s.pipelined()) && (errors.Is(m.err, store.ErrTooLarge) || errors.As(m.err, new(*rules.NeededError))) {
 			m.s.alone, m.err = true, errAgain // it may be about one of the others
 		}
 	}
@@ -178,6 +179,7 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 	defer l.end(tx.ID)
 	r := ready{tx: tx, members: members}
 	for i := range parts {
+		parts[i].waitersBefore = waitersBefore(members, parts[i].group)
 		if parts[i].group == to.group {
 			r.home = &parts[i]
 		} else {
@@ -253,15 +255,18 @@ type ready struct {
 
 // runAtHome has home run the transactions. From here on home alone knows what became of them. An error is that of all: none has run.
 func (l *Coordinator) runAtHome(r *ready) error {
-	b, marks := fsm.Borrowed{Tx: r.tx, Loans: r.loans, Now: r.now}, make([]resp.Writer, len(r.members))
-	for i, m := range r.members {
-		marks[i] = *m.s.Reply
+	units := unitsOf(r.members)
+	marks := make([]resp.Writer, len(units))
+	for i, u := range units {
+		marks[i] = *u.Reply
 	}
-	outcomes, err := l.runUnits(r, b)
-	if err != nil || outcomes[0] != fsm.TxRan {
-		for i, m := range r.members {
-			m.s.Reply.Buf, m.s.Reply.Errors = marks[i].Buf, marks[i].Errors
+	outcomes, err := l.runUnits(r, units)
+	for i, u := range units {
+		if err != nil || outcomes[0] != fsm.TxRan || outcomes[i] != fsm.TxRan {
+			u.Reply.Buf, u.Reply.Errors = marks[i].Buf, marks[i].Errors
 		}
+	}
+	if err != nil || outcomes[0] != fsm.TxRan {
 		return l.notRun(r, outcomes, err)
 	}
 	if len(outcomes) == 1 && bytes.HasPrefix(r.members[0].s.Reply.Buf[len(marks[0].Buf):], []byte("-OOM")) {
@@ -270,23 +275,25 @@ func (l *Coordinator) runAtHome(r *ready) error {
 	for i := range r.loans {
 		_ = l.n.Subscribe(r.loans[i].Group) // of what was lent; where it isn't known, all keys count as changed
 	}
-	for i, m := range r.members {
-		if outcomes[i] == fsm.TxRan {
-			continue
-		}
-		m.s.Reply.Buf, m.s.Reply.Errors, m.err = marks[i].Buf, marks[i].Errors, errAgain
-		if outcomes[i] == fsm.TxAgain {
+	for _, m := range r.members {
+		switch outcomes[0] {
+		case fsm.TxRan:
+		case fsm.TxAgain:
 			m.err = errAtOnce
+		default:
+			m.err = errAgain
 		}
+		m.s.noteLoans(r.loans)
+		outcomes = outcomes[len(m.s.units()):]
 	}
 	return nil
 }
 
 // runUnits has home run the transactions' units, and returns their outcomes.
-func (l *Coordinator) runUnits(r *ready, b fsm.Borrowed) ([]fsm.Outcome, error) {
-	home := l.n.Shard(r.tx.Home)
-	if len(r.members) > 1 {
-		units := unitsOf(r.members)
+func (l *Coordinator) runUnits(r *ready, units []*fsm.Unit) ([]fsm.Outcome, error) {
+	home, b := l.n.Shard(r.tx.Home), fsm.Borrowed{Tx: r.tx, Loans: r.loans, Now: r.now}
+	if len(units) > 1 {
+		b.Tx.WaitersBefore, b.Awaited = r.home.waitersBefore, awaitedAt(r.loans)
 		all := fsm.Together(units, b)
 		err := home.Do(all)
 		return all.Apart(units), err

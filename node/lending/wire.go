@@ -86,7 +86,11 @@ func appendValues(dst []byte, values []fsm.HeldKey) []byte {
 }
 
 func appendLoan(dst []byte, loan *fsm.Loan) []byte {
-	return appendValues(appendNumber(dst, loan.Number), loan.Keys)
+	dst = appendValues(appendNumber(dst, loan.Number), loan.Keys)
+	for _, h := range loan.Awaited { // only for a node that has asked for them
+		dst = appendNumber(dst, uint64(h))
+	}
+	return dst
 }
 
 // reader reads a message.
@@ -165,6 +169,9 @@ func (r *reader) large(keys int) lent {
 // loan reads the rest of a message.
 func (r *reader) loan(group uint32) (fsm.Loan, error) {
 	loan := fsm.Loan{Group: group, Number: r.Number(), Keys: r.values()}
+	for len(r.Rest) > 0 && !r.Bad {
+		loan.Awaited = append(loan.Awaited, fsm.KeyHash(r.Number()))
+	}
 	if r.end() != nil {
 		return fsm.Loan{}, store.ErrUncertain
 	}

@@ -75,6 +75,13 @@ var bugs = []entry{
 
 	{planted.LentKeyUsed, []tests{{"store", "TestLendingFitsSerialOrder"}}},
 	{planted.WantedKeyHalf, []tests{{"fsm", "TestScriptWantsKeys"}}},
+	{planted.ScriptPassesWaiter, []tests{{"store", "TestGuardedEntries"}, sim("TestScriptsYieldToWaiters")}},
+	{planted.ReplicaRunsDeferred, []tests{sim("TestScriptsYieldToWaiters")}},
+	{planted.DeferredRunsTwice, []tests{{"store", "TestGuardedEntries"}}},
+	{planted.InternalDeferred, []tests{{"store", "TestGuardedEntries"}}},
+	{planted.PipelineOvertakes, []tests{sim("TestScriptBatchKeepsOrder")}},
+	{planted.RemoteWaiterIgnored, []tests{sim("TestScriptsYieldToWaiters")}},
+	{planted.UncertainBatchAgain, []tests{sim("TestScriptBatchOfUnknownOutcome")}},
 	{planted.LentKeyShown, []tests{sim("TestTransactionSeenEverywhere")}},
 	{planted.DebtForgotten, []tests{{"store", "TestLendingFitsSerialOrder"}}},
 	{planted.OtherLoanReturned, []tests{{"fsm", "TestLoansOfOneTransaction"}, {"store", "TestLendingFitsSerialOrder"}}},

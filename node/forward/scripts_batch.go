@@ -1,0 +1,179 @@
+package forward
+
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+)
+
+// A cross-shard script takes three commits in sequence, and six if it first has to discover its
+// keys. Consecutive scripts of a pipeline therefore share them. Two designs were considered:
+//
+//  1. Wrap the scripts in one MULTI transaction. That needs no new log format, but a later script
+//     could take what is due to a blocked client, one refusal would fail all scripts, and none could
+//     finish until the keys of all were known.
+//  2. Lock the keys of all scripts at once, and run each as its own transaction in one entry of the
+//     coordinating shard (fsm.Pipeline). Such a round may stop after any script.
+//
+// This file implements the second. When a script lacks keys, the later ones run tentatively on its
+// result and are rolled back with it. One round thus reveals the keys of all scripts, even if their
+// names come from a counter, and the next round executes them.
+//
+// Invariants:
+//
+//   - A round executes a prefix of its scripts. The others leave no trace.
+//   - A script is sent again only if the coordinating shard has reported that it did not run.
+//   - A round stops after a script that changes a key on which a client was blocked when the batch
+//     began, in any shard. That client is served before the next round.
+
+const (
+	maxBatch = 512 // scripts; other clients wait for their keys during a round
+
+	// After maxIdleRounds without progress, the first script runs alone. untilItRuns has stronger
+	// means to find its keys.
+	maxIdleRounds = 3
+
+	// After fullRounds, a round has only a few times as many scripts as the last one executed.
+	// Otherwise n scripts that each stop their round would be logged n² times.
+	fullRounds, roundGrowth = 3, 4
+)
+
+// batchLength returns how many operations may run in a batch that starts with the cross-shard
+// operation at index from. Scripts that need only one shard are left out, as they need no locks.
+func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
+	if s.fw.opt.Pipeline == nil || !m.Level.Has(rules.ScriptBatches) || u.ReadOnly || u.Held != 0 {
+		return 0
+	}
+	ops := u.Ops[from:min(len(u.Ops), from+maxBatch)]
+	if u.Window > 0 {
+		ops = ops[:min(len(ops), u.Window)]
+	}
+	for ; n < len(ops); n++ {
+		op := &ops[n]
+		if !scriptCalls[op.Cmd] || !op.Writes() || (&fsm.Unit{Ops: ops[n : n+1]}).Tracked() {
+			break
+		}
+		// Other calls of a script with undeclared keys probably have some too.
+		alike := n > 0 && len(ops[0].Also) > 0 && bytes.Equal(op.Args[1], ops[0].Args[1])
+		if s.groupNumber(m, op) != several && !alike {
+			break
+		}
+	}
+	return n
+}
+
+// retryAsBatch starts a batch at operation i of a segment, if that script has requested keys and its
+// shard has skipped the later ones. replies begin with that of i. It returns false if nothing ran.
+func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, i int, replies [][]byte) bool {
+	keys := wantedKeys(replies[0])
+	if keys == nil || i+1 == len(u.Ops) {
+		return false
+	}
+	needsAlso(&u.Ops[i], keys)
+	n := s.batchLength(m, u, i)
+	if n < 2 || !u.EndsAfter(i, replies[1:]) {
+		return false
+	}
+	s.learnKeys(&u.Ops[i], keys)
+	if err := s.runBatch(u, i, n); err != nil {
+		s.refuse(u, i, i+n, err)
+	}
+	return true
+}
+
+// runBatch answers at least one of the n operations that start at index from, and sets Unit.Ran. If
+// it returns an error, it has answered none.
+func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
+	if _, err := s.fw.announce(u); err != nil {
+		return err
+	}
+	defer s.fw.AwaitDelivery()
+	var p fsm.Pipeline
+	next, end, size := from, from+n, n
+	for round, idle := 1, 0; next < end; round++ {
+		m, ops := s.fw.n.Map(), u.Ops[next:min(end, next+size)]
+		if s.groupNumber(m, &ops[0]) != several && next > from {
+			end = next // The rest may need no locks.
+			break
+		}
+		p.Begin(u, ops)
+		switch err := s.fw.opt.Pipeline(&p); {
+		case err == nil:
+		case planted.On(planted.UncertainBatchAgain) && round <= fullRounds:
+			continue
+		case next == from:
+			return err
+		default:
+			s.refuse(u, next, end, err)
+			return nil
+		}
+		p.Reach(splitPosition(p.Units[0].Index))
+		ran, retry := s.collect(u, ops, p.Units)
+		if next, idle = next+ran, idle+1; ran > 0 {
+			if idle = 0; round >= fullRounds {
+				size = roundGrowth * ran
+			}
+		}
+		if len(retry) > 0 && (wantedKeys(retry) == nil || idle >= maxIdleRounds) {
+			// The batch ends here, because the session may still have to complete this script.
+			s.scriptAgain(m, u, next, retry)
+			u.Window, end = max(n/2, 1), next+1
+			break
+		}
+	}
+	u.Ran = end % len(u.Ops)
+	return nil
+}
+
+// refuse answers the operations in the range [from, end) with an error, and sets Unit.Ran.
+func (s *Shards) refuse(u *fsm.Unit, from, end int, err error) {
+	for range end - from {
+		u.Reply.Error(s.fw.opt.Refusal(err))
+	}
+	u.Ran = end % len(u.Ops)
+}
+
+// collect passes on the replies of the scripts that a round has executed, and adds the keys that the
+// others have requested to ops. retry is the reply of the first of those others, if it has one.
+func (s *Shards) collect(u *fsm.Unit, ops []fsm.Op, round []*fsm.Unit) (ran int, retry []byte) {
+	ran = executed(round)
+	for i, one := range round {
+		switch reply := one.Reply.Buf; {
+		case i < ran:
+			ops[i], u.Index = one.Ops[0], one.Index
+			u.Reply.Errors += one.Reply.Errors
+			u.Reply.Raw(reply)
+		case i == ran:
+			retry = reply
+			s.learnKeys(&ops[i], wantedKeys(reply))
+		default:
+			needsAlso(&ops[i], wantedKeys(reply))
+		}
+	}
+	return ran, retry
+}
+
+// executed returns how many scripts of a round have taken effect. A script can return an error that
+// looks like NOSCRIPT, but only the real one keeps the next script from running.
+func executed(round []*fsm.Unit) int {
+	n := len(round)
+	for ; n > 0; n-- {
+		reply := round[n-1].Reply.Buf
+		last := n == len(round) || len(round[n].Reply.Buf) == 0
+		if len(reply) > 0 && fsm.WantsOf(reply) == nil && !fsm.NeedsHold(reply) && !(last && fsm.RunsAgain(reply)) {
+			break
+		}
+	}
+	return n
+}
+
+// wantedKeys returns the keys that a reply requests, or nil if it requests anything else.
+func wantedKeys(reply []byte) []fsm.NeededKey {
+	if w := fsm.WantsOf(reply); w != nil && len(w.Questions) == 0 {
+		return w.Keys
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package lending
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/planted"
+)
+
+// A round of an fsm.Pipeline takes its turn like one transaction that needs the keys of all its
+// scripts, and may share its locks with other clients' transactions (together.go).
+
+// DoPipeline runs one round of p, and may shorten p.Units for that. On success, at least the first
+// unit has a reply. Errors are as for Do. The feature level must have rules.ScriptBatches.
+func (l *Coordinator) DoPipeline(p *fsm.Pipeline) error {
+	keys := 0
+	for i, u := range p.Units {
+		keys += len(u.Ops[0].NeededKeys(fsm.MostDatabases))
+		if i > 0 && (keys > mostTogetherKeys || headroom.Low(int64(keys)*keyCost)) {
+			p.Units = p.Units[:i]
+			break
+		}
+	}
+	return l.transact(&step{Unit: p.Units[0], pipeline: p})
+}
+
+// pipelined reports whether the step consists of several scripts.
+func (s *step) pipelined() bool { return s.pipeline != nil && len(s.pipeline.Units) > 1 }
+
+// units returns the step's transactions.
+func (s *step) units() []*fsm.Unit {
+	if s.pipeline != nil {
+		return s.pipeline.Units
+	}
+	return []*fsm.Unit{s.Unit}
+}
+
+// trim leaves those scripts to a later round that should not run with the first one. Large values
+// stay in their shard, so a round ends before a script that has them in another one.
+func (l *Coordinator) trim(s *step) {
+	if !s.pipelined() {
+		return
+	}
+	p := s.pipeline
+	if s.alone {
+		p.Units = p.Units[:1]
+		return
+	}
+	if !l.large.any() {
+		return
+	}
+	first := l.shardOfLarge(s.Unit)
+	for i := 1; i < len(p.Units); i++ {
+		if l.shardOfLarge(p.Units[i]) != first {
+			p.Units = p.Units[:i]
+		}
+	}
+}
+
+// shardOfLarge returns the shard with the largest value that u is known to need, or 0.
+func (l *Coordinator) shardOfLarge(u *fsm.Unit) uint32 {
+	if parts, _ := l.named(&step{Unit: u}); len(parts) > 0 { // The attempt itself reports errors.
+		if h := l.large.homeOf(parts); h.bytes > 0 {
+			return h.group
+		}
+	}
+	return 0
+}
+
+// waitersBefore returns fsm.Across.WaitersBefore for one shard of the members' transaction.
+func waitersBefore(members []*member, shard uint32) (index uint64) {
+	for _, m := range members {
+		if m.s.pipelined() {
+			index = max(index, cmp.Or(m.s.pipeline.Reached[shard], math.MaxUint64))
+		}
+	}
+	return index
+}
+
+// noteLoans records the participants' entries in the step's pipeline, if it has one.
+func (s *step) noteLoans(loans []fsm.Loan) {
+	if s.pipeline == nil {
+		return
+	}
+	for _, loan := range loans {
+		s.pipeline.Reach(loan.Group, loan.Number)
+	}
+}
+
+// awaitedAt returns the keys on which clients are blocked at the participants.
+func awaitedAt(loans []fsm.Loan) (hashes []fsm.KeyHash) {
+	if planted.On(planted.RemoteWaiterIgnored) {
+		return nil
+	}
+	for i := range loans {
+		hashes = append(hashes, loans[i].Awaited...)
+	}
+	return hashes
+}
