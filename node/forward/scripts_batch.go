@@ -42,7 +42,8 @@ const (
 )
 
 // batchLength returns how many operations may run in a batch that starts with the cross-shard
-// operation at index from. Scripts that need only one shard are left out, as they need no locks.
+// operation at index from. A call whose known keys are in one shard needs no locks. It is included
+// only if it runs the same script as the first, because its keys are then together by chance.
 func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 	if s.fw.opt.Pipeline == nil || !m.Level.Has(rules.ScriptBatches) || u.ReadOnly || u.Held != 0 {
 		return 0
@@ -56,8 +57,7 @@ func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 		if !scriptCalls[op.Cmd] || !op.Writes() || (&fsm.Unit{Ops: ops[n : n+1]}).Tracked() {
 			break
 		}
-		// Other calls of a script with undeclared keys probably have some too.
-		alike := n > 0 && len(ops[0].Also) > 0 && bytes.Equal(op.Args[1], ops[0].Args[1])
+		alike := n > 0 && bytes.Equal(op.Args[1], ops[0].Args[1])
 		if s.groupNumber(m, op) != several && !alike {
 			break
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha1"
@@ -11,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node"
@@ -145,6 +148,16 @@ func TestScriptsShareEntries(t *testing.T) {
 				}
 			}
 			c.expectReplies(0, fmt.Sprint(":", id+3), opOf("DBSIZE"))
+
+			var mixed []fsm.Op // Every fourth call has both keys in one shard.
+			for i := range 100 {
+				mixed = append(mixed, opOf("EVAL", `return redis.call('DEL', unpack(KEYS))`, "2", "a", onePerShard[i%4]))
+			}
+			before := c.entries()
+			pipelined(c.nodeAt(0), mixed...)
+			if n := c.entries() - before; n > limit {
+				t.Errorf("100 scripts with varying keys took %d entries, want at most %d", n, limit)
+			}
 		})
 	}
 }
@@ -328,5 +341,31 @@ func TestScriptBatchOfUnknownOutcome(t *testing.T) {
 		call.Wait()
 		c.wait("all slots served", time.Minute, c.served)
 		c.expectReplies((primary+1)%3, "$1 3", opOf("GET", "a"))
+	})
+}
+
+// TestScriptBatchLeavesLargeValues checks that each script runs in the shard of its large value.
+func TestScriptBatchLeavesLargeValues(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		var ops []fsm.Op
+		for i, key := range onePerShard {
+			c.expectReplies(0, "+OK", opOf("SET", key, strings.Repeat("x", 100_000)))
+			ops = append(ops, opOf("EVAL", `return redis.call('APPEND', KEYS[1], 'y')`, "2", key, "{"+onePerShard[(i+1)%4]+"}small"))
+		}
+		c.settled()
+		before := map[uint32]uint64{}
+		for id, g := range c.nodeAt(0).Groups() {
+			before[id] = g.Status().LastIndex
+		}
+		c.expectReplies(0, ":100001 :100001 :100001 :100001", ops...)
+		c.settled()
+		for id, g := range c.nodeAt(0).Groups() {
+			for index := before[id] + 1; index <= g.Status().LastIndex; index++ {
+				var entry raft.Log
+				if err := c.members[0].disk[id].Log.GetLog(index, &entry); err != nil || bytes.Contains(entry.Data, []byte("RESTORE")) {
+					t.Errorf("entry %d of shard %d transfers a value (error: %v)", index, id, err)
+				}
+			}
+		}
 	})
 }
