@@ -91,6 +91,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		return err
 	}
 	defer s.fw.AwaitDelivery()
+	s.sequences.guess(u.Ops[from : from+n])
 	var p fsm.Pipeline
 	next, end, size := from, from+n, n
 	for round, idle := 1, 0; next < end; round++ {
@@ -111,6 +112,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 			return nil
 		}
 		p.Reach(splitPosition(p.Units[0].Index))
+		s.sequences.learn(u.Ops[next:end], p.Units)
 		ran, retry := s.collect(u, ops, p.Units)
 		if next, idle = next+ran, idle+1; ran > 0 {
 			if idle = 0; round >= fullRounds {

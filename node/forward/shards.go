@@ -20,9 +20,10 @@ import (
 //
 // A pipeline is cut into segments that run one after the other: see segments.go.
 type Shards struct {
-	fw       *Forwarder
-	watches  watchParts
-	patterns keyPatterns
+	fw        *Forwarder
+	watches   watchParts
+	patterns  keyPatterns
+	sequences keySequences
 }
 
 func newShards(fw *Forwarder) *Shards { return &Shards{fw: fw} }

@@ -369,3 +369,24 @@ func TestScriptBatchLeavesLargeValues(t *testing.T) {
 		}
 	})
 }
+
+// TestScriptBatchPredictsKeys checks that a batch needs only one round if its keys continue those of
+// the last one, and that a wrong prediction does no harm.
+func TestScriptBatchPredictsKeys(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		const jobs, perRound = 20, 7 // three locks, one run and three write-backs
+		ops := slices.Repeat([]fsm.Op{evalEverywhere(addJob, "x")}, jobs)
+		before := c.entries()
+		for range 10 {
+			pipelined(c.nodeAt(0), ops...)
+		}
+		if n := c.entries() - before; n > 12*perRound {
+			t.Errorf("10 batches took %d entries", n)
+		}
+		for _, skip := range []string{"1", "10", "1000"} {
+			pipelined(c.nodeAt(1), opOf("INCRBY", "a", skip))
+			pipelined(c.nodeAt(0), ops...)
+		}
+		c.expectReplies(0, ":260 :262 $4 1271", opOf("LLEN", "b"), opOf("DBSIZE"), opOf("GET", "a"))
+	})
+}
