@@ -88,16 +88,7 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 // deferrable reports whether a batch may be in the guarded part of an entry. A blocking command may
 // not, because its keys would be missing from the guard.
 func deferrable(u *fsm.Unit) bool {
-	return u.Waiter == nil && u.Held == 0 && u.Seed == 0 && ordinary(u.Ops)
-}
-
-func ordinary(ops []fsm.Op) bool {
-	for i := range ops {
-		if op := &ops[i]; op.Internal() || op.Watch != nil || op.Borrowed != nil || !ordinary(op.Tx) {
-			return false
-		}
-	}
-	return true
+	return u.Waiter == nil && u.Held == 0 && u.Seed == 0 && !anyNeedsState(u.Ops)
 }
 
 // cutGuarded is like cut for the guarded part of an entry. It never serves waiters, so each request

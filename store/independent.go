@@ -57,6 +57,7 @@ func (q *request) needsState() bool {
 		u.Waiter != nil || u.Held != 0 || anyNeedsState(u.Ops)
 }
 
+// anyNeedsState reports whether an operation is watched, cross-shard or internal.
 func anyNeedsState(ops []fsm.Op) bool {
 	for i := range ops {
 		op := &ops[i]
