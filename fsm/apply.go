@@ -164,7 +164,8 @@ func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last 
 
 // runServed runs a command whose slots the shard serves.
 func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
-	if m.deny > 0 && m.refuses(op) {
+	// Other replicas run a cross-shard command as a transaction, and must make the same decision.
+	if m.deny > 0 && (m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})) {
 		reply.Error(errOOM)
 		if w != nil {
 			w.found = true

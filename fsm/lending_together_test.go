@@ -151,3 +151,16 @@ func TestTogetherElsewhere(t *testing.T) {
 		}
 	}
 }
+
+// TestCrossShardOverwriteWithoutMemory checks that the primary refuses what its followers refuse.
+// They run a single cross-shard command as a transaction.
+func TestCrossShardOverwriteWithoutMemory(t *testing.T) {
+	groups := newLendingGroups(t)
+	g, home := groups[0], groups[2]
+	k, own, tx := g.key("k"), home.key("own"), txOf(1)
+	g.run(lendingNow, step(t, 0, "SET", k, "old"))
+	home.run(lendingNow, step(t, 0, "SET", own, "old"))
+	loans := []Loan{g.lend(lendingNow, tx, needed(0, true, k)...)}
+	home.hear("MSET", home.together([]Op{DenyMemory()}, tx, loans, step(t, 0, "MSET", k, "new", own, "new")), "1 -"+errOOM+" ")
+	home.compare()
+}
