@@ -86,6 +86,16 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
+// TestProbesAllocateNothing covers a process with a memory limit, which calls Command.Needs.
+func TestProbesAllocateNothing(t *testing.T) {
+	b := newBench([]string{"SET", "key", "value"})
+	b.m.room = func(int64) bool { return true }
+	u := []*Unit{b.unit}
+	if got := testing.AllocsPerRun(200, func() { b.apply(u) }); got > 0 {
+		t.Errorf("SET allocates %v times", got)
+	}
+}
+
 // TestEffectsCostNothingUnheard: without regions, replicas of Redis's kind and an append-only file, an entry allocates nothing, and a
 // command that has another one as its effect only what its values need.
 func TestEffectsCostNothingUnheard(t *testing.T) {

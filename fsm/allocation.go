@@ -45,6 +45,9 @@ func (m *Machine) Needs(op *Op) int64 {
 }
 
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
+	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
+		return 0
+	}
 	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 

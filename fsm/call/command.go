@@ -38,6 +38,9 @@ type Command struct {
 	// Needs returns how many bytes the command allocates at once. Set it if that may far exceed the
 	// size of the arguments, because a replica cannot refuse a command once it is committed.
 	Needs func(*ReadCall, *Command) int64
+	// MayNeed reports whether Needs can be above zero with these arguments. Nil means always. Set it
+	// for a frequent command, because each call of Needs allocates.
+	MayNeed func(args [][]byte) bool
 	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the
 	// process is out of memory. It does not affect maxmemory.
 	InPlace func(*ReadCall) bool

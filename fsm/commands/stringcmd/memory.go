@@ -60,13 +60,14 @@ func valueNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	return 0
 }
 
-func setNeeds(c *call.ReadCall, cmd *call.Command) int64 {
-	for _, a := range c.Args[3:] {
+// setReturnsOld reports whether a SET may have the option GET.
+func setReturnsOld(args [][]byte) bool {
+	for _, a := range args[3:] {
 		if call.IsWord(a, "GET") {
-			return valueNeeds(c, cmd)
+			return true
 		}
 	}
-	return 0
+	return false
 }
 
 // replaces returns the InPlace function of a command that sets keys to strings. The first key is at

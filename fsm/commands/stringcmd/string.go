@@ -28,7 +28,7 @@ var stringCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key.",
 	}},
-	{Write: set, Log: logSet, Needs: setNeeds, Options: conditionOptions, InPlace: setInPlace, Overwrites: setOverwrites, Mutations: setMutations, Spec: command.Spec{
+	{Write: set, Log: logSet, Needs: valueNeeds, MayNeed: setReturnsOld, Options: conditionOptions, InPlace: setInPlace, Overwrites: setOverwrites, Mutations: setMutations, Spec: command.Spec{
 		Name: "SET", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyVariableFlags, Notes: "with GET the old value is returned, and IF conditions read it", Pos: 1, Step: 1},
