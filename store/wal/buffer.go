@@ -36,5 +36,6 @@ func padded(b []byte) []byte {
 // buffers are those of batches that were written.
 var buffers = sync.Pool{New: func() any { return withRoom(nil, 16<<10) }}
 
-// keepBuffer is the size above which a buffer isn't kept.
-const keepBuffer = 1 << 20
+// keepBuffer is the size above which a buffer isn't kept. Full entries must fit: they are slightly
+// larger than 1 MiB by default, and several may share a batch.
+const keepBuffer = 8 << 20

@@ -88,7 +88,8 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 
 func (b *batch) add(group uint32, k kind, e *raft.Log) {
 	b.changes = append(b.changes, change{group, k, e.Index, int64(len(b.buf)), entrySize(e)})
-	b.buf = appendEntry(withRoom(b.buf, entrySize(e)), group, k, e)
+	// Leave space for the padding of segment.write, which would otherwise copy the whole batch.
+	b.buf = appendEntry(withRoom(b.buf, entrySize(e)+pageBytes), group, k, e)
 }
 
 func (b *batch) mark(group uint32, k kind, index uint64) {
