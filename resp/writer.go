@@ -40,6 +40,20 @@ type Writer struct {
 	// the reply is Full: the rest is discarded, and who runs the command puts an error in its place (Refuse).
 	Room func(bytes int64) bool
 	Full bool
+
+	// Enlarge, if set, is called before a string that may not fit into Buf. It returns a copy of buf
+	// with a capacity of at least need bytes, or buf itself to let it grow as usual.
+	Enlarge func(buf []byte, need int) []byte
+
+	// Attacher, if set, can send a stored string without copying it to Buf.
+	Attacher Attacher
+}
+
+// An Attacher sends a stored string to the client from its place in memory.
+type Attacher interface {
+	// Attach makes value the next reply of w, or returns false if the caller must copy it with Bulk.
+	// The caller holds the lock that guards value, and pin.Allowed must be true of value.
+	Attach(w *Writer, value []byte) bool
 }
 
 // asking is the size from which on a buffer asks for room to grow.
@@ -48,6 +62,9 @@ const asking = 4 << 20
 // grows reports whether there is room for n bytes more.
 func (w *Writer) grows(n int) bool {
 	need := len(w.Buf) + n + 32
+	if need > cap(w.Buf) && need < asking && w.Enlarge != nil {
+		w.Buf = w.Enlarge(w.Buf, need)
+	}
 	if need <= cap(w.Buf) || need < asking || w.Room == nil || w.Room(int64(need+need/4)) { // append grows by a quarter
 		return true
 	}

@@ -64,6 +64,12 @@ func (b *batch) noteKind(op *fsm.Op, logged bool) {
 	b.readOnlyScripts = b.readOnlyScripts || !op.Writes() && op.ReadsByScript()
 }
 
+// isSingleGet reports whether the batch consists of one GET.
+func (b *batch) isSingleGet() bool {
+	ops := b.unit.Ops
+	return len(ops) == 1 && ops[0].Cmd != nil && ops[0].Cmd.Name == "GET"
+}
+
 // full reports whether the batch has reached one of its limits.
 func (b *batch) full(lim *Limits) bool {
 	n := len(b.unit.Ops)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/store"
 )
 
@@ -155,6 +156,9 @@ func (s *Session) runUnit() {
 	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
 		err = s.doUnit()
+		if s.attached.value != nil {
+			s.attached.settle(&s.out, mark, err)
+		}
 		again = err == nil && len(s.out.Buf)-mark+b.unit.Missing > largeData && s.large.awaitRoom(&b.unit, &s.out, mark)
 	}
 	if err == nil && s.out.Errors > 0 {
@@ -193,7 +197,7 @@ func (s *Session) runUnit() {
 	} else {
 		s.report.observeRuns(b.unit.Ops, took)
 	}
-	b.perOp = max((len(s.out.Buf)-mark)/ran, b.perOp/4*3)
+	b.perOp = max((len(s.out.Buf)-mark+len(s.attached.value))/ran, b.perOp/4*3)
 	if s.out.Discard {
 		s.out.Buf = s.out.Buf[:mark]
 	}
@@ -217,7 +221,8 @@ func (s *Session) runUnit() {
 
 // doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
-	if s.large.charged > 0 && !s.batch.logged {
+	attaches := s.out.Attacher != nil && s.large.charged <= pin.MaxBytes
+	if s.large.charged > 0 && !s.batch.logged && !attaches {
 		s.srv.copying <- struct{}{}
 		defer func() { <-s.srv.copying }()
 	}

@@ -145,6 +145,7 @@ func (s *Session) block(b blockage, timeout int64) bool {
 		s.killed.Store(true)
 		return false
 	}
+	s.buffer.recycle(&s.out)
 	var deadline time.Time
 	if timeout > 0 {
 		s.srv.timed.Add(1)
@@ -179,6 +180,7 @@ const maxTimeout = int64(100*365*24*time.Hour) / int64(time.Millisecond)
 // the read.
 func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 	lim := s.srv.opts.Limits
+	s.in.pooled = nil // the waiting command's arguments point into it, so no other session may get it
 	for {
 		// Set the deadline before the checks, so that it cannot overwrite a later interruption.
 		s.conn.SetReadDeadline(deadline)

@@ -40,6 +40,11 @@ func (s *Session) reportSizes(replies []byte) {
 	if o == nil {
 		return
 	}
+	if n := len(s.attached.value); n > 0 {
+		op := &s.batch.unit.Ops[0]
+		s.reportSize(s.srv.specs.of(op), op.Args, int64(len(replies)+n))
+		return
+	}
 	request, reply := o.Limits()
 	if int64(s.batch.bytes) < request && int64(len(replies)) < reply {
 		return

@@ -1,7 +1,7 @@
 package transport
 
 import (
-	"io"
+	"net"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -93,16 +93,18 @@ func (lr *largeReplies) charge(n int64) {
 
 // writeLarge writes a large reply in chunks, to distinguish a slow client from a stalled one. It
 // keeps the number of unsent bytes in pending.
-func (lr *largeReplies) writeLarge(conn io.Writer, b []byte, pending *atomic.Int64) error {
+func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int64) error {
 	lr.replies.await()
 	defer lr.replies.rested()
-	for len(b) > 0 {
-		n, err := conn.Write(b[:min(len(b), writePiece)])
-		if err != nil {
+	for v.len() > 0 {
+		n := v.len()
+		if n > writePiece+writePiece/8 { // a short remainder is not worth another write
+			n = writePiece
+		}
+		if err := v.writeTo(conn, n); err != nil {
 			return err
 		}
-		b = b[n:]
-		pending.Store(int64(len(b)))
+		pending.Store(int64(v.len()))
 		lr.replies.progress(n)
 		lr.moved.Store(time.Now().UnixNano())
 		runtime.Gosched() // other sessions may be waiting; see package nonblock

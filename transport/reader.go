@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/internal/scratch"
 )
 
 const (
@@ -27,13 +28,17 @@ var (
 )
 
 // input is a connection's input buffer. What it holds in memory follows what
-// has arrived, never what was announced. One goroutine owns it.
+// has arrived, in this request or the last large one, never what was only announced. One goroutine
+// owns it.
 type input struct {
 	buf   []byte // arrived and not consumed: buf[start:]
 	start int
 	frame framer
 	full  bool // the last read filled the buffer
 	much  bool // it brought so much that there may be more
+
+	pooled []byte // the buffer from scratch.Get that buf is a prefix of, or nil
+	proven int    // size of the last buffer above keepInput that the client has needed
 
 	share share // of the memory for large requests
 	large int64 // what it has
@@ -77,11 +82,15 @@ func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int,
 }
 
 // grow doubles the buffer, or makes it as large as the arriving argument needs
-// if that is less.
+// if that is less. If the client has recently sent an argument of a similar size, the buffer grows
+// to that size in one step.
 func (in *input) grow(limit, totalLimit int64) error {
 	size := max(int64(2*cap(in.buf)), smallInput)
 	if want := in.frame.wants(); size > keepInput && want > int64(len(in.buf)) {
 		size = min(size, want)
+	}
+	if want := in.frame.wants(); want > size && want <= int64(min(2*in.proven, scratch.MaxPooled)) {
+		size, in.proven = want, 0
 	}
 	size = min(size, limit+1)                   // one more, to notice when it is reached
 	rested := in.buf != nil && cap(in.buf) == 0 // it gets back what it has given up when it was idle
@@ -107,7 +116,15 @@ func (in *input) resize(size int) {
 		in.giveBack()
 	}
 	in.total.Add(int64(size - cap(in.buf)))
-	in.buf = append(make([]byte, 0, size), in.buf...)
+	arrived, old := in.buf, in.pooled
+	if size >= usualInput && size <= scratch.MaxPooled {
+		in.pooled = scratch.Get(size)
+		in.buf = append(in.pooled[:0:size], arrived...)
+	} else {
+		in.pooled = nil
+		in.buf = append(make([]byte, 0, size), arrived...)
+	}
+	scratch.Put(old)
 }
 
 // compact drops what was consumed and gives a large empty buffer back.
@@ -121,6 +138,7 @@ func (in *input) compact() {
 	}
 	in.args = in.args[:0]
 	if cap(in.buf) > keepInput && len(in.buf) <= smallInput && in.frame.wants() <= smallInput {
+		in.proven = min(cap(in.buf), scratch.MaxPooled)
 		in.resize(usualInput)
 	}
 }
@@ -138,7 +156,7 @@ func (in *input) shrink() {
 	in.args, in.last, in.sent = nil, nil, nil
 	if len(in.buf) == 0 {
 		in.resize(0)
-		in.full = false
+		in.full, in.proven = false, 0
 	}
 }
 
@@ -148,7 +166,7 @@ func (in *input) release() {
 	if in.large > 0 {
 		in.giveBack()
 	}
-	in.buf, in.args, in.start = nil, nil, 0
+	in.buf, in.pooled, in.args, in.start = nil, nil, nil, 0
 }
 
 // next returns the arguments of the next complete command. more is false if

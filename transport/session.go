@@ -18,7 +18,7 @@ import (
 
 const (
 	flushAt    = 64 << 10 // replies are written once they reach this many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is freed after the round
+	keepOutput = 64 << 10 // a larger reply buffer is given up after the round
 )
 
 // Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
@@ -40,6 +40,7 @@ type Session struct {
 	auth   identity
 	batch  batch
 	large  largeReplies
+	buffer replyBuffer
 	pushes pushWriter
 	report reporter
 	others otherNodes
@@ -57,6 +58,8 @@ type Session struct {
 
 	// The commands being processed.
 	out      resp.Writer   // replies of the current round
+	attached attachment    // a string that belongs in out
+	vector   *vector       // used by transmitParts; nil until it is first needed
 	last     *command.Spec // the running or most recent command
 	before   *command.Spec // the command before last
 	admitted admissionCache
@@ -117,7 +120,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 		addr: address(conn.RemoteAddr(), conn.LocalAddr()), laddr: address(conn.LocalAddr(), conn.LocalAddr())}
 	s.initParts()
 	s.out.Proto, s.batch.side.Proto = 2, 2
-	s.out.TLS, s.out.Room = s.TLS(), headroom.Fits
+	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.buffer.grow
 	s.Writer = &s.out
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
@@ -290,11 +293,7 @@ func (s *Session) round() bool {
 		}
 		lim.unauth = s.auth.mustAuth()
 	}
-	s.flush()
-	ok := s.write()
-	if cap(s.out.Buf) > keepOutput {
-		s.out.Buf = nil
-	}
+	ok := s.finishRound()
 	s.used = time.Now()
 	s.publish(true)
 	s.pushes.rest()
@@ -310,7 +309,8 @@ var unprovenPatience = 10 * time.Second
 func (s *Session) write() bool {
 	s.account()
 	s.pushes.drain(&s.out)
-	n := len(s.out.Buf)
+	s.buffer.peak = max(s.buffer.peak, len(s.out.Buf))
+	n := len(s.out.Buf) + len(s.attached.value)
 	if n == 0 {
 		return true
 	}
@@ -332,7 +332,7 @@ func (s *Session) write() bool {
 		s.conn.SetWriteDeadline(time.Now().Add(unprovenPatience))
 		defer s.conn.SetWriteDeadline(time.Time{})
 	}
-	s.transmit(s.out.Buf)
+	s.transmitParts(s.out.Buf[:s.attached.at], s.attached.value, s.out.Buf[s.attached.at:])
 	s.out.Buf = s.out.Buf[:0]
 	if s.gone.Load() && s.auth.mustAuth() {
 		return false // none of its remaining commands would run
@@ -342,16 +342,19 @@ func (s *Session) write() bool {
 
 // transmit writes to the connection, and returns false if the client is gone. Only one goroutine
 // may call it at a time: the session's, or the one that sends its push messages.
-func (s *Session) transmit(b []byte) bool {
-	n := int64(len(b))
+func (s *Session) transmit(b []byte) bool { return s.transmitParts(nil, nil, b) }
+
+// transmitParts is transmit for the concatenation of three buffers.
+func (s *Session) transmitParts(head, value, tail []byte) bool {
+	n := int64(len(head) + len(value) + len(tail))
 	s.pending.Store(n)
 	s.srv.outputBytes.Add(n)
 	s.writing.Store(time.Now().UnixNano())
 	var err error
-	if n > largeData {
-		err = s.large.writeLarge(s.conn, b, &s.pending)
+	if n <= largeData && n == int64(len(tail)) {
+		_, err = s.conn.Write(tail)
 	} else {
-		_, err = s.conn.Write(b)
+		err = s.writeVector(head, value, tail)
 	}
 	s.writing.Store(0)
 	s.srv.outputBytes.Add(-n)
@@ -452,6 +455,7 @@ func (s *Session) close() {
 	s.conn.Close()
 	s.pushes.endPushes()
 	s.in.release()
+	s.attached.release()
 	s.large.charge(0)
 }
 

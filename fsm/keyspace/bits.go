@@ -36,6 +36,9 @@ func (v *Value) Raw(n int) []byte {
 	} else {
 		s = v.bytes()
 	}
+	if v.pinned() {
+		s = slices.Clone(s)
+	}
 	if old := len(s); old < n {
 		if n > cap(s) {
 			s = slices.Grow(s, n-old)

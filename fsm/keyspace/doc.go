@@ -31,5 +31,6 @@
 // [Savepoint] allows changes to be undone.
 //
 // Keys and small values are stored outside the Go heap, to shorten garbage collection. Returned
-// pointers and slices are valid only until the next change; copy anything that you keep.
+// pointers and slices are valid only until the next change; copy anything that you keep. The
+// exception is a pinned string (see [Value.Pinnable]), which is copied before it is changed.
 package keyspace

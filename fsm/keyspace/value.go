@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"unsafe"
+
+	"github.com/quorate/quorate/internal/pin"
 )
 
 // Kind is the type of a value.
@@ -74,7 +76,7 @@ func (v *Value) overwrite(b []byte) bool {
 	if v.kind != KindString || v.enc == encInt || len(b) > held || allocated(len(b)) != allocated(held) {
 		return false
 	}
-	if _, ok := ParseInt(b); ok {
+	if _, ok := ParseInt(b); ok || v.pinned() {
 		return false
 	}
 	n := copy(unsafe.Slice((*byte)(v.p), held), b)
@@ -138,6 +140,13 @@ func (v *Value) bytes() []byte {
 	return unsafe.Slice((*byte)(v.p), v.cap)[:v.len]
 }
 
+// Pinnable reports whether the bytes of a string can be pinned, which keeps them valid even if the
+// value is modified. See package pin.
+func (v *Value) Pinnable() bool { return v.enc != encInt && pin.Allowed(v.bytes()) }
+
+// pinned reports whether the existing bytes of a string must not change. Appending is still safe.
+func (v *Value) pinned() bool { return v.enc != encInt && pin.Held(v.bytes()) }
+
 // StrLen returns the length of a string in bytes.
 func (v *Value) StrLen() int {
 	if v.enc == encInt {
@@ -168,7 +177,7 @@ func (v *Value) Append(b []byte) int {
 func (v *Value) SetRange(offset int, b []byte) int {
 	var buf [20]byte
 	s := v.Str(buf[:])
-	if need := offset + len(b); v.enc == encInt || need > cap(s) {
+	if need := offset + len(b); v.enc == encInt || need > cap(s) || v.pinned() {
 		grown := make([]byte, len(s), max(need, len(s)))
 		copy(grown, s)
 		s = grown

@@ -1,5 +1,5 @@
 // Package scratch allocates buffers without zeroing them, for callers that are about to overwrite
-// the content.
+// the content. [Get] and [Put] also reuse large buffers.
 package scratch
 
 import (

@@ -81,7 +81,7 @@ var layers = [][]string{
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},
 	{"internal/fsutil", "internal/nodeerr"},
 	{"glob", "internal/bytesize", "internal/descriptors", "internal/gradual", "internal/headroom", "internal/histogram", "internal/journal", "internal/keycost", "internal/nonblock", "internal/planted", "internal/raftaccess", "internal/suggest", "internal/ticks", "internal/wire", "rules", "test/oracle", "test/ports"},
-	{"internal/aio", "internal/panics", "internal/scratch", "internal/slab", "internal/version"},
+	{"internal/aio", "internal/panics", "internal/pin", "internal/scratch", "internal/slab", "internal/version"},
 	{"test/poll", "test/seeds"},
 	{"internal/retry"},
 }

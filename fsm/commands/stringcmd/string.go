@@ -238,6 +238,9 @@ func get(c *call.ReadCall) {
 	if !ok {
 		return
 	}
+	if e != nil && c.Attacher != nil && e.Pinnable() && c.Attacher.Attach(c.Writer, e.Str(nil)) {
+		return
+	}
 	replyString(&c.Request, e)
 }
 

@@ -1,0 +1,81 @@
+package transport
+
+import (
+	"bytes"
+	"net"
+	"strconv"
+	"syscall"
+
+	"github.com/quorate/quorate/internal/pin"
+	"github.com/quorate/quorate/resp"
+)
+
+// attachment is a stored string that is written to the socket without being copied to the reply
+// buffer. It is pinned under the shard's lock, and written after the lock has been released.
+//
+// The layers between a session and its shard parse, discard and repeat replies. They see a
+// placeholder, which is a valid reply that GET never gives. To keep that unambiguous, only a batch
+// of a single GET can have an attachment. It must also be the last batch of its round, so that
+// nothing else reads the reply buffer before it is written.
+//
+// An attachment counts toward the output limits and the budget for large replies like a copy,
+// because it keeps the string in memory if the key changes.
+type attachment struct {
+	value []byte // pinned; nil if there is no attachment
+	at    int    // the position in the reply buffer at which value belongs
+}
+
+// bulkOverhead is an upper bound for what RESP adds to a bulk string, in bytes.
+const bulkOverhead = 32
+
+// Attach implements resp.Attacher.
+func (a *attachment) Attach(w *resp.Writer, value []byte) bool {
+	if w.Most > 0 && len(value)+bulkOverhead > w.Most {
+		return false // the session needs a share of the budget first
+	}
+	a.release() // the read may be a repetition
+	pin.Add(value)
+	a.value = value
+	w.Raw(placeholder)
+	return true
+}
+
+// settle replaces the placeholder at mark with the framing of the string. It drops the attachment
+// if the batch has failed or has ended with another reply.
+func (a *attachment) settle(out *resp.Writer, mark int, err error) {
+	if err != nil || !bytes.Equal(out.Buf[mark:], placeholder) {
+		a.release()
+		return
+	}
+	out.Buf = strconv.AppendInt(append(out.Buf[:mark], '$'), int64(len(a.value)), 10)
+	out.Buf = append(out.Buf, "\r\n\r\n"...)
+	a.at = len(out.Buf) - len("\r\n")
+}
+
+// release drops the attachment, if there is one.
+func (a *attachment) release() {
+	if a.value != nil {
+		pin.Remove(a.value)
+		*a = attachment{}
+	}
+}
+
+// isSocket reports whether c can write several buffers with one system call. TLS cannot.
+func isSocket(c net.Conn) bool {
+	_, ok := c.(syscall.Conn)
+	return ok
+}
+
+// finishRound runs the last batch of a round and writes the replies. It returns false if the
+// session must end.
+func (s *Session) finishRound() bool {
+	if s.batch.isSingleGet() && !s.out.Discard && isSocket(s.conn) {
+		s.out.Attacher = &s.attached
+	}
+	s.flush()
+	s.out.Attacher = nil
+	ok := s.write()
+	s.attached.release()
+	s.buffer.recycle(&s.out)
+	return ok
+}
