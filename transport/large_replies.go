@@ -96,7 +96,7 @@ func (lr *largeReplies) charge(n int64) {
 func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int64) error {
 	lr.replies.await()
 	defer lr.replies.rested()
-	for v.len() > 0 {
+	for written := 0; v.len() > 0; {
 		n := v.len()
 		if n > writePiece+writePiece/8 { // a short remainder is not worth another write
 			n = writePiece
@@ -107,7 +107,11 @@ func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int
 		pending.Store(int64(v.len()))
 		lr.replies.progress(n)
 		lr.moved.Store(time.Now().UnixNano())
-		runtime.Gosched() // other sessions may be waiting; see package nonblock
+		// Other sessions may be waiting; see package nonblock. Yielding after every chunk is slower.
+		if written += n; written >= largeData {
+			written = 0
+			runtime.Gosched()
+		}
 	}
 	return nil
 }
