@@ -42,8 +42,12 @@ func (e *gatherer) patience(limit time.Duration) time.Duration {
 	if e.mostlyReads() {
 		return min(limit, 4*e.took)
 	}
-	return min(limit, 2*e.took)
+	// With a fast disk and no replicas, answering many clients takes longer than their entry did.
+	return min(limit, max(2*e.took, min(4*e.took, time.Duration(e.last)*turnaround)))
 }
+
+// turnaround is a generous estimate of the time to answer one client and read its next command.
+const turnaround = 30 * time.Microsecond
 
 // want returns how many units to wait for when waiting ones are there. A lone
 // client is never waited for.

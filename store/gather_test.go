@@ -78,6 +78,24 @@ func TestGatherer(t *testing.T) {
 	}
 }
 
+// TestPatienceWithManyClients checks that only many clients of a fast entry get more time.
+func TestPatienceWithManyClients(t *testing.T) {
+	for _, c := range []struct {
+		clients    int
+		took, want time.Duration
+	}{
+		{5, 200 * time.Microsecond, 400 * time.Microsecond},
+		{20, 200 * time.Microsecond, 600 * time.Microsecond},
+		{50, 200 * time.Microsecond, 800 * time.Microsecond},
+		{50, time.Millisecond, 2 * time.Millisecond},
+	} {
+		e := gatherer{last: c.clients, took: c.took}
+		if got := e.patience(5 * time.Millisecond); got != c.want {
+			t.Errorf("%d clients, entry of %v: got %v, want %v", c.clients, c.took, got, c.want)
+		}
+	}
+}
+
 // TestCrowding: the average is that of the time since the last look.
 func TestCrowding(t *testing.T) {
 	var c cpuPressure
