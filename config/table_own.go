@@ -151,7 +151,8 @@ var ownTable = []directive{
 			"entry can add their next commands, in microseconds, up to 1000000. This batches more " +
 			"writes into each entry. 0 disables the delay.\n" +
 			"The delay never exceeds twice the time that the previous entry took, or four times that " +
-			"time if most clients are reading and CPU is scarce."},
+			"time if that entry was fast and had many clients, or if most clients are reading and CPU " +
+			"is scarce."},
 	{name: "quorate-max-entry-bytes", def: "1mb", flags: immutable,
 		value: memory(4096, 64*mb, func(s *Settings) *int64 { return &s.MaxEntrySize }),
 		doc: "The size at which no more commands are added to a Raft log entry, in bytes, from `4kb` " +
