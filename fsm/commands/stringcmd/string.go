@@ -28,7 +28,7 @@ var stringCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key.",
 	}},
-	{Write: set, Log: logSet, Needs: setNeeds, Options: conditionOptions, InPlace: setInPlace, Overwrites: setOverwrites, Mutations: setMutations, Spec: command.Spec{
+	{Write: set, Log: logSet, Needs: valueNeeds, MayNeed: setReturnsOld, Options: conditionOptions, InPlace: setInPlace, Overwrites: setOverwrites, Mutations: setMutations, Spec: command.Spec{
 		Name: "SET", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyVariableFlags, Notes: "with GET the old value is returned, and IF conditions read it", Pos: 1, Step: 1},
@@ -236,6 +236,9 @@ var stringCommands = []*call.Command{
 func get(c *call.ReadCall) {
 	e, ok := c.FindKind(c.Args[1], keyspace.KindString)
 	if !ok {
+		return
+	}
+	if e != nil && c.Attacher != nil && e.Pinnable() && c.Attacher.Attach(c.Writer, e.Str(nil)) {
 		return
 	}
 	replyString(&c.Request, e)
