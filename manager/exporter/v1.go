@@ -150,7 +150,7 @@ func (s *scrape) redis(prefix string, d *state.Database, one *survey.Shard, whol
 	of := append(process[:len(process):len(process)], "status", status)
 	s.gauge(prefix+"up", truth(one.Up), of)
 	if !one.Leads {
-		s.gauge(prefix+"master_link_status", truth(one.Up && !one.Lacks()), of)
+		s.gauge(prefix+"master_link_status", truth(one.Up && !one.NoPrimary && !one.Lacks()), of)
 	}
 	info := s.info(d, one.Machine)
 	if info == nil {

@@ -231,6 +231,8 @@ func shard(one *survey.Shard) map[string]any {
 	}
 	if !one.Up {
 		status, detail = "inactive", "down"
+	} else if one.NoPrimary {
+		detail = "no_primary"
 	} else if one.Lacks() {
 		detail = "loading"
 	}

@@ -41,6 +41,8 @@ type Shard struct {
 	Behind   uint64 // entries of the log
 	Keys     int64
 	Bytes    int64
+
+	NoPrimary bool // the shard is unavailable, even if this replica is up
 }
 
 // Lacks reports whether it has yet to get data, beside the writes of this moment.
@@ -152,7 +154,7 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 				one.Up = true
 			}
 			now.enter(member, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
-				Leads: one.Node == g.Leader, Up: one.Up, Behind: one.Behind, Keys: g.Keys, Bytes: g.Bytes})
+				Leads: one.Node == g.Leader, Up: one.Up, Behind: one.Behind, Keys: g.Keys, Bytes: g.Bytes, NoPrimary: g.Leader == ""})
 			now.Syncing[member.Machine] = now.Syncing[member.Machine] || member.Joined && !one.Up || one.Behind > shards.BehindByWrites
 		}
 	}
