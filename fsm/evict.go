@@ -206,8 +206,9 @@ func (v *Evictor) next(m *Machine, l *MemoryLimit, now int64, chosen map[*keyspa
 	return 0, nil
 }
 
-// typicalOf is of how many keys Typical takes the median.
-const typicalOf = 9
+// typicalOf is the number of keys whose median Typical returns. With few, a shard that mixes good
+// and bad candidates often seems to have only bad ones, and other shards evict worse keys instead.
+const typicalOf = 63
 
 // Typical returns how well a key of the machine usually suits the policy. Groups that share a limit compare themselves by that: whoever has
 // the best of these has keys to evict that are no worse than the others'. 0: there is no key, or one is as good as another.
