@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/membership"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -293,6 +294,7 @@ func TestPlainMembersAreCalled(t *testing.T) {
 		}
 	})
 	c.wait("every group has its replicas", func() bool { return c.nodes[0].Placement.Redundancy().Complete })
+	c.wait("all nodes are at a level with probes", func() bool { return c.atLevel(rules.Newest) })
 	for i := range c.nodes {
 		c.stop(i)
 	}
