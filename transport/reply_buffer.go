@@ -28,7 +28,7 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	return append(scratch.Get(max(need, ahead)), buf...)
 }
 
-// recycle gives up a large buffer. The replies in it must have been written or abandoned.
+// recycle returns a large buffer to the pool. Its replies must have been written or abandoned.
 func (r *replyBuffer) recycle(out *resp.Writer) {
 	if cap(out.Buf) > keepOutput {
 		scratch.Put(out.Buf)

@@ -18,7 +18,7 @@ import (
 
 const (
 	flushAt    = 64 << 10 // replies are written once they reach this many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is given up after the round
+	keepOutput = 64 << 10 // a larger reply buffer is released after the round
 )
 
 // Session is one client connection. Its goroutine owns all fields that are not marked otherwise.

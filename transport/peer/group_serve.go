@@ -11,7 +11,7 @@ import (
 
 // maxSlots is how many requests of one group wait for Raft at a time, and
 // maxWaiting how many bytes they may have: a leader's pipeline has fewer
-// outstanding, unless it has given up on earlier ones.
+// outstanding, unless earlier requests have timed out.
 const (
 	maxSlots   = 64
 	maxWaiting = 128 << 20
