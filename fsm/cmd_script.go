@@ -244,7 +244,7 @@ func (c *frame) runScript(s *script.Script, nkeys int) {
 	defer c.enter(run)()
 	mark := c.Mark()
 	c.m.interp.Run(s, c.scriptCall(h, nkeys), c.Writer)
-	distinguish(c.Writer, mark)
+	h.distinguishResult(mark)
 	s.Wrote.Store(h.wrote)
 	h.free()
 }

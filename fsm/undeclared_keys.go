@@ -208,3 +208,19 @@ func distinguish(w *resp.Writer, mark int) {
 		w.Buf = append(append(w.Buf[:mark], "-ERR "...), text...)
 	}
 }
+
+// distinguishResult is distinguish for a logged script. If the script has written, it also extends
+// any other error that would make a node run the script again.
+func (h *scriptHost) distinguishResult(mark int) {
+	w := h.write.Writer
+	distinguish(w, mark)
+	reply := w.Buf[min(mark, len(w.Buf)):]
+	if !h.wrote || !RunsAgain(reply) || !h.write.Rules().Has(rules.FinalScriptErrors) {
+		return
+	}
+	if NeedsHold(reply) {
+		w.Buf = append(w.Buf[:mark], bytes.Replace(reply, []byte(scriptNeedsHold), []byte(errScriptHold), 1)...)
+		return
+	}
+	w.Buf = append(bytes.TrimSuffix(w.Buf, []byte("\r\n")), " (returned by the script)\r\n"...)
+}

@@ -90,6 +90,19 @@ func TestScriptCantWant(t *testing.T) {
 	}
 }
 
+// TestScriptCannotRequestRetry checks that a script which has written is never run again because of
+// the error that it returns.
+func TestScriptCannotRequestRetry(t *testing.T) {
+	p := shardOf(t)
+	for _, text := range []string{errNoScript, Strayed, "ERR " + scriptNeedsHold} {
+		reply := p.apply(0, evalOp("redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])", text))
+		if RunsAgain(reply) || !strings.HasPrefix(string(reply), "-"+text) {
+			t.Errorf("the script returned %q, and the reply is %q", text, reply)
+		}
+	}
+	p.compare()
+}
+
 // TestScriptsAreUndone: whatever commands a script has run, all keys are what they were if it wants one that isn't here.
 func TestScriptsAreUndone(t *testing.T) {
 	seed := seeds.New(t)

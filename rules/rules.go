@@ -221,6 +221,10 @@ const (
 	// cross-shard scripts share their key locks. Before, each such script needed its own entries.
 	ScriptBatches Level = 7
 
+	// FinalScriptErrors extends the error of a script that has written, if it equals one that asks
+	// for a retry. Before, such a script could run twice.
+	FinalScriptErrors Level = 7
+
 	// OrderedMessages makes a shard's primary deliver its keyspace events and messages to all nodes
 	// before it replies, and publishes a transaction's messages when it commits.
 	OrderedMessages Level = 7
