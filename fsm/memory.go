@@ -41,6 +41,9 @@ func PolicyNamed(name string) (Policy, bool) {
 // lfu reports whether the policy needs to know how often keys are accessed.
 func (p Policy) lfu() bool { return p == AllKeysLFU || p == VolatileLFU }
 
+// UsesAccesses reports whether the policy chooses keys by when or how often they were accessed.
+func (p Policy) UsesAccesses() bool { return p.Ages() || p.lfu() }
+
 // volatile reports whether only keys with an expiry are evicted.
 func (p Policy) volatile() bool { return p >= VolatileLRU }
 

@@ -248,6 +248,11 @@ func (ev *Eviction) Short() bool {
 // Bounded reports whether a memory limit is set.
 func (ev *Eviction) Bounded() bool { return ev.MaxMemory() > 0 }
 
+// UsesAccesses reports whether eviction depends on which keys the primary has read.
+func (ev *Eviction) UsesAccesses() bool {
+	return ev.Bounded() && ev.limits.Load().Policy.UsesAccesses()
+}
+
 // MaxMemory returns this node's maxmemory, or 0 if there is no limit.
 func (ev *Eviction) MaxMemory() int64 { return ev.limits.Load().Max }
 

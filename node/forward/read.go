@@ -8,8 +8,8 @@ import (
 // acknowledged before (node/internal/routing/follower_reads.go): the leader is asked once for all that wait, instead of running each command.
 //
 // The leader still runs what needs more than the data: keys of clients that cache them, blocked commands, watched keys,
-// and scripts, which are ended and found again where they ran. It does everything while there is a limit of memory, as it
-// evicts by what was used.
+// and scripts, which are ended and found again where they ran. Under an LRU or LFU eviction policy it
+// runs all reads, because it must know which keys are in use.
 
 // readHere answers a unit that only reads from this node's replica. False: the leader has to run it.
 func (f *Group) readHere(u *fsm.Unit) bool {
@@ -21,7 +21,7 @@ func (f *Group) readHere(u *fsm.Unit) bool {
 			return false
 		}
 	}
-	if g := f.replica(); g == nil || g.Eviction.Bounded() {
+	if g := f.replica(); g == nil || g.Eviction.UsesAccesses() {
 		return false
 	}
 	return !fsm.AsksLeader(u) && f.fw.n.ReadHere(f.id, u)

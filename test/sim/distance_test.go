@@ -126,6 +126,7 @@ func TestRoundTrips(t *testing.T) {
 			s.memory.Store(fsm.MemoryLimit{Max: 1 << 30})
 			blocked(t, s.nodeAt(s.leader), "BLPOP", "queue", "0")
 			check("leader with maxmemory and a blocked client", s.leader, 1, "SET key new")
+			check("follower with maxmemory", s.follower, 1, "GET key")
 		})
 	}
 }
