@@ -108,3 +108,42 @@ func (o *Op) valueUse(flags command.KeyFlags) valueUse {
 
 // looksUp reports whether the command may read keys that it derives from a pattern.
 func (o *Op) looksUp() bool { return o.Cmd.ByPattern != nil && o.Cmd.ByPattern(o.Args) }
+
+// WriteSet is the set of keys that some batches may change. The zero value is empty.
+type WriteSet struct {
+	keys map[watchedKey]bool
+	all  bool
+}
+
+// Add adds the keys that u may change.
+func (s *WriteSet) Add(u *Unit) {
+	s.AddDeclared(u)
+	for i := range u.Ops {
+		s.all = s.all || u.Ops[i].Reaches()
+	}
+}
+
+// AddDeclared is like Add, but ignores the keys that scripts do not declare.
+func (s *WriteSet) AddDeclared(u *Unit) {
+	if s.keys == nil {
+		s.keys = map[watchedKey]bool{}
+	}
+	for i := range u.Ops {
+		reach := u.Ops[i].Uses(func(db int, key []byte, use Use) {
+			if use.Writes {
+				s.keys[watchedKey{db, string(key)}] = true
+			}
+		})
+		s.all = s.all || reach == ChangesAll
+	}
+}
+
+// MayBreak reports whether the set contains a key of w.
+func (s *WriteSet) MayBreak(w *Watch) bool {
+	for k := range w.keys {
+		if s.all || s.keys[k] {
+			return true
+		}
+	}
+	return false
+}

@@ -112,8 +112,7 @@ type Op struct {
 
 	// Tx holds the commands of a transaction, each with Cmd or Raw set. They run atomically, or not
 	// at all if Watch is invalidated. A transaction with a Watch and a write must be first in its
-	// batch, and the batch first in its entry, so that it runs on the state that the proposer
-	// checked.
+	// batch, and nothing earlier in its entry may change a watched key.
 	Tx    []Op
 	Watch *Watch
 

@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/scratch"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -111,12 +110,13 @@ func (d *draft) addOwn(steps []fsm.Op) {
 }
 
 // buildEntry builds an entry from the waiters that can be served and from reqs, and returns the
-// remaining requests. The entry ends early after an operation that may unblock a waiter. A
-// transaction with watched keys must start an entry, because it is decided on the current state.
-// Evictions may also need an entry of their own.
+// remaining requests. The entry ends early after an operation that may unblock a waiter.
+// Transactions with watched keys must start an entry (watched.go), and evictions may need an entry
+// of their own.
 func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*request) {
 	g.seq++
 	b := &proposal{}
+	reqs, decidable := g.watchesFirst(reqs)
 	s := g.preface(reqs, true)
 	b.now, b.short = s.head.Time, len(s.limits) > 0
 	b.level = s.head.Rules
@@ -134,9 +134,9 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 	}
 	d.addOwn(s.limits)
 	d.addOwn(s.paid)
-	left, any := g.fillEntry(&d, reqs)
-	if !any {
-		b = nil
+	left := g.fillEntry(&d, reqs, decidable)
+	if len(b.requests)+len(b.served) == 0 && b.cut == nil {
+		b = nil // There were only aborted transactions.
 	}
 	return b, d.text, left
 }
@@ -157,11 +157,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	g.mu.RLock()
 	now = max(now, g.machine.Now())
 	s.head = fsm.Header{Rules: level, Time: now, Seed: seedFor(reqs), Origin: g.origin, Seq: g.seq, Applied: g.machine.Index(), Chain: g.machine.Chain()}
-	if len(reqs) > 0 && reqs[0].from == 0 {
-		if w, ok := reqs[0].unit.Watched(); ok && !g.machine.Waiting.WatchHolds(w, now) {
-			w.Break()
-		}
-	}
+	g.breakExpired(reqs, now)
 	if exact {
 		s.limits, s.alone = g.Eviction.makeRoom(reqs, now)
 	} else {
@@ -198,27 +194,27 @@ func (g *Group) expiresWith(reqs []*request) int {
 	return 0
 }
 
-// fillEntry adds requests to an entry until it is closed, and returns the rest. It returns false if
-// there is nothing to propose because the first request was aborted.
-func (g *Group) fillEntry(d *draft, reqs []*request) (left []*request, any bool) {
+// fillEntry adds requests to an entry until it is closed, and returns the rest. Only the first
+// decidable requests may have watched keys.
+func (g *Group) fillEntry(d *draft, reqs []*request, decidable int) (left []*request) {
 	for i, q := range reqs {
 		if d.closed || !g.Blocked.prepare(d, reqs[i:]) {
-			return reqs[i:], true
+			return reqs[i:]
 		}
-		if w, ok := q.unit.Watched(); ok && q.from == 0 {
-			if (i > 0 || len(d.served) > 0) && !planted.On(planted.WatchBehindWrites) {
-				return reqs[i:], true
+		if w, _ := q.unit.Watched(); q.isWatched() {
+			if (i >= decidable || len(d.served) > 0) && !planted.On(planted.WatchBehindWrites) {
+				return reqs[i:]
 			}
-			if w.Dirty() && q.unit.Borrowed() == nil { // a cross-shard abort must be logged
-				// No entry is needed: a watched key has changed, and that change is committed.
-				return abort(q, reqs[1:]), false
+			// The change that broke the watch is committed, so only a cross-shard abort is logged.
+			if w.Dirty() && q.unit.Borrowed() == nil && abort(q) {
+				continue
 			}
 		}
 		if !g.addRequest(d, q) {
-			return reqs[i+1:], true
+			return reqs[i+1:]
 		}
 	}
-	return nil, true
+	return nil
 }
 
 // addRequest adds a request and the waiters that it serves to an entry. It returns false if the
@@ -248,19 +244,4 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 	}
 	d.requests = append(d.requests, q)
 	return true
-}
-
-// abort answers a transaction whose watch is broken. The rest of its batch, which
-// may still write, is queued again with the answer in the transaction's place:
-// the batch keeps its number of operations.
-func abort(q *request, rest []*request) []*request {
-	w := &resp.Writer{Proto: q.unit.Reply.Proto}
-	w.NullArray()
-	if len(q.unit.Ops) == 1 {
-		q.unit.Reply.Raw(w.Buf)
-		q.done <- nil
-		return rest
-	}
-	q.unit.Ops[0] = fsm.Op{Raw: w.Buf, Slot: -1}
-	return append([]*request{q}, rest...)
 }

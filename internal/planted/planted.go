@@ -35,6 +35,7 @@ const (
 	UncertainAsRefused      Bug = "a write with an unknown outcome is answered as not executed"
 	UncertainWriteAgain     Bug = "a node sends a write with an unknown outcome to the leader again"
 	UncertainPopAgain       Bug = "a blocked pop with an unknown outcome is tried again"
+	WatchesConflict         Bug = "watched transactions share an entry although one changes the keys of another"
 	WatchBehindWrites       Bug = "a transaction with watched keys comes behind other writes of its entry"
 	WaitOutlivesNode        Bug = "an element goes to a client whose node is gone"
 	WatchOverLeaders        Bug = "a watch goes on while others lead"

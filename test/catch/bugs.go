@@ -42,6 +42,7 @@ var bugs = []entry{
 	{planted.UncertainAsRefused, []tests{sim("TestWriteOfUnknownOutcome")}},
 	{planted.UncertainWriteAgain, []tests{sim("TestForwardedOnce")}},
 	{planted.UncertainPopAgain, []tests{sim("TestPopOfUnknownOutcome")}},
+	{planted.WatchesConflict, []tests{sim("TestWatchedTransactionsShareEntries")}},
 	{planted.WatchBehindWrites, []tests{sim("TestWatchBehindWrite")}},
 	{planted.WaitOutlivesNode, []tests{sim("TestWaitEndsWithNode")}},
 	{planted.WatchOverLeaders, []tests{sim("TestWatchOverLeaders")}},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -139,6 +140,41 @@ func TestFaultsAtDistance(t *testing.T) {
 	t.Run("counters", TestCounters)
 	t.Run("queues", TestQueues)
 	t.Run("moves", TestMoves)
+}
+
+// TestWatchedTransactionsShareEntries checks that transactions on different keys do not wait for each
+// other, and that only one of those on the same key succeeds.
+func TestWatchedTransactionsShareEntries(t *testing.T) {
+	atDistance(t, 3, func(t *testing.T, s *distantServer) {
+		const clients, keys = 30, 10
+		watches := make([]fsm.Watch, clients)
+		for i := range watches {
+			if err := s.shard.Watch(&watches[i], 0, [][]byte{fmt.Append(nil, i%keys)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var wg sync.WaitGroup
+		var won [keys]atomic.Int32
+		start := time.Now()
+		for i := range watches {
+			wg.Go(func() {
+				if reply, err := setWatched(s.shard, &watches[i], fmt.Sprint(i%keys), "mine"); err == nil && reply != broken {
+					won[i%keys].Add(1)
+				}
+			})
+			wg.Go(func() { <-s.send(s.leader, "EVAL", "redis.call('incr', 'n')", "0") })
+			time.Sleep(time.Microsecond)
+		}
+		wg.Wait()
+		if took := time.Since(start); took > 4*roundTrip {
+			t.Errorf("the transactions took %v, and a round trip takes %v", took, roundTrip)
+		}
+		for key := range won {
+			if n := won[key].Load(); n != 1 {
+				t.Errorf("%d transactions on key %d succeeded", n, key)
+			}
+		}
+	})
 }
 
 // TestWatchAmongOverlappingEntries checks that only a write to the watched key aborts EXEC.
