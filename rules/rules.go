@@ -225,6 +225,10 @@ const (
 	// for a retry. Before, such a script could run twice.
 	FinalScriptErrors Level = 7
 
+	// RelayedWriteBack lets a coordinating shard write back through the transaction's node. Before, a
+	// broken link between two primaries kept the keys locked.
+	RelayedWriteBack Level = 7
+
 	// OrderedMessages makes a shard's primary deliver its keyspace events and messages to all nodes
 	// before it replies, and publishes a transaction's messages when it commits.
 	OrderedMessages Level = 7

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -153,7 +154,7 @@ func (a *recoverer) returnDebts(g Group, next *time.Duration) bool {
 			continue
 		}
 		a.do(m, func() time.Duration {
-			if a.l.isGone(d.Lender) || a.l.takeBack(d.Lender, d.Tx.ID, d.Number, d.Changed) == nil {
+			if a.l.isGone(d.Lender) || a.l.writeBack(d) == nil {
 				g.Paid(d.Tx.ID, d.Lender)
 				return paidAgain
 			}
@@ -161,6 +162,29 @@ func (a *recoverer) returnDebts(g Group, next *time.Duration) bool {
 		})
 	}
 	return len(debts) > 0
+}
+
+// writeBack sends a transaction's results to a participant. If that shard's primary cannot be
+// reached, it sends them through the transaction's node, which has reached both shards.
+func (l *Coordinator) writeBack(d *store.Debt) error {
+	direct := func() error { return l.takeBack(d.Lender, d.Tx.ID, d.Number, d.Changed) }
+	m := l.n.Map()
+	relay := m.Nodes[d.Tx.Node]
+	if relay == nil || l.n.Led(d.Lender) != nil || !l.n.Mux().Up(relay.ID) || !m.Level.Has(rules.RelayedWriteBack) {
+		return direct()
+	}
+	indirect := func() error {
+		_, err := l.call(relay, svcTakeBack, append(takeBackRequest(d.Lender, d.Tx.ID, d.Number, d.Changed), passOn))
+		return err
+	}
+	first, second := direct, indirect
+	if to := l.n.Leader(d.Lender); to == nil || !l.n.Mux().Up(to.ID) {
+		first, second = indirect, direct
+	}
+	if first() == nil {
+		return nil
+	}
+	return second()
 }
 
 // forget drops what is known of debts that the group has forgotten.

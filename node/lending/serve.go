@@ -133,8 +133,15 @@ func (s *serving) waiting(node string, of borrowing) *queued {
 func (l *Coordinator) serveTakeBack(_ context.Context, from string, r *reader) ([]byte, error) {
 	group, id, number := r.group(), r.text(), r.Number()
 	changed := r.values()
+	relayed := len(r.Rest) > 0 && r.Rest[0] == passOn
+	if relayed {
+		r.Byte()
+	}
 	if err := r.end(); err != nil {
 		return nil, err
+	}
+	if relayed {
+		return nil, l.takeBack(group, id, number, changed)
 	}
 	if q := l.serving.waiting(from, borrowing{id, group}); q != nil && number == 0 {
 		q.cancel()
@@ -156,9 +163,16 @@ func (l *Coordinator) takeBack(group uint32, id string, number uint64, changed [
 	if to == nil {
 		return store.ErrNotLeader
 	}
-	_, err := l.call(to, svcTakeBack, appendValues(appendNumber(wire.AppendBytes(appendGroup(nil, group), id), number), changed))
+	_, err := l.call(to, svcTakeBack, takeBackRequest(group, id, number, changed))
 	return err
 }
+
+func takeBackRequest(group uint32, id string, number uint64, changed []fsm.HeldKey) []byte {
+	return appendValues(appendNumber(wire.AppendBytes(appendGroup(nil, group), id), number), changed)
+}
+
+// passOn follows a request of svcTakeBack that the receiver should send to the shard's primary.
+const passOn byte = 1
 
 // outcome returns what home says of a transaction: see store.Group.
 func (l *Coordinator) outcome(tx fsm.Across, lender uint32) (number uint64, changed []fsm.HeldKey, err error) {
