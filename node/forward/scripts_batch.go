@@ -32,6 +32,9 @@ import (
 const (
 	maxBatch = 512 // scripts; other clients wait for their keys during a round
 
+	// minSwitches is the number of changes of shard from which single-shard scripts are batched.
+	minSwitches = 4
+
 	// After maxIdleRounds without progress, the first script runs alone. untilItRuns has stronger
 	// means to find its keys.
 	maxIdleRounds = 3
@@ -41,9 +44,11 @@ const (
 	fullRounds, roundGrowth = 3, 4
 )
 
-// batchLength returns how many operations may run in a batch that starts with the cross-shard
-// operation at index from. A call whose known keys are in one shard needs no locks. It is included
-// only if it runs the same script as the first, because its keys are then together by chance.
+// batchLength returns how many operations should run in a batch that starts at index from.
+//
+// A call whose known keys are in one shard needs no locks. It is included if it follows a cross-shard
+// call of the same script, because its keys are then together by chance, or if the scripts alternate
+// between shards so often that separate commits would take longer.
 func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 	if s.fw.opt.Pipeline == nil || !m.Level.Has(rules.ScriptBatches) || u.ReadOnly || u.Held != 0 {
 		return 0
@@ -52,14 +57,20 @@ func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 	if u.Window > 0 {
 		ops = ops[:min(len(ops), u.Window)]
 	}
-	for ; n < len(ops); n++ {
-		op := &ops[n]
-		if !scriptCalls[op.Cmd] || !op.Writes() || (&fsm.Unit{Ops: ops[n : n+1]}).Tracked() {
+	switches, previous := 0, anywhere
+	for i := range ops {
+		op := &ops[i]
+		if !scriptCalls[op.Cmd] || !op.Writes() || (&fsm.Unit{Ops: ops[i : i+1]}).Tracked() {
 			break
 		}
-		alike := n > 0 && bytes.Equal(op.Args[1], ops[0].Args[1])
-		if s.groupNumber(m, op) != several && !alike {
-			break
+		at := s.groupNumber(m, op)
+		if i > 0 && at != previous && at != anywhere && previous != anywhere && !s.fw.opt.Cluster {
+			switches++
+		}
+		previous = at
+		alike := i > 0 && bytes.Equal(op.Args[1], ops[0].Args[1])
+		if switches >= minSwitches || i == n && (at == several || alike) {
+			n = i + 1
 		}
 	}
 	return n
@@ -121,13 +132,41 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		}
 		if len(retry) > 0 && (wantedKeys(retry) == nil || idle >= maxIdleRounds) {
 			// The batch ends here, because the session may still have to complete this script.
-			s.scriptAgain(m, u, next, retry)
-			u.Window, end = max(n/2, 1), next+1
+			u.Window, end = max(n/2, 1), s.finishAlone(m, u, next, end, retry)
 			break
 		}
 	}
 	u.Ran = end % len(u.Ops)
 	return nil
+}
+
+// finishAlone answers operation i, which got the reply retry in a round, and returns the index of
+// the next unanswered one. If no shard has its script, the calls of that script that directly follow
+// it, up to end, fail together.
+func (s *Shards) finishAlone(m *slots.Map, u *fsm.Unit, i, end int, retry []byte) (next int) {
+	mark, first := len(u.Reply.Buf), &u.Ops[i]
+	s.scriptAgain(m, u, i, retry)
+	digests, _ := first.Scripts()
+	if len(digests) == 0 || !fsm.HasNoScript(retry) || !bytes.Equal(u.Reply.Buf[mark:], retry) {
+		return i + 1
+	}
+	for next = i + 1; next < end; next++ {
+		if op := &u.Ops[next]; op.Cmd != first.Cmd || op.Slot < 0 || !bytes.Equal(op.Args[1], first.Args[1]) {
+			break
+		}
+	}
+	if next == i+1 {
+		return next
+	}
+	// Check again, because a script that exists can return the same error.
+	if known, err := (&allGroups{s: s, u: u}).bring(digests); known || err != nil || s.fw.n.Map() != m {
+		return i + 1
+	}
+	for range next - i - 1 {
+		u.Reply.Errors++
+		u.Reply.Raw(retry)
+	}
+	return next
 }
 
 // refuse answers the operations in the range [from, end) with an error, and sets Unit.Ran.

@@ -18,7 +18,8 @@ import (
 //   - Commands that name all their keys may share a segment across shards. The shards run their
 //     parts in parallel, because most of a command's time is spent waiting for the commit.
 //   - A script may use any key, so it shares a segment only with steps of its own shard. If it must
-//     run again, that shard skips the steps behind it (fsm.Order).
+//     run again, that shard skips the steps behind it (fsm.Order). Many scripts that alternate
+//     between shards run like cross-shard scripts instead.
 //
 // With quorate-pipeline-order strict, no segment spans shards, so different keys keep their order
 // too. Committing a pipeline as one cross-shard transaction would also do that, but it changes what
@@ -35,7 +36,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err 
 	if m.Sharded() {
 		var buf [16]uint32
 		places := s.segment(m, u, buf[:0])
-		if places[0] == several {
+		if len(places) < len(ops) {
 			if n := s.batchLength(m, u, 0); n > 1 {
 				u.Order = order
 				u.Window = widened(u.Window)

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -162,6 +163,52 @@ func TestScriptsShareEntries(t *testing.T) {
 	}
 }
 
+// TestScatteredScriptsShareEntries covers scripts that each have their keys in a single shard.
+func TestScatteredScriptsShareEntries(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		var known, unknown []fsm.Op
+		var counts, failures []string
+		for i := range 100 {
+			known = append(known, opOf("EVAL", fmt.Sprint(`return redis.call('INCR', KEYS[1]) --`, i%3), "1", onePerShard[i%4]))
+			counts = append(counts, fmt.Sprint(":", i/4+1))
+			unknown = append(unknown, opOf("EVALSHA", strings.Repeat("0", 40), "1", onePerShard[i%4]))
+			failures = append(failures, "-NOSCRIPT No matching script. Please use EVAL.")
+		}
+		before := c.entries()
+		c.expectReplies(1, strings.Join(append(failures, counts...), " "), append(unknown, known...)...)
+		if n := c.entries() - before; n > 40 {
+			t.Errorf("200 scripts took %d entries", n)
+		}
+	})
+}
+
+// TestWriteBackAroundCutLink checks that keys are unlocked although the primaries of a transaction's
+// shards cannot reach each other.
+func TestWriteBackAroundCutLink(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		var keyAt [3]string
+		c.wait("each node has a primary", time.Minute, func() bool {
+			for at := range keyAt {
+				keyAt[at] = ""
+				for _, key := range onePerShard {
+					n := c.nodeAt(at)
+					if g := n.Groups()[n.Map().Slots[hashslot.Of([]byte(key))]]; g != nil && g.Serving() != 0 {
+						keyAt[at] = key
+					}
+				}
+			}
+			return !slices.Contains(keyAt[:], "")
+		})
+		c.net.Cut(c.members[1].name, c.members[2].name)
+		defer c.net.Heal(c.members[1].name, c.members[2].name)
+		time.Sleep(20 * time.Second)
+		for _, value := range []string{"x", "y"} {
+			c.expectReplies(0, "+OK $1 "+value+" $1 "+value,
+				opOf("MSET", keyAt[1], value, keyAt[2], value), opOf("GET", keyAt[1]), opOf("GET", keyAt[2]))
+		}
+	})
+}
+
 // TestScriptsYieldToWaiters checks that a blocked client gets an element before the next script of
 // the pipeline runs, whichever shard has the key.
 func TestScriptsYieldToWaiters(t *testing.T) {
@@ -228,7 +275,7 @@ func TestScriptBatchKeepsOrder(t *testing.T) {
 		const noScript = "NOSCRIPT No matching script. Please use EVAL."
 		for at := range c.members {
 			around(at, opOf("EVALSHA", strings.Repeat("0", 40), "2", "a", "b"), "-"+noScript+" :2")
-			around(at, evalEverywhere(`redis.call('INCR', 'a') return {err = ARGV[1]}`, noScript), "-"+noScript+" :3")
+			around(at, evalEverywhere(`redis.call('INCR', 'a') return {err = ARGV[1]}`, noScript), "-"+noScript+" (returned by the script) :3")
 			around(at, evalEverywhere(`redis.call('DBSIZE') `+incr), ":2 :3")
 			around(at, evalEverywhere(`for i = 1, 20 do redis.call('SET', 'n' .. i, i + 1) end `+incr), ":2 :3")
 			around(at, evalEverywhere(`local i = 1 while i do i = redis.call('GET', 'n' .. i) end `+incr), ":2 :3")
