@@ -55,6 +55,12 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("expire_cycle_cpu_milliseconds", 0)
 	f.add("evicted_keys", evicted)
 	f.add("evicted_clients", 0)
+	leases := a.leaseFigures()
+	f.add("leases", leases.Held)                      // leases that are held, in the shards that have a replica on this node
+	f.add("lease_attached_keys", leases.AttachedKeys) // keys that are attached to those leases
+	f.add("leases_granted", leases.Granted)           // successful LEASE ACQUIRE commands
+	f.add("leases_expired", leases.Expired)           // leases that were not renewed in time
+	f.add("fence_rejections", leases.FenceRejections) // FENCE commands whose token was not valid
 	f.add("total_eviction_exceeded_time", exceeded.Milliseconds())
 	f.add("current_eviction_exceeded_time", current.Milliseconds())
 	f.add("keyspace_hits", hits)

@@ -38,6 +38,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		runs: h.Rules, writeRefusal: m.standing(), heard: listened(m),
 		source: Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil},
 	}
+	m.previousClock, m.Leases.clock.origin = m.Leases.clock.origin, 0
 	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // A new primary may not know the cluster's level yet.
@@ -54,6 +55,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if m.region.state != nil {
 		Region{m}.listen()
 	}
+	m.endStep() // A higher feature level may have given the shard authority over leases.
 	if !(Region{m}).KeepsExpired() {
 		m.expireDue(h.Expire)
 	}
@@ -127,6 +129,8 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 
 func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
+	m.endStep()
+	m.Leases.endEntry()
 	Region{m}.makePieces()
 	m.Waiting.review()
 	m.Scripting.countFunctions()
@@ -139,9 +143,11 @@ func (m *Machine) setClock() {
 }
 
 func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) {
-	if m.feed != nil {
-		defer m.feed.end()
-	}
+	m.dispatch(op, reply, w, seed, last)
+	m.endStep()
+}
+
+func (m *Machine) dispatch(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) {
 	switch {
 	case m.ordering.stopped && op.Cmd != orderedCommand:
 		skip(op, reply)

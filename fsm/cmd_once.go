@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"math"
-	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/command"
@@ -29,7 +28,7 @@ import (
 //	ONCE id #proto:ttl:memory:owner command [arg ...]
 //	ONCE id #proto:ttl:memory:owner EXEC n command [arg ...] n command [arg ...]     a transaction; n: words of each command
 var onceCommands = []*Command{
-	{Write: onWrite(once), Needs: onceNeeds, Level: rules.Once, Spec: command.Spec{
+	{Write: onWrite(once), Needs: wrappedNeeds, Level: rules.Once, Spec: command.Spec{
 		Name: "ONCE", Arity: -3, Flags: command.Write | command.NoScript | command.MovableKeys, ACL: command.Transaction,
 		Keys:    []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyIncomplete, Pos: 3, Step: 1}},
 		Extract: onceKeys,
@@ -99,19 +98,7 @@ func parseOnce(args [][]byte) (o onced, ok bool) {
 		return o, false
 	}
 	o = onced{id: args[1], proto: int(n[0]), ttl: n[1], memory: n[2], owner: owner}
-	if !call.IsWord(args[3], "EXEC") {
-		o.commands = [][][]byte{args[3:]}
-		return o, true
-	}
-	o.exec = true
-	for rest := args[4:]; len(rest) > 0; {
-		words, ok := keyspace.ParseInt(rest[0])
-		if !ok || words < 1 || words >= int64(len(rest)) {
-			return o, false
-		}
-		o.commands = append(o.commands, rest[1:1+words])
-		rest = rest[1+words:]
-	}
+	o.commands, o.exec, _ = splitWrapped(args[3:])
 	return o, len(o.commands) > 0
 }
 
@@ -121,30 +108,10 @@ func onceKeys(args [][]byte) (keys []int, ok bool) {
 	if len(args) > 3 && len(args[2]) > 0 && args[2][0] == onceHeadPrefix {
 		at = 3
 	}
-	next := func(words [][]byte, from int) bool {
-		cmd := lookupCommand(words)
-		if cmd == nil || len(cmd.Sub) > 0 || cmd.Name == "ONCE" || !cmd.ArityOK(len(words)) {
-			return false
-		}
-		found, ok := cmd.AppendKeys(nil, words)
-		for _, k := range found {
-			keys = append(keys, from+k)
-		}
-		return ok
+	if at == 2 && call.IsWord(args[at], "EXEC") {
+		return nil, false
 	}
-	if at == 2 || !call.IsWord(args[at], "EXEC") {
-		return keys, next(args[at:], at)
-	}
-	ok = true
-	for at++; at < len(args); {
-		words, is := keyspace.ParseInt(args[at])
-		if !is || words < 1 || words >= int64(len(args)-at) {
-			return keys, false
-		}
-		ok = next(args[at+1:at+1+int(words)], at+1) && ok
-		at += 1 + int(words)
-	}
-	return keys, ok
+	return appendWrappedKeys(nil, args, at, func(c *Command) bool { return c.Name != "ONCE" })
 }
 
 // once implements ONCE id command [arg ...]. Reply: that of the command.
@@ -214,42 +181,6 @@ func onceName(args [][]byte) []byte {
 	return keptAs(hashslot.Of(args[keys[0]]), &o)
 }
 
-// onceNeeds is what the commands need.
-func onceNeeds(c *ReadCall, _ *Command) (n int64) {
-	o, _ := parseOnce(c.Args)
-	for _, args := range o.commands {
-		if cmd := lookupCommand(args); cmd != nil && cmd.Needs != nil && cmd.ArityOK(len(args)) {
-			n += frameOf(c).m.needs(cmd, args, c.DB, c.Now())
-		}
-	}
-	return n
-}
-
-// carriesScript reports whether one of the commands runs a script.
-func carriesScript(args [][]byte) bool {
-	o, _ := parseOnce(args)
-	return slices.ContainsFunc(o.commands, func(words [][]byte) bool {
-		cmd := lookupCommand(words)
-		return cmd != nil && cmd.RunsScript()
-	})
-}
-
-// carried returns the commands of a ONCE as steps of their own. It isn't ok for others.
-func (o *Op) carried() (ops []Op, ok bool) {
-	if o.Cmd.Name != "ONCE" {
-		return nil, false
-	}
-	once, ok := parseOnce(o.Args)
-	for _, args := range once.commands {
-		cmd := lookupCommand(args)
-		if cmd == nil || !cmd.ArityOK(len(args)) {
-			return nil, false
-		}
-		ops = append(ops, Op{Cmd: cmd, Args: args, DB: o.DB, Slot: -1})
-	}
-	return ops, ok
-}
-
 // sum returns what tells the commands from others.
 func (o *onced) sum(db int) []byte {
 	h := sha256.New()
@@ -262,8 +193,10 @@ func (o *onced) sum(db int) []byte {
 	word(strconv.AppendInt(nil, int64(db), 10))
 	for _, args := range o.commands {
 		word(strconv.AppendInt(nil, int64(len(args)), 10))
-		for _, a := range args {
-			word(a)
+		for i, a := range args {
+			if i != 2 || !call.IsWord(args[0], "FENCE") { // A retry may have a later token.
+				word(a)
+			}
 		}
 	}
 	return h.Sum(nil)[:onceSum]
@@ -294,26 +227,6 @@ func (o *onced) replyKept(c *frame, b, sum []byte) {
 	default:
 		c.Raw(b[onceSum+1:])
 	}
-}
-
-// runCarried runs a command as a step of its own would, but that it never waits: as in a transaction.
-func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
-	cmd := lookupCommand(args)
-	if cmd = cmd.For(args); cmd.Logged != nil {
-		cmd = cmd.Logged
-	}
-	inner := new(frame)
-	inner.bindWithin(c, c.DB, args, reply)
-	if cmd.Write == nil {
-		cmd.Read(&inner.ReadCall)
-	} else {
-		if c.m.savepoint != nil {
-			c.m.savepoint.save(c.m, cmd, args, c.DB)
-		}
-		c.m.runWrite(inner, cmd)
-	}
-	c.m.ks.Settle()
-	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
 }
 
 // keepAside stores something aside until a time.

@@ -46,7 +46,7 @@ var serverCommands = []*Command{
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
 		Summary: "Exchanges the contents of two databases.",
-		Differs: "The command invalidates all keys that clients are tracking.",
+		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md) exist.",
 	}},
 }
 
@@ -119,6 +119,7 @@ func (c *frame) flush(db int) {
 		}
 		c.m.Transfer.deleteIn(db, &others, math.MaxInt)
 	}
+	c.m.Leases.flushed(db, c.m.Transfer.coming())
 	c.m.Waiting.touchDB(db, c.m.ks.DB(db))
 }
 
@@ -132,6 +133,9 @@ func swapdb(c *frame) {
 		return
 	}
 	a, b, problem := SwapArgs(c.Args, c.m.Databases.number())
+	if problem == "" && a != b && c.m.Leases.servedKeys() > 0 {
+		problem = ErrSwapLeases
+	}
 	if problem != "" {
 		c.Error(problem)
 		return
@@ -162,6 +166,10 @@ func SwapArgs(args [][]byte, databases int) (a, b int, problem string) {
 // swap exchanges two databases.
 func (c *frame) swap(a, b int) {
 	if a != b {
+		// Marks cannot follow their keys. There are some only if they belong to other shards, or if an
+		// interrupted swap of several shards is being completed.
+		c.m.Leases.deleteIn(a)
+		c.m.Leases.deleteIn(b)
 		dbA, dbB := c.m.ks.DB(a), c.m.ks.DB(b)
 		c.m.Waiting.watches.touchDB(a, dbA, dbB, c.Time)
 		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.Time)

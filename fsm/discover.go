@@ -194,7 +194,7 @@ func (o *Op) Scripts() (digests [][]byte, functions bool) {
 		case "FCALL", "FCALL_RO":
 			return nil, true
 		}
-		steps, _ = o.carried()
+		steps, _ = o.Wrapped()
 	}
 	for i := range steps {
 		more, calls := steps[i].Scripts()

@@ -37,6 +37,8 @@ type feed struct {
 	tap  func(db int, args [][]byte) // Receives each effect for other regions; may be nil.
 	ends func()                      // Called at the end of each operation; may be nil.
 	mute bool                        // Only tap consumes the effects.
+
+	leases *Leases // Withholds effects; see lease_export.go. Set unless mute is.
 }
 
 // Record turns the recording of effects on or off for subsequent entries. db is the database that
@@ -46,7 +48,7 @@ func (m *Machine) Record(on bool, db int) {
 	case !on:
 		m.feed = nil
 	case m.feed == nil || m.feed.mute:
-		m.feed = &feed{db: db}
+		m.feed = &feed{db: db, leases: &m.Leases}
 	default:
 		m.feed.db = db
 	}
@@ -90,9 +92,14 @@ func (f *feed) add(db int, args ...[]byte) {
 	if f.tap != nil {
 		f.tap(db, slices.Clone(args)) // Without the copy, every caller's args escape to the heap.
 	}
-	if f.mute {
+	if f.mute || f.leases.inUse() && f.leases.withhold(db, slices.Clone(args)) {
 		return
 	}
+	f.export(db, args...)
+}
+
+// export records an effect for all consumers except other regions.
+func (f *feed) export(db int, args ...[]byte) {
 	if db != f.db {
 		if f.effects == 0 {
 			f.out = appendSelect(f.out, db) // The SELECT precedes the operation's MULTI.
@@ -135,8 +142,11 @@ func (f *feed) back(old *feed) {
 	f.effects, f.db, f.moved, f.whole, f.timed = old.effects, old.db, old.moved, old.whole, old.timed
 }
 
-// endStep completes the running operation in the feed, if there is a feed.
+// endStep completes the running operation for leases and for the feed.
 func (m *Machine) endStep() {
+	if m.Leases.inUse() {
+		m.Leases.settle()
+	}
 	if m.feed != nil {
 		m.feed.end()
 	}

@@ -44,7 +44,9 @@ func newGenerator(r *rand.Rand) *generator {
 	g := &generator{r: r, dbs: 3, now: scriptTime, syntax: map[*Command][]*phrase{}, literals: map[*Command][]string{}}
 	groups := map[string]bool{"generic": true, "server": true}
 	everyCommand(func(c *Command, name string) {
-		if len(c.Sub) > 0 {
+		// Leases are deliberately missing from files and effects, which most users of the generator
+		// compare. See leaseOp.
+		if len(c.Sub) > 0 || name == "fence" || strings.HasPrefix(name, "lease|") {
 			return
 		}
 		weight := weights[name]

@@ -37,6 +37,7 @@ var internalCommands = []*Command{
 	everywhereCommand,
 	seenCommand,
 	clockCommand,
+	leaseClockCommand,
 	cacheCommand,
 	orderedCommand,
 	awaitedCommand,
@@ -47,6 +48,7 @@ var internalCommands = []*Command{
 
 	// These are reads, which other nodes send and no entry contains.
 	servedCommand, flushedCommand, scriptCommand, publishCommand, peekCommand, readAnswerCommand,
+	leaseCountCommand,
 }
 
 // Own returns the unit that hands the group its slots as of an epoch of the

@@ -40,11 +40,11 @@ func (o *Op) Uses(visit func(db int, key []byte, use Use)) (r Reach) {
 	if o.Cmd == nil {
 		return r
 	}
-	if carried, ok := o.carried(); ok {
+	if carried, ok := o.Wrapped(); ok {
 		for i := range carried {
 			r = max(r, carried[i].commandUses(ignoresValue, visit)) // They may have run before.
 		}
-		if name := onceName(o.Args); name != nil {
+		if name := onceName(o.Args); name != nil && o.Cmd.Name == "ONCE" {
 			visit(keyspace.Aside, name, Use{Writes: true, quiet: true})
 		}
 		return r
@@ -72,7 +72,7 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 	if o.Cmd.TargetDB != nil {
 		other = o.Cmd.TargetDB(o.Args)
 	}
-	changes := o.Cmd.Write != nil || o.Cmd.Logged != nil
+	changes := o.Cmd.Write != nil && !o.Cmd.KeepsKeys || o.Cmd.Logged != nil
 	for i, u := range uses {
 		db := o.DB
 		if other >= 0 && i == 1 { // The destination of COPY.
@@ -80,6 +80,9 @@ func (o *Op) commandUses(most valueUse, visit func(db int, key []byte, use Use))
 		}
 		writes := changes && (u.Flags&command.KeyRO == 0 || o.Cmd.ChangesReadKeys)
 		visit(db, o.Args[u.Index], Use{writes, o.quiet(), min(o.valueUse(u.Flags), most)})
+	}
+	if o.Cmd.Metadata != nil {
+		visit(keyspace.Aside, o.Cmd.Metadata(o.DB, o.Args), Use{quiet: true})
 	}
 	if other >= 0 && len(uses) == 1 { // The key keeps its name, as with MOVE.
 		visit(other, o.Args[1], Use{Writes: true, value: ignoresValue})
@@ -138,10 +141,10 @@ func (s *WriteSet) AddDeclared(u *Unit) {
 	}
 }
 
-// MayBreak reports whether the set contains a key of w.
-func (s *WriteSet) MayBreak(w *Watch) bool {
+// MayBreak reports whether the set contains a key of w, or a lease to which one is attached in m.
+func (s *WriteSet) MayBreak(m *Machine, w *Watch) bool {
 	for k := range w.keys {
-		if s.all || s.keys[k] {
+		if lease, attached := m.Leases.leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] {
 			return true
 		}
 	}

@@ -114,7 +114,8 @@ type borrowing struct {
 	joiners int // so many steps of the entry are yet to have the keys: see Together
 	effects int // how many the entry had for other regions before it
 
-	pipeline pipelineState
+	pipeline  pipelineState
+	recreated []*borrowedKey // see lease_lending.go
 
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
@@ -218,6 +219,9 @@ func (l *KeyLoans) endBorrowing() {
 	}
 	if l.m.region.state.Has() {
 		Region{l.m}.bindBorrowing(b, back)
+	}
+	if l.m.level.Has(rules.Leases) {
+		b.appendRecreated(back)
 	}
 	for i, changed := range back { // also where nothing has changed: the lender waits to hear that it is over
 		if !planted.On(planted.DebtForgotten) {

@@ -33,6 +33,7 @@ type Machine struct {
 	Waiting   WaitingClients
 	Scripting Scripting
 	KeyLoans  KeyLoans
+	Leases    Leases
 	region    regionPart
 
 	// These are fixed when the machine is created.
@@ -74,6 +75,8 @@ type entryState struct {
 	heard  bool        // Somebody listens to keyspace events.
 	access call.Access // How the entry's commands update access words.
 	step   int         // The number of write commands so far.
+
+	previousClock uint64 // The origin of the previous entry's lease clock reading, or zero.
 
 	// The primary puts these decisions into the entry as internal commands.
 	deny           int64         // If not zero, commands that need memory fail above this usage.
@@ -230,6 +233,7 @@ func New(o Options) *Machine {
 	m.level, m.runs = rules.First, rules.First
 	m.Transfer.m, m.Waiting.m, m.Scripting.m, m.KeyLoans.m = m, m, m, m
 	m.Waiting.waiters = &Waiters{}
+	m.Leases.init(m)
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
 	}
@@ -312,6 +316,9 @@ func (m *Machine) mix(b []byte) {
 func (m *Machine) modified(db int, key []byte) {
 	m.mix(key)
 	m.changed++
+	if m.Leases.inUse() {
+		m.Leases.changed(db, key)
+	}
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
 		return
 	}

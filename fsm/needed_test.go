@@ -54,7 +54,7 @@ func TestNeededKeys(t *testing.T) {
 		reply := apply()
 		keyspace.LookedUp = nil
 		name := op.Cmd.FullName()
-		carried, _ := op.carried()
+		carried, _ := op.Wrapped()
 		if len(needed) == 0 || reported[name] || slices.ContainsFunc(append(carried, op), usesUnnamed) {
 			return // of all keys, or those that nobody can name
 		}

@@ -151,7 +151,7 @@ func appendBody(tx []Op, slot uint16, body []byte) (_ []Op, err error) {
 
 func staysIn(op *Op, slot uint16) bool {
 	cmd := op.Cmd
-	if op.Internal() || !cmd.ArityOK(len(op.Args)) || cmd.RunsScript() || cmd.Name == "ONCE" || cmd.Flags.Has(command.Blocking) || op.looksUp() {
+	if op.Internal() || !cmd.ArityOK(len(op.Args)) || cmd.RunsScript() || Wraps(cmd) || cmd.Flags&(command.Blocking|command.NoMulti) != 0 || op.looksUp() {
 		return false
 	}
 	var buf [16]int

@@ -65,7 +65,7 @@ func (o *Op) eachCommand(visit func(*Op)) {
 	if o.Cmd == nil {
 		return
 	}
-	carried, is := o.carried()
+	carried, is := o.Wrapped()
 	if !is {
 		visit(o)
 	}

@@ -224,6 +224,8 @@ func (m *Machine) restoreState(own map[string]string, cluster bool) (err error) 
 		}
 		delete(own, auxScriptTime)
 	}
+	leaseClock := own[auxLeaseClock]
+	delete(own, auxLeaseClock)
 	// A field too many is a part of the state that would be lost.
 	if len(own) != len(auxOwn) {
 		return fmt.Errorf("%w: %d fields of state, %d are known", ErrSnapshot, len(own), len(auxOwn))
@@ -257,7 +259,7 @@ func (m *Machine) restoreState(own map[string]string, cluster bool) (err error) 
 	if !m.parseLimits(own[auxLimits]) {
 		return bad(auxLimits)
 	}
-	return nil
+	return m.Leases.restore(leaseClock)
 }
 
 func (m *Machine) parseOwned(text string) bool {

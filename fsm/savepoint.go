@@ -30,6 +30,8 @@ type savepoint struct {
 	pieces struct{ effects, bytes int }
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // Which keys from other shards had already changed.
+
+	recreated int // The length of borrowing.recreated.
 }
 
 // modified holds back the WATCH and tracking invalidations for a changed key.
@@ -101,7 +103,7 @@ func (m *Machine) beginSavepoint() *savepoint {
 	}
 	s.pieces.effects, s.pieces.bytes = len(m.region.effects.all), len(m.region.effects.text)
 	if b := m.KeyLoans.step; b != nil {
-		s.lent = make([]bool, len(b.order))
+		s.lent, s.recreated = make([]bool, len(b.order)), len(b.recreated)
 		for i, k := range b.order {
 			s.lent[i] = k.changed
 		}
@@ -112,7 +114,7 @@ func (m *Machine) beginSavepoint() *savepoint {
 
 // save saves the keys that a command is about to change.
 func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
-	if cmd.RunsScript() || cmd.Name == "ONCE" || !cmd.ArityOK(len(args)) {
+	if cmd.RunsScript() || Wraps(cmd) || !cmd.ArityOK(len(args)) {
 		return // Nested commands save their own keys.
 	}
 	op := Op{Cmd: cmd, Args: args, DB: db}
@@ -141,6 +143,7 @@ func (m *Machine) rollBack() {
 		for i, k := range b.order {
 			k.changed = s.lent[i]
 		}
+		b.recreated = b.recreated[:s.recreated]
 	}
 }
 

@@ -41,7 +41,7 @@ func (o *Op) runsScript() bool {
 			return true
 		}
 	}
-	return o.Cmd != nil && (o.Cmd.RunsScript() || o.Cmd.Name == "ONCE" && carriesScript(o.Args))
+	return o.Cmd != nil && (o.Cmd.RunsScript() || Wraps(o.Cmd) && o.wrapsScript())
 }
 
 func renamedSteps(names command.Names) []Op {

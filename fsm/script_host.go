@@ -212,6 +212,11 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if refused := h.checkUser(args); refused != "" {
 		return nil, refused
 	}
+	if a := h.read.m.Leases.attaching; a != nil {
+		if refused := a.check(&Op{Cmd: cmd, Args: args, DB: h.db}); refused != "" {
+			return nil, refused
+		}
+	}
 	if refused := h.checkAllKeys(args); refused != "" {
 		return nil, refused
 	}

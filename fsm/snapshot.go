@@ -64,6 +64,8 @@ type Snapshot struct {
 	timed  bool                 // hashes have fields that expire
 	first  string               // the key whose field expires first
 	lent   map[watchedKey]int64 // expiries of lent keys, which the keyspace doesn't have; nil: there are none
+
+	omitted map[watchedKey]bool // see lease_export.go
 }
 
 // BeginSnapshot opens a snapshot of the state as it is now. It needs the
@@ -332,6 +334,14 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 	}
 	for i := range count {
 		k, u := at(i), rdb.Unknown
+		if s.omitted != nil && s.omitted[watchedKey{n, k.Key()}] {
+			if f := k.Frozen(); f != nil {
+				freezing.Lock()
+				f.Thaw()
+				freezing.Unlock()
+			}
+			continue
+		}
 		if s.usage != nil {
 			u = s.usage(k)
 		}
@@ -398,6 +408,8 @@ const (
 	auxSwapped = "quorate-swapped"
 	// The latest time given to a script, in Unix microseconds: see script_time.go.
 	auxScriptTime = "quorate-script-time"
+	// Only if there have been leases: see lease_clock.go.
+	auxLeaseClock = "quorate-lease-clock"
 
 	snapshotFormat = "1"
 	ownsAll        = "all"
@@ -466,6 +478,9 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	}
 	if m.swapped > 0 {
 		e.Aux(auxSwapped, strconv.FormatUint(m.swapped, 10))
+	}
+	if m.Leases.clock != (leaseClock{}) {
+		e.Aux(auxLeaseClock, m.Leases.clock.format())
 	}
 	if m.Scripting.lastMicros > 0 {
 		e.Aux(auxScriptTime, strconv.FormatInt(m.Scripting.lastMicros, 10))

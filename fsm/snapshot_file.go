@@ -79,8 +79,11 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 	}
 	s.lent = m.KeyLoans.expiries()
 	for k := range s.lent {
-		s.sizes[k.db].expires++
+		if k.db != keyspace.Aside {
+			s.sizes[k.db].expires++
+		}
 	}
+	m.Leases.omitFrom(s)
 	if m.owned != nil {
 		all, owned := SlotSet{}, *m.owned
 		all.Add(0, hashslot.Count-1)
@@ -106,12 +109,14 @@ func (s *Snapshot) leaveOut(slot uint16) {
 	for n := range s.dbs {
 		count, at := s.entries(n, slot)
 		size := &s.sizes[n]
-		size.keys -= count
 		for i := range count {
-			if at(i).ExpireAt() != 0 {
+			if e := at(i); s.omitted[watchedKey{n, e.Key()}] {
+				count--
+			} else if e.ExpireAt() != 0 {
 				size.expires--
 			}
 		}
+		size.keys -= count
 		if p := s.file.Progress; p != nil {
 			p.Total.Add(-int64(count))
 		}

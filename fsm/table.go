@@ -32,7 +32,7 @@ func init() {
 		Register(family)
 	}
 	Register(call.Family{Commands: slices.Concat(
-		dumpCommands, serverCommands, onceCommands, scriptCommands, functionCommands)})
+		dumpCommands, serverCommands, onceCommands, leaseCommands, fenceCommands, scriptCommands, functionCommands)})
 	for _, c := range slices.Concat(internalCommands, lendingCommands, regionCommands) {
 		table.add(c.Name, c)
 	}

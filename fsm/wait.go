@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -21,9 +22,10 @@ import (
 // other, and sessions give up whenever they like. The lock is a leaf, and
 // nothing in the replicated state depends on what it guards.
 type Waiters struct {
-	n     atomic.Int32 // registered waiters: the only cost where nobody waits
-	timed atomic.Int32 // those with Wait.Due
-	due   atomic.Bool  // something may have come for a waiter and is not delivered yet
+	n      atomic.Int32 // registered waiters: the only cost where nobody waits
+	timed  atomic.Int32 // those with Wait.Due
+	absent atomic.Int32 // those with Wait.Absent
+	due    atomic.Bool  // something may have come for a waiter and is not delivered yet
 
 	arrivals atomic.Uint64 // see Arrivals
 
@@ -217,6 +219,9 @@ func (s *Waiters) Left() bool {
 // Len returns the number of waiters.
 func (s *Waiters) Len() int { return int(s.n.Load()) }
 
+// AwaitDeletion reports whether some waiter can be served by the deletion of a key.
+func (s *Waiters) AwaitDeletion() bool { return s.absent.Load() > 0 }
+
 // Arrivals returns how many waiters have ever been registered.
 func (s *Waiters) Arrivals() uint64 { return s.arrivals.Load() }
 
@@ -293,6 +298,9 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	if w.wait.Due != nil {
 		s.timed.Add(1)
 	}
+	if w.wait.Absent {
+		s.absent.Add(1)
+	}
 }
 
 // enqueue puts a waiter among those for a key.
@@ -314,6 +322,9 @@ const together = 3
 
 // enter puts the waiter behind all that came before it.
 func (w *Waiter) enter(queue *list.List) *list.Element {
+	if w.wait.Absent && !planted.On(planted.LeaseQueueJumped) {
+		return queue.PushBack(w) // A lease can change hands several times within the margin below.
+	}
 	for e := queue.Back(); e != nil; e = e.Prev() {
 		if before := e.Value.(*Waiter); before.at < w.at-together || before.Client <= w.Client {
 			return queue.InsertAfter(w, e)
@@ -335,6 +346,9 @@ func (s *Waiters) finish(w *Waiter, e End, err error) {
 	s.n.Add(-1)
 	if w.wait.Due != nil {
 		s.timed.Add(-1)
+	}
+	if w.wait.Absent {
+		s.absent.Add(-1)
 	}
 	if w.Wake != nil {
 		w.Wake()

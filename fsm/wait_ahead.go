@@ -16,6 +16,9 @@ import "container/list"
 // entry it is asked about every write to a key with waiters whose command has Adds, in their order. Safe beside reads.
 func (wt *WaitingClients) ClaimAhead(op *Op, now int64, limit int) (units []*Unit, ok bool) {
 	added := op.Cmd.Adds(op.Args)
+	if added.Frees != nil && limit > 0 {
+		return wt.waiters.claimSuccessor(watchedKey{op.DB, string(added.Frees[0])})
+	}
 	if added.Count == 0 {
 		return nil, false
 	}
@@ -55,4 +58,21 @@ func (wt *WaitingClients) ClaimAhead(op *Op, now int64, limit int) (units []*Uni
 	}
 	s.update()
 	return units, true
+}
+
+// claimSuccessor is ClaimAhead for the release of a lease. If the release fails, the waiter finds the
+// key, and keeps its place.
+func (s *Waiters) claimSuccessor(k watchedKey) (units []*Unit, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queue := s.keys[k]
+	if queue == nil {
+		return nil, false
+	}
+	w := queue.Front().Value.(*Waiter)
+	if !w.wait.Absent || w.state != stateWaiting {
+		return nil, false
+	}
+	defer s.update()
+	return []*Unit{s.serve(w, k)}, true
 }

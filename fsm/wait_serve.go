@@ -37,7 +37,8 @@ func (wt *WaitingClients) settle(c *frame, cmd *Command) {
 }
 
 // Park registers the batch's waiter and returns true if the only operation is a blocking command
-// none of whose keys exist. This avoids a log entry that would change nothing. The caller must
+// none of whose keys exist, or that waits for an existing key to disappear. This
+// avoids a log entry that would change nothing. The caller must
 // confirm, before or afterwards, that the state is recent enough. Park may run concurrently with
 // reads.
 func (wt *WaitingClients) Park(u *Unit, now int64) bool {
@@ -55,7 +56,7 @@ func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 		return false
 	}
 	for _, key := range w.Keys {
-		if c.Peek(key) != nil || c.aged {
+		if (c.Peek(key) == nil) == w.Absent || c.aged {
 			return false
 		}
 	}
@@ -132,6 +133,9 @@ func concerns(queue *list.List, key string, e *keyspace.Entry, now int64) bool {
 
 // canServe reports whether the key's entry e, which may be nil, can serve the command now.
 func canServe(w *Wait, key string, e *keyspace.Entry, now int64) bool {
+	if w.Absent {
+		return e == nil
+	}
 	return e != nil && e.Kind() == w.Kind && (w.Has == nil || w.Has(key, e) || w.Due != nil && w.Due(e, now) <= now)
 }
 
@@ -181,6 +185,7 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 		return units
 	}
 	left, one := supply(e), true
+	creating := false // An earlier waiter is about to create the key.
 	var next *list.Element
 	for el := queue.Front(); el != nil && (left > 0 || e == nil); el = next {
 		next = el.Next()
@@ -191,7 +196,8 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 				return units // Later waiters wait for the remote command's outcome.
 			}
 		case w.state != stateWaiting:
-			w.missed = append(w.missed, k)
+			w.missed, creating = append(w.missed, k), creating || w.wait.Absent
+		case w.wait.Absent && creating:
 		case endsWait(&w.wait, e):
 			// The first error in argument order counts, even if it is for another key.
 			for _, k := range w.keys {
@@ -208,7 +214,7 @@ func (wt *WaitingClients) claimKey(units []*Unit, k watchedKey, e *keyspace.Entr
 		case wt.needsLent(w, k):
 			s.held = append(s.held, k)
 		default:
-			one = one && w.wait.One
+			one, creating = one && w.wait.One, creating || w.wait.Absent
 			left--
 			units = append(units, s.serve(w, k))
 		}

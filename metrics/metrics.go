@@ -49,6 +49,7 @@ type ServerFigures struct {
 
 	// Named as the fields of INFO.
 	BlockedClients, MaxClients, ConnectedReplicas float64
+	Leases                                        LeaseFigures
 	UsedMemory, MaxMemory, EvictedKeys            float64
 	ErrorReplies, RDBChanges                      float64
 	RDBLastSave                                   time.Time
@@ -151,4 +152,10 @@ func (m *Metrics) Snapshot(took time.Duration, _ int64, err error) {
 		return
 	}
 	m.snapshot.Observe(took.Seconds())
+}
+
+// LeaseFigures describes the leases in the shards that have a replica on a node.
+type LeaseFigures struct {
+	Held, AttachedKeys                int64
+	Granted, Expired, FenceRejections int64
 }

@@ -86,6 +86,13 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			u.Reply.Error(errSwap)
 			u.Ran = min(1, len(u.Ops)-1)
 			return nil
+		case ss.lacksLeases(s, u):
+			if n := slices.IndexFunc(u.Ops, acquiresLease); n > 0 {
+				return first(u, n, ss.Do)
+			}
+			u.Reply.Error(errLeaseLevel)
+			u.Ran = min(1, len(u.Ops)-1)
+			return nil
 		case ss.opensPrimary(s, u):
 			if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
 				return first(u, n, ss.Do)

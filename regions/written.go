@@ -30,7 +30,7 @@ func (w *writtenKeys) observe(ops []fsm.Op) {
 	for i := range ops {
 		op := &ops[i]
 		w.observe(op.Tx)
-		if op.Cmd != nil && (op.Cmd.RunsScript() || op.Cmd.Name == "ONCE") {
+		if op.Cmd != nil && (op.Cmd.RunsScript() || fsm.Wraps(op.Cmd)) {
 			op.Nested = &fsm.Nested{
 				Shown:  true,
 				Before: func(cmd *fsm.Command, args [][]byte, db int) { w.add(&fsm.Op{Cmd: cmd, Args: args, DB: db}) },

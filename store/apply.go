@@ -50,6 +50,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.noteFollowing(g.machine)
 	g.noteRegion(g.machine)
 	g.expiry.note(g.machine)
+	g.leaseClock.note(g.machine)
 	sealed, _ := g.machine.Transfer.Sealed()
 	g.gate.seal(sealed)
 	if owned, _ := g.machine.Owned(); owned != nil && !g.gate.needed.Load() {
@@ -186,6 +187,7 @@ func (g *Group) install(m *fsm.Machine) {
 	g.noteFollowing(m)
 	g.noteRegion(m)
 	g.expiry.note(m)
+	g.leaseClock.note(m)
 	g.Eviction.account(m)
 	g.Participant.applied(m)
 }

@@ -161,8 +161,11 @@ func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 		// data that existed before.
 		return op.Returns()
 	}
-	if op.Args[0][0] == '#' {
+	if op.Args[0][0] == '#' || op.Cmd.KeepsKeys {
 		return false
+	}
+	if inner, ok := op.Wrapped(); ok {
+		return bl.brings(b, &fsm.Op{Tx: inner})
 	}
 	switch op.Cmd.Name {
 	case "MOVE", "COPY": // they may write to another database
@@ -171,7 +174,7 @@ func (bl *Blocked) brings(b *proposal, op *fsm.Op) bool {
 	if op.Cmd.Categories()&command.Scripting != 0 {
 		return !b.guard.active
 	}
-	if takesOnly(op.Cmd) {
+	if takesOnly(op.Cmd) && (!bl.waiters.AwaitDeletion() || planted.On(planted.NewcomerGetsLease)) {
 		return false
 	}
 	var buf [16]int

@@ -78,6 +78,7 @@ func newDraft(b *proposal, dst []byte, s *preface, reqs []*request) draft {
 	d := draft{proposal: b, text: fsm.AppendHeader(dst, s.head), applied: s.head.Applied, holds: s.head.Rules.Has(rules.NamesHolds),
 		ordered: s.head.Rules.Has(rules.OrderedUnits)}
 	b.head = append([]byte(nil), d.text...)
+	d.addOwn(s.clock)
 	d.addOwn(s.databases)
 	return d
 }
@@ -145,6 +146,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 // group itself puts in front of clients' commands.
 type preface struct {
 	head      fsm.Header
+	clock     []fsm.Op // see lease_clock.go
 	databases []fsm.Op // database settings that replicas need
 	limits    []fsm.Op // evictions, and restrictions for the commands
 	alone     bool     // nothing may follow the limits
@@ -174,7 +176,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 			[]fsm.Op{fsm.ScriptTime(microsWithin(now))})
 		s.limits = fsm.Known(s.limits, level)
 	}
+	leases := g.leaseClock.view(g.machine)
 	g.mu.RUnlock()
+	s.clock = fsm.Known(g.leaseClock.read(leases, reqs), level)
 	if refusal := g.WriteRefusal(); refusal != fsm.NoRefusal && refusal != fsm.Follows {
 		s.limits = append(s.limits, refusal.Step())
 	}

@@ -227,6 +227,9 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 // mayGrow reports whether a client's operation may need memory: a script may do anything.
 func mayGrow(o fsm.Op) bool {
 	if o.Cmd != nil {
+		if inner, ok := o.Wrapped(); ok {
+			return slices.ContainsFunc(inner, mayGrow)
+		}
 		return o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0
 	}
 	return slices.ContainsFunc(o.Tx, mayGrow)

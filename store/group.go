@@ -164,6 +164,7 @@ type Group struct {
 	Comparison Comparison
 	Participant
 	expiry       expiry
+	leaseClock   leaseClock
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
 	flight       flight
@@ -232,6 +233,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(func() { g.Participant.loop(g.stopped) })
 	g.wg.Go(func() { g.Eviction.evictLoop(g.stopped) })
 	g.wg.Go(func() { g.expiry.run(g.stopped) })
+	g.wg.Go(func() { g.leaseClock.run(g.stopped) })
 	g.wg.Go(g.Snapshots.snapshotLoop)
 	if o.MinReplicas != nil {
 		g.wg.Add(1)
@@ -345,6 +347,9 @@ func (g *Group) ResetStats() {
 		m.Stats.LoggedMisses.Store(0)
 		m.Stats.Expired.Store(0)
 		m.Stats.ExpiredFields.Store(0)
+		m.Stats.LeasesGranted.Store(0)
+		m.Stats.LeasesExpired.Store(0)
+		m.Stats.FenceRejections.Store(0)
 		m.Stats.Evicted.Store(0)
 		m.Stats.LazyFreed.Store(0)
 	})

@@ -40,6 +40,9 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		sweep: wakeChannel(), due: wakeChannel(),
 	}
 	g.expiry.on.Store(true)
+	g.leaseClock = leaseClock{
+		state: g.expiry.state, primary: g, origin: g.origin | 1, renewable: g.acceptsRenewals, wake: make(chan struct{}, 1),
+	}
 	seed := newOrigin()
 	g.Eviction = Eviction{
 		state: state, primary: g, limits: o.Machine.Memory, used: &g.sizeEstimate.used,

@@ -33,7 +33,7 @@ func (g *Group) watchesFirst(reqs []*request) (ordered []*request, decidable int
 			changes.AddDeclared(q.unit)
 		case w.Dirty() && len(q.unit.Ops) == 1: // It will be aborted.
 			first = append(first, q)
-		case changes.MayBreak(w) && !planted.On(planted.WatchesConflict):
+		case changes.MayBreak(g.machine, w) && !planted.On(planted.WatchesConflict):
 			later = append(later, q)
 		default:
 			first = append(first, q)

@@ -75,6 +75,9 @@ func (s *Session) logDenied(r security.Reason, context, object, user string, cli
 
 // denied checks whether a user may run a command in a database, and logs a denial.
 func (s *Session) denied(u *security.User, node *Node, args [][]byte, db int, context string) security.Reason {
+	if isFence(node) {
+		args = leaseOnly(args)
+	}
 	d := u.Rules().Check(node.Spec, args, db)
 	if d.Reason != security.Allowed {
 		s.logDenied(d.Reason, context, d.Object(node.Spec, args), u.Name, s.currentInfo())
@@ -123,7 +126,7 @@ func (s *Session) checkRulesLevel(node *Node) string {
 // returns nil for other commands and for unrestricted users.
 func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	spec := node.Spec
-	if spec.Group != "scripting" && spec.Name != "SORT" && spec.Name != "SORT_RO" && spec.Name != "ONCE" {
+	if spec.Group != "scripting" && spec.Name != "SORT" && spec.Name != "SORT_RO" && spec.Name != "ONCE" && spec.Name != "FENCE" {
 		return nil
 	}
 	may := u.Rules()

@@ -66,7 +66,11 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	if d := s.srv.opts.Delivery; d != nil && end == fsm.Served {
 		d.Await()
 	}
-	s.answerWait(w, g, end, reply, err)
+	if end == fsm.TimedOut && op.AcquiresLease() {
+		s.Null() // The same reply as without WAIT.
+	} else {
+		s.answerWait(w, g, end, reply, err)
+	}
 	s.pushes.precede(&s.out) // the commands that arrived during the wait
 	spec := s.srv.specs.of(&op)
 	s.report.observe(spec, 1, took, s.errors != before)

@@ -43,13 +43,19 @@ func (s *Session) resolve(args [][]byte) {
 			s.killed.Store(true) // Redis doesn't even send the replies before it
 			return
 		}
-		s.reject(node, problem)
+		if s.reject(node, problem); node != nil && isFence(node) {
+			s.spoilIfMulti(args)
+		}
 		return
 	}
 	spec := node.Spec
 	s.before, s.last = s.last, spec
 	if node.Item.Data != nil && spec.Name == "ONCE" {
 		s.once(node, args)
+		return
+	}
+	if isFence(node) {
+		s.fence(node, args, nil, nil)
 		return
 	}
 	if node == s.admitted.node {

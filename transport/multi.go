@@ -19,6 +19,9 @@ type transaction struct {
 	slot    int      // of the first command with a key, in cluster mode; -1: none yet
 	slots   []uint16 // all slots, if there are several
 	once    []byte   // the ID given to ONCE, or nil
+	fence   [][]byte // the arguments of FENCE before MULTI, or nil
+
+	wrapper, fenceNode *Node // the table entries of the outermost of those two commands, and of FENCE
 }
 
 type queuedCommand struct {
@@ -254,8 +257,8 @@ func execTx(s *Session, args [][]byte) {
 	}
 	tx := s.tx
 	s.dropTx()
-	if tx.once != nil {
-		s.executeOnce(&tx)
+	if tx.wrapper != nil {
+		s.executeWrapped(&tx)
 		return
 	}
 	s.executeTx(tx)

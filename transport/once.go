@@ -1,8 +1,6 @@
 package transport
 
 import (
-	"strconv"
-
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 )
@@ -17,6 +15,7 @@ const (
 	errOnceWatch   = "ERR ONCE with WATCH is not allowed: a retry on another connection would not watch the keys"
 	errOnceOwn     = "ERR ONCE accepts only write commands and MULTI"
 	errOnceKey     = "ERR ONCE needs a command with a key, because the reply is stored in that key's shard"
+	errOnceLease   = "ERR ONCE does not accept LEASE commands: after an unknown outcome, send the command again"
 	errOnceID      = "ERR the ID for ONCE must be 1 to 256 bytes long"
 	errOnceReading = "ERR ONCE does not accept a command whose reply depends on the node that executes it: "
 )
@@ -31,7 +30,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 		s.reject(inner, problem)
 		return
 	}
-	begins := inner.Item.Conn != nil && inner.Spec.Name == "MULTI" && inner.Spec.Parent() == nil
+	begins := isMulti(inner)
 	switch {
 	case s.tx.open:
 		problem = errOnceNested
@@ -40,6 +39,11 @@ func (s *Session) once(node *Node, args [][]byte) {
 	case s.watch.group != nil:
 		problem = errOnceWatch
 	case begins:
+	case isFence(inner):
+		s.fence(inner, words, node, args[1])
+		return
+	case inner.Item.Data != nil && inner.Spec.Flags.Has(command.NoMulti):
+		problem = errOnceLease
 	case inner.Item.Data == nil, inner.Spec.Access() < command.AccessMayWrite, inner == node:
 		problem = errOnceOwn
 	case !hasKey(inner, words):
@@ -47,6 +51,9 @@ func (s *Session) once(node *Node, args [][]byte) {
 	}
 	if problem != "" {
 		s.reject(inner, problem)
+		if isFence(inner) {
+			s.spoilIfMulti(words)
+		}
 		return
 	}
 	s.last = inner.Spec
@@ -57,7 +64,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 	case begins:
 		id := append([]byte(nil), args[1]...)
 		if s.runConn(inner, words); s.tx.open {
-			s.tx.once = id
+			s.tx.once, s.tx.wrapper = id, node
 		}
 	default:
 		s.runData(node, s.carried(args[1], words), at)
@@ -98,48 +105,9 @@ type onceHead struct {
 	user        string
 }
 
-// carriedTx is like carried for a transaction. It returns an error reply if ONCE cannot run it.
-func (s *Session) carriedTx(tx *transaction) (args [][]byte, problem string) {
-	words, keys := [][]byte{[]byte("EXEC")}, false
-	for i := range tx.queue {
-		q := &tx.queue[i]
-		switch parent := q.node.Spec.Parent(); {
-		case q.node.Item.Data == nil:
-			return nil, errOnceOwn
-		case q.node.Spec.Name == "DUMP", parent != nil && parent.Name == "OBJECT":
-			return nil, errOnceReading + q.node.Spec.FullName()
-		}
-		keys = keys || hasKey(q.node, q.args)
-		words = append(append(words, strconv.AppendInt(nil, int64(len(q.args)), 10)), q.args...)
-	}
-	if !keys {
-		return nil, errOnceKey
-	}
-	return s.carried(tx.once, words), ""
-}
-
-// executeOnce runs a transaction that has an ID.
-func (s *Session) executeOnce(tx *transaction) {
-	args, problem := s.carriedTx(tx)
-	at := slotLocation{slot: tx.slot, slots: tx.slots}
-	if problem == "" {
-		at.group, at.stale, problem = s.txGroup(tx)
-	}
-	if problem != "" {
-		s.Error(problem)
-		return
-	}
-	for i := range tx.queue {
-		if reply := s.deniedReply(s.User(), &tx.queue[i], s.db); reply != nil {
-			s.Raw(reply)
-			return
-		}
-	}
-	if s.monitored() {
-		s.showTx(tx, s.db)
-	}
-	// The reply comes from the batch, not from the side buffer.
-	s.endSide()
-	s.addCommand(s.srv.opts.Table.Find([]byte("ONCE")), args, &at)
-	s.beginSide()
+// dependsOnNode reports whether replicas may reply differently to a command, so that ONCE cannot
+// store its reply.
+func dependsOnNode(n *Node) bool {
+	parent := n.Spec.Parent()
+	return n.Spec.Name == "DUMP" || parent != nil && parent.Name == "OBJECT"
 }

@@ -90,6 +90,10 @@ type Command struct {
 
 	// Script says how the arguments name a script that may write.
 	Script ScriptKind
+	// KeepsKeys means that a write changes only hidden metadata, so it uses its keys like a read.
+	KeepsKeys bool
+	// Metadata returns the name of a key in keyspace.Aside that the command reads.
+	Metadata func(db int, args [][]byte) []byte
 	// Local runs a write on a replica, where it changes only what that node keeps for itself.
 	Local func(*ReadCall)
 	// Aside runs a command without the shard's lock, which a running script may hold.

@@ -8,6 +8,9 @@ type Wait struct {
 	Keys    [][]byte      // at any of these keys.
 	Timeout int64         // In milliseconds. Zero means no timeout.
 
+	// Absent means that the command instead waits until its only key is missing, and then creates it.
+	Absent bool
+
 	// Args is the command to run when a key is ready. Nil means the original arguments.
 	Args [][]byte
 	// Only returns a copy of args that names only the given key. If it is nil, args is used as is.
@@ -28,6 +31,9 @@ type Wait struct {
 type Added struct {
 	Kind  keyspace.Kind
 	Count int // The number of elements. Zero means unknown.
+
+	// Frees instead holds the one key that the write will probably delete.
+	Frees [][]byte
 }
 
 // MayBlock reports whether the command may block. It may not inside a transaction or a script, or on

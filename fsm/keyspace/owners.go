@@ -24,6 +24,13 @@ func ownerOf(key []byte) uint64 {
 // UsedBy returns how many of Used's bytes are an owner's, but for what expiries take.
 func (db *DB) UsedBy(owner uint64) int64 { return db.owners[owner] }
 
+// ObserveOwner makes the keyspace call changed whenever one of an owner's keys in Aside is added,
+// modified or deleted, until Aside is flushed. changed must not keep name or use the keyspace. It
+// replaces any earlier observer.
+func (ks *Keyspace) ObserveOwner(owner uint64, changed func(name []byte)) {
+	ks.aside.observed, ks.aside.observe = owner, changed
+}
+
 // charge counts a change of the memory that an entry takes.
 func (db *DB) charge(e *Entry, bytes int) {
 	db.used += int64(bytes)
@@ -31,6 +38,9 @@ func (db *DB) charge(e *Entry, bytes int) {
 		return
 	}
 	owner := ownerOf(keyBytes(e.Key()))
+	if db.observe != nil && owner == db.observed {
+		db.observe(keyBytes(e.Key()))
+	}
 	if db.owners[owner] += int64(bytes); db.owners[owner] == 0 {
 		delete(db.owners, owner)
 	}

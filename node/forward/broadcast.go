@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -285,6 +286,15 @@ func runningness(reply []byte) int {
 
 func hasPrefix(b []byte, s string) bool { return len(b) >= len(s) && string(b[:len(s)]) == s }
 
+// hasLeases reports whether any shard has a lease.
+func (e *allGroups) hasLeases() (bool, error) {
+	if !e.s.fw.n.Map().Level.Has(rules.Leases) {
+		return false, nil
+	}
+	counts, err := e.each(e.groups(), fsm.LeaseCount())
+	return slices.ContainsFunc(counts, func(n []byte) bool { return string(n) != ":0\r\n" }), err
+}
+
 // swap implements SWAPDB. What it does at all groups has a record in the slot map, as it can't be repeated.
 func (e *allGroups) swap(op *fsm.Op) ([]byte, error) {
 	w := newReply(e.u.Reply.Proto)
@@ -294,6 +304,9 @@ func (e *allGroups) swap(op *fsm.Op) ([]byte, error) {
 		w.Error(problem)
 		return w.Buf, nil
 	case a != b:
+		if found, err := e.hasLeases(); err != nil || found {
+			return errorReply(fsm.ErrSwapLeases), err
+		}
 		if err := e.s.fw.opt.Swap(a, b); err != nil {
 			return nil, err
 		}

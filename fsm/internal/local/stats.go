@@ -15,6 +15,9 @@ type Stats struct {
 	// ASYNC or FLUSHDB ASYNC. Here, the garbage collector treats them like values deleted by DEL.
 	LazyFreed atomic.Int64
 
+	// FenceRejections counts the FENCE commands whose token was not valid.
+	LeasesGranted, LeasesExpired, FenceRejections atomic.Int64
+
 	// Libraries and Functions count the loaded libraries and functions, so that FUNCTION STATS can
 	// report them while a script holds the lock.
 	Libraries, Functions atomic.Int64

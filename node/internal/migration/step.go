@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
 
@@ -261,6 +262,15 @@ func (s *migrationStep) name() error {
 	return nil
 }
 
+// needsMove reports whether a slot has data that must not be left behind when it goes to the shard
+// to. The last token of its leases moves with it, but does not keep it from being unassigned.
+func needsMove(m *fsm.Machine, slot uint16, to uint32) bool {
+	if to == 0 {
+		return m.Transfer.Occupied(slot)
+	}
+	return m.Keyspace().HeldInSlot(slot) > 0
+}
+
 // noMove replaces the migration ID in tickets for empty slots.
 const noMove = "-"
 
@@ -422,7 +432,11 @@ func (s *migrationStep) handOver(ctx context.Context) error {
 	left, sealed, same := 0, uint64(0), false
 	s.g.View(func(m *fsm.Machine) {
 		same = mvs.n.ClusterMode() || slices.Equal(s.codes, m.Transfer.Libraries())
-		left = m.Transfer.KeysIn(&s.set)
+		for slot := range uint16(hashslot.Count) {
+			if s.set.Has(slot) && needsMove(m, slot, s.to) {
+				left += m.Keyspace().HeldInSlot(slot)
+			}
+		}
 		_, sealed = m.Transfer.Sealed()
 	})
 	if !same && s.to != 0 {

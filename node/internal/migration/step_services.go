@@ -185,7 +185,7 @@ func (mvs *Moves) serveGive(ctx context.Context, _ string, req []byte) ([]byte, 
 	if r.To != 0 || r.Empty {
 		g.View(func(mm *fsm.Machine) {
 			for slot := range uint16(len(m.Slots)) {
-				if set.Has(slot) && mm.Keyspace().HeldInSlot(slot) > 0 {
+				if set.Has(slot) && needsMove(mm, slot, r.To) {
 					keyed.Add(slot, slot)
 				}
 			}

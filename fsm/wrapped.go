@@ -1,0 +1,135 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/resp"
+)
+
+// ONCE and FENCE wrap other commands. Their own arguments are followed by one of these forms:
+//
+//	command [arg ...]
+//	EXEC n command [arg ...] n command [arg ...] ...    a transaction; n counts a command's words
+//
+// The command of ONCE may be FENCE.
+
+// Wraps reports whether a command is ONCE or FENCE.
+func Wraps(c *Command) bool { return c.Name == "ONCE" || c.Name == "FENCE" }
+
+// splitWrapped returns the commands in words, and whether they form a transaction.
+func splitWrapped(words [][]byte) (commands [][][]byte, exec, ok bool) {
+	if !call.IsWord(words[0], "EXEC") {
+		return [][][]byte{words}, false, true
+	}
+	commands = [][][]byte{}
+	for rest := words[1:]; len(rest) > 0; {
+		n, ok := keyspace.ParseInt(rest[0])
+		if !ok || n < 1 || n >= int64(len(rest)) {
+			return nil, true, false
+		}
+		commands, rest = append(commands, rest[1:1+n]), rest[1+n:]
+	}
+	return commands, true, true
+}
+
+// wrappedOps turns the result of splitWrapped into operations. It returns nil if one is malformed.
+func wrappedOps(commands [][][]byte, db int) []Op {
+	if commands == nil {
+		return nil
+	}
+	ops := make([]Op, len(commands))
+	for i, args := range commands {
+		cmd := lookupCommand(args)
+		if cmd == nil || !cmd.ArityOK(len(args)) {
+			return nil
+		}
+		ops[i] = Op{Cmd: cmd, Args: args, DB: db, Slot: -1}
+	}
+	return ops
+}
+
+// appendWrappedKeys appends the key positions of the commands that start at args[at]. It returns
+// false if a command is malformed or not allowed.
+func appendWrappedKeys(keys []int, args [][]byte, at int, allowed func(*Command) bool) ([]int, bool) {
+	commands, exec, ok := splitWrapped(args[at:])
+	if exec {
+		at += 2
+	}
+	for _, words := range commands {
+		if cmd := lookupCommand(words); cmd == nil || len(cmd.Sub) > 0 || !allowed(cmd) || !cmd.ArityOK(len(words)) {
+			ok = false
+		} else {
+			found, valid := cmd.AppendKeys(nil, words)
+			for _, k := range found {
+				keys = append(keys, at+k)
+			}
+			ok = ok && valid
+		}
+		at += 1 + len(words)
+	}
+	return keys, ok
+}
+
+// Wrapped returns the innermost commands of ONCE or FENCE, or false for any other operation. A LEASE
+// INFO stands for the check of FENCE, because it uses the same keys.
+func (o *Op) Wrapped() (ops []Op, ok bool) {
+	switch o.Cmd.Name {
+	case "ONCE":
+		once, ok := parseOnce(o.Args)
+		if ops = wrappedOps(once.commands, o.DB); len(ops) == 1 && ops[0].Cmd.Name == "FENCE" {
+			return ops[0].Wrapped()
+		}
+		return ops, ok && ops != nil
+	case "FENCE":
+		commands, _, ok := splitWrapped(o.Args[FenceLength(o.Args):])
+		check := [][]byte{[]byte("LEASE"), []byte("INFO"), o.Args[1]}
+		ops = wrappedOps(slices.Insert(commands, 0, check), o.DB)
+		if ok && ops != nil && !slices.ContainsFunc(ops, func(op Op) bool { return Wraps(op.Cmd) }) {
+			return ops, true
+		}
+	}
+	return nil, false
+}
+
+// wrappedNeeds is the Needs function of ONCE and FENCE.
+func wrappedNeeds(c *ReadCall, cmd *Command) (n int64) {
+	ops, _ := (&Op{Cmd: cmd, Args: c.Args}).Wrapped()
+	for i := range ops {
+		if op := &ops[i]; op.Cmd.Needs != nil {
+			n += frameOf(c).m.needs(op.Cmd, op.Args, c.DB, c.Now())
+		}
+	}
+	return n
+}
+
+// wrapsScript reports whether the operation wraps a script that may write.
+func (o *Op) wrapsScript() bool {
+	ops, _ := o.Wrapped()
+	return slices.ContainsFunc(ops, func(op Op) bool { return op.Cmd.RunsScript() })
+}
+
+// runCarried runs a wrapped command. As in a transaction, it never blocks.
+func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
+	cmd := lookupCommand(args)
+	if cmd = cmd.For(args); cmd.Logged != nil {
+		cmd = cmd.Logged
+	}
+	inner := new(frame)
+	inner.bindWithin(c, c.DB, args, reply)
+	inner.nested = c.nested
+	if cmd.Name == "FENCE" || call.IsWord(c.Args[0], "FENCE") {
+		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
+	}
+	if cmd.Write == nil {
+		cmd.Read(&inner.ReadCall)
+	} else {
+		if c.m.savepoint != nil {
+			c.m.savepoint.save(c.m, cmd, args, c.DB)
+		}
+		c.m.runWrite(inner, cmd)
+	}
+	c.m.ks.Settle()
+	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
+}

@@ -1,0 +1,152 @@
+package store
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
+)
+
+// This file drives the clock of the leases that clients hold (fsm/lease_clock.go). It is unrelated to
+// the primary's read lease in lease.go.
+//
+// The primary's reading follows its monotonic clock, but only while holders can renew. It stands
+// still while writes are refused. It also stays within an allowance of the reading that was committed
+// when the previous entry was built, so an outage costs one allowance at most. A limit for each entry
+// would be simpler, but many overlapping entries can be built during one outage.
+
+const (
+	maxAllowance = 20 * time.Second
+
+	// An idle primary writes this many entries per allowance. Two intervals must fit into it, and the
+	// rest is margin for delays.
+	entriesPerAllowance = 4
+
+	// expiryBatching is the shortest interval between entries that exist only to reach a deadline.
+	expiryBatching = 10 * time.Millisecond
+)
+
+// leaseClock puts readings into a shard's entries, and writes entries while the shard is idle.
+type leaseClock struct {
+	state     *shardState
+	primary   proposer
+	origin    uint64
+	renewable func() bool
+
+	wake    chan struct{}
+	planned atomic.Int64 // The shortest TTL for which run has set its timer, or zero for no timer.
+
+	mu      sync.Mutex
+	built   time.Time     // When the last reading was taken.
+	reading time.Duration // That reading.
+	base    time.Duration // The reading that was committed then.
+}
+
+// leaseView is what the clock needs to know of the applied state.
+type leaseView struct {
+	shortest, nextExpiry, committed time.Duration
+
+	own bool // The committed reading is from this clock.
+}
+
+func (v leaseView) allowance() time.Duration { return min(v.shortest/fsm.OutageShare, maxAllowance) }
+
+// view reads the state. The caller holds the shard's lock.
+func (c *leaseClock) view(m *fsm.Machine) (v leaseView) {
+	v.shortest, v.nextExpiry = m.Leases.ShortestTTL(), m.Leases.NextExpiry()
+	v.committed, v.own = m.Leases.Reading(c.origin)
+	return v
+}
+
+// read returns the operations that start an entry of reqs. There are none without leases.
+func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
+	if v.shortest == 0 && !slices.ContainsFunc(reqs, (*request).endsWithAcquire) {
+		return nil
+	}
+	runs := v.own && c.renewable()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if next := c.reading + now.Sub(c.built); runs && planted.On(planted.OutageEndsLease) {
+		c.reading = next
+	} else if runs {
+		c.reading = max(c.reading, min(next, c.base+v.allowance()))
+	}
+	if c.built, c.base = now, c.reading; v.own {
+		c.base = v.committed
+	}
+	return []fsm.Op{fsm.LeaseClockReading(c.origin, c.reading)}
+}
+
+// endsWithAcquire lets the clock start with a shard's first lease. In the rare other cases, it starts
+// one entry later.
+func (q *request) endsWithAcquire() bool {
+	ops := q.unit.Ops
+	return len(ops) > 0 && ops[len(ops)-1].AcquiresLease()
+}
+
+// note wakes run if its timer is too long for a new lease. The caller holds the shard's lock.
+func (c *leaseClock) note(m *fsm.Machine) {
+	shortest, planned := m.Leases.ShortestTTL(), time.Duration(c.planned.Load())
+	if shortest > 0 && (planned == 0 || shortest < planned) {
+		select {
+		case c.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// run writes entries for the clock until stopped is closed. Without leases, it sets no timer.
+func (c *leaseClock) run(stopped <-chan struct{}) {
+	for {
+		var v leaseView
+		c.state.View(func(m *fsm.Machine) {
+			v = c.view(m)
+			c.planned.Store(int64(v.shortest))
+		})
+		var timer <-chan time.Time
+		if v.shortest > 0 && !planted.On(planted.IdleLeaseClock) {
+			timer = time.After(c.advance(v))
+		}
+		select {
+		case <-stopped:
+			return
+		case <-c.wake:
+		case <-timer:
+		}
+	}
+}
+
+// advance writes an entry if one is due, and returns when to check again.
+func (c *leaseClock) advance(v leaseView) time.Duration {
+	interval := v.allowance() / entriesPerAllowance
+	if c.primary.Serving() == 0 || !c.renewable() {
+		return interval
+	}
+	c.mu.Lock()
+	wait := time.Until(c.built.Add(min(interval, max(v.nextExpiry, expiryBatching))))
+	c.mu.Unlock()
+	if wait > 0 && v.nextExpiry > 0 {
+		return wait
+	}
+	// The entry has no reading if a new primary does not know the feature level yet.
+	if !c.state.level().Has(rules.Leases) || c.primary.propose(&fsm.Unit{}) != nil {
+		return interval
+	}
+	return 0
+}
+
+// sampleRenewal stands for a client's renewal in checks for disk space.
+var sampleRenewal = &fsm.Unit{Ops: []fsm.Op{{
+	Cmd: fsm.CommandOf("LEASE RENEW"), Args: [][]byte{[]byte("LEASE"), []byte("RENEW"), nil, nil},
+}}}
+
+// acceptsRenewals reports whether the shard would run a renewal now.
+func (g *Group) acceptsRenewals() bool {
+	return !g.paused() && g.gate.closed.Load() == nil && g.WriteRefusal() == fsm.NoRefusal &&
+		!g.Snapshots.noSpaceFor(sampleRenewal)
+}
