@@ -129,7 +129,7 @@ func (l *Leases) review(r *lease.Record) {
 	case !r.IsLease():
 	case !l.decides(r.Key):
 		l.index.Stop(r)
-	case planted.On(planted.ForeignDeadlineKept):
+	case planted.On(planted.ForeignDeadlineKept) && r.Deadline != 0:
 		l.index.Run(r, r.Deadline)
 	case !r.Running():
 		l.restart(r)

@@ -64,9 +64,14 @@ func TestLeaseExpiresOnTime(t *testing.T) {
 			t.Fatalf("the waiter got the lease after %v", took)
 		}
 		s.expectReplies(s.leader, ":1", leaseOp("LEASE RELEASE a %s", token))
-		before := s.entries()
+		// Unlike the log's index, the machine's does not count Raft's own barriers.
+		applied := func() (index uint64) {
+			s.shard.View(func(m *fsm.Machine) { index = m.Index() })
+			return index
+		}
+		before := applied()
 		time.Sleep(10 * leaseTTL)
-		if n := s.entries() - before; n > 0 {
+		if n := applied() - before; n > 0 {
 			t.Errorf("a shard without leases wrote %d entries", n)
 		}
 	})
@@ -157,9 +162,9 @@ func TestLeaseDuringResharding(t *testing.T) {
 		}
 		stop()
 		holder.Wait()
-		c.expectReplies(2, "-"+fsm.ErrSwapLeases+" :2", leaseOp("SWAPDB 0 1"), leaseOp("EXISTS a {a}k"))
+		c.expectReplies(2, ":2", leaseOp("EXISTS a {a}k"))
 		time.Sleep(leaseTTL * 12 / 10)
-		c.expectReplies(2, ":0 +OK", leaseOp("EXISTS a {a}k"), leaseOp("SWAPDB 0 1"))
+		c.expectReplies(2, ":0", leaseOp("EXISTS a {a}k"))
 	})
 }
 

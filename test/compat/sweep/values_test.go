@@ -58,6 +58,8 @@ var validValues = map[string][]string{
 	"cursor":         {"0"},
 	"pattern":        {"*", "a*"},
 	"timeout":        {"1"},
+	"ttl-ms":         {"500", "60000"},
+	"timeout-ms":     {"1"},
 	"protover":       {"2", "3"},
 	"section":        {"all", "everything", "quorate"},
 	"parameter":      {"*", "save"},

@@ -54,6 +54,7 @@ export async function showValue(place, session, key, changed) {
 		const turn = (label, disabled, move) => act(label, () => { move(); return load() }, {...small, disabled})
 		return [h('p.quiet', [type?.label ?? info.type, type && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
 			info.ttl_ms > 0 ? `TTL ${count(info.ttl_ms / 1000)} s` : ttlText(info.ttl_ms)].filter(Boolean).join(' · ')),
+		info.type === 'string' && await leaseNote(session, key),
 		h('div.tools', act('Reload', () => load(true), small), keyActions(view, info, type)), shown,
 		(pages.length > 1 || next !== null) && h('div.tools', turn('Previous page', pages.length === 1, () => pages.pop()),
 			h('span.small', 'Page ' + pages.length), turn('Next page', next === null, () => pages.push(next)))]
@@ -61,6 +62,19 @@ export async function showValue(place, session, key, changed) {
 
 	await load()
 	if (place.getBoundingClientRect().top > innerHeight / 2) place.scrollIntoView()
+}
+
+/**
+ * leaseNote describes a lease. It returns false for any other key, and if LEASE INFO is refused.
+ * @param {Session} session @param {string} key
+ */
+async function leaseNote(session, key) {
+	const {replies: [reply]} = await session.post('commands', {commands: [line('LEASE', 'INFO', key)]})
+	const fields = reply.type !== 'error' && valueOf(reply)
+	if (!fields) return false
+	const [, , , token, , ttl, , left, , attached] = fields
+	return h('p', `This key is a lease with token ${token}. It has ${(left / 1000).toFixed(1)} s of ${ttl / 1000} s left, and `,
+		`${plural(+attached, 'attached key')}. Any change to the key ends the lease and deletes its attached keys.`)
 }
 
 function keyActions(view, info, type) {
