@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"fmt"
-	"math"
 	"strconv"
-	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/internal/lease"
@@ -40,9 +38,9 @@ const expiredPerEntry = 2000
 var leaseClockCommand = &Command{Write: onWrite(advanceLeaseClock), Level: rules.Leases, Spec: command.Spec{Name: "#LEASECLOCK", Arity: 3}}
 
 // LeaseClockReading returns the operation that starts an entry while there are leases. origin
-// identifies the clock.
-func LeaseClockReading(origin uint64, reading time.Duration) Op {
-	return internalOp("#leaseclock", strconv.FormatUint(origin, 16), strconv.FormatInt(reading.Milliseconds(), 10))
+// identifies the clock. Like all times of leases, the reading is in milliseconds.
+func LeaseClockReading(origin uint64, reading int64) Op {
+	return internalOp("#leaseclock", strconv.FormatUint(origin, 16), strconv.FormatInt(reading, 10))
 }
 
 // advanceLeaseClock implements #leaseclock.
@@ -60,21 +58,19 @@ func advanceLeaseClock(c *frame) {
 }
 
 // Reading returns the last applied entry's reading, and whether it has the given origin.
-func (l *Leases) Reading(origin uint64) (time.Duration, bool) {
-	return time.Duration(l.clock.reading) * time.Millisecond, l.clock.origin == origin
+func (l *Leases) Reading(origin uint64) (int64, bool) {
+	return l.clock.reading, l.clock.origin == origin
 }
 
 // ShortestTTL returns the shortest TTL of the leases that the shard serves, or zero if there are none.
-func (l *Leases) ShortestTTL() time.Duration {
-	return time.Duration(l.index.ShortestTTL()) * time.Millisecond
-}
+func (l *Leases) ShortestTTL() int64 { return l.index.ShortestTTL() }
 
-// NextExpiry returns how far the clock must advance until a lease expires.
-func (l *Leases) NextExpiry() time.Duration {
+// NextExpiry returns by how much the clock can advance before a lease expires.
+func (l *Leases) NextExpiry() int64 {
 	if r := l.index.Next(); r != nil {
-		return time.Duration(r.Deadline+1-l.clock.now) * time.Millisecond
+		return r.Deadline + 1 - l.clock.now
 	}
-	return math.MaxInt64
+	return lease.MaxTTL
 }
 
 // due reports whether a deadline has passed. Readings are rounded down, so equality is not enough.

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/test/seeds"
@@ -60,7 +59,7 @@ func TestLeasesAmongRandomCommands(t *testing.T) {
 			continue
 		}
 		p.now, g.now = p.now+1, p.now+1
-		p.apply(100, LeaseClockReading(1, time.Duration(i)*10*time.Millisecond), op)
+		p.apply(100, LeaseClockReading(1, int64(10*i)), op)
 		l := &p.leader.Leases
 		for r := range l.index.All() {
 			if l.entry(r.Key) == nil || l.mark(r.DB, []byte(r.Name)) != r.Mark {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
@@ -20,7 +19,7 @@ const (
 type leaseShard struct {
 	*lendingGroup
 	origin  uint64
-	reading time.Duration
+	reading int64
 	tag     string // A hash tag that it serves at first.
 }
 
@@ -32,9 +31,9 @@ func newLeaseShards(t *testing.T) (shards [3]*leaseShard) {
 }
 
 // after applies an entry ms milliseconds after the previous one.
-func (s *leaseShard) after(ms time.Duration, ops ...Op) string {
+func (s *leaseShard) after(ms int64, ops ...Op) string {
 	s.t.Helper()
-	s.reading += ms * time.Millisecond
+	s.reading += ms
 	defer s.restart()
 	return s.run(lendingNow, append([]Op{LeaseClockReading(s.origin, s.reading)}, ops...)...)
 }
@@ -60,7 +59,7 @@ func (s *leaseShard) acquire() string {
 }
 
 // expiresIn checks that the lease and its key last exactly ms more milliseconds.
-func (s *leaseShard) expiresIn(ms time.Duration) {
+func (s *leaseShard) expiresIn(ms int64) {
 	s.t.Helper()
 	s.after(ms)
 	s.expect(":2\r\n", "EXISTS @l @k")
@@ -177,9 +176,9 @@ func TestLeaseInSecondaryRegion(t *testing.T) {
 	token := strings.Trim(x.home.doWords("LEASE ACQUIRE {a}l me 1000"), ":\r\n")
 	x.home.want("FENCE {a}l "+token+" ATTACH SET {a}k v", okReply)
 	x.takePieces(x.pieces()...)
-	at := func(ms time.Duration, want string, ops ...Op) {
+	at := func(ms int64, want string, ops ...Op) {
 		t.Helper()
-		x.copy.apply(0, append([]Op{LeaseClockReading(1, ms*time.Millisecond)}, ops...)...)
+		x.copy.apply(0, append([]Op{LeaseClockReading(1, ms)}, ops...)...)
 		if got := x.copy.leader.ks.DB(0).Len(); fmt.Sprint(got) != want {
 			t.Fatalf("at %d ms there are %d keys, want %s", ms, got, want)
 		}

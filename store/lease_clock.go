@@ -38,7 +38,7 @@ type leaseClock struct {
 	renewable func() bool
 
 	wake    chan struct{}
-	planned atomic.Int64 // The shortest TTL for which run has set its timer, or zero for no timer.
+	planned atomic.Int64 // The shortest TTL, in ms, for which run has set its timer, or zero.
 
 	mu      sync.Mutex
 	built   time.Time     // When the last reading was taken.
@@ -50,21 +50,22 @@ type leaseClock struct {
 type leaseView struct {
 	shortest, nextExpiry, committed time.Duration
 
-	own bool // The committed reading is from this clock.
+	own     bool // The committed reading is from this clock.
+	awaited bool // A client is waiting for a lease.
 }
 
 func (v leaseView) allowance() time.Duration { return min(v.shortest/fsm.OutageShare, maxAllowance) }
 
 // view reads the state. The caller holds the shard's lock.
-func (c *leaseClock) view(m *fsm.Machine) (v leaseView) {
-	v.shortest, v.nextExpiry = m.Leases.ShortestTTL(), m.Leases.NextExpiry()
-	v.committed, v.own = m.Leases.Reading(c.origin)
-	return v
+func (c *leaseClock) view(m *fsm.Machine) leaseView {
+	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+	committed, own := m.Leases.Reading(c.origin)
+	return leaseView{ms(m.Leases.ShortestTTL()), ms(m.Leases.NextExpiry()), ms(committed), own, m.Waiting.Waiters().AwaitDeletion()}
 }
 
 // read returns the operations that start an entry of reqs. There are none without leases.
 func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
-	if v.shortest == 0 && !slices.ContainsFunc(reqs, (*request).endsWithAcquire) {
+	if v.shortest == 0 && !v.awaited && !slices.ContainsFunc(reqs, (*request).endsWithAcquire) {
 		return nil
 	}
 	runs := v.own && c.renewable()
@@ -79,7 +80,7 @@ func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	if c.built, c.base = now, c.reading; v.own {
 		c.base = v.committed
 	}
-	return []fsm.Op{fsm.LeaseClockReading(c.origin, c.reading)}
+	return []fsm.Op{fsm.LeaseClockReading(c.origin, c.reading.Milliseconds())}
 }
 
 // endsWithAcquire lets the clock start with a shard's first lease. In the rare other cases, it starts
@@ -91,7 +92,7 @@ func (q *request) endsWithAcquire() bool {
 
 // note wakes run if its timer is too long for a new lease. The caller holds the shard's lock.
 func (c *leaseClock) note(m *fsm.Machine) {
-	shortest, planned := m.Leases.ShortestTTL(), time.Duration(c.planned.Load())
+	shortest, planned := m.Leases.ShortestTTL(), c.planned.Load()
 	if shortest > 0 && (planned == 0 || shortest < planned) {
 		select {
 		case c.wake <- struct{}{}:
@@ -106,7 +107,7 @@ func (c *leaseClock) run(stopped <-chan struct{}) {
 		var v leaseView
 		c.state.View(func(m *fsm.Machine) {
 			v = c.view(m)
-			c.planned.Store(int64(v.shortest))
+			c.planned.Store(v.shortest.Milliseconds())
 		})
 		var timer <-chan time.Time
 		if v.shortest > 0 && !planted.On(planted.IdleLeaseClock) {

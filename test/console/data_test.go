@@ -177,6 +177,10 @@ func (b *browser) textAndDeletedKeys(c redis.UniversalClient) {
 		b.replies(c, "none", "TYPE", key)
 		b.press("Cancel")
 	}
+	b.replies(c, "", "LEASE", "ACQUIRE", "a lease", "me", 600000)
+	b.press("Scan", "a lease")
+	b.says("is a lease with token 1", "of 600 s left, and 0 attached keys")
+	b.edit("Delete key", "Delete key")
 }
 
 // promptKeys checks completion, hints, history and the bounds of the prompt.

@@ -64,14 +64,10 @@ func TestLeaseExpiresOnTime(t *testing.T) {
 			t.Fatalf("the waiter got the lease after %v", took)
 		}
 		s.expectReplies(s.leader, ":1", leaseOp("LEASE RELEASE a %s", token))
-		// Unlike the log's index, the machine's does not count Raft's own barriers.
-		applied := func() (index uint64) {
-			s.shard.View(func(m *fsm.Machine) { index = m.Index() })
-			return index
-		}
-		before := applied()
-		time.Sleep(10 * leaseTTL)
-		if n := applied() - before; n > 0 {
+		s.expectReplies(s.leader, ":1", leaseOp("LEASE RELEASE a %s", s.acquire(s.leader)))
+		before := s.entries()
+		time.Sleep(4 * leaseTTL)
+		if n := s.entries() - before; n > 1 { // The periodic comparison of replicas writes one.
 			t.Errorf("a shard without leases wrote %d entries", n)
 		}
 	})

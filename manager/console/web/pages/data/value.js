@@ -72,7 +72,7 @@ async function leaseNote(session, key) {
 	const {replies: [reply]} = await session.post('commands', {commands: [line('LEASE', 'INFO', key)]})
 	const fields = reply.type !== 'error' && valueOf(reply)
 	if (!fields) return false
-	const [, , , token, , ttl, , left, , attached] = fields
+	const [, , , token, , ttl, , left, , attached] = fields.map(valueOf)
 	return h('p', `This key is a lease with token ${token}. It has ${(left / 1000).toFixed(1)} s of ${ttl / 1000} s left, and `,
 		`${plural(+attached, 'attached key')}. Any change to the key ends the lease and deletes its attached keys.`)
 }
