@@ -116,7 +116,7 @@ func (p *Plan) survives(a, b Event) bool {
 		return !losesDisk(a) && !losesDisk(b)
 	}
 	// Of several shards each has three copies, however many nodes there are.
-	return p.Nodes > 3 && p.Shards == 0 || !losesDisk(a) || !losesDisk(b)
+	return p.Nodes > 3 && p.Shards == 0 && !p.Cluster || !losesDisk(a) || !losesDisk(b)
 }
 
 // losesDisk reports whether a node may have to begin again without its files.

@@ -103,3 +103,12 @@ func TestPlan(t *testing.T) {
 		t.Error("the plan doesn't follow from the seed")
 	}
 }
+
+// TestPlanKeepsMajorityOfDisks checks that a plan never erases two of a shard's three replicas.
+func TestPlanKeepsMajorityOfDisks(t *testing.T) {
+	for _, p := range []Plan{{Nodes: 3}, {Nodes: 5, Shards: 3}, {Nodes: 5, Cluster: true}} {
+		if p.survives(Event{Kind: "empty", Node: 1}, Event{Kind: "wipe", Node: 2}) {
+			t.Errorf("%v may lose two disks at once", &p)
+		}
+	}
+}
