@@ -25,7 +25,7 @@ import (
 
 func main() {
 	if err := run(context.Background(), os.Args); err != nil {
-		if !process.InLog(err) {
+		if !process.InLog(err) && !tool.Silent(err) {
 			_, _ = journal.Write(journal.Writer(os.Stderr), hclog.Error, []byte(process.Brief(err)+"\n"))
 		}
 		os.Exit(process.ExitStatus(err))
@@ -98,15 +98,17 @@ func names(word string) bool {
 }
 
 // yielding are the tools whose names were valid names of configuration files in earlier releases.
-var yielding = []string{"completion", "demo", "help", "version"}
+var yielding = []string{"completion", "demo", "help", "lock", "lock-watchdog", "version"}
 
 // theTool returns the tool that the first argument names. Such a word is not taken for the path of
-// a configuration file, unless it is in yielding, the file exists and no subcommand follows.
+// a configuration file, unless it is in yielding, the file exists and no subcommand or
+// program follows.
 func theTool(args []string) (tool.Command, bool) {
 	if len(args) < 2 || strings.HasPrefix(args[1], "-") {
 		return tool.Command{}, false
 	}
-	if slices.Contains(yielding, args[1]) && (len(args) == 2 || strings.HasPrefix(args[2], "-")) {
+	runsProgram := args[1] == "lock" && slices.Contains(args, "--")
+	if slices.Contains(yielding, args[1]) && !runsProgram && (len(args) == 2 || strings.HasPrefix(args[2], "-")) {
 		if info, err := os.Stat(args[1]); err == nil && !info.IsDir() {
 			return tool.Command{}, false
 		}

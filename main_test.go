@@ -28,7 +28,7 @@ func TestInWords(t *testing.T) {
 // TestFirstWord checks whether the first argument is a tool, a mistyped tool or a file.
 func TestFirstWord(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"backups", "backup", "completion"} {
+	for _, name := range []string{"backups", "backup", "completion", "lock"} {
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -39,6 +39,7 @@ func TestFirstWord(t *testing.T) {
 		"status": `did you mean "cluster status" or "manager status"?`, "--hlep": `did you mean "--help"?`,
 		"--help": "server", "--version": "server", "--hz 10": "server",
 		"": "server", "--port 1": "server", "-": "server", "backups": "server", "completion --port 1": "server",
+		"lock": "server", "lock --port 1": "server", "lock --port 1 key -- true": "tool",
 		"missing.conf": "server", "log.conf": "server", "foo": "server",
 	} {
 		args, got := strings.Fields("quorate "+line), "server"

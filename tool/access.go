@@ -42,6 +42,7 @@ type accessFlags struct {
 	ask, quiet                      bool
 	tls, insecure                   bool
 	cert, key, caFile, caDir, sni   string
+	db                              *int // nil unless the tool works in one database
 }
 
 // access adds the connection options to f; name is the option that takes host and port together.
@@ -73,6 +74,27 @@ func access(f *call, name string) *accessFlags {
 	return a
 }
 
+// addDatabase adds --db, and allows a URL to name the database instead.
+func (a *accessFlags) addDatabase(db *int) {
+	a.db = db
+	a.set.IntVarP(db, "db", "n", 0, "Select the database with this `NUMBER`. A URL can also end with /NUMBER")
+	a.set.markConnection("db")
+}
+
+// readURL parses a server's URL, and stores its database unless --db overrides it.
+func (a *accessFlags) readURL(text string) (server, error) {
+	if a.db == nil {
+		return parseServer(text)
+	}
+	s, db, err := parseURL(text)
+	if err == nil && db != "" && !given(a.set, "db") {
+		if *a.db, err = strconv.Atoi(db); err != nil {
+			err = errors.New("invalid server URL: the database must be a number")
+		}
+	}
+	return s, err
+}
+
 const askpassUsage = "Prompt for the password, or read it from standard input if that is not a terminal"
 
 // named reports whether a flag says which server is meant.
@@ -92,7 +114,7 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 		return to, fmt.Errorf("-u and --%s both name a server: use only one", a.name)
 	}
 	if text := cmp.Or(a.url, a.addr); a.url != "" || strings.Contains(text, "://") {
-		u, err := parseServer(text)
+		u, err := a.readURL(text)
 		if err != nil {
 			return to, err
 		}

@@ -52,12 +52,13 @@ quorate manager status`,
 		Use: "help [COMMAND...]", Short: "Show help for a command",
 		Example: "quorate help manager database create", ValidArgsFunction: completeTopic,
 	})
-	section(root, "Basic commands", demoCommand(), clientCommand())
+	section(root, "Basic commands", demoCommand(), clientCommand(), lockCommand())
 	section(root, "Cluster commands", clusterCommand(), managerCommand())
 	section(root, "Backup commands", backupCommands()...)
 	section(root, "Troubleshooting commands", recoverCommand(), logCommand(), ldapCommand())
 	section(root, "Redis Enterprise commands", rladminCommand(), crdbCLICommand())
 	section(root, "Other commands", completionCommand(), versionCommand(), help)
+	root.AddCommand(lockWatchdogCommand())
 	root.SetHelpCommand(help)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd) })
 	root.SetFlagErrorFunc(flagError)

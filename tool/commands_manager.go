@@ -43,11 +43,11 @@ quorate manager sso show`,
 	return cmd
 }
 
-// helperProcess is a hidden command that only a manager starts, with one argument.
+// helperProcess is a hidden command that only quorate itself starts, with one argument.
 func helperProcess(name string, run func(ctx context.Context, arg string, out, progress io.Writer) error) *cobra.Command {
 	return passThrough(func(ctx context.Context, args []string, out, progress io.Writer) error {
 		return run(ctx, args[0], out, progress)
-	}, &cobra.Command{Use: name + " ARGUMENT", Short: "Run a helper process of the manager", Hidden: true, Args: checkWords})
+	}, &cobra.Command{Use: name + " ARGUMENT", Short: "Run a helper process", Hidden: true, Args: checkWords})
 }
 
 // membershipCommands are "quorate manager create" and "quorate manager join".

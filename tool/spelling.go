@@ -14,11 +14,16 @@ import (
 //     Consequently one-letter options cannot be combined.
 //   - Options may precede the verb: "manager database --json list".
 //   - "--" protects the next argument. Known options after that argument are still options.
+//     In a command that runs a program, it protects all remaining arguments.
 //   - Where -h is the host, it asks for help if it comes last and does not follow another option.
 //   - "help" after a group asks for help: "cluster help".
 //
 // Values are passed on as substrings of the arguments, never as copies, so that hide can overwrite
 // a password in the process's command line.
+
+// runsProgramKey is the annotation of a command whose arguments end with "-- PROGRAM ...". Its
+// action receives that "--" as a word.
+const runsProgramKey = "program"
 
 // respell finds the command that args name. It returns the remaining arguments in the form
 // "--name value ... -- word ...". With an error it returns the command that the error is about.
@@ -84,6 +89,10 @@ func respellOptions(cmd *cobra.Command, args []string) ([]string, error) {
 	afterWord, afterDashes := true, false
 	for i := 0; i < len(args); i++ {
 		if args[i] == "--" {
+			if cmd.Annotations[runsProgramKey] != "" && len(words) > 0 {
+				words = append(words, args[i:]...)
+				break
+			}
 			if i++; i < len(args) {
 				words = append(words, args[i])
 			}

@@ -150,6 +150,9 @@ func unknownCommand(args []string, known names, words map[string]tool.Descriptio
 		if option == "..." { // which stand for a word that has the options
 			return ""
 		}
+		if a == "--" && name == "lock" { // the rest belongs to another program
+			return ""
+		}
 		if !strings.HasPrefix(option, "--") || option == "--help" {
 			continue
 		}

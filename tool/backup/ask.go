@@ -41,3 +41,9 @@ func (r *Refusal) Error() string { return r.Addr + ": " + strings.TrimPrefix(r.T
 func (r *Refusal) Passing() bool {
 	return isPassing(refusal{r.Addr, r.Text}) || strings.Contains(r.Text, "has no leader") || strings.Contains(r.Text, "not the leader")
 }
+
+// Code returns the first word of the reply.
+func (r *Refusal) Code() string { return refusal{r.Addr, r.Text}.code() }
+
+// Moved returns the address in a MOVED redirect.
+func (r *Refusal) Moved() (addr string, ok bool) { return moved(refusal{r.Addr, r.Text}) }

@@ -1,0 +1,204 @@
+package lock
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/tool/backup"
+)
+
+// cleanupTimeout is how long the exit may be delayed to release the lease.
+const cleanupTimeout = 5 * time.Second
+
+// A server executes commands, and is safe for concurrent use. An error reply is a *backup.Refusal.
+type server interface {
+	// do sends a command once. A timeout of zero means no limit.
+	do(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error)
+}
+
+// A lease is this process's claim to a key.
+type lease struct {
+	Options
+	server server
+	holder string // Unique, so that a grant can be recognized after its reply was lost.
+	token  string // Empty until the lease is granted.
+}
+
+func newLease(s server, o Options) *lease {
+	host, _ := os.Hostname() // The random part alone makes the name unique.
+	return &lease{Options: o, server: s, holder: fmt.Sprintf("%s:%d:%s", host, os.Getpid(), rand.Text())}
+}
+
+// validity is how long the program may run after a successful renewal was sent.
+func (l *lease) validity() time.Duration { return l.TTL - l.TTL/10 }
+
+// requestTimeout is short enough to try several nodes before the deadline.
+func (l *lease) requestTimeout() time.Duration {
+	return min(max(l.TTL/10, 500*time.Millisecond), 5*time.Second, l.Access.Timeout)
+}
+
+func (l *lease) retryDelay() time.Duration { return min(l.TTL/50, 200*time.Millisecond) }
+
+// send sends a subcommand of LEASE that does not block.
+func (l *lease) send(ctx context.Context, verb string, args ...string) (respclient.Reply, error) {
+	return l.server.do(ctx, l.requestTimeout(), append([]string{"LEASE", verb, l.Key}, args...)...)
+}
+
+// acquire obtains the lease and returns the program's first deadline.
+func (l *lease) acquire(ctx context.Context) (time.Time, error) {
+	began := time.Now()
+	for lastReply := began; ; {
+		holder, err := l.tryAcquire(ctx)
+		left := l.Wait - time.Since(began)
+		timedOut := l.Wait > 0 && left <= 0
+		if err == nil && l.token == "" {
+			if l.NoWait || timedOut {
+				return time.Time{}, l.takenError(holder)
+			}
+			err = l.wait(ctx, max(left, 0))
+			lastReply = time.Now()
+		}
+		if l.token != "" {
+			// The time of the grant is unknown, so only a renewal yields a deadline.
+			var deadline time.Time
+			switch deadline, err = l.renew(ctx); {
+			case hasCode(err, "LEASELOST"):
+				l.token = ""
+			case err == nil && time.Until(deadline) > l.Grace:
+				return deadline, nil
+			case err == nil:
+				err = errors.New("the server replies too slowly: raise --ttl")
+			}
+		}
+		if err != nil && ctx.Err() == nil && (!retryable(err) || timedOut || time.Since(lastReply) > l.Access.Timeout) {
+			return time.Time{}, fmt.Errorf("cannot acquire the lease %q: %w", l.Key, err)
+		}
+		if !retry.Sleep(ctx, l.retryDelay()) {
+			return time.Time{}, context.Cause(ctx)
+		}
+	}
+}
+
+func (l *lease) takenError(holder string) error {
+	if holder == "" {
+		return failure{fmt.Errorf("the key %q is taken: it is not a lease, or was released only just now", l.Key), statusTaken}
+	}
+	return failure{fmt.Errorf("the lease %q is held by %q", l.Key, holder), statusTaken}
+}
+
+// tryAcquire sets l.token if the key is free, or if an earlier attempt with an unknown outcome has
+// succeeded. It returns the current holder, if there is one.
+func (l *lease) tryAcquire(ctx context.Context) (holder string, err error) {
+	if l.token != "" {
+		return l.holder, nil
+	}
+	r, err := l.send(ctx, "ACQUIRE", l.holder, milliseconds(l.TTL))
+	if err != nil {
+		return "", err
+	}
+	if r.Kind == respclient.Integer {
+		l.token = string(r.Text)
+		return l.holder, nil
+	}
+	holder, token, err := l.info(ctx)
+	if holder == l.holder {
+		l.token = token
+	}
+	return holder, err
+}
+
+// wait queues for the lease, and sets l.token if it is granted. A limit of zero means none.
+//
+// Repeated short waits would lose the place in the queue. Instead, a second connection checks that
+// the node still responds, and that no delayed earlier attempt has been granted the lease.
+func (l *lease) wait(ctx context.Context, limit time.Duration) error {
+	var probe sync.WaitGroup
+	defer probe.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	probe.Go(func() {
+		defer cancel()
+		for retry.Sleep(ctx, l.requestTimeout()) {
+			if holder, _, err := l.info(ctx); err != nil || holder == l.holder {
+				return
+			}
+		}
+	})
+	var timeout time.Duration
+	if limit > 0 {
+		timeout = limit + l.requestTimeout()
+	}
+	r, err := l.server.do(ctx, timeout, "LEASE", "ACQUIRE", l.Key, l.holder, milliseconds(l.TTL), "WAIT", milliseconds(limit))
+	if err == nil && r.Kind == respclient.Integer {
+		l.token = string(r.Text)
+	}
+	return err
+}
+
+// info returns the key's holder and token, which are empty if it is not a lease.
+func (l *lease) info(ctx context.Context) (holder, token string, err error) {
+	r, err := l.send(ctx, "INFO")
+	if err != nil {
+		return "", "", err
+	}
+	fields := map[string]string{}
+	for i := 0; i+1 < len(r.Elems); i += 2 {
+		fields[string(r.Elems[i].Text)] = string(r.Elems[i+1].Text)
+	}
+	return fields["holder"], fields["token"], nil
+}
+
+// renew sends one renewal, and returns the deadline that applies if it succeeded.
+func (l *lease) renew(ctx context.Context) (time.Time, error) {
+	sent := time.Now()
+	_, err := l.send(ctx, "RENEW", l.token)
+	return sent.Add(l.validity()), err
+}
+
+// release ends the lease. Retries are safe, because an old token releases nothing.
+func (l *lease) release(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, min(cleanupTimeout, l.TTL))
+	defer cancel()
+	for {
+		_, err := l.send(ctx, "RELEASE", l.token)
+		if err == nil || !retryable(err) || !retry.Sleep(ctx, l.retryDelay()) {
+			return err
+		}
+	}
+}
+
+// abandon releases a lease that may have been granted although the program will not run.
+func (l *lease) abandon(ctx context.Context) {
+	if holder, token, _ := l.info(ctx); holder == l.holder {
+		l.token = token
+	}
+	if l.token != "" {
+		_ = l.release(ctx) // Otherwise it expires.
+	}
+}
+
+// retryable reports whether another attempt to acquire or release the lease may succeed.
+func retryable(err error) bool {
+	r, ok := errors.AsType[*backup.Refusal](err)
+	return !ok || r.Passing() || hasCode(err, "MOVED", "UNBLOCKED", "LEASELOST")
+}
+
+// hasCode reports whether err is an error reply that starts with one of the codes.
+func hasCode(err error, codes ...string) bool {
+	r, ok := errors.AsType[*backup.Refusal](err)
+	return ok && slices.Contains(codes, r.Code())
+}
+
+// milliseconds formats d for a command, rounding up.
+func milliseconds(d time.Duration) string {
+	return strconv.FormatInt((d + time.Millisecond - 1).Milliseconds(), 10)
+}

@@ -1,0 +1,218 @@
+package lock
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	exit "github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/tool/backup"
+)
+
+// A fake is a scripted server and a program. It records what happens to both, and when.
+type fake struct {
+	// replies has a comma-separated list for each subcommand, whose last element repeats. WAIT is a
+	// blocking ACQUIRE. An element is a reply, optionally followed by a delay.
+	replies map[string]string
+	runs    time.Duration  // When the main process exits with status 3. Zero means never.
+	diesOf  syscall.Signal // The signal that ends the process group.
+
+	mu       sync.Mutex
+	began    time.Time
+	holder   string
+	events   []string
+	deadline time.Time
+	status   chan int
+	done     chan struct{}
+}
+
+func (f *fake) record(event string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.events = append(f.events, fmt.Sprint(event, "@", time.Since(f.began).Seconds()))
+}
+
+func (f *fake) do(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error) {
+	verb := args[1]
+	if len(args) == 7 {
+		verb = "WAIT"
+		f.record(verb + args[6])
+	} else {
+		f.record(verb)
+	}
+	f.mu.Lock()
+	next, rest, more := strings.Cut(f.replies[verb], ",")
+	if more {
+		f.replies[verb] = rest
+	}
+	f.mu.Unlock()
+	reply, after, _ := strings.Cut(next, " ")
+	if delay, err := time.ParseDuration(after); err == nil {
+		if timeout > 0 && timeout < delay {
+			retry.Sleep(ctx, timeout)
+			return respclient.Reply{}, context.DeadlineExceeded
+		}
+		if !retry.Sleep(ctx, delay) {
+			return respclient.Reply{}, ctx.Err()
+		}
+	}
+	switch reply {
+	case "", "ok":
+		return respclient.Reply{Kind: respclient.Integer, Text: []byte("7")}, nil
+	case "null":
+		return respclient.Reply{Kind: respclient.Null}, nil
+	case "mine", "other":
+		r := respclient.Reply{Kind: respclient.Array}
+		for _, text := range []string{"holder", strings.Replace(reply, "mine", f.holder, 1), "token", "8"} {
+			r.Elems = append(r.Elems, respclient.Reply{Text: []byte(text)})
+		}
+		return r, nil
+	}
+	return respclient.Reply{}, &backup.Refusal{Text: reply}
+}
+
+func (f *fake) start(_ context.Context, deadline time.Time, env ...string) error {
+	f.record("start" + strings.TrimPrefix(env[1], "QUORATE_LEASE_TOKEN="))
+	f.extend(deadline)
+	if f.runs > 0 {
+		time.AfterFunc(f.runs, func() { f.status <- 3 })
+	}
+	return nil
+}
+
+func (f *fake) extend(deadline time.Time) { f.deadline = deadline }
+func (f *fake) exited() <-chan int        { return f.status }
+func (f *fake) gone() <-chan struct{}     { return f.done }
+
+func (f *fake) signal(sig syscall.Signal) {
+	f.record(sig.String())
+	if time.Now().After(f.deadline) {
+		f.record("after the watchdog's deadline")
+	}
+	if sig == f.diesOf {
+		close(f.done)
+	}
+}
+
+// TestTimeline uses a TTL of 30 s, so requests time out after 3 s and are retried after 0.2 s.
+func TestTimeline(t *testing.T) {
+	type replies = map[string]string
+	const s, term, kill = time.Second, syscall.SIGTERM, syscall.SIGKILL
+	for name, c := range map[string]struct {
+		options         Options
+		replies         replies
+		runs, interrupt time.Duration
+		diesOf          syscall.Signal
+		status          int
+		want            string
+	}{
+		"renews every third, also after a signal": {
+			replies: replies{"RENEW": "ok 1s"}, runs: 34 * s, interrupt: 5 * s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 RENEW@0 start7@1 RENEW@10 RENEW@20 RENEW@30 terminated@35 RELEASE@35",
+		},
+		"deadline counts from sending": {
+			replies: replies{"RENEW": "ok,ok 2s,ok 1h"}, diesOf: kill, status: statusLost,
+			want: "ACQUIRE@0 RENEW@0 start7@0 RENEW@10 RENEW@20 RENEW@23.2 RENEW@26.4 RENEW@29.6 " +
+				"RENEW@32.8 terminated@34 killed@37 RELEASE@37",
+		},
+		"failed renewals extend nothing": {
+			replies: replies{"RENEW": "ok,UNCERTAIN 2.8s"}, diesOf: term, status: statusLost,
+			want: "ACQUIRE@0 RENEW@0 start7@0 RENEW@10 RENEW@13 RENEW@16 RENEW@19 RENEW@22 terminated@24 RELEASE@24",
+		},
+		"short outage": {
+			replies: replies{"RENEW": "ok,ok 1h,CLUSTERDOWN,ok", "RELEASE": "UNCERTAIN,ok"}, runs: 30 * s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 RENEW@0 start7@0 RENEW@10 RENEW@13.2 RENEW@13.4 RENEW@23.4 terminated@30 RELEASE@30 RELEASE@30.2",
+		},
+		"no grace after the lease has ended": {
+			replies: replies{"RENEW": "ok,LEASELOST"}, diesOf: kill, status: statusLost,
+			want: "ACQUIRE@0 RENEW@0 start7@0 RENEW@10 killed@10 RELEASE@10",
+		},
+		"children end before the release": {
+			runs: s, diesOf: kill, status: 3, want: "ACQUIRE@0 RENEW@0 start7@0 terminated@1 killed@4 RELEASE@4",
+		},
+		"survivors prevent the release": {
+			runs: s, status: 3, want: "ACQUIRE@0 RENEW@0 start7@0 terminated@1 killed@4",
+		},
+		"keeps its place in the queue": {
+			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "ok 7s"}, runs: s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 INFO@0 WAIT0@0 INFO@3 INFO@6 RENEW@7 start7@7 terminated@8 RELEASE@8",
+		},
+		"node hangs during the wait": {
+			replies: replies{"ACQUIRE": "null,ok", "INFO": "other,other 1h", "WAIT": "ok 1h"}, runs: s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 INFO@0 WAIT0@0 INFO@3 ACQUIRE@6.2 RENEW@6.2 start7@6.2 terminated@7.2 RELEASE@7.2",
+		},
+		"adopts its own uncertain grant": {
+			options: Options{NoWait: true}, replies: replies{"ACQUIRE": "UNCERTAIN,null", "INFO": "mine"}, runs: s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 ACQUIRE@0.2 INFO@0.2 RENEW@0.2 start8@0.2 terminated@1.2 RELEASE@1.2",
+		},
+		"adopts no other grant": {
+			options: Options{NoWait: true}, replies: replies{"ACQUIRE": "UNCERTAIN,null", "INFO": "other"}, status: statusTaken,
+			want: "ACQUIRE@0 ACQUIRE@0.2 INFO@0.2 INFO@0.2",
+		},
+		"grant ends before the first renewal": {
+			replies: replies{"RENEW": "LEASELOST,ok"}, runs: s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 RENEW@0 ACQUIRE@0.2 RENEW@0.2 start7@0.2 terminated@1.2 RELEASE@1.2",
+		},
+		"wait times out": {
+			options: Options{Wait: 2 * s}, replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "UNBLOCKED 0.8s,null 1s"}, status: statusTaken,
+			want: "ACQUIRE@0 INFO@0 WAIT2000@0 ACQUIRE@1 INFO@1 WAIT1000@1 ACQUIRE@2.2 INFO@2.2 INFO@2.2",
+		},
+		"interrupted during the grant": {
+			replies: replies{"ACQUIRE": "ok 2s", "INFO": "mine"}, interrupt: s, status: 1, want: "ACQUIRE@0 INFO@1 RELEASE@1",
+		},
+		"permanent error": {replies: replies{"ACQUIRE": "NOPERM"}, status: 1, want: "ACQUIRE@0 INFO@0"},
+		"server stays down": {
+			replies: replies{"ACQUIRE": "ok 1h"}, status: 1, want: "ACQUIRE@0 ACQUIRE@3.2 INFO@6.2",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &fake{replies: c.replies, runs: c.runs, diesOf: c.diesOf, began: time.Now(),
+					status: make(chan int, 1), done: make(chan struct{})}
+				c.options.TTL, c.options.Grace, c.options.Access.Timeout = 30*s, 3*s, 5*s
+				l := newLease(f, c.options)
+				f.holder = l.holder
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if c.interrupt > 0 {
+					time.AfterFunc(c.interrupt, cancel)
+				}
+				if err := run(ctx, l, f, io.Discard); err == nil || exit.ExitStatus(err) != c.status {
+					t.Errorf("got %v, want exit status %d", err, c.status)
+				}
+				synctest.Wait()
+				if got := strings.Join(f.events, " "); got != c.want {
+					t.Errorf("\n got %s\nwant %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestWatchdogDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		clock := func() time.Duration { return time.Since(began) }
+		r, w := io.Pipe()
+		defer w.Close()
+		time.AfterFunc(time.Second, func() { fmt.Fprintln(w, 42, int64(9*time.Second)) })
+		time.AfterFunc(8*time.Second, func() { fmt.Fprintln(w, 42, int64(12*time.Second)) })
+		if group := awaitDeadline(r, clock); group != 42 || clock() != 12*time.Second {
+			t.Errorf("got group %d after %v, want 42 after 12s", group, clock())
+		}
+		for input, want := range map[string]int{"": 0, fmt.Sprintln(42, int64(time.Hour)): 42} {
+			began = time.Now()
+			if group := awaitDeadline(strings.NewReader(input), clock); group != want || clock() != 0 {
+				t.Errorf("%q: got group %d after %v, want %d immediately", input, group, clock(), want)
+			}
+		}
+	})
+}

@@ -1,0 +1,194 @@
+package lock
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/tool/backup"
+)
+
+const (
+	discoveryInterval = time.Minute
+	// discoveryTimeout allows for CLUSTER STATE waiting for nodes that do not respond.
+	discoveryTimeout = 10 * time.Second
+)
+
+// nodes is the real server. It sends all commands to one node, and moves on when that node fails
+// or redirects. It learns the other nodes from CLUSTER STATE, which also works in plain mode.
+type nodes struct {
+	access    backup.Access
+	db        int
+	seeds     []string // The addresses on the command line.
+	stop      context.CancelFunc
+	discovery sync.WaitGroup
+
+	mu      sync.Mutex
+	cluster string   // The cluster's ID, or "" if it is unknown.
+	known   []string // The seeds and the discovered addresses.
+	turn    int      // The index in known that was tried last.
+	current string
+	checked string          // The last address that checkMember has accepted.
+	idle    *backup.Session // A connection to current, or nil.
+}
+
+// connect finds a seed that responds. It does not retry, because the address may be mistyped.
+func connect(ctx context.Context, o Options) (*nodes, error) {
+	seeds := append([]string{o.Access.Addr}, o.Fallbacks...)
+	n := &nodes{access: o.Access, db: o.DB, seeds: seeds, known: seeds}
+	var failures error
+	for n.turn, n.current = range seeds {
+		// A user who may not run CLUSTER STATE can still use the seeds.
+		if err := n.discover(ctx); err != nil && !errors.As(err, new(*backup.Refusal)) {
+			failures = errors.Join(failures, err)
+			continue
+		}
+		ctx, n.stop = context.WithCancel(context.WithoutCancel(ctx))
+		n.discovery.Go(func() {
+			for retry.Sleep(ctx, discoveryInterval) {
+				_ = n.discover(ctx) // The previous addresses remain.
+			}
+		})
+		return n, nil
+	}
+	return nil, fmt.Errorf("cannot connect to the server: %w", failures)
+}
+
+func (n *nodes) close() {
+	n.stop()
+	n.discovery.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.switchTo("")
+}
+
+func (n *nodes) do(ctx context.Context, timeout time.Duration, args ...string) (r respclient.Reply, err error) {
+	addr, session := n.borrow()
+	defer func() { n.settle(addr, session, err) }()
+	if args[1] == "ACQUIRE" {
+		if err := n.checkMember(ctx, addr); err != nil {
+			return r, err
+		}
+	}
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	if session == nil {
+		if session, err = n.access.Open(ctx, addr, n.db); err != nil {
+			return r, err
+		}
+	}
+	return session.Do(ctx, args...)
+}
+
+// borrow returns the current node, and the idle connection to it if there is one.
+func (n *nodes) borrow() (addr string, session *backup.Session) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	session, n.idle = n.idle, nil
+	return n.current, session
+}
+
+// settle keeps or closes the connection of a finished command, and chooses the node for the next.
+func (n *nodes) settle(addr string, session *backup.Session, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil && addr == n.current && n.idle == nil {
+		n.idle = session
+	} else if session != nil {
+		session.Close()
+	}
+	if err == nil || addr != n.current || errors.Is(err, context.Canceled) || hasCode(err, "LEASELOST") {
+		return
+	}
+	if refused, ok := errors.AsType[*backup.Refusal](err); ok {
+		if target, ok := refused.Moved(); ok {
+			n.switchTo(target)
+			return
+		}
+	}
+	if n.turn = (n.turn + 1) % len(n.known); n.known[n.turn] == addr {
+		n.turn = (n.turn + 1) % len(n.known)
+	}
+	n.switchTo(n.known[n.turn])
+}
+
+// switchTo changes the current node. The caller holds n.mu.
+func (n *nodes) switchTo(addr string) {
+	if n.idle != nil {
+		n.idle.Close()
+	}
+	n.current, n.idle = addr, nil
+}
+
+// checkMember returns an error if a discovered address leads to an unrelated server, as it can
+// behind a tunnel or NAT. That server would grant a lease that excludes nobody. Commands with a
+// token need no check, because they fail there.
+func (n *nodes) checkMember(ctx context.Context, addr string) error {
+	n.mu.Lock()
+	cluster, checked := n.cluster, n.checked
+	n.mu.Unlock()
+	if cluster == "" || addr == checked || slices.Contains(n.seeds, addr) {
+		return nil
+	}
+	s, err := n.state(ctx, addr)
+	if err != nil {
+		return err
+	}
+	if s.Cluster != cluster {
+		return fmt.Errorf("%s belongs to another cluster", addr)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.checked = addr
+	return nil
+}
+
+// discover asks the current node for the addresses of the others.
+func (n *nodes) discover(ctx context.Context) error {
+	n.mu.Lock()
+	addr := n.current
+	n.mu.Unlock()
+	s, err := n.state(ctx, addr)
+	if err != nil || filepath.IsAbs(n.access.Addr) { // All connections use that Unix socket.
+		return err
+	}
+	known := slices.Clone(n.seeds)
+	for _, member := range s.Nodes {
+		host, port, _ := net.SplitHostPort(member.Address)
+		if n.access.TLS != nil && member.TLSPort != 0 {
+			port = strconv.Itoa(member.TLSPort)
+		}
+		if at := net.JoinHostPort(host, port); host != "" && member.Role != "witness" && !slices.Contains(known, at) {
+			known = append(known, at)
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.cluster == "" || n.cluster == s.Cluster {
+		n.cluster, n.known = s.Cluster, known
+	}
+	return nil
+}
+
+func (n *nodes) state(ctx context.Context, addr string) (s node.State, err error) {
+	access := n.access
+	access.Timeout = min(access.Timeout, discoveryTimeout)
+	text, err := access.Ask(ctx, addr, "CLUSTER", "STATE")
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &s)
+	}
+	return s, err
+}

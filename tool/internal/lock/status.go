@@ -1,0 +1,42 @@
+package lock
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+)
+
+// Exit statuses. The first two are from sysexits.h, and the others are those of a shell.
+const (
+	statusTaken       = 75
+	statusLost        = 76
+	statusCannotStart = 126
+	statusNotFound    = 127
+	statusSignaled    = 128 // Plus the signal's number.
+)
+
+// A failure is an error with its own exit status.
+type failure struct {
+	error
+	status int
+}
+
+func (f failure) ExitStatus() int { return f.status }
+
+// A programStatus is the non-zero exit status of the program.
+type programStatus int
+
+func (s programStatus) Error() string   { return fmt.Sprintf("exit status %d", int(s)) }
+func (s programStatus) ExitStatus() int { return int(s) }
+
+// IsProgramStatus reports whether err is the program's own exit status.
+func IsProgramStatus(err error) bool { return errors.As(err, new(programStatus)) }
+
+// startError is the failure for a program that could not be started.
+func startError(err error) error {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return failure{err, statusNotFound}
+	}
+	return failure{err, statusCannotStart}
+}

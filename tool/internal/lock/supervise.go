@@ -1,0 +1,99 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+)
+
+// killTimeout is how long processes may take to disappear after SIGKILL.
+const killTimeout = 5 * time.Second
+
+// A program is a process and its children.
+type program interface {
+	// start starts it with additional environment variables, unless ctx has ended.
+	start(ctx context.Context, deadline time.Time, env ...string) error
+	// extend postpones the time at which it is killed if this process cannot act.
+	extend(deadline time.Time)
+	signal(syscall.Signal)
+	// exited delivers the exit status of the main process.
+	exited() <-chan int
+	// gone is closed when the children have exited too.
+	gone() <-chan struct{}
+}
+
+// A renewal is the result of one attempt to renew the lease.
+type renewal struct {
+	deadline time.Time
+	err      error
+}
+
+// supervise renews the lease until the program exits or must be stopped. It returns the time by
+// which all processes must have been killed, and the result of the run.
+func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (time.Time, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	renewals := make(chan renewal)
+	// Ends with ctx. Waiting for it could delay the signals, so nothing does.
+	go keepRenewing(ctx, l, deadline, renewals)
+	cause := errNoReply
+	for time.Until(deadline) > l.Grace {
+		select {
+		case <-time.After(time.Until(deadline) - l.Grace):
+		case status := <-p.exited():
+			switch {
+			case time.Until(deadline) <= 0: // This process was suspended, and the watchdog has acted.
+			case status != 0:
+				return deadline, programStatus(status)
+			default:
+				return deadline, nil
+			}
+		case r := <-renewals:
+			switch {
+			case hasCode(r.err, "LEASELOST"): // The next holder may be running already.
+				return time.Now(), failure{fmt.Errorf("the lease %q has ended, so the program was killed", l.Key), statusLost}
+			case r.err != nil:
+				cause = r.err
+			case time.Until(deadline) > 0:
+				deadline, cause = r.deadline, errNoReply
+				p.extend(deadline)
+			}
+		}
+	}
+	return deadline, failure{fmt.Errorf("the lease %q was not renewed in time, so the program was stopped: %w", l.Key, cause), statusLost}
+}
+
+var errNoReply = errors.New("the server did not reply, or this process was suspended")
+
+// keepRenewing renews the lease a third of its TTL after the last successful renewal was sent. It
+// retries after every error, because nothing is gained by giving up before the deadline.
+func keepRenewing(ctx context.Context, l *lease, deadline time.Time, results chan<- renewal) {
+	for retry.Sleep(ctx, max(l.retryDelay(), time.Until(deadline)-l.validity()+l.TTL/3)) {
+		next, err := l.renew(ctx)
+		if err == nil {
+			deadline = next
+		}
+		select {
+		case results <- renewal{next, err}:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// terminate ends the program's remaining processes, and reports whether they are gone.
+func terminate(p program, grace time.Duration) bool {
+	ends := func(sig syscall.Signal, within time.Duration) bool {
+		p.signal(sig)
+		select {
+		case <-p.gone():
+			return true
+		case <-time.After(within):
+			return false
+		}
+	}
+	return grace > 0 && ends(syscall.SIGTERM, grace) || ends(syscall.SIGKILL, killTimeout)
+}
