@@ -81,7 +81,7 @@ ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|Flipp
 # These tests in test/ are left to the targets catch, faults, e2e and databases.
 LONGER := LiesAreFound|GeneratorReaches|TestQuick|KillAtPoints|TestBrokenDisk|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
 # In test-all, a failed test in one of these packages, which start servers, is retried once.
-RETRIED := /quorate/(node|transport|test/(archive|clients|compat(/.*)?|console|containers|course|databases|e2e/.*|jepsen|moments|regions|sim|soak|tutorial))$$
+RETRIED := /quorate/(node|transport|test/(archive|clients|compat(/.*)?|console|containers|course|databases|e2e/.*|examples|jepsen|moments|regions|sim|soak|tutorial))$$
 RUNNER := $(GO) run ./test/runner
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m
 SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -parallel=4

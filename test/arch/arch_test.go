@@ -87,8 +87,8 @@ var layers = [][]string{
 }
 
 // anywhere are directories whose packages nobody imports and which may import
-// everything: tests and tools.
-var anywhere = []string{"test", "scripts", "packaging"}
+// everything: tests, tools and examples.
+var anywhere = []string{"test", "scripts", "packaging", "docs"}
 
 // layerOf returns the line of the package, or -1. A package without a line of
 // its own belongs to that of its directory's parent.

@@ -1,0 +1,17 @@
+// Waits to become the leader, and then schedules jobs until the lease is lost.
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { acquire, call, repeat } from "./lease.mjs";
+
+await repeat(async (name) => {
+  const key = "{scheduler}:leader";
+  const token = await acquire(key, name);
+  console.log(`leading ${token}`);
+  for (;;) {
+    // INCR is not safe to repeat, so it needs ONCE.
+    const job = await call("ONCE", randomUUID(), "FENCE", key, token, "INCR", "{scheduler}:jobs");
+    console.log(`job ${job}`);
+    await sleep(500);
+    await call("LEASE", "RENEW", key, token);
+  }
+});
