@@ -186,7 +186,7 @@ func (l *lease) abandon(ctx context.Context) {
 	}
 }
 
-// retryable reports whether another attempt to acquire or release the lease may succeed.
+// retryable reports whether another attempt may succeed.
 func retryable(err error) bool {
 	r, ok := errors.AsType[*backup.Refusal](err)
 	return !ok || r.Passing() || hasCode(err, "MOVED", "UNBLOCKED", "LEASELOST")

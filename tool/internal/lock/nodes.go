@@ -18,11 +18,8 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-const (
-	discoveryInterval = time.Minute
-	// discoveryTimeout allows for CLUSTER STATE waiting for nodes that do not respond.
-	discoveryTimeout = 10 * time.Second
-)
+// discoveryTimeout allows for CLUSTER STATE waiting for nodes that do not respond.
+const discoveryTimeout = 10 * time.Second
 
 // nodes is the real server. It sends all commands to one node, and moves on when that node fails
 // or redirects. It learns the other nodes from CLUSTER STATE, which also works in plain mode.
@@ -49,19 +46,28 @@ func connect(ctx context.Context, o Options) (*nodes, error) {
 	var failures error
 	for n.turn, n.current = range seeds {
 		// A user who may not run CLUSTER STATE can still use the seeds.
-		if err := n.discover(ctx); err != nil && !errors.As(err, new(*backup.Refusal)) {
+		err := n.discover(ctx)
+		if err != nil && !errors.As(err, new(*backup.Refusal)) {
 			failures = errors.Join(failures, err)
 			continue
 		}
 		ctx, n.stop = context.WithCancel(context.WithoutCancel(ctx))
 		n.discovery.Go(func() {
-			for retry.Sleep(ctx, discoveryInterval) {
-				_ = n.discover(ctx) // The previous addresses remain.
+			for retry.Sleep(ctx, discoveryDelay(err)) {
+				err = n.discover(ctx)
 			}
 		})
 		return n, nil
 	}
 	return nil, fmt.Errorf("cannot connect to the server: %w", failures)
+}
+
+// discoveryDelay returns the time until the next discovery, given the result of the last.
+func discoveryDelay(err error) time.Duration {
+	if err != nil && retryable(err) {
+		return 2 * time.Second
+	}
+	return time.Minute
 }
 
 func (n *nodes) close() {

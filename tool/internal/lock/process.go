@@ -104,6 +104,8 @@ func (p *process) wait() int {
 		switch pid, err := syscall.Wait4(-1, &status, syscall.WUNTRACED, nil); {
 		case err != nil && err != syscall.EINTR:
 			return 1
+		case pid == p.dog.pid && (status.Exited() || status.Signaled()):
+			p.dog.close() // Later, its ID could belong to another process.
 		case pid != p.pid:
 		case status.Exited():
 			return status.ExitStatus()

@@ -21,6 +21,7 @@ const WatchdogCommand = "lock-watchdog"
 // this process closes. Each line on that pipe has the group's ID and a deadline. Deadlines are
 // readings of the system's monotonic clock, so a delayed line cannot extend them.
 type watchdog struct {
+	pid   int
 	pipe  *os.File
 	close func() // Ends the watchdog without triggering it.
 }
@@ -48,7 +49,7 @@ func startWatchdog() (*watchdog, error) {
 		w.Close()
 		return nil, err
 	}
-	dog := &watchdog{pipe: w, close: sync.OnceFunc(func() {
+	dog := &watchdog{pid: cmd.Process.Pid, pipe: w, close: sync.OnceFunc(func() {
 		_ = cmd.Process.Kill() // It may have exited already.
 		_ = cmd.Wait()
 		w.Close()
