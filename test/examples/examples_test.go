@@ -62,11 +62,13 @@ func TestCoordinationExamples(t *testing.T) {
 	}
 
 	checkRegistrations(t, db, services)
-	// Depose leaders until each candidate has both worked and stepped down.
-	for slices.ContainsFunc(candidates, func(p program) bool { return len(p.printed("job")) == 0 || len(p.printed("lost")) == 0 }) {
-		stepsDown := awaitLeader(t, candidates).expect("lost", 1)
+	// Each candidate leads once. The key stays occupied until the deposed leader is gone.
+	for range candidates {
+		leader = awaitLeader(t, candidates)
+		must(t, db.Set(t.Context(), "{scheduler}:leader", "blocked", 0).Err())
+		leader.await("lost", 1)
+		must(t, leader.Kill())
 		must(t, db.Del(t.Context(), "{scheduler}:leader").Err())
-		stepsDown()
 	}
 	checkSequence(t, lockers, "invoice")
 	checkSequence(t, candidates, "job")
