@@ -237,7 +237,7 @@ func TestOutages(t *testing.T) {
 		o.Return = at * 1e6
 		ops = append(ops, o)
 	}
-	got := outages(ops, []span{{"kill", 1150e6, 2000e6}, {"slow", 3000e6, 4000e6}, {"pause", 5050e6, 5150e6}})
+	got := outages(ops, []span{{name: "kill", from: 1150e6, to: 2000e6}, {name: "slow", from: 3000e6, to: 4000e6}, {name: "pause", from: 5050e6, to: 5150e6}})
 	if want := "map[kill:[3.8s] pause:[100ms]]"; fmt.Sprint(got) != want {
 		t.Errorf("%v, want %s", got, want)
 	}

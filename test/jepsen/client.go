@@ -59,7 +59,7 @@ var commands = map[string]func(key, value string) []string{
 }
 
 // notExecuted are the error codes of which docs/clients.md says that the command had no effect.
-var notExecuted = []string{"MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "OOM", "EXECABORT", "UNBLOCKED", "NOREPLICAS", "MASTERDOWN", "READONLY"}
+var notExecuted = []string{"MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "OOM", "EXECABORT", "UNBLOCKED", "NOREPLICAS", "MASTERDOWN", "READONLY", "LEASELOST"}
 
 // Client is one connection at a time to any of the nodes. It follows redirects and repeats nothing. Not safe
 // for concurrent use.
@@ -110,7 +110,7 @@ func (c *Client) follow(ctx context.Context, o *Op) {
 	for hop := 0; ; hop++ {
 		o.Outcome, o.Error = c.ask(ctx, o.Steps)
 		o.Node = c.at
-		if o.Outcome == OK {
+		if o.Outcome == OK || o.leaseLost() {
 			break
 		}
 		next := c.redirected(o.Error)
@@ -224,16 +224,17 @@ func (c *Client) ask(ctx context.Context, steps []Step) (Outcome, string) {
 // send writes the commands of an operation and returns how many replies there will be, of which the last counts. Several that only read strings
 // are one MGET half of the time, and a transaction otherwise.
 func (c *Client) send(steps []Step) int {
+	fence := steps[0].Fence
 	if len(steps) > 1 && c.r.IntN(2) == 0 && !slices.ContainsFunc(steps, func(s Step) bool { return s.Do != "get" }) {
 		args := []string{"MGET"}
 		for _, s := range steps {
 			args = append(args, s.Key)
 		}
-		c.conn.Send(args...)
+		c.conn.Send(fence.wrap(args...)...)
 		return 1
 	}
 	if len(steps) > 1 {
-		c.conn.Send("MULTI")
+		c.conn.Send(fence.wrap("MULTI")...)
 	}
 	for _, s := range steps {
 		command := commands[s.Do]
@@ -243,7 +244,13 @@ func (c *Client) send(steps []Step) int {
 		if command == nil {
 			command = regionCommands[s.Do]
 		}
+		if command == nil {
+			command = leaseCommands[s.Do]
+		}
 		args := command(s.Key, s.Value)
+		if len(steps) == 1 {
+			args = fence.wrap(args...)
+		}
 		if s.Once != "" {
 			args = append([]string{"ONCE", s.Once}, args...)
 		}

@@ -33,6 +33,7 @@ type fault struct {
 // faults are those that happen within a cluster.
 //
 //	kill, kill-all, pause   SIGKILL of one node or of all, SIGSTOP
+//	pause-all               SIGSTOP of all nodes
 //	cut, deaf, mute         a node's links deliver nothing; nothing to it; nothing from it
 //	one-way, half           a link delivers nothing in one direction; the links between two halves deliver nothing
 //	bridge, ring            only one node reaches both halves; each node reaches its neighbours only
@@ -56,20 +57,21 @@ type fault struct {
 //	                        groups changes. Other faults come meanwhile
 //	slow-sync, failed-sync  each sync of a node takes 0.1 s more; one of them fails, and the node must end itself
 var faults = map[string]fault{
-	"kill":     {begin: func(n *Nodes, e Event) error { return n.nodes[e.Node].Kill() }},
-	"kill-all": {begin: func(n *Nodes, _ Event) error { return n.kill() }},
-	"pause":    {begin: func(n *Nodes, e Event) error { return n.signal(e.Node, syscall.SIGSTOP) }},
-	"restart":  {begin: restart},
-	"rolling":  {begin: rolling},
-	"lead":     {begin: lead},
-	"slots":    {begin: moveSlots, clusters: true},
-	"wipe":     {begin: wipe, loses: true},
-	"empty":    {begin: emptyDisk, loses: true},
-	"damage":   {begin: damage, loses: true},
-	"member":   {begin: changeMembers, clusters: true, loses: true},
-	"upgrade":  {begin: upgrade, clusters: true, released: true, loses: true},
-	"overload": {begin: overload},
-	"moving":   {shards: true}, // Plan.draw sees to it
+	"kill":      {begin: func(n *Nodes, e Event) error { return n.nodes[e.Node].Kill() }},
+	"kill-all":  {begin: func(n *Nodes, _ Event) error { return n.kill() }},
+	"pause":     {begin: func(n *Nodes, e Event) error { return n.signal(e.Node, syscall.SIGSTOP) }},
+	"pause-all": {begin: pauseAll},
+	"restart":   {begin: restart},
+	"rolling":   {begin: rolling},
+	"lead":      {begin: lead},
+	"slots":     {begin: moveSlots, clusters: true},
+	"wipe":      {begin: wipe, loses: true},
+	"empty":     {begin: emptyDisk, loses: true},
+	"damage":    {begin: damage, loses: true},
+	"member":    {begin: changeMembers, clusters: true, loses: true},
+	"upgrade":   {begin: upgrade, clusters: true, released: true, loses: true},
+	"overload":  {begin: overload},
+	"moving":    {shards: true}, // Plan.draw sees to it
 
 	"clock":       {build: true, begin: stepClock},
 	"strobe":      {build: true, begin: strobeClock},

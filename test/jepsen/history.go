@@ -28,6 +28,16 @@ type Step struct {
 	Value string   `json:"value,omitempty"`
 	Got   []string `json:"got,omitempty"`  // the reply; a null is empty
 	Once  string   `json:"once,omitempty"` // the ID with which it is sent until there is a reply
+
+	Fence  *Fence `json:"fence,omitempty"` // in the first step; applies to the whole operation
+	Pinned bool   `json:"-"`               // the key keeps its hash tag when keys are spread
+}
+
+// Fence holds the arguments of FENCE.
+type Fence struct {
+	Lease  string `json:"lease"`
+	Token  string `json:"token"`
+	Attach bool   `json:"attach,omitempty"`
 }
 
 // Op is one operation of a client. Times are nanoseconds since the start of the run, by one monotonic clock.

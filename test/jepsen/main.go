@@ -12,6 +12,10 @@
 //	make jepsen JEPSEN_ARGS='-regions 3'
 //	make jepsen JEPSEN_ARGS='-regions 2 -workload own-writes,renewals'
 //
+// To test leases:
+//
+//	make jepsen JEPSEN_ARGS='-workload fenced,lease-time,attached'
+//
 // To run six clusters concurrently and summarize all runs:
 //
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'
@@ -164,8 +168,8 @@ func command() error {
 		}
 		can := here(p.Cluster, p.Shards > 1)
 		can.regions, can.forgets = p.Regions > 1, p.Workload == "places" || p.Workload == "shared"
-		can.build = can.build && (p.Active == "" || p.Workload != "lock")             // a region whose clock was ahead hides keys that the others show, for as long
-		can.released = can.released && p.Workload != "once" && p.Workload != "script" // the first release doesn't know the command, and no release takes such scripts
+		can.build = can.build && (p.Active == "" || p.Workload != "lock") // a region whose clock was ahead hides keys that the others show, for as long
+		can.released = can.released && !workloads[p.Workload]().NoUpgrade
 		use, err := choose(*kinds, faultNames(can))
 		if i := slices.Index(use, "upgrade"); *kinds == "all" && i >= 0 && turn/4%4 != 0 {
 			use = slices.Delete(use, i, i+1) // it takes half of a run's time
@@ -178,6 +182,9 @@ func command() error {
 		}
 		if err := p.choose(*made, use); err != nil {
 			return err
+		}
+		if *kinds == "all" {
+			use = favor(use, workloads[p.Workload]().Favors)
 		}
 		p.draw(use)
 		if err := one(p, *dir, *results, *keep); errors.Is(err, errInvalid) {

@@ -18,6 +18,8 @@ import (
 type span struct {
 	name     string
 	from, to int64 // to is 0 if the run ended in it
+
+	haltedFrom, haltedTo int64 // when no node was running; both 0 if there was no such time
 }
 
 // Outage is the longest time during a fault in which nobody got an answer about one part of the keys.

@@ -88,6 +88,15 @@ func (p *Plan) draw(kinds []string) {
 	}
 }
 
+// favor repeats the favored kinds of faults until they are at least half of the list.
+func favor(kinds, favored []string) []string {
+	extra := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return !slices.Contains(favored, kind) })
+	if len(extra) == 0 {
+		return kinds
+	}
+	return slices.Concat(kinds, slices.Repeat(extra, len(kinds)/len(extra)-1))
+}
+
 // place has events happen in regions, if there are any. Half of the faults begin with one between them.
 func (p *Plan) place(events []Event, kinds []string, r *rand.Rand) {
 	if p.Regions < 2 {

@@ -158,7 +158,7 @@ func (w *World) equal() error {
 }
 
 // needsNoHome are the steps that a copy answers by itself, and of which checks want that they see all.
-var needsNoHome = strings.Fields("get list members look pending entries")
+var needsNoHome = strings.Fields("get list members look pending entries lease-info")
 
 // resident is a client of a region, with one for each region that may be the home.
 type resident struct {

@@ -94,6 +94,13 @@ func execute(plan Plan, dir string) (Result, error) {
 		result.Invalid = false
 		err = errors.Join(anomaly, err)
 	}
+	if coverage := workloads[plan.Workload]().Coverage; err == nil && coverage != nil {
+		summary, enough := coverage(ops)
+		result.Notes = append(result.Notes, summary)
+		if !enough {
+			result.Invalid, err = true, fmt.Errorf("%w: %s", errInvalid, summary)
+		}
+	}
 	if err != nil && !result.Invalid {
 		result.Anomaly = err.Error()
 		title, _, _ := strings.Cut(result.Anomaly, "\n")
@@ -113,7 +120,7 @@ func (w *World) client(plan *Plan, region, id int) *Client {
 func work(plan Plan, world *World) ([]span, error) {
 	w := workloads[plan.Workload]()
 	if w.First != nil {
-		if err := errors.Join(insist(world.client(&plan, 0, -1), w.First()), world.equal()); err != nil {
+		if err := errors.Join(insist(world.client(&plan, 0, -1), w.First(), nil), world.equal()); err != nil {
 			return nil, err
 		}
 	}
@@ -129,16 +136,9 @@ func work(plan Plan, world *World) ([]span, error) {
 		// Ends with ctx; waited for below.
 		clients.Go(func() {
 			defer c.close()
-			for r := c.clients[c.own].r; ctx.Err() == nil; {
-				pause := cmp.Or(plan.Pause, usualPause)
-				o := c.do(w.Next(r))
-				if w.Done != nil {
-					w.Done(r, o)
-				}
-				if o.Outcome != OK {
-					pause = max(pause, 40*time.Millisecond) // nodes that are down refuse connections at once
-				}
-				time.Sleep(time.Duration(r.Int64N(int64(pause))))
+			a := &actor{client: c, r: c.clients[c.own].r, pause: cmp.Or(plan.Pause, usualPause), done: ctx.Done()}
+			for a.running() {
+				a.turn(&w)
 			}
 		})
 	}
@@ -151,8 +151,13 @@ func work(plan Plan, world *World) ([]span, error) {
 	stop()
 	clients.Wait()
 	end()
+	if w.Annotate != nil {
+		for _, o := range w.Annotate(&plan, spans) {
+			world.history.Add(o)
+		}
+	}
 	if err = errors.Join(err, world.heal()); err == nil {
-		err = conclude(&plan, world, w.Last(world.history.Ops()))
+		err = conclude(&plan, world, w.Last(world.history.Ops()), w.Settled)
 	}
 	if n := count(world.history.Ops(), OK); err == nil && float64(n) < leastInAll*plan.Time.Seconds() {
 		err = fmt.Errorf("%w: only %d operations in %v", errInvalid, n, plan.Time)
@@ -161,7 +166,7 @@ func work(plan Plan, world *World) ([]span, error) {
 }
 
 // conclude waits until all is whole, has each node answer the last reads, and compares the replicas.
-func conclude(plan *Plan, w *World, last [][]Step) error {
+func conclude(plan *Plan, w *World, last [][]Step, settled func(Op) error) error {
 	err := w.complete()
 	if err == nil && (plan.Moving || plan.Regions > 1) {
 		err = w.each(func(n *Nodes) error { return n.until(healTime, n.movesOver) })
@@ -178,7 +183,7 @@ func conclude(plan *Plan, w *World, last [][]Step) error {
 			if err == nil && nodes.member[i].Load() {
 				c := w.client(plan, region, -2-i-region*len(nodes.addrs))
 				c.at = i
-				err = insist(c, last)
+				err = insist(c, last, settled)
 			}
 		}
 	}
@@ -210,7 +215,7 @@ func disturb(plan Plan, w *World) (spans []span, err error) {
 				return spans, fmt.Errorf("%s: %w", e.Kind, err)
 			}
 		}
-		time.Sleep(f.For)
+		w.endure(f.For, &spans[len(spans)-1])
 		if err := w.heal(); err != nil {
 			return spans, fmt.Errorf("after %s: %w", f.Name(), err)
 		}
@@ -227,13 +232,17 @@ func disturb(plan Plan, w *World) (spans []span, err error) {
 	return spans, nil
 }
 
-// insist does each operation until it is known to have been done. They can be repeated.
-func insist(c *Client, operations [][]Step) error {
+// insist does each operation until it is known to have been done, and settled, if not nil,
+// accepts its reply. The operations must be safe to repeat.
+func insist(c *Client, operations [][]Step, settled func(Op) error) error {
 	defer c.close()
 	for _, steps := range operations {
 		home := c.at
 		err := poll.Until(context.Background(), 30*time.Second, func() error {
 			o := c.Do(context.Background(), append([]Step(nil), steps...))
+			if o.Outcome == OK && settled != nil {
+				return settled(o)
+			}
 			if o.Outcome == OK {
 				return nil
 			}

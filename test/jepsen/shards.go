@@ -19,10 +19,12 @@ import (
 // apart takes the hash tags from the keys of a workload.
 var apart = strings.NewReplacer("{", "", "}", "/")
 
-// spread gives each key of an operation a slot of its own.
+// spread gives each key of an operation a slot of its own, unless its step is pinned.
 func spread(steps []Step) {
 	for i := range steps {
-		steps[i].Key = apart.Replace(steps[i].Key)
+		if !steps[i].Pinned {
+			steps[i].Key = apart.Replace(steps[i].Key)
+		}
 	}
 }
 

@@ -19,10 +19,24 @@ type Workload struct {
 	Next func(r *rand.Rand) []Step
 	// Done is called with the outcome of each of these; it may be nil.
 	Done func(r *rand.Rand, o Op)
+	// Turn replaces Next and Done if a client's operations depend on its earlier replies. Every
+	// client calls it repeatedly.
+	Turn func(a *actor)
 	// Last returns reads that are made at every node at the end, when all faults are over.
 	Last func(ops []Op) [][]Step
+	// Settled, if set, returns an error if one of the last reads must be repeated.
+	Settled func(o Op) error
+	// Annotate, if set, returns records about the faults, which are added to the history.
+	Annotate func(plan *Plan, faults []span) []Op
 	// Check returns what the history violates.
 	Check func(ops []Op) error
+	// Coverage, if set, describes what a correct history has exercised, and reports whether that
+	// is enough for a valid run.
+	Coverage func(ops []Op) (summary string, enough bool)
+	// Favors lists the faults that make up about half of a plan with "-faults all".
+	Favors []string
+	// NoUpgrade is set if the first release cannot run the workload.
+	NoUpgrade bool
 	// Timeout is how long clients wait for a reply; 0: clientTimeout.
 	Timeout time.Duration
 }
@@ -42,6 +56,10 @@ var workloads = map[string]func() Workload{
 	"script":   scripts,
 	"places":   places,
 	"shared":   shared,
+
+	"fenced":     fencedSets,
+	"lease-time": leaseTimes,
+	"attached":   attachedKeys,
 
 	"own-writes": ownWrites,
 	"renewals":   renewals,

@@ -28,7 +28,8 @@ func onces() Workload {
 			}
 			return last
 		},
-		Check: checkOnces,
+		Check:     checkOnces,
+		NoUpgrade: true,
 	}
 }
 

@@ -51,8 +51,9 @@ func scripts() Workload {
 			}
 			return []Step{s}
 		},
-		Last:  readAll("look"),
-		Check: checkTurns,
+		Last:      readAll("look"),
+		NoUpgrade: true,
+		Check:     checkTurns,
 	}
 }
 
