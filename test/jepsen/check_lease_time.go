@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// healthyGap is the longest time from sending one write to the reply to the next that proves
-	// health. It is one tick of the lease clock, so the server must count all of it.
-	healthyGap = shortestTTL / 10
+	// healthyGap is the time within which a healthy shard completes three consecutive writes. The
+	// lease clock may run this far ahead of the first, so it loses no time between the other two.
+	healthyGap = shortestTTL / 5
 	// hiddenElections is how many elections during one lease may each fit into a healthyGap.
 	hiddenElections = 3
 )
@@ -94,17 +94,15 @@ func (e clockEvents) leastUsed(t *tenure) time.Duration {
 		renewed = max(renewed, o.Return)
 	}
 	var used, counted int64
-	var previous *Op
-	for _, o := range t.fenced {
+	for i, o := range t.fenced {
 		if o.Call < renewed || o.Return >= e.firstMigration {
 			continue
 		}
-		if previous != nil && o.Return-previous.Call <= int64(healthyGap) {
+		if i >= 2 && t.fenced[i-2].Call >= renewed && o.Return-t.fenced[i-2].Call <= int64(healthyGap) {
 			used, counted = used+o.Call-counted, o.Call
 		} else {
 			counted = o.Return
 		}
-		previous = o
 	}
 	return time.Duration(used)
 }
