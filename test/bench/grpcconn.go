@@ -10,7 +10,7 @@ import (
 	"net"
 )
 
-// grpcConn makes unary gRPC calls, one at a time, over cleartext HTTP/2. It is
+// grpcConn makes gRPC calls, one at a time, over cleartext HTTP/2. It is
 // as small as it is because a full HTTP/2 client would take a good part of the
 // processor time that belongs to the servers under measurement: request headers
 // are encoded once, response headers are not decoded at all. A call has
@@ -34,12 +34,18 @@ const (
 	methodRange
 	methodStatus
 	methodTxn
+	methodGrant
+	methodKeepAlive
+	methodRevoke
+	methodLock
+	methodUnlock
 	methodCount
 )
 
 var methodPaths = [methodCount]string{
 	"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
-	"/etcdserverpb.KV/Txn",
+	"/etcdserverpb.KV/Txn", "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseKeepAlive",
+	"/etcdserverpb.Lease/LeaseRevoke", "/v3lockpb.Lock/Lock", "/v3lockpb.Lock/Unlock",
 }
 
 const (
@@ -101,23 +107,8 @@ func (c *grpcConn) Close() error { return c.conn.Close() }
 // call sends msg (under 16 KiB) and returns the reply, valid until the next call.
 // errRPC means that the server answered without a message.
 func (c *grpcConn) call(method int, msg []byte) ([]byte, error) {
-	id := c.stream
-	c.stream += 2
-	h := c.headers[method]
-	size := grpcHeadBytes + len(msg)
-	c.out = appendFrameHead(c.out[:0], len(h), frameHeaders, flagEndHeaders, id)
-	c.out = append(c.out, h...)
-	c.out = appendFrameHead(c.out, size, frameData, flagEndStream, id)
-	c.out = append(c.out, 0)
-	c.out = binary.BigEndian.AppendUint32(c.out, uint32(len(msg)))
-	c.out = append(c.out, msg...)
-	for c.sendLeft < int64(size) { // a new stream's own window is always larger
-		if _, err := c.readFrame(0); err != nil {
-			return nil, err
-		}
-	}
-	c.sendLeft -= int64(size)
-	if _, err := c.conn.Write(c.out); err != nil {
+	id := c.open(method)
+	if err := c.send(id, flagEndStream, msg); err != nil {
 		return nil, err
 	}
 	c.reply = c.reply[:0]
@@ -132,6 +123,52 @@ func (c *grpcConn) call(method int, msg []byte) ([]byte, error) {
 	}
 	if len(c.reply) < grpcHeadBytes {
 		return nil, errRPC
+	}
+	return c.reply[grpcHeadBytes:], nil
+}
+
+// open starts a stream. Its headers leave with the next send.
+func (c *grpcConn) open(method int) (id uint32) {
+	id = c.stream
+	c.stream += 2
+	h := c.headers[method]
+	c.out = append(appendFrameHead(c.out, len(h), frameHeaders, flagEndHeaders, id), h...)
+	return id
+}
+
+// send writes one message. It ignores the stream's own window, which one message in flight cannot
+// exhaust.
+func (c *grpcConn) send(id uint32, flags byte, msg []byte) error {
+	size := grpcHeadBytes + len(msg)
+	c.out = appendFrameHead(c.out, size, frameData, flags, id)
+	c.out = append(c.out, 0)
+	c.out = binary.BigEndian.AppendUint32(c.out, uint32(len(msg)))
+	c.out = append(c.out, msg...)
+	for c.sendLeft < int64(size) {
+		if _, err := c.readFrame(0); err != nil {
+			return err
+		}
+	}
+	c.sendLeft -= int64(size)
+	_, err := c.conn.Write(c.out)
+	c.out = c.out[:0]
+	return err
+}
+
+// exchange is like call, but uses a stream that stays open.
+func (c *grpcConn) exchange(id uint32, msg []byte) ([]byte, error) {
+	if err := c.send(id, 0, msg); err != nil {
+		return nil, err
+	}
+	c.reply = c.reply[:0]
+	for len(c.reply) < grpcHeadBytes || len(c.reply) < grpcHeadBytes+int(binary.BigEndian.Uint32(c.reply[1:])) {
+		ended, err := c.readFrame(id)
+		if err != nil {
+			return nil, err
+		}
+		if ended {
+			return nil, errRPC
+		}
 	}
 	return c.reply[grpcHeadBytes:], nil
 }

@@ -17,6 +17,7 @@
 //	go run ./test/bench -transfers [-seconds N] [-rounds N]
 //	go run ./test/bench -queue [-seconds N] [-rounds N]
 //	go run ./test/bench -scripts [-seconds N] [-rounds N]
+//	go run ./test/bench -leases [-only speed|failover] [-lease-count N] [-delay DURATION]
 //	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
 //
@@ -67,6 +68,9 @@ type options struct {
 	queue       bool
 	scripts     bool
 	lua         bool
+	leases      bool
+	leaseCount  int
+	leaseTTL    time.Duration
 	moves       bool
 	moveKeys    int
 	moveSize    int
@@ -136,6 +140,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.queue {
 		return runQueue(ctx, o, out, progress)
+	}
+	if o.leases {
+		return runLeases(ctx, o, out, progress)
 	}
 	if o.lua {
 		return runLua(ctx, o, out, progress)
@@ -208,7 +215,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	memory := fs.Bool("memory", false, "measure memory with data of several shapes instead of speed")
 	regions := fs.Bool("regions", false, "measure writes and memory with regions and without, and how late a copy is")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
-	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers")
+	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers; with -leases: speed or failover")
 	peer := fs.String("peer", "redis-server", "with -families: the program to compare with, such as valkey-server")
 	memoryKeys := fs.Int("memory-keys", 1_000_000, "the size of a shape with -memory; a list has ten times as many elements")
 	restart := fs.Bool("restart", false, "measure how long a start with data takes instead of speed")
@@ -224,6 +231,9 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
 	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
 	lua := fs.Bool("lua", false, "measure the Lua engine beside the peer's")
+	leases := fs.Bool("leases", false, "measure lock handovers, renewals and a failover with many leases, beside etcd; changes the default of -seconds to 0.8")
+	leaseCount := fs.Int("lease-count", 100_000, "with -leases: number of leases during the failover")
+	leaseTTL := fs.Duration("lease-ttl", 30*time.Second, "with -leases: their time to live, in whole seconds")
 	moves := fs.Bool("moves", false, "measure what clients notice while slots move, -rounds times")
 	moveKeys := fs.Int("move-keys", 100_000, "with -moves: keys in these slots")
 	moveSize := fs.Int("move-size", 1000, "with -moves: bytes of each")
@@ -236,7 +246,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		return options{}, err
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
-		delay: *delay, plot: *plot, plotFrom: *plotFrom,
+		delay: *delay, plot: *plot, plotFrom: *plotFrom, leases: *leases, leaseCount: *leaseCount, leaseTTL: *leaseTTL,
 		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
@@ -255,7 +265,6 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 			return o, fmt.Errorf("-nodes: %w", err)
 		}
 	}
-	o.warmup = min(500*time.Millisecond, o.window/2)
 	if fs.NArg() > 0 {
 		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
@@ -273,6 +282,16 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	if !given["targets"] && (o.plot != "" || o.delay != 0) {
 		*targets = defaultReplicatedTargets
 	}
+	if err := o.checkLeaseFlags(fs, given); err != nil {
+		return o, err
+	}
+	if o.leases && !given["targets"] {
+		*targets = defaultLeaseTargets
+	}
+	if o.leases && !given["seconds"] {
+		o.window = defaultLeaseWindow
+	}
+	o.warmup = min(500*time.Millisecond, o.window/2)
 	o.profile = newProfiler(*profile)
 	for name := range strings.SplitSeq(*cells, ",") {
 		c, err := parseCell(name)

@@ -53,9 +53,12 @@ func (t *etcdTarget) Dial(ctx context.Context, i int) (client, error) {
 	return &etcdClient{grpc: g, pool: t.pool}, nil
 }
 
-// findLeader asks each member for its status: the leader's id is its own.
+// findLeader asks each running member for its status: the leader's id is its own.
 func (t *etcdTarget) findLeader(ctx context.Context) (string, error) {
-	for _, addr := range t.cluster.Addrs() {
+	for i, addr := range t.cluster.Addrs() {
+		if !t.cluster.Node(i).Running() {
+			continue
+		}
 		g, err := dialGRPC(ctx, addr)
 		if err != nil {
 			return "", err
@@ -193,6 +196,11 @@ func appendProtoBytes(dst []byte, field byte, s string) []byte {
 	dst = append(dst, field<<3|2)
 	dst = binary.AppendUvarint(dst, uint64(len(s)))
 	return append(dst, s...)
+}
+
+// appendProtoVarint appends an integer protobuf field.
+func appendProtoVarint(dst []byte, field byte, v uint64) []byte {
+	return binary.AppendUvarint(append(dst, field<<3), v)
 }
 
 // protoField returns the first field of that number: the bytes of a
