@@ -46,7 +46,8 @@ func (w *attachedWorkload) turn(a *actor) {
 func (w *attachedWorkload) hold(a *actor, f Fence, slot int) {
 	a.do(f.around(w.maybeCrossShard(a, slot, w.readSlot(slot))...)...)
 	for range 1 + a.r.IntN(3) {
-		steps := []Step{w.step("set", slot, a.r.IntN(keysPerSlot))}
+		key := a.r.IntN(keysPerSlot)
+		steps := []Step{w.step("set", slot, key)}
 		if a.oneIn(2) { // a key that is only read must not become attached
 			steps = append(steps, w.step([]string{"get", "set"}[a.r.IntN(2)], slot, a.r.IntN(keysPerSlot)))
 		}
@@ -55,6 +56,9 @@ func (w *attachedWorkload) hold(a *actor, f Fence, slot int) {
 		}
 		if a.do(f.around(steps...)...).Outcome != OK {
 			return
+		}
+		if a.oneIn(2) {
+			a.do(w.maybeCrossShard(a, slot, []Step{w.step("swap", slot, key)})...)
 		}
 	}
 	if !a.oneIn(3) {
