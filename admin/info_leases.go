@@ -9,7 +9,7 @@ import (
 func (a *Admin) leaseFigures() (f metrics.LeaseFigures) {
 	for _, g := range a.Node.Groups() {
 		g.View(func(m *fsm.Machine) {
-			held, attached := m.Leases.Counts()
+			held, attached := m.Leases().Counts()
 			f.Held += int64(held)
 			f.AttachedKeys += int64(attached)
 			f.Granted += m.Stats.LeasesGranted.Load()

@@ -135,7 +135,7 @@ func (m *Machine) holdFor(k *NeededKey) HeldKey {
 	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil {
 		if h.ExpireAt = e.ExpireAt(); k.NoValue {
 			h.Value = standIn(&e.Value)
-		} else if h.Value = m.Leases.transferable(k); h.Value == nil {
+		} else if h.Value = m.Leases().transferable(k); h.Value == nil {
 			h.Value = m.KeyLoans.payloadOf(&e.Value)
 		}
 	}

@@ -38,7 +38,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		runs: h.Rules, writeRefusal: m.standing(), heard: listened(m),
 		source: Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil},
 	}
-	m.previousClock, m.Leases.clock.origin = m.Leases.clock.origin, 0
+	m.previousClock, m.leases.clock.origin = m.leases.clock.origin, 0
 	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // A new primary may not know the cluster's level yet.
@@ -130,7 +130,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
 	m.endStep()
-	m.Leases.endEntry()
+	m.Leases().endEntry()
 	Region{m}.makePieces()
 	m.Waiting.review()
 	m.Scripting.countFunctions()

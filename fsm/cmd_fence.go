@@ -69,7 +69,7 @@ const ErrFenceCommand = "ERR FENCE accepts only scripts, MULTI, and data command
 // fence implements FENCE key token [ATTACH] command [arg ...]. Reply: that of the command.
 func fence(c *frame) {
 	c.PropagateNothing() // The commands propagate their own effects.
-	l, at := &c.m.Leases, FenceLength(c.Args)
+	l, at := c.m.Leases(), FenceLength(c.Args)
 	commands, exec, _ := splitWrapped(c.Args[at:])
 	ops := wrappedOps(commands, c.DB)
 	token, ok := keyspace.ParseInt(c.Args[2])
@@ -84,16 +84,16 @@ func fence(c *frame) {
 	case !c.admitFenced(token, ops):
 		return
 	case at == 4:
-		a := &attachment{leases: l, lease: lease.Key{DB: c.DB, Name: string(c.Args[1])}, token: token,
+		a := &attachment{lease: lease.Key{DB: c.DB, Name: string(c.Args[1])}, token: token,
 			planned: map[string]bool{}, seen: map[string]bool{}}
 		for i := range ops {
-			if problem := a.check(&ops[i]); problem != "" {
+			if problem := a.check(l, &ops[i]); problem != "" {
 				c.Error("ERR " + problem)
 				return
 			}
 		}
 		l.attaching = a
-		defer a.finish()
+		defer a.finish(l)
 	}
 	if exec {
 		c.Array(len(ops))
@@ -116,7 +116,7 @@ func (c *frame) admitFenced(token int64, ops []Op) bool {
 	if !c.ownsLeaseKey(c.Args[1]) {
 		return false
 	}
-	if mark := m.Leases.mark(c.DB, c.Args[1]); !mark.IsLease() || mark.Token != token && !planted.On(planted.OldTokenAccepted) {
+	if mark := m.Leases().mark(c.DB, c.Args[1]); !mark.IsLease() || mark.Token != token && !planted.On(planted.OldTokenAccepted) {
 		m.Stats.FenceRejections.Add(1)
 		c.Error(errLeaseLost)
 		return false
@@ -130,7 +130,6 @@ func (c *frame) admitFenced(token int64, ops []Op) bool {
 
 // attachment collects the keys that FENCE ATTACH changes.
 type attachment struct {
-	leases  *Leases
 	lease   lease.Key
 	token   int64
 	planned map[string]bool // The keys that may be newly attached.
@@ -143,11 +142,11 @@ func (a *attachment) mark() lease.Mark {
 }
 
 // check returns why a command may not run under ATTACH, or "".
-func (a *attachment) check(op *Op) (problem string) {
+func (a *attachment) check(l Leases, op *Op) (problem string) {
 	if op.Cmd.Reach != NamedKeys || op.looksUp() {
 		return "FENCE ATTACH cannot run commands that do not name all their keys"
 	}
-	l, slot := a.leases, a.lease.Slot()
+	slot := a.lease.Slot()
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		switch {
 		case db == keyspace.Aside || problem != "":
@@ -175,8 +174,8 @@ func (a *attachment) note(db int, key []byte) {
 }
 
 // finish attaches the changed keys that still exist.
-func (a *attachment) finish() {
-	l, mark := a.leases, a.mark()
+func (a *attachment) finish(l Leases) {
+	mark := a.mark()
 	l.attaching = nil
 	for _, name := range a.changed {
 		k, key := lease.Key{DB: a.lease.DB, Name: name}, []byte(name)

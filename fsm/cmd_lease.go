@@ -107,12 +107,12 @@ func parseAcquire(c *ReadCall) (ttl int64, w Wait, ok bool) {
 
 func acquireWait(c *ReadCall) (Wait, bool) {
 	_, w, ok := parseAcquire(c)
-	return w, ok && w.Absent && frameOf(c).m.Leases.writer(c.Args[2]) == ThisRegion
+	return w, ok && w.Absent && frameOf(c).m.Leases().writer(c.Args[2]) == ThisRegion
 }
 
 // ownsLeaseKey writes an error unless this region alone writes a key.
 func (c *frame) ownsLeaseKey(key []byte) bool {
-	switch c.m.Leases.writer(key) {
+	switch c.m.Leases().writer(key) {
 	case Everybody:
 		c.Error(errLeaseShared)
 	case OtherRegion:
@@ -125,7 +125,7 @@ func (c *frame) ownsLeaseKey(key []byte) bool {
 
 // acquireLease implements LEASE ACQUIRE key holder ttl-ms [WAIT timeout-ms].
 func acquireLease(c *frame) {
-	l, key := &c.m.Leases, c.Args[2]
+	l, key := c.m.Leases(), c.Args[2]
 	ttl, wait, ok := parseAcquire(&c.ReadCall)
 	if !ok || !c.ownsLeaseKey(key) {
 		return
@@ -151,7 +151,7 @@ func acquireLease(c *frame) {
 //
 // If several regions write, each stores its own last token, because the latest write need not be the
 // highest.
-func (l *Leases) nextToken(slot uint16) int64 {
+func (l Leases) nextToken(slot uint16) int64 {
 	own, writers, token := 0, 1, 10*l.m.now
 	if s := l.m.region.state; s != nil {
 		own, writers = s.Life.Region(), stamp.Regions
@@ -190,7 +190,7 @@ func (c *frame) heldLease() (*lease.Record, bool) {
 		c.Error(errLeaseToken)
 		return nil, false
 	}
-	if r := c.m.Leases.index.Find(c.DB, c.Args[2]); r != nil && r.IsLease() && r.Token == token {
+	if r := c.m.leases.index.Find(c.DB, c.Args[2]); r != nil && r.IsLease() && r.Token == token {
 		return r, true
 	}
 	return nil, true
@@ -203,7 +203,7 @@ func renewLease(c *frame) {
 	case r == nil:
 		c.Error(errLeaseLost)
 	default:
-		c.m.Leases.restart(r)
+		c.m.Leases().restart(r)
 		c.OK()
 	}
 }
@@ -216,7 +216,7 @@ func releaseLease(c *frame) {
 		c.Int(0)
 	default:
 		c.PropagateNothing()
-		c.m.Leases.delete(r.Key, 'g', "del")
+		c.m.Leases().delete(r.Key, 'g', "del")
 		c.Int(1)
 	}
 }
@@ -228,7 +228,7 @@ func leaseMarkOf(db int, args [][]byte) []byte { return markName(db, args[2]) }
 // leaseInfo implements LEASE INFO key.
 func leaseInfo(c *frame) {
 	e := c.Inspect(c.Args[2])
-	mark := c.m.Leases.summary(lease.Key{DB: c.DB, Name: string(c.Args[2])})
+	mark := c.m.Leases().summary(lease.Key{DB: c.DB, Name: string(c.Args[2])})
 	if e == nil || e.Kind() != keyspace.KindString || !mark.IsLease() {
 		c.Null()
 		return
@@ -258,7 +258,7 @@ func leaseHelp(c *ReadCall) {
 }
 
 var leaseCountCommand = &Command{
-	Read: onRead(func(c *frame) { c.Int(int64(c.m.Leases.servedKeys())) }), Level: rules.Leases, Forwardable: true,
+	Read: onRead(func(c *frame) { c.Int(int64(c.m.Leases().servedKeys())) }), Level: rules.Leases, Forwardable: true,
 	Spec: command.Spec{Name: "#LEASES", Arity: 1},
 }
 
@@ -268,7 +268,7 @@ func LeaseCount() Op {
 	return Op{Cmd: leaseCountCommand, Args: [][]byte{[]byte(leaseCountCommand.Name)}, Slot: -1}
 }
 
-func (l *Leases) servedKeys() (n int) {
+func (l Leases) servedKeys() (n int) {
 	for r := range l.index.All() {
 		if l.decides(r.Key) {
 			n++

@@ -119,7 +119,7 @@ func (c *frame) flush(db int) {
 		}
 		c.m.Transfer.deleteIn(db, &others, math.MaxInt)
 	}
-	c.m.Leases.flushed(db, c.m.Transfer.coming())
+	c.m.Leases().flushed(db, c.m.Transfer.coming())
 	c.m.Waiting.touchDB(db, c.m.ks.DB(db))
 }
 
@@ -133,7 +133,7 @@ func swapdb(c *frame) {
 		return
 	}
 	a, b, problem := SwapArgs(c.Args, c.m.Databases.number())
-	if problem == "" && a != b && c.m.Leases.servedKeys() > 0 {
+	if problem == "" && a != b && c.m.Leases().servedKeys() > 0 {
 		problem = ErrSwapLeases
 	}
 	if problem != "" {
@@ -168,8 +168,8 @@ func (c *frame) swap(a, b int) {
 	if a != b {
 		// Marks cannot follow their keys. There are some only if they belong to other shards, or if an
 		// interrupted swap of several shards is being completed.
-		c.m.Leases.deleteIn(a)
-		c.m.Leases.deleteIn(b)
+		c.m.Leases().deleteIn(a)
+		c.m.Leases().deleteIn(b)
 		dbA, dbB := c.m.ks.DB(a), c.m.ks.DB(b)
 		c.m.Waiting.watches.touchDB(a, dbA, dbB, c.Time)
 		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.Time)

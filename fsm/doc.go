@@ -21,7 +21,8 @@
 // [Scripting] runs Lua scripts and functions. [WaitingClients] tracks blocked clients and WATCH.
 // [Transfer] is this shard's side of slot migration. [KeyLoans] is its side of cross-shard
 // transactions, which the code calls lending. [Region] is the machine's API for replication between
-// regions. A [Snapshot] writes the state as an RDB file while entries continue to be applied.
+// regions, and [Leases] that for leases.
+// A [Snapshot] writes the state as an RDB file while entries continue to be applied.
 //
 // These parts own their state, but keep a pointer to the machine. Separate packages behind interfaces
 // were the alternative. However, the apply loop consults each part, and the parts run commands or

@@ -29,7 +29,7 @@ func evicted(c *frame) {
 		if c.Rules().Has(rules.OwnerExpires) && !c.m.serves(int(hashslot.Of(key))) {
 			continue
 		}
-		if (Region{c.m}).evicts(c.DB, key) && !c.m.Leases.protects(c.DB, key) && c.Remove(key) {
+		if (Region{c.m}).evicts(c.DB, key) && !c.m.Leases().protects(c.DB, key) && c.Remove(key) {
 			c.m.Stats.Evicted.Add(1)
 			c.Changed('e', "evicted", key)
 			c.Propagate(wordDel, key)
@@ -81,9 +81,9 @@ func (m *Machine) candidates(p Policy) int {
 	case p == NoEviction:
 		return 0
 	case p.volatile():
-		return max(m.ks.Volatile()-m.Leases.protected(p), 0)
+		return max(m.ks.Volatile()-m.Leases().protected(p), 0)
 	}
-	return max(m.ks.Len()-m.KeyLoans.there-m.Leases.protected(p), 0)
+	return max(m.ks.Len()-m.KeyLoans.there-m.Leases().protected(p), 0)
 }
 
 // Evictor chooses the keys to evict. It approximates a policy as Redis 7.0 does:
@@ -144,7 +144,7 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	for most := 1 + 100*l.Tenacity; need > 0 && len(chosen) < min(candidates, most); {
 		db, k := v.next(m, l, now, chosen)
 		if k == nil {
-			if m.Transfer.strangers.Load() || m.Leases.inUse() {
+			if m.Transfer.strangers.Load() || m.leases.inUse() {
 				candidates = len(chosen) // the others may all be migrating, or attached to leases
 			}
 			break
@@ -252,7 +252,7 @@ func (v *Evictor) draw(m *Machine, l *MemoryLimit, chosen map[*keyspace.Entry]st
 		}
 	}
 	aside := m.ks.VolatileAll() - m.ks.Volatile()
-	tries := 2*(len(chosen)+m.KeyLoans.there) + aside + m.Leases.protected(l.Policy) + 1
+	tries := 2*(len(chosen)+m.KeyLoans.there) + aside + m.Leases().protected(l.Policy) + 1
 	if m.Transfer.strangers.Load() {
 		tries += migratingTries
 	}
@@ -272,7 +272,7 @@ const migratingTries = 1024
 // the shard that serves it.
 func evictable(m *Machine, db int, k *keyspace.Entry) bool {
 	return db != keyspace.Aside && !m.KeyLoans.lentEntry(db, k.Key()) && m.Transfer.shows(k) &&
-		!m.Leases.protects(db, []byte(k.Key()))
+		!m.Leases().protects(db, []byte(k.Key()))
 }
 
 // anyKey returns the i-th key of all databases.

@@ -38,7 +38,9 @@ type feed struct {
 	ends func()                      // Called at the end of each operation; may be nil.
 	mute bool                        // Only tap consumes the effects.
 
-	leases *Leases // Withholds effects; see lease_export.go. Set unless mute is.
+	// These are set unless mute is. See lease_export.go.
+	leases   *leaseState
+	withhold func(db int, args [][]byte) bool
 }
 
 // Record turns the recording of effects on or off for subsequent entries. db is the database that
@@ -48,7 +50,7 @@ func (m *Machine) Record(on bool, db int) {
 	case !on:
 		m.feed = nil
 	case m.feed == nil || m.feed.mute:
-		m.feed = &feed{db: db, leases: &m.Leases}
+		m.feed = &feed{db: db, leases: &m.leases, withhold: m.Leases().withhold}
 	default:
 		m.feed.db = db
 	}
@@ -92,7 +94,7 @@ func (f *feed) add(db int, args ...[]byte) {
 	if f.tap != nil {
 		f.tap(db, slices.Clone(args)) // Without the copy, every caller's args escape to the heap.
 	}
-	if f.mute || f.leases.inUse() && f.leases.withhold(db, slices.Clone(args)) {
+	if f.mute || f.leases.inUse() && f.withhold(db, slices.Clone(args)) {
 		return
 	}
 	f.export(db, args...)
@@ -144,8 +146,8 @@ func (f *feed) back(old *feed) {
 
 // endStep completes the running operation for leases and for the feed.
 func (m *Machine) endStep() {
-	if m.Leases.inUse() {
-		m.Leases.settle()
+	if m.leases.inUse() {
+		m.Leases().settle()
 	}
 	if m.feed != nil {
 		m.feed.end()

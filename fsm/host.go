@@ -77,7 +77,7 @@ func (h callHost) Missed(key []byte) {
 
 func (h callHost) Notify(class byte, event string, db int, key []byte) {
 	if class == 'n' {
-		h.f.m.Leases.created(db, key)
+		h.f.m.Leases().created(db, key)
 	}
 	h.f.m.notify(class, event, db, key)
 }

@@ -144,7 +144,7 @@ func (s *WriteSet) AddDeclared(u *Unit) {
 // MayBreak reports whether the set contains a key of w, or a lease to which one is attached in m.
 func (s *WriteSet) MayBreak(m *Machine, w *Watch) bool {
 	for k := range w.keys {
-		if lease, attached := m.Leases.leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] {
+		if lease, attached := m.Leases().leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] {
 			return true
 		}
 	}

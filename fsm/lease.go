@@ -33,9 +33,17 @@ import (
 //
 // test/coordination checks a model of these rules.
 
-// Leases is the part of the machine that keeps leases and their attached keys.
+// Leases is the machine's API for leases and their attached keys.
 type Leases struct {
-	m     *Machine
+	m *Machine
+	*leaseState
+}
+
+// Leases returns that API.
+func (m *Machine) Leases() Leases { return Leases{m, &m.leases} }
+
+// leaseState is what a machine keeps about leases, apart from their marks.
+type leaseState struct {
 	clock leaseClock // This is the only replicated field.
 	index *lease.Index
 
@@ -62,30 +70,30 @@ type authority struct {
 	level   rules.Level
 }
 
-func (l *Leases) currentAuthority() authority {
+func (l Leases) currentAuthority() authority {
 	return authority{l.m.owned, l.m.region.state, l.m.following != nil, l.m.level}
 }
 
-func (l *Leases) init(m *Machine) {
-	l.m, l.index = m, lease.NewIndex()
-	m.ks.ObserveOwner(lease.MarkOwner, func(name []byte) {
-		if m.scratch == nil {
+func (l Leases) init() {
+	l.index = lease.NewIndex()
+	l.m.ks.ObserveOwner(lease.MarkOwner, func(name []byte) {
+		if l.m.scratch == nil {
 			l.stale = append(l.stale, string(name))
 		}
 	})
 }
 
 // inUse reports whether there may be marks. It is the only cost of leases while there are none.
-func (l *Leases) inUse() bool { return l.index.Len() > 0 || len(l.stale) > 0 }
+func (l *leaseState) inUse() bool { return l.index.Len() > 0 || len(l.stale) > 0 }
 
 // Counts returns the number of leases that the shard serves, and of attached keys that it stores.
-func (l *Leases) Counts() (leases, attached int) {
+func (l Leases) Counts() (leases, attached int) {
 	leases, attached, _ = l.index.Counts()
 	return leases, attached
 }
 
 // writer returns which region writes a key.
-func (l *Leases) writer(key []byte) Writer {
+func (l Leases) writer(key []byte) Writer {
 	switch s := l.m.region.state; {
 	case s.IsCopy():
 		return OtherRegion
@@ -97,7 +105,7 @@ func (l *Leases) writer(key []byte) Writer {
 
 // decides reports whether the shard has authority over a lease. If the key's pattern was changed so
 // that all regions write it, nobody can renew the lease, and each region lets it expire.
-func (l *Leases) decides(k lease.Key) bool {
+func (l Leases) decides(k lease.Key) bool {
 	m := l.m
 	return m.level.Has(rules.Leases) && m.following == nil && l.writer([]byte(k.Name)) != OtherRegion &&
 		(m.serves(int(k.Slot())) || planted.On(planted.ForeignLeaseExpires))
@@ -107,7 +115,7 @@ func (l *Leases) decides(k lease.Key) bool {
 const markNameSize = 96
 
 // mark returns the current mark of a key.
-func (l *Leases) mark(db int, key []byte) lease.Mark {
+func (l Leases) mark(db int, key []byte) lease.Mark {
 	var buf [markNameSize]byte
 	slot := hashslot.Of(key)
 	e := l.m.ks.DB(keyspace.Aside).Find(slot, lease.AppendMarkName(buf[:0], db, slot, key))
@@ -120,7 +128,7 @@ func (l *Leases) mark(db int, key []byte) lease.Mark {
 func markName(db int, key []byte) []byte { return lease.AppendMarkName(nil, db, hashslot.Of(key), key) }
 
 // store sets a hidden key, or deletes it if value is nil.
-func (l *Leases) store(name, value []byte) {
+func (l Leases) store(name, value []byte) {
 	m, slot := l.m, hashslot.Of(name)
 	if m.savepoint != nil {
 		m.savepoint.keys.Save(m.ks, keyspace.Aside, slot, name)
@@ -137,11 +145,11 @@ func (l *Leases) store(name, value []byte) {
 	m.region.said = said
 }
 
-func (l *Leases) unmark(db int, key []byte) { l.store(markName(db, key), nil) }
+func (l Leases) unmark(db int, key []byte) { l.store(markName(db, key), nil) }
 
 // maintains reports whether a change to a key must update its mark here. Keys that arrive from
 // another shard or region bring their marks along.
-func (l *Leases) maintains(db int, key []byte) bool {
+func (l Leases) maintains(db int, key []byte) bool {
 	m := l.m
 	if db == keyspace.Aside || m.Transfer.bringing || m.streaming && m.following == nil || !m.level.Has(rules.Leases) {
 		return false
@@ -154,7 +162,7 @@ func (l *Leases) maintains(db int, key []byte) bool {
 }
 
 // markToMaintain returns the mark of a key that is being changed, if maintains is true.
-func (l *Leases) markToMaintain(db int, key []byte) lease.Mark {
+func (l Leases) markToMaintain(db int, key []byte) lease.Mark {
 	if len(l.stale) == 0 && l.index.Find(db, key) == nil || !l.maintains(db, key) {
 		return lease.Mark{}
 	}
@@ -162,7 +170,7 @@ func (l *Leases) markToMaintain(db int, key []byte) lease.Mark {
 }
 
 // changed is called for each change to a key while leases are in use. Any change ends a lease.
-func (l *Leases) changed(db int, key []byte) {
+func (l Leases) changed(db int, key []byte) {
 	l.attaching.note(db, key)
 	switch mark := l.markToMaintain(db, key); {
 	case mark.IsLease() && !planted.On(planted.ChangedLeaseLives):
@@ -174,7 +182,7 @@ func (l *Leases) changed(db int, key []byte) {
 
 // created is called for each new key. If the operation deleted an attached key of that name, the new
 // one is not attached.
-func (l *Leases) created(db int, key []byte) {
+func (l Leases) created(db int, key []byte) {
 	l.m.KeyLoans.step.noteCreated(db, key)
 	if l.inUse() && l.markToMaintain(db, key).Kind != lease.None && !planted.On(planted.NewKeyStaysAttached) {
 		l.unmark(db, key)
@@ -182,7 +190,7 @@ func (l *Leases) created(db int, key []byte) {
 }
 
 // flushed removes the marks of a database that has been emptied, except for the incoming slots.
-func (l *Leases) flushed(db int, incoming *SlotSet) {
+func (l Leases) flushed(db int, incoming *SlotSet) {
 	for _, k := range l.keysIn(db) {
 		if incoming == nil || !incoming.Has(k.Slot()) {
 			l.unmark(db, []byte(k.Name))
@@ -191,7 +199,7 @@ func (l *Leases) flushed(db int, incoming *SlotSet) {
 }
 
 // deleteIn removes all marks of a database, and deletes the marked keys that the shard serves.
-func (l *Leases) deleteIn(db int) {
+func (l Leases) deleteIn(db int) {
 	for _, k := range l.keysIn(db) {
 		if l.m.serves(int(k.Slot())) {
 			l.delete(k, 'g', "del")
@@ -202,7 +210,7 @@ func (l *Leases) deleteIn(db int) {
 }
 
 // keysIn returns the marked keys of a database, in order.
-func (l *Leases) keysIn(db int) (keys []lease.Key) {
+func (l Leases) keysIn(db int) (keys []lease.Key) {
 	for r := range l.index.All() {
 		if r.DB == db && l.m.level.Has(rules.Leases) {
 			keys = append(keys, r.Key)
@@ -213,7 +221,7 @@ func (l *Leases) keysIn(db int) (keys []lease.Key) {
 }
 
 // delete deletes a marked key and its mark.
-func (l *Leases) delete(k lease.Key, class byte, event string) {
+func (l Leases) delete(k lease.Key, class byte, event string) {
 	m, key := l.m, []byte(k.Name)
 	l.unmark(k.DB, key)
 	if !m.ks.Delete(k.DB, k.Slot(), key) {
@@ -229,12 +237,12 @@ func (l *Leases) delete(k lease.Key, class byte, event string) {
 	m.notify(class, event, k.DB, key)
 }
 
-func (l *Leases) entry(k lease.Key) *keyspace.Entry {
+func (l Leases) entry(k lease.Key) *keyspace.Entry {
 	return l.m.ks.DB(k.DB).Find(k.Slot(), []byte(k.Name))
 }
 
 // settle completes an operation. It updates the index, and deletes the keys of leases that have ended.
-func (l *Leases) settle() {
+func (l Leases) settle() {
 	m := l.m
 	if now := l.currentAuthority(); now != l.authority {
 		l.authority, l.sweep, l.reviewAll = now, true, true
@@ -266,7 +274,7 @@ func (l *Leases) settle() {
 }
 
 // reindex copies the changed marks to the index.
-func (l *Leases) reindex() {
+func (l Leases) reindex() {
 	l.m.ks.Settle()
 	for _, name := range l.stale {
 		k, ok := lease.ParseMarkName([]byte(name))
@@ -290,12 +298,12 @@ func (l *Leases) reindex() {
 }
 
 // protects reports whether a key is exempt from eviction.
-func (l *Leases) protects(db int, key []byte) bool {
+func (l Leases) protects(db int, key []byte) bool {
 	return l.index.Find(db, key) != nil && l.m.level.Has(rules.Leases) && !planted.On(planted.LeaseEvicted)
 }
 
 // protected returns how many of the keys that a policy covers are exempt from eviction.
-func (l *Leases) protected(p Policy) int {
+func (l Leases) protected(p Policy) int {
 	if planted.On(planted.LeaseEvicted) {
 		return 0
 	}

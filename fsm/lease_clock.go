@@ -50,7 +50,7 @@ func advanceLeaseClock(c *frame) {
 	if err != nil || !ok {
 		return
 	}
-	clock := &c.m.Leases.clock
+	clock := &c.m.leases.clock
 	if origin == c.m.previousClock || planted.On(planted.LeaseClocksMixed) {
 		clock.now += max(reading-clock.reading, 0)
 	}
@@ -58,15 +58,15 @@ func advanceLeaseClock(c *frame) {
 }
 
 // Reading returns the last applied entry's reading, and whether it has the given origin.
-func (l *Leases) Reading(origin uint64) (int64, bool) {
+func (l Leases) Reading(origin uint64) (int64, bool) {
 	return l.clock.reading, l.clock.origin == origin
 }
 
 // ShortestTTL returns the shortest TTL of the leases that the shard serves, or zero if there are none.
-func (l *Leases) ShortestTTL() int64 { return l.index.ShortestTTL() }
+func (l Leases) ShortestTTL() int64 { return l.index.ShortestTTL() }
 
 // NextExpiry returns by how much the clock can advance before a lease expires.
-func (l *Leases) NextExpiry() int64 {
+func (l Leases) NextExpiry() int64 {
 	if r := l.index.Next(); r != nil {
 		return r.Deadline + 1 - l.clock.now
 	}
@@ -74,13 +74,13 @@ func (l *Leases) NextExpiry() int64 {
 }
 
 // due reports whether a deadline has passed. Readings are rounded down, so equality is not enough.
-func (l *Leases) due(r *lease.Record) bool { return r.Deadline < l.clock.now }
+func (l Leases) due(r *lease.Record) bool { return r.Deadline < l.clock.now }
 
 // restart grants a lease its full TTL.
-func (l *Leases) restart(r *lease.Record) { l.setDeadline(r, l.clock.now+r.TTL) }
+func (l Leases) restart(r *lease.Record) { l.setDeadline(r, l.clock.now+r.TTL) }
 
 // setDeadline updates a lease's record and mark. Other shards and regions are not told.
-func (l *Leases) setDeadline(r *lease.Record, deadline int64) {
+func (l Leases) setDeadline(r *lease.Record, deadline int64) {
 	l.index.Run(r, deadline)
 	r.Since = l.clock.now
 	var name, value [markNameSize]byte
@@ -93,7 +93,7 @@ func (l *Leases) setDeadline(r *lease.Record, deadline int64) {
 
 // endEntry starts and stops countdowns according to the shard's authority, and expires leases.
 // Authority is not reviewed earlier, because one change of slots can take several operations.
-func (l *Leases) endEntry() {
+func (l Leases) endEntry() {
 	if l.reviewAll {
 		for r := range l.index.All() {
 			l.review(r)
@@ -120,7 +120,7 @@ func (l *Leases) endEntry() {
 	}
 }
 
-func (l *Leases) review(r *lease.Record) {
+func (l Leases) review(r *lease.Record) {
 	switch {
 	case !r.IsLease():
 	case !l.decides(r.Key):
@@ -132,7 +132,7 @@ func (l *Leases) review(r *lease.Record) {
 	}
 }
 
-func (l *Leases) expire(r *lease.Record) {
+func (l Leases) expire(r *lease.Record) {
 	l.delete(r.Key, 'x', "expired")
 	l.m.Stats.LeasesExpired.Add(1)
 }
@@ -141,7 +141,7 @@ func (l *Leases) expire(r *lease.Record) {
 func (c leaseClock) format() string { return fmt.Sprintf("%d %x %d", c.now, c.origin, c.reading) }
 
 // restore sets the clock from a snapshot, and builds the index. All other state must be loaded.
-func (l *Leases) restore(clock string) error {
+func (l Leases) restore(clock string) error {
 	if c := &l.clock; clock != "" {
 		if _, err := fmt.Sscanf(clock, "%d %x %d", &c.now, &c.origin, &c.reading); err != nil {
 			return fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxLeaseClock, clock)

@@ -29,7 +29,7 @@ func (w *withheldKeys) add(k lease.Key, exported bool) {
 }
 
 // withhold reports whether an effect must not be exported, and if so, records the keys that it writes.
-func (l *Leases) withhold(db int, args [][]byte) bool {
+func (l Leases) withhold(db int, args [][]byte) bool {
 	op := Op{Cmd: findWrite(args), Args: args, DB: db}
 	if op.Cmd == nil || planted.On(planted.LeaseExported) {
 		return false
@@ -54,14 +54,14 @@ func (l *Leases) withhold(db int, args [][]byte) bool {
 }
 
 // markChanged makes the feed reconsider a key whose mark has changed.
-func (l *Leases) markChanged(k lease.Key, wasMarked bool) {
+func (l Leases) markChanged(k lease.Key, wasMarked bool) {
 	if f := l.m.feed; f != nil && !f.mute && l.m.serves(int(k.Slot())) && !planted.On(planted.LeaseExported) {
 		l.withheld.add(k, !wasMarked)
 	}
 }
 
 // exportWithheld brings the consumers of the feed up to date. The index must be current.
-func (l *Leases) exportWithheld() {
+func (l Leases) exportWithheld() {
 	for _, k := range l.withheld.order {
 		if key := []byte(k.Name); l.index.Find(k.DB, key) == nil && l.entry(k) != nil {
 			h := l.m.hold(k.DB, key)
@@ -74,7 +74,7 @@ func (l *Leases) exportWithheld() {
 }
 
 // omitFrom leaves the marked keys out of a file that has just been opened.
-func (l *Leases) omitFrom(s *Snapshot) {
+func (l Leases) omitFrom(s *Snapshot) {
 	if l.index.Len() == 0 || planted.On(planted.LeaseExported) {
 		return
 	}

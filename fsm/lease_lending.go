@@ -21,7 +21,7 @@ import (
 //     values do not show that they are no longer attached.
 
 // summary returns the mark of a lease in a form that does not depend on this shard's clock or index.
-func (l *Leases) summary(k lease.Key) lease.Mark {
+func (l Leases) summary(k lease.Key) lease.Mark {
 	mark := l.mark(k.DB, []byte(k.Name))
 	if mark.Kind != lease.Held {
 		return mark
@@ -36,7 +36,7 @@ func (l *Leases) summary(k lease.Key) lease.Mark {
 }
 
 // transferable returns the payload that a transaction gets for a key, or nil if that is not a mark.
-func (l *Leases) transferable(needed *NeededKey) []byte {
+func (l Leases) transferable(needed *NeededKey) []byte {
 	if needed.DB != keyspace.Aside {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (l *Leases) transferable(needed *NeededKey) []byte {
 }
 
 // leaseOf returns the lease to which a key is attached, or false.
-func (l *Leases) leaseOf(k watchedKey) (watchedKey, bool) {
+func (l Leases) leaseOf(k watchedKey) (watchedKey, bool) {
 	if r := l.index.Find(k.db, []byte(k.key)); r != nil && r.Kind == lease.Attached && l.m.level.Has(rules.Leases) {
 		return watchedKey{k.db, r.Lease}, true
 	}
@@ -57,13 +57,13 @@ func (l *Leases) leaseOf(k watchedKey) (watchedKey, bool) {
 }
 
 // hidesWhileLocked reports whether a key must be unreadable while a transaction has locked it.
-func (l *Leases) hidesWhileLocked(k watchedKey) bool {
+func (l Leases) hidesWhileLocked(k watchedKey) bool {
 	_, attached := l.leaseOf(k)
 	return attached && !planted.On(planted.LockedOrphanVisible)
 }
 
 // locked is called when a transaction has locked a key.
-func (l *Leases) locked(k *lentKey) {
+func (l Leases) locked(k *lentKey) {
 	if r := l.index.Find(k.db, []byte(k.key)); r != nil && r.Running() && k.writes {
 		l.setDeadline(r, r.Deadline)
 	}
@@ -71,7 +71,7 @@ func (l *Leases) locked(k *lentKey) {
 
 // unlocked is called when a transaction has returned a key. A lease that is due expires at once, so
 // that the next transaction cannot postpone it again.
-func (l *Leases) unlocked(k *lentKey) {
+func (l Leases) unlocked(k *lentKey) {
 	r := l.index.Find(k.db, []byte(k.key))
 	if r == nil {
 		return
@@ -120,7 +120,7 @@ func (b *borrowing) appendRecreated(back [][]HeldKey) {
 }
 
 // detachRecreated applies the note in a write-back.
-func (l *Leases) detachRecreated(changed []HeldKey) {
+func (l Leases) detachRecreated(changed []HeldKey) {
 	for _, text := range notesIn(changed, recreatedName) {
 		r := forwardReader{Reader: wire.Reader{Rest: text}}
 		for _, k := range r.neededKeys() {

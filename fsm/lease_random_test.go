@@ -12,11 +12,11 @@ import (
 
 // describeLeases returns what replicas must agree on about leases.
 func describeLeases(m *Machine) (lines []string) {
-	for r := range m.Leases.index.All() {
+	for r := range m.leases.index.All() {
 		lines = append(lines, fmt.Sprint(r.Key, r.Mark, r.Running()))
 	}
 	slices.Sort(lines)
-	return append(lines, m.Leases.clock.format())
+	return append(lines, m.leases.clock.format())
 }
 
 // leaseOp draws a command. It may instead acquire one of the command's keys, or fence the command
@@ -32,12 +32,12 @@ func leaseOp(g *generator, m *Machine) Op {
 		acquire.Args[2] = op.Args[keys[0]]
 		return acquire
 	}
-	marked := m.Leases.keysIn(op.DB)
+	marked := m.Leases().keysIn(op.DB)
 	if len(marked) == 0 || g.r.IntN(2) == 0 {
 		return op
 	}
 	key := []byte(marked[g.r.IntN(len(marked))].Name)
-	fence := opOf(fmt.Sprint("FENCE key ", m.Leases.mark(op.DB, key).Token, " ATTACH"), op.DB)
+	fence := opOf(fmt.Sprint("FENCE key ", m.Leases().mark(op.DB, key).Token, " ATTACH"), op.DB)
 	fence.Args = append(fence.Args, op.Args...)
 	fence.Args[1] = key
 	return fence
@@ -60,7 +60,7 @@ func TestLeasesAmongRandomCommands(t *testing.T) {
 		}
 		p.now, g.now = p.now+1, p.now+1
 		p.apply(100, LeaseClockReading(1, int64(10*i)), op)
-		l := &p.leader.Leases
+		l := p.leader.Leases()
 		for r := range l.index.All() {
 			if l.entry(r.Key) == nil || l.mark(r.DB, []byte(r.Name)) != r.Mark {
 				t.Fatalf("after %q, the mark of %v is stale", op.Args, r.Key)
@@ -80,7 +80,7 @@ func TestLeasesAmongRandomCommands(t *testing.T) {
 		restored := restore(t, snapshot(t, p.follower))
 		restored.TakeOver(p.follower)
 		p.follower = restored
-		if here, there := l.index.Len(), x.copy.leader.Leases.index.Len(); here != there {
+		if here, there := l.index.Len(), x.copy.leader.leases.index.Len(); here != there {
 			t.Fatalf("%d marks, but %d in the secondary region", here, there)
 		}
 		file := restore(t, fileOf(t, p.leader, File{Now: p.now}))

@@ -80,7 +80,7 @@ func (s *leaseShard) lock(coordinator *leaseShard, ops ...Op) (finish func() str
 	loan.Group = s.id
 	return func() string {
 		reply := coordinator.across(lendingNow, tx, []Loan{loan}, TxRan, ops...)
-		if coordinator.lead.Leases.inUse() {
+		if coordinator.lead.leases.inUse() {
 			s.t.Error("the coordinating shard has kept a mark")
 		}
 		number, changed := coordinator.lead.KeyLoans.Owed(tx.ID, s.id)

@@ -262,11 +262,11 @@ func (l *KeyLoans) lend(tx []Op) {
 			twice.writes = twice.writes || writes
 			continue
 		}
-		l.add(lo, &lentKey{watchedKey: k, writes: writes || l.m.Leases.hidesWhileLocked(k)}, op.Args[1])
+		l.add(lo, &lentKey{watchedKey: k, writes: writes || l.m.Leases().hidesWhileLocked(k)}, op.Args[1])
 	}
 	for _, k := range lo.keys {
 		lo.hides = lo.hides || k.hidden()
-		l.m.Leases.locked(k)
+		l.m.Leases().locked(k)
 		if k.writes && l.m.tracker != nil && k.db != keyspace.Aside {
 			// Clients that cache the key must hear of it before the transaction is answered.
 			l.m.tracker.Changed(-l.m.client, []byte(k.key))
@@ -321,7 +321,7 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 		}
 		bundled = notesIn(changed, bundleName)
 		l.putAll(lo, changed, back)
-		l.m.Leases.detachRecreated(changed)
+		l.m.Leases().detachRecreated(changed)
 	}
 	l.loans = slices.DeleteFunc(l.loans, func(other *loan) bool { return other == lo })
 	l.forgetApart(func(a *grown) bool { return a.id == id && a.group == 0 })
@@ -339,7 +339,7 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 		if l.m.Transfer.outgoing != nil {
 			l.m.Transfer.outgoing.changed(k.db, key) // it was copied without its expiry
 		}
-		l.m.Leases.unlocked(k)
+		l.m.Leases().unlocked(k)
 	}
 	Region{l.m}.takeBundled(bundled, seed)
 	return true

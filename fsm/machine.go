@@ -33,7 +33,7 @@ type Machine struct {
 	Waiting   WaitingClients
 	Scripting Scripting
 	KeyLoans  KeyLoans
-	Leases    Leases
+	leases    leaseState
 	region    regionPart
 
 	// These are fixed when the machine is created.
@@ -233,7 +233,7 @@ func New(o Options) *Machine {
 	m.level, m.runs = rules.First, rules.First
 	m.Transfer.m, m.Waiting.m, m.Scripting.m, m.KeyLoans.m = m, m, m, m
 	m.Waiting.waiters = &Waiters{}
-	m.Leases.init(m)
+	m.Leases().init()
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
 	}
@@ -316,8 +316,8 @@ func (m *Machine) mix(b []byte) {
 func (m *Machine) modified(db int, key []byte) {
 	m.mix(key)
 	m.changed++
-	if m.Leases.inUse() {
-		m.Leases.changed(db, key)
+	if m.leases.inUse() {
+		m.Leases().changed(db, key)
 	}
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
 		return

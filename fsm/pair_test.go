@@ -177,7 +177,7 @@ func compareState(t testing.TB, a, b *Machine) {
 				continue
 			case name == "region": // the rest of it is one replica's
 				one, other = a.region.state, b.region.state
-			case name == "Leases":
+			case name == "leases":
 				one, other = describeLeases(a), describeLeases(b)
 			case name == "KeyLoans":
 				one, other = a.KeyLoans.format(), b.KeyLoans.format()

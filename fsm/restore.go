@@ -259,7 +259,7 @@ func (m *Machine) restoreState(own map[string]string, cluster bool) (err error) 
 	if !m.parseLimits(own[auxLimits]) {
 		return bad(auxLimits)
 	}
-	return m.Leases.restore(leaseClock)
+	return m.Leases().restore(leaseClock)
 }
 
 func (m *Machine) parseOwned(text string) bool {

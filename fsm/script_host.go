@@ -212,8 +212,8 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if refused := h.checkUser(args); refused != "" {
 		return nil, refused
 	}
-	if a := h.read.m.Leases.attaching; a != nil {
-		if refused := a.check(&Op{Cmd: cmd, Args: args, DB: h.db}); refused != "" {
+	if a := h.read.m.leases.attaching; a != nil {
+		if refused := a.check(h.read.m.Leases(), &Op{Cmd: cmd, Args: args, DB: h.db}); refused != "" {
 			return nil, refused
 		}
 	}

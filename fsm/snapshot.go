@@ -479,8 +479,8 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	if m.swapped > 0 {
 		e.Aux(auxSwapped, strconv.FormatUint(m.swapped, 10))
 	}
-	if m.Leases.clock != (leaseClock{}) {
-		e.Aux(auxLeaseClock, m.Leases.clock.format())
+	if m.leases.clock != (leaseClock{}) {
+		e.Aux(auxLeaseClock, m.leases.clock.format())
 	}
 	if m.Scripting.lastMicros > 0 {
 		e.Aux(auxScriptTime, strconv.FormatInt(m.Scripting.lastMicros, 10))

@@ -123,7 +123,9 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
 	}
 	if cmd.Write == nil {
-		cmd.Read(&inner.ReadCall)
+		if !reply.Discard { // Only the replica that answers needs to run a fenced read.
+			cmd.Read(&inner.ReadCall)
+		}
 	} else {
 		if c.m.savepoint != nil {
 			c.m.savepoint.save(c.m, cmd, args, c.DB)

@@ -59,8 +59,8 @@ func (v leaseView) allowance() time.Duration { return min(v.shortest/fsm.OutageS
 // view reads the state. The caller holds the shard's lock.
 func (c *leaseClock) view(m *fsm.Machine) leaseView {
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-	committed, own := m.Leases.Reading(c.origin)
-	return leaseView{ms(m.Leases.ShortestTTL()), ms(m.Leases.NextExpiry()), ms(committed), own, m.Waiting.Waiters().AwaitDeletion()}
+	committed, own := m.Leases().Reading(c.origin)
+	return leaseView{ms(m.Leases().ShortestTTL()), ms(m.Leases().NextExpiry()), ms(committed), own, m.Waiting.Waiters().AwaitDeletion()}
 }
 
 // read returns the operations that start an entry of reqs. There are none without leases.
@@ -92,7 +92,7 @@ func (q *request) endsWithAcquire() bool {
 
 // note wakes run if its timer is too long for a new lease. The caller holds the shard's lock.
 func (c *leaseClock) note(m *fsm.Machine) {
-	shortest, planned := m.Leases.ShortestTTL(), c.planned.Load()
+	shortest, planned := m.Leases().ShortestTTL(), c.planned.Load()
 	if shortest > 0 && (planned == 0 || shortest < planned) {
 		select {
 		case c.wake <- struct{}{}:
