@@ -46,7 +46,9 @@ func fenceKeys(args [][]byte) ([]int, bool) {
 	if len(args) <= at || call.IsWord(args[at], "MULTI") {
 		return []int{1}, len(args) > 1
 	}
-	return appendWrappedKeys([]int{1}, args, at, func(c *Command) bool { return !Wraps(c) })
+	// The lease is a key even if a command has none, like a script with numkeys 0.
+	keys, _ := appendWrappedKeys([]int{1}, args, at, func(c *Command) bool { return !Wraps(c) })
+	return keys, true
 }
 
 // CheckFenced returns the error reply for a command that FENCE cannot run, or "".

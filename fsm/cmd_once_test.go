@@ -54,3 +54,13 @@ func TestOnceBounded(t *testing.T) {
 		t.Errorf("%d bytes are left", left)
 	}
 }
+
+// TestOnceReadsNoForeignKey checks that a key of another shard does not appear to be missing.
+func TestOnceReadsNoForeignKey(t *testing.T) {
+	p := shardOf(t)
+	reply := p.doWords("ONCE id #2:1000:99999:0 EXEC 2 INCR b 4 EVAL_RO return(redis.call('get','a')) 1 b")
+	if !strings.Contains(reply, errScriptFar) {
+		t.Errorf("got %q, want the error that a transaction gets", reply)
+	}
+	p.compare()
+}

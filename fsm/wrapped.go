@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
 // ONCE and FENCE wrap other commands. Their own arguments are followed by one of these forms:
@@ -124,7 +125,10 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 	}
 	if cmd.Write == nil {
 		if !reply.Discard { // Only the replica that answers needs to run a fenced read.
+			inTx := c.m.inTx
+			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads) // It cannot request keys; see lacking.
 			cmd.Read(&inner.ReadCall)
+			c.m.inTx = inTx
 		}
 	} else {
 		if c.m.savepoint != nil {

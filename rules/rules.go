@@ -260,6 +260,10 @@ const (
 	// replicates it. Before, following such a server lost these entries.
 	Redis88Streams Level = 7
 
+	// WrappedReads makes a read inside ONCE fail if it needs an undeclared key of another shard.
+	// Before, the key appeared to be missing.
+	WrappedReads Level = 7
+
 	// Leases adds LEASE and FENCE, and the clock by which leases expire.
 	Leases Level = 7
 
