@@ -29,8 +29,8 @@ type leaseFailover struct {
 	ttl     time.Duration
 	began   time.Time
 
-	granted, survived, lost atomic.Int64
-	killed                  atomic.Bool
+	granted, survived, lost, lostEarly atomic.Int64
+	killed                             atomic.Bool
 
 	grantTime      time.Duration
 	resident, used int64 // growth in bytes, per node
@@ -39,7 +39,7 @@ type leaseFailover struct {
 // runLeaseFailover starts new servers, so that earlier load does not affect their memory.
 func runLeaseFailover(ctx context.Context, o options, out, progress io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "%d leases of %v, leader killed\tsurvived\tlost\tseconds to grant\tRSS bytes/lease\tused_memory bytes/lease\t\n", o.leaseCount, o.leaseTTL)
+	fmt.Fprintf(w, "%d leases of %v, leader killed\tsurvived\tlost before\tlost after\tseconds to grant\tRSS bytes/lease\tused_memory bytes/lease\t\n", o.leaseCount, o.leaseTTL)
 	// Each client has one request in flight, so a delay requires more clients to keep up.
 	clients := min(leaseClients*(1+int(o.delay/time.Millisecond)), 1000)
 	measured := false
@@ -59,7 +59,7 @@ func runLeaseFailover(ctx context.Context, o options, out, progress io.Writer) e
 		if f.used > 0 {
 			used = fmt.Sprint(f.used / int64(f.count))
 		}
-		fmt.Fprintf(w, "%s\t%d\t%d\t%.1f\t%d\t%s\t\n", t.Name(), f.survived.Load(), f.lost.Load(), f.grantTime.Seconds(), f.resident/int64(f.count), used)
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%.1f\t%d\t%s\t\n", t.Name(), f.survived.Load(), f.lostEarly.Load(), f.lost.Load(), f.grantTime.Seconds(), f.resident/int64(f.count), used)
 		measured = true
 	}
 	if !measured {
@@ -127,8 +127,9 @@ func (f *leaseFailover) hold(ctx context.Context, c leaseClient, next int) error
 		due time.Time
 	}
 	var queue []renewal
-	for next < f.count || len(queue) > 0 {
-		if now := time.Now(); next < f.count && (len(queue) == 0 || now.Before(queue[0].due)) {
+	// Overdue renewals alternate with grants, which would otherwise starve on a slow machine.
+	for turn := 0; next < f.count || len(queue) > 0; turn++ {
+		if now := time.Now(); next < f.count && (turn%2 == 0 || len(queue) == 0 || now.Before(queue[0].due)) {
 			l, err := c.grant(next, f.ttl)
 			if err != nil {
 				return err
@@ -145,6 +146,8 @@ func (f *leaseFailover) hold(ctx context.Context, c leaseClient, next int) error
 				return errors.Join(err, ctx.Err())
 			}
 			continue
+		case !renewed && !afterKill:
+			f.lostEarly.Add(1)
 		case !renewed:
 			f.lost.Add(1)
 		case afterKill && sent.Sub(f.began) >= f.ttl:

@@ -38,11 +38,16 @@ func TestLeaseRun(t *testing.T) {
 	if err := runLeases(t.Context(), o, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	m := regexp.MustCompile(`(?s)entries per handover +[1-9].*quorate-one +(\d+) +(\d+)`).FindStringSubmatch(out.String())
+	m := regexp.MustCompile(`(?s)entries per handover +[1-9].*quorate-one +(\d+) +(\d+) +(\d+)`).FindStringSubmatch(out.String())
 	if m == nil {
 		t.Fatalf("incomplete report:\n%s", &out)
 	}
-	if survived, _ := strconv.Atoi(m[1]); m[2] != strconv.Itoa(70-survived) {
+	total := 0
+	for _, digits := range m[1:] {
+		n, _ := strconv.Atoi(digits)
+		total += n
+	}
+	if total != 70 {
 		t.Errorf("want 70 leases in total:\n%s", &out)
 	}
 }
