@@ -58,7 +58,7 @@ func exportLog(f *call) action {
 		}
 		defer e.close()
 		for _, g := range n.Groups() {
-			if n.Cluster && g == 0 {
+			if g == 0 {
 				continue // the map of slots, no data
 			}
 			if err := e.open(g); err != nil {
