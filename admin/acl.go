@@ -212,12 +212,13 @@ func aclDryrun(s *transport.Session, args [][]byte) {
 		s.Error("ERR wrong number of arguments for '" + spec.FullName() + "' command")
 		return
 	}
-	d := u.Rules().Check(spec, args[3:], s.DB())
-	if d.Reason == security.Allowed {
-		s.OK()
-		return
+	for part, words := range s.Server().Unwrap(node, args[3:]) {
+		if d := u.Rules().Check(part.Spec, words, s.DB()); d.Reason != security.Allowed {
+			s.BulkString(d.Text(part.Spec, words))
+			return
+		}
 	}
-	s.BulkString(d.Text(spec, args[3:]))
+	s.OK()
 }
 
 // aclGenpass implements ACL GENPASS [bits].

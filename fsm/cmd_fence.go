@@ -108,12 +108,19 @@ func fence(c *frame) {
 // admitFenced reports whether the commands of FENCE may run, and otherwise writes the error.
 func (c *frame) admitFenced(token int64, ops []Op) bool {
 	m := c.m
-	keys, _ := fenceKeys(c.Args)
-	for _, i := range keys {
-		if slot := hashslot.Of(c.Args[i]); !m.serves(int(slot)) && !m.KeyLoans.step.has(c.DB, c.Args[i]) {
-			c.Error(Strayed) // The server has gained shards since the command was routed.
-			return false
+	here := true
+	check := func(db int, key []byte, _ Use) {
+		if db < m.Databases.number() { // Otherwise it is a mark, or the command will fail.
+			here = here && (m.serves(int(hashslot.Of(key))) || m.KeyLoans.step.has(db, key))
 		}
+	}
+	check(c.DB, c.Args[1], Use{})
+	for i := range ops {
+		ops[i].commandUses(seesValue, check)
+	}
+	if !here {
+		c.Error(Strayed) // The server has gained shards since the command was routed.
+		return false
 	}
 	if !c.ownsLeaseKey(c.Args[1]) {
 		return false

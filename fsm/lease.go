@@ -86,7 +86,7 @@ func (l Leases) init() {
 // inUse reports whether there may be marks. It is the only cost of leases while there are none.
 func (l *leaseState) inUse() bool { return l.index.Len() > 0 || len(l.stale) > 0 }
 
-// Counts returns the number of leases that the shard serves, and of attached keys that it stores.
+// Counts returns the numbers of leases and attached keys that the shard stores.
 func (l Leases) Counts() (leases, attached int) {
 	leases, attached, _ = l.index.Counts()
 	return leases, attached

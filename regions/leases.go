@@ -25,3 +25,14 @@ func (ss *sessions) lacksLeases(s *state, u *fsm.Unit) bool {
 	}
 	return false
 }
+
+// hasLeases reports whether a shard with a replica on this node has leases.
+func (r *Regions) hasLeases() (found bool) {
+	for _, g := range r.opt.Server.Replicas() {
+		g.View(func(m *fsm.Machine) {
+			leases, _ := m.Leases().Counts()
+			found = found || leases > 0
+		})
+	}
+	return found
+}

@@ -168,6 +168,9 @@ func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	if own := r.opt.Config.Current().DatabaseCount(); who.Databases != own {
 		return nil, fmt.Errorf("the regions have %d databases, but the new region has %d", own, who.Databases)
 	}
+	if !who.Level.Has(rules.Leases) && r.hasLeases() {
+		return nil, fmt.Errorf("the database has leases, which need feature level %d: upgrade the new region first", rules.Leases)
+	}
 	a := &joinAnswer{}
 	s, err := r.ledger.change(func(region *roster.Region) (err error) {
 		if err := region.Admission.Check(who.Name); err != nil {

@@ -164,6 +164,8 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 	switch end, reply, err := w.Result(); {
 	case end == fsm.Served && !fsm.HasStrayed(reply):
 		u.Reply.Raw(reply)
+	case end == fsm.TimedOut && u.Ops[len(u.Ops)-1].AcquiresLease():
+		u.Reply.Null()
 	case end == fsm.TimedOut:
 		u.Reply.NullArray()
 	case end == fsm.Failed && !errors.Is(err, store.ErrNotLeader):

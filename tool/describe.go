@@ -94,7 +94,7 @@ func usageOf(cmd *cobra.Command) string {
 	var forms []string
 	if cmd.Runnable() {
 		_, form, _ := strings.Cut(cmd.Use, " ")
-		if !cmd.DisableFlagParsing && len(optionsOf(cmd)) > 0 {
+		if !cmd.DisableFlagParsing && len(optionsOf(cmd)) > 0 && !strings.Contains(form, "[options]") {
 			form = strings.TrimSpace(form + " [options]")
 		}
 		forms = append(forms, form)

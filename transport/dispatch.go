@@ -43,9 +43,7 @@ func (s *Session) resolve(args [][]byte) {
 			s.killed.Store(true) // Redis doesn't even send the replies before it
 			return
 		}
-		if s.reject(node, problem); node != nil && isFence(node) {
-			s.spoilIfMulti(args)
-		}
+		s.rejectCall(node, args, problem)
 		return
 	}
 	spec := node.Spec

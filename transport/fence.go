@@ -3,6 +3,7 @@ package transport
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
@@ -47,8 +48,7 @@ func (s *Session) fence(node *Node, args [][]byte, once *Node, id []byte) {
 		}
 	}
 	if problem != "" {
-		s.reject(node, problem)
-		s.spoilIfMulti(args)
+		s.rejectCall(node, args, problem)
 		return
 	}
 	at, ok := s.admit(node, args)
@@ -71,14 +71,22 @@ func (s *Session) fence(node *Node, args [][]byte, once *Node, id []byte) {
 	}
 }
 
+// rejectCall is reject for a command that may be FENCE. node may be nil.
+func (s *Session) rejectCall(node *Node, args [][]byte, problem string) {
+	if s.reject(node, problem); node != nil && isFence(node) {
+		s.spoilIfMulti(args)
+	}
+}
+
 // spoilIfMulti opens a transaction that cannot succeed, after FENCE with MULTI has been refused.
 // Otherwise the commands that the client has pipelined behind it would run without the fence.
 func (s *Session) spoilIfMulti(args [][]byte) {
-	// A malformed FENCE counts too, unless MULTI is an argument of its command.
-	if inner, _ := lookup(s.srv.opts.Table, args[min(fsm.FenceLength(args), len(args)-1):]); inner != nil && !isMulti(inner) {
-		return
+	inner, _ := lookup(s.srv.opts.Table, args[min(fsm.FenceLength(args), len(args)-1):])
+	begins := inner != nil && isMulti(inner)
+	if inner == nil || inner.Item.Data != nil && fsm.Wraps(inner.Item.Data) { // The FENCE is malformed.
+		begins = bytes.EqualFold(args[len(args)-1], multiName)
 	}
-	if bytes.EqualFold(args[len(args)-1], multiName) && !s.auth.mustAuth() && !s.tx.open {
+	if begins && !s.auth.mustAuth() && !s.tx.open {
 		s.tx = transaction{open: true, spoiled: true, slot: -1, db: s.db}
 	}
 }
@@ -111,3 +119,24 @@ func (s *Session) reachingAnyKey(inner *Node, at slotLocation) slotLocation {
 
 // leaseOnly returns the arguments of FENCE with the lease as their only key.
 func leaseOnly(args [][]byte) [][]byte { return append(slices.Clip(args[:3]), multiName) }
+
+// Unwrap returns what a user must be permitted to run for a call: the call itself, or the parts of
+// ONCE and FENCE. It omits a part that names no valid command.
+func (s *Server) Unwrap(node *Node, args [][]byte) iter.Seq2[*Node, [][]byte] {
+	return func(yield func(*Node, [][]byte) bool) {
+		for problem := ""; problem == ""; node, problem = lookup(s.opts.Table, args) {
+			switch {
+			case isFence(node):
+				if !yield(node, leaseOnly(args)) {
+					return
+				}
+				args = args[fsm.FenceLength(args):]
+			case node.Item.Data != nil && fsm.Wraps(node.Item.Data):
+				args = args[2:]
+			default:
+				yield(node, args)
+				return
+			}
+		}
+	}
+}

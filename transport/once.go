@@ -27,7 +27,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 	words := args[2:]
 	inner, problem := lookup(s.srv.opts.Table, words)
 	if problem != "" {
-		s.reject(inner, problem)
+		s.rejectCall(inner, words, problem)
 		return
 	}
 	begins := isMulti(inner)
@@ -50,10 +50,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 		problem = errOnceKey
 	}
 	if problem != "" {
-		s.reject(inner, problem)
-		if isFence(inner) {
-			s.spoilIfMulti(words)
-		}
+		s.rejectCall(inner, words, problem)
 		return
 	}
 	s.last = inner.Spec

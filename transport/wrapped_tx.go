@@ -14,7 +14,9 @@ func (s *Session) wrapTx(tx *transaction) (args [][]byte, problem string) {
 		q := &tx.queue[i]
 		switch {
 		case tx.fence != nil:
-			problem = s.checkFenced(q.node, q.args, tx.once != nil)
+			if problem = s.checkFenced(q.node, q.args, tx.once != nil); problem != "" {
+				problem += " (the transaction was discarded because of '" + q.node.Spec.FullName() + "')"
+			}
 		case q.node.Item.Data == nil:
 			problem = errOnceOwn
 		case dependsOnNode(q.node):

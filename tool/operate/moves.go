@@ -87,7 +87,7 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 		}
 		moves = append(moves, id)
 	}
-	return c.await(ctx, "move", moves, o.Detach, fmt.Sprintf("All of these slots are already on %s.", n.Address), nil)
+	return c.await(ctx, "move", moves, o.Detach, fmt.Sprintf("All of these slots are on %s.", n.Address), nil)
 }
 
 // leadsMost returns the node that is the master of most slots, "" if nobody has any.

@@ -55,9 +55,9 @@ func NewIndex() *Index {
 // Len returns the number of marked keys.
 func (x *Index) Len() int { return len(x.records) }
 
-// Counts returns the numbers of running leases, attached keys, and attached keys with an expiry.
-func (x *Index) Counts() (running, attached, volatile int) {
-	return x.queues[byTTL].Len(), len(x.records) - x.leases, x.volatile
+// Counts returns the numbers of leases, attached keys, and attached keys with an expiry.
+func (x *Index) Counts() (leases, attached, volatile int) {
+	return x.leases, len(x.records) - x.leases, x.volatile
 }
 
 // Find returns the record of a key, or nil.

@@ -1,6 +1,9 @@
 package plain
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,6 +19,7 @@ var fenceSteps = [][2]string{
 	{"FENCE a 1 INCR b", "-LEASELOST"},
 	{"FENCE a TOKEN GET b", "$1\r\n1"},
 	{"FENCE a TOKEN EVAL return(redis.call('incr','b')+redis.call('incr','d')) 0", ":3"},
+	{"FENCE a TOKEN ZUNIONSTORE c 3 d", "-ERR syntax error"},
 	{"FENCE a TOKEN EXEC", "-ERR FENCE accepts only"},
 	{"ONCE id LEASE RELEASE a TOKEN", "-ERR ONCE does not accept LEASE"},
 	{"SWAPDB 0 1", "-ERR SWAPDB is not allowed while leases exist"},
@@ -24,6 +28,7 @@ var fenceSteps = [][2]string{
 	{"ONCE id FENCE a 1 MULTI", "+OK"}, {"INCR b", "+QUEUED"}, {"INCR c", "+QUEUED"}, {"EXEC", "*2\r\n:3\r\n:1"},
 	{"FENCE a 1 MULTI", "+OK"}, {"INCR b", "+QUEUED"}, {"EXEC", "-LEASELOST"},
 	{"FENCE a TOKEN MULTI", "+OK"}, {"EXEC", "*0"},
+	{"FENCE a TOKEN MULTI", "+OK"}, {"INCR b", "+QUEUED"}, {"PING", "+QUEUED"}, {"EXEC", "-ERR FENCE accepts only"},
 	{"FENCE a TOKEN ATTACH MULTI", "+OK"}, {"SET {a}k v", "+QUEUED"}, {"EXEC", "*1\r\n+OK"},
 	{"MULTI", "+OK"}, {"GET b", "+QUEUED"}, {"LEASE INFO a", "+QUEUED"}, {"EXEC", "*2\r\n$1\r\n3\r\n*10"},
 	{"MULTI", "+OK"}, {"LEASE RENEW a TOKEN", "-ERR Command not allowed"}, {"EXEC", "-EXECABORT"},
@@ -31,9 +36,14 @@ var fenceSteps = [][2]string{
 	// The commands behind a refused fence must not run without it.
 	{"FENCE a MULTI", "-ERR wrong number"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
 	{"FENCE a TOKEN ATACH MULTI", "-ERR unknown command"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
+	{"FENCE a TOKEN ONCE id MULTI", "-ERR FENCE cannot contain"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
+	{"FENCE a TOKEN MULTI x", "-ERR wrong number"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
+	{"ONCE id FENCE a MULTI", "-ERR wrong number"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
 	{"WATCH b", "+OK"}, {"FENCE a TOKEN MULTI", "-ERR FENCE with WATCH"}, {"INCR b", "+QUEUED"}, {"EXEC", "-EXECABORT"},
 
 	{"ACL SETUSER worker on >password +@all -decr %R~a ~b %R~c", "+OK"},
+	{"ACL DRYRUN worker FENCE a TOKEN GET c", "+OK"},
+	{"ACL DRYRUN worker ONCE id FENCE a TOKEN DECR b", "$54\r\nThis user has no permissions to run the 'decr'"},
 	{"AUTH worker password", "+OK"},
 	{"FENCE a TOKEN INCR b", ":4"},
 	{"FENCE a TOKEN GET c", "$1\r\n1"},
@@ -71,4 +81,28 @@ func TestFencedSessions(t *testing.T) {
 			t.Errorf("INFO stats:\n%s", info)
 		}
 	})
+}
+
+// TestLogExportOfShards checks that the export skips the control group, leases and attached keys.
+func TestLogExportOfShards(t *testing.T) {
+	c := e2e.StartStandalone(t)
+	e2e.Must(t, c.Divide(t.Context(), 2))
+	conn := e2e.DialNode(t, c, 0)
+	token := strings.Trim(string(e2e.Do(t, conn, "LEASE", "ACQUIRE", "a", "transient", "600000").Raw), ":\r\n")
+	expectRaw(t, conn, "+OK\r\n", "FENCE", "a", token, "ATTACH", "SET", "{a}k", "transient")
+	expectRaw(t, conn, "+OK\r\n", "FENCE", "a", token, "SET", "{a}data", "durable")
+	e2e.Must(t, c.Kill(0))
+	out := t.TempDir()
+	e2e.MustRun(t, []string{"log", "export", "--dir", c.Node(0).Dir(), "--out", out, "--uncertain"})
+	files, err := filepath.Glob(filepath.Join(out, "*"))
+	e2e.Must(t, err)
+	var all []byte
+	for _, name := range files {
+		content, err := os.ReadFile(name)
+		e2e.Must(t, err)
+		all = append(all, content...)
+	}
+	if !bytes.Contains(all, []byte("durable")) || bytes.Contains(all, []byte("transient")) {
+		t.Errorf("exported %q", all)
+	}
 }
