@@ -84,8 +84,8 @@ func TestClusterLife(t *testing.T) {
 		}
 	}
 	run("Nothing to move: the slots are balanced", "rebalance", "--dry-run")
-	run("All of these slots are already on", "move", "0-99,200", "--to", c.Addr(1))
-	run("All of these slots are already on", "move", "0-99", "200", "--to", c.Addr(1)) // again
+	run("All of these slots are on", "move", "0-99,200", "--to", c.Addr(1))
+	run("All of these slots are on", "move", "0-99", "200", "--to", c.Addr(1)) // again
 	all()
 
 	run("is drained", "drain", fourth)
