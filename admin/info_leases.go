@@ -7,7 +7,7 @@ import (
 
 // leaseFigures adds up the leases of this node's replicas.
 func (a *Admin) leaseFigures() (f metrics.LeaseFigures) {
-	for _, g := range a.Node.Groups() {
+	for _, g := range a.groups() {
 		g.View(func(m *fsm.Machine) {
 			held, attached := m.Leases().Counts()
 			f.Held += int64(held)
