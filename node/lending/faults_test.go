@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -118,7 +119,16 @@ func (w *workload) check(l *Coordinator) {
 	w.t.Helper()
 	final := map[string][]string{}
 	for _, k := range lists {
-		got := strings.Fields(run(l, "LRANGE "+k+" 0 -1"))
+		// The last fault can still interrupt a read. Its error must not be parsed as the list.
+		var reply string
+		poll.True(w.t, retryLimit, "a reply for list "+k, func() bool {
+			reply = run(l, "LRANGE "+k+" 0 -1")
+			return reply != store.ErrUncertain.Error()
+		})
+		if !strings.HasPrefix(reply, "*") {
+			w.t.Fatalf("cannot read list %s: %s", k, reply)
+		}
+		got := strings.Fields(reply)
 		for i := 2; i < len(got); i += 2 {
 			final[k] = append(final[k], got[i])
 		}
