@@ -163,7 +163,7 @@ func TestWatchedTransactionsShareEntries(t *testing.T) {
 				}
 			})
 			wg.Go(func() { <-s.send(s.leader, "EVAL", "redis.call('incr', 'n')", "0") })
-			time.Sleep(time.Microsecond)
+			time.Sleep(time.Microsecond) // Simulated time: transactions and scripts arrive alternately.
 		}
 		wg.Wait()
 		if took := time.Since(start); took > 4*roundTrip {

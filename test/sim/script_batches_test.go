@@ -201,7 +201,7 @@ func TestWriteBackAroundCutLink(t *testing.T) {
 		})
 		c.net.Cut(c.members[1].name, c.members[2].name)
 		defer c.net.Heal(c.members[1].name, c.members[2].name)
-		time.Sleep(20 * time.Second)
+		time.Sleep(20 * time.Second) // Simulated time: the length of the fault before the first write.
 		for _, value := range []string{"x", "y"} {
 			c.expectReplies(0, "+OK $1 "+value+" $1 "+value,
 				opOf("MSET", keyAt[1], value, keyAt[2], value), opOf("GET", keyAt[1]), opOf("GET", keyAt[2]))
