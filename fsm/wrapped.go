@@ -63,6 +63,9 @@ func appendWrappedKeys(keys []int, args [][]byte, at int, allowed func(*Command)
 			ok = false
 		} else {
 			found, valid := cmd.AppendKeys(nil, words)
+			if !valid && cmd.Extract == nil && !call.IsWord(args[0], "ONCE") {
+				found = nil // As in Op.Uses. For ONCE, earlier feature levels fix the keys.
+			}
 			for _, k := range found {
 				keys = append(keys, at+k)
 			}
