@@ -9,7 +9,7 @@ set -euo pipefail
 to=$(realpath -m -- "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-for file in *.md docs/* test/README.md packaging/{quorate.rules.yml,quorate-manager.rules.yml,grafana/quorate.json,grafana/quorate-manager.json,kubernetes/quorate.yaml}; do
+for file in *.md docs/*.* docs/examples/*/*.* test/README.md packaging/{quorate.rules.yml,quorate-manager.rules.yml,grafana/quorate.json,grafana/quorate-manager.json,kubernetes/quorate.yaml}; do
 	install -D -m 644 "$file" "$to/$file"
 done
 install -D -m 755 scripts/gen-certs.sh "$to/scripts/gen-certs.sh"
