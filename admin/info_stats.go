@@ -55,12 +55,6 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("expire_cycle_cpu_milliseconds", 0)
 	f.add("evicted_keys", evicted)
 	f.add("evicted_clients", 0)
-	leases := a.leaseFigures()
-	f.add("leases", leases.Held)                      // leases that are held, in the shards that have a replica on this node
-	f.add("lease_attached_keys", leases.AttachedKeys) // keys that are attached to those leases
-	f.add("leases_granted", leases.Granted)           // successful LEASE ACQUIRE commands
-	f.add("leases_expired", leases.Expired)           // leases that were not renewed in time
-	f.add("fence_rejections", leases.FenceRejections) // FENCE commands whose token was not valid
 	f.add("total_eviction_exceeded_time", exceeded.Milliseconds())
 	f.add("current_eviction_exceeded_time", current.Milliseconds())
 	f.add("keyspace_hits", hits)
@@ -93,6 +87,12 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("client_query_buffer_limit_disconnections", st.OverInput)   // clients disconnected for exceeding the query buffer limit
 	f.add("client_output_buffer_limit_disconnections", st.OverOutput) // clients disconnected for exceeding the output buffer limit
 	f.add("quorate_panics", panics.Count())                           // panics that the process recovered from; each is a bug, and the log has its stack
+	leases := a.leaseFigures()
+	f.add("quorate_leases", leases.Held)                      // leases that are held, in the shards that have a replica on this node
+	f.add("quorate_lease_attached_keys", leases.AttachedKeys) // keys that are attached to those leases
+	f.add("quorate_leases_granted", leases.Granted)           // successful LEASE ACQUIRE commands
+	f.add("quorate_leases_expired", leases.Expired)           // leases that were not renewed in time
+	f.add("quorate_fence_rejections", leases.FenceRejections) // FENCE commands whose token was not valid
 	log := &s.Server().Users().Log
 	f.add("acl_access_denied_auth", log.Refused(security.Auth))       // failed authentication attempts
 	f.add("acl_access_denied_cmd", log.Refused(security.Command))     // commands denied by command permissions

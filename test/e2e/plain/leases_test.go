@@ -77,7 +77,7 @@ func TestFencedSessions(t *testing.T) {
 				t.Errorf("step %d, %s: got %q, want %q", i, step[0], reply.Raw, step[1])
 			}
 		}
-		if info := string(e2e.Do(t, conn, "INFO", "stats").Raw); !strings.Contains(info, "leases_granted:1\r\nleases_expired:0\r\nfence_rejections:2\r") {
+		if info := string(e2e.Do(t, conn, "INFO", "stats").Raw); !strings.Contains(info, "leases_granted:1\r\nquorate_leases_expired:0\r\nquorate_fence_rejections:2\r") {
 			t.Errorf("INFO stats:\n%s", info)
 		}
 	})
